@@ -1,5 +1,5 @@
-//! `cargo x bench`: compares three contenders: Ottla, Apache Kafka and the floor (a minimal broker that serves as a
-//! baseline). They take turns in each round. The results are printed as a table of medians and ratios.
+//! `cargo x bench`: compares three contenders: Ottla, Apache Kafka and the floor (a minimal broker, which shows the
+//! least possible cost). They take turns in each round. The results are printed as a table of medians and ratios.
 
 pub mod commits;
 pub mod compaction;

@@ -1,4 +1,4 @@
-//! `cargo x cluster`: three nodes under load. One is killed and restarted, and a short report shows what happens.
+//! `cargo x cluster`: runs three nodes under load, kills and restarts one of them, and reports what happens.
 
 mod load;
 mod nodes;

@@ -46,14 +46,15 @@ const SEGMENT: &str = "1048576";
 /// continually moves replicas between two log directories during the rounds.
 ///
 /// `--cluster` injects failures into a cluster of three nodes (6 rounds).
-/// `--act kill|term|pause|torn|two|cut|full|power|blackout` selects one kind of failure. `--session` sets the broker
-/// session timeout in milliseconds.
+/// `--act kill|term|pause|torn|two|cut|full|power|blackout` selects one kind of failure; see `cluster::Act`.
+/// `--session` sets the broker session timeout in milliseconds.
 ///
 /// `--cluster --transactions` adds transactional producers, and compares what they wrote with what consumers read (12
 /// rounds, or 3 with `--quick`).
 ///
-/// `--power` simulates power cuts, in which unsynced writes are lost. It tests a single node (200 rounds;
-/// `--act load|stop|again|twice|rest` selects one scenario), or three nodes with `--cluster` (50 rounds).
+/// `--power` simulates power cuts, in which unsynced writes are lost. It tests a single node (200 rounds), or three
+/// nodes with `--cluster` (50 rounds). On a single node, `--act load|stop|again|twice|rest` selects one scenario; see
+/// `power::Act`.
 ///
 /// # Errors
 /// Invalid arguments, or a missing program.
@@ -164,7 +165,8 @@ fn run_rounds(contender: Contender, dir: &Path, rounds: u64, rng: &mut Rng, roun
         let mut remark = String::new();
         if round % 3 == 0 {
             let partition = format!("{TOPIC}-{}", rng.below(2));
-            // Simulate a torn write, unless a half-finished move has left the partition in neither log directory.
+            // Simulate a torn write. Skip this if the partition's directory is missing, as it can be after a
+            // half-finished move.
             let partition_dir = site
                 .log_dirs()
                 .into_iter()

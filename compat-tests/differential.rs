@@ -91,7 +91,7 @@ pub fn script(folder: &Path, judged: Kind, show: bool) -> Result<String> {
     compare::compare(&expected, &actual, judged, show)
 }
 
-/// Writes records, restarts the broker, and compares what it has kept.
+/// Writes records to both brokers, restarts them, and compares the data that survived.
 ///
 /// # Errors
 /// The same as for [`script`].
@@ -100,7 +100,7 @@ pub fn restarted(folder: &Path, judged: Kind, show: bool) -> Result<String> {
     compare::compare(&expected, &actual, judged, show)
 }
 
-/// Compares groups whose session and rebalance timeouts expire.
+/// Compares how the brokers handle expired session timeouts and rebalance timeouts in groups.
 ///
 /// # Errors
 /// The same as for [`script`].

@@ -1,5 +1,5 @@
-//! `cargo x hostile`: malformed and excessive requests, alongside well-behaved ("honest") clients that must get correct
-//! and prompt responses.
+//! `cargo x hostile`: attacks a broker with malformed and excessive requests. Meanwhile, well-behaved ("honest")
+//! clients must still get correct and prompt responses.
 
 mod attacks;
 mod batches;

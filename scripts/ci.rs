@@ -9,8 +9,8 @@ use anyhow::Result;
 use crate::tally::{Failures, Tally};
 use crate::{compat_tests, fuzz, paths, setup, shell, tidy};
 
-/// Runs all steps, even after one has failed. Ends by printing the output of the failed checks and `N passed, N
-/// failed`. Returns true if all steps passed.
+/// Runs all steps, even after one has failed. At the end, repeats the output of the failed checks and prints the totals
+/// as `N passed, N failed`. Returns true if all steps passed.
 ///
 /// # Errors
 /// If a program cannot be started.

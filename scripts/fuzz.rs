@@ -1,5 +1,5 @@
-//! `cargo x fuzz`: builds the fuzz targets with coverage counters on the stable compiler, and runs each from its stored
-//! corpus.
+//! `cargo x fuzz`: builds the fuzz targets with coverage counters, using the stable compiler. Then runs each target,
+//! starting from its stored corpus.
 
 use anyhow::{Context, Result, bail};
 

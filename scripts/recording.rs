@@ -16,7 +16,7 @@ rect{fill:#f6f8fa;stroke:#d1d9e0}.c{fill:#0969da}
 @media(prefers-color-scheme:dark){text{fill:#d1d7e0}rect{fill:#151b23;stroke:#3d444d}.c{fill:#4493f8}}
 @media(prefers-reduced-motion:no-preference){.l{opacity:0;animation:a .1s forwards}@keyframes a{to{opacity:1}}}";
 
-/// A printed line, and the time since the start of the command.
+/// A line of output. `after` is the time from the start of the command until the line was printed.
 pub struct Line {
     pub after: Duration,
     pub text: String,

@@ -92,7 +92,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn failures_are_kept_without_the_lines_around_them() {
+    fn only_the_output_of_failed_checks_is_kept() {
         let cases = [
             "ok 0.1 s  a\nFAILED 0.2 s  b\nno answer\n\n-- b (0.2 s)\nno answer\n\n1 passed, 1 failed\nmore",
             "running 2 tests\n.F\nfailures:\n\n---- b stdout ----\nno answer\n\ntest result: FAILED. 1 passed; 1 failed; 0\n",

@@ -1,5 +1,5 @@
-//! The floor: a baseline server for benchmarks that does only the work no broker can avoid. It reads requests, verifies
-//! each batch's CRC-32C, appends the batch to a file, and sends the records back with sendfile.
+//! The floor: a minimal server for benchmarks. It does only the work that every broker has to do. It reads requests,
+//! verifies each batch's CRC-32C, appends the batch to a file, and sends the records back with sendfile.
 
 use std::collections::BTreeMap;
 use std::fs::File;

@@ -140,7 +140,7 @@ pub fn join_all(address: &str, group: &str, size: usize) -> Result<Duration> {
     })
 }
 
-/// Runs a member as clients do: it joins, gets its assignment, sends heartbeats, and rejoins when a rebalance starts.
+/// Acts like a real consumer: joins, gets an assignment, sends heartbeats, and rejoins when a rebalance starts.
 fn run_member(
     connection: &mut Connection,
     group: &str,

@@ -1,4 +1,4 @@
-//! Time that a restarted broker needs to load and serve a large number of committed offsets.
+//! Measures how long a restarted broker takes to load a large number of committed offsets and start serving them.
 
 use std::path::Path;
 use std::time::Duration;

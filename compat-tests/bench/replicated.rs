@@ -21,7 +21,7 @@ const RATE: u64 = 20_000;
 /// Default `linger.ms` of the Java producer (KIP-1030).
 const LINGER_MS: u64 = 5;
 
-/// Runs all measurements in each round.
+/// Runs `plan.rounds` rounds. Each round runs all measurements on a new cluster of each contender.
 ///
 /// # Errors
 /// A node does not start, or a response has an error code.

@@ -1,5 +1,5 @@
 //! Runs the benchmark. A row is one workload, which adds one or more lines to the table of results. A contender is a
-//! broker being measured, or the minimal baseline server (`Floor`). The contenders take turns over several rounds.
+//! broker being measured, or the minimal server (`Floor`). The contenders take turns over several rounds.
 
 use std::path::Path;
 use std::time::Duration;
@@ -23,7 +23,7 @@ pub const NOT_WORSE: Aim = Aim::AtLeast(1.0);
 pub const NOT_MORE: Aim = Aim::AtMost(1.0);
 const A_TENTH: Aim = Aim::AtMost(0.1);
 const A_TWENTIETH: Aim = Aim::AtMost(0.05);
-/// Number of clients in rows with many clients.
+/// Number of clients in the `commits` row, in its measurement with many clients.
 const MANY: usize = 32;
 /// Number of transactional producers in the measurement of concurrent transactions.
 const TRANSACTIONAL: i32 = 8;

@@ -1,5 +1,5 @@
-//! Results of a benchmark: samples by table line and contender (broker), medians, ratios, and aims (performance
-//! targets).
+//! The table of benchmark results. Each line holds the samples of each contender (a broker under test). The table shows
+//! their medians, the ratios of the medians, and whether Ottla meets the line's aim (performance target).
 
 use std::collections::BTreeMap;
 use std::fmt::Write;

@@ -16,7 +16,7 @@ use crate::raw::{Connection, admin};
 /// Time limit for the nodes to find each other and for all replicas to get in sync.
 pub const TIMEOUT: Duration = Duration::from_secs(120);
 
-/// Partitions that each node leads.
+/// Maps each node id to the partitions that the node leads.
 pub type Led = BTreeMap<i32, Vec<i32>>;
 
 /// A cluster of three nodes. Dropping it kills the running ones.
@@ -42,8 +42,8 @@ pub fn rounds(
             let dir = dir.join(format!("{round}-{}", contender.text()));
             let mut cluster = Three::start(*contender, &dir).with_context(|| contender.text())?;
             measure(&mut cluster).with_context(|| contender.text())?;
-            // Drop the cluster, which kills the nodes. A controlled shutdown is avoided because it needs a majority of
-            // the controllers, and the last nodes to stop would not have that majority.
+            // Kill the nodes by dropping the cluster. A controlled shutdown needs a majority of the controllers, so it
+            // would not work for the last nodes.
             drop(cluster);
             std::fs::remove_dir_all(&dir)?;
         }

@@ -10,8 +10,8 @@ use crate::raw::quotas::{produce, set_quotas};
 
 const NOISY: &str = "noisy";
 
-/// Returns the 99th percentile of the quiet client's latencies in milliseconds, first alone and then alongside the
-/// throttled client. The topic needs two partitions.
+/// Measures the quiet client twice: first alone, then alongside the throttled client. Returns the 99th percentile
+/// latency of each run, in milliseconds. The topic needs two partitions.
 ///
 /// # Errors
 /// A client gets an error.

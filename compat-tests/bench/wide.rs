@@ -25,7 +25,7 @@ const LED_AGAIN: Aim = Aim::NoMoreAndUnder(5000.0);
 const DECIDES_AGAIN: Aim = Aim::NoMoreAndUnder(2000.0);
 const IN_SYNC_AGAIN: Aim = Aim::NoMoreAndUnder(3000.0);
 
-/// Runs the measurements in each round.
+/// Measures a new cluster of each contender, and repeats this `plan.rounds` times.
 ///
 /// # Errors
 /// A node does not start, or a partition stays without a leader.

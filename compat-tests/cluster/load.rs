@@ -43,7 +43,7 @@ struct Acknowledged {
 
 /// Effect of a node failure on the producer.
 pub struct Resumed {
-    /// Time from the kill to the acknowledgement of the record that waited longest.
+    /// Time from when the node was killed until the slowest record was acknowledged.
     pub after: Duration,
     /// The longest time that a record waited for its acknowledgement.
     pub longest: Duration,
@@ -112,8 +112,8 @@ impl Load {
         Ok((at(50)?, at(99)?))
     }
 
-    /// Waits until a new record has been sent and acknowledged. Returns the timings of the slowest record acknowledged
-    /// since `killed`, which is a time from [`Load::now`].
+    /// Waits until a new record has been sent and acknowledged. Returns the timings of the slowest record among those
+    /// acknowledged after `killed`. `killed` is the value of [`Load::now`] when the node was killed.
     ///
     /// # Errors
     /// No record is acknowledged within the time limit.

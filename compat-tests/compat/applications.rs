@@ -1,4 +1,4 @@
-//! Applications that use transactions, verified by their output: every input record takes effect exactly once.
+//! Runs applications that use transactions, and checks their output: every input record must take effect exactly once.
 
 mod connect;
 mod copier;

@@ -100,8 +100,8 @@ fn run_shared(target: &Target, client: &Client, scenario: &'static str, topic: &
     let start = || Program::start(client.program.command()?, &[address, topic, scenario], folder, "program");
     let remark = match scenario {
         "group" | "group-848" => {
-            // For kcat, stop producing while a member leaves: when interrupted, kcat drops the record that it has just
-            // polled but still commits the offset.
+            // When kcat is interrupted, it drops the record that it has just polled but still commits the offset. So
+            // with kcat, produce no records while a member is leaving.
             let without_load = client.name == "kcat";
             GroupScenario { address, topic, scenario, folder, without_load }.run(|| client.program.command())?
         }
@@ -120,7 +120,7 @@ fn run_shared(target: &Target, client: &Client, scenario: &'static str, topic: &
     Ok(remark)
 }
 
-/// Stops the broker while the client waits, and starts it again on the same port while the client produces.
+/// Stops the broker while the client is paused. Then lets the client produce, and restarts the broker on the same port.
 fn reconnect(harness: &Harness, client: &Client, topic: &str, folder: &Path) -> Result<()> {
     let kind = harness.options.against;
     let broker = Broker::start(kind, &folder.join("broker"), Layout::default())?;

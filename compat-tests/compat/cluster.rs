@@ -1,4 +1,4 @@
-//! Lists the cluster checks, and implements `cluster story`, which runs consumer groups on three nodes.
+//! Lists the cluster checks. Also implements the check `cluster story`, which runs consumer groups on three nodes.
 //!
 //! If `__consumer_offsets` has one replica, killing a node stalls the groups that it coordinates. With three replicas,
 //! all groups continue. The check raises the replication factor from one to three while the groups commit.
@@ -35,9 +35,9 @@ use crate::rng::Rng;
 
 const OFFSETS: (&str, i32) = ("__consumer_offsets", 50);
 const GROUPS: usize = 6;
-/// Time limit that covers a broker session timeout and an election.
+/// The time limit for each wait. It is long enough for a broker's session to time out and for an election to follow.
 const TIMEOUT: Duration = Duration::from_secs(60);
-/// How long a group without a coordinator is watched, to check that it makes no progress.
+/// How long the check watches a group that has lost its coordinator. The group must make no progress meanwhile.
 const IDLE_TIME: Duration = Duration::from_secs(3);
 const COORDINATOR_NOT_AVAILABLE: i16 = 15;
 
@@ -180,9 +180,9 @@ impl ClusterTest<'_> {
         ))
     }
 
-    /// Kills the node with the only replica of some groups' offsets. Checks that these groups cannot commit, that
-    /// FindCoordinator returns COORDINATOR_NOT_AVAILABLE, and that the groups continue once the node is restarted.
-    /// Returns the numbers of stalled and of unaffected groups.
+    /// Kills node `id`, which holds the only replica of some groups' offsets. Checks that these groups cannot commit,
+    /// that FindCoordinator returns COORDINATOR_NOT_AVAILABLE, and that the groups continue once the node is restarted.
+    /// Returns how many groups stalled and how many were unaffected.
     fn kill_only_replica(&mut self, id: i32, before: &Partitions) -> Result<(usize, usize)> {
         let is_on_node = |timeline: &&Timeline| {
             before.get(&(OFFSETS.0.to_owned(), timeline.partition)).is_some_and(|it| it.leader == id)

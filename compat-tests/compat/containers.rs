@@ -1,5 +1,5 @@
-//! Checks of the drop-in replacement image for `apache/kafka` and `confluentinc/cp-kafka`: Testcontainers and a compose
-//! file written for Kafka must work without changes.
+//! Checks Ottla's container image, which is a drop-in replacement for `apache/kafka` and `confluentinc/cp-kafka`.
+//! Testcontainers and a compose file written for Kafka must work without changes.
 
 mod image;
 mod podman;
@@ -19,7 +19,8 @@ use podman::Podman;
 
 /// How long to wait for a container, or for a compose file's cluster, to become ready.
 const LIMIT: Duration = Duration::from_secs(60);
-/// Time limit from starting a container until it serves clients. Only the fastest of three starts must meet it.
+/// The time within which a new container must be ready to serve clients. The check starts a container three times, and
+/// only the fastest start must meet this limit.
 const START_LIMIT: Duration = Duration::from_millis(100);
 
 const JAVA: &[(&str, &str)] = &[

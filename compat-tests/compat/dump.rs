@@ -8,8 +8,8 @@ use crate::kit::Tools;
 use crate::kit::dump_log::{self, Compacted};
 
 /// Checks logs, snapshots and the metadata log, and returns the number of files. Indexes are checked only after a clean
-/// shutdown, because both Ottla and Kafka preallocate them while running. A partition may have offset gaps if a cleaner
-/// checkpoint shows that it was compacted.
+/// shutdown, because both Ottla and Kafka preallocate index files while running. Offset gaps are accepted only where a
+/// cleaner checkpoint shows that the partition was compacted.
 pub fn dump(tools: &Tools, log_dirs: &[PathBuf], is_clean_shutdown: bool) -> Result<usize> {
     let (mut logs, mut indexes, mut metadata) = (Vec::new(), Vec::new(), Vec::new());
     for dir in log_dirs {

@@ -32,7 +32,7 @@ fn layout() -> Layout {
         .with("group.consumer.heartbeat.interval.ms", "500")
 }
 
-/// Waits until `holds` returns true. `seen` describes the last state for the error message.
+/// Waits until `holds` returns true. On a timeout, the error message includes the current state, which `seen` returns.
 ///
 /// # Errors
 /// Returns an error on a timeout, or if `holds` fails.

@@ -73,7 +73,8 @@ fn nulls_and_tombstones(harness: &Harness, _: &str) -> Result<String> {
     Ok(String::new())
 }
 
-/// Produces records just below the default size limit of 1 MB, one per batch, and reads them with small fetches too.
+/// Produces records just below the default size limit of 1 MB, one per batch. Reads them back twice: with a fetch size
+/// of 1 MB, and with a fetch size of 1 byte.
 fn large(harness: &Harness, name: &str) -> Result<String> {
     let address = &harness.judged()?.address;
     let folder = harness.folder(name)?;

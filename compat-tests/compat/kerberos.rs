@@ -1,4 +1,5 @@
-//! Kafka's tools log in with Kerberos tickets from an MIT KDC. Ottla must be built with `--features gssapi`.
+//! Checks that Kafka's tools can log in with Kerberos tickets from an MIT KDC. Ottla must be built with
+//! `--features gssapi`.
 
 use std::path::{Path, PathBuf};
 

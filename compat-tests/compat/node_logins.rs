@@ -49,9 +49,9 @@ fn with_tickets(harness: &Harness, name: &str) -> Result<String> {
     Ok(String::new())
 }
 
-/// Starts a cluster that uses SASL on all connections between nodes, and lets it replicate records for a while. The
-/// nodes get the `logins` properties with the prefix `listener.name.LISTENER.MECHANISM.`, and the `common` properties
-/// unchanged. The producer gets both sets without a prefix.
+/// Starts a cluster that uses SASL on all connections between nodes, and lets it replicate records for a while. In the
+/// nodes' configuration, each key of `logins` is prefixed with `listener.name.LISTENER.MECHANISM.`, while the keys of
+/// `common` are unchanged. The producer's configuration has both sets of keys without a prefix.
 fn replicate(
     harness: &Harness,
     name: &str,
@@ -91,7 +91,8 @@ fn replicate(
         tools.run(&format!("org.apache.kafka.tools.{tool}"), &args)?.ok()
     };
     run("TopicCommand", &["--create", "--topic", "t", "--partitions", "6"])?;
-    // Produce for 15 seconds. The default acks=all makes each record depend on the followers' authenticated fetches.
+    // Produce for 15 seconds. With the default acks=all, each record waits for the in-sync followers, which must
+    // authenticate to fetch it.
     let load = ["--topic", "t", "--num-records", "3000", "--throughput", "200", "--record-size", "100"];
     run("ProducerPerformance", &load)?;
     let described = run("TopicCommand", &["--describe", "--topic", "t"])?;

@@ -81,7 +81,8 @@ struct ReplicaTest<'a> {
 }
 
 impl ReplicaTest<'_> {
-    /// Produces batches of every codec to all partitions, enough for several segments, and commits offsets of a group.
+    /// Produces batches with every codec to all partitions, enough to fill several segments. Then consumes in a group,
+    /// so that offsets are committed.
     fn load(&self, when: &str) -> Result<()> {
         let short: String = (0..100).map(|n| format!("{n}\t{when}\n")).collect();
         let long: String = (0..40_u64).map(|n| format!("{n}\t{}\n", incompressible(n))).collect();

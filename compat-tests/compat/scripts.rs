@@ -40,8 +40,8 @@ const TRANSACTIONS: &[(&str, &str)] = &[
 const ACLS: &[(&str, &str)] =
     &[("tools acls", include_str!("../scripts/acls.txt")), ("ottla acl", include_str!("../scripts/ottla-acl.txt"))];
 
-/// Sets of scripts. The scripts of a set run in order. Each set gets two three-node clusters: one of the broker under
-/// test and one of Apache Kafka.
+/// Sets of scripts. The scripts of a set run in order. Each set gets two clusters of three nodes. One cluster runs the
+/// broker under test, and the other runs Apache Kafka.
 const CLUSTER: &[(&str, &[&str])] = &[
     (
         "tools cluster",

@@ -25,7 +25,7 @@ use table::{Row, Verdict};
 const SUITES: &[&dyn Suite] =
     &[&rust_rdkafka::RustRdkafka, &kgo::Kgo, &librdkafka::CLASSIC, &librdkafka::CONSUMER, &librdkafka::CLUSTER];
 
-/// A test that is known to fail is left out by default if its time limit exceeds this duration.
+/// By default, a test that is known to fail runs only if its time limit is at most this long.
 const SHORT: Duration = Duration::from_secs(60);
 
 /// The checks that also run on three nodes while one node is killed every 10 seconds.
@@ -34,7 +34,7 @@ const UNDER_KILLS: &[&str] =
 const KILLS_SUFFIX: &str = " under kills";
 const UNDER_KILLS_LIMIT: Duration = Duration::from_secs(900);
 
-/// A third-party test suite of a pinned version, built once into the cache.
+/// A third-party test suite. Its version is pinned. It is built once, and the build is cached.
 trait Suite: Sync {
     /// Returns the suite's name, as used in check names: `suite NAME ...`.
     fn name(&self) -> &'static str;
@@ -141,8 +141,8 @@ fn find(name: &str) -> Result<(&'static dyn Suite, &str)> {
     Ok((*suite, check))
 }
 
-/// Checks that the list has exactly the tests of the suite, so that a new version of the suite cannot add unlisted
-/// tests.
+/// Checks that [`Suite::list`] names exactly the tests that the suite has. Otherwise, tests added by a new version of
+/// the suite could go unnoticed.
 fn list_is_complete(_: &Harness, name: &str) -> Result<String> {
     let (suite, _) = find(name)?;
     let rows = rows(suite)?;

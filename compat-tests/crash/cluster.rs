@@ -58,7 +58,7 @@ const OFFSETS: (&str, i32) = ("__consumer_offsets", 50);
 /// Topics that every cluster test uses, with their partition counts.
 const TOPICS: &[(&str, i32)] = &[(TOPIC, PARTITIONS), OFFSETS];
 const WORKLOAD: Workload = Workload { topic: TOPIC, partitions: PARTITIONS, max_batch: 4, make: raw };
-/// Time limit that covers a broker session timeout and an election on a busy machine.
+/// Time limit for each wait. It is long enough for a broker session timeout plus an election, even on a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A cluster under load.
@@ -68,7 +68,7 @@ struct Cluster<'a> {
     timelines: &'a [Timeline],
     /// Number of acknowledged records of each producer.
     progress: Vec<Arc<AtomicU64>>,
-    /// Small disk mounted over node 1's log directory, in rounds with a full disk.
+    /// A small disk that is mounted over node 1's log directory. `None` unless the rounds fill up a disk.
     disk: Option<SmallDisk>,
     /// The disk that holds each node's log directory, by node id. Empty unless the rounds cut the power.
     disks: BTreeMap<i32, Disk>,
@@ -85,15 +85,15 @@ pub struct Plan {
     pub rounds: u64,
     /// Kind of failure; `None` injects several kinds in turn (see `run_all`).
     pub act: Option<Act>,
-    /// Runs transactions alongside the other load, and compares what they wrote with what consumers read.
+    /// True to run transactional producers alongside the other load, and compare their writes with what consumers read.
     pub transactions: bool,
     /// Additional configuration keys for every node, with their values.
     pub keys: Vec<(String, String)>,
 }
 
 /// Injects the kind of failure in `plan.act`. If that is `None`, injects the failures in `Act::TURNS`, then network
-/// cuts, then a full disk (skipped with transactions). Network cuts and the full disk each get a cluster of their own,
-/// because they need a different node setup.
+/// cuts, then a full disk. The full disk is skipped if `plan.transactions` is set. Network cuts and the full disk each
+/// get a cluster of their own, because they need a different node setup.
 ///
 /// # Errors
 /// The same as for [`run_rounds`].
@@ -298,7 +298,8 @@ impl Cluster<'_> {
         Ok(found)
     }
 
-    /// Waits until every client has a response to a request sent after `at`. Returns the time that each took.
+    /// Waits until every client has a response to a request sent after `at`. Returns, for each client, the time
+    /// from `at` to the first such response.
     fn wait_for_responses(&self, at: Duration, when: &str) -> Result<Vec<Duration>> {
         let since = Stopwatch::start();
         loop {

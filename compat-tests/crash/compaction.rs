@@ -18,7 +18,7 @@ use crate::pause;
 use crate::raw::{Connection, admin, reader};
 use crate::rng::Rng;
 
-/// Topic configuration with small segments that also roll by time, so that compaction merges many of them.
+/// The topic configuration. Segments are small and also roll after one second, so that compaction merges many of them.
 pub const CONFIGS: &[(&str, &str)] = &[
     ("cleanup.policy", "compact"),
     ("segment.bytes", "1048576"),
@@ -100,8 +100,8 @@ pub fn run_rounds(contender: Contender, dir: &Path, rounds: u64, rng: &mut Rng) 
     Ok(())
 }
 
-/// Runs a last round without a kill: batches in flight are sent again, each key must have its last value, and no
-/// temporary compaction files may remain.
+/// Runs a last round without a kill, in which the producers resend their unacknowledged batches. Afterwards each key
+/// must have its last value, and no temporary compaction files may remain.
 fn run_last_round(running: &Running, loads: &mut [Load], folders: &[PathBuf]) -> Result<()> {
     let stop = AtomicBool::new(false);
     run_loads(loads, &running.address(), &[1; PRODUCERS], &stop, |stop| {

@@ -1,5 +1,5 @@
-//! Load on compacted topics. Each producer numbers its records and derives their keys and values from those numbers, so
-//! the last value of each key is known.
+//! Workloads for compacted topics. Each producer gives every record a record number, and derives the key and value from
+//! that number. So the test knows the last value of each key.
 
 use std::collections::BTreeMap;
 
@@ -14,11 +14,11 @@ pub const TOPIC: &str = "keyed";
 pub const PARTITIONS: i32 = 2;
 /// Number of keys per producer. No two producers share a key.
 const KEYS: u64 = 500;
-/// Timestamp of record 0. A record's timestamp is this plus its number, so even a tombstone, which has no value, can be
-/// identified.
+/// Timestamp of record 0. Record `n` has the timestamp `EPOCH_MS + n`. The timestamp therefore identifies every record,
+/// even a tombstone, which has no value.
 const EPOCH_MS: i64 = 1_700_000_000_000;
 
-/// Updates and tombstones of a fixed set of keys.
+/// A workload that writes values and tombstones for a fixed set of keys.
 pub const KEYED: Workload = Workload { topic: TOPIC, partitions: PARTITIONS, max_batch: 20, make };
 
 /// Like [`KEYED`], but without tombstones: every written key is kept.
@@ -63,7 +63,7 @@ fn make_records(
 /// Maps each key of one producer to the number of the last record with that key.
 pub type Last = BTreeMap<u64, u64>;
 
-/// Reads batches in offset order. Returns the number of each key's last record, by producer.
+/// Reads batches in offset order. For each producer, returns a map from each key to its last record number.
 ///
 /// # Errors
 /// A record's key or value does not match its number, or a producer's records are out of order.
@@ -88,12 +88,13 @@ pub fn last_records(batches: &[StoredBatch], tombstones: bool) -> Result<BTreeMa
     Ok(last)
 }
 
-/// Returns the number of each key's last acknowledged record. The log may hold a newer, unacknowledged one.
+/// Returns a map from each key to its last acknowledged record number. The log may hold a newer, unacknowledged record
+/// for the key.
 pub fn expected(producer: usize, acknowledged: u64) -> Last {
     (0..acknowledged).map(|n| (key_and_tombstone(producer, n).0, n)).collect()
 }
 
-/// Compares a partition with the acknowledgements of its producers.
+/// Checks a partition's records against the acknowledgements that the producers received.
 ///
 /// # Errors
 /// The last value of a key is lost or outdated, or a record is not at its acknowledged
@@ -156,7 +157,7 @@ mod tests {
 
     const ACKNOWLEDGED: u64 = 2000;
 
-    /// Returns a log with these records of producer 0, with record `n` at offset `n`.
+    /// Returns a log of producer 0 that holds the records with these numbers. Record `n` is at offset `n`.
     fn log(numbers: &[u64]) -> Vec<StoredBatch> {
         let options = BatchOptions { codec: Codec::None, producer: None, is_transactional: false };
         let batch_of = |n: &u64| {

@@ -13,7 +13,7 @@ use crate::pause;
 use crate::raw::{Connection, Producer, admin, batch, frames};
 use crate::rng::Rng;
 
-/// Records that the producers write, and their topic.
+/// Describes what the producers write, and to which topic.
 #[derive(Clone, Copy, Debug)]
 pub struct Workload {
     pub topic: &'static str,
@@ -195,8 +195,8 @@ impl Load {
         self.acks.retain(|(_, _, base)| *base < end);
     }
 
-    /// Resumes after this producer's last record that survived a power cut, and discards the pending batches. `offsets`
-    /// lists the offsets of all its surviving records.
+    /// Resets this producer after a power cut: it discards its pending batches, and continues after its last surviving
+    /// record. `offsets` lists the offsets of all its surviving records.
     pub fn resume_after(&mut self, offsets: &[i64]) {
         for offset in offsets.iter().skip(usize::try_from(self.acknowledged()).unwrap_or(usize::MAX)) {
             self.acks.push((self.acknowledged(), 1, *offset));

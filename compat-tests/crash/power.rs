@@ -29,7 +29,7 @@ use records::{PLAIN, Records, SYNCED};
 
 /// Time that the node is given to flush its rolled segments.
 const FLUSH_TIME: Duration = Duration::from_secs(5);
-/// Time limit for a controlled shutdown, and for pausing a node.
+/// Maximum wait for a node to finish a controlled shutdown, or to be paused.
 const STOPPED: Duration = Duration::from_secs(60);
 /// Topic for which offsets are committed. It is never deleted, because its offsets would be deleted with it.
 const ANCHOR: &str = "anchor";
@@ -112,7 +112,7 @@ fn pause_all_threads(process: &Process) {
 }
 
 /// Runs `rounds` rounds on the first available file system (ext4, then XFS), and a quarter as many on the second.
-/// `act` selects one scenario.
+/// If `act` names a scenario, every round runs that scenario. Otherwise the scenarios take turns.
 ///
 /// # Errors
 /// A synced record is lost, the log has unexpected records, or a node does not start.

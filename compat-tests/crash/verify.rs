@@ -85,8 +85,8 @@ mod tests {
     use super::super::load::RAW;
     use super::*;
 
-    /// Verifies a log. Producers 0 and 1 have sent four and two records; producer 0 has acknowledgements for offsets 0,
-    /// 1 and 3, producer 1 for offset 2.
+    /// Verifies a log against two producers. Producer 0 has sent four records and has acknowledgements for offsets 0, 1
+    /// and 3. Producer 1 has sent two records and has an acknowledgement for offset 2.
     fn check(log: &[&str]) -> Result<(), String> {
         let loads =
             [Load::remembered(RAW, 0, 4, vec![(0, 2, 0), (2, 1, 3)]), Load::remembered(RAW, 1, 2, vec![(0, 1, 2)])];

@@ -40,8 +40,8 @@ pub fn run(folder: &Path, seed: u64) -> Result<String> {
     let mut next_kafka_answer = |any: bool| -> Result<String> {
         loop {
             let line = answers.next().context("the JVM has ended")?.with_context(|| process.log_tail())?;
-            // An `any` request calls `authorizeByResourceType`, which may also write audit lines for individual
-            // resources. Skip those lines, and return only the answer.
+            // For a script line that starts with `any`, the Java program calls `authorizeByResourceType`. That method
+            // may also write audit lines for individual resources. Skip those lines, and return only the answer.
             if !any || line.starts_with("any ") {
                 return Ok(line);
             }

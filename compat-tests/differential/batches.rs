@@ -7,7 +7,7 @@ use anyhow::{Result, bail};
 
 use crate::raw::batch::{HEADER, put_varint, split_batches, update_crc};
 
-/// A batch to encode. Every header field can contradict the records.
+/// A batch to encode. To build a malformed batch, a test can set header fields that do not match the records.
 #[derive(Clone, Debug)]
 pub struct DraftBatch {
     pub base: i64,
@@ -182,8 +182,8 @@ fn decompress(codec: i16, bytes: &[u8]) -> Result<Vec<u8>> {
     Ok(out)
 }
 
-/// Returns one line for each batch, then a summary line. Compressed records are decompressed first, since the two
-/// brokers may compress the same records to different bytes.
+/// Returns one line for each batch, then a summary line. Compressed records are decompressed first, since Ottla and
+/// Apache Kafka may compress the same records to different bytes.
 pub fn lines(partition: i32, bytes: &[u8]) -> Vec<String> {
     let mut lines = Vec::new();
     let mut complete_bytes = 0;

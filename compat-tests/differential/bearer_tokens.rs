@@ -16,7 +16,7 @@ use crate::kit::{Kind, Layout, port, stopwatch};
 
 const MODULE: &str = "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule";
 const HANDLER: &str = "org.apache.kafka.common.security.oauthbearer.OAuthBearerValidatorCallbackHandler";
-/// JAAS option that sets the subject of the token that an Apache Kafka broker creates for its own login.
+/// An Apache Kafka broker creates a token for its own login. This JAAS option sets the subject of that token.
 const LOGIN: &str = "unsecuredLoginStringClaim_sub=\"broker\"";
 /// The message with which a client acknowledges the server's error challenge (RFC 7628).
 const CONFIRMATION: &[u8] = b"\x01";
@@ -148,8 +148,8 @@ pub fn run(kind: Kind, dir: &Path, layout: Layout, keys: &Path, signing: &Encodi
         .with("sasl.oauthbearer.expected.audience", "kafka,other")
         .with("sasl.oauthbearer.expected.issuer", "idp");
     let mut client = Client::new(Node::new(dir, layout)?.start(kind)?)?;
-    // Create the tokens only now, because the startup may be slow. The token that "expired a moment ago" must still be
-    // within the 30 seconds of clock skew that the broker allows.
+    // Create the tokens after the node has started, because the startup may be slow. The token labeled "expired a
+    // moment ago" must reach the broker within 30 seconds of its expiry, which is the allowed clock skew.
     let messages = messages(signing)?;
     for (part, port, messages) in
         [("unsecured tokens", unsecured, &messages.unsecured), ("signed tokens", signed, &messages.signed)]

@@ -161,7 +161,7 @@ impl Client {
     /// Registers `name` as the placeholder for `port` in recorded responses.
     ///
     /// # Errors
-    /// Never in practice: the port is compiled into a regular expression, and a number is always a valid one.
+    /// Never fails in practice: the port is compiled as a regular expression, and any number is a valid expression.
     pub fn name_port(&mut self, port: u16, name: &str) -> Result<()> {
         self.normalizer.name_port(port, name)
     }
@@ -253,8 +253,8 @@ impl Client {
         Ok(result.ok())
     }
 
-    /// Sends a request in a `version` that the kafka-protocol crate does not support yet. The body is encoded with the
-    /// older version given by `layout`. Only the response lines that `keep` accepts are recorded.
+    /// Sends a request in a `version` that the kafka-protocol crate does not support yet. `layout` is the older version
+    /// that is used to encode the body. Only the response lines that `keep` accepts are recorded.
     ///
     /// # Errors
     /// The same as for [`Client::send`], or Kafka's schemas cannot be fetched.
@@ -267,7 +267,8 @@ impl Client {
         keep: impl Fn(&str) -> bool,
     ) -> Result<()> {
         let body = frame(0, layout, request)?;
-        // Skip the length and the header: 19 bytes with the client id "judge", plus one if the header is flexible.
+        // Skip the length prefix and the header. They take 19 bytes, including the client id "judge". A flexible header
+        // takes one more byte.
         let body = body.get(19 + usize::from(R::header_version(layout) == 2)..).unwrap_or_default();
         self.send_body(label, R::KEY, version, body, |value| {
             let mut lines = value.lines();
@@ -346,7 +347,8 @@ impl Client {
         Ok(result.ok())
     }
 
-    /// Sends raw bytes with a length prefix, and records the bytes of the response or why there is none.
+    /// Sends raw bytes with a length prefix, and records the bytes of the response. If there is no response, records
+    /// the reason.
     ///
     /// # Errors
     /// The broker does not accept the connection.
@@ -468,8 +470,9 @@ impl Client {
     }
 
     /// Waits until the broker has applied all earlier changes of the metadata: Apache Kafka's broker lags slightly
-    /// behind its controller. Changes the configuration of [`BARRIER_TOPIC`] and waits for the new value. This is done
-    /// twice: when the first new value becomes visible, the broker may still be acting on earlier changes.
+    /// behind its controller. This method changes the configuration of [`BARRIER_TOPIC`] and waits for the new value.
+    /// It does so twice, because when the first new value becomes visible, the broker may still be acting on earlier
+    /// changes.
     ///
     /// # Errors
     /// A change is not applied in time.

@@ -9,8 +9,9 @@ use super::client::Step;
 use super::differences::{Difference, LISTED};
 use crate::kit::Kind;
 
-/// The label prefixes of the scripts (fixed sequences of requests) that run separately from the main script. `three:`
-/// and `trouble:` use a three-node cluster, and `controller:` uses the controller listener.
+/// A script is a fixed sequence of requests, called steps. These prefixes of step labels identify scripts that run
+/// separately from the main script. The `three:` and `trouble:` scripts use a three-node cluster, and the `controller:`
+/// script uses the controller listener.
 const OWN_SCRIPTS: [&str; 3] = ["three:", "trouble:", "controller:"];
 
 /// Maximum number of distinct differences that are printed.
@@ -96,7 +97,8 @@ pub fn coverage(steps: &[Step], advertised: &[(i16, i16, i16)]) -> Result<()> {
     Ok(())
 }
 
-/// Returns the lines that only one side has, or a remark if only the order differs.
+/// Returns the lines that occur only in `expected` (marked `-`) or only in `actual` (marked `+`). If the two differ
+/// only in order, returns a single line that says so.
 pub fn difference(expected: &[String], actual: &[String]) -> Vec<String> {
     if expected == actual {
         return Vec::new();

@@ -1,5 +1,5 @@
-//! Consumer groups (KIP-848): members join, reconcile their assignments, are fenced and leave. Also regular
-//! expressions, static members, group configurations, and members of both protocols in one group.
+//! Consumer groups (KIP-848): members join, reconcile their assignments, are fenced and leave. The scenarios also
+//! cover regex subscriptions, static members, group configurations, and groups that mix classic and KIP-848 members.
 
 mod mixed;
 mod patterns;
@@ -108,7 +108,7 @@ fn send_version(
 fn sort(response: &mut ConsumerGroupDescribeResponse) {
     response.groups.sort_by_key(|group| group.group_id.0.clone());
     for group in &mut response.groups {
-        // Sort by id length first, so that members with long random ids from the coordinator come last.
+        // Sort by id length first. Ids that the coordinator generates are long and random, so those members come last.
         group.members.sort_by_key(|it| (it.member_id.len(), it.member_id.clone()));
         for member in &mut group.members {
             member.subscribed_topic_names.sort();
@@ -405,7 +405,7 @@ fn fetch(group: &str, member: Option<&str>, epoch: i32) -> OffsetFetchRequest {
     OffsetFetchRequest::default().with_groups(vec![group])
 }
 
-/// OffsetCommit and OffsetFetch by members, with stale epochs, and by unknown members.
+/// Sends OffsetCommit and OffsetFetch as known and unknown members, with current and stale epochs.
 fn offsets(client: &mut Client) -> Result<()> {
     let (id, group) = (client.id(TOPIC)?, "c-offsets");
     send(client, "joins", &joins(group, "a", &[TOPIC]))?;

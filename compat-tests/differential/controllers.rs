@@ -1,4 +1,5 @@
-//! The controller listener: the requests that brokers send to it, with invalid epochs, ids and offsets.
+//! Tests the controller listener. Sends it the requests that a broker would send, but with invalid epochs, ids and
+//! offsets.
 
 use anyhow::Result;
 use bytes::Bytes;

@@ -1,5 +1,5 @@
-//! AlterUserScramCredentials and DescribeUserScramCredentials. Also sends SASL, ACL and delegation token requests to a
-//! node that requires no login, has no authorizer and issues no delegation tokens.
+//! Tests AlterUserScramCredentials and DescribeUserScramCredentials. Also tests SASL, ACL and delegation token requests
+//! on a node where these features are disabled.
 
 use anyhow::Result;
 use bytes::Bytes;

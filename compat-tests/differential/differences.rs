@@ -1,4 +1,5 @@
-//! Differences between the responses of Ottla and Apache Kafka, each with its reason. The list may only shrink.
+//! Differences between the responses of Ottla and Apache Kafka, each with its reason. Entries may be removed from the
+//! list, but not added.
 
 /// A line that may appear in only one broker's response. Responses are compared as text, line by line.
 pub struct Difference {

@@ -17,8 +17,9 @@ pub const APIS: &[i16] = &[
     57, 60, 61, 64, 68, 69, 74, 75,
 ];
 
-/// Requests that are skipped because other checks cover them, as pairs of API key and label. An empty label skips the
-/// whole API. The entries are ApiVersions, Metadata for all topics, and DescribeLogDirs for all topics.
+/// Requests that are skipped because other checks cover them, as pairs of API key and label. The label `X null` names
+/// the request whose field `X` is null. An empty label skips the whole API. The entries are ApiVersions, Metadata for
+/// all topics, and DescribeLogDirs for all topics.
 const COVERED_ELSEWHERE: &[(i16, &str)] = &[(18, ""), (3, "Topics null"), (35, "Topics null")];
 
 /// The resource names to put in generated requests.
@@ -37,7 +38,7 @@ struct Fill<'a> {
     /// Number of elements in each list.
     elements: usize,
     names: Names<'a>,
-    /// Path of the field that is null.
+    /// The field to set to null, as a path of field names joined by dots; empty for none.
     null: &'a str,
 }
 

@@ -1,5 +1,5 @@
-//! Classic groups and committed offsets: the coordinator is found, members join, rebalance, commit and leave, and
-//! unknown members are rejected.
+//! Classic groups and committed offsets: members find the coordinator, join, rebalance, commit and leave. The
+//! coordinator rejects unknown members.
 
 pub mod deadlines;
 pub mod requests;

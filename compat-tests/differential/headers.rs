@@ -34,9 +34,9 @@ pub fn run(client: &mut Client) -> Result<()> {
     for version in [5, 99, i16::MAX, -1, i16::MIN] {
         client.send_bytes(&format!("ApiVersions v{version}"), &[header(18, version), vec![0]].concat())?;
     }
-    // Send requests that a broker does not serve. First, for each API, the versions just below and just above its
-    // range. Then a version that is still in development. Last, API keys that are obsolete, controller-only or
-    // undefined.
+    // Send requests that a broker does not serve. First, for each API, the versions just below and just above the
+    // supported range. Then a version that is still in development. Last, API keys that are obsolete, controller-only
+    // or undefined.
     for request in Schemas::kafka()?.all().filter(|schema| schema.role == "request") {
         let (Some(key), versions) = (request.key, request.versions) else { continue };
         // Skip ApiVersions, which has its own cases above.

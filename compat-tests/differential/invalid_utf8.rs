@@ -7,8 +7,8 @@ use super::client::Client;
 use super::{generated, groups};
 use crate::schema::{Schemas, Value};
 
-/// Stands in for every string while a request is encoded. Afterwards it is overwritten with [`BYTES`], which has the
-/// same length.
+/// The placeholder for every string in a request. After the request is encoded, each placeholder is overwritten with
+/// [`BYTES`], which has the same length.
 const MARK: &str = "a-mark-of-17-long";
 /// A byte that never occurs in UTF-8, an invalid continuation byte, incomplete sequences of two, three and four bytes,
 /// half a surrogate pair, and an overlong zero.

@@ -20,7 +20,7 @@ impl Normalizer {
     /// Returns a normalizer for one node.
     ///
     /// # Errors
-    /// Never: escaped paths and numbers are valid patterns.
+    /// Never fails in practice: escaped paths and port numbers are always valid regular expressions.
     pub fn new(node: &Node) -> Result<Self> {
         Ok(Self { local: local(node, "")?, ids: Vec::new(), port: u32::from(node.port()).to_be_bytes() })
     }
@@ -37,7 +37,7 @@ impl Normalizer {
     /// Registers a placeholder for an additional port.
     ///
     /// # Errors
-    /// Never: a number is a valid pattern.
+    /// Never fails in practice: a port number is always a valid regular expression.
     pub fn name_port(&mut self, port: u16, name: &str) -> Result<()> {
         self.local.push((Regex::new(&format!(r"\b{port}\b"))?, name.to_owned()));
         Ok(())
@@ -115,7 +115,7 @@ fn patterns() -> &'static [Regex; 5] {
             // Present-day timestamps, and timestamps close to `i64::MIN`.
             r"\b1[78][0-9]{11}\b|-92233702[0-9]{11}\b",
             r"\bsession_?id: [1-9][0-9]*",
-            // The dump of a request and its buffers in Apache Kafka's authorization error messages.
+            // Apache Kafka's authorization error messages include a dump of the request and its buffers.
             r"Request Request\(.*\) needs",
         ]
         .map(|pattern| Regex::new(pattern).unwrap())

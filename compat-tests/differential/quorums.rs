@@ -50,7 +50,7 @@ pub fn epoch(client: &mut Client) -> Result<i32> {
     Ok(response.topics.iter().flat_map(|topic| &topic.partitions).map(|it| it.leader_epoch).max().unwrap_or(-1))
 }
 
-/// Hides the leader and the log positions, which depend on timing.
+/// Masks the values that depend on timing: the leader's id and epoch, offsets and timestamps. Keeps only their signs.
 pub fn hide_positions(response: &mut DescribeQuorumResponse) {
     response.nodes.sort_by_key(|it| it.node_id);
     for partition in response.topics.iter_mut().flat_map(|topic| &mut topic.partitions) {

@@ -1,5 +1,5 @@
-//! Random sequences of requests from a seed. If Ottla and Apache Kafka respond differently, the sequence is shrunk to a
-//! shorter one that still shows a difference.
+//! Sends random request sequences, which are generated from a seed. If Ottla and Apache Kafka respond differently, the
+//! sequence is shrunk to a shorter one that still shows a difference.
 
 use anyhow::{Result, anyhow, bail};
 use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
@@ -94,8 +94,8 @@ fn shrink(
     let cuts = cuts.flat_map(|size| (0..=len - size).rev().step_by(size).map(move |at| (at, size)));
     let shorter = cuts.map(|(at, size)| [&actions[..at], &actions[at + size..]].concat());
     let simpler = SIMPLIFICATIONS.iter().flat_map(|change| {
-        // First try simplifying all actions at once. The difference may need two equal actions, and simplifying one at
-        // a time would make them unequal.
+        // First try simplifying all actions at once. Some differences appear only when two actions are identical.
+        // Simplifying just one of the two would hide such a difference.
         let all = actions.iter().map(|action| change(action).unwrap_or_else(|| action.clone())).collect();
         let one = |at: usize| {
             let mut changed = actions.to_vec();

@@ -38,7 +38,7 @@ pub type Partitions = BTreeMap<String, Vec<OffsetsRecord>>;
 pub fn run(broker: Broker, tools: &Tools) -> Result<Partitions> {
     let mut client = Client::new(broker)?;
     client.start_part("groups");
-    // Wait until every partition of `__consumer_offsets` is loaded. Each of these group ids maps to a different
+    // Wait until all four partitions of `__consumer_offsets` are loaded. Each of these group ids maps to a different
     // partition.
     groups::wait_for_coordinators(&mut client, &["", "a", "b", "c"])?;
     consumer_groups::run_reproducible(&mut client)?;
@@ -93,7 +93,8 @@ fn strip_volatile(value: &mut Value) {
                     strip_volatile(value);
                 }
             }
-            // In the record of a resolved regex subscription, mask the metadata image version: it varies between runs.
+            // Only ConsumerGroupRegularExpression values have both fields. Their `version` is the version of the
+            // metadata image, which varies between runs, so mask it.
             if fields.contains_key("topics") && fields.contains_key("version") {
                 fields.insert("version".to_owned(), Value::from("SOME"));
             }

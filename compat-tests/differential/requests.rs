@@ -84,7 +84,7 @@ pub fn fetch(topic: &str, partitions: Vec<FetchPartition>) -> FetchRequest {
         .with_topics(vec![topic])
 }
 
-/// Returns a ListOffsets request for pairs of a partition and a timestamp.
+/// Returns a ListOffsets request. `requested` holds (partition, timestamp) pairs.
 pub fn list_offsets(topic: &str, requested: &[(i32, i64)]) -> ListOffsetsRequest {
     let partitions = requested.iter().map(|(partition, time)| {
         ListOffsetsPartition::default().with_partition_index(*partition).with_timestamp(*time)

@@ -211,8 +211,8 @@ fn tokens(client: &mut Client, sasl_port: u16) -> Result<()> {
     Ok(())
 }
 
-/// Returns the InitProducerId request of a producer without a transactional id. The id is explicitly set to null,
-/// because `kafka-protocol` defaults to an empty string.
+/// Returns the InitProducerId request of a non-transactional producer. The transactional id is explicitly set to null,
+/// because its default in `kafka-protocol` is an empty string.
 fn idempotent_producer() -> InitProducerIdRequest {
     InitProducerIdRequest::default().with_transactional_id(None)
 }

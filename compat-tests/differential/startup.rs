@@ -12,7 +12,7 @@ use crate::raw::Connection;
 
 /// The hosts to try in `listeners`, one per broker.
 const HOSTS: [&str; 4] = ["localhost", "", "127.0.0.1", "[::1]"];
-/// Addresses to connect to. The second one is reachable only if the listener is bound to all addresses.
+/// Addresses to connect to. 127.0.0.2 is reachable only if the listener is bound to all addresses.
 const ADDRESSES: [&str; 3] = ["127.0.0.1", "127.0.0.2", "[::1]"];
 
 /// Starts a broker for each host and returns lines that describe how each broker looks to clients.

@@ -27,7 +27,7 @@ const GROUP: &str = "in a transaction";
 const TRANSACTIONAL: i16 = 0x10;
 const LIMIT: std::time::Duration = std::time::Duration::from_secs(30);
 
-/// A transactional id with the producer id and epoch to use in its next request.
+/// A transactional producer: its transactional id, and the producer id and epoch for its next request.
 #[derive(Clone)]
 struct Producer {
     id: String,

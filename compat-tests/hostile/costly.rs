@@ -33,9 +33,10 @@ use kinds::{Burst, Kind};
 use members::Subscriptions;
 use nodes::{LeaderState, Nodes};
 
-/// An Ottla broker whose resident memory exceeds this is killed, so that the machine does not run out of memory.
+/// The test kills an Ottla broker if its resident memory exceeds this limit, so that the machine does not run out of
+/// memory.
 const KILL_ABOVE_KIB: u64 = 3 << 20;
-/// Time limit for a broker to finish requests whose clients have left.
+/// How long a broker may keep working on requests after the attacking clients have disconnected.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(5);
 /// If other processes use more than this share of the machine's CPU time, the latency limit for honest clients is
 /// raised.
@@ -43,8 +44,8 @@ const OTHERS_SHARE: f64 = 0.1;
 /// Scales the latency limit on a busy machine: the limit is multiplied by `1 + LOAD_FACTOR * share`, where `share` is
 /// the fraction of CPU time that other processes used.
 const LOAD_FACTOR: f64 = 40.0;
-/// The longest latency that a brief stall of the test machine could explain. A measurement that reaches it is not
-/// retried.
+/// A latency below this value may be due to a brief stall of the test machine, so a measurement that is too slow is
+/// retried once. At or above this value, there is no retry.
 const MAX_STALL: Duration = Duration::from_secs(1);
 /// Log fragments that indicate a crash of a Rust or Java program.
 const FATAL: [&str; 3] = ["panicked at", "memory allocation", "OutOfMemoryError"];
@@ -75,7 +76,7 @@ struct Limits {
 /// passed.
 ///
 /// Options, with defaults in parentheses:
-/// - `--quick`: skip most of the requests that are generated from schemas.
+/// - `--quick`: send the hand-written requests, but skip most of those generated from Kafka's message schemas.
 /// - `--nodes 1|3`: test only this cluster size.
 /// - `--kind PREFIX`: send only the kinds of request whose names start with `PREFIX`. Overrides `--quick`.
 /// - `--max-ms N`: latency limit for an honest client (100).
@@ -143,7 +144,8 @@ fn run_checks(dir: &Path, count: usize, limits: Limits, options: &Options, repor
     checks.push(Check::new(format!("{size}: afterwards no record is lost and a topic can be created"), || {
         lock().afterwards()
     }));
-    // Run this check near the end: if the broker did create the topics, they would slow down later checks.
+    // Run this check near the end. The broker should refuse to create the 20,000 topics, but if it creates them, they
+    // slow down later checks.
     if wanted(CREATION) {
         checks.push(Check::new(format!("{size}: {CREATION}"), || lock().create_topics(&creation)));
     }
@@ -287,8 +289,8 @@ impl CostlyTest {
         Ok(process::machine_cpu()?.saturating_sub(brokers + process::cpu(std::process::id())?))
     }
 
-    /// Returns the highest peak resident memory of any broker, in KiB. Kills an Ottla broker that exceeds
-    /// [`KILL_ABOVE_KIB`].
+    /// Reads the peak resident memory of each broker, and returns the highest value, in KiB. Kills an Ottla broker that
+    /// exceeds [`KILL_ABOVE_KIB`].
     fn resident(&self) -> u64 {
         let mut most = 0;
         for (_, it) in self.nodes.running() {

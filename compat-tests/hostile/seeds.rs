@@ -1,5 +1,5 @@
-//! Valid request frames, used as seeds for malformed frames and for fuzzing. The frames for producing, fetching, and
-//! the administration of topics and the cluster are written by hand. The others are generated from Kafka's schemas.
+//! Valid request frames, used as seeds for malformed frames and for fuzzing. Hand-written frames cover producing,
+//! fetching, and topic and cluster administration. The other frames are generated from Kafka's schemas.
 
 use std::path::Path;
 
@@ -135,8 +135,8 @@ pub fn frames() -> Result<Vec<(String, Vec<u8>)>> {
         let topic = describe_quorum_request::TopicData::default().with_topic_name(name("__cluster_metadata"));
         DescribeQuorumRequest::default().with_topics(vec![topic.with_partitions(vec![part])])
     });
-    // Set `validate_only`, so that the cluster's features stay unchanged. Version 0 lacks that flag, so it names a
-    // feature that does not exist.
+    // Set `validate_only`, so that the cluster's features stay unchanged. Version 0 lacks that flag, so the v0 request
+    // names a feature that does not exist instead.
     all(&mut seeds, 0..=2, |v| {
         let feature = if v == 0 { "no.such.version" } else { "share.version" };
         let key = update_features_request::FeatureUpdateKey::default().with_feature(text(feature));
@@ -156,7 +156,8 @@ pub fn frames() -> Result<Vec<(String, Vec<u8>)>> {
         DescribeTopicPartitionsRequest::default().with_topics(vec![topic])
     });
     // Malformed copies must not throttle or lock out other clients, so set only the topic, group id and transactional
-    // id. All other strings stay empty: changing a few bytes cannot turn them into a quota key, a user or a principal.
+    // id. Leave all other strings empty, so that changing a few bytes cannot produce a valid quota key, user or
+    // principal.
     let names = Names { topic: (TOPIC, id), group: "hostile-group", transactional_id: "hostile-producer" };
     for key in GENERATED.concat() {
         let schema = Schemas::kafka()?.of(key, "request")?;

@@ -155,7 +155,7 @@ impl Cluster {
     pub fn end(mut self, clean: bool) -> Result<Vec<Node>> {
         let brokers: Vec<Broker> = self.brokers.iter_mut().filter_map(Option::take).collect();
         // A controlled shutdown needs a majority of the voters, and that majority is lost while the last two nodes
-        // stop. Without it, Apache Kafka would wait for five minutes, so kill its last two nodes instead.
+        // stop. Apache Kafka would then wait for five minutes, so kill its last two nodes instead.
         let stops_with_majority = brokers.len().saturating_sub(2);
         let can_stop_without_majority = self.kind == Kind::Ottla;
         for (at, broker) in brokers.into_iter().enumerate() {

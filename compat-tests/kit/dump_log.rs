@@ -108,7 +108,7 @@ mod tests {
         assert_eq!(found(&Compacted::default().and("raw", 2)), [&gaps[1..], &always].concat());
         let upto = |end| Compacted(BTreeMap::from([("raw-1".to_owned(), end)]));
         assert_eq!(found(&upto(156_141)), [&gaps[1..], &always].concat());
-        assert_eq!(found(&upto(156_140)), [&gaps[..], &always].concat(), "a dirty range should have no gaps");
+        assert_eq!(found(&upto(156_140)), [&gaps[..], &always].concat(), "a gap in the dirty range should be a fault");
     }
 
     #[test]

@@ -12,7 +12,8 @@ use super::tools::Output;
 /// Runs kcat with these arguments and this stdin.
 ///
 /// # Errors
-/// The `timeout` command that wraps kcat cannot be run. A missing or failing kcat shows in [`Output::status`] instead.
+/// The `timeout` command, which starts kcat, cannot be run. If kcat itself is missing or fails, that is reported in
+/// [`Output::status`] instead.
 pub fn kcat(address: &str, args: &[&str], input: &[u8]) -> Result<Output> {
     let args = [&["-b", address], args].concat();
     run(OsStr::new("kcat"), &args, input).context("kcat cannot be run: `cargo x setup` installs it")

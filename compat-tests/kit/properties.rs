@@ -40,8 +40,8 @@ pub struct Layout {
 pub struct ExtraListener {
     name: &'static str,
     protocol: &'static str,
-    /// The listener's port. In a cluster, only the first node uses this port, and the others get free ports. If it is
-    /// 0, the first node gets a free port too.
+    /// The listener's port. In a cluster, only the first node uses this port, and the others get free ports. If `port`
+    /// is 0, the first node gets a free port too.
     pub port: u16,
 }
 

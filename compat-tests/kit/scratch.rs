@@ -29,7 +29,7 @@ impl Scratch {
         &self.path
     }
 
-    /// Keeps the directory when this value is dropped, for debugging.
+    /// Keeps the directory for debugging: dropping this value no longer deletes it.
     pub fn keep(&self) {
         self.keep.store(true, Ordering::Relaxed);
     }

@@ -223,7 +223,7 @@ pub fn delete(connection: &mut Connection, topic: &str) -> Result<()> {
 /// Returns a new producer id and epoch.
 ///
 /// # Errors
-/// The broker still rejects the request at the time limit.
+/// The broker keeps rejecting the request until the timeout expires.
 pub fn producer_id(connection: &mut Connection) -> Result<(i64, i16)> {
     let since = Stopwatch::start();
     loop {

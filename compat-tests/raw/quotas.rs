@@ -16,8 +16,8 @@ use crate::kit::{Stopwatch, stopwatch};
 pub const QUOTA: u32 = 1_000_000;
 /// Record bytes per request. Small relative to the quota, so that a single request barely affects the measured rate.
 pub const BATCH: usize = 20_000;
-/// Position of the client id in a frame. Frames are encoded with the id `judge`, which is then overwritten in place, so
-/// client ids must be five bytes long.
+/// Position of the client id in a frame. Frames are encoded with the client id `judge`. Another client id overwrites
+/// those bytes in place, so it must also be five bytes long.
 pub const CLIENT_ID: Range<usize> = 14..19;
 
 /// Sets a client's produce and fetch quotas to [`QUOTA`].

@@ -57,9 +57,9 @@ impl Value {
         }
     }
 
-    /// Returns one line for each leaf, in the format that the differential tests use for responses:
-    /// `topics[0].partitions[1].errorcode: 3`. Names are in lower case without underscores, since Java and Rust spell
-    /// them differently.
+    /// Returns one line for each scalar value or empty array, in the format that the differential tests use for
+    /// responses: `topics[0].partitions[1].errorcode: 3`. Names are in lower case without underscores, since Java and
+    /// Rust spell them differently.
     pub fn lines(&self) -> Vec<String> {
         let mut lines = Vec::new();
         self.walk("", &mut lines);

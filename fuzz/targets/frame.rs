@@ -20,7 +20,7 @@ use wire::{ApiRequestHandler, Context, Handle, HandlerResponse, Header, ServeRes
 mod apis;
 
 mod node {
-    /// Accepts every request without a response: only decoding is fuzzed.
+    /// Accepts every request and never responds: only decoding is fuzzed.
     pub struct Node;
 }
 

@@ -5,7 +5,7 @@ use anyhow::{Result, bail};
 
 use crate::{paths, shell};
 
-/// The oldest version that builds the Go programs of `compat-tests`, as in their `go.mod` files.
+/// The oldest Go version that can build the Go programs in `compat-tests`. Their `go.mod` files require it.
 const OLDEST: (u32, u32) = (1, 26);
 
 /// The version to download. It comes from the Go module proxy, where `go` itself gets its toolchains.

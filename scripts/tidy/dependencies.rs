@@ -1,5 +1,5 @@
-//! The permitted dependencies between the crates of this workspace, and the crates that pure (I/O-free) crates must not
-//! depend on.
+//! Checks the dependencies of this workspace's crates. A crate may depend only on the workspace crates listed for it. A
+//! pure (I/O-free) crate must not depend on external crates with side effects.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -8,7 +8,7 @@ use crate::{paths, shell};
 /// The maximum number of lines in a Rust file.
 const LONGEST: usize = 700;
 
-/// Machine-specific paths and markers of unfinished work. Each string is split in two, so that the check does not find
+/// Markers of unfinished work, and machine-specific paths. Each string is split in two, so that the check does not find
 /// it in this file.
 const STRAY: &[&str] = &[
     concat!("TO", "DO"),

@@ -293,8 +293,8 @@ impl AlterLogDirsTask {
             Some(Err(error)) => return self.failed(node, &error),
             None => return NextStep::Stop,
         };
-        // Wake DeleteRecords requests. They wait for the future replica's log start offset to advance too, and the copy
-        // step may have advanced it.
+        // The copy step may have advanced the future replica's log start offset. Wake the DeleteRecords requests, which
+        // wait for that offset as well as for those of the other replicas.
         self.partition.delayed_deletes.wake();
         match copied {
             CopyStep::Copied(bytes) => {
@@ -383,7 +383,8 @@ impl AlterLogDirsTask {
     fn failed(&self, node: &Node, error: &CopyError) -> NextStep {
         let partition = &self.partition;
         match error {
-            // Go on to cancel the move below. Retries would fail on the same damaged batch, and hold up other moves.
+            // Do not retry: every retry would fail on the same damaged batch and delay other moves. The code after
+            // this `match` cancels the move.
             CopyError::Rejected(AppendError::Batch(_)) => {}
             CopyError::Rejected(error) => {
                 warn!(partition = %partition.id, %error, "copying to the future replica failed; retrying");

@@ -1,4 +1,5 @@
-//! The broker's APIs and their versions: each row generates an ApiVersions entry and the dispatch to its handler.
+//! The broker's APIs and their versions. Each row of the table generates the API's entry in the ApiVersions response,
+//! and the code that calls the API's handler.
 
 use std::sync::LazyLock;
 

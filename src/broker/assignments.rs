@@ -1,5 +1,5 @@
-//! Reports the log directories of replicas to the controller (AssignReplicasToDirs), so that it knows which replicas
-//! are offline when a directory fails (KIP-858, `AssignmentsManager`).
+//! Reports the log directories of replicas to the controller (AssignReplicasToDirs). When a directory fails, the
+//! controller then knows which replicas are offline (KIP-858, `AssignmentsManager`).
 
 use indexmap::IndexMap;
 use kafka_protocol::messages::assign_replicas_to_dirs_request::{DirectoryData, PartitionData, TopicData};

@@ -15,8 +15,8 @@ use crate::node::Node;
 use crate::text::{text, topic_name};
 
 /// The CreateTopics entry for `name`. An internal topic has its own partition count, replication factor and
-/// configuration. Other topics get this broker's `num.partitions` and `default.replication.factor`. If one of these is
-/// not set explicitly, the controller's value applies (KIP-1211).
+/// configuration. Other topics get this broker's `num.partitions` and `default.replication.factor`. If the broker does
+/// not set one of these two explicitly, the controller's value applies (KIP-1211).
 fn creatable_topic(config: &NodeConfig, name: &TopicName) -> CreatableTopic {
     let (partitions, replication_factor, configs): (i32, i16, Vec<(&str, String)>) = match name.as_str() {
         "__consumer_offsets" => (
@@ -58,7 +58,7 @@ fn creatable_topic(config: &NodeConfig, name: &TopicName) -> CreatableTopic {
 
 /// Creates topics in one request to the controller, so that the controller's limit on new partitions applies to their
 /// total. Waits until the topics appear in this broker's metadata, and returns the error of each topic that could not
-/// be created. With a `client`, the new partitions count against its `controller_mutation_rate` quota.
+/// be created. If `client` is given, the new partitions count against that client's `controller_mutation_rate` quota.
 pub async fn auto_create(node: &Node, names: &[TopicName], client: Option<&Context>) -> BTreeMap<TopicName, ErrorCode> {
     if names.is_empty() {
         return BTreeMap::new();

@@ -3,10 +3,10 @@
 //!
 //! If no client has a quota, a request costs one atomic read here.
 //!
-//! `request_percentage` is a share of the time of one thread, as in Kafka. Ottla has no request threads, so it measures
+//! As in Kafka, `request_percentage` is a percentage of one thread's time. Ottla has no request threads, so it measures
 //! the time spent polling a request's futures. This covers decoding, handling and encoding. It excludes sending the
-//! response, and waiting for records, replicas or the controller. The time is recorded when the request completes, so
-//! it can throttle only later responses.
+//! response, and waiting for records, replicas or the controller. A request's time is recorded when the request
+//! completes, so it counts only towards the throttle time of later responses.
 
 mod request_time;
 
@@ -131,7 +131,7 @@ impl QuotaManagers {
     }
 
     /// Charges a fetch response to the consumer's quota. If the consumer must be throttled, undoes the charge and
-    /// returns the throttle time. The caller must then not send the records.
+    /// returns the throttle time. In that case the caller must not send the records.
     pub fn record_fetch(&self, context: &Context, bytes: usize) -> Option<Duration> {
         let bytes_delay = self.fetch.record(context, bytes as f64);
         let time = bytes_delay.max(self.request_throttle(context));

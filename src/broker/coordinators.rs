@@ -1,11 +1,11 @@
 //! Coordinators: state machines that store their records in the partitions of an internal topic
-//! (`GroupCoordinatorService`, `CoordinatorRuntime`). This broker runs a coordinator for each partition of the topic
+//! (`GroupCoordinatorService`, `CoordinatorRuntime`). This broker runs one coordinator for each of those partitions
 //! that it leads.
 //!
 //! To add a kind of coordinator, implement [`CoordinatorShard`] for its state machine. [`Coordinators::on_metadata`]
-//! starts and stops coordinators as this broker gains and loses the leadership of their partitions;
-//! [`Coordinators::of`] returns the one that is responsible for a group or transactional id, and [`Coordinator::send`]
-//! sends it a request.
+//! starts and stops coordinators as this broker gains and loses the leadership of their partitions.
+//! [`Coordinators::of`] returns the coordinator that is responsible for a group or transactional id, and
+//! [`Coordinator::send`] sends it a request.
 
 mod backlog;
 mod coordinator;
@@ -57,7 +57,8 @@ pub struct Runtime<M: CoordinatorShard> {
     /// Creates the state machine for a partition.
     make: Box<dyn Fn() -> M + Send + Sync>,
     config: RuntimeConfig,
-    /// Limits concurrent loads to one per CPU. Further concurrent loads would need more buffers and be no faster.
+    /// Limits concurrent loads to one per CPU. Loading more partitions at once would need more buffers and would not be
+    /// faster.
     loads: Semaphore,
     /// The services passed to [`CoordinatorShard::run_command`].
     services: Arc<M::Services>,
@@ -195,7 +196,8 @@ async fn run<M: CoordinatorShard>(
 /// Waits for the reply of a coordinator.
 ///
 /// # Errors
-/// NOT_COORDINATOR, COORDINATOR_LOAD_IN_PROGRESS, or COORDINATOR_NOT_AVAILABLE if the coordinator cannot write.
+/// NOT_COORDINATOR if this broker is not the coordinator, COORDINATOR_LOAD_IN_PROGRESS if the coordinator is still
+/// loading, and COORDINATOR_NOT_AVAILABLE if it cannot write.
 pub async fn coordinator_result<M: CoordinatorShard>(
     reply: Result<PendingReply<M>, ErrorCode>,
 ) -> CoordinatorResult<M> {
@@ -224,7 +226,7 @@ fn partition_of(name: &str, count: usize) -> PartitionIndex {
         false => name.encode_utf16().fold(0, add),
     };
     let count = i32::try_from(count).unwrap_or(i32::MAX).max(1);
-    // Map `i32::MIN`, whose absolute value overflows, to 0, as Kafka's `Utils.abs` does.
+    // The absolute value of `i32::MIN` overflows, so use 0 for it, as Kafka's `Utils.abs` does.
     PartitionIndex(hash.checked_abs().unwrap_or(0) % count)
 }
 

@@ -1,8 +1,8 @@
-//! A purgatory for fetches that wait for `fetch.min.bytes` (`DelayedFetch`). A fetch is parked on each of its
-//! partitions only once, and never polls them.
+//! A purgatory for fetches that wait for `fetch.min.bytes` (`DelayedFetch`). A fetch is parked (registered as a waiter)
+//! once on each of its partitions. It does not poll the partitions while it waits.
 //!
-//! An append adds its bytes to each fetch that is parked on its partition, and wakes only the fetches that now have
-//! enough bytes. The cost of an append therefore does not depend on the number of partitions in a fetch.
+//! An append to a partition counts the new bytes towards each fetch that is parked there. It wakes only the fetches
+//! that now have enough bytes. The cost of an append therefore does not depend on the number of partitions in a fetch.
 
 mod limit;
 #[cfg(test)]
@@ -59,10 +59,11 @@ pub struct DelayedFetch {
     woken: Notify,
 }
 
-/// The state of one partition of a fetch at its last read or append.
+/// A fetch's state for one partition. It is updated when the fetch reads the partition, and when new records are
+/// counted.
 #[derive(Debug, Default)]
 struct DelayedPartition {
-    /// The bytes of records below this offset have been counted.
+    /// Records below this offset have already been counted towards `min_bytes`.
     counted: AtomicI64,
     /// Number of bytes that the partition may still add to the response.
     room: AtomicU32,
@@ -87,7 +88,7 @@ impl DelayedFetch {
         Arc::new(Self { isolation, missing: AtomicI64::new(0), partitions, woken: Notify::new() })
     }
 
-    /// Starts a read of the partitions: records that are appended meanwhile wake the fetch.
+    /// Marks the start of a read. Any records that are appended during the read wake the fetch.
     pub fn begin(&self) {
         self.missing.store(0, Ordering::Relaxed);
         // This fence pairs with the fence in `DelayedFetches::each`. Either a concurrent append sees that `missing` is
@@ -105,7 +106,8 @@ impl DelayedFetch {
         }
     }
 
-    /// Ends the read: the fetch is woken when its partitions have received `bytes` more bytes.
+    /// Marks the end of a read that was `bytes` short of `min_bytes`. The fetch is woken once its partitions have
+    /// received that many more bytes.
     pub fn set_missing(&self, bytes: usize) {
         self.missing.store(i64::try_from(bytes).unwrap_or(i64::MAX), Ordering::Release);
     }

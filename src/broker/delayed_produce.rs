@@ -1,4 +1,5 @@
-//! Appends with acks=all that wait for the ISR (`DelayedProduce`): those of Produce requests, and transaction markers.
+//! Waits for the ISR to replicate appends (`DelayedProduce`). Used for Produce requests with acks=all, and for
+//! transaction markers.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,7 +19,7 @@ pub struct DelayedProduce<P> {
 }
 
 impl<P> DelayedProduce<P> {
-    /// Creates the pending state for an append to `partition` that is not acknowledged yet.
+    /// Tracks an append that the leader has written to `partition`, but has not acknowledged yet.
     pub fn new(at: P, partition: Arc<Partition>, append: &LeaderAppend) -> Self {
         let end_offset = append.appended.last_offset.plus(1);
         Self { at, partition, end_offset, leader_term: append.leader_term }

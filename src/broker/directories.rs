@@ -1,4 +1,4 @@
-//! The log directories of a node: formats and opens them, and opens the metadata log in one of them.
+//! Formats and opens the log directories of a node, and opens its metadata log.
 
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
@@ -222,7 +222,7 @@ pub fn cordoned(config: &NodeConfig) -> Vec<PathBuf> {
     config.cordoned_log_dirs.iter().filter_map(|dir| absolute(dir).ok()).collect()
 }
 
-/// Returns the absolute path of a directory: the form used internally and shown by tools.
+/// Returns the absolute path of a directory. The node uses absolute paths internally, and tools display them.
 fn absolute(dir: &str) -> anyhow::Result<PathBuf> {
     host::fs::absolute(Path::new(dir)).with_context(|| format!("log directory {dir:?}"))
 }

@@ -158,12 +158,13 @@ impl LeaderFetcher {
         }
     }
 
-    /// Handles a failed append or truncation in `epoch`: the partition backs off, or is no longer fetched.
+    /// Handles a failed append or truncation in `epoch`. Depending on the error, the fetcher either retries the
+    /// partition after a backoff or stops fetching it.
     fn failed(&self, node: &Node, partition: &Partition, epoch: LeaderEpoch, error: &FollowerError) {
         let key = (partition.topic_id, partition.id.partition);
         match error {
-            // Stop fetching in the stale epoch. The metadata publisher adds the partition to the new leader's fetcher,
-            // if it has not done so already.
+            // The leader epoch has changed, so stop fetching in the old one. The metadata publisher adds the partition
+            // to the new leader's fetcher, or has already added it.
             FollowerError::StaleEpoch => {
                 self.fetcher.lock().remove_in_epoch(key, epoch);
             }

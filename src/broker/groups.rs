@@ -122,8 +122,8 @@ impl Node {
             && self.published().image.feature("group.version") >= 1
     }
 
-    /// Sends a request to the coordinator of a group. Requests are processed in call order. A reply may be delayed, for
-    /// example until the request's records are committed.
+    /// Sends a request to the coordinator of a group. Requests are processed in the order in which they are sent. A
+    /// reply may be delayed, for example until the request's records are committed.
     pub fn send_to_group(&self, group: &str, request: Request) -> PendingGroupReply {
         self.groups.shards.of(group)?.send(request)
     }
@@ -168,7 +168,7 @@ fn deleted_topics(before: &Image, image: &Image, delta: &Delta) -> Vec<(TopicNam
 }
 
 /// Returns the assignor name for an entry of `group.consumer.assignors`. The entry may be a Java class name. Returns
-/// `None` for an unrecognized assignor, but the validation of the configuration has already rejected those.
+/// `None` for an unknown assignor. That should not happen, because config validation rejects unknown assignors.
 fn assignor(configured: &str) -> Option<String> {
     Assignor::configured(configured).map(|assignor| assignor.name().to_owned())
 }

@@ -11,7 +11,7 @@ use tracing::warn;
 use crate::listeners;
 use crate::node::Node;
 
-/// Interval between checks for due tasks; each task also has its own interval.
+/// How often to check whether a task is due. Each task has its own interval between runs.
 const TICK: Duration = Duration::from_millis(500);
 
 /// The periodic tasks of a node.

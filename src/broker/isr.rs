@@ -67,8 +67,8 @@ impl Node {
         match partition.on_follower_fetch(fetch, request_epoch) {
             Ok(Some(change)) => self.isr_changes.add(partition, change),
             Ok(None) => {}
-            // The follower is not a known replica. Do not return UNKNOWN_LEADER_EPOCH, which implies that this leader's
-            // metadata is stale. The request has no epoch, so the stale metadata may just as well be the follower's.
+            // The follower is not a known replica, so either this leader or the follower has stale metadata. The
+            // request has no epoch to show which. Do not return UNKNOWN_LEADER_EPOCH, which blames the leader.
             Err(ErrorCode::UnknownLeaderEpoch) if request_epoch == -1 => return Err(ErrorCode::NotLeaderOrFollower),
             Err(error) => return Err(error),
         }

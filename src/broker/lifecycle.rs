@@ -29,11 +29,11 @@ use wire::broker_heartbeat::BrokerHeartbeatRequest;
 use crate::node::Node;
 use crate::text::{text, text_or_null};
 
-/// Delay before the next heartbeat after a heartbeat fails. Also applies while the broker waits to be unfenced or to
-/// shut down.
+/// The shorter heartbeat interval. It applies after a failed heartbeat, and while the broker is waiting to be unfenced
+/// or to shut down.
 const RETRY_INTERVAL: Duration = Duration::from_millis(20);
-/// How long to wait for the controller. After this time, a controlled shutdown that gets no response is abandoned, and
-/// a broker that is still unregistered logs a warning.
+/// How long to wait for the controller. The broker abandons a controlled shutdown if it gets no response for this long.
+/// It also logs a warning if its registration takes this long.
 const UNRESPONSIVE_AFTER: Duration = Duration::from_secs(3);
 /// Time limit of a controlled shutdown.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(60);
@@ -275,8 +275,8 @@ impl Node {
                 Ok(response) => {
                     match ErrorCode::from_code(response.error_code).unwrap_or(ErrorCode::UnknownServerError) {
                         ErrorCode::None => break BrokerEpoch(response.broker_epoch),
-                        // Both errors are temporary, so retry: this broker's previous incarnation will soon be fenced,
-                        // or another controller will take over.
+                        // Retry, because both errors are temporary. A duplicate registration ends when this broker's
+                        // previous incarnation is fenced. NOT_CONTROLLER ends when another controller takes over.
                         error @ (ErrorCode::DuplicateBrokerRegistration | ErrorCode::NotController) => {
                             error.name().to_owned()
                         }
@@ -303,13 +303,14 @@ impl Node {
             .context("timed out waiting for this broker's registration in the metadata log")?;
         let image = metadata::Image::clone(&applied.image);
         self.publish(crate::node::Published { image, offset: applied.end.0 - 1 });
-        // Load the quotas that were set while this broker was not running: the publisher applies only later changes.
+        // Load the quotas that were set while this broker was not running. The metadata publisher applies only
+        // later changes.
         self.quotas.update(&applied.image);
         info!(epoch = epoch.0, "registered with the controller");
         Ok(())
     }
 
-    /// Returns the part of a heartbeat that describes this broker: all but `want_fence` and `want_shut_down`.
+    /// Builds a heartbeat that describes this broker. The caller sets `want_fence` and `want_shut_down`.
     fn heartbeat_report(&self) -> BrokerHeartbeatRequest {
         let published = self.published();
         // Send `cordoned_log_dirs` only if `metadata.version` guarantees that the controllers understand the field.

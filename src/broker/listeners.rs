@@ -67,9 +67,9 @@ async fn bind_all(
     Ok(BoundListeners::bind(&specs, options, limits)?)
 }
 
-/// Chooses among a host's addresses as Java does. IPv4 is preferred, so that clients which resolve the same name
-/// reach the listener. A wildcard address becomes the IPv6 wildcard if IPv6 is available, to accept both IPv4 and IPv6
-/// connections.
+/// Chooses which of a host's addresses to bind, as Java does. Java clients prefer IPv4 when they resolve the host name,
+/// so this function prefers it too. A wildcard address becomes the IPv6 wildcard if IPv6 is available, to accept both
+/// IPv4 and IPv6 connections.
 fn java_address(addresses: &[SocketAddr]) -> Option<SocketAddr> {
     let address = host::net::preferred(addresses)?;
     let dual_stack = address.ip().is_unspecified() && host::net::has_ipv6();
@@ -106,8 +106,8 @@ pub async fn limits(config: &NodeConfig, image: &Image) -> Limits {
     }
 }
 
-/// Returns the limit configured as `key`, by listener name; unlimited listeners are omitted. A listener without its own
-/// setting uses the broker-wide value (`ListenerConnectionQuota`).
+/// Maps each listener's name to its value of the setting `key`. Listeners with no limit are omitted. A listener without
+/// its own setting uses the broker-wide value (`ListenerConnectionQuota`).
 fn by_listener(config: &NodeConfig, key: &str) -> BTreeMap<String, u32> {
     let listeners = config.listeners.broker().chain(config.listeners.controller());
     let limits = listeners.filter_map(|listener| {

@@ -53,7 +53,7 @@ pub struct Node {
     image: ArcSwap<Published>,
     /// The partitions with a replica on this broker.
     pub partitions: Partitions,
-    /// The brokers of the cluster: leaders need to know which ones are alive.
+    /// The brokers of the cluster. Partition leaders use this to find out which brokers are alive.
     pub brokers: Arc<Brokers>,
     /// The fetchers for partitions that this broker follows.
     pub fetchers: Fetchers,
@@ -92,8 +92,8 @@ pub struct Node {
     /// Tasks whose failure stops the node.
     pub tasks: Essential,
     admission: Admission,
-    /// Limits the total size of the large forwarded requests in flight. This limit is separate from `admission`, so
-    /// that requests waiting for the controller do not hold up other requests.
+    /// Limits the total size of the large requests that are being forwarded to the controller. `admission` limits the
+    /// other large requests. The limits are separate, so that waiting for the controller does not delay other requests.
     forwarding_admission: Admission,
     /// The TLS configurations of this node's listeners; set at startup.
     pub listener_tls: OnceLock<Vec<ServerTls>>,
@@ -134,7 +134,8 @@ impl ApiRequestHandler for Node {
         admission.run(api, entries, work).await
     }
 
-    /// Lets follower fetches skip the admission queue for large requests, because every acks=all write waits for them.
+    /// Returns true for a large follower fetch. Such a fetch skips the queue in which large requests wait for
+    /// admission, because every acks=all write waits for the followers.
     fn is_urgent(&self, context: &Context, entries: usize) -> bool {
         // Do not exempt a request with more entries than this: it would occupy a network thread for too long.
         const MAX_ENTRIES: usize = 10_000;
@@ -333,8 +334,9 @@ impl Node {
         self.led_partition(self.topic_id(topic).ok_or(ErrorCode::UnknownTopicOrPartition)?, index)
     }
 
-    /// Handles an error of a partition's log, and returns the error for clients. A failed disk takes the log directory
-    /// offline. Damaged records affect this partition only (`ReplicaManager.readFromLog`).
+    /// Handles an error from a partition's log, and returns the error code for the client. If the disk has failed, the
+    /// log directory goes offline. If records are damaged, only this partition is affected
+    /// (`ReplicaManager.readFromLog`).
     pub fn storage_failed(&self, partition: &TopicPartition, error: &StorageError) -> ErrorCode {
         if let StorageError::Closed = error {
             return ErrorCode::NotLeaderOrFollower;

@@ -26,7 +26,7 @@ use crate::brokers::Brokers;
 use crate::delayed_fetch::DelayedFetches;
 use crate::watchers::Watchers;
 
-/// A replica of a partition, its log and its role.
+/// This broker's replica of a partition. It holds the log and the role (leader or follower).
 ///
 /// The replica starts as a follower. The metadata publisher calls [`Partition::become_leader`] or
 /// [`Partition::become_follower`] for each change of the partition. On a leader, produce requests and coordinators call
@@ -70,9 +70,9 @@ pub struct Partition {
 enum Role {
     Leader {
         leader: Mutex<Leader>,
-        /// Identifies one uninterrupted period in which this broker leads the partition (not a Raft term). Re-electing
-        /// the current leader bumps the leader epoch, but does not start a new term. Within one term the log is never
-        /// truncated.
+        /// Identifies one uninterrupted period in which this broker leads the partition. It is unrelated to Raft's
+        /// terms. Re-electing the current leader bumps the leader epoch, but does not start a new term. Within one term
+        /// the log is never truncated.
         leader_term: u64,
     },
     Follower {
@@ -168,7 +168,7 @@ impl Partition {
         // directory may replace the log, and the new log would miss the update.
         self.apply_effects(&self.log(), &effects);
         drop(role);
-        // Wake DeleteRecords requests: they may be waiting for a broker that has just been removed from the replicas.
+        // Wake DeleteRecords requests: they may be waiting for a replica that has just been removed from the partition.
         self.delayed_deletes.wake();
         Ok(())
     }
@@ -247,8 +247,8 @@ impl Partition {
         self.decide(decide).unwrap_or(Err(ErrorCode::NotLeaderOrFollower))
     }
 
-    /// Reacts to brokers that were fenced, unfenced or registered again: fenced ones no longer hold back the high
-    /// watermark.
+    /// Recomputes the high watermark after brokers were fenced, unfenced or registered again. The high watermark no
+    /// longer waits for a follower outside the ISR once its broker is fenced.
     pub fn on_brokers_changed(&self) {
         let _ = self.decide(|leader, now| Ok(leader.on_brokers_changed(now, &*self.brokers)));
         self.delayed_deletes.wake();
@@ -286,8 +286,8 @@ impl Partition {
         let _ = self.decide(|leader, now| Ok(leader.on_config(isr_config, now, &*self.brokers)));
     }
 
-    /// Compares the leader epoch `claimed` by a client with the current one; -1 means that the client did not send one
-    /// (KIP-320).
+    /// Compares `claimed`, the leader epoch in a request, with the current leader epoch (KIP-320). A value of -1 means
+    /// that the client sent no epoch.
     ///
     /// # Errors
     /// FENCED_LEADER_EPOCH for an older epoch, UNKNOWN_LEADER_EPOCH for a newer one.

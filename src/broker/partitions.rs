@@ -44,7 +44,7 @@ impl Partitions {
         !self.unopened.lock().is_empty()
     }
 
-    /// Removes a partition and makes it a follower, which wakes its parked requests.
+    /// Removes a partition. Also makes its replica a follower, which wakes the requests that are waiting on it.
     pub fn remove(&self, topic: TopicId, partition: PartitionIndex) -> Option<Arc<Partition>> {
         let removed = self.hosted.write().remove(&(topic, partition));
         if let Some(partition) = &removed {

@@ -10,7 +10,7 @@ use tokio::sync::Notify;
 
 use crate::node::Node;
 
-/// The number of unused ids at which the next block is requested: a tenth of a block.
+/// The next block is requested when only this many ids are left (a tenth of a block).
 const PREFETCH_AT: i64 = 100;
 /// The maximum wait for a block, measured from the start of its allocation. All InitProducerId requests that
 /// wait for the same block share this deadline.

@@ -116,8 +116,9 @@ impl FetchResult {
 }
 
 impl Node {
-    /// Reads the partitions, waiting up to `max_wait_ms` for `min_bytes`. If the follower has opened a new fetch
-    /// session (`is_replaced`), it will ignore this response, so the wait ends with an empty result.
+    /// Reads the partitions, waiting up to `max_wait_ms` for `min_bytes`. `is_replaced` returns true if the fetch is
+    /// from a follower that has since opened a new fetch session. Such a follower will ignore this response, so the
+    /// wait ends with an empty result.
     pub async fn read_when_ready(
         &self,
         requested: &[FetchPartition],
@@ -134,7 +135,8 @@ impl Node {
             }
         }
         let read = || {
-            // The fetch must be parked on its partitions before this read, so that no append goes unnoticed.
+            // The fetch must already be parked on its partitions, so that appends wake it. Otherwise it could miss an
+            // append that happens during this read.
             delayed.begin();
             let result = self.read(requested, params, Some(&delayed));
             if result.is_enough(params) {
@@ -174,8 +176,8 @@ impl Node {
                 result.throttled += bytes;
             }
             let is_redirected = data.preferred_read_replica != NodeId::NONE;
-            // Respond at once if the read ended at a segment boundary: waiting would add no records
-            // (`DelayedFetch.tryComplete`, case F).
+            // Respond at once if the read stopped at the end of a segment and the next segment has more records. A read
+            // never spans segments, so waiting would add no records (`DelayedFetch.tryComplete`, case F).
             let ends_segment = data.records.as_ref().is_some_and(|FileSlice(slice)| slice.ends_at_roll);
             result.urgent |= data.error.is_some() || data.diverging.is_some() || is_redirected || ends_segment;
             result.partitions.push(data);

@@ -43,7 +43,8 @@ pub struct ReplicaSelector<'a> {
 }
 
 impl Node {
-    /// The rack to serve a consumer from, given its `client.rack`; `None` if it must read from the leader.
+    /// Returns the consumer's rack and listener, or `None` if the consumer must read from the leader. `rack` is the
+    /// consumer's `client.rack`.
     pub fn client_rack(&self, context: &Context, rack: &str) -> Option<Arc<ClientRack>> {
         let by_rack = self.config().replication.selector_class.as_deref() == Some(BY_RACK);
         let may_select = !rack.is_empty() && context.reads_from_followers();
@@ -51,8 +52,8 @@ impl Node {
             .then(|| Arc::new(ClientRack { rack: rack.to_owned(), listener: context.session().listener.clone() }))
     }
 
-    /// Makes the selector for a consumer: candidates are the unfenced brokers with an endpoint for the listener that
-    /// the consumer uses.
+    /// Creates the selector for a consumer. A broker is a candidate if it is unfenced and has an endpoint for the
+    /// consumer's listener.
     pub fn replica_selector<'a>(&self, client_rack: &'a ClientRack) -> ReplicaSelector<'a> {
         let published = self.published();
         let reachable = published.image.brokers.iter().filter(|(_, broker)| {

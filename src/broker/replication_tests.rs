@@ -69,14 +69,14 @@ pub(crate) fn quorum(running: &Running) -> &Quorum {
     }
 }
 
-/// Submits an event to a node's controller, and waits until the same node's broker has applied the decision.
+/// Submits an event to a node's controller, and waits until that node's broker has applied the resulting records.
 async fn decide(running: &Running, event: Event) -> Reply {
     let reply = quorum(running).submit(event).await.unwrap();
     until_metadata_applied(running).await;
     reply
 }
 
-/// Waits until a broker has applied the decisions of its own controller.
+/// Waits until a node's broker has caught up with the metadata of that node's controller.
 async fn until_metadata_applied(running: &Running) {
     let decided = quorum(running).watch().borrow().end;
     node(running).controllers.until_published(|end| end >= decided).await;

@@ -76,8 +76,8 @@ impl TransactionCoordinators {
 }
 
 impl Node {
-    /// Sends a request to the coordinator of a transactional id. Requests are processed in the order of the calls; their
-    /// replies may have to wait until a write to `__transaction_state` is replicated.
+    /// Sends a request to the coordinator of a transactional id. Requests are processed in the order in which they are
+    /// sent. A reply may have to wait until a write to `__transaction_state` is replicated.
     pub fn send_to_transaction(&self, id: &str, request: Request) -> PendingTransactionReply {
         if id.is_empty() {
             return Err(ErrorCode::InvalidRequest);

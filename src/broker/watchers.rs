@@ -44,7 +44,8 @@ impl Watchers {
         Self::wake_each(&[self]);
     }
 
-    /// Wakes all waiters of several lists. Every log append calls this, so empty lists are skipped without locking.
+    /// Wakes all waiters in several lists. This runs on every log append and must be cheap, so it skips empty lists
+    /// without locking them.
     pub fn wake_each(lists: &[&Self]) {
         fence(Ordering::SeqCst);
         lists.iter().filter(|list| list.has_parked.load(Ordering::Relaxed)).for_each(|list| list.notify());
@@ -67,7 +68,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_wake_before_the_wait_is_not_lost() {
+    async fn a_notification_is_not_lost_if_it_arrives_before_the_waiter_waits() {
         let (watchers, waiter) = (Watchers::default(), Arc::new(Notify::new()));
         watchers.park(&waiter);
         watchers.wake();

@@ -1,5 +1,5 @@
-//! `ottla container`: runs a node as the images `apache/kafka` and `confluentinc/cp-kafka` do, configured by
-//! environment variables.
+//! `ottla container`: runs a node that is configured by environment variables, like the container images `apache/kafka`
+//! and `confluentinc/cp-kafka`.
 
 use std::path::Path;
 
@@ -62,7 +62,7 @@ pub fn container(args: &Container, overrides: &[String]) -> Result<(), Failure> 
 /// KAFKA_SSL_KEYSTORE_CREDENTIALS, which name files in [`SECRETS`].
 ///
 /// As in Kafka's images, these variables apply only if an advertised listener's name ends in `SSL`. The trust store
-/// variables also need `ssl.client.auth` to be `required` or `requested`.
+/// variables apply only if, in addition, `ssl.client.auth` is `required` or `requested`.
 fn add_key_stores(settings: &mut config::Settings) -> anyhow::Result<()> {
     let has = |key: &str, text: &str| settings.get(key).is_some_and(|value| value.contains(text));
     if !has("advertised.listeners", "SSL://") {

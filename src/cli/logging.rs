@@ -9,8 +9,8 @@ use tracing_subscriber::{Layer, fmt};
 
 use crate::args::LogFormat;
 
-/// The log levels used if RUST_LOG is unset, empty or invalid. Logging is off for the `openraft` crate, because it
-/// reports every message that fails to reach a voter. The `quorum` crate logs the relevant events instead.
+/// The log levels used if RUST_LOG is unset, empty or invalid. Logging is off for the `openraft` crate, which logs
+/// every Raft message that fails to reach a voter. The `quorum` crate logs the relevant events instead.
 const LEVELS: &str = "info,openraft=off";
 
 /// Installs the logger. RUST_LOG sets one level, or levels by crate such as `info,storage=debug`.

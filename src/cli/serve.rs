@@ -12,8 +12,8 @@ use tools::ProcessEnvironment;
 
 use crate::{Failure, jaas_file};
 
-/// How long startup may continue after SIGTERM or Ctrl-C. A node that finishes starting in this time shuts down
-/// cleanly. The wait must be limited, because startup never finishes while the controllers are down.
+/// How long startup may continue after SIGTERM or Ctrl-C. If startup finishes within this time, the node then shuts
+/// down cleanly. The wait must be limited, because startup never finishes while the controllers are down.
 const STARTUP_GRACE: Duration = Duration::from_secs(2);
 
 /// Reads the configuration and runs the node.

@@ -76,7 +76,8 @@ impl ReadHalf {
         }
     }
 
-    /// Returns true if the connection is open and has no unread data. The check may discard one unread byte.
+    /// Returns true if the connection is open and has no unread data. If the result is false, close the connection: the
+    /// check may have consumed a byte.
     pub(crate) fn is_quiet(&self) -> bool {
         match self {
             Self::Plaintext(half) => {

@@ -20,7 +20,7 @@ pub struct Connection {
     responses: ResponseReceiver,
     /// The host of the other node.
     host: String,
-    /// The credentials and the time for re-authentication; `None` if the session never expires.
+    /// The credentials, and the time when the next re-authentication is due; `None` if the session never expires.
     reauthentication: Option<(Login, Instant)>,
     /// The `client.id` in the request headers.
     client_id: String,

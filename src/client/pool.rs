@@ -76,7 +76,7 @@ impl Pool {
     }
 
     /// Takes an idle connection to `to` out of the pool. First drops all connections that have been idle for too long.
-    /// Also drops the node's connections that the peer has closed or that use an outdated address.
+    /// Also drops a connection to this node if the node has closed it or now has a different address.
     pub(crate) fn take(&self, to: &Address, now: Instant) -> Option<Connection> {
         let max_idle_ms = MAX_IDLE_TIME.as_secs() * 1_000;
         let mut idle = self.idle.lock();

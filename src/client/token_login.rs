@@ -59,8 +59,8 @@ impl TokenLogin {
         if let Some((token, _)) = self.cached() {
             return Ok(token);
         }
-        // Refresh in a separate task: the task continues even if the caller times out, so the next attempt finds the
-        // token.
+        // Refresh in a separate task, which keeps running if the caller times out. The task caches the token for the
+        // caller's next attempt.
         host::task::spawn(Arc::clone(self).refresh(guard)).await.map_err(io::Error::other)?
     }
 

@@ -15,7 +15,7 @@ const BOOTSTRAP: &str = "controller.quorum.bootstrap.servers";
 pub struct HostPort {
     /// A name or an IP address; IPv6 without brackets.
     pub host: String,
-    /// The port; a listener on port 0 gets any free one.
+    /// The port. For a listener, 0 means any free port.
     pub port: u16,
 }
 
@@ -91,8 +91,8 @@ pub fn metrics_listener(value: &str) -> Result<HostPort, ConfigError> {
     parsed.ok_or_else(|| ConfigError::Rule(format!("{METRICS_LISTENER}: {value} is neither HOST:PORT nor a port")))
 }
 
-/// Splits an address into host and port (`Utils.getHost`, `Utils.getPort`). Drops a leading `scheme://` and brackets
-/// around the host. The port is the digits after the last colon.
+/// Splits an address into host and port (`Utils.getHost`, `Utils.getPort`). Removes a leading `scheme://`, and any
+/// brackets around the host. The port follows the last colon and must consist of digits.
 fn split(address: &str) -> Option<(String, &str)> {
     let rest = address.rsplit_once("://").map_or(address, |(_, rest)| rest);
     let (host, port) = rest.rsplit_once(':')?;

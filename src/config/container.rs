@@ -18,9 +18,9 @@ const NOT_SETTINGS: &[&str] = &[
     "KAFKA_JMX_HOSTNAME",
 ];
 
-/// Parses `mounted`, the text of a `server.properties`, and applies the environment variables on top. `log_dir` is the
-/// default for `log.dirs`. If there are no settings at all, ignores `log_dir` and returns the single-node defaults of
-/// the `apache/kafka` image.
+/// Returns the settings from the container's `server.properties` and environment variables. `mounted` is the text of
+/// that file, and the variables override it. `log_dir` is the default for `log.dirs`. If there are no settings at all,
+/// this function ignores `log_dir` and returns the single-node defaults of the `apache/kafka` image.
 ///
 /// # Errors
 /// A value has an invalid escape, or `zookeeper.connect` points to another machine.

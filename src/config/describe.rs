@@ -184,8 +184,8 @@ fn entry(key: &'static Key, value: Option<String>, source: ConfigSource, synonym
     }
 }
 
-/// Describes the keys of a [`Scope`] (a resource type), in the order of Kafka's hash map. Internal keys are listed only
-/// if they are set, and come first.
+/// Describes the keys of a [`Scope`] (a resource type). They are in the same order as in Kafka, which iterates over a
+/// hash map. Internal keys are listed only if they are set, and come first.
 fn listed(
     scope: Scope,
     own: &Settings,
@@ -230,8 +230,8 @@ fn default_synonym(key: &Key) -> Option<Synonym> {
 }
 
 /// Returns all settings that can determine the broker key `name`, in order of precedence
-/// (`ConfigHelper.configSynonyms`). As in Kafka, the list starts at the first entry named exactly `name`; synonyms with
-/// higher precedence are dropped.
+/// (`ConfigHelper.configSynonyms`). As in Kafka, the list starts at the first setting of `name` itself. Settings of
+/// other keys that would come before it are left out.
 fn synonyms(node: &NodeConfig, name: &str, sensitive: bool) -> Vec<Synonym> {
     let names = broker_synonyms(name, true);
     let layers = &node.layers;
@@ -283,15 +283,15 @@ fn broker_entry(node: &NodeConfig, name: &str, value: Option<String>, all: bool)
     }
 }
 
-/// Describes this node: first the raw values of extra settings (e.g. unknown, internal or listener-prefixed keys),
-/// then every public broker key with its typed value.
+/// Describes this node. Settings that are not public broker keys (e.g. unknown, internal or listener-prefixed keys)
+/// come first, with their values as written. Every public broker key follows, with its parsed value.
 fn describe_broker(node: &NodeConfig) -> Vec<DescribedConfig> {
     let raw = node.settings();
     let is_public = |name: &str| keys(Scope::Broker).any(|key| key.name == name && !key.internal);
     let mut extra: Vec<(&str, Option<String>)> =
         raw.iter().filter(|(name, _)| !is_public(name)).map(|(n, v)| (n.as_str(), Some(v.clone()))).collect();
-    // Sort twice to reproduce Kafka's order. Kafka merges the settings in a Scala map and copies that into a Java map,
-    // so names in the same Java bucket keep their Scala order.
+    // Sort twice to reproduce Kafka's order. Kafka merges the settings in a Scala hash map, then copies them into a
+    // Java hash map. Names that share a bucket of the Java map stay in the order of the Scala map.
     order::scala_map(&mut extra, raw.len(), |(name, _)| name);
     order::java_map_copied(&mut extra, raw.len(), |(name, _)| name);
     let mut known: Vec<(&str, Option<String>)> = keys(Scope::Broker)
@@ -310,7 +310,8 @@ fn describe_broker_default(node: &NodeConfig) -> Vec<DescribedConfig> {
     set.into_iter().map(|(name, value)| broker_entry(node, name, Some(value.to_owned()), false)).collect()
 }
 
-/// Returns the typed configuration of a group: its overrides, else the broker's values, else the defaults.
+/// Returns the parsed configuration of a group. A key without an override takes the broker's value, or else its
+/// default.
 pub(crate) fn resolve_group(node: &NodeConfig, overrides: &Settings) -> Result<Resolved, ConfigError> {
     let mut raw = overrides.clone();
     for key in keys(Scope::Group) {

@@ -24,7 +24,8 @@ pub enum ConfigError {
     /// Any other validation failure, such as values that contradict each other.
     #[error("{0}")]
     Rule(String),
-    /// As [`Self::Rule`], but Kafka's message starts with "requirement failed:", from Scala's `require`.
+    /// Like [`Self::Rule`], but for checks that Kafka makes with Scala's `require`, which prefixes the message with
+    /// "requirement failed:".
     #[error("requirement failed: {0}")]
     Requirement(String),
     /// A properties file has an invalid `\u` escape.

@@ -123,7 +123,7 @@ static DYNAMIC_SECURITY: &[&str] = &[
 
 static CLUSTER_LEVEL_LISTENER: &[&str] = &["max.connections", "max.connection.creation.rate", "num.network.threads"];
 
-/// Validates one dynamic value by the type and validator of its key. Skips the check for unknown keys, and for
+/// Checks one dynamic value against its key's type and validator. Skips the check for unknown keys, and for
 /// read-only keys that have no listener prefix.
 pub(crate) fn check_dynamic_value(name: &str, value: &str) -> Result<(), ConfigError> {
     match listener_key(name).or_else(|| key(Scope::Broker, name).filter(|key| !key.is_read_only())) {
@@ -190,7 +190,8 @@ impl Resolved {
         self.of_listeners.get(&format!("listener.name.{}.{key}", listener.to_lowercase()))
     }
 
-    /// Returns the value as a Rust type. A test ensures that `sections.rs` asks for each key's declared type.
+    /// Returns the value as a `T`, which must match the key's declared type. A test checks this for every key that
+    /// `sections.rs` reads.
     pub(crate) fn get<T: FromValue>(&self, name: &'static str) -> Result<T, ConfigError> {
         T::from_value(self.value(name)).ok_or(ConfigError::Missing { key: name })
     }

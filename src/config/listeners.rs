@@ -43,8 +43,8 @@ impl Listeners {
 
     /// Returns the security protocol of a listener.
     pub fn protocol(&self, name: &str) -> SecurityProtocol {
-        // The fallback is never used for a configured listener: `Listeners::new` rejects a listener that has no
-        // protocol.
+        // `Listeners::new` rejects a listener that has no protocol, so the PLAINTEXT fallback applies only to names
+        // that are not configured.
         self.protocols.get(name).copied().unwrap_or(SecurityProtocol::Plaintext)
     }
 

@@ -72,7 +72,7 @@ pub struct NodeConfig {
     pub max_connections_per_ip_overrides: BTreeMap<String, i32>,
     /// Sockets, connections, request queue.
     pub socket: SocketConfig,
-    /// Message sizes and feature switches of the whole node.
+    /// General settings of the node, such as its rack and the maximum message size.
     pub server: ServerConfig,
     /// Defaults for new topics.
     pub topics: TopicsConfig,
@@ -142,7 +142,7 @@ impl NodeConfig {
         let own = broker.iter().map(|(name, value)| Dynamic { name, value, per_broker: true });
         let all: Vec<_> = defaults.chain(own).collect();
         let rejected = add_consistent(&mut layers, &all);
-        // Retry the rejected values once: some may depend on a value that was added after them.
+        // Retry the rejected configs once. A config may be valid only together with another one that was added later.
         ignored.extend(add_consistent(&mut layers, &rejected).iter().map(|it| it.name.to_owned()));
         Ok((Self::from_layers(layers, true)?, ignored))
     }
@@ -211,8 +211,8 @@ impl NodeConfig {
         self.own_listener_value(listener, key).or_else(|| self.value(key))
     }
 
-    /// Returns the typed value of `listener.name.LISTENER.KEY`, if it is set. `key` may have the prefix of a SASL
-    /// mechanism.
+    /// Returns the typed value of `listener.name.LISTENER.KEY`, if it is set. `key` may start with the name of a SASL
+    /// mechanism, as in `plain.sasl.jaas.config`.
     pub fn own_listener_value(&self, listener: &str, key: &str) -> Option<&Value> {
         self.resolved.of_listener(listener, key)
     }

@@ -217,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn only_sensitive_dynamic_configs_are_resolved_and_they_stay_hidden() {
+    fn only_sensitive_dynamic_configs_are_resolved_and_their_values_are_not_shown() {
         let mut file = crate::preset::single_node();
         file.insert("config.providers".to_owned(), "dir".to_owned());
         file.insert("config.providers.dir.class".to_owned(), format!("{PACKAGE}DirectoryConfigProvider"));

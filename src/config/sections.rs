@@ -43,7 +43,7 @@ sections! {
         expiry_check_interval_ms: i64 = "delegation.token.expiry.check.interval.ms",
     }
 
-    /// The node as a whole.
+    /// General settings of the node.
     ServerConfig {
         request_timeout_ms: i32 = "request.timeout.ms",
         message_max_bytes: i32 = "message.max.bytes",

@@ -1,5 +1,5 @@
-//! Config synonyms: broker keys that supply the defaults for topic and group keys (`ServerTopicConfigSynonyms`), and
-//! listener-prefixed keys.
+//! Config synonyms: the broker keys that supply the defaults for topic and group keys (`ServerTopicConfigSynonyms`).
+//! This module also resolves keys that have a listener prefix.
 
 use crate::{Key, Scope, key};
 
@@ -57,8 +57,8 @@ static GROUP: &[(&str, &str)] = &[
     ("streams.assignment.interval.ms", "group.streams.assignment.interval.ms"),
 ];
 
-/// Broker keys for the same value in different units, by priority. A topic inherits the first of these broker keys that
-/// is set.
+/// Each row lists broker keys that express the same setting in different units, highest priority first. A topic
+/// inherits its value from the first key in the row that is set.
 static FAMILIES: &[&[&str]] = &[
     &["log.roll.ms", "log.roll.hours"],
     &["log.roll.jitter.ms", "log.roll.jitter.hours"],

@@ -76,7 +76,7 @@ pub fn dynamic_only() -> impl Iterator<Item = &'static Key> {
     quotas::BROKER_DYNAMIC.iter()
 }
 
-/// Returns the key with this name. Broker keys include the [`dynamic_only`] keys.
+/// Returns the key with this name. For [`Scope::Broker`], the [`dynamic_only`] keys are searched too.
 pub fn key(scope: Scope, name: &str) -> Option<&'static Key> {
     static INDEX: LazyLock<BTreeMap<(Scope, &'static str), &'static Key>> = LazyLock::new(|| {
         [Scope::Broker, Scope::Topic, Scope::Group, Scope::ClientMetrics]

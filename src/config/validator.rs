@@ -34,7 +34,7 @@ pub enum Validator {
     QuorumVoters,
     /// `host:port` entries.
     BootstrapServers,
-    /// `*` or `partition:broker` entries.
+    /// Either `*`, or a list of `partition:broker` entries.
     ThrottledReplicas,
     /// `latest`, `earliest` or `by_duration:` with an ISO 8601 duration.
     OffsetReset,

@@ -82,8 +82,8 @@ pub fn table(changes: &[VisibleChange]) -> Markup {
 fn partitions(shown: &VisibleChange) -> Markup {
     let listed: Vec<_> = shown.partitions.iter().filter_map(|i| shown.change.listed.get(*i)).collect();
     let (first, others) = listed.split_at(listed.len().min(SHOWN));
-    // A large change lists only its first partitions. If any of those is hidden from the user, unlisted partitions may
-    // be hidden too, so do not reveal how many there are.
+    // For a large change, the history lists only the first partitions and counts the rest. Show that count only if the
+    // user may see every listed partition. Otherwise the count may include hidden partitions too.
     let all_listed_are_visible = shown.partitions.len() == shown.change.listed.len();
     let unlisted = if all_listed_are_visible { shown.change.partitions - listed.len() } else { 0 };
     html! {

@@ -11,7 +11,8 @@ use web::Request;
 use crate::layout::{self, Column, link};
 use crate::{Failure, activity, required};
 
-/// The timeout for fetching the first unread record of each partition. That record's age is shown as "Lag in time".
+/// The total time allowed for fetching the first unread record of every partition. The page shows each record's age as
+/// "Lag in time".
 const LAG_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub async fn list(request: &Request, mut cluster: Cluster) -> Result<Markup, Failure> {

@@ -77,7 +77,8 @@ fn summary(found: &SearchResult) -> String {
     format!("Showing {shown} of {searched} records searched, newest first; {rest}.")
 }
 
-/// Returns the URL of the next page. Paging needs a single partition: there is no order across partitions.
+/// Returns the URL of the next page. Paging works only when the search is limited to one partition, because records
+/// have no order across partitions.
 fn older(request: &Request, found: &SearchResult) -> Option<String> {
     request.parameter("partition")?;
     let last = found.continues_before.filter(|_| !found.is_complete)?.to_string();

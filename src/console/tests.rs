@@ -57,8 +57,8 @@ async fn send(console: &Console, path: &str, fields: &[(&str, &str)]) -> String 
     page
 }
 
-/// Writes records with these keys and values to a new topic. Their timestamps are an hour apart; the last one is the
-/// current time.
+/// Writes records with these keys and values to a new topic. The records' timestamps are an hour apart, and the last
+/// record has the current time.
 async fn write(cluster: &mut Cluster, topic: &'static str, records: &[(&str, &str)]) {
     write_batch(cluster, topic, records, BatchSettings::default()).await;
 }
@@ -191,8 +191,8 @@ async fn a_live_transaction_with_a_hidden_id_is_not_shown_as_hanging() {
     let (_dir, running, console) = start(&settings).await;
     let mut cluster = console.connect(None).await.ok().unwrap();
     begin_transaction(&mut cluster).await;
-    // Hide the transactional id from the console with an ACL that allows bob to describe it. Once the id has an ACL,
-    // `allow.everyone.if.no.acl.found` no longer applies to it, so all other users are denied.
+    // To hide the transactional id from the console, add an ACL for another user, bob. Once the id has an ACL,
+    // `allow.everyone.if.no.acl.found` no longer applies to it, so only bob may describe it.
     let fields = [("principal", "User:bob"), ("operation", "Describe"), ("resource", "transactional-id:payments")];
     assert!(send(&console, "/allow", &fields).await.contains("added"));
     let started = host::clock::monotonic();

@@ -12,7 +12,8 @@ use crate::{ApiError, Decision, Reply, batch_too_large};
 
 /// The maximum number of times that one DeleteAcls request compares a filter with an ACL.
 const MAX_COMPARISONS: usize = 20_000_000;
-/// A DeleteAcls reply lists an ACL once for each filter that matches it. This limits the total size of the repeats.
+/// The maximum total size of the repeated ACLs in a DeleteAcls reply. Repeats occur because the reply lists an ACL once
+/// for each filter that matches it.
 const MAX_REPEATED_BYTES: usize = 16 << 20;
 
 /// Creates ACLs. Creating an ACL that already exists is not an error.

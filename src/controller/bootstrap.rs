@@ -22,8 +22,8 @@ pub fn default_features() -> Vec<Record> {
 }
 
 impl Controller {
-    /// Writes the bootstrap records to an empty log. If the log is already bootstrapped, only aborts any metadata
-    /// transaction that an earlier controller left open.
+    /// Writes the bootstrap records to an empty log. If an earlier controller left a metadata transaction open, aborts
+    /// it first. Writes nothing else if the log is already bootstrapped.
     pub(crate) fn bootstrap(&mut self, image: &Image, request: Bootstrap) -> Decision {
         self.become_active();
         let mut records: Vec<Record> = Vec::new();

@@ -12,8 +12,9 @@
 //! any                 -> Fenced               its session expires, or there is evidence that its process has ended
 //! ```
 //!
-//! An active broker is one that is neither fenced nor in controlled shutdown. A broker in `ShutdownNow` is recorded as
-//! fenced. After a controlled shutdown, a broker must register again before it can be unfenced.
+//! An active broker is one that is neither fenced nor in controlled shutdown. The metadata has no `ShutdownNow` state:
+//! it shows such a broker as fenced. After a controlled shutdown, a broker must register again before it can be
+//! unfenced.
 
 use std::collections::BTreeSet;
 

@@ -35,8 +35,8 @@ pub(crate) fn alter_client_quotas(image: &Image, request: AlterClientQuotas) -> 
         let mut keys = BTreeSet::new();
         let is_repeated = results.contains_key(&alteration.entity)
             || !alteration.quotas.iter().all(|(key, _)| keys.insert(key.as_str()));
-        // A duplicate entity gets an error, but its first alteration still takes effect, as in Kafka. An alteration
-        // that repeats a key gets the same error.
+        // If the request lists an entity twice, the entity's result is an error. As in Kafka, its first alteration
+        // still takes effect. An alteration that repeats a key gets the same error.
         let result = match is_repeated {
             true => Err(invalid(format!("Ignoring duplicate entity {}", display(&alteration.entity)))),
             false => alter(image, &alteration, &request.unknown_hosts).map(|changes| records.extend(changes)),

@@ -22,8 +22,8 @@ use crate::{
 pub(crate) const MIN_ISR: &str = "min.insync.replicas";
 const CORDONED: &str = "cordoned.log.dirs";
 const LONGEST_VALUE: usize = i16::MAX as usize;
-/// The maximum total size of the resource names in the records of one request. A name counts once per changed key,
-/// because each key gets its own record.
+/// The maximum number of bytes that one request may write as resource names. Each changed key gets its own record, and
+/// each record repeats the resource name, so a name counts once per key.
 const MAX_NAME_BYTES: usize = 8 << 20;
 
 impl Controller {
@@ -74,8 +74,8 @@ impl Controller {
         self.finish(image, request.validate_only, records, results)
     }
 
-    /// Validates changes to one resource and returns their records. `is_new` skips the check that the resource exists,
-    /// for a topic that the same request creates.
+    /// Validates changes to one resource and returns their records. A topic or broker must exist, unless `is_new` is
+    /// true. That flag marks a topic that is being created by the same request.
     pub(crate) fn alter_resource(
         &mut self,
         image: &Image,
@@ -85,8 +85,9 @@ impl Controller {
     ) -> Result<Vec<ConfigRecord>, ApiError> {
         let current = to_settings(image.config(resource));
         let mut wanted = current.clone();
-        // Ignore stored keys that this version does not support. Otherwise every change would fail validation
-        // (`SupportedConfigChecker`). Broker configs need no filtering, because their validation accepts unknown keys.
+        // Ignore stored keys that this version of Ottla does not support (`SupportedConfigChecker`). Otherwise one such
+        // key would make every change to the resource fail validation. Broker configs need no filtering, because their
+        // validation accepts unknown keys.
         if let Some(scope) = scope(resource.kind).filter(|scope| *scope != Scope::Broker) {
             wanted.retain(|name, _| config::key(scope, name).is_some());
         }
@@ -112,9 +113,9 @@ impl Controller {
             }
             records.push(record);
         }
-        // In Kafka, a broker validates broker configs before it forwards the request. To keep that order, run
-        // `validate` before `check_record` for brokers, and after it for other resources. A request that fails both
-        // checks then gets the same error as in Kafka.
+        // In Kafka, broker configs are validated by the forwarding broker, before the controller checks the records.
+        // Use the same order: `validate` runs first for broker configs, and `check_record` runs first for all others. A
+        // request that fails both checks then gets the same error as in Kafka.
         let is_broker = resource.kind == ResourceType::BROKER;
         if is_broker {
             self.validate(image, resource, &current, &wanted)?;
@@ -146,8 +147,8 @@ impl Controller {
         Decision::atomic(records, Reply::AlterConfigs(results))
     }
 
-    /// Validates a resource's new configuration (`ControllerConfigurationValidator`). Checks that depend on the
-    /// configuration file of another node are left to the broker that forwards the request.
+    /// Validates a resource's new configuration (`ControllerConfigurationValidator`). The controller cannot see another
+    /// node's configuration file, so the forwarding broker runs the checks that need that file.
     fn validate(
         &mut self,
         image: &Image,
@@ -225,7 +226,8 @@ fn apply_operation(
         let items = value.trim_end_matches(',').split_terminator(',').chain(value.is_empty().then_some(""));
         parts.extend(items.filter(|part| present.insert(*part)));
     } else {
-        // Each item of `value` removes only one occurrence from the old list, so count how often each is listed.
+        // Count how often `value` lists each item. An item that is listed n times is removed from the old list at most
+        // n times.
         let mut to_remove: BTreeMap<&str, usize> = BTreeMap::new();
         value.split(',').for_each(|part| *to_remove.entry(part).or_default() += 1);
         parts.retain(|part| match to_remove.get_mut(*part) {
@@ -239,7 +241,8 @@ fn apply_operation(
     Ok(Some(parts.join(",")))
 }
 
-/// Rejects a request whose validation alone would block the controller for seconds, or exhaust its memory.
+/// Rejects a request that is so large that just validating it would block the controller for seconds or exhaust the
+/// controller's memory.
 fn reject_if_too_large<C>(resources: &[(ConfigResource, Vec<C>)]) -> Option<Decision> {
     let name_bytes: usize = resources.iter().map(|(resource, changes)| resource.name.len() * changes.len()).sum();
     (resources.len() > MAX_RECORDS || name_bytes > MAX_NAME_BYTES).then(|| {
@@ -278,8 +281,8 @@ fn check_record(image: &Image, record: &ConfigRecord) -> Result<(), ApiError> {
 }
 
 /// Requires the name of a broker resource to be empty or a broker id
-/// (`ControllerConfigurationValidator.validateBrokerName`). The forwarding broker has already checked that the id is
-/// its own.
+/// (`ControllerConfigurationValidator.validateBrokerName`). The forwarding broker has already checked that this id
+/// equals its own `node.id`.
 fn check_broker_name(resource: &ConfigResource) -> Result<(), ApiError> {
     if resource.kind != ResourceType::BROKER || resource.name.is_empty() {
         return Ok(());

@@ -20,7 +20,8 @@ pub struct CreateDelegationToken {
     pub requester: KafkaPrincipal,
     /// The principals that may renew the token, besides its owner.
     pub renewers: Vec<KafkaPrincipal>,
-    /// The maximum lifetime of the token, capped at `delegation.token.max.lifetime.ms`. Zero or less means that cap.
+    /// The maximum lifetime of the token, capped at `delegation.token.max.lifetime.ms`. If the value is zero or less,
+    /// the token gets that configured maximum.
     pub max_lifetime_ms: i64,
 }
 

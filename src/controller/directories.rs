@@ -38,8 +38,8 @@ impl Controller {
         Decision::of(records, Reply::AssignReplicas(Ok(results)))
     }
 
-    /// Removes the broker from the ISR of the `lost` partitions, whose replicas on this broker are now assigned to an
-    /// offline directory.
+    /// Removes the broker from the ISR of each partition in `lost`. The broker's replicas of these partitions have just
+    /// been assigned to an offline directory.
     fn leave_offline_directories(
         &mut self,
         image: &Image,

@@ -28,8 +28,8 @@ impl EffectiveConfig {
         Self { file, id, latest: None }
     }
 
-    /// Returns the configuration with the dynamic configs of `image` applied, or the static configuration if the result
-    /// is invalid.
+    /// Applies the dynamic configs in `image` to the static configuration, and returns the result. Falls back to the
+    /// static configuration if the result is invalid.
     pub(crate) fn node_config(&mut self, image: &Image) -> Arc<NodeConfig> {
         self.effective(image).node.clone()
     }
@@ -55,8 +55,8 @@ impl EffectiveConfig {
     }
 }
 
-/// The defaults of the two topic configs that elections depend on. Resolving only these keeps it cheap to elect leaders
-/// for thousands of topics at once.
+/// The defaults of the two topic configs that elections depend on. Elections look up only these two instead of
+/// resolving each topic's whole configuration, so electing leaders for thousands of topics at once stays cheap.
 #[derive(Clone, Copy)]
 pub(crate) struct ElectionDefaults {
     min_isr: i32,

@@ -13,8 +13,8 @@ use crate::configs::MIN_ISR;
 use crate::effective_config::ElectionDefaults;
 
 impl Controller {
-    /// Returns the config records. If they change `min.insync.replicas`, appends records that clear the stale ELRs:
-    /// those of partitions whose ISR can commit records under the new value.
+    /// Returns `records` as metadata records. If they change `min.insync.replicas`, the result also clears the stale
+    /// ELRs. An ELR is stale if its partition has a leader and at least the new minimum number of in-sync replicas.
     pub(crate) fn with_cleared_elr(&mut self, image: &Image, records: Vec<ConfigRecord>) -> Vec<Record> {
         let changes: Vec<_> = records.iter().filter(|it| it.name == MIN_ISR && image.has_elr()).cloned().collect();
         let mut all: Vec<_> = records.into_iter().map(Record::from).collect();

@@ -77,7 +77,7 @@ pub enum Event {
 /// The bootstrap records of a cluster.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Bootstrap {
-    /// The records of the bootstrap checkpoint; [`crate::default_features`] if there is none.
+    /// The records of the bootstrap checkpoint, or [`crate::default_features`] if there is no checkpoint.
     pub records: Vec<Record>,
 }
 
@@ -243,7 +243,8 @@ pub struct UpdateFeatures {
     pub validate_only: bool,
     /// The current level of `kraft.version`. It is passed in because the metadata image does not contain it.
     pub kraft_version: i16,
-    /// The quorum's voters, all of which must have registered.
+    /// The quorum's voters. The update is rejected if another voter has not registered as a controller, because that
+    /// voter might not support the new levels.
     pub voters: Vec<NodeId>,
 }
 
@@ -258,7 +259,8 @@ pub struct FeatureUpdate {
     pub kind: UpgradeType,
 }
 
-/// The permitted direction of a feature update (`FeatureUpdate.UpgradeType`). The numbers below are the wire values.
+/// The permitted direction of a feature update (`FeatureUpdate.UpgradeType`). Each variant's wire value is given in
+/// parentheses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum UpgradeType {
     /// A number other than 1, 2 or 3. The update is rejected.

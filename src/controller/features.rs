@@ -135,8 +135,8 @@ impl Controller {
         })
     }
 
-    /// Returns records that set a cluster-wide `min.insync.replicas` if there is none, and remove its per-broker
-    /// overrides. The ELR feature requires both (`maybeGenerateElrSafetyRecords`).
+    /// The ELR feature requires a cluster-wide `min.insync.replicas` without per-broker overrides. Returns records that
+    /// set the cluster-wide value if it is missing, and remove any overrides (`maybeGenerateElrSafetyRecords`).
     fn elr_safety_records(&self, image: &Image) -> Vec<Record> {
         let of_brokers = || image.configs.iter().filter(|(resource, _)| resource.kind == ResourceType::BROKER);
         let has_min_isr =

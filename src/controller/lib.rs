@@ -1,9 +1,9 @@
 //! The decisions of the active controller (`QuorumController`): topics, configurations, broker registration, leader
 //! election, producer ids, features. One file per subject.
 //!
-//! [`Controller`] is a [`Machine`] over the metadata image. An event carries the time and all random numbers; the
-//! outcome is Kafka's metadata records and a reply, which may be sent once the records are committed. There is no I/O
-//! in this crate.
+//! [`Controller`] is a [`Machine`] over the metadata image. The caller supplies the time and any random numbers with
+//! each event. The controller returns Kafka's metadata records and a reply. The caller may send the reply once the
+//! records are committed. There is no I/O in this crate.
 //!
 //! To drive it:
 //!

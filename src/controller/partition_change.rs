@@ -13,10 +13,11 @@ use model::{DirectoryId, NodeId, PartitionIndex, TopicId};
 use crate::placement::default_directory;
 use crate::reassignment::completed;
 
-/// The value of the record's leader field that keeps the leader and the leader epoch (`NO_LEADER_CHANGE`).
+/// In the record's leader field, this value means that the leader and the leader epoch stay the same
+/// (`NO_LEADER_CHANGE`).
 pub(crate) const SAME_LEADER: NodeId = NodeId(-2);
 
-/// The broker state change that causes the partition change (`brokerToRemove`, `brokerToAdd`,
+/// The change in a broker's state that triggers a partition change (`brokerToRemove`, `brokerToAdd`,
 /// `brokerWithUncleanShutdown`).
 #[derive(Clone, Copy)]
 pub(crate) enum BrokerChange {
@@ -154,8 +155,8 @@ impl<'a> PartitionChange<'a> {
         (record != unchanged).then_some(record)
     }
 
-    /// Returns the eligible leader replicas: former ISR members that still have all committed records, because the ISR
-    /// has been below `min_isr` ever since they left (KIP-966).
+    /// Returns the eligible leader replicas: former ISR members that still have all committed records (KIP-966). The
+    /// ISR has been below `min_isr` ever since they left, so no records have been committed without them.
     ///
     /// Kafka keeps brokers in the ELR even after a reassignment has removed them from the partition. Such brokers can
     /// never be elected, so Ottla drops them from the ELR.

@@ -31,7 +31,7 @@ impl PartitionQuota {
         Self { quotas: PartitionChangeQuotas::new(window), current: None }
     }
 
-    /// Charges the partitions that the current event creates or deletes to the client's quota
+    /// Charges the client's quota for the partitions that the current event creates or deletes
     /// (`ControllerRequestContext.applyPartitionChangeQuota`).
     ///
     /// # Errors
@@ -54,7 +54,7 @@ impl PartitionQuota {
 }
 
 impl Controller {
-    /// Processes an event subject to its client's quota, and adds the throttle time to the reply.
+    /// Processes an event while enforcing the client's quota, and adds the throttle time to the reply.
     pub(crate) fn decide_limited(
         &mut self,
         image: &Image,

@@ -66,7 +66,8 @@ pub(crate) fn default_directory(image: &Image, broker: NodeId) -> DirectoryId {
     }
 }
 
-/// A circular list of brokers that starts one position later in each round.
+/// A circular list of brokers. A round places the replicas of one partition. When a new round first reads the list, the
+/// starting position moves forward by one.
 #[derive(Default)]
 struct BrokerList {
     brokers: Vec<NodeId>,

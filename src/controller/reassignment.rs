@@ -1,4 +1,4 @@
-//! Partition reassignments (KIP-455): start, cancel, list, and complete them once the new replicas are in sync.
+//! Starts, cancels and lists partition reassignments (KIP-455). Completes them once the new replicas are in sync.
 
 use std::collections::BTreeSet;
 

@@ -60,7 +60,7 @@ impl Controller {
         self.sessions.register(id, epoch, at.next.plus(records.len() as i64));
         records.push(record.into());
         // Write the records non-atomically, because the partition changes may need several batches. The registration
-        // record comes last, so the broker has to register again if only some batches are committed.
+        // record comes last. If only some batches are committed, that record is lost and the broker registers again.
         Decision::of(records, Reply::RegisterBroker(Ok(epoch)))
     }
 
@@ -102,7 +102,8 @@ impl Controller {
     /// - The previous process is presumed to have ended ([`crate::sessions::BrokerSessions::has_ended`]).
     ///
     /// The broker in the controller's own process is exempt from both conditions, since it restarts with the
-    /// controller. The exemption ends once that broker has sent its first heartbeat since this node became active.
+    /// controller. The exemption lasts from the time this controller becomes active until that broker's first
+    /// heartbeat.
     fn replaces_ended_process(&self, existing: &RegisterBrokerRecord, request: &RegisterBroker) -> bool {
         let is_exempt = request.broker == self.config.node_id && !self.sessions.has_sent_heartbeat(request.broker);
         let shares_log_dir = request.log_dirs.iter().any(|dir| existing.log_dirs.contains(dir));

@@ -32,7 +32,7 @@ pub enum Reply {
         /// True if the broker was fenced.
         fenced: bool,
     },
-    /// The broker is now fenced, or was not registered.
+    /// Confirms that the broker is fenced. The reply is the same if the broker is not registered.
     FenceBroker,
     /// The result of unregistering the broker.
     UnregisterBroker(Result<(), ApiError>),
@@ -67,7 +67,7 @@ pub enum Reply {
     },
     /// The allocated block.
     AllocateProducerIds(Result<ProducerIdBlock, ApiError>),
-    /// The periodic tasks that were due have run.
+    /// Confirms that the controller has run the periodic tasks that were due.
     Tick {
         /// The maximum delay until the next tick, in milliseconds.
         next_tick_ms: i64,
@@ -157,7 +157,7 @@ pub struct CreatedConfig {
 /// The result of deleting a topic, with the name and id that the response carries.
 #[derive(Clone, Debug, PartialEq)]
 pub struct DeleteTopicResult {
-    /// The name, if the request contained it or the client may see it.
+    /// The name, if the request contained it or the client is authorized to see it.
     pub name: Option<String>,
     /// The id; zero if unknown.
     pub id: TopicId,

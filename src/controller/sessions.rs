@@ -13,8 +13,8 @@ use crate::unreachable::Suspicion;
 /// Milliseconds on the controller's own clock, which starts at 0 and advances with [`BrokerSessions::advance`].
 pub(crate) type Elapsed = i64;
 
-/// A broker's process is presumed dead after this many missed heartbeat intervals. This allows a live broker to lose
-/// one heartbeat and send the next one late.
+/// A broker's process is presumed dead after this many heartbeat intervals without a heartbeat. The value leaves room
+/// for one lost heartbeat followed by a late one.
 const MISSED_HEARTBEATS: i64 = 3;
 /// A broker's process is presumed dead if a new active controller gets no heartbeat from it within this time. Live
 /// brokers send a heartbeat as soon as they find the new controller. This timeout is needed after a cluster-wide power
@@ -43,8 +43,8 @@ pub(crate) struct BrokerSession {
     pub(crate) metadata_offset: Offset,
     /// The offset of the broker's registration record; `None` if an earlier active controller wrote it.
     pub(crate) registration_offset: Option<Offset>,
-    /// The offset of the last record written when the broker entered controlled shutdown; `None` if the broker is not
-    /// in controlled shutdown.
+    /// The offset of the last metadata record just after the broker entered controlled shutdown; `None` if the broker
+    /// is not in controlled shutdown.
     pub(crate) controlled_shutdown_offset: Option<Offset>,
     /// True if the controller has allowed the broker to shut down: its process has ended or is about to.
     pub(crate) may_shut_down: bool,

@@ -1,9 +1,9 @@
 //! Fences a broker early if its process has provably ended. Apache Kafka always waits for the session timeout.
 //!
-//! Only a timeout detects a broker that is slow, paused or partitioned. A killed process is different: its machine's
-//! kernel closes all its connections and refuses new ones. A paused process keeps its connections, and its kernel
-//! accepts new ones for it. A network partition causes only silence. So a broker is fenced once there is [`Evidence`]
-//! of both a closed connection and a refused one, provided that:
+//! A broker that is slow, paused or partitioned can be detected only by a timeout. A paused process keeps its
+//! connections, and the kernel accepts new ones for it. In a network partition, nothing responds at all. A killed
+//! process is different: the kernel closes its connections and refuses new ones. So the controller fences a broker
+//! after two reports ([`Evidence`]), one of a closed connection and one of a refused connection, provided that:
 //!
 //! - both reports are about the registered incarnation, identified by its broker epoch;
 //! - they arrive within [`EVIDENCE_WINDOW_MS`] of each other, with no heartbeat in between;
@@ -46,12 +46,12 @@ pub struct BrokerUnreachable {
 /// The observable signs of a process that has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Evidence {
-    /// The broker closed an established connection (end of stream, or reset). Weak by itself: idle timeouts, overload
-    /// and proxies also close connections.
+    /// The broker closed an established connection (end of stream, or reset). This alone is weak evidence: idle
+    /// timeouts, overload and proxies also close connections.
     Disconnected,
     /// After the disconnect, new connections to all registered addresses of the broker were refused (`ECONNREFUSED`).
-    /// Must not be reported for a timeout, an unreachable host or network, a failed name resolution or a TLS error, nor
-    /// if only some of the addresses were tried.
+    /// Report this only after trying every address. A timeout, an unreachable host or network, a failed name resolution
+    /// or a TLS error does not count as a refusal.
     ConnectionRefused,
     /// After the disconnect, a new connection was accepted, but an ApiVersions request on it got no response.
     NotServing,
@@ -83,7 +83,7 @@ impl Suspicion {
         true
     }
 
-    /// Returns whether the evidence suffices to register a new incarnation on the same disk.
+    /// Returns whether the evidence is strong enough to let a new incarnation on the same disk register at once.
     pub(crate) fn proves_restart(&self) -> bool {
         self.fenced.or(self.replaced).is_some()
     }

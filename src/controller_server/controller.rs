@@ -1,5 +1,5 @@
-//! The controller of a node (`ControllerServer`, `ControllerApis`): handles requests on the controller's listeners, and
-//! those of the node's own broker.
+//! The controller of a node (`ControllerServer`, `ControllerApis`). It handles the requests that arrive on the
+//! controller's listeners, and the requests that the node's own broker sends.
 
 mod apis;
 mod handlers;
@@ -33,7 +33,7 @@ use observers::Observers;
 pub use service::ControllerService;
 
 /// This node's controller. Unless it is the active controller, it rejects metadata changes with NOT_CONTROLLER.
-/// A broker-only node has a `ControllerNode` too.
+/// A broker-only node has a `ControllerNode` too, but that one is never active.
 pub struct ControllerNode {
     me: Weak<Self>,
     /// `None` on a broker-only node, which never becomes the active controller.

@@ -64,9 +64,9 @@ async fn register(
 
 /// Returns true if the metadata version supports controller registration, or is not known yet.
 ///
-/// Registration does not wait for the version, because a controller that has lost its log could wait forever. The
-/// leader notices the loss only when it replicates a new record, and an idle cluster writes none until this controller
-/// registers.
+/// An unknown version does not block the registration, because a controller that has lost its log might never learn the
+/// version. The leader notices the lost log only when it replicates a new record. In an idle cluster, the only new
+/// record is this controller's registration.
 fn may_register(image: &Image) -> bool {
     image.metadata_version().is_none_or(MetadataVersion::has_controller_registration)
 }

@@ -40,8 +40,8 @@ pub use voter_transport::VoterTransport;
 const RETRY_DELAY: Duration = Duration::from_millis(50);
 /// The maximum number of forwarded client requests in flight.
 const MAX_FORWARDED: usize = 64;
-/// How long a response may wait for this broker to make the requested metadata change visible to clients. This is half
-/// of the clients' default request timeout.
+/// After a request has changed the metadata, its response is held until this broker shows the change to clients. This
+/// is the time limit for that wait: half of the clients' default request timeout.
 const PUBLISH_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Finds the active controller and sends requests to it.
@@ -106,7 +106,8 @@ enum Route {
     Unknown,
 }
 
-/// Wraps a request in an Envelope. It is called only if the active controller is another node.
+/// A function that wraps a request in an Envelope. The function is called only if the active controller is another
+/// node.
 type MakeEnvelope<'a> = &'a (dyn Fn() -> Result<EnvelopeRequest, String> + Sync);
 
 /// Result of forwarding a client's request.

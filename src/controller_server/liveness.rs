@@ -1,5 +1,5 @@
-//! Background tasks of a controller. Probes keep a connection to each broker, to detect a dead broker before its
-//! session times out. Periodic ticks make the active controller check for expired sessions.
+//! Background tasks of a controller. For each broker, a probe task keeps a connection open, to detect the broker's
+//! death before its session times out. Periodic tick events make the active controller check for expired sessions.
 
 mod connection;
 mod probe;
@@ -17,7 +17,7 @@ use probes::Probes;
 use quorum::{Quorum, SubmitError};
 use tokio::sync::oneshot;
 
-/// Delay before a tick that was not accepted is retried.
+/// How long to wait before retrying a failed tick.
 const RETRY_DELAY: Duration = Duration::from_millis(50);
 
 /// Watches the brokers and sends the controller's ticks. Dropping it stops its tasks without waiting for them.
@@ -71,8 +71,8 @@ async fn tick_while_active(quorum: &Quorum) {
 }
 
 /// Sends the ticks that make the controller check for expired broker sessions. Ticks wait in the same event queue as
-/// broker heartbeats, so a stalled queue does not cause sessions to expire. Returns once the quorum has failed or shut
-/// down.
+/// broker heartbeats. A stalled queue therefore delays the check as well as the heartbeats, and does not cause sessions
+/// to expire. Returns once the quorum has failed or shut down.
 async fn send_ticks(quorum: &Quorum) {
     loop {
         let pause = match quorum.submit(Event::Tick).await {

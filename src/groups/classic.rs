@@ -1,9 +1,9 @@
 //! Classic groups, in which one member, the group leader, computes the assignment (`ClassicGroup`).
 //!
-//! A group with members or pending members is a [`ClassicGroup`]: soft state, which is kept only in memory. It holds
-//! more than the group's metadata record in `__consumer_offsets`, which describes only the last generation. An empty
-//! group without pending members exists only as that record. A pending member has been given an id but has not yet
-//! rejoined with it (KIP-394).
+//! A group's metadata record in `__consumer_offsets` describes only the last generation. The full state of the group
+//! is a [`ClassicGroup`]. It is called *soft state*, because it is kept only in memory. A group has soft state while it
+//! has members or pending members; otherwise only its record exists. A *pending member* has been given an id but has
+//! not yet rejoined with it (KIP-394).
 //!
 //! States and transitions:
 //!
@@ -11,7 +11,8 @@
 //! - `PreparingRebalance` to `CompletingRebalance`: all members have joined, or the rebalance timeout has passed.
 //! - `PreparingRebalance` to `Empty`: no member is left when the join phase ends.
 //! - `CompletingRebalance` to `Stable`: the group leader has sent the assignment with SyncGroup.
-//! - `CompletingRebalance` or `Stable` to `PreparingRebalance`: a member joins, changes, leaves or expires.
+//! - `CompletingRebalance` or `Stable` to `PreparingRebalance`: a member joins, changes its metadata, leaves or
+//!   expires.
 
 mod convert;
 mod group;
@@ -32,9 +33,9 @@ use crate::{Decision, GroupId, Groups, Record, Response, Settings, Token};
 pub(crate) use group::{ClassicGroup, GroupState};
 pub(crate) use member::Member;
 
-/// The maximum time that a new member's first JoinGroup stays parked, regardless of its session timeout. A member sends
-/// no heartbeats while it waits for the response, so without this limit it could stay in the group long after its
-/// client is gone (`CLASSIC_GROUP_NEW_MEMBER_JOIN_TIMEOUT_MS`).
+/// The maximum time that a new member waits for its first JoinGroup response, regardless of its session timeout
+/// (`CLASSIC_GROUP_NEW_MEMBER_JOIN_TIMEOUT_MS`). A member sends no heartbeats while it waits. Without this limit, the
+/// member could stay in the group long after its client is gone.
 const NEW_MEMBER_JOIN_TIMEOUT_MS: i32 = 5 * 60 * 1000;
 
 /// The parts of the coordinator that a classic group uses while it handles an event.

@@ -2,8 +2,8 @@
 //!
 //! In ConsumerGroupHeartbeat, members report their subscriptions and the partitions they own. A change to a
 //! subscription or to a subscribed topic bumps the group epoch, and the coordinator computes a new target assignment.
-//! Each member then reconciles towards its target in steps: it revokes partitions before they are assigned to other
-//! members.
+//! Each member then reconciles towards its target in steps. A partition goes to its new owner only after the old owner
+//! has revoked it.
 //!
 //! A heartbeat runs through these modules: `session` opens a `Draft` (a working copy of the group), `heartbeat` updates
 //! the member, `subscription` bumps the group epoch, `target` computes the target assignment, `reconcile` moves the

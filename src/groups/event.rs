@@ -17,7 +17,8 @@ pub enum Event {
         /// The request.
         request: Request,
     },
-    /// The partition is loaded: the sessions of all members start. Sent once, before any request.
+    /// The partition has finished loading, so the coordinator starts the sessions of all members. Sent once, before any
+    /// request.
     Loaded,
     /// The deadline returned by [`crate::Groups::next_deadline`] has passed. Each tick handles one timer, so another
     /// tick may be due immediately.
@@ -48,7 +49,8 @@ pub struct ClusterView {
     names: Map<TopicId, TopicName>,
     /// The most recently deleted topics, oldest first.
     deleted: rpds::QueueSync<TopicId>,
-    /// The offset of the metadata image. Stored as the version in ConsumerGroupRegularExpression records.
+    /// The offset of the metadata image that this view reflects. ConsumerGroupRegularExpression records store this
+    /// offset in their `version` field.
     pub version: i64,
     /// The metadata offset at the view's creation, and the number of topic changes since. The count alone would be
     /// ambiguous, because it restarts at 0 when the view is rebuilt.
@@ -85,8 +87,9 @@ pub struct GroupConfig {
 const MAX_DELETED: usize = 10_000;
 
 impl ClusterView {
-    /// Creates a view without topics, at this offset of the metadata log. Update the view as metadata changes instead
-    /// of rebuilding it: the coordinator treats a new view as if all topics had changed.
+    /// Creates a view without topics. `version` is the current offset of the metadata log. When the metadata changes,
+    /// update the existing view instead of creating another: the coordinator treats a new view as if all topics had
+    /// changed.
     pub fn new(version: i64) -> Self {
         Self { version, changes: (version, 0), creations: (version, 0), ..Self::default() }
     }

@@ -1,8 +1,8 @@
 //! The history of each group: why it rebalanced, in plain words. It includes the reasons that clients give (KIP-800).
 //! Kafka's `GroupMetadataManager` writes such information to the broker log.
 //!
-//! The history is kept only in memory and is lost when the coordinator moves. Its size is bounded, whatever clients
-//! send: by [`MAX_EVENTS`] per group, [`MAX_TEXT`] per string, and [`MAX_BYTES`] for all groups together.
+//! The history is kept only in memory and is lost when the coordinator moves. Three limits bound its size, no matter
+//! what clients send: [`MAX_EVENTS`] per group, [`MAX_TEXT`] per string, and [`MAX_BYTES`] for all groups together.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -46,8 +46,8 @@ pub(crate) struct Histories {
     groups: BTreeMap<GroupId, VecDeque<u64>>,
     /// The sequence number of the next event.
     next: u64,
-    /// The sequence number at which the events of the latest [`Decision`] start. [`Self::revert`] removes the events
-    /// from this number on.
+    /// The sequence number of the first event of the latest [`Decision`] (the coordinator's output for one input).
+    /// [`Self::revert`] removes that event and all later ones.
     decision: u64,
     /// The size of all events in bytes.
     bytes: usize,
@@ -139,7 +139,8 @@ pub(crate) fn with_reason(text: &str, given: Option<&str>) -> String {
     given.map_or_else(|| text.to_owned(), |given| format!("{text}: {given}"))
 }
 
-/// Adds a new subscription's topics to an event: the first few by name, the rest as a count.
+/// Adds the topics of a member's new subscription to an event. The event names the first [`MAX_TOPICS`] topics and only
+/// counts the rest.
 pub(crate) fn with_topics<'a>(event: GroupEvent, topics: impl IntoIterator<Item = &'a TopicName>) -> GroupEvent {
     let mut topics = topics.into_iter();
     let names = topics.by_ref().take(MAX_TOPICS).map(|topic| cut(topic, MAX_TEXT).to_owned()).collect();

@@ -1,13 +1,13 @@
 //! Group coordination: membership, assignments and committed offsets (Kafka's `group-coordinator` module).
 //!
-//! [`Groups`] is the coordinator of one partition of `__consumer_offsets`, as a [`Machine`]. It reads no clock and
-//! sends nothing: events go in, and records and effects (work for the caller, such as responses to send) come out.
-//! [`machine::Shard`] drives it:
+//! [`Groups`] is the coordinator of one partition of `__consumer_offsets`. It is a state machine ([`Machine`]) that
+//! reads no clock and sends nothing. It takes events, and returns records and effects. An effect is work for the
+//! caller, such as a response to send. [`machine::Shard`] drives the state machine:
 //!
 //! 1. Load: replay the partition's records into a [`State`], then send [`Event::ClusterView`],
 //!    [`Event::DeleteOrphanedOffsets`] and [`Event::Loaded`], once.
 //! 2. Send each [`Request`] as [`Event::Request`] with a [`Token`]. The response comes as [`Effect::Response`] with the
-//!    same token, at once or after later events: JoinGroup and SyncGroup are parked in the group.
+//!    same token. It may come only after later events, because JoinGroup and SyncGroup wait for the other members.
 //! 3. Carry out [`Effect::RefreshRegexes`] on a blocking thread and send back the event that [`RegexRefresh::run`]
 //!    returns.
 //! 4. After each event, ask [`Groups::next_deadline`] when the next [`Event::Tick`] is due.
@@ -17,8 +17,8 @@
 //! `classic/` holds the classic protocol, `consumer/` the consumer protocol (KIP-848), `offsets/` committed offsets.
 //!
 //! Architecture invariant: an event must change each group at most once. Records are applied to the [`State`] only
-//! after the event has been handled, so a second change would not see the first. A change that must be visible within
-//! the same event belongs in the fields of [`Groups`]. They are soft state, which is kept only in memory.
+//! after the event has been handled, so a second change would not see the first. If a change must be visible within the
+//! same event, store it in a field of [`Groups`]. Those fields are soft state: they are kept only in memory.
 
 mod classic;
 pub mod consumer;
@@ -106,7 +106,7 @@ impl Groups {
     }
 }
 
-/// Work for the caller, once the records that the event produced are committed.
+/// Work that the caller must do after the event's records are committed.
 #[derive(Debug, PartialEq)]
 pub enum Effect {
     /// Send a response.
@@ -188,8 +188,8 @@ impl Machine for Groups {
     fn is_query(event: &Event) -> bool {
         let Event::Request { request, .. } = event else { return false };
         match request {
-            // Queries read only committed state. A `require_stable` fetch is not a query, because it must see
-            // transactional offsets as soon as they are written, even before they are replicated (KIP-447).
+            // Queries read only committed state. An OffsetFetch with `require_stable` must see transactional offsets as
+            // soon as they are written, even before they are replicated (KIP-447). So it is not a query.
             Request::OffsetFetch(fetch) => !fetch.require_stable,
             Request::DescribeGroup(_)
             | Request::ListGroups(_)
@@ -201,10 +201,10 @@ impl Machine for Groups {
 
     /// Called for records that an earlier coordinator wrote, which may still be uncommitted after loading.
     ///
-    /// Responses never wait for those records to be committed. The records cannot be committed while the ISR is below
-    /// `min.insync.replicas`. If responses waited that long, members would lose their partitions and new consumers
-    /// could not fetch offsets. Losing those records is safe: members rejoin, and any offset commits in the records
-    /// were never acknowledged.
+    /// Responses never wait for those records to be committed, because the wait could last as long as the ISR is below
+    /// `min.insync.replicas`. During that time, members would lose their partitions and new consumers could not fetch
+    /// offsets. It is safe if those records are lost later: members rejoin, and any offset commits in the records were
+    /// never acknowledged.
     fn record_scope(_: &Record) -> Scope {
         Scope::Independent
     }

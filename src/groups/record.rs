@@ -186,8 +186,8 @@ impl Record {
         }
     }
 
-    /// Turns an offset commit from a transactional batch of `producer` into a `TxnOffsetCommit`. Other records are
-    /// unchanged.
+    /// Converts a record that was read from a transactional batch of `producer`. An offset commit becomes a
+    /// `TxnOffsetCommit`. Other records are unchanged.
     pub fn in_transaction(self, producer: ProducerIdAndEpoch) -> Self {
         match self {
             Self::OffsetCommit(key, Some(value)) => Self::TxnOffsetCommit(producer, key, value),
@@ -195,7 +195,8 @@ impl Record {
         }
     }
 
-    /// Returns the schema version for encoding the value, the same as in Kafka 4.3 (`GroupCoordinatorRecordHelpers`).
+    /// Returns the schema version in which to encode the value. Kafka 4.3 uses the same versions
+    /// (`GroupCoordinatorRecordHelpers`).
     fn version(&self) -> i16 {
         match self {
             Self::OffsetCommit(_, Some(value)) | Self::TxnOffsetCommit(_, _, value) => {

@@ -1,5 +1,5 @@
-//! Requests to a coordinator, independent of API versions. Most concern one group: the caller splits a request for
-//! several groups and merges the responses.
+//! Requests to a coordinator, independent of API versions. Most requests are for a single group. If a client's request
+//! names several groups, the caller splits it up and merges the responses.
 //!
 //! The coordinator keeps a member's strings and bytes for as long as the member exists. Do not pass slices of a larger
 //! buffer: they would keep the whole buffer in memory.
@@ -68,7 +68,7 @@ pub struct ConsumerGroupHeartbeat {
     pub rebalance_timeout_ms: i32,
     /// The subscribed topic names; `None` if unchanged.
     pub topics: Option<Vec<TopicName>>,
-    /// The subscribed regular expression, empty to unsubscribe; `None` if unchanged.
+    /// The regular expression that the member subscribes to; `None` if unchanged. An empty string removes it.
     pub regex: Option<String>,
     /// The topics that the regular expression may match: those that the client may describe.
     pub visible_topics: VisibleTopics,

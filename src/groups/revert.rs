@@ -14,8 +14,8 @@ use crate::{Decision, Effect, Group, Groups, Record, State};
 const RETRY_MS: i64 = 500;
 
 impl Groups {
-    /// For each group whose records were rejected, resets the soft (in-memory) state to match the log again. Returns
-    /// the responses to the parked requests that fail as a result.
+    /// For each group whose records were rejected, resets the soft (in-memory) state to match the log again. Requests
+    /// that were waiting for a response may fail as a result. Returns their error responses.
     pub(crate) fn revert_rejected(&mut self, state: &State, at: EventContext, rejected: &[Record]) -> Vec<Effect> {
         let mut out = Decision::new(at.wall);
         self.history.revert();
@@ -53,13 +53,14 @@ impl Groups {
         match saved {
             None => {}
             Some((id, Group::Classic(saved))) => self.load_classic_group(at.now, id, saved, out),
-            // Loading starts only the member timers that are not running. Running timers keep their deadlines.
+            // Start the member timers that are not running. Timers that are already running keep their deadlines.
             Some((id, Group::Consumer(group))) => self.load_consumer_group(at.now, id, group),
         }
     }
 }
 
-/// Returns the group whose members a record concerns; `None` for offsets, which have no soft state.
+/// Returns the id of the group that a record describes. Returns `None` for offset records, because offsets have no soft
+/// state.
 fn group_of(record: &Record) -> Option<&str> {
     match record {
         Record::GroupMetadata(key, _) => Some(&key.group),

@@ -42,7 +42,7 @@ pub struct ConsumerSettings {
     pub regex_refresh_interval_ms: i32,
 }
 
-/// The conversions that are allowed while a group has members (`ConsumerGroupMigrationPolicy`).
+/// Which changes of group type are allowed while a group has members (`ConsumerGroupMigrationPolicy`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MigrationPolicy {
     /// Classic groups may become consumer groups.

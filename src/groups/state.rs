@@ -16,7 +16,7 @@ pub struct State {
     pub offsets: Offsets,
 }
 
-/// A group, by its type.
+/// A classic group or a consumer group.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Group {
     /// A group whose leader computes the assignment. This variant also represents a "simple" group, which has only
@@ -64,9 +64,11 @@ impl State {
     }
 
     /// Applies a record of a consumer group. If the consumer group does not exist yet, any record other than a
-    /// tombstone creates it, and replaces a classic group with the same id. Such a classic group can result from
-    /// compaction, which may leave a group's offset commits before its other records. Replaying those commits creates a
-    /// simple (classic) group.
+    /// tombstone creates it.
+    ///
+    /// The new group replaces any classic group with the same id. This can happen after compaction: a consumer group's
+    /// offset commits may then come before its other records, and replaying those commits creates a simple (classic)
+    /// group.
     fn replay_consumer(&mut self, record: &Record) {
         let Some((id, tombstone)) = ConsumerGroup::of(record) else { return };
         if matches!(self.groups.get(id), Some(Group::Consumer(_))) {

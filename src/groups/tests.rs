@@ -1,5 +1,5 @@
-//! Tests of the group coordinator. `schemas` and `golden` compare its records with Kafka's schemas and bytes. Most
-//! other tests check transcripts of requests, records and responses.
+//! Tests of the group coordinator. The module `schemas` compares the coordinator's record schemas with Kafka's, and
+//! `golden` compares the encoded bytes. Most other tests check transcripts of requests, records and responses.
 
 mod expire;
 mod golden;

@@ -26,8 +26,8 @@ pub fn uptime() -> Timestamp {
 }
 
 /// Returns the steady clock, which tracks the wall clock but never jumps. It advances with the monotonic clock, running
-/// up to 10% faster or slower until it matches the wall clock. Use it for client and broker timeouts, which must not
-/// all expire when the system time is changed or the machine resumes from suspend.
+/// up to 10% faster or slower until it matches the wall clock. Use it for client and broker timeouts. With the wall
+/// clock, they could all expire at once when the system time is changed or the machine resumes from suspend.
 pub fn steady() -> Timestamp {
     steady_and_wall().0
 }
@@ -84,8 +84,8 @@ impl Clocks {
         let (wall, uptime) = (self.wall(), self.uptime());
         let before = *reading.get_or_insert(SteadyReading { steady: wall, uptime });
         let advanced = before.advanced(wall, uptime);
-        // Store a new reading only after 10 ms. For a shorter interval, the 10% correction rounds to 0 ms, so frequent
-        // reads would keep the steady clock from ever catching up.
+        // Replace the stored reading only if it is at least 10 ms old. For a shorter interval, the 10% correction
+        // rounds to 0 ms. If every reading were stored, a frequently read clock would never catch up.
         if advanced.uptime.ms_since(before.uptime) >= 10 {
             *reading = Some(advanced);
         }

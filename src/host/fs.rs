@@ -22,7 +22,7 @@ fn since_epoch(time: std::time::SystemTime) -> model::Timestamp {
     model::Timestamp(i64::try_from(since.as_millis()).unwrap_or(i64::MAX))
 }
 
-/// A change to the disk, as [`power`] records it.
+/// A change to the disk. The [`power`] module records these changes to simulate power cuts.
 #[cfg_attr(not(feature = "power-cuts"), expect(dead_code, reason = "only tests look at changes"))]
 enum Change<'a> {
     /// A directory was created, with any missing parents.

@@ -28,7 +28,7 @@ impl Default for SocketOptions {
     }
 }
 
-/// Returns the addresses of a host name or IP literal, in the resolver's order; at least one.
+/// Returns the addresses of a host name or IP literal, in the resolver's order. The list is never empty.
 pub async fn resolve(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
     let add_context = |e: io::Error| io::Error::new(e.kind(), format!("{host}:{port}: {e}"));
     let found: Vec<SocketAddr> = tokio::net::lookup_host((host, port)).await.map_err(add_context)?.collect();

@@ -64,12 +64,12 @@ pub(crate) fn current<T>(mut read: impl FnMut(&Parts) -> T) -> T {
     simulated.ok().flatten().unwrap_or_else(|| read(&OPERATING_SYSTEM))
 }
 
-/// Makes a future run on the caller's system, wherever it is polled.
+/// Binds `future` to the current system. The future runs on that system, no matter which thread polls it.
 pub(crate) fn inherit<F: Future>(future: F) -> OnSystem<F> {
     OnSystem { system: caller(), future: Some(future) }
 }
 
-/// Makes a function run on the caller's system, on whichever thread it is called.
+/// Binds `call` to the current system. The function runs on that system, no matter which thread calls it.
 pub(crate) fn inherit_call<T>(call: impl FnOnce() -> T) -> impl FnOnce() -> T {
     let mut system = caller();
     move || {
@@ -110,8 +110,8 @@ impl<F: Future> Future for OnSystem<F> {
     }
 }
 
-/// A guard that swaps in another system for this thread, and swaps back on drop, even during a panic. Moves the `Arc`
-/// instead of cloning it, to avoid contention on the reference count.
+/// A guard that replaces this thread's current system. Dropping the guard restores the previous system, even during a
+/// panic. The guard moves the `Arc` instead of cloning it, to avoid contention on the reference count.
 struct Entered<'a>(&'a mut Option<System>);
 
 impl<'a> Entered<'a> {

@@ -1,5 +1,5 @@
-//! Tasks, threads and timers. All of them are started here, so that they inherit the [`System`](system::System) of the
-//! node that starts them.
+//! Tasks, threads and timers. All of them are started here, so that they inherit their node's source of time and random
+//! numbers (its [`System`](system::System)).
 //!
 //! Futures and closures are boxed before they are passed to tokio. Otherwise tokio's task code would be compiled again
 //! for each of them.
@@ -29,8 +29,8 @@ pub use worker::{StopSignal, Worker};
 use crate::clock::{Instant, monotonic};
 use crate::system;
 
-/// A boxed future. Return one from a non-generic function to have a large future compiled only once, in its own crate:
-/// the body of an `async fn` is compiled again in each crate that awaits it.
+/// A boxed future. The body of an `async fn` is compiled again in each crate that awaits it. To compile a large future
+/// only once, in the crate that defines it, return it as a `BoxFuture` from a non-generic function.
 pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
 /// Builds the program's runtime: one thread per processor for tasks, and a pool for calls that block.
@@ -89,9 +89,9 @@ where
     std::thread::Builder::new().name(name.to_owned()).spawn(system::inherit_call(call))
 }
 
-/// Calls `work` on every item with up to `threads` threads, the caller's included, and returns the results in the order
-/// of the items. Threads take items one by one, so a slow item does not delay the others. If `work` panics, so does
-/// this call, once all threads have finished.
+/// Calls `work` on every item, and returns the results in the order of the items. Uses up to `threads` threads,
+/// including the calling thread. Threads take items one by one, so a slow item does not delay the others. If `work`
+/// panics, this call panics too, after all threads have finished.
 pub fn parallel<I, T, F>(name: &str, threads: NonZeroUsize, items: Vec<I>, work: F) -> Vec<T>
 where
     I: Send,

@@ -15,7 +15,7 @@ pub(crate) enum Context {
 }
 
 impl Context {
-    /// Returns a context that accepts clients with a ticket for this node's principal.
+    /// Returns a server context. It accepts clients that present a ticket for this node's principal.
     pub(crate) fn accept(login: &KerberosLogin) -> Result<Self, KerberosError> {
         Ok(Self::Server(ServerCtx::new(Some(credential::to_accept(login)?))))
     }

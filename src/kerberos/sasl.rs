@@ -7,8 +7,8 @@ use security::KerberosLogin;
 use crate::KerberosError;
 use crate::context::Context;
 
-/// The message that offers or chooses "no security layer": a one-byte bit mask, then the maximum wrapped message size
-/// in three bytes, which is 0 without a layer.
+/// The message that offers or chooses "no security layer". The first byte is a bit mask of layers. The other three
+/// bytes are the maximum size of a wrapped message, which is 0 if there is no layer.
 const NO_LAYER: [u8; 4] = [1, 0, 0, 0];
 
 /// The server's side of one authentication (`GssKrb5Server`).
@@ -97,7 +97,7 @@ enum ClientStep {
 }
 
 impl SaslClient {
-    /// Starts an authentication to the node with this host name, and returns the first token.
+    /// Starts authenticating to the node whose host name is `host`, and returns the first token.
     ///
     /// # Errors
     /// The keytab does not contain the principal, or the KDC does not issue a ticket.

@@ -30,11 +30,12 @@ pub trait Machine {
     /// Work for the caller once the records are committed: sending a response, starting a background task.
     type Effect: Debug;
 
-    /// Decides which records and effects an event produces. Reads `state`, and changes only soft state, which is never
-    /// written to the log (parked requests, session deadlines).
+    /// Decides which records and effects an event produces. Only reads `state`, but may change the machine's soft
+    /// state. Soft state is never written to the log. Examples are session deadlines and parked requests (requests that
+    /// are waiting for a response).
     fn decide(&mut self, state: &Self::State, at: EventContext, event: Self::Event) -> Outcome<Self>;
 
-    /// Reverts soft state after the log rejected records of the last decision.
+    /// Reverts the last decision's changes to soft state, because the log has rejected some or all of its records.
     ///
     /// `rejected` holds the records that were not appended, and `state` is the state without them. If a timer triggered
     /// those records, re-arm the timer. If reverting removes any parked requests, return their responses. The caller
@@ -63,8 +64,8 @@ pub trait Machine {
         Scope::All
     }
 
-    /// Applies a record to the state. Infallible, and the only way `state` changes: on the leader, on a new leader that
-    /// loads the log, on followers, and in tests.
+    /// Applies a record to the state. Cannot fail. This is the only way to change `state`, whether on the leader, on a
+    /// new leader that is loading the log, on a follower, or in a test.
     fn replay(state: &mut Self::State, record: &Self::Record);
 }
 

@@ -1,5 +1,5 @@
-//! Drives a replicated state machine on the leader. Applies records at once, but parks (holds back) effects, such as
-//! responses, until the records they depend on are committed (`CoordinatorRuntime`, `SnapshottableCoordinator`).
+//! Drives a replicated state machine on the leader. Records are applied at once. Effects, such as responses, are parked
+//! (held back) until the records they depend on are committed (`CoordinatorRuntime`, `SnapshottableCoordinator`).
 //!
 //! 1. [`Shard::new`] starts with an empty log; [`Shard::resume`] starts with the state loaded from an existing log,
 //!    and [`Shard::restore`] switches an existing shard to such a state. Then call [`Shard::with_uncommitted`] if
@@ -65,7 +65,7 @@ pub struct Append<R> {
 /// An append that the log rejected in whole or in part.
 #[derive(Debug, PartialEq)]
 pub struct RejectedAppend<E> {
-    /// The number of leading records that are in the log; 0 if the batch is atomic.
+    /// The number of records that were written before the log rejected the rest; 0 if the append is atomic.
     pub written: usize,
     /// The reason why the remaining records were rejected.
     pub error: E,
@@ -99,8 +99,8 @@ impl<M: Machine> Shard<M> {
     /// above the high watermark ([`Machine::record_scope`]). Effects that depend on those parts wait until all loaded
     /// records are committed.
     ///
-    /// Queries ([`Machine::is_query`]) do not wait, and see all loaded records. A new leader's high watermark can lag,
-    /// so the records above it may include changes that the previous leader already acknowledged to clients.
+    /// Queries ([`Machine::is_query`]) do not wait, and see all loaded records. They must see these records because a
+    /// new leader's high watermark can lag: the previous leader may have acknowledged records above it to clients.
     #[must_use]
     pub fn with_uncommitted(mut self, high_watermark: Offset, scopes: BTreeSet<Scope>) -> Self {
         self.high_watermark = high_watermark.min(self.next);
@@ -112,8 +112,8 @@ impl<M: Machine> Shard<M> {
     /// Replaces the state with `state`, the result of replaying the log up to `next`. Use it to catch up with records
     /// written by an earlier leader (possibly this node).
     ///
-    /// The shard does not replay the records itself. Its current state may share data with its clones, so replaying
-    /// into that state could force a copy.
+    /// The shard does not replay the records itself. The current state may have clones that share its data, so changing
+    /// the state could force that data to be copied.
     pub fn restore(&mut self, state: M::State, next: Offset) {
         debug_assert!(
             self.uncommitted.is_empty() && next >= self.next,
@@ -125,8 +125,8 @@ impl<M: Machine> Shard<M> {
         self.loaded = LoadedRecords::default();
     }
 
-    /// Lets the machine decide and returns the records to append. Effects are returned now only if everything that the
-    /// decision depends on is committed; otherwise they are parked until [`Shard::on_committed`].
+    /// Passes `event` to the machine, and returns the records to append. If everything that the machine's decision
+    /// depends on is committed, also returns the effects. Otherwise, parks them until [`Shard::on_committed`].
     pub fn on_event(&mut self, at: impl Into<Clocks>, event: M::Event) -> Output<M> {
         let (at, base) = (self.moment(at), self.next);
         let Outcome { records, effects, atomic, scope } = match self.decide(at, event) {
@@ -140,13 +140,15 @@ impl<M: Machine> Shard<M> {
         Output { append: Some(Append { base, records, atomic }), effects: vec![] }
     }
 
-    /// Lets the machine decide, and appends its records with `write`, which returns the new high watermark.
+    /// Passes `event` to the machine, and calls `write` to append the resulting records. `write` returns the new high
+    /// watermark.
     ///
-    /// Unlike [`Shard::on_event`], keeps no clone of the old state if the records are committed at once. In that case,
-    /// the state is changed in place, provided that no other clone of it exists.
+    /// Unlike [`Shard::on_event`], this method does not clone the old state if the records are committed at once. The
+    /// state is then changed in place, unless a clone of it exists elsewhere.
     ///
     /// # Errors
-    /// Returns the error of `write`, with the effects that fail because of it.
+    /// `write` failed. The error comes with the effects of the rejected decision, which the caller handles as described
+    /// in [`Shard::on_append_rejected`].
     pub fn on_event_written<E>(
         &mut self,
         at: impl Into<Clocks>,
@@ -192,9 +194,9 @@ impl<M: Machine> Shard<M> {
         EventContext { now: steady, wall, next: self.next }
     }
 
-    /// Lets the machine decide. Returns `Ok` if there are records to append. `Err` is not a failure: it means that
-    /// there are no records, and holds the effects that can be released now. Effects that depend on uncommitted records
-    /// are parked instead.
+    /// Passes `event` to the machine. Returns `Ok` if there are records to append, and `Err` if there are none. `Err`
+    /// is not a failure: it holds the effects that can be released now. Effects that depend on uncommitted records are
+    /// parked instead.
     fn decide(&mut self, at: EventContext, event: M::Event) -> Result<Outcome<M>, Effects<M>> {
         let is_query = M::is_query(&event);
         let state = match self.uncommitted.front() {
@@ -263,7 +265,7 @@ impl<M: Machine> Shard<M> {
         late
     }
 
-    /// Returns when the longest-waiting effect was parked. Ignores effects that have no timeout.
+    /// Returns the time at which the oldest effect was parked. Ignores effects that have no timeout.
     pub fn parked_since(&self) -> Option<Timestamp> {
         self.parked.values().filter_map(|parked| parked.iter().find_map(|one| one.since)).min()
     }

@@ -8,8 +8,9 @@ use crate::{Append, EventContext, Machine, Outcome, RejectedAppend, Scope, Shard
 /// A machine that sums numbers. The event 0 reads the sum and writes no record.
 struct Sum;
 
-/// A machine with one sum per letter. Each letter is its own scope, and an uppercase letter is a query. A write
-/// appends two identical records, so it adds its number twice.
+/// A machine with one sum per letter. Each letter is its own scope. The event `(letter, n)` appends two identical
+/// records, so it adds `n` to the sum twice. If `n` is 0, the event only reads the sum. An event with an uppercase
+/// letter is a query ([`Machine::is_query`]).
 #[derive(Default)]
 struct Letters {
     /// The letter of each rejected record, in order.
@@ -124,7 +125,7 @@ fn rejected_records_are_reverted_and_reported_to_the_machine() {
 }
 
 #[test]
-fn a_read_waits_for_the_commit_of_everything_it_saw() {
+fn a_read_waits_until_the_records_it_depends_on_are_committed() {
     let mut script = Transcript::new(Sum);
     script.commit = false;
     script.event("add 5", 5).event("read", 0).event("add 2", 2).commit().event("read", 0);

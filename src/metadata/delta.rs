@@ -6,7 +6,7 @@ use model::{NodeId, PartitionIndex, TopicId};
 
 use crate::{ConfigResource, Image, Map, Record, ResourceType};
 
-/// The changed parts of the metadata. The old and new values are in the two images.
+/// Lists which parts of the metadata differ between two images. It holds no values: look them up in the images.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Delta {
     /// True if the level of a feature changed.

@@ -2,8 +2,8 @@
 //!
 //! Call [`History::replay`] with each record before [`crate::Image::replay`], and [`History::end_batch`] after each
 //! batch of the metadata log. Causes are determined at the end of each batch, because the record that reveals a cause
-//! often comes last. For example, the record that fences a broker follows the partition changes that the fencing
-//! causes. Within a batch, partition changes with the same cause form one [`Change`]. A broker failure is therefore a
+//! often comes last. For example, when a broker is fenced, the resulting partition changes come before the fencing
+//! record. Within a batch, partition changes with the same cause form one [`Change`]. A broker failure is therefore a
 //! single entry, no matter how many partitions it affects.
 
 use std::collections::{BTreeMap, VecDeque};
@@ -64,7 +64,7 @@ pub struct Change {
     pub cause: Cause,
     /// The number of changed partitions; 0 if only a node changed.
     pub partitions: usize,
-    /// The first changed partitions, up to a fixed limit.
+    /// The changed partitions. Only the first `MAX_LISTED` are kept.
     pub listed: Vec<ChangedPartition>,
 }
 
@@ -88,8 +88,8 @@ pub type LeaderAndIsr = (NodeId, Vec<NodeId>);
 #[derive(Debug, Default)]
 pub struct History {
     changes: VecDeque<Arc<Change>>,
-    /// The partitions changed so far in the current batch, by reason: their count, and the first [`MAX_LISTED`] of
-    /// them.
+    /// The partitions that the current batch has changed so far, grouped by reason. Each entry holds the number of
+    /// partitions and the first [`MAX_LISTED`] of them.
     partitions: BTreeMap<Reason, (usize, Vec<ChangedPartition>)>,
     /// The broker state changes seen so far in the current batch.
     brokers: BTreeMap<NodeId, Cause>,
@@ -220,8 +220,8 @@ impl History {
     }
 }
 
-/// Infers the reason for a partition change from its record alone; `None` if neither the leader, the ISR nor the
-/// replicas change.
+/// Infers the reason for a partition change from its record alone. Returns `None` if the leader, the ISR and the
+/// replicas all stay the same.
 fn reason(old: &Partition, record: &PartitionChangeRecord, leader: NodeId, isr: &[NodeId]) -> Option<Reason> {
     let known = |cause| Some(Reason::Known(cause));
     let removed_from_isr = old.isr.iter().find(|id| !isr.contains(id));

@@ -54,7 +54,7 @@ codes! {
         TransactionalId = 5, "TRANSACTIONAL_ID";
         /// A delegation token.
         DelegationToken = 6, "DELEGATION_TOKEN";
-        /// A principal, for which delegation tokens are created or described.
+        /// A principal. ACLs on this resource control who may create or describe that principal's delegation tokens.
         User = 7, "USER";
     }
 }

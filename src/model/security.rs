@@ -51,7 +51,7 @@ impl SecurityProtocol {
 /// The identity of a client (`KafkaPrincipal`).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KafkaPrincipal {
-    /// The type; `User` unless a custom `KafkaPrincipalBuilder` on an Apache Kafka node set a different type.
+    /// The type, normally `User`. An Apache Kafka node with a custom `KafkaPrincipalBuilder` may set a different type.
     pub principal_type: String,
     /// The name.
     pub name: String,

@@ -61,8 +61,8 @@ impl TopicName {
     }
 }
 
-/// Returns `name` with each `.` replaced by `_` (`Topic.unifyCollisionChars`). Two topic names collide if their keys
-/// are equal, because metric names do not distinguish these characters.
+/// Returns `name` with each `.` replaced by `_` (`Topic.unifyCollisionChars`). Metric names do not distinguish these
+/// two characters, so two topic names collide if this function returns the same result for both.
 pub fn collision_key(name: &str) -> String {
     name.replace('.', "_")
 }

@@ -1,6 +1,7 @@
 //! The checks that transactional appends must pass in addition to the producer epoch check (KIP-890).
 
-/// Identifies one verification of a transaction with its coordinator (`VerificationGuard`): a random number.
+/// A random number that identifies one verification (`VerificationGuard`). In a verification, a partition's leader asks
+/// the transaction coordinator to confirm that the partition is part of the producer's transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct VerificationGuard(pub u64);
 
@@ -13,8 +14,8 @@ pub enum TransactionCheck {
     EpochOnly,
     /// The transaction must be open on the partition.
     Ongoing,
-    /// The batch passes if the verification with this guard still holds, or if the transaction is already open on the
-    /// partition. Writing a marker for the producer cancels the verification.
+    /// The batch passes if this guard identifies the producer's current verification, or if the transaction is already
+    /// open on the partition. Writing a marker for the producer cancels the verification.
     Verified(VerificationGuard),
     /// The batch is a marker of transaction version 2, so it carries the bumped epoch that the producer's next
     /// transaction uses. If a transaction with that epoch is already open, the marker is late and is rejected.

@@ -1,6 +1,6 @@
 //! Accepts the connections of a listener (Kafka's `Acceptor`). A TLS connection counts towards `max.connections` only
-//! once its handshake is complete. Until then, it is subject only to the connection rate quotas, the handshake limits
-//! and `max.connections.per.ip`.
+//! once its handshake is complete. Until then, it is subject only to the connection rate quotas, the limits on the
+//! number and duration of handshakes, and `max.connections.per.ip`.
 
 #[cfg(test)]
 mod tests;
@@ -24,8 +24,8 @@ use crate::{ListenerSpec, PeerInfo, Service};
 
 /// The delay after a failed accept, for example when the process is out of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
-/// Number of connections that may be queued per handshake slot; further ones are closed. Each handshake in progress
-/// occupies one slot (see `Limits::max_handshakes`).
+/// A listener has `Limits::max_handshakes` handshake slots, and each handshake in progress occupies one. For each slot,
+/// this many connections may wait in a queue. Further connections are closed.
 const QUEUE_FACTOR: usize = 10;
 
 /// The connections from one address that have not completed their handshake.
@@ -46,8 +46,9 @@ pub(crate) struct Acceptor {
     is_evictable: bool,
     listener: Listener,
     channel_builder: ChannelBuilder,
-    /// The tasks that occupy handshake slots. A handshake task returns the client's address and, on success, the
-    /// connection. The other tasks only delay closing a rejected connection, and return `None`.
+    /// The tasks that occupy handshake slots. There are two kinds. One performs a handshake, and returns the client's
+    /// address and, on success, the connection. The other closes a rejected connection after a delay, and returns
+    /// `None`.
     handshakes: JoinSet<Option<(IpAddr, Option<Transport>)>>,
     pending: BTreeMap<IpAddr, PendingConnections>,
     /// The time until which accepting is paused by the connection rate limit.
@@ -139,7 +140,7 @@ impl Acceptor {
             self.start_or_queue_handshake(stream, registry, &limits);
             return None;
         }
-        // Ignore an error: without a handshake, it only means that the client has already disconnected.
+        // On a plaintext listener, `handshake` fails only if the client has already disconnected, so ignore the error.
         self.channel_builder.clone().handshake(stream).await.ok()
     }
 
@@ -160,12 +161,12 @@ impl Acceptor {
         }
     }
 
-    /// Returns true if an address that has `started` handshakes in progress may start another.
+    /// Returns true if an address may start another handshake. `started` is the number that it has in progress.
     fn has_slot(&self, started: usize, limits: &Limits) -> bool {
         started < limits.reserved_handshakes() || self.handshakes.len() < limits.max_handshakes
     }
 
-    /// Returns true if an address that has `queued` waiting connections may add another.
+    /// Returns true if an address may queue another connection. `queued` is the current length of its queue.
     fn may_queue(&self, queued: usize, limits: &Limits) -> bool {
         let all_queued = || self.pending.values().map(|it| it.queued.len()).sum::<usize>();
         queued < QUEUE_FACTOR * limits.reserved_handshakes() || all_queued() < QUEUE_FACTOR * limits.max_handshakes

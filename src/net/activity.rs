@@ -5,13 +5,16 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 
 use crate::Limits;
 
-/// Times of the last transfers on a connection. Its reader and writer store them, and the connection registry checks
-/// them periodically. All times are in milliseconds on the registry's coarse clock, which starts at 1.
+/// The times of the last transfers on a connection. The connection's reader and writer store these times, and the
+/// connection registry checks them periodically.
+///
+/// All times are in milliseconds on the registry's coarse clock, which starts at 1.
 #[derive(Debug)]
 pub(crate) struct Activity {
     last_byte: AtomicU64,
-    /// Start of the current window for measuring an incomplete frame's transfer rate; 0 if no frame is being timed. The
-    /// first window starts when the reader has to wait for bytes. `frame_is_slow` starts the later ones.
+    /// The transfer rate of an incomplete frame is measured in consecutive time windows. This is the start of the
+    /// current window; 0 if no frame is being timed. The first window starts when the reader has to wait for bytes.
+    /// `frame_is_slow` starts the later ones.
     frame_since: AtomicU64,
     frame_received: AtomicU64,
     /// The number of bytes of the frame that had already arrived at `frame_since`.
@@ -49,7 +52,7 @@ impl Activity {
         self.write_since.store(0, Relaxed);
     }
 
-    /// Records that the reader waits for the rest of a frame of which it has `received` bytes.
+    /// Records that the reader is waiting for the rest of a frame. `received` is the number of bytes read so far.
     pub(crate) fn frame_waits(&self, now: u64, received: usize) {
         self.frame_received.store(received as u64, Relaxed);
         if self.frame_since.load(Relaxed) == 0 {
@@ -66,9 +69,9 @@ impl Activity {
         }
     }
 
-    /// Pauses the rate measurement while the reader waits for the server (for memory, for example), not for the client.
-    /// Returns the elapsed milliseconds of the window, to be passed to [`Self::resume`]; `None` if no frame is being
-    /// timed.
+    /// Pauses the rate measurement. Call it when the server itself delays the reader, for example because no memory is
+    /// free. Returns the age of the current window in milliseconds, or `None` if no frame is being timed. Pass the
+    /// result to [`Self::resume`].
     pub(crate) fn pause(&self, now: u64) -> Option<u64> {
         let since = self.frame_since.swap(0, Relaxed);
         (since != 0).then(|| now.saturating_sub(since))

@@ -25,11 +25,11 @@ struct Rates {
     ip_limits: Arc<quotas::Limits>,
 }
 
-/// The result of checking a new connection against the rate quotas. Delays are capped at the length of one quota
-/// sample.
+/// The result of checking a new connection against the rate quotas. Delays are capped at
+/// `quota.window.size.seconds`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Admission {
-    /// Serve the connection, then accept no more on this listener for this duration, which may be zero.
+    /// Serve the connection. The listener then stops accepting connections for this duration, which may be zero.
     Serve(Duration),
     /// The address exceeds its quota: close the connection after this time.
     Reject(Duration),

@@ -42,7 +42,7 @@ impl LargeFrame {
         self.bytes.len()
     }
 
-    /// Appends bytes that were read already. The buffer must have room for them.
+    /// Appends bytes that have already been read from the socket. The buffer must have room for them.
     pub(crate) fn put(&mut self, bytes: &[u8]) {
         debug_assert!(bytes.len() <= self.missing() && bytes.len() <= self.bytes.capacity() - self.bytes.len());
         self.bytes.extend_from_slice(bytes);

@@ -55,12 +55,12 @@ pub struct Limits {
     pub connection_creation_rate_per_ip: Arc<quotas::Limits>,
     /// The sampling window over which connection creation rates are measured.
     pub connection_rate_window: quotas::Window,
-    /// Soft limit on concurrent TLS handshakes per listener. At this limit, new connections are queued, except that
-    /// each address may still use 1% of the limit. At twice the limit, the listener stops accepting connections until a
-    /// handshake ends.
+    /// Soft limit on concurrent TLS handshakes per listener. At this limit, new connections are queued. But each
+    /// address may still have a few handshakes in progress: up to 1% of the limit. At twice the limit, the listener
+    /// stops accepting connections until a handshake ends.
     pub max_handshakes: usize,
-    /// Maximum duration of a handshake. Cut to a tenth for handshakes that begin while more than half of
-    /// `max_handshakes` are in progress, so that silent clients cannot keep others from connecting.
+    /// Maximum duration of a handshake. A new handshake gets only a tenth of this time if more than
+    /// `max_handshakes / 2` are in progress. That way, silent clients cannot keep others from connecting.
     pub handshake_ms: u64,
     /// Time that a client has to authenticate after connecting to a SASL listener.
     pub login_ms: u64,

@@ -9,8 +9,8 @@ use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 /// A memory budget that all connections share.
 ///
 /// Memory for a request frame is allocated as its bytes arrive, so partly read frames could fill the pool and deadlock.
-/// To prevent that, one frame at a time may exceed the limit, so that at least one frame can always be completed. The
-/// frame keeps this right until its request is handled.
+/// To prevent that, one frame at a time gets the overdraft: the right to exceed the limit. That frame can always be
+/// completed. It keeps the overdraft until its request is handled.
 #[derive(Debug)]
 pub(crate) struct MemoryPool {
     limit: u64,
@@ -49,7 +49,7 @@ impl MemoryPool {
 
     fn release(&self, bytes: u64) {
         self.used.fetch_sub(bytes, Ordering::AcqRel);
-        // Orders the subtraction before the check for waiters, so that no waiter misses the notification.
+        // The fence keeps the subtraction before the check for waiters, so that no waiter misses the notification.
         std::sync::atomic::fence(Ordering::SeqCst);
         if self.waiting.load(Ordering::Relaxed) > 0 {
             self.freed.notify_waiters();
@@ -70,7 +70,7 @@ impl Permit {
         Self { pool: Some(Arc::clone(pool)), bytes: 0, overdraft: None }
     }
 
-    /// Allocates more bytes if the pool has them or this permit may exceed the limit; returns false otherwise.
+    /// Allocates more bytes. Returns false if the pool has too few, unless this permit holds the overdraft.
     pub(crate) fn try_grow(&mut self, bytes: u64) -> bool {
         let Some(pool) = &self.pool else { return true };
         if self.overdraft.is_some() {
@@ -82,7 +82,7 @@ impl Permit {
         true
     }
 
-    /// Allocates more bytes; waits until others have released enough, or until this permit may exceed the limit.
+    /// Allocates more bytes. Waits until the pool has enough free memory, or until this permit gets the overdraft.
     pub(crate) async fn grow(&mut self, bytes: u64) {
         while !self.try_grow(bytes) {
             let Some(pool) = self.pool.clone() else { return };

@@ -1,5 +1,6 @@
 //! The reading task of a connection: splits the stream into frames (length-prefixed requests) and hands them to the
-//! service. Frames of up to `SMALL_FRAME` bytes use the connection's read buffer. Each larger frame gets its own.
+//! service. Frames of up to `SMALL_FRAME` bytes use the connection's read buffer. Each larger frame gets its own
+//! buffer.
 
 use std::future::poll_fn;
 use std::ops::ControlFlow::{self, Break, Continue};
@@ -32,7 +33,8 @@ pub(crate) struct Reader<S: Service> {
     buffer: BytesMut,
     /// Buffer size for the next read of an idle connection.
     read_size: usize,
-    /// Length of the longest large frame received so far. Buffers up to this size are allocated in one step.
+    /// Length of the longest large frame received so far. A later frame of up to this length gets its whole buffer at
+    /// once, instead of growing it in steps.
     largest: usize,
     /// The deadline for the first authentication; `None` once it is complete, or if none is needed.
     login_deadline: Option<Instant>,
@@ -72,11 +74,12 @@ impl<S: Service> Reader<S> {
     /// Reads until the end of the connection.
     pub(crate) async fn run(mut self) {
         loop {
-            // Yield if the task has used up tokio's cooperative scheduling budget. Without budget, reads return
-            // `Pending` even though data has arrived. If the task did not yield, `fill` would mistake that for an empty
-            // socket and return. The socket would still be readable, so this loop would spin forever.
+            // Yield if the task has used up tokio's cooperative scheduling budget. Otherwise this loop would spin
+            // forever: with no budget left, a read returns `Pending` even though data has arrived. `fill` would assume
+            // that the socket is empty and return, but `readable` would complete again at once.
             host::task::consume_budget().await;
-            // Let an idle connection wait here, where it holds no memory for a buffer or a handler's future.
+            // An idle connection waits here, to save memory: the read buffer and the future of `while_busy` are not
+            // allocated until data arrives.
             if self.buffer.is_empty() {
                 let deadline = self.login_deadline();
                 let readable = before_login_deadline(deadline, self.read.readable()).await;
@@ -126,8 +129,8 @@ impl<S: Service> Reader<S> {
                 return Continue(());
             }
             if self.shared.responses.muted_until().is_some() {
-                // Nothing is read while muted. Shrink the buffer to the bytes received, and stop timing the incomplete
-                // frame, so that the client does not count as slow.
+                // A muted connection is not read, so shrink the buffer to the bytes received. Also stop measuring the
+                // transfer rate of the incomplete frame, so that the client is not mistaken for a slow sender.
                 self.buffer = BytesMut::from(&self.buffer[..]);
                 self.shared.activity.frame_completed();
                 self.shared.set_partial_bytes(self.buffer.len() as u64);

@@ -32,7 +32,7 @@ struct State {
     in_flight: usize,
     request_bytes: u64,
     response_bytes: u64,
-    /// The time until which no requests are read because the client is throttled.
+    /// The end of the client's throttle time. No requests are read until then.
     muted_until: Option<Instant>,
     phase: Phase,
     reader: Option<Waker>,
@@ -209,8 +209,8 @@ impl ResponseQueue {
                         state.entries.push_front(entry);
                         break;
                     }
-                    // The handler panicked. Close the connection, so that the client does not take a later response for
-                    // the missing one.
+                    // The handler panicked. Close the connection, or the client would mistake a later response for the
+                    // missing one.
                     Poll::Ready(Err(_)) => (Response::Close, None),
                     Poll::Ready(Ok((response, timer))) => {
                         let bytes = in_memory(&response);

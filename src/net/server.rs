@@ -25,8 +25,8 @@ pub struct ListenerSpec {
     pub address: SocketAddr,
     /// Its TLS configuration, if its security protocol is SSL or SASL_SSL.
     pub tls: Option<ServerTls>,
-    /// True for the inter-broker listener if there are other listeners too (Kafka's protected listener). It is exempt
-    /// from `max.connections`.
+    /// True if this is the inter-broker listener and there are other listeners too. Kafka calls such a listener
+    /// "protected": it is exempt from `max.connections`.
     pub is_protected: bool,
 }
 

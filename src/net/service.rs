@@ -35,7 +35,8 @@ pub trait Service: Send + Sync + 'static {
         None
     }
 
-    /// Returns the slot in [`RequestMetrics`] for the API of the connection's last request; `None` to not record it.
+    /// Returns the slot in [`RequestMetrics`] for the API of the connection's last request. Returns `None` if that
+    /// request should not be recorded.
     fn metrics_slot(&self, _connection: &Self::Connection) -> Option<usize> {
         None
     }

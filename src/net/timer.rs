@@ -6,7 +6,7 @@ use telemetry::RequestTimes;
 /// The timestamps of one request.
 #[derive(Debug)]
 pub(crate) struct Timer {
-    /// The slot of the request's API in the request metrics.
+    /// The index under which the request metrics record the latencies of this request's API.
     slot: usize,
     arrived: Instant,
     started: Instant,

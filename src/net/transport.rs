@@ -1,5 +1,5 @@
 //! The transport of a connection (Kafka's `TransportLayer`): carries bytes between the socket and the connection's
-//! tasks, as the security protocol of the listener demands.
+//! tasks. The listener's security protocol determines whether the bytes are encrypted.
 //!
 //! TLS behaves differently from a plain socket: it buffers received bytes, may have to write in order to read, and
 //! cannot send files with zero-copy. The connection's reader and writer tasks therefore rely only on the documented
@@ -101,8 +101,8 @@ impl ChannelBuilder {
 }
 
 impl ReadHalf {
-    /// Waits until the connection is readable, so that an idle connection needs no buffer. May return spuriously;
-    /// cancel-safe.
+    /// Waits until the connection is readable. Unlike a read, this needs no buffer, so an idle connection does not have
+    /// to hold one. May return spuriously. Cancel-safe.
     pub(crate) async fn readable(&self) -> io::Result<()> {
         with_half!(self, half => half.readable().await)
     }
@@ -121,8 +121,8 @@ impl ReadHalf {
 }
 
 impl WriteHalf {
-    /// Returns the number of bytes written, which may be fewer than given. The written bytes have reached the socket:
-    /// the transport buffers nothing.
+    /// Writes `slices` and returns the number of bytes written. The write may be partial. The written bytes have
+    /// reached the socket: the transport buffers nothing.
     ///
     /// Set `more` if another write follows immediately. After a cancelled call the connection must be closed.
     pub(crate) async fn write_vectored(&self, slices: &[IoSlice<'_>], more: bool) -> io::Result<usize> {

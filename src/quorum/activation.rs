@@ -100,8 +100,8 @@ pub(crate) fn bootstrap(dir: &Path) -> Result<Vec<Record>, StartError> {
     Ok(features::bootstrap(&[]).unwrap_or_default())
 }
 
-/// Returns the record that sets the cluster-wide default of `min.insync.replicas`, which eligible leader replicas need
-/// (KIP-966).
+/// Returns the record that sets the cluster-wide default of `min.insync.replicas`. The eligible leader replicas feature
+/// (KIP-966) requires this default.
 fn min_insync_replicas(value: i32) -> Record {
     const BROKER: i8 = 4;
     ConfigRecord {

@@ -1,5 +1,5 @@
-//! The active controller, for one leader epoch: processes events against an image that includes its own uncommitted
-//! proposals (`QuorumController`).
+//! The active controller of one leader epoch (`QuorumController`). It processes events against a metadata image that
+//! already includes the records that it has proposed, even if they are not committed yet.
 //!
 //! A *proposal* holds the record batches of one Raft entry. [`ActiveController::decide`] returns proposals. The event
 //! loop submits each to openraft, and passes the resulting future to [`ActiveController::proposed`].
@@ -33,8 +33,8 @@ pub(crate) struct Submission {
 pub(crate) type PendingWrite =
     <openraft::impls::OneshotResponder<Types> as openraft::raft::responder::Responder<Types>>::Receiver;
 
-/// Size in bytes at which a new proposal is started: several small proposals reach the other voters sooner than a large
-/// one.
+/// Once a proposal has reached this many bytes, the next event starts a new proposal. Several small proposals reach the
+/// other voters sooner than one large proposal.
 const PROPOSAL_BYTES: usize = 256 * 1024;
 /// Maximum number of proposals in flight. Events that arrive while this many are in flight are batched into the next
 /// proposal and share one flush.
@@ -52,8 +52,8 @@ pub(crate) struct ActiveController {
 }
 
 impl ActiveController {
-    /// Starts to process events. `image` and the log end offset `end` already include the activation records of this
-    /// epoch. `commit_times` records the time that each proposal takes to be committed.
+    /// Starts to process events. `image` and `end` (the log end offset) already include the activation records, which a
+    /// new leader writes at the start of its epoch. The commit latency of each proposal is added to `commit_times`.
     pub(crate) fn begin(
         epoch: LeaderEpoch,
         controller: Controller,

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use metadata::history::{Change, History};
 use parking_lot::{Mutex, MutexGuard};
 
-/// The latest changes of leaders, ISRs and brokers: at most 2,000, going back no further than the snapshot that this
-/// node started from. Clones share the history.
+/// The latest changes to partition leaders, ISRs and brokers. The history holds at most 2,000 changes, and none from
+/// before the snapshot that this node started from. Clones share the history.
 #[derive(Clone, Debug)]
 pub struct ChangeHistory(Arc<Mutex<History>>);
 

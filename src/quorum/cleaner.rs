@@ -44,7 +44,7 @@ impl Snapshots {
             && !self.has(state_machine.mark().position.id())
     }
 
-    /// Notes that writing a snapshot has started.
+    /// Records the time at which the latest snapshot was started.
     pub(crate) fn note_started(&mut self, now: Instant) {
         self.last = now;
     }
@@ -80,7 +80,8 @@ impl Snapshots {
         Ok(())
     }
 
-    /// Removes all snapshots except `id`. Called when metadata inherited from Apache Kafka replaces the local log.
+    /// Removes all snapshots except `id`. Called when the leader's log, inherited from Apache Kafka, replaces the local
+    /// log; see [`crate::foreign_log`].
     pub(crate) fn remove_others(&mut self, dir: &Path, id: SnapshotId) -> io::Result<()> {
         for other in self.ids.extract_if(.., |other| *other != id) {
             snapshot::remove(dir, other)?;
@@ -88,8 +89,8 @@ impl Snapshots {
         Ok(())
     }
 
-    /// Deletes the oldest snapshot, and the log up to the next snapshot, for as long as `metadata.max.retention.bytes`
-    /// or `metadata.max.retention.ms` is exceeded. The latest snapshot is always kept.
+    /// Deletes snapshots, oldest first, until neither `metadata.max.retention.bytes` nor `metadata.max.retention.ms` is
+    /// exceeded. Each deletion also removes the log up to the next snapshot. The latest snapshot is always kept.
     pub(crate) fn clean(&mut self, log: &MetadataLog, now: Timestamp) -> Result<(), CleanError> {
         let mut snapshots_size = 0;
         for id in &self.ids {
@@ -164,7 +165,7 @@ pub(crate) fn close(state_machine: &Mutex<MetadataStateMachine>) -> Result<(), L
     log.close()
 }
 
-/// Failure to clean up; the next housekeeping tries again.
+/// A failure to delete old snapshots or segments. The next round of housekeeping tries again.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum CleanError {
     #[error(transparent)]

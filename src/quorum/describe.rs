@@ -26,12 +26,13 @@ pub struct VoterState {
     pub id: NodeId,
     /// The directory id of its metadata log; zero if voters are static.
     pub directory_id: DirectoryId,
-    /// Its log end offset, including uncommitted records; -1 if unknown.
+    /// The voter's log end offset, including uncommitted records; -1 if unknown.
     pub log_end: Offset,
     /// The last time it responded to the leader; -1 if it has not responded in this epoch. This stands in for Kafka's
     /// last fetch time, because Ottla's voters do not fetch. For the leader itself, the current time.
     pub last_fetch: Timestamp,
-    /// The last time it had the leader's whole log; -1 if never in this epoch. For the leader, the current time.
+    /// The last time the voter had the leader's whole log; -1 if it has not caught up in this epoch. For the leader,
+    /// the current time.
     pub last_caught_up: Timestamp,
 }
 

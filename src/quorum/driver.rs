@@ -50,7 +50,7 @@ pub(crate) struct Driver {
     /// True while this node is the leader of the current term.
     pub(crate) leads: bool,
     pub(crate) active_controller: Option<ActiveController>,
-    /// The pending write of this node's activation records, and the term in which it was started.
+    /// The pending write of the activation records (the first records of a new leader), and the term of that write.
     pub(crate) activation: Option<(u64, PendingWrite)>,
     /// The job that writes snapshots and applies retention, while it runs.
     pub(crate) housekeeping: Option<task::JoinHandle<Result<(), String>>>,
@@ -349,7 +349,7 @@ impl Driver {
             }
         };
         let _ = task::timeout(Duration::from_millis(self.peers.election.request_timeout_ms), caught_up).await;
-        // Stop sending heartbeats, because they would keep the other voters from voting.
+        // Stop sending heartbeats: the other voters do not vote for a new leader while they still hear from this one.
         self.heartbeats.resign();
         // If the successor does not respond, try the other followers that have the whole log.
         candidates.retain(|node| last_replicated(*node) >= self.store.journal().last());

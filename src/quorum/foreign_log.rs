@@ -8,8 +8,8 @@
 //!   offset, so the more up-to-date log has the higher id. A normal openraft election then picks a leader with all
 //!   committed records.
 //! - Until the log is confirmed, only the latest snapshot is published, since snapshots hold only committed records.
-//!   The first entry committed after the synthetic one belongs to the leader's own term; it commits everything before
-//!   it (Raft, 5.4.2) and so confirms the log.
+//!   The log is confirmed when the leader commits an entry of its own term after the synthetic entry. That commit also
+//!   commits all earlier entries (Raft, 5.4.2).
 //! - A voter whose log differs from the leader's receives the leader's log as a whole. The leader sends it when the
 //!   voter responds with `DivergingLog`, or when openraft finds no common entry. The voter then restarts openraft, with
 //!   a journal that begins after the leader's synthetic entry. In standard Raft a follower would truncate its log at
@@ -17,8 +17,8 @@
 //!   before that. The received log is stored in a separate file that Apache Kafka ignores. In elections, the voter
 //!   compares candidates' logs with the received log instead of its old one, even after a restart.
 //!
-//! If Apache Kafka takes over the directory while the replacement is pending, it finds its own log unchanged. Once
-//! Kafka has appended to that log, the replacement is discarded.
+//! If Apache Kafka takes over the directory before the received log has replaced the old one, Kafka finds its own log
+//! unchanged. If Kafka then appends to its log, Ottla later discards the received log.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -30,7 +30,7 @@ use crate::metadata_state_machine::{MetadataSnapshot, StateMachineError};
 use crate::raft::{Journal, Mark, Marks, OffsetAndEpoch, ReplacedLog, ReplacementStage};
 use crate::snapshot::{SUFFIX, SnapshotError, SnapshotId};
 
-/// File name prefix of a leader's log that is to replace the local one.
+/// File name prefix of a log that was received from the leader and will replace the local log.
 const REPLACEMENT_PREFIX: &str = "raft-base-";
 /// File name prefix of an unconfirmed local log that is sent to other voters.
 const OFFER_PREFIX: &str = "raft-offer-";
@@ -39,7 +39,7 @@ fn path_of(dir: &Path, prefix: &str, id: SnapshotId) -> PathBuf {
     dir.join(format!("{prefix}{}", id.file_name().trim_end_matches(SUFFIX)))
 }
 
-/// Returns the path of a leader's log that is to replace the local one.
+/// Returns the path of a log that was received from the leader and will replace the local log.
 pub(crate) fn replacement_path(dir: &Path, id: SnapshotId) -> PathBuf {
     path_of(dir, REPLACEMENT_PREFIX, id)
 }
@@ -121,7 +121,7 @@ pub(crate) fn is_pending(marks: &Marks, log_end: OffsetAndEpoch) -> bool {
     marks.replaces.is_some_and(|replaced| replaced.position == log_end)
 }
 
-/// Reads the leader's log that is to replace the local one; `None` if it has no records.
+/// Reads the log that was received from the leader. Returns `None` if that log has no records.
 pub(crate) fn read_replacement(dir: &Path, base: &Mark) -> Result<Option<MetadataSnapshot>, SnapshotError> {
     if base.position.end == Offset(0) {
         return Ok(None);

@@ -263,8 +263,7 @@ mod tests {
         }
     }
 
-    /// Returns the batches without the fields that differ from run to run: the checksum and the two timestamps in their
-    /// headers.
+    /// Returns the batches without the header fields that differ from run to run: the checksum and the two timestamps.
     fn timeless(bytes: &[u8]) -> Vec<Vec<u8>> {
         let strip = |batch: &[u8]| [&batch[..17], &batch[21..27], &batch[43..]].concat();
         Batches::new(bytes).map(|batch| strip(batch.unwrap().bytes())).collect()
@@ -294,7 +293,7 @@ mod tests {
     }
 
     #[test]
-    fn static_voters_have_no_bootstrap_snapshot() {
+    fn formatting_for_a_static_quorum_writes_no_bootstrap_snapshot() {
         let dir = tempfile::tempdir().unwrap();
         let lines = format(&what(dir.path(), false), NOW).unwrap();
         assert!(lines.first().unwrap().starts_with("Formatting metadata directory "), "{lines:?}");

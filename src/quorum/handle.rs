@@ -140,7 +140,8 @@ impl Quorum {
         Self::start_boxed(config, lock, Box::new(controller), transport, Box::new(on_applied)).await
     }
 
-    /// Not generic, so that openraft is compiled in this crate and not in the caller's.
+    /// Implements [`Quorum::start`]. This function is not generic, so that openraft's generic code is compiled in this
+    /// crate instead of in the calling crate.
     fn start_boxed(
         config: QuorumConfig,
         lock: Option<DirLock>,
@@ -260,15 +261,15 @@ impl Quorum {
         Err(self.exit_reason().await)
     }
 
-    /// Processes a message that another voter sent with [`Transport::call`], and returns the response. On an error,
-    /// close the connection that the message came on.
+    /// Processes a message that another voter sent with [`Transport::call`], and returns the response. If this fails,
+    /// the caller must close the connection that the message came on.
     pub async fn serve(&self, message: &[u8]) -> Result<Bytes, MessageError> {
         self.parts.running().server.serve(message).await
     }
 
     /// Reports that a node's process seems to have ended: its connections broke, and new ones are refused. If that node
-    /// is the leader, an election starts without waiting for the full fetch timeout. Voters that still hear from the
-    /// leader do not vote, so a wrong report costs one election at most.
+    /// is the leader, an election starts without waiting for the full fetch timeout. A false report causes at most one
+    /// election, because voters that still hear from the leader refuse to vote.
     pub fn suspect(&self, node: NodeId) {
         if self.parts.voters.ids.contains(&node) && node != self.node {
             self.parts.running().election_timer.suspect(node);

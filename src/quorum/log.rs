@@ -46,8 +46,8 @@ impl MetadataLog {
             retention_ms: -1,
             ..LogConfig::default()
         };
-        // Keep the default recovery options, which validate every batch, as Kafka does: the log is short, and the whole
-        // cluster depends on it.
+        // With the default options, recovery validates every batch, as Kafka does. This is worth the cost: the log is
+        // short, and the whole cluster depends on it.
         let options = OpenOptions { topic_id: Some(Uuid::METADATA_TOPIC), ..OpenOptions::new(dir, config) };
         let log = Log::open(options, now)?;
         log.set_high_watermark(log.end_offset());

@@ -1,4 +1,4 @@
-//! The metadata state machine: applies committed entries to the metadata log and to the image. Together with
+//! The metadata state machine: applies committed Raft entries to the metadata log and to the image. Together with
 //! [`crate::publisher`], which publishes the images, it corresponds to Kafka's `MetadataLoader`.
 //!
 //! All controllers apply the same entries in the same order. The entries already contain the record timestamps, so the
@@ -35,9 +35,9 @@ use crate::snapshot::{self, KraftState, SnapshotError, SnapshotId};
 pub struct AppliedImage {
     /// The image.
     pub image: Arc<Image>,
-    /// The offset after the last record in it.
+    /// The offset after the last record in the image.
     pub end: Offset,
-    /// The epoch of the last record in it.
+    /// The epoch of the last record in the image.
     pub epoch: LeaderEpoch,
     /// The level of `kraft.version`: 1 if the log stores the voters (a dynamic quorum, KIP-853), else 0. It comes from a
     /// control record, so it is not among the features in `image`.
@@ -96,8 +96,8 @@ pub(crate) struct MetadataStateMachine {
 pub(crate) struct Unconfirmed {
     /// The image that is known to be committed: that of the latest local snapshot.
     pub(crate) confirmed: AppliedImage,
-    /// True if the unconfirmed state is a snapshot from the leader. It replaces the local log once a later entry is
-    /// committed.
+    /// True if the unconfirmed state came from the leader as a snapshot, not from the local log. That snapshot replaces
+    /// the local log once a later Raft entry is committed.
     pub(crate) replaces_log: bool,
 }
 
@@ -153,9 +153,9 @@ impl MetadataStateMachine {
         *self = Self { history: self.history.clone(), ..loaded };
     }
 
-    /// Marks a log inherited from Apache Kafka as committed, and completes a pending replacement of the local log. Call
-    /// it when a Raft entry that follows the inherited log is committed. Returns true if the log was unconfirmed
-    /// until now.
+    /// Marks the log inherited from Apache Kafka as committed. If that log came from the leader, it now replaces the
+    /// local log. Call this method when the first Raft entry after the inherited log is committed. Returns true if the
+    /// log was unconfirmed until now.
     pub(crate) fn confirm(&mut self, now: Timestamp) -> Result<bool, StateMachineError> {
         let Some(unconfirmed) = self.unconfirmed.take() else { return Ok(false) };
         if unconfirmed.replaces_log {
@@ -253,7 +253,7 @@ impl MetadataStateMachine {
         &self.image
     }
 
-    /// Returns kraft.version and the voters, and the offset of the VotersRecord.
+    /// Returns the KRaft state (`kraft.version` and the voters) and the offset of the latest VotersRecord.
     pub(crate) fn kraft_state(&self) -> (&KraftState, Offset) {
         (&self.kraft_state, self.voters_offset)
     }
@@ -304,8 +304,8 @@ impl MetadataStateMachine {
         self.latest_snapshot.clone()
     }
 
-    /// Replaces the state with a newer snapshot. A crash partway through leaves the old state or the new one: the
-    /// snapshot is complete on disk before the log is deleted.
+    /// Replaces the state with a newer snapshot. The whole snapshot is written to disk before the log is deleted, so a
+    /// crash leaves either the old state or the new one.
     pub(crate) fn install(&mut self, from: MetadataSnapshot, now: Timestamp) -> Result<(), StateMachineError> {
         let id = from.mark.position.id();
         if id > self.mark.position.id() {

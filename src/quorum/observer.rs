@@ -1,6 +1,6 @@
-//! The metadata on a node without the controller role: a copy of the metadata log, fetched from the active controller
-//! with Kafka's protocol and stored in the same files as on a Kafka broker (`KafkaRaftClient` as an observer, KIP-595,
-//! KIP-630).
+//! Keeps a copy of the metadata log on a node that is not a controller. The node fetches the log from the active
+//! controller with Kafka's protocol, and stores it in the same files as a Kafka broker does (`KafkaRaftClient` as an
+//! observer, KIP-595, KIP-630).
 
 mod fetcher;
 mod open;
@@ -39,8 +39,10 @@ pub type SourceFuture<'a, T> = Pin<Box<dyn Future<Output = io::Result<T>> + Send
 /// the future cancels the request.
 pub trait MetadataSource: Send + Sync + 'static {
     /// Fetches batches starting at offset `from`, waiting a while if there are none yet. `last_epoch` is the epoch of
-    /// the observer's last record, 0 if it has none. Returns about `max_bytes`, but always at least one whole batch if
-    /// there is any. Any further batch may be cut short by that limit. Batches may lie above the high watermark.
+    /// the observer's last record, 0 if it has none.
+    ///
+    /// The response is limited to about `max_bytes`. The first batch is always complete, even if it is larger, but the
+    /// limit may cut off a later batch. The response may include uncommitted batches above the high watermark.
     fn fetch(&self, from: Offset, last_epoch: LeaderEpoch, max_bytes: usize)
     -> SourceFuture<'_, MetadataFetchResponse>;
 
@@ -78,9 +80,9 @@ pub struct ObserverConfig {
 
 /// A node's copy of the cluster's metadata.
 ///
-/// [`Observer::start`] loads the copy and starts to fetch; [`Observer::watch`] provides the latest image,
-/// [`Observer::watch_status`] the leader and the epoch. [`Observer::shutdown`] stops the observer gracefully; dropping
-/// the handle also stops it, but does not wait.
+/// [`Observer::start`] loads the copy and starts to fetch. [`Observer::watch`] provides the latest image, and
+/// [`Observer::watch_status`] provides the leader and the epoch. [`Observer::shutdown`] stops the observer gracefully;
+/// dropping the handle also stops it, but does not wait.
 pub struct Observer {
     status: watch::Receiver<Status>,
     publisher: Arc<ImagePublisher>,
@@ -93,9 +95,9 @@ impl Observer {
     /// Loads the copy from a formatted directory, and starts to fetch.
     ///
     /// Returns the image of the latest local snapshot. Log records after the snapshot are applied once a fetch returns
-    /// a high watermark above them. `lock` is the directory's lock if the caller holds it already; otherwise it is
-    /// acquired here. `on_applied` is called with each new image, in order; it must not block. It is not called with
-    /// the image that this function returns.
+    /// a high watermark above them. Pass the directory's lock as `lock` if you already hold it; otherwise this function
+    /// acquires it. `on_applied` is called with each new image, in order; it must not block. It is not called with the
+    /// image that this function returns.
     pub async fn start(
         config: ObserverConfig,
         lock: Option<DirLock>,

@@ -15,7 +15,7 @@ pub(crate) type OnApplied = Box<dyn FnMut(&AppliedImage) + Send>;
 
 /// Publisher of images to the listener and the watchers.
 pub(crate) struct ImagePublisher {
-    /// The listener, and the end offset of the image that it started with.
+    /// The end offset of the image that was current when the listener subscribed, and the listener itself.
     on_applied: Mutex<Option<(Offset, OnApplied)>>,
     images: watch::Sender<AppliedImage>,
     status: Arc<watch::Sender<Status>>,
@@ -26,7 +26,7 @@ impl ImagePublisher {
         Self { on_applied: Mutex::new(None), images: watch::Sender::new(first), status }
     }
 
-    /// Sets the listener. Returns the image that it starts with; the listener is called only for later images.
+    /// Sets the listener and returns the current image. The listener is called only for later images.
     pub(crate) fn subscribe(&self, state_machine: &Mutex<MetadataStateMachine>, on_applied: OnApplied) -> AppliedImage {
         // Hold the lock until the listener is set, so that no entry is applied in between.
         let state_machine = state_machine.lock();
@@ -49,7 +49,7 @@ impl ImagePublisher {
         }
         let end = applied.end;
         self.images.send_replace(applied);
-        // Update the status last, so that the image is already published when a task waiting for this offset wakes up.
+        // Update the status last. The update wakes tasks that wait for this offset, and they must see the new image.
         self.status.send_modify(|status| status.end = end);
     }
 }

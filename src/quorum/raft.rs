@@ -76,7 +76,7 @@ pub(crate) struct OffsetAndEpoch {
 }
 
 impl OffsetAndEpoch {
-    /// Returns the snapshot id of this log end. Ids compare by epoch first.
+    /// Returns the id of a snapshot that ends here. Snapshot ids are ordered by epoch, then by end offset.
     pub(crate) fn id(self) -> SnapshotId {
         SnapshotId { epoch: self.epoch, end: self.end }
     }
@@ -106,7 +106,7 @@ pub(crate) fn log_id(term: u64, index: u64) -> LogId {
 }
 
 /// Returns the id of the synthetic entry that represents a metadata log written by Apache Kafka. Equal logs have equal
-/// ids. Ids compare the way logs do in an election: by last epoch, then by end offset. See [`crate::foreign_log`].
+/// ids. Ids are ordered like logs in an election: by last epoch, then by end offset. See [`crate::foreign_log`].
 pub(crate) fn synthetic_log_id(position: OffsetAndEpoch) -> Option<LogId> {
     const OFFSET_BITS: u32 = 40;
     let epoch = u64::from(position.epoch.0.unsigned_abs());

@@ -38,13 +38,13 @@ pub(crate) struct RaftInstance {
     pub(crate) election_timer: Arc<ElectionTimer>,
     pub(crate) heartbeats: Arc<Heartbeats>,
     pub(crate) server: Server,
-    /// Set on restart, so that this instance can no longer change the shared state machine.
+    /// True once a restart replaces this instance. It can then no longer change the shared state machine.
     retired: Arc<AtomicBool>,
 }
 
 impl RaftInstance {
-    /// Starts openraft on the shared state machine and a journal (the Raft log) that has been reconciled with the
-    /// metadata log.
+    /// Starts openraft with the shared state machine and `journal`, the Raft log. The journal must already be
+    /// consistent with the metadata log; [`start::start`] ensures that.
     pub(crate) async fn start(shared: &Shared, journal: Journal) -> Result<Self, StartError> {
         let Shared { config, state_machine, peers, publisher, voters, restarts } = shared;
         let dir = config.dir.join(METADATA_DIR);

@@ -13,13 +13,13 @@ pub struct QuorumConfig {
     pub node_id: NodeId,
     /// `metadata.log.dir`, or else the first of `log.dirs`. It must be formatted.
     pub dir: PathBuf,
-    /// The controller endpoints of this node as other nodes reach them, one for each of `controller.listener.names`.
+    /// The endpoints at which other nodes reach this controller, one for each name in `controller.listener.names`.
     pub endpoints: Vec<Endpoint>,
     /// The nodes of `controller.quorum.voters`. Unlike in Kafka, a dynamic quorum with several voters needs this
     /// setting too, because Ottla takes the voters' addresses from it.
     pub static_voters: Vec<NodeId>,
-    /// `min.insync.replicas` of this node. It becomes the cluster-wide default if a new cluster has eligible leader
-    /// replicas enabled (KIP-966).
+    /// `min.insync.replicas` of this node. If a new cluster is bootstrapped with the Eligible Leader Replicas feature
+    /// (KIP-966), this value becomes the cluster-wide default.
     pub min_insync_replicas: i32,
     /// Configuration of the metadata log.
     pub log: MetadataLogConfig,

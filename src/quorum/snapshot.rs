@@ -54,7 +54,7 @@ impl SnapshotId {
         format!("{:020}-{:010}{SUFFIX}", self.end.0, self.epoch.0)
     }
 
-    /// Parses a file name; `None` if it is not a snapshot's.
+    /// Parses the name of a snapshot file. Returns `None` for any other name.
     pub(crate) fn parse(name: &str) -> Option<(Self, Kind)> {
         let kind = if name.ends_with(PART) || name.ends_with(DELETED) { Kind::Leftover } else { Kind::Whole };
         if kind == Kind::Whole && !name.ends_with(SUFFIX) {

@@ -30,7 +30,7 @@ impl SnapshotDownload {
         Ok(Self { mark, path, file: Arc::new(file), received: 0 })
     }
 
-    /// Returns the Raft entry and the position in the metadata log at which the snapshot was taken.
+    /// Returns the point at which the snapshot was taken, both as a Raft entry and as a position in the metadata log.
     pub(crate) fn mark(&self) -> &Mark {
         &self.mark
     }

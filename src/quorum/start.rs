@@ -226,12 +226,12 @@ pub(crate) fn check_dir(dir: &Path, node: NodeId) -> Result<(MetaProperties, Pat
     Ok((meta, metadata))
 }
 
-/// Reconciles the journal with the metadata log. Returns the journal, and the mark (Raft log id and metadata log
-/// position) of the last entry whose records are all in the metadata log. If that log has only some of an entry's
-/// records, they are truncated.
+/// Reconciles the journal (openraft's log) with the metadata log. Returns the journal and a [`Mark`]. The mark
+/// identifies the last journal entry whose records are all in the metadata log, and the log position after them. If the
+/// metadata log has only some of an entry's records, those records are truncated.
 ///
-/// A missing journal, or a log with a newer epoch than the journal, means that Apache Kafka wrote to the log last. In
-/// that case a new journal starts at the log's end. The log is then unconfirmed: its tail may not be committed.
+/// If the journal is missing, or the log has a newer epoch than the journal, then Apache Kafka was the log's last
+/// writer. A new journal then starts at the log's end, and the log is *unconfirmed*: its tail might be uncommitted.
 fn reconcile(
     config: &QuorumConfig,
     dir: &Path,
@@ -343,7 +343,8 @@ fn replay(dir: &Path, log: &MetadataLog, latest: Option<SnapshotId>) -> Result<R
         *last_timestamp = batch.max_timestamp();
         metadata_state_machine::replay_record((offset, batch), entry, image, kraft_state, voters_offset, history)
     });
-    // Check the feature levels before reporting a replay error: records of an unsupported level look corrupt.
+    // Check the feature levels before reporting a replay error. An unsupported level may allow records that Ottla
+    // cannot decode, and those records would be reported as corrupt.
     check_levels(image)?;
     replayed.bytes = bytes?;
     Ok(replayed)
@@ -387,9 +388,10 @@ pub(crate) fn check_levels(image: &Image) -> Result<(), StartError> {
     Ok(())
 }
 
-/// Reads the state in a snapshot, without the log after it; returns an empty state if there is no snapshot. For the
-/// bootstrap snapshot, reads only the control records, such as the voters. Its metadata records do not take effect
-/// until the first leader writes them to the log (KIP-1170).
+/// Reads the state in a snapshot, without replaying the log. Returns an empty state if there is no snapshot.
+///
+/// The bootstrap snapshot is special: only its control records, such as the VotersRecord, are applied. Its metadata
+/// records do not take effect until the first leader writes them to the log (KIP-1170).
 pub(crate) fn replay_snapshot(dir: &Path, latest: Option<SnapshotId>) -> Result<Replayed, StartError> {
     let mut replayed = Replayed {
         image: Image::default(),

@@ -1,4 +1,5 @@
-//! The connections between voters, as an interface: implemented over the controller listeners, and in memory for tests.
+//! The interface through which voters exchange messages. The production implementation uses the controller listeners.
+//! Tests use an in-memory implementation.
 
 use std::io;
 use std::pin::Pin;

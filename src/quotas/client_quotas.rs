@@ -7,7 +7,7 @@ use model::Timestamp;
 use crate::sensors::Sensors;
 use crate::{Client, EntityPart, Rate, Window, find_quota};
 
-/// The quotas of one type by entity.
+/// The quotas of one type, keyed by quota entity: first by user, then by client id.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Limits(ByName<ByName<f64>>);
 

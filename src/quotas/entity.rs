@@ -2,7 +2,7 @@
 
 use std::hash::{DefaultHasher, Hasher};
 
-/// The number of bytes of a name that are kept in [`MetricTags`].
+/// [`MetricTags`] keeps at most this many bytes of a user name or client id.
 const MAX_NAME: usize = 200;
 
 /// The identity by which a client's quota is looked up.
@@ -10,12 +10,12 @@ const MAX_NAME: usize = 200;
 pub struct Client<'a> {
     /// The name of its principal.
     pub user: &'a str,
-    /// Its `client.id`; empty if it sent none. An empty client id gets the default client-id quota, whereas Kafka
-    /// applies no quota to it.
+    /// Its `client.id`; empty if it sent none. Ottla applies the default client-id quota to an empty client id,
+    /// whereas Kafka applies no quota.
     pub client_id: &'a str,
 }
 
-/// The user or the client id of a quota entity.
+/// One of the two parts of a quota entity: the user or the client id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum EntityPart<'a> {
     /// The entity omits this part: all users, or all client ids, share the quota.
@@ -26,8 +26,8 @@ pub enum EntityPart<'a> {
     Name(&'a str),
 }
 
-/// The key of a sensor, which measures the combined usage of all clients with this user and client id. `None` matches
-/// any name.
+/// Identifies a quota sensor. The sensor measures the combined usage of all clients with this user and client id. A
+/// field that is `None` matches any name.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct MetricTags {
     /// The user.
@@ -64,7 +64,8 @@ pub fn find_quota<'a>(
     })
 }
 
-/// Converts a name to a tag of bounded length. A long name is truncated, and ends with a hash that keeps it distinct.
+/// Converts a name to a tag of bounded length. A long name is truncated. A hash of the full name is then appended, so
+/// that different names get different tags.
 pub(crate) fn tag(name: &str) -> String {
     if name.len() <= MAX_NAME {
         return name.to_owned();

@@ -9,13 +9,13 @@
 //! Limits are per node, not per cluster. All clients with the same [`MetricTags`] share one sensor, which measures
 //! their usage. For example, a quota for a user is shared by all clients of this user.
 //!
-//! Clients can make up any number of client ids, so the number of sensors is capped. A sensor that was idle for a whole
-//! quota window has no usage to remember, and is evicted when room is needed. (Kafka keeps idle sensors for an hour,
-//! for metrics.)
+//! Each new client id may need a new sensor, and clients choose their ids freely, so the number of sensors is capped. A
+//! sensor that was idle for a whole quota window has no usage to remember, and is evicted when room is needed. (Kafka
+//! keeps idle sensors for an hour, for metrics.)
 //!
 //! [`MAX_SENSORS`] is a soft limit: beyond it, only users with fewer than 1,000 sensors get new ones. A client without
-//! a sensor is not throttled. This is acceptable, because a client that keeps changing its id evades a client-id quota
-//! anyway.
+//! a sensor is not throttled. This is acceptable, because a client can evade a client-id quota even without the cap: it
+//! only has to keep changing its id.
 
 mod client_quotas;
 mod entity;

@@ -27,7 +27,7 @@ impl PartitionChangeQuotas {
         Self { window, buckets: Sensors::default() }
     }
 
-    /// Takes a token for each partition. `quota_of` returns the quota of an entity, as for [`find_quota`].
+    /// Takes a token for each partition. `quota_of` looks up the quota for a user and client id; see [`find_quota`].
     ///
     /// Returns the throttle time in milliseconds. Under a permissive quota, this is the time until the bucket is no
     /// longer overdrawn. Under a strict quota, it is 0 for every accepted change.

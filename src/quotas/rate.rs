@@ -1,10 +1,11 @@
-//! A rate over recent samples (`Rate`, `SampledStat`), and the throttle time for exceeding a quota (`QuotaUtils`).
+//! Measures a rate over a window of recent samples (Kafka's `Rate` and `SampledStat`), and computes the throttle time
+//! when the rate exceeds a quota (`QuotaUtils`).
 
 use std::collections::VecDeque;
 
 use model::Timestamp;
 
-/// The samples over which rates are measured.
+/// The time window over which rates are measured. It is divided into samples of equal length.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Window {
     /// `quota.window.num`.
@@ -76,8 +77,8 @@ impl Rate {
         self.samples.is_empty()
     }
 
-    /// Returns the period over which the rate is averaged: the time since the oldest sample began. If that covers fewer
-    /// than `window.samples - 1` whole samples, the length of the missing ones is added.
+    /// Returns the period over which the rate is averaged: the time since the oldest sample began. If this period is
+    /// shorter than `window.samples - 1` samples, it is extended by whole samples until it is at least that long.
     fn elapsed_ms(&self, window: Window, now: Timestamp) -> f64 {
         let elapsed_ms = self.samples.front().map_or(0, |oldest| now.ms_since(oldest.begun));
         let missing = (window.samples - 1 - elapsed_ms / window.sample_ms).max(0);

@@ -7,8 +7,8 @@ use model::Timestamp;
 use crate::MetricTags;
 use crate::entity::tag;
 
-/// The soft limit on sensors per quota type (about 10 MB). Beyond it, only users with fewer than `RESERVED_PER_USER`
-/// sensors get new ones. The hard limit is twice the soft limit.
+/// The soft limit on the number of sensors per quota type. This many sensors take about 10 MB. Beyond the limit, only
+/// users with fewer than `RESERVED_PER_USER` sensors get new ones. The hard limit is twice the soft limit.
 pub const MAX_SENSORS: usize = 20_000;
 /// The number of sensors that a user may have even if others have used up [`MAX_SENSORS`].
 const RESERVED_PER_USER: usize = 1_000;

@@ -22,7 +22,7 @@ fn part(text: &str) -> EntityPart<'_> {
 
 #[test]
 fn the_most_specific_quota_applies() {
-    // Each quota's user and client id, and the sensor that tracks usage under that quota. Most specific first.
+    // The quota entities, most specific first. Each row has the user, the client id, and the sensor that tracks usage.
     let entities = [
         ("alice", "app", "alice/app"),
         ("alice", "<default>", "alice/app"),
@@ -99,7 +99,7 @@ fn a_quota_for_a_user_is_shared_by_its_clients() {
 }
 
 #[test]
-fn a_changed_quota_applies_to_the_measured_rate() {
+fn a_changed_quota_also_applies_to_usage_recorded_before_the_change() {
     let mut quotas = quotas(&[("alice", "-", 100.0)]);
     assert_eq!(quotas.record(client("alice", ""), 1_000.0, Timestamp(0)), 0);
     let mut limits = Limits::default();
@@ -131,8 +131,8 @@ fn partition_mutations_are_limited_by_a_token_bucket() {
         quotas.take(client("alice", "app"), partitions, strictness, quota_of, Timestamp(ms))
     };
     use Strictness::{Permissive, Strict};
-    // The bucket holds 22 tokens (11 seconds at 2 per second). A request may overdraw it, unless the balance is already
-    // negative.
+    // The bucket holds 22 tokens (11 seconds at 2 per second). A request may take more tokens than are left. A strict
+    // request is rejected only if the balance is already negative.
     assert_eq!(take(20, Strict, 0), Ok(0));
     assert_eq!(take(10, Strict, 0), Ok(0));
     assert_eq!(take(1, Strict, 0), Err(4_000));
@@ -154,7 +154,7 @@ fn a_user_with_many_client_ids_does_not_disable_the_quotas_of_others() {
 }
 
 #[test]
-fn long_names_have_short_tags_that_still_differ() {
+fn long_names_are_shortened_to_distinct_metric_tags() {
     let tags = |end: &str| {
         let name = "x".repeat(30_000) + end;
         find_quota(client(&name, &name), |_, _| Some(1.0)).unwrap().0

@@ -48,8 +48,8 @@ pub fn next_step(current: &impl LogView, future: &impl LogView) -> FutureLogStep
     }
     if let Some(future_epoch) = future.latest_epoch() {
         let (epoch, epoch_end) = match (current.end_of_epoch(future_epoch), current.latest_epoch()) {
-            // The current log was truncated to before `future_epoch`, so compare the future log with the current log's
-            // latest epoch and end offset instead.
+            // A truncation has removed `future_epoch` from the current log. Compare the future log with the current
+            // log's latest epoch and end offset instead.
             ((_, Offset::NONE), Some(current_epoch)) => (current_epoch, current_end),
             ((_, Offset::NONE), None) if future_end == current_start => (future_epoch, future_end),
             ((_, Offset::NONE), None) => return FutureLogStep::StartAt(current_start),
@@ -85,8 +85,8 @@ pub enum PromotionStep {
     /// Continue to copy.
     Copy,
     /// Report the target directory to the controller (AssignReplicasToDirs). The controller must know the target before
-    /// the current log is replaced. Otherwise the controller would take the replica offline when the old directory
-    /// fails, and not when the new one does.
+    /// the current log is replaced. Otherwise the controller would still place the replica in the old directory. It
+    /// would take the replica offline if the old directory failed, but not if the new one failed.
     Assign,
     /// Wait for more records or for the metadata.
     Wait,

@@ -1,7 +1,7 @@
 //! The broker's side of fetch sessions (KIP-227, `FetchManager`, `FetchSessionCache`). A session remembers the
 //! partitions that a consumer or follower fetches, so that requests and responses contain only what has changed.
 //!
-//! Drive it as follows:
+//! To handle a Fetch request:
 //!
 //! 1. Pass the session part of each Fetch request to [`FetchSessions::begin`]. It returns a [`FetchContext`], or the
 //!    top-level error of the response.
@@ -95,7 +95,8 @@ enum Kind {
 }
 
 impl FetchContext {
-    /// Returns the partitions to fetch, in read order: the session's for an incremental fetch, else the request's.
+    /// Returns the partitions to fetch, in read order. An incremental fetch reads all partitions of the session. Any
+    /// other fetch reads the partitions in the request.
     pub fn partitions(&self) -> &[(PartitionKey, SessionPartition)] {
         &self.partitions
     }
@@ -114,7 +115,7 @@ impl FetchContext {
     }
 }
 
-/// The parts of a partition's response that decide whether an incremental response must contain it.
+/// A summary of one partition's fetch result. It decides whether an incremental response must contain the partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PartitionStatus {
     /// True if records are returned for the partition.
@@ -143,7 +144,7 @@ pub struct SessionResponse {
 }
 
 /// The fetch sessions of a broker. Each session has its own lock, so that a fetch of many partitions does not block
-/// others.
+/// other sessions.
 #[derive(Debug)]
 pub struct FetchSessions {
     cache: Mutex<Cache>,

@@ -9,10 +9,10 @@
 //!    [`Fetcher::next_ready`].
 //! 3. Pass the top-level error and session id of the response to [`Fetcher::on_response`]. If no response arrives, call
 //!    [`Fetcher::restart_session`].
-//! 4. For each partition of the response, take the leader epoch from [`Fetcher::current_follower`], and pass the
-//!    partition's data to [`Follower::on_response`] within [`Fetcher::update`].
-//! 5. Carry out the returned step on the log, and report the result by [`Follower::appended`], [`Follower::truncated`]
-//!    or [`Follower::failed`], again within [`Fetcher::update`] and with the same leader epoch.
+//! 4. For each partition of the response, get the leader epoch from [`Fetcher::current_follower`]. Call
+//!    [`Fetcher::update`] with that epoch and a closure that passes the partition's data to [`Follower::on_response`].
+//! 5. Carry out the returned step on the log. Then call [`Fetcher::update`] again with the same epoch. In its closure,
+//!    report the result with [`Follower::appended`], [`Follower::truncated`] or [`Follower::failed`].
 //!
 //! ```text
 //!  Fetching --records--> Fetching
@@ -92,7 +92,7 @@ pub struct Follower {
     in_sync: bool,
     /// Consecutive errors.
     errors: u32,
-    /// The offset at which the logs last diverged, and the number of consecutive repeats of that divergence.
+    /// The offset at which the logs last diverged, and how many times in a row they have diverged there again.
     truncated_at: (Offset, u32),
     /// The earliest time of the first fetch after a truncation.
     resume_at: Option<Timestamp>,
@@ -111,7 +111,7 @@ pub struct Backoff {
 impl Backoff {
     const FIRST_MS: i64 = 10;
 
-    /// Returns the time at which the maximum backoff would end.
+    /// Returns the current time plus the longest delay.
     pub fn at_most(self) -> Timestamp {
         self.now.plus_ms(self.max_ms)
     }

@@ -44,7 +44,7 @@ pub struct PartitionLeadership {
     pub isr: Vec<NodeId>,
 }
 
-/// Broker registrations from the metadata, which decide which replicas may join an ISR.
+/// The broker registrations in the metadata. The leader uses them to decide which replicas may join the ISR.
 pub trait BrokerView {
     /// Returns the epoch of a broker's registration, if the broker is neither fenced nor in controlled shutdown.
     fn active(&self, broker: NodeId) -> Option<BrokerEpoch>;
@@ -135,8 +135,9 @@ impl Leader {
     /// higher.
     ///
     /// Ignores a registration whose partition epoch is not newer. This happens when an AlterPartition response arrives
-    /// before the metadata for the same change. Applying that metadata would drop any pending ISR change sent since the
-    /// response. The high watermark could then advance past a replica that is joining the ISR.
+    /// before the metadata for the same change. By then, the leader may have proposed another ISR change, and applying
+    /// the metadata would drop that pending change. The high watermark could then advance past a replica that is
+    /// joining the ISR.
     pub fn on_metadata(
         &mut self,
         leadership: PartitionLeadership,
@@ -207,8 +208,9 @@ impl Leader {
         Ok(LeaderEffects { isr_change, start_moved, ..effects })
     }
 
-    /// Proposes an ISR without the followers that have not caught up for `replica.lag.time.max.ms`. Followers
-    /// outside the ISR that have lagged for that long stop holding back the high watermark.
+    /// Proposes to remove lagging followers from the ISR: those that have not caught up within the last
+    /// `replica.lag.time.max.ms`. Followers outside the ISR that have lagged for that long stop holding back the high
+    /// watermark.
     pub fn on_tick(&mut self, now: Timestamp, brokers: &impl BrokerView) -> LeaderEffects {
         let isr_change = self.shrink(now, brokers);
         LeaderEffects { isr_change, ..self.advance_high_watermark(now, brokers) }

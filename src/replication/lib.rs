@@ -9,8 +9,8 @@
 //!   transactions. Call `check` before each append and `append` after it.
 //! - [`verification_queue`] collects transactions that are to be verified with their coordinators (KIP-890).
 //! - [`epochs`] tracks the leader epochs of a log and their start offsets (`LeaderEpochFileCache`).
-//! - [`leader`] is the leader's view of a partition (`Partition`): follower progress, high watermark, ISR. Each event
-//!   returns the new high watermark and the ISR change to send, if any.
+//! - [`leader`] is the leader's view of a partition (`Partition`): follower progress, high watermark, ISR. Its event
+//!   handlers return the new high watermark, and any ISR change to send to the controller.
 //! - [`follower`] is the follower's side of replication (`AbstractFetcherThread`): the next fetch request for a
 //!   leader, and what to do with each partition of the response.
 //! - [`fetch_sessions`] is the broker's side of incremental fetch sessions (KIP-227, `FetchManager`).

@@ -21,10 +21,10 @@ use verification::Verification;
 
 /// The state of all producers of one partition.
 ///
-/// Every replica builds it from the same batches: at each append, when a log is loaded (from a snapshot and the batches
-/// after it), and after truncation. Call [`Producers::check`] before an append and [`Producers::append`] after it, both
-/// under the lock of the log. Call [`Producers::on_high_watermark`] and [`Producers::on_log_start`] when those offsets
-/// change.
+/// Every replica derives this state from the same batches. A replica updates the state at each append. After loading or
+/// truncating the log, it rebuilds the state from a snapshot and the batches that follow. Call [`Producers::check`]
+/// before an append and [`Producers::append`] after it, both under the lock of the log. Call
+/// [`Producers::on_high_watermark`] and [`Producers::on_log_start`] when those offsets change.
 ///
 /// The leader calls [`Producers::start_verification`] before the first append of a transaction.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -113,7 +113,8 @@ impl ProducerError {
     }
 }
 
-/// A transaction that a marker has completed on this partition (`CompletedTxn`). Aborted ones go to the `.txnindex`.
+/// A transaction whose commit or abort marker was appended to this partition (`CompletedTxn`). Aborted transactions are
+/// recorded in the `.txnindex` file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CompletedTxn {
     /// The producer id.
@@ -158,8 +159,8 @@ impl Producers {
         }
         match entry {
             Some(entry) => entry.check(batch, origin)?,
-            // A producer with no entry may normally start at any sequence, because its entry may have expired. That
-            // cannot be the case if the partition never had a record, so require sequence 0. A higher sequence means
+            // An unknown producer may normally start at any sequence, because its entry may have expired. But if the
+            // partition never had a record, no entry can have expired, so require sequence 0. A higher sequence means
             // that this batch overtook an earlier batch. Accepting this batch would make every retry of the earlier
             // batch fail (KAFKA-15591).
             None if origin == AppendOrigin::Client
@@ -169,8 +170,8 @@ impl Producers {
                 let (id, sequence) = (batch.producer_id, batch.base_sequence);
                 return Err(ProducerError::Sequence { id, sequence, last: Sequence::NONE });
             }
-            // Check a producer with no entry against an empty entry, which rejects a producer epoch below -1
-            // (`ProducerAppendInfo.checkProducerEpoch`).
+            // For an unknown producer, check the batch against a default entry, so that a producer epoch below -1 is
+            // still rejected (`ProducerAppendInfo.checkProducerEpoch`).
             None => ProducerStateEntry::default().check(batch, origin)?,
         }
         if origin == AppendOrigin::Client

@@ -13,8 +13,8 @@ use model::{NodeId, PartitionIndex, Timestamp};
 /// Bytes are counted after they are sent, so the quota holds on average. One response can exceed one second's quota,
 /// and then nothing more is sent until the average is within the quota.
 ///
-/// Call [`Throttle::record`] after each transfer for throttled replicas, and [`Throttle::free_at`] or
-/// [`Throttle::is_exceeded`] before the next one.
+/// Before transferring data of throttled replicas, call [`Throttle::free_at`] or [`Throttle::is_exceeded`]. After the
+/// transfer, call [`Throttle::record`].
 #[derive(Debug)]
 pub struct Throttle {
     /// The quota in bytes per second; `i64::MAX` is unlimited.
@@ -126,8 +126,8 @@ pub enum Throttled {
 }
 
 impl Throttled {
-    /// Parses a topic's list of throttled replicas, and keeps those on `broker`. The list is `*` or `partition:broker`
-    /// pairs; other entries are ignored.
+    /// Parses a topic's list of throttled replicas, and keeps those on `broker`. The list contains either a single `*`,
+    /// or pairs of the form `partition:broker`. Other entries are ignored.
     pub fn of(list: &[String], broker: NodeId) -> Self {
         let mut pairs = list.iter().map(|pair| pair.trim()).filter(|pair| !pair.is_empty()).peekable();
         match pairs.peek() {

@@ -105,7 +105,7 @@ pub struct Validated {
     pub append_time: Timestamp,
     /// The source of the append.
     pub origin: AppendOrigin,
-    /// The transaction check to apply at the append. The caller sets it after validation.
+    /// What the leader checks before it appends a transactional batch. The caller sets this field after validation.
     pub transaction: TransactionCheck,
 }
 

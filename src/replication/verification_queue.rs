@@ -1,4 +1,4 @@
-//! A queue of transactions that wait for verification by the same broker, their transaction coordinator. The
+//! A queue of transactions that wait for verification. All of them have the same broker as their coordinator. The
 //! transactions are sent in batches, with one request in flight at a time (KIP-890, `AddPartitionsToTxnManager`).
 
 use std::collections::VecDeque;
@@ -15,8 +15,8 @@ pub struct UnverifiedTransaction<W> {
     pub id: String,
     /// The producer.
     pub producer: ProducerIdAndEpoch,
-    /// True if the coordinator is to add the partitions to the transaction, instead of only verifying that the client
-    /// did.
+    /// True if the coordinator should add the partitions to the transaction. If false, the coordinator only verifies
+    /// that the client has added them.
     pub adds_partitions: bool,
     /// The partitions.
     pub partitions: Vec<TopicPartition>,
@@ -42,10 +42,11 @@ impl<W> Default for VerificationQueue<W> {
 impl<W> VerificationQueue<W> {
     /// Adds a transaction. Returns true if the caller has to start sending.
     ///
-    /// Each transactional id is queued at most once, which bounds the queue by the number of producers. For a
-    /// duplicate, `reject` is called with either the queued waiter or the new one. The waiter with the lower producer
-    /// epoch gets INVALID_PRODUCER_EPOCH. If the epochs are equal, the client has retried, so the queued waiter gets
-    /// NETWORK_EXCEPTION.
+    /// Each transactional id is queued at most once, which bounds the queue by the number of producers. If the id is
+    /// already queued, one of the two transactions is dropped, and `reject` is called with its waiter and an error:
+    ///
+    /// - If the producer epochs differ, the transaction with the lower epoch gets INVALID_PRODUCER_EPOCH.
+    /// - If they are equal, the client has retried, so the queued transaction gets NETWORK_EXCEPTION.
     pub fn add(&mut self, new: UnverifiedTransaction<W>, reject: impl FnOnce(W, ErrorCode)) -> bool {
         match self.waiting.iter_mut().find(|waiting| waiting.id == new.id) {
             None => self.waiting.push_back(new),

@@ -102,7 +102,7 @@ impl Authenticator {
     }
 
     /// Handles a frame of the SASL exchange, or closes the connection if the request is not allowed now. Returns `None`
-    /// for any other request, which the caller then handles.
+    /// for an allowed request that is not part of the exchange; the caller must handle that request.
     pub(crate) async fn handle(&self, frame: &Bytes, session: &Arc<Session>) -> Option<RequestOutcome> {
         let api = frame.first_chunk().and_then(|key| ApiKey::try_from(i16::from_be_bytes(*key)).ok());
         let received = self.state.lock().classify(api);
@@ -151,8 +151,8 @@ impl Authenticator {
     /// Evaluates a token. Returns the token to send back, and the session lifetime in milliseconds, which is 0 if the
     /// session never expires or the exchange is not complete.
     async fn evaluate(&self, token: &[u8]) -> Result<(Vec<u8>, i64), String> {
-        // Take the step out of the state, so that the lock is not held across the `await`. This is safe because the
-        // connection handles no other request meanwhile.
+        // Move `step` out of the mutex, so that the lock is not held across the `await`. `Step::Failed` can safely
+        // stand in for it, because the connection handles no other request meanwhile.
         let step = std::mem::replace(&mut self.state.lock().step, Step::Failed);
         let Step::Tokens { mechanism, mut exchange, in_requests } = step else {
             return Err("no SASL mechanism was chosen".to_owned());

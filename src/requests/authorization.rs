@@ -15,8 +15,8 @@ use wire::{Context, Session};
 /// Apache Kafka's class name for the only supported authorizer.
 const STANDARD_AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
 
-/// Returns the authorizer that `authorizer.class.name` selects. `None` means that the key is not set, so everything is
-/// allowed.
+/// Returns the authorizer that `authorizer.class.name` selects. Returns `None` if that config is not set; all
+/// operations are then allowed.
 ///
 /// # Errors
 /// A message, if the class is not supported or `super.users` is invalid.
@@ -148,7 +148,8 @@ impl Authorization {
         self.decide(operation, ResourceType::Cluster, CLUSTER, Audit::Alternative)
     }
 
-    /// As [`Self::allows`], for filtering what a response lists. A denial is logged at trace level only.
+    /// As [`Self::allows`], but logs a denial at trace level only. Use it to decide which resources to list in a
+    /// response.
     pub fn lists(&self, operation: AclOperation, resource_type: ResourceType, name: &str) -> bool {
         self.decide(operation, resource_type, name, Audit::Alternative)
     }

@@ -45,8 +45,8 @@ impl UserListener {
     /// clients, chooses the first listener instead. `address` maps a listener's name to its advertised host and port.
     ///
     /// # Errors
-    /// Some listener authenticates its clients, but none accepts passwords. Also fails if the TLS or SASL configuration
-    /// is invalid.
+    /// Fails if at least one listener authenticates its clients, but no listener accepts passwords. Also fails if the
+    /// TLS or SASL configuration is invalid.
     pub fn new(config: &SharedConfig, address: impl Fn(&str) -> Option<(String, u16)>) -> Result<Self, String> {
         let current = config.load_full();
         let listeners = &current.listeners;

@@ -20,8 +20,8 @@ pub struct Connection {
     session: Arc<Session>,
     /// Address and listener of the client.
     pub peer: PeerInfo,
-    /// The index under which the latency metrics record the most recent request, usually its API key; `None` if that
-    /// request is not measured.
+    /// Identifies the type of the most recent request in the latency metrics. The value is usually the API key; `None`
+    /// if that request is not measured.
     pub metrics_slot: Option<usize>,
     /// The state of the client's SASL authentication; `None` on listeners without SASL.
     authenticator: Option<Box<Authenticator>>,
@@ -157,7 +157,7 @@ fn log_unencodable(reason: &str) {
 fn to_net_chunks(chunks: Vec<Chunk<FileSlice>>) -> Vec<net::Chunk> {
     let chunks = chunks.into_iter().filter_map(|chunk| match chunk {
         Chunk::Bytes(bytes) => Some(net::Chunk::Bytes(bytes)),
-        // `?` drops a slice that has no file. Such a slice is empty.
+        // A slice without a file is empty, so `slice.file?` skips it.
         Chunk::Slice(FileSlice(slice)) => {
             Some(net::Chunk::File { file: slice.file?, position: slice.position, len: slice.len })
         }

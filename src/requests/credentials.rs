@@ -17,7 +17,7 @@ pub trait CredentialStore: Send + Sync {
     /// Returns the metadata, which contains the SCRAM credentials and the delegation tokens.
     fn metadata(&self) -> Image;
 
-    /// Returns the secrets of delegation tokens.
+    /// Returns the cache that derives the passwords and SCRAM credentials of delegation tokens.
     fn delegation_tokens(&self) -> &DelegationTokens;
 
     /// Returns the keys that verify OAUTHBEARER tokens.

@@ -17,7 +17,7 @@ use crate::list_response::{ListResponse, TOO_LARGE};
 use crate::text::{text, text_or_null};
 use crate::{Authorization, FileSlice};
 
-/// The error of one resource, with a message where Kafka has one.
+/// The error for one resource. It has a message only if Apache Kafka sends one for this error.
 pub struct ConfigError(pub ErrorCode, pub Option<String>);
 
 impl ConfigError {
@@ -122,7 +122,7 @@ pub fn broker_id(name: &str) -> Result<i32, ConfigError> {
     name.parse().map_err(|_| ConfigError::invalid(format!("Broker id must be an integer, but it is: {name}")))
 }
 
-/// Returns the dynamic configurations of brokers: the cluster-wide default, and those of `node`.
+/// Returns two sets of dynamic broker configurations: the cluster-wide defaults, and the overrides for `node`.
 pub fn dynamic_configs(image: &Image, node: NodeId) -> (Settings, Settings) {
     let of = |name: &str| settings(image, &ConfigResource::new(ResourceType::BROKER, name));
     (of(""), of(&node.to_string()))

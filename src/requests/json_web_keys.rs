@@ -43,8 +43,8 @@ struct Keys {
 }
 
 impl JsonWebKeys {
-    /// Fetches the keys if they are stale or lack the token's key. A `file:` URL is reread even if the cached keys
-    /// would do.
+    /// Fetches the keys if the cache is stale or lacks the token's key. A `file:` URL is reread even if the cache is
+    /// fresh and has the key.
     ///
     /// If the token's key is not cached, the client waits for the fetch. If the keys are only stale, one client waits
     /// for the refresh while the others keep using the cached keys.

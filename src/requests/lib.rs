@@ -1,6 +1,6 @@
 //! Code shared by the request handlers of brokers and controllers.
 //!
-//! - [`Connection`] decodes the header of each request, and hands the response back to `net`.
+//! - [`Connection`] decodes the header of each request, and passes the response to the `net` crate, which sends it.
 //! - [`Admission`] limits how many expensive requests are handled at a time.
 //! - [`Authorization`] checks the permissions of a request's client.
 //! - [`authentication`] runs the SASL exchange with clients; [`SaslListener`] holds its configuration.

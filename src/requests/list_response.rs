@@ -39,8 +39,8 @@ impl ListResponse {
         self.encoder.as_ref().is_ok_and(|encoder| encoder.len() >= MAX_BYTES)
     }
 
-    /// Adds an element. Yields to other tasks every few milliseconds; a response that outgrows 1 MiB waits until no
-    /// other large response is being built.
+    /// Adds an element. Yields to other tasks every few milliseconds. When the response grows beyond 1 MiB, this call
+    /// waits until no other large response is being built.
     pub async fn push<T: Encodable>(&mut self, element: &T) {
         let Ok(encoder) = &mut self.encoder else { return };
         if let Err(reason) = encoder.push(element) {

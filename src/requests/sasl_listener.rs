@@ -190,8 +190,8 @@ fn kerberos_rules(config: &NodeConfig, listener: &str) -> Result<KerberosRules, 
     Ok(KerberosRules { login: kerberos_login(config, listener)?, short_namer })
 }
 
-/// Returns the Kerberos login of this node on a listener. The login is also used to connect to the same listener on
-/// other nodes.
+/// Returns this node's Kerberos login for a listener. The node also uses this login as a client, when it connects to
+/// the listener of the same name on another node.
 pub(crate) fn kerberos_login(config: &NodeConfig, listener: &str) -> Result<KerberosLogin, String> {
     if !kerberos::IS_SUPPORTED {
         return Err(format!("listener {listener}: the SASL mechanism GSSAPI needs a build with `--features gssapi`"));

@@ -29,8 +29,8 @@ pub fn ids(nodes: &[NodeId]) -> Vec<BrokerId> {
     nodes.iter().map(|node| BrokerId(node.0)).collect()
 }
 
-/// Returns the reason in a JoinGroup or LeaveGroup request (KIP-800), truncated to 255 characters as Kafka's clients
-/// do; `None` if it is missing or empty.
+/// Returns the reason in a JoinGroup or LeaveGroup request (KIP-800), or `None` if it is missing or empty. Truncates
+/// the reason to 255 characters, as Kafka's clients do.
 pub fn reason(given: Option<&str>) -> Option<String> {
     given.filter(|given| !given.is_empty()).map(|given| given.chars().take(255).collect())
 }

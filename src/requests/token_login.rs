@@ -9,7 +9,8 @@ use security::bearer_login::{RefreshRules, TokenRequest, UnsecuredTokens};
 
 use crate::sasl_listener::{login_module, oauthbearer_value};
 
-/// The configuration key for the class that retrieves tokens. Custom Java classes cannot be loaded.
+/// The configuration key for the class that retrieves tokens. Ottla cannot load Java classes, so it
+/// accepts only the names of Kafka's built-in handlers.
 const CALLBACK_HANDLER: &str = "sasl.login.callback.handler.class";
 const PACKAGE: &str = "org.apache.kafka.common.security.oauthbearer";
 /// The configuration keys for logging in with a signed JWT assertion, which is not supported.

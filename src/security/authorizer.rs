@@ -124,8 +124,8 @@ impl Authorizer {
 
     /// Returns the rule that decides whether the client may do `operation` on a resource.
     ///
-    /// A DENY ACL overrides any ALLOW ACL. If no ACL matches the client and the operation, access is denied.
-    /// `allow.everyone.if.no.acl.found` changes that only for resources that have no ACLs for any principal.
+    /// A DENY ACL overrides any ALLOW ACL. If no ACL matches the client and the operation, access is denied. There is
+    /// one exception: if the resource has no ACLs for any principal, `allow.everyone.if.no.acl.found` decides.
     pub fn authorize(
         &self,
         acls: &Acls,
@@ -155,7 +155,8 @@ impl Authorizer {
         operation: AclOperation,
         resource_type: ResourceType,
     ) -> bool {
-        // Probe with a dummy name, as Kafka does: this covers super users and `allow.everyone.if.no.acl.found`.
+        // First try to authorize a dummy resource name, as Kafka does. This handles super users and
+        // `allow.everyone.if.no.acl.found`.
         if self.authorize(acls, client, operation, (resource_type, "hardcode")).is_allowed() {
             return true;
         }
@@ -200,13 +201,14 @@ struct Search<'a> {
 }
 
 impl<'a> Search<'a> {
-    /// Scans the ACLs, starting at `name` and moving to ever shorter prefixes of the resource name. Returns the first
-    /// ACL that denies the operation.
+    /// Scans the ACLs for `name`, which is the resource name or `*`. Continues with the ACLs for shorter and shorter
+    /// prefixes of the resource name. Returns the first ACL that denies the operation.
     ///
     /// ACLs are sorted by descending name, then by pattern type. `first_pattern` is the pattern type to start at. Pass
     /// `PatternType::Unknown`, which sorts first, to include all pattern types.
     ///
-    /// As in Apache Kafka, the wildcard ACL (literal `*`) does not match longer names that start with `*`, like `*a`.
+    /// The wildcard ACL (literal `*`) has the same quirk as in Apache Kafka: it does not match a resource name such as
+    /// `*a`, where `*` is followed by more characters.
     fn scan(&mut self, acls: &'a Acls, name: &str, first_pattern: PatternType) -> Option<&'a Acl> {
         let (resource_type, resource_name) = self.resource;
         let start_key = |name: &str| Acl {

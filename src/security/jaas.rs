@@ -139,7 +139,7 @@ enum Token {
     Symbol(char),
 }
 
-/// Splits a configuration as Java's `StreamTokenizer` does with the settings of `JaasConfig`. Unlike in Java, unquoted
+/// Splits a configuration into tokens, like the `StreamTokenizer` in Kafka's `JaasConfig`. Unlike in Kafka, unquoted
 /// numbers count as words.
 struct Tokens<'a>(Peekable<Chars<'a>>);
 

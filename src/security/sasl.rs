@@ -24,7 +24,7 @@ pub enum Mechanism {
     Gssapi,
 }
 
-/// The stored credentials that clients are verified with.
+/// The stored credentials that the server uses to authenticate clients.
 pub trait Credentials {
     /// Returns a user's PLAIN password; `None` if the user is unknown.
     fn password(&self, user: &str) -> Option<String>;

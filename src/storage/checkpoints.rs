@@ -64,7 +64,7 @@ pub fn to_text(offsets: &Offsets) -> String {
     out
 }
 
-/// Returns the offsets in a text, or the number of the first malformed line, counted from 1.
+/// Parses the text of a checkpoint. The error is the line number of the first malformed line, counted from 1.
 fn parse(text: &str) -> Result<Offsets, usize> {
     let mut lines = text.lines();
     match lines.next() {

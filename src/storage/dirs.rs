@@ -123,8 +123,8 @@ pub fn remove_clean_shutdown(dir: &Path) -> io::Result<()> {
 /// The content of the clean shutdown marker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CleanShutdown {
-    /// The broker epoch at the shutdown, if the marker contains it. The broker reports it to the controller when it
-    /// registers (KIP-966).
+    /// The broker epoch at shutdown, if the marker contains one. The broker sends this epoch to the controller in its
+    /// next registration (KIP-966).
     pub broker_epoch: Option<BrokerEpoch>,
 }
 

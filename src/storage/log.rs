@@ -95,7 +95,8 @@ pub struct Log {
     /// The checkpoints of the log directory, and this log's key in them; `None` once the log is deleted. The read lock
     /// is held while the log writes a checkpoint, so that deleting the log waits for that write.
     checkpoints: RwLock<Option<(Arc<DirCheckpoints>, TopicPartition)>>,
-    /// Incremented before each truncation. A flush or copy step that overlaps a truncation discards its result.
+    /// Incremented before each truncation. A flush or a step of a log copy discards its result if a truncation happened
+    /// while it was running.
     truncations: AtomicU64,
     /// The offset up to which the log is compacted, or -1.
     cleaner_checkpoint: AtomicI64,
@@ -141,15 +142,15 @@ struct Writer {
     snapshots: Snapshots,
     bytes_since_index: u64,
     roll_jitter_ms: i64,
-    /// The offset after the last record. The log end offset can be higher, after a truncation to an offset that
-    /// compaction had removed.
+    /// The offset after the last record. The log end offset can be higher than this if the log was truncated to an
+    /// offset inside a gap left by compaction.
     next_offset: Offset,
     deleted_files: DeletedFiles,
     last_flush: Timestamp,
     unsynced: Unsynced,
-    /// True if a checkpoint [`Limit`](crate::checkpoints::Limit) is pending: the recovery point was lowered in memory,
-    /// but not yet on disk. The limit must be applied before the next roll. With the old recovery point on disk,
-    /// recovery could trust the rolled segment's indexes, which were rebuilt and are not synced yet.
+    /// True if the recovery point was lowered in memory, but not yet on disk. A pending
+    /// [`Limit`](crate::checkpoints::Limit) holds the lower value, which must be checkpointed before the next roll.
+    /// Otherwise recovery could trust the rolled segment's indexes, although they were rebuilt and are not synced yet.
     has_pending_limit: bool,
     closed: bool,
 }
@@ -247,7 +248,7 @@ impl Log {
         self.epochs.read().epoch_for_offset(offset)
     }
 
-    /// The latest leader epoch in the log, with or without records.
+    /// The latest leader epoch in the log, even if that epoch has no records yet.
     pub fn latest_epoch(&self) -> Option<LeaderEpoch> {
         self.epochs.read().latest_epoch()
     }

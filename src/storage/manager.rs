@@ -44,7 +44,7 @@ use housekeeping::Schedule;
 pub struct LogManagerConfig {
     /// `log.dirs`.
     pub log_dirs: Vec<PathBuf>,
-    /// The expected `node.id` of the directories.
+    /// `node.id`. The `meta.properties` file in each log directory must contain the same id.
     pub node_id: NodeId,
     /// `num.recovery.threads.per.data.dir`.
     pub recovery_threads_per_dir: NonZeroUsize,
@@ -94,7 +94,8 @@ pub struct LogManager {
     logs: RwLock<BTreeMap<TopicPartition, Hosted>>,
     /// Future logs: copies of logs that are moving between log directories. To hold both locks, lock `logs` first.
     future_logs: RwLock<BTreeMap<TopicPartition, Hosted>>,
-    /// The preferred directories of logs that do not exist yet.
+    /// For partitions that have no log yet: the directory in which to create the log, as requested by
+    /// AlterReplicaLogDirs.
     preferred_dirs: Mutex<BTreeMap<TopicPartition, Arc<LogDir>>>,
     /// Held while logs are created or deleted (`logCreationOrDeletionLock`).
     creation_or_deletion: Mutex<()>,
@@ -117,7 +118,8 @@ struct Directory {
     loaded: AtomicBool,
     /// True if logs were created or deleted since the directory was last synced.
     changed: AtomicBool,
-    /// True if a log was truncated below its offset in `cleaner-offset-checkpoint`.
+    /// True if `cleaner-offset-checkpoint` must be rewritten, because a log was truncated below its checkpointed
+    /// offset.
     cleaner_checkpoint_stale: AtomicBool,
     /// True if logs were deleted, or moved into or out of this directory: the checkpoints must be rewritten.
     checkpoints_stale: AtomicBool,

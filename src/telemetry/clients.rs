@@ -32,8 +32,8 @@ const MAX_TOTAL_SERIES: usize = 100_000;
 const MAX_TEXT: usize = 200;
 /// An idle client expires after three push intervals or this many milliseconds, whichever is longer.
 const MIN_EXPIRY_MS: i64 = 60_000;
-/// The push interval of clients without a subscription, in milliseconds. Also the longest interval that any client
-/// gets.
+/// The push interval of clients without a subscription, in milliseconds. Longer intervals in subscriptions are capped
+/// at this value.
 pub const DEFAULT_INTERVAL_MS: i32 = 300_000;
 /// The metric prefix that stands for all metrics.
 const ALL: &str = "*";
@@ -277,7 +277,7 @@ impl Client {
         if self.is_terminating {
             return Err(ErrorCode::InvalidRequest);
         }
-        // Accept the first push after GetTelemetrySubscriptions at any time, because clients randomize its timing.
+        // The first push after GetTelemetrySubscriptions is never too early: clients send it after a random delay.
         let interval_ms = i64::from(self.subscription.interval_ms);
         let is_due =
             self.last_get > self.last_push || self.last_push.is_none_or(|last| now.ms_since(last) >= interval_ms);

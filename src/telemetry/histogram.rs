@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-/// The reported quantiles, each with the label that metrics exporters for Apache Kafka give it.
+/// The reported quantiles and their labels. Metrics exporters for Apache Kafka use the same labels.
 pub const QUANTILES: [(&str, f64); 6] =
     [("0.50", 0.5), ("0.75", 0.75), ("0.95", 0.95), ("0.98", 0.98), ("0.99", 0.99), ("0.999", 0.999)];
 
@@ -12,8 +12,8 @@ const BUCKETS_PER_POWER: u32 = 16;
 const MAX_POWER: u32 = 27;
 const BUCKETS: usize = ((MAX_POWER - 3) * BUCKETS_PER_POWER + 1) as usize;
 
-/// A histogram of durations. Count and sum are cumulative. The quantiles cover the current and the previous window;
-/// see [`Histogram::start_window`].
+/// A histogram of durations. Count and sum are cumulative. The quantiles cover only the current and the previous time
+/// window. Each call to [`Histogram::start_window`] begins a new window.
 #[derive(Debug)]
 pub struct Histogram {
     count: u64,

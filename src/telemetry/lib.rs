@@ -1,6 +1,6 @@
 //! The metrics of a node. This crate does no I/O and reads no clock.
 //!
-//! - [`metrics`] declares every metric once, under the name of its MBean in Apache Kafka.
+//! - [`metrics`] declares every metric once. Each metric is named after the corresponding MBean in Apache Kafka.
 //! - Requests update [`RequestMetrics`], [`TopicMetrics`], [`ChannelMetrics`] or a [`Counter`], at the cost of a few
 //!   atomic operations. Everything else is read from the node's state at scrape time.
 //! - [`clients`] stores the metrics that clients push.

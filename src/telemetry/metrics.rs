@@ -92,14 +92,14 @@ impl Metric {
         format!("{domain}_{}_{name}", naming.bean(bean)).replace(['.', '-'], "_").to_lowercase()
     }
 
-    /// Returns the name of the per-topic series. Only Bitnami names these series differently from the total over all
-    /// topics.
+    /// Returns the name of this metric's per-topic series. They have the same name as the total over all topics, except
+    /// in Bitnami's scheme.
     pub(crate) fn name_by_topic(&self, naming: Naming) -> String {
         let name = self.name(naming);
         if naming == Naming::Bitnami { name.replacen("_total_", "_", 1) } else { name }
     }
 
-    /// Applies Bitnami's rules to an MBean's `name`. Most names get the JMX attribute, such as `Count`, as a suffix.
+    /// Applies Bitnami's rules to an MBean's `name`. In most cases they append the JMX attribute, such as `Count`.
     fn bitnami_name(&self, domain: &str, name: &str) -> String {
         let attribute = match name {
             "RequestHandlerAvgIdlePercent" => "OneMinuteRate",

@@ -1,8 +1,8 @@
 //! Request latencies by API (`RequestMetrics`).
 //!
-//! Latencies are first appended to one of several buffers. A buffer is added to the histograms when it is full, and at
-//! each scrape. Without the buffers, each request would update six shared histograms, and the cores would compete for
-//! the histograms' cache lines.
+//! Latencies are first appended to one of several buffers. A buffer is flushed to the histograms when it fills up, and
+//! at each scrape. Without the buffers, each request would update six shared histograms, and the cores would compete
+//! for the histograms' cache lines.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -19,11 +19,11 @@ const SAMPLES_PER_BUFFER: usize = 64;
 pub struct RequestTimes {
     /// Identifies the request's API, usually by its key. Must be below [`RequestMetrics::SLOTS`].
     pub slot: usize,
-    /// Time from receiving the whole request until handling starts, spent waiting for memory or earlier requests.
+    /// Time that the fully received request waits for memory or for earlier requests before it is handled.
     pub request_queue: Duration,
     /// Time spent in the handler.
     pub local: Duration,
-    /// Time until a delayed response is ready, spent waiting for other brokers or for records.
+    /// Time that a delayed response waits for other brokers or for records before it is ready.
     pub remote: Duration,
     /// Time that the response waits for earlier responses to be sent.
     pub response_queue: Duration,
@@ -64,8 +64,8 @@ impl RequestMetrics {
     /// The number of slots. A slot is the index under which the latencies of one API are recorded.
     pub const SLOTS: usize = 128;
 
-    /// Records the latencies of completed requests. `connection` is the number of their connection, and selects the
-    /// buffer.
+    /// Records the latencies of completed requests. `connection` identifies the connection that they arrived on. It
+    /// determines which buffer is used.
     pub fn record(&self, connection: u64, requests: impl IntoIterator<Item = RequestTimes>) {
         let mut samples = self.buffers[connection as usize % BUFFERS].0.lock();
         for times in requests.into_iter().filter(|times| times.slot < Self::SLOTS) {
@@ -87,7 +87,7 @@ impl RequestMetrics {
             }
             summary
         };
-        // Lock once per slot, so that a request never waits for more than one slot's summaries.
+        // Release the lock after each slot, so that a request does not have to wait until all slots are summarized.
         (0..Self::SLOTS)
             .filter_map(|slot| Some((slot, self.histograms.lock().get_mut(&slot)?.each_mut().map(summarize))))
             .collect()

@@ -10,7 +10,7 @@ use crate::{Counter, TopicProducers};
 /// The traffic of one topic on this broker.
 #[derive(Debug, Default)]
 pub struct TopicMetrics {
-    /// Records from clients.
+    /// The number of records received from clients.
     pub messages_in: Counter,
     /// Record bytes received from clients.
     pub bytes_in: Counter,

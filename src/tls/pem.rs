@@ -1,5 +1,6 @@
 //! Parses PEM text from files and configuration values. As in Apache Kafka, the base64 text may contain arbitrary
-//! whitespace, so that it fits on one line of `server.properties`.
+//! whitespace. Spaces can therefore replace the line breaks, so that a PEM block fits on one line of
+//! `server.properties`.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;

@@ -121,8 +121,8 @@ impl TlsSession {
 }
 
 impl ReadHalf {
-    /// Waits until the stream is readable, so that the caller needs no buffer while the connection is idle. May return
-    /// spuriously; cancel-safe.
+    /// Waits until the stream is readable. Call this before allocating a read buffer, so that an idle connection holds
+    /// no buffer. May return spuriously; cancel-safe.
     pub async fn readable(&self) -> io::Result<()> {
         if self.decrypted == 0 && !self.has_ended { self.socket.readable().await } else { Ok(()) }
     }
@@ -144,10 +144,10 @@ impl ReadHalf {
             }
             self.decrypt()?;
             if self.decrypted == 0 && self.session.tls.lock().wants_write() && self.session.sending.try_lock().is_ok() {
-                // A read occasionally requires a write, such as the alert that rejects a renegotiation. Send it from a
-                // separate task, so that cancelling this call cannot leave a TLS record half sent. While a write is in
-                // progress, spawn no task and leave the alert to the next write: such tasks would pile up if the peer
-                // stopped reading.
+                // A read occasionally requires a reply, such as the alert that rejects a renegotiation. Send the reply
+                // from a separate task, so that cancelling this call cannot leave a TLS record half sent. If a write is
+                // already in progress, let the next write send the reply instead. Otherwise the spawned tasks would
+                // pile up if the peer stopped reading.
                 let session = self.session.clone();
                 host::task::spawn(async move { _ = session.send().await });
             }

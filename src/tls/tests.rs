@@ -197,8 +197,8 @@ async fn a_changed_certificate_is_used_without_a_restart() {
     assert_eq!(presented_certificate().await.unwrap(), old);
     let new = write_certificate(&server_file, "broker");
     assert_eq!(presented_certificate().await.unwrap(), new);
-    // Change the subject. The server should reject the new certificate and keep the previous one. The handshake should
-    // fail as a result, because the client trusts only the new certificate.
+    // Write a certificate with a different distinguished name. The server should reject it and keep the previous
+    // certificate. The handshake should then fail, because the client trusts only the new certificate.
     write_certificate(&server_file, "somebody else");
     assert!(presented_certificate().await.is_err());
 }

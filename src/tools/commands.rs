@@ -31,8 +31,8 @@ enum Command {
 /// Runs a command, such as `group seek billing --to-earliest`, with the credentials of `cluster`. The command runs to
 /// completion even if the caller stops waiting.
 ///
-/// Some options read local files, so a user must not be able to inject options. Pass user input only as the value in
-/// `--option=TEXT`, or after `--`.
+/// Some options read local files, so the caller must not let its users add options to `args`. Pass user input only as
+/// the value in `--option=TEXT`, or after `--`.
 ///
 /// # Errors
 /// The arguments are invalid, or the command fails as a whole. Per-resource failures are in the report.

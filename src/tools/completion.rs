@@ -62,8 +62,8 @@ pub fn groups() -> ArgValueCandidates {
     ArgValueCandidates::new(|| names(group::names))
 }
 
-/// Returns the names that `list` fetches as completion candidates, or no candidates if that fails. Takes the connection
-/// options from the command line being completed.
+/// Fetches names with `list`, and returns them as completion candidates. Returns no candidates on failure. Takes the
+/// connection options from the command line being completed.
 fn names(list: impl AsyncFnOnce(&mut Cluster) -> Result<Vec<String>, ToolError>) -> Vec<CompletionCandidate> {
     let words: Vec<String> = std::env::args().collect();
     let options = Options {

@@ -1,6 +1,6 @@
 //! `ottla consume` (`ConsoleConsumer`).
 //!
-//! [`Position`] says where to start and to end, the [`Fetcher`] has one request in flight to each leader, and a
+//! A [`Position`] says where to start or stop reading. The [`Fetcher`] keeps one request in flight to each leader. A
 //! [`Format`] writes the records of each response. Partitions are read in parallel, so records are ordered only within
 //! a partition.
 

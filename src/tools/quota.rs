@@ -142,8 +142,8 @@ async fn list(cluster: &mut Cluster, entity: &EntityArgs) -> Result<Report, Tool
     Ok(Report::new(table.to_string(), &QuotaList { quotas }))
 }
 
-/// Returns the quotas of `entity`. Unless `is_strict`, a user or client id also matches the (user, client id) pairs
-/// that contain it.
+/// Returns the quotas of `entity`. If `is_strict` is false, also returns the quotas of every (user, client id) pair
+/// that includes the given user or client id.
 async fn read(cluster: &mut Cluster, entity: &EntityArgs, is_strict: bool) -> Result<Vec<ListedQuota>, ToolError> {
     let component = |(kind, name): (&str, Option<&str>)| {
         // Use match type 0 (exact name) if there is a name, and 1 (default entity) otherwise.

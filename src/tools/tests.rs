@@ -28,8 +28,8 @@ use crate::queries;
 /// Returns the response for an API key and version, encoded with [`encode`].
 pub type Respond = fn(ApiKey, i16) -> Vec<u8>;
 
-/// Starts mock broker 1 and connects to it. Its topic `orders` has one partition for each entry of `leaders`. `respond`
-/// handles all requests except ApiVersions and Metadata.
+/// Starts mock broker 1 and connects to it. The broker has one topic, `orders`. `leaders` holds the leader id of each
+/// partition. `respond` handles all requests except ApiVersions and Metadata.
 pub async fn mock(leaders: &'static [i32], respond: Respond) -> Cluster {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();
@@ -136,7 +136,7 @@ async fn the_health_check_does_not_wait_for_a_dead_leader() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_dead_leader_is_waited_for_only_once() {
+async fn a_second_query_does_not_wait_for_a_leader_known_to_be_dead() {
     let mut cluster = mock(&[2], with_dead_broker).await;
     // The first query gives up at once and marks the leader as dead, so the second must not wait 60 seconds for it.
     for leader_timeout in [Duration::ZERO, Duration::from_secs(60)] {

@@ -45,7 +45,7 @@ pub fn parse_duration(text: &str) -> Result<i64, String> {
     if is_complete { Ok(total) } else { Err(invalid()) }
 }
 
-/// Formats milliseconds since the Unix epoch as a UTC time; empty if it is out of range.
+/// Formats milliseconds since the Unix epoch as a UTC time. Returns an empty string if `ms` is out of range.
 pub fn format_datetime(ms: i64) -> String {
     DateTime::from_timestamp_millis(ms).map_or_else(String::new, |at| at.to_rfc3339_opts(SecondsFormat::Millis, true))
 }

@@ -100,7 +100,7 @@ async fn list(cluster: &mut Cluster, users: &[String]) -> Result<Report, ToolErr
     Ok(Report::new(table.to_string(), &UserList { users }))
 }
 
-/// Returns one entry per user and mechanism; for all users if `users` is empty.
+/// Returns one entry per user and mechanism. An empty `users` list selects all users.
 async fn read(cluster: &mut Cluster, users: &[String]) -> Result<Vec<ListedUser>, ToolError> {
     let names = users.iter().map(|name| UserName::default().with_name(string(name))).collect();
     let request = DescribeUserScramCredentialsRequest::default().with_users((!users.is_empty()).then_some(names));

@@ -8,7 +8,7 @@ use crate::{
     Decision, EndTxn, Request, Response, State, Token, Transaction, TransactionState, TransactionVersion, Transactions,
 };
 
-/// The meaning of an EndTxn request that has passed validation.
+/// Whether a valid EndTxn request ends the transaction or is only a retry.
 #[derive(Debug, PartialEq, Eq)]
 enum End {
     /// The transaction ends now.
@@ -66,9 +66,10 @@ pub(crate) fn needs_new_id(transaction: &Transaction, version: TransactionVersio
 /// Validates a request under transaction version 2, which bumps the epoch with each transaction. A client that retries
 /// after a lost response sends the previous epoch.
 ///
-/// While markers are being written, every request gets CONCURRENT_TRANSACTIONS. This check must precede the producer id
-/// check. A client whose epochs were exhausted may already be aborting its next transaction with its new producer id,
-/// and that id passes the check only after the markers are written.
+/// While markers are being written, every request gets CONCURRENT_TRANSACTIONS. This is checked before the producer id,
+/// for the following reason. When a producer's epochs are exhausted, the EndTxn response gives it a new producer id.
+/// The producer may use that id at once to abort its next transaction. But the coordinator accepts the new id only
+/// after the markers are written.
 ///
 /// If no transaction is open, the result is as follows ("fenced" is PRODUCER_FENCED, "invalid" is INVALID_TXN_STATE,
 /// "ends" is [`End::Now`], and "repeated" is [`End::Repeated`]):

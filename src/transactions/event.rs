@@ -131,7 +131,8 @@ pub enum Effect {
         /// The response.
         body: Response,
     },
-    /// Write the markers of a transaction to the leaders of its partitions (WriteTxnMarkers), without retrying.
+    /// Send a transaction's markers to the leaders of its partitions (WriteTxnMarkers). The caller makes only one
+    /// attempt; the coordinator schedules any retry.
     WriteMarkers(MarkerRequest),
     /// Allocate producer ids.
     AllocateProducerIds,

@@ -49,7 +49,7 @@ pub use transaction::{Transaction, TransactionState, TransactionVersion};
 use markers::Markers;
 use timers::Timers;
 
-/// A persistent ordered map: clones share their contents.
+/// An ordered map that is cheap to clone, because clones share their contents.
 pub type Map<K, V> = rpds::RedBlackTreeMapSync<K, V>;
 /// A `transactional.id`.
 pub type TransactionalId = Arc<str>;
@@ -136,7 +136,7 @@ impl Transactions {
 pub(crate) struct Decision {
     pub(crate) records: Vec<Record>,
     pub(crate) effects: Vec<Effect>,
-    /// The steady clock, for in-memory deadlines.
+    /// The steady (monotonic) clock, for in-memory deadlines.
     pub(crate) now: Timestamp,
     /// The wall clock, for timestamps in records.
     pub(crate) wall: Timestamp,
@@ -193,9 +193,9 @@ impl Machine for Transactions {
             Event::Expire => self.expire(state, &mut out),
         }
         let Decision { records, effects, .. } = out;
-        // Append atomically if the event writes markers. Otherwise the log could reject only some of the records. All
-        // effects would then be dropped, which could leave a transaction in a prepared state with nothing to trigger
-        // its markers.
+        // Append atomically if the event writes markers. Otherwise the log could accept some records and reject the
+        // rest. A rejection drops all effects of the event, so a transaction could be left in a prepared state with
+        // nothing to trigger its markers.
         let atomic = effects.iter().any(|effect| matches!(effect, Effect::WriteMarkers(_)));
         Outcome { records, effects, atomic, scope }
     }
@@ -224,8 +224,8 @@ impl Machine for Transactions {
     }
 
     /// Returns the part of the state that a record changes: its transactional id. After a failover, responses for that
-    /// id wait until its loaded records are below the high watermark. Otherwise a second failover could lose an
-    /// acknowledged AddPartitionsToTxn, and the added partition would never get a marker.
+    /// id wait until the previous leader's records for it are below the high watermark. Otherwise a second failover
+    /// could lose an acknowledged AddPartitionsToTxn, and the added partition would never get a marker.
     fn record_scope(record: &Record) -> Scope {
         scope_of(&record.id)
     }

@@ -40,8 +40,8 @@ impl Transactions {
             version: transaction.version,
         }));
         // Cancel the timer, so that no retry starts while this attempt is in flight. Otherwise a duplicate marker could
-        // arrive late and end the producer's next transaction, which has the same epoch under transaction versions 0
-        // and 1.
+        // arrive late and end the producer's next transaction. Under transaction versions 0 and 1, the partition would
+        // accept that marker, because consecutive transactions have the same producer epoch.
         self.timers.cancel(id);
     }
 

@@ -11,8 +11,9 @@ impl Transactions {
     /// Adds partitions to a transaction. Adding the first partition starts the transaction and its timeout.
     ///
     /// While the previous transaction's markers are being written, every request gets CONCURRENT_TRANSACTIONS. This
-    /// check must precede the producer id check. A client whose epochs were exhausted already sends its new producer
-    /// id, and that id passes the check only after the markers are written.
+    /// check must precede the producer id check, because the client may have a new producer id. EndTxn returns a new id
+    /// when the old id runs out of epochs. The client uses it at once, but the coordinator accepts it only after the
+    /// markers are written.
     pub(crate) fn add_partitions(&mut self, state: &State, request: Partitions, out: &mut Decision) -> ErrorCode {
         if state.get(&request.id).is_some_and(|transaction| transaction.state.is_prepared()) {
             return ErrorCode::ConcurrentTransactions;

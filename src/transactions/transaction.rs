@@ -14,8 +14,9 @@ use model::{ProducerEpoch, ProducerId, ProducerIdAndEpoch, Timestamp, TopicParti
 ///   +--------------------------------------+--------------------------+--------------------------+
 /// ```
 ///
-/// With transaction version 2 (TV2), a client may also abort in `Empty`. Brokers add partitions on its behalf, so after
-/// a failed Produce request the client cannot know whether the transaction has begun.
+/// With transaction version 2 (TV2), a client may also abort in `Empty`. In TV2, the broker adds a partition to the
+/// transaction when it handles a Produce request. If that request fails, the client cannot know whether the transaction
+/// has begun.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum TransactionState {
     /// The producer is initialized and has no transaction yet.
@@ -199,8 +200,8 @@ impl Transaction {
         }
     }
 
-    /// EndTxn: returns the `PrepareCommit` or `PrepareAbort` state. `next_id` is a new producer id if the epochs are
-    /// exhausted.
+    /// EndTxn: returns the `PrepareCommit` or `PrepareAbort` state. If the current producer id has run out of epochs,
+    /// `next_id` is the id that replaces it.
     pub(crate) fn prepared(
         &self,
         commit: bool,

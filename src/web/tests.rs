@@ -64,7 +64,7 @@ async fn responses_have_the_right_status_and_large_pages_are_compressed() {
 }
 
 #[tokio::test]
-async fn a_request_has_decoded_parameters_and_credentials() {
+async fn the_parameters_and_credentials_of_a_request_are_decoded() {
     let listener = Arc::new(Listener::bind(([127, 0, 0, 1], 0).into(), SocketOptions::default()).unwrap());
     let mut tasks = host::task::JoinSet::new();
     tasks.spawn(serve(listener.clone(), Arc::new(TestPages)));

@@ -31,7 +31,7 @@ schema! {
     }
 }
 
-/// The layouts of both messages, to be compared with Apache Kafka's schemas.
+/// The layouts of both messages. The compatibility tests compare them with Apache Kafka's schemas.
 pub const LAYOUTS: &[Layout] = &[BrokerHeartbeatRequest::LAYOUT, BrokerHeartbeatResponse::LAYOUT];
 
 impl Request for BrokerHeartbeatRequest {

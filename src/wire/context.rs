@@ -232,8 +232,8 @@ impl Context {
         self.version() >= 3
     }
 
-    /// ListConfigResources: returns whether only client metrics resources are listed (v0 only, formerly
-    /// ListClientMetricsResources; KIP-1142).
+    /// ListConfigResources: returns whether the response is limited to client metrics resources (v0 only). Before
+    /// KIP-1142, this API was called ListClientMetricsResources.
     pub fn lists_client_metrics_only(&self) -> bool {
         self.key() == ApiKey::ListConfigResources && self.version() == 0
     }

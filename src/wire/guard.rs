@@ -39,9 +39,10 @@ pub const MAX_ENTRIES: usize = 250_000;
 /// prefix could express a greater length.
 pub(crate) const MAX_STRING: usize = i16::MAX as usize;
 
-/// Maximum total size of a request's strings, where each string's size is multiplied by the number of entries in the
-/// structure that contains it. For example, a topic name counts once per partition, because a handler may copy or
-/// compare it that often. Topic names of legal length (up to 249 bytes) never reach this limit on their own.
+/// Limit on the bytes that a handler may have to copy or compare for the strings of one request. Each string counts
+/// once for every entry in the structure that contains the string. For example, a topic name counts once for each
+/// partition listed under that topic. Topic names of legal length (up to 249 bytes) never reach this limit on their
+/// own.
 const MAX_REPEATED_BYTES: usize = 64 << 20;
 
 /// The layout of a message.
@@ -61,7 +62,7 @@ pub struct Field {
     pub(crate) kind: Kind,
 }
 
-/// The type of a field, in just enough detail to skip it.
+/// The type of a field. It has only the detail that is needed to skip over the field.
 #[derive(Debug)]
 pub enum Kind {
     /// A fixed number of bytes.

@@ -63,7 +63,7 @@ impl Listing {
     /// Adds an element.
     ///
     /// # Errors
-    /// A field is set that this version cannot carry.
+    /// The element sets a field that this version of the response does not have.
     pub fn push<T: Encodable>(&mut self, element: &T) -> Result<(), String> {
         let before = self.last.len();
         element.encode(&mut self.last, self.version).map_err(|error| error.to_string())?;

@@ -21,8 +21,8 @@ pub trait OwnField: Message {
 }
 
 schema! {
-    /// The history of a group: why it rebalanced. A field of each group in the responses to DescribeGroups and
-    /// ConsumerGroupDescribe.
+    /// The history of a group: why it rebalanced. DescribeGroups and ConsumerGroupDescribe responses carry this
+    /// field for each group.
     message GroupHistory versions 0-0, flexible 0+ {
         /// The latest events, oldest first.
         events: Vec<GroupEvent>, 0+;
@@ -46,8 +46,8 @@ schema! {
         more_topics: i32, 0+;
     }
 
-    /// The clients that write to a topic. A field of each topic in the response to DescribeProducers. Includes only
-    /// writes to partitions that the responding broker leads or led.
+    /// The clients that write to a topic. A DescribeProducers response carries this field for each topic. The field
+    /// covers only writes to partitions that the responding broker leads or used to lead.
     message TopicProducers versions 0-0, flexible 0+ {
         /// The clients, in no particular order.
         producers: Vec<TopicProducer>, 0+;

@@ -19,7 +19,7 @@
 //! }
 //! ```
 //!
-//! An `Option` may be null in all versions of its field, unless a clause such as `nullable 4+` narrows the range.
+//! An `Option` field is nullable in every version, unless a clause such as `nullable 4+` limits the versions.
 //! If a field is set to a non-default value and the version lacks that field, encoding fails with
 //! [`EncodeError::NotInVersion`]. A field marked `ignorable true` is silently omitted instead. Unknown tagged fields
 //! are kept in `unknown_tags` and included when the message is encoded again.

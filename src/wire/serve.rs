@@ -49,7 +49,8 @@ pub trait ApiRequestHandler: Send + Sync {
         work: Work<'_, Self::Slice>,
     ) -> impl Future<Output = ServeResult<Self::Slice>> + Send;
 
-    /// Returns true if a request must not wait behind large ones. [`Self::run`] then treats it as having no entries.
+    /// Returns true if this request must not be delayed, even if it has many entries. [`Self::run`] is then called with
+    /// `entries` set to 0.
     fn is_urgent(&self, _context: &Context, _entries: usize) -> bool {
         false
     }
@@ -151,7 +152,7 @@ pub enum InvalidRequest {
 }
 
 /// Decodes `body`, passes it to the handler, and encodes the response. `newest_layout` is the newest API version that
-/// `kafka_protocol` supports; later versions have the same layout.
+/// `kafka_protocol` supports. Any later version has the same wire format, so it is decoded and encoded as that version.
 pub async fn serve<R, B>(
     node: &B,
     context: Context,

@@ -32,8 +32,8 @@ pub struct Session {
     /// True once a request has failed with NOT_CONTROLLER. The flag matters only for forwarded requests, where it makes
     /// the whole Envelope fail with that error. Each forwarded request has its own session.
     pub got_not_controller: Arc<AtomicBool>,
-    /// The reason why a request could not be forwarded to the active controller. The response has this error instead of
-    /// NOT_CONTROLLER. It is set on a copy of the session that only this request uses.
+    /// The reason why a request could not be forwarded to the active controller. The client gets this error instead of
+    /// NOT_CONTROLLER. The field is set on a copy of the session, so it does not affect other requests.
     pub forwarding_error: Option<ErrorCode>,
     /// True for requests that a node sends to itself: they are always authorized.
     pub is_own: bool,

@@ -22,8 +22,8 @@ pub struct Api {
 }
 
 impl Api {
-    /// Returns the oldest version that ApiVersions reports. For Produce this is 0, although v0 to v2 were removed,
-    /// because librdkafka disables compression unless v0 is advertised (KIP-896,
+    /// Returns the oldest version that ApiVersions reports. For Produce this is 0, although v0 to v2 were removed.
+    /// The reason is that librdkafka disables compression unless v0 is advertised (KIP-896,
     /// `ApiKeys.PRODUCE_API_VERSIONS_RESPONSE_MIN_VERSION`).
     pub fn advertised_min(&self) -> i16 {
         if self.key == ApiKey::Produce { 0 } else { self.min }

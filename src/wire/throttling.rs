@@ -59,8 +59,8 @@ where
     }
 }
 
-/// Returns the throttle time in a controller's response to a forwarded request. `response` has no length prefix.
-/// Controllers throttle only APIs that create or delete partitions; for other APIs the result is zero.
+/// Returns the throttle time in a controller's response to a forwarded request. `response` must not include the length
+/// prefix. Returns zero unless the API creates or deletes partitions, because controllers throttle only those APIs.
 pub fn forwarded_throttle_time(context: &Context, response: &[u8]) -> Duration {
     let key = context.key();
     if !matches!(key, ApiKey::CreateTopics | ApiKey::DeleteTopics | ApiKey::CreatePartitions) {
@@ -116,7 +116,7 @@ mod tests {
 
     const TIME: Duration = Duration::from_millis(700);
 
-    /// A node that returns empty responses. If `encodes` is set, its handler encodes them itself.
+    /// A node that returns empty responses. If `encodes` is true, the handler returns them already encoded.
     pub struct Node {
         encodes: bool,
     }
@@ -221,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn the_longer_of_the_handler_and_quota_throttle_times_applies() {
+    fn the_longer_throttle_time_applies_when_both_the_handler_and_a_quota_set_one() {
         let throttled = |handler_ms, quota_ms| {
             let response = HandlerResponse::<FetchResponse, NoFile>::Now(FetchResponse::default());
             let response = HandlerResponse::Throttled(Box::new(response), Duration::from_millis(handler_ms));

@@ -21,8 +21,8 @@ schema! {
         transaction_result: bool, 0+;
         topics: Vec<WritableTxnMarkerTopic>, 0+;
         coordinator_epoch: i32, 0+;
-        /// The transaction version; 0 if the coordinator does not send it. With transaction version 2 or later, the
-        /// producer epoch was bumped for the marker (KIP-890).
+        /// The transaction version; 0 if the coordinator does not send it. From transaction version 2 on, the
+        /// coordinator bumps the producer epoch before it sends the marker (KIP-890).
         transaction_version: i8, 2+, ignorable true;
     }
 

@@ -12,7 +12,7 @@ use crate::guard::Malformed;
 /// The API key, far above those that Kafka uses.
 const KEY: i16 = 0x4f74;
 
-/// Returns a message as a request frame, including the size prefix.
+/// Wraps a message in a request frame, including the size prefix.
 pub fn encode_request(correlation_id: i32, message: &[u8]) -> Bytes {
     let mut frame = BytesMut::with_capacity(message.len() + 16);
     frame.put_i32(message.len() as i32 + 10);
@@ -24,7 +24,8 @@ pub fn encode_request(correlation_id: i32, message: &[u8]) -> Bytes {
     frame.freeze()
 }
 
-/// Returns the correlation id and the message of a frame (without its size prefix), if it is a request of this API.
+/// Extracts the correlation id and the message from a request frame. `frame` must not include the size prefix. Returns
+/// `None` if the frame is not a request of this API.
 pub fn decode_request(frame: &Bytes) -> Option<(i32, Bytes)> {
     let mut rest = frame.clone();
     let is_this_api = rest.try_get_i16() == Ok(KEY) && rest.try_get_i16() == Ok(0);
@@ -33,7 +34,7 @@ pub fn decode_request(frame: &Bytes) -> Option<(i32, Bytes)> {
     no_client_id.then_some((correlation_id, rest))
 }
 
-/// Returns the response to a request as a frame, including the size prefix.
+/// Wraps a message in a response frame, including the size prefix.
 pub fn encode_response(correlation_id: i32, message: &[u8]) -> Bytes {
     let mut frame = BytesMut::with_capacity(message.len() + 8);
     frame.put_i32(message.len() as i32 + 4);
@@ -42,7 +43,7 @@ pub fn encode_response(correlation_id: i32, message: &[u8]) -> Bytes {
     frame.freeze()
 }
 
-/// Returns the message in a response.
+/// Extracts the message from a response frame.
 ///
 /// # Errors
 /// The frame is truncated, or its correlation id does not match the request.

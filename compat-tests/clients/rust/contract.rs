@@ -13,7 +13,7 @@ pub struct Record {
     pub key: Option<Vec<u8>>,
     pub value: Option<Vec<u8>>,
     pub headers: Vec<(String, Vec<u8>)>,
-    /// Milliseconds since 1970. With `None`, the client sets it.
+    /// Milliseconds since 1970. If `None`, the client chooses the timestamp.
     pub timestamp: Option<i64>,
     /// Set only in records that were read.
     pub offset: i64,
@@ -25,7 +25,7 @@ pub trait Client {
     fn bytes(&self) -> Vec<u8> {
         vec![0x00, 0xff, 0x80]
     }
-    /// Sends to this partition, or to the ones that the client's partitioner selects.
+    /// Sends records to `partition`. If `partition` is `None`, the client's partitioner chooses the partitions.
     fn send(&mut self, partition: Option<i32>, records: Vec<Record>, codec: &str, idempotent: bool);
     /// Sends records in a transaction, and commits or aborts it.
     fn transact(&mut self, _partition: i32, _records: Vec<Record>, _commit: bool) {
@@ -63,7 +63,7 @@ pub trait Client {
     }
 }
 
-/// Returns the scenario's TLS and SASL settings, under librdkafka's names.
+/// Returns the scenario's TLS and SASL settings, with librdkafka's configuration keys.
 pub fn security() -> Vec<(&'static str, String)> {
     let Ok(folder) = std::env::var("OTTLA_CERTIFICATES") else { return Vec::new() };
     let file = |name: &str| format!("{folder}/{name}");

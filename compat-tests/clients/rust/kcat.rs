@@ -35,16 +35,16 @@ impl Kcat {
         let mut command = Command::new("kcat");
         command.args(["-b", &self.address]).args(args);
         for (key, value) in contract::security() {
-            // Use PLAIN: with SCRAM, Debian's librdkafka 2.0 repeats the client nonce, which both Ottla and
-            // Apache Kafka reject (CVE-2024-56128).
+            // Use PLAIN instead of SCRAM. Debian's librdkafka 2.0 repeats the client nonce in a SCRAM login, and both
+            // Ottla and Apache Kafka reject such a login (CVE-2024-56128).
             let value = if key == "sasl.mechanism" { "PLAIN" } else { &value };
             command.args(["-X", &format!("{key}={value}")]);
         }
         command
     }
 
-    /// Produces records with one call of kcat. All records must have the same headers. If any key or value is null,
-    /// none may be empty: nulls need `-Z`, which turns every empty key or value into null.
+    /// Produces records with one call of kcat. All records must have the same headers. One call cannot send both null
+    /// and empty keys or values. kcat needs `-Z` to send nulls, and `-Z` turns every empty key or value into null.
     fn produce(&self, partition: Option<i32>, records: &[Record], codec: &str, idempotent: bool) {
         // Set a long `linger.ms` so that the records are batched: a single small record would be sent uncompressed.
         // Lingering adds no delay, because kcat flushes at the end of its input.

@@ -17,9 +17,9 @@ use crate::kit::{Stopwatch, jars, port};
 use crate::raw::{Connection, admin};
 
 const LINES: usize = 100_000;
-/// Lines per batch; each batch is one transaction. The lines of the last batch must not all fit in the connector's
-/// 1,024-byte read buffer. The connector emits lines only after reading new data from the file, so it would never emit
-/// a last batch that was already fully buffered.
+/// Lines per batch; each batch is one transaction. The last batch must be larger than the connector's 1,024-byte read
+/// buffer. The connector emits lines only after it reads new data from the file. If the whole last batch were already
+/// in the buffer, there would be nothing left to read, and the connector would never emit that batch.
 const BATCH_SIZE: usize = 200;
 const START_TIMEOUT: Duration = Duration::from_secs(120);
 const STOP_TIMEOUT: Duration = Duration::from_secs(60);

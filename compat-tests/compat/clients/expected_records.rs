@@ -8,7 +8,8 @@ use crate::raw::record::{Record, StoredBatch};
 
 const CODECS: &[&str] = &["none", "gzip", "snappy", "lz4", "zstd"];
 
-/// Size in bytes (keys plus values) below which a batch may be left uncompressed, because compression could enlarge it.
+/// A batch may be left uncompressed if its keys and values total fewer bytes than this, because compression could
+/// enlarge it.
 const INCOMPRESSIBLE: usize = 100;
 
 /// A record that a scenario must produce, as specified in `clients/README.md`.
@@ -161,7 +162,8 @@ fn records(stored: &[Vec<StoredBatch>], partition: usize) -> impl Iterator<Item 
 }
 
 /// Checks that every batch has the codec `name`. Small batches may be uncompressed, because librdkafka and franz-go
-/// skip compression when it saves no space. This can happen when the first record is sent in a batch of its own.
+/// skip compression when it saves no space. A batch can be that small when the client sends the first record on its
+/// own.
 fn codec(stored: &[Vec<StoredBatch>], partition: usize, name: &str) -> Result<()> {
     let length = |field: &Option<Vec<u8>>| field.as_ref().map_or(0, Vec::len);
     for batch in stored.get(partition).into_iter().flatten() {

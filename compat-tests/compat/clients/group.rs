@@ -31,7 +31,7 @@ const LEAVE_TIMEOUT: Duration = Duration::from_secs(15);
 /// Partition and offset of a record.
 type Position = (i32, i64);
 
-/// Parameters of the scenario. The group has the topic's name.
+/// Parameters of the scenario. The topic name is also used as the group id.
 pub struct GroupScenario<'a> {
     pub address: &'a str,
     pub topic: &'a str,
@@ -174,8 +174,8 @@ impl GroupScenario<'_> {
     }
 }
 
-/// Waits until every partition has been read past its offset in `ends`. Each member must have read that far in at least
-/// its share of the partitions (half of them, with two members).
+/// Waits until every partition has been read past its offset in `ends`. Each member must also do its share: with two
+/// members, each must read that far in at least half of the partitions.
 fn reads_past(members: &[&Program], ends: &[i64]) -> Result<()> {
     let share = ends.len() / members.len();
     let since = Stopwatch::start();

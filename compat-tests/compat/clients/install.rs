@@ -15,11 +15,11 @@ use crate::kit::paths;
 /// A client's test program, identified by its language and its name (for Java, the library version).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Program {
-    /// A script, with the wheels of `requirements.txt`.
+    /// A Python script. It uses the packages listed in `requirements.txt`.
     Python(&'static str),
-    /// A script, with the packages of `package-lock.json`, one of which is Node itself.
+    /// A Node script. It uses the packages listed in `package-lock.json`, which include Node itself.
     Node(&'static str),
-    /// A version of kafka-clients.
+    /// `Client.java`, built against this version of kafka-clients.
     Java(&'static str),
     /// A package of the Go module in `clients/go`.
     Go(&'static str),

@@ -1,4 +1,5 @@
-//! A running client program. Its output is read line by line. After printing `ready`, it waits for a line on stdin.
+//! Runs a client program and reads its output line by line. When the program has printed `ready`, it waits for a line
+//! on stdin.
 
 use std::io::{BufRead, BufReader, PipeReader, PipeWriter, Write};
 use std::path::{Path, PathBuf};

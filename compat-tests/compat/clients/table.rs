@@ -1,4 +1,4 @@
-//! Clients and scenarios, and the scenarios that a client does not support.
+//! Lists the clients under test and the scenarios, and records which client does not support which scenario.
 
 use super::install::Program::{self, Go, Java, Node, Python, Rust};
 use super::partitioner::Partitioner::{self, Crc32, Fnv1a, Murmur2, RoundRobin};
@@ -30,7 +30,8 @@ pub const SCENARIOS: &[&str] = &[
 #[derive(Debug)]
 pub struct Client {
     pub name: &'static str,
-    /// Pinned version. For kcat, which the system provides, the release that was tested.
+    /// The pinned version. kcat comes from the system and is not pinned, so its entry names the release that was
+    /// tested.
     pub version: &'static str,
     pub program: Program,
     /// Partitioner that the client uses by default.

@@ -77,8 +77,8 @@ impl TroubleTest<'_> {
         Ok(took)
     }
 
-    /// Kills the coordinator while `min.insync.replicas` is 3, so that the coordinator that takes over has too few
-    /// in-sync replicas from the start. Returns how long a commit took to fail.
+    /// Sets `min.insync.replicas` to 3 and kills the coordinator. The new coordinator then has too few in-sync replicas
+    /// from the start. Returns how long a commit took to fail.
     fn go_below_min_isr(&mut self) -> Result<Duration> {
         admin::alter(&mut self.coordinator()?, OFFSETS.0, &[("min.insync.replicas", "3")])?;
         self.commit_until_success()?;

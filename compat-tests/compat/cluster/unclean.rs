@@ -17,7 +17,7 @@ use crate::pause;
 use crate::raw::{Connection, admin, batch, frames, reader};
 
 const TOPIC: &str = "few";
-/// The replica with all records, and the one that lacks some.
+/// The nodes of the two replicas: `AHEAD` receives all records, while `BEHIND` is killed and misses some.
 const AHEAD: i32 = 1;
 const BEHIND: i32 = 2;
 /// A node without a replica of the partition.

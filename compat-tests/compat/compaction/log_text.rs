@@ -17,8 +17,8 @@ use crate::raw::{Connection, reader};
 /// Long enough to compact these small logs, even on a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Time range of each cleaner pass, in milliseconds since 1970. Delete horizons depend on the clock, so [`LogText`]
-/// prints the number of the pass that set a horizon instead of the horizon itself.
+/// Time range of each cleaner pass, in milliseconds since 1970. A batch's delete horizon depends on the clock, so
+/// [`LogText`] does not print it. Instead it prints which pass set the horizon.
 pub type Passes = Vec<RangeInclusive<i64>>;
 
 /// Waits until each partition in `expected` is compacted up to exactly the given offset.

@@ -14,9 +14,9 @@ use crate::raw::record::{BatchOptions, Codec, NewRecord, encode_batch};
 use crate::raw::transaction::TransactionalProducer;
 use crate::raw::{Connection, admin, frames};
 
-/// Timestamp increment, large enough to roll a segment. Record timestamps start at the current time and run into the
-/// future. If they were in the past, transaction markers would roll extra segments, because a marker carries the
-/// broker's current time.
+/// The timestamp difference between one `step` of the test and the next. It is large enough to roll a segment. Record
+/// timestamps start at the current time and run into the future. If they were in the past, transaction markers would
+/// roll extra segments, because a marker carries the broker's current time.
 const STEP_MS: i64 = 120_000;
 const TOPICS: [&str; 2] = ["ended", "open"];
 

@@ -33,7 +33,7 @@ struct Workload {
     /// Start of the workload in milliseconds since 1970.
     start: i64,
     passes: Passes,
-    /// Id and epoch of a producer whose last batch is emptied by the first pass.
+    /// Id and epoch of the idle producer. The first pass removes all records from its last batch in the topic `keys`.
     idle_producer: (i64, i16),
     text: String,
     records: usize,
@@ -125,8 +125,9 @@ impl Workload {
             BatchSpec("keys", 20, Codec::Lz4, None, "p=3 q=3 r=2 s=2 t=2 gone-"),
             BatchSpec("lag", 0, Codec::None, None, "a=1 b=1"),
             BatchSpec("lag", 10, Codec::Gzip, None, "a=2 c=1"),
-            // The workload's start time is 240 hours ago, so these records are younger than `min.compaction.lag.ms`.
-            // Compaction must stop here, even though the next batch has an old timestamp.
+            // The workload's start time is 240 hours ago, so these records are only 50 minutes old. That is less than
+            // `min.compaction.lag.ms` (one day). Compaction must stop here, even though the next batch has an old
+            // timestamp.
             BatchSpec("lag", 239 * 60 + 10, Codec::None, None, "a=3 b=2"),
             BatchSpec("lag", 20, Codec::None, None, "a=4"),
             BatchSpec("lag", 239 * 60 + 20, Codec::None, None, "a=5"),
@@ -165,8 +166,8 @@ impl Workload {
         )
     }
 
-    /// Runs the second pass. It removes the tombstones that the first pass kept, and an empty batch that is no longer
-    /// its producer's last.
+    /// Runs the second pass, which removes the tombstones that the first pass kept. The pass also removes the idle
+    /// producer's empty batch, because that producer has written a newer batch by then.
     fn second_pass(&mut self) -> Result<()> {
         self.prevent_passes()?;
         let idle = Some(Producer { id: self.idle_producer.0, epoch: self.idle_producer.1, sequence: 2 });

@@ -1,4 +1,4 @@
-//! Podman with images and containers of its own, separate from the user's.
+//! Runs podman with private storage, so that the tests' images and containers stay separate from the user's.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -92,8 +92,8 @@ impl Podman {
             r#"CMD ["/etc/kafka/docker/run"]"#,
         ];
         self.import_as(root, IMAGE, &changes)?;
-        // Also tag the image as Confluent Platform 7.9 (Kafka 3), to cover the case in which a test library starts
-        // ZooKeeper in the container.
+        // Also tag the image as Confluent Platform 7.9 (Kafka 3). For versions before Kafka 4, test libraries start
+        // ZooKeeper in the container, and this tag lets the tests cover that case.
         self.run(&["tag", IMAGE, &format!("{REPOSITORY}:7.9.1")]).map(drop)
     }
 

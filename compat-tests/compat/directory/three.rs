@@ -1,5 +1,5 @@
-//! Hands the data directories of a three-node cluster from one broker implementation to the other, and back: topics,
-//! records, groups and ISRs are kept, and writes continue.
+//! Switches a three-node cluster between Ottla and Apache Kafka, and back, on the same data directories. Checks that
+//! topics, records, groups and ISRs survive each switch, and that writes still succeed.
 
 use std::time::Duration;
 

@@ -1,5 +1,5 @@
-//! Hands a data directory with transactions back and forth between Apache Kafka and Ottla. Completed transactions
-//! stay as they were, and the producer of an open one can continue it.
+//! Apache Kafka and Ottla take turns running on a data directory that contains transactions. After each switch,
+//! completed transactions must be unchanged, and a producer must be able to continue its open transaction.
 
 use std::path::Path;
 

@@ -77,8 +77,8 @@ struct Migration<'a> {
 }
 
 impl Migration<'_> {
-    /// Waits until each partition has one owner and each of these members owns some. Then checks the type of the group,
-    /// and that new records are read.
+    /// Waits until each partition has exactly one owner and each member owns at least one partition. Then checks that
+    /// the group's type is `kind`, and that the members read newly produced records.
     fn check_assignment(&mut self, what: &str, kind: &str, members: &[&Member]) -> Result<()> {
         let all: Vec<i32> = (0..PARTITIONS).collect();
         let is_assigned = || -> Result<bool> {

@@ -1,5 +1,5 @@
 //! Checks that the controller listener serves the APIs of Apache Kafka's controllers, up to their newest versions.
-//! Serving only an older version is not enough: it may lack a field without which Kafka's brokers stay fenced.
+//! An older version is not enough: it may lack a field that Kafka's brokers need in order to be unfenced.
 
 use anyhow::{Context, Result, bail};
 

@@ -9,7 +9,7 @@ use crate::schema::{Field, FieldType, Schema, Schemas, Versions, plain};
 /// A set of Ottla's declarations.
 struct Set {
     layouts: &'static [ours::Layout],
-    /// The type of Kafka's schemas, such as `metadata`, that `layouts` must cover completely, if any.
+    /// A schema type, such as `metadata`. If it is set, `layouts` must declare every Kafka schema of that type.
     complete: Option<&'static str>,
 }
 

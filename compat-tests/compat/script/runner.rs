@@ -60,8 +60,8 @@ const VOLATILE: &[(&str, &str)] = &[
     (r"[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}", "UUID"),
 ];
 
-/// Expected differences in the output of group commands: client-generated member ids, and padding, which depends on ids
-/// and ports.
+/// Expected differences in the output of group commands: client-generated member ids, and column padding. The padding
+/// depends on the lengths of ids and ports.
 const GROUP_DIFFERENCES: &[(&str, &str)] = &[(r"(?m)(^| )[A-Za-z0-9_-]{22}( |$)", "${1}UUID${2}"), (r" +", " ")];
 
 /// Expected differences in the output of transaction commands: durations, and padding.
@@ -133,7 +133,8 @@ impl<'a> ScriptRunner<'a> {
         let (mut logged, mut printed): (Vec<&str>, Vec<&str>) =
             kept.filter(|it| !it.starts_with("\tat ")).partition(|it| it.starts_with("TIME "));
         logged.sort_unstable();
-        // Groups, members, producers, ACLs and records of several partitions come in an undefined order, so sort them.
+        // Sort the output if its order is undefined. This applies to groups, members, producers and ACLs, and to
+        // records that come from several partitions.
         if is_group_command || is_transactions || is_acls || is_cluster {
             printed.sort_unstable();
         }
@@ -229,7 +230,8 @@ impl<'a> ScriptRunner<'a> {
         let [topic, partition, count, codec @ ..] = words.as_slice() else { bail!("produce TOPIC PARTITION COUNT") };
         let input: String = (0..count.parse::<u32>()?).map(|n| format!("key-{n}\tvalue-{n}\n")).collect();
         let codec = codec.first().copied().unwrap_or("none");
-        // Scripts compare log sizes, so linger long enough to get a single batch even on a busy machine.
+        // Scripts compare log sizes, which depend on batching. Set `linger.ms` high enough to get a single batch, even
+        // on a busy machine.
         let linger = ["-X", "linger.ms=300"];
         let args =
             [&["-P", "-t", topic, "-p", partition, "-K", "\t", "-H", "who=script", "-z", codec], &linger[..]].concat();
@@ -241,7 +243,8 @@ impl<'a> ScriptRunner<'a> {
         Ok(printed)
     }
 
-    /// Writes a transaction of two records, backdated by an hour so that it can count as hanging.
+    /// Writes a transaction of two records. They are backdated by an hour, because tools report only old transactions
+    /// as hanging.
     fn write_transaction(&self, words: &str) -> Result<()> {
         let words: Vec<&str> = words.split_whitespace().collect();
         let [id, topic, end] = words.as_slice() else { bail!("usage: transaction ID TOPIC END") };
@@ -293,7 +296,8 @@ fn volatile() -> Result<&'static [Patterns; 4]> {
     patterns.as_ref().map_err(|error| anyhow::anyhow!("{error}"))
 }
 
-/// Sorts the directories in the output of LogDirsCommand: Java prints them in the order of a hash map of their paths.
+/// Sorts the directories in the output of LogDirsCommand. The tool prints them in hash map order, which depends on
+/// their paths.
 fn sort_directories(json: &str) -> String {
     let Ok(mut printed) = serde_json::from_str::<serde_json::Value>(json) else { return json.to_owned() };
     let brokers = printed["brokers"].as_array_mut().into_iter().flatten();

@@ -26,8 +26,8 @@ const PACKAGE: &str = "@confluentinc/kafka-javascript@1.10.1";
 const INTEGRITY: &str =
     "sha512-KVePUBn21EqCVP9mfxzEuM3SYJHHEF7X+iiC2e43QQgDSyEaksInmCGooT3w5q+cNAdkSCrK71j0ICfqoSqZLw==";
 
-/// Options for `./configure`. With these, the build needs only compilers, OpenSSL, curl, zlib, zstd and RapidJSON.
-/// Without RapidJSON, some tests are skipped.
+/// Options for `./configure`. With these, the build needs only compilers, OpenSSL, curl, zlib and zstd. Some tests also
+/// need RapidJSON, and are skipped without it.
 const CONFIGURE: &[&str] =
     &["--enable-ssl", "--disable-gssapi", "--enable-curl", "--disable-lz4-ext", "--enable-zlib", "--enable-zstd"];
 /// Directories and their `make` targets, in build order. The default targets are not used, because they build more than
@@ -57,8 +57,8 @@ const IGNORE_LOST_CONNECTIONS: (&str, &str) =
 /// The JSON schema of librdkafka's statistics. One test expects it in `../src`, so it is kept after the build.
 const SCHEMA: &str = "src/statistics_schema.json";
 
-/// Acceptable reasons for skipping a subtest: none of them means that the broker lacks a feature. They result from the
-/// broker's configuration, the group protocol in use, or a library default (`sasl.mechanism` is never empty).
+/// Acceptable reasons for skipping a subtest: none of them means that the broker lacks a feature. The cause is the
+/// broker's configuration, the group protocol in use, or librdkafka's non-empty default for `sasl.mechanism`.
 const NOT_SET_UP: &[&str] = &[
     "Test requires authorization to be setup",
     "Cluster is set up for SASL",
@@ -72,7 +72,7 @@ const SCRIPTS: &[(&str, &str)] = &[
     ("kafka-acls.sh", "org.apache.kafka.tools.AclCommand"),
 ];
 
-/// librdkafka's tests, with one group protocol for all consumers.
+/// A suite of librdkafka's tests. All consumers in a suite use the same group protocol.
 pub struct Librdkafka {
     name: &'static str,
     /// `None` is the library's default, the classic protocol.
@@ -89,7 +89,7 @@ pub const CLASSIC: Librdkafka = Librdkafka {
     path: "compat-tests/compat/suites/librdkafka/tests.txt",
 };
 
-/// The tests that depend on the group protocol, with the consumer protocol (KIP-848).
+/// The tests that depend on the group protocol. This suite runs them with the consumer protocol (KIP-848).
 pub const CONSUMER: Librdkafka = Librdkafka {
     name: "librdkafka-848",
     protocol: Some("consumer"),
@@ -130,8 +130,8 @@ impl Suite for Librdkafka {
         Ok(states(&report)?.into_keys().filter(is_in_suite).collect())
     }
 
-    /// Returns the test's number, because tests with the same number run together. Adds a suffix if the test needs a
-    /// broker without auto topic creation.
+    /// Names the check after the test's number, because tests with the same number run together. Adds a suffix if the
+    /// test needs a broker without auto topic creation.
     fn check(&self, test: &'static str) -> String {
         let number = test.split('_').next().unwrap_or(test);
         if NO_AUTO_CREATE.contains(&test) { format!("{number} {NO_AUTO_CREATE_WORD}") } else { number.to_owned() }
@@ -236,8 +236,8 @@ fn states(report: &Path) -> Result<BTreeMap<String, String>> {
         .collect())
 }
 
-/// Returns true if a subtest of this test was skipped for a reason that is not in [`NOT_SET_UP`]. Apart from colour
-/// codes, the output line is `[NAME / TIME] [ SUBTEST: SKIP: WHY ]`.
+/// Returns true if a subtest of this test was skipped for a reason that is not in [`NOT_SET_UP`]. A skipped subtest
+/// prints `[NAME / TIME] [ SUBTEST: SKIP: WHY ]`, with colour codes.
 fn has_skipped_part(output: &str, test: &str) -> bool {
     // Short names are padded with spaces and long ones are not, so match both forms.
     let names = [format!("[{test} "), format!("[{test}/")];
@@ -292,7 +292,7 @@ fn with_fixtures(folder: &Path) -> Result<PathBuf> {
     Ok(tests)
 }
 
-/// Runs `openssl` with each of these lines as its arguments.
+/// Runs `openssl` once per line. Each line is a space-separated list of arguments.
 fn openssl(lines: &[&str], folder: &Path) -> Result<()> {
     lines.iter().try_for_each(|line| {
         let mut openssl = Command::new("openssl");

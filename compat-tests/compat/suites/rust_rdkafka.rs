@@ -14,7 +14,7 @@ use crate::kit::cache::{cached, run};
 
 const MANIFEST: &str = include_str!("rust_rdkafka/fetch.toml");
 
-/// Helper module that every test file includes. Its own tests are left out.
+/// The helper module that every test file includes. The suite does not run the tests in this module.
 const SHARED: &str = "utils";
 
 pub struct RustRdkafka;

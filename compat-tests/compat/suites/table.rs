@@ -18,8 +18,8 @@ pub enum Verdict {
     /// Passes, but is flaky because of a race in the test, even against Apache Kafka. It is retried once. The reason
     /// says what was observed.
     Racy,
-    /// Passes against Apache Kafka, but not yet against Ottla. The reason names what is missing. The number of these
-    /// lines may only shrink.
+    /// Passes against Apache Kafka, but not yet against Ottla. The reason names what is missing. The number of
+    /// `not-yet` tests must never grow.
     NotYet,
     /// Fails or is skipped against Apache Kafka in this test setup, so it is not run. The reason describes what was
     /// observed.

@@ -74,8 +74,9 @@ impl Target {
 }
 
 impl Cluster<'_> {
-    /// Waits until all replicas are in sync. Then selects the active controller, the node that leads the most or the
-    /// fewest partitions, or a random node. Half of the time, a preferred leader election precedes the selection.
+    /// Waits until all replicas are in sync. Then makes a random choice among four options: the active controller, the
+    /// node that leads the most partitions, the node that leads the fewest, or any node. Half of the time, a preferred
+    /// leader election precedes the choice.
     pub fn choose(&mut self) -> Result<Target> {
         if self.rng.below(2) == 0 {
             self.elect_preferred_leaders()?;
@@ -84,8 +85,8 @@ impl Cluster<'_> {
         self.choose_by(choice)
     }
 
-    /// Elects the preferred leaders, as `auto.leader.rebalance.enable` does after a few minutes: a restarted node would
-    /// otherwise lead no partition.
+    /// Elects the preferred leaders, as `auto.leader.rebalance.enable` does after a few minutes. Without this
+    /// election, a restarted node would lead no partition.
     fn elect_preferred_leaders(&mut self) -> Result<()> {
         self.wait_in_sync()?;
         let from = self.run.now();

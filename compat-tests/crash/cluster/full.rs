@@ -11,7 +11,7 @@ use anyhow::{Context, Result, ensure};
 use super::Cluster;
 use super::figures::ms;
 
-/// Mount option for the disk size, enough for the records of a few rounds.
+/// The mount option that sets the disk size. The disk is large enough for the records of a few test rounds.
 const SIZE: &str = "size=256m";
 /// Time limit for a node to exit by itself once its disk is full.
 const ENDS: Duration = Duration::from_secs(20);

@@ -98,7 +98,7 @@ impl Cluster<'_> {
         Ok(summary)
     }
 
-    /// Restarts a node. Returns the time until it is in every ISR, and the longest that any client went without a
+    /// Restarts a node. Returns the time until it is in every ISR, and the longest time that any client went without a
     /// response meanwhile.
     pub fn restart(&mut self, id: i32) -> Result<(Duration, Duration)> {
         let from = self.run.now();
@@ -117,7 +117,7 @@ impl Cluster<'_> {
         Ok(time_to_rejoin)
     }
 
-    /// Returns the longest that any client has gone without a response since `from`.
+    /// Returns the longest time that any client has gone without a response since `from`.
     pub fn longest_gap(&self, from: Duration) -> Duration {
         let to = self.run.now();
         self.timelines.iter().map(|timeline| timeline.longest_gap(from, to)).max().unwrap_or_default()

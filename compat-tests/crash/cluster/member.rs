@@ -57,7 +57,7 @@ impl Member {
         }
     }
 
-    /// Returns the last acknowledged offset. Each commit attempt advances the offset by one.
+    /// Returns the last acknowledged offset. Each commit attempt sends the next offset, even after a failure.
     pub fn acknowledged(&self) -> i64 {
         self.acknowledged
     }
@@ -116,7 +116,7 @@ impl Member {
     }
 
     /// Verifies that the committed offset lies between the last acknowledged and the last sent one. Returns a
-    /// description if it does not.
+    /// failure message if it does not.
     ///
     /// # Errors
     /// The coordinator does not respond, or is still loading.

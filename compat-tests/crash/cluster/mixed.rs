@@ -1,4 +1,4 @@
-//! Apache Kafka's and Ottla's brokers in one cluster, with a controller of either kind.
+//! A cluster that mixes Apache Kafka brokers and Ottla brokers. The controller runs either Apache Kafka or Ottla.
 
 use std::collections::BTreeMap;
 use std::path::Path;

@@ -20,7 +20,7 @@ pub struct Network {
     cut: Mutex<BTreeSet<(i32, i32)>>,
     healed: Condvar,
     processes: Mutex<BTreeMap<i32, u32>>,
-    /// Slow links, if the test simulates nodes that are far apart. With them, a cut blocks only new connections.
+    /// Slow links, which simulate nodes that are far apart. If this is set, a cut blocks only new connections.
     links: Option<Links>,
 }
 

@@ -262,7 +262,7 @@ impl Nodes {
     }
 }
 
-/// Adds the default settings of a three-node test cluster, and `keys`, which override the defaults.
+/// Adds `keys` and the default settings of a three-node test cluster to `layout`. `keys` override the defaults.
 fn with_keys(layout: Layout, keys: &[(&str, &str)]) -> Layout {
     let defaults = [
         ("default.replication.factor", "3"),

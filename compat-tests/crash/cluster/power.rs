@@ -22,8 +22,9 @@ use crate::rng::Rng;
 const SYNCED: (&str, &str) = ("log.flush.interval.messages", "1");
 const KEY: &str = "retention.ms";
 
-/// Runs three kinds of rounds, which cut the power to a follower that has just truncated its log, to one node, or to
-/// all nodes. If `plan.act` is set, runs only that kind of round.
+/// Runs three kinds of rounds. The first kind cuts the power of a follower that has just truncated its log. The second
+/// cuts the power of one node, and the third cuts the power of all nodes. If `plan.act` is set, runs only that kind of
+/// round.
 ///
 /// # Errors
 /// A record or offset is lost, duplicated or moved, or a partition does not become available again.
@@ -47,7 +48,7 @@ pub fn run_all(plan: &Plan, dir: &Path, rng: &mut Rng) -> Result<()> {
     Ok(())
 }
 
-/// Mounts a disk over the log directory of each node.
+/// Mounts a [`Disk`], which can simulate a power cut, over the log directory of each node.
 ///
 /// # Errors
 /// Mounting is not permitted.
@@ -57,8 +58,8 @@ pub fn disks(nodes: &Nodes, rng: &mut Rng) -> Result<BTreeMap<i32, Disk>> {
     nodes.ids().into_iter().map(|id| Ok((id, Disk::new(kind, &nodes.log_dir(id)?, rng)?))).collect()
 }
 
-/// Gives the test topic small segments, so that they roll often. By default, only rolled segments are flushed. With
-/// frequent rolls, a power cut hits a log that is partly on disk.
+/// Gives the test topic small segments, so that they roll often. By default, only rolled segments are flushed. Frequent
+/// rolls therefore ensure that part of the log is already on disk when the power is cut.
 ///
 /// # Errors
 /// The request is rejected.

@@ -8,7 +8,8 @@ use super::nodes::Nodes;
 use crate::kit::segments::segments;
 use crate::raw::split_batches;
 
-/// Compares the replicas of these topics. Returns the number of batches per node. The nodes must be stopped.
+/// Compares the replicas of these topics. Returns the total number of batches on one node, which is the same on all
+/// nodes. The nodes must be stopped.
 ///
 /// # Errors
 /// Two replicas differ. The error describes the first difference.

@@ -1,4 +1,4 @@
-//! Records request and response times, to measure how long a partition was unavailable.
+//! Tracks the times of requests and responses, to measure how long a partition was unavailable.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -8,7 +8,7 @@ use std::time::Duration;
 pub enum RequestKind {
     /// A batch with acks=all.
     Produce,
-    /// A group's offset commit. Its timeline refers to the group's partition of `__consumer_offsets`.
+    /// A group's offset commit. It counts as a request to the group's partition of `__consumer_offsets`.
     Commit,
     /// A consumer's fetch that returns records.
     Read,

@@ -108,7 +108,7 @@ pub fn run(cluster: &mut Cluster<'_>, inject: impl FnOnce(&mut Cluster<'_>) -> R
     ))
 }
 
-/// Waits until `commits` has grown by the number of producers.
+/// Waits until `PRODUCERS` more transactions have been committed, by any of the producers.
 fn wait_for_commits(run: &TestRun, commits: &AtomicU64) -> Result<()> {
     let (since, before) = (Stopwatch::start(), commits.load(Ordering::Acquire));
     while commits.load(Ordering::Acquire) < before + PRODUCERS as u64 {

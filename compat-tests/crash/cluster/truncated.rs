@@ -1,5 +1,5 @@
-//! A follower that has truncated its log loses power soon afterwards, when its checkpointed recovery point may still be
-//! above the truncation offset.
+//! Cuts the power of a follower soon after it has truncated its log. At that time, its checkpointed recovery point may
+//! still be above the truncation offset.
 
 use std::path::Path;
 use std::time::Duration;
@@ -20,13 +20,14 @@ use crate::pause;
 use crate::raw::{Connection, admin, batch, frames};
 use crate::rng::Rng;
 
-/// Node ids. `CUT` truncates its log, and `OTHER` is the leader at that time.
+/// Node ids. `CUT` is the follower that truncates its log and then loses power. `OTHER` is its leader at that time.
 const CUT: i32 = 1;
 const OTHER: i32 = 2;
-/// Small records that only [`CUT`] receives, and later truncates: number of batches, and records in each.
+/// The surplus records, as (batches, records per batch). Only [`CUT`] receives these small records, and it later
+/// truncates them.
 const SURPLUS: (usize, usize) = (20, 500);
-/// Large records produced after the truncation: number of single-record batches, and record size in bytes. They fill
-/// many segments, at offsets far below the old log end offset.
+/// The large records that are produced after the truncation, as (batches, bytes per record). Each batch holds one
+/// record. The records fill many segments, at offsets far below the old log end offset.
 const LATER: (usize, usize) = (200, 8_000);
 const CONFIGS: [(&str, &str); 2] = [("internal.segment.bytes", "49152"), ("min.insync.replicas", "1")];
 /// Runs rounds, each with its own topic.
@@ -53,7 +54,7 @@ pub fn run_rounds(plan: &Plan, dir: &Path, rounds: u64, rng: &mut Rng) -> Result
         nodes.spawn(CUT)?;
         wait_until(&nodes, &topic, "both replicas are in sync", |it| it.in_sync.len() == 2)?;
         let mut connection = Connection::open(&nodes.server(OTHER)?.node.address())?;
-        // Wait before listing offsets: a new leader knows its high watermark only after its followers have fetched.
+        // Wait until ListOffsets succeeds. A new leader learns its high watermark only when its followers fetch.
         admin::wait_served(&mut connection, &topic, 1)?;
         let truncated_end =
             admin::end_offsets(&mut connection, &topic, 1)?.pop().flatten().context("no log end offset")?;

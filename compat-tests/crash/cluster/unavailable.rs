@@ -13,7 +13,7 @@ use crate::kit::Stopwatch;
 use crate::pause;
 use crate::raw::Connection;
 
-/// Observation period with two nodes down, during which no produce or commit may be acknowledged.
+/// How long to watch the clients after two nodes are killed. No produce or commit may be acknowledged in that time.
 const OBSERVATION: Duration = Duration::from_secs(3);
 
 impl Cluster<'_> {

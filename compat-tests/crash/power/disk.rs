@@ -168,7 +168,7 @@ fn run(command: &mut Command) -> Result<()> {
     Ok(())
 }
 
-/// Tests on a separate disk that a power cut loses unsynced data and keeps synced data.
+/// Checks that a simulated power cut loses unsynced data and keeps synced data. The check uses its own disk.
 ///
 /// # Errors
 /// Such a disk cannot be mounted here, or it keeps unsynced data.

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Result, ensure};
 
-/// Clean shutdown file: with it, the next start skips recovery and trusts the files as they are.
+/// The clean shutdown file. If it exists, the broker skips recovery at startup and trusts the files as they are.
 const MARKER: &str = ".kafka_cleanshutdown";
 /// The metadata log's directory. It is not compared, because the node recovers that log from the Raft journal.
 const METADATA: &str = "__cluster_metadata-0";
@@ -16,7 +16,7 @@ const METADATA: &str = "__cluster_metadata-0";
 pub struct Image(BTreeMap<PathBuf, (usize, u32)>);
 
 impl Image {
-    /// Reads the checkpoints of a log directory, and the files of its partitions except deleted ones.
+    /// Reads the checkpoints and the partitions' files in a log directory. Skips deleted partitions and deleted files.
     ///
     /// # Errors
     /// A file cannot be read.

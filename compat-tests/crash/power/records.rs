@@ -34,7 +34,7 @@ pub struct Records {
 }
 
 impl Records {
-    /// Creates a topic and its producers; they replace those of an earlier topic with the same name.
+    /// Creates a topic and its producers. If a topic with the same name existed before, drops its old producers.
     ///
     /// # Errors
     /// The broker rejects the request.
@@ -78,8 +78,8 @@ impl Records {
         Ok(())
     }
 
-    /// Reads both topics and compares them with the acknowledgements. The records found have survived on disk, so they
-    /// must survive later power cuts too. Returns the number of records read.
+    /// Reads both topics and compares them with the acknowledgements. Every record that is still there counts as
+    /// written to disk, so it must survive later power cuts too. Returns the number of records read.
     ///
     /// # Errors
     /// A record is lost, duplicated, at the wrong offset or out of order.
@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn a_plain_topic_may_lose_its_last_records_and_a_synced_one_none() {
+    fn a_plain_topic_may_lose_its_last_records_but_a_synced_topic_may_not() {
         let all = ["0:0:", "0:1:", "0:2:", "0:3:", "0:4:"];
         assert_eq!(check(PLAIN, &all[..3]), Ok((1, 3)), "the producer should resume after the surviving records");
         assert_eq!(check(PLAIN, &all), Ok((0, 5)), "an unacknowledged record should be allowed to survive");

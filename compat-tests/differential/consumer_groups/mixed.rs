@@ -189,8 +189,8 @@ fn other_protocol_types(client: &mut Client) -> Result<()> {
     describe(client, "a consumer group now", group)?;
     client.send("a connect member joins the consumer group", 9, &connect_join(""))?;
     send(client, "leaves", &heartbeat(group, "a", -1))?;
-    // Do not describe the group afterwards: Apache Kafka returns the last replicated state, which may not reflect this
-    // JoinGroup yet.
+    // Do not describe the group after the JoinGroup below. Apache Kafka would return the last replicated state, which
+    // may not include the join yet.
     client.send("a connect member joins the empty group", 9, &connect_join(""))?;
     Ok(())
 }

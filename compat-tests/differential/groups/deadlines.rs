@@ -1,5 +1,5 @@
-//! Classic groups on brokers with short timeouts: session and rebalance timeouts, expiration of offsets, and
-//! `group.max.size`.
+//! Tests session timeouts, rebalance timeouts, offset expiration and `group.max.size` with classic groups. The brokers
+//! are configured to allow short timeouts.
 
 use anyhow::{Result, ensure};
 use kafka_protocol::messages::{
@@ -114,8 +114,8 @@ fn one_silent_member(client: &mut Client) -> Result<()> {
 
 /// A member's session is still valid, but the member does not rejoin within the rebalance timeout.
 fn missed_rebalance(client: &mut Client) -> Result<()> {
-    // The second member never sends SyncGroup, so the coordinator removes it too after another rebalance timeout. A
-    // timeout of 3 s leaves enough time for the requests below to finish first.
+    // The first member does not rejoin, and is removed. The second member never sends SyncGroup, so it would also be
+    // removed one rebalance timeout later. The requests below must finish before then, and 3 s is enough for that.
     let group = "late";
     let first = &stable_group_of_one(client, group, 30_000, 3_000)?;
     let second = client.call(9, &within(group, "", 30_000, 3_000))?.member_id;
@@ -146,8 +146,8 @@ fn leader_without_assignments(client: &mut Client) -> Result<()> {
 fn unused_member_id(client: &mut Client) -> Result<()> {
     let group = "pending";
     let Some(given) = client.send("gets a member id", 9, &within(group, "", 100, 1_000))? else { return Ok(()) };
-    // Wait for the member id to expire, using a second group as a timer. That group's only member has a longer session
-    // timeout. When its session expires, the group has neither members nor offsets and becomes Dead.
+    // Wait for the member id to expire, which takes 100 ms. Use the group `barrier` as a timer: the session of its only
+    // member expires after 2 s. That group then has neither members nor offsets, and becomes Dead.
     stable_group_of_one(client, "barrier", 2_000, 2_000)?;
     wait_for(client, "barrier", "Dead")?;
     client.send("the member id has expired", 9, &within(group, &given.member_id, 100, 1_000))?;

@@ -18,8 +18,8 @@ use super::super::requests::{name, s};
 use crate::kit::Stopwatch;
 
 pub const TOPIC: &str = "grouped";
-/// A `ConsumerProtocolSubscription` v0 for [`TOPIC`]. Apache Kafka's coordinator fails on a malformed one and never
-/// responds.
+/// A `ConsumerProtocolSubscription` v0 for [`TOPIC`]. It must be well-formed, or Apache Kafka's coordinator fails and
+/// never responds.
 pub const SUBSCRIPTION: &[u8] = b"\0\0\0\0\0\x01\0\x07grouped\xff\xff\xff\xff";
 
 /// Waits until `__consumer_offsets` exists and the coordinators of these groups have finished loading.

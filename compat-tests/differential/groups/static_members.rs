@@ -46,9 +46,9 @@ fn stable(client: &mut Client) -> Result<()> {
     Ok(())
 }
 
-/// Returns the generation that the member in [`stable`] gets when it first joins with this JoinGroup version. That
-/// function uses one group for all versions. Each version bumps the generation twice: once when its member joins, and
-/// once when the member leaves.
+/// Returns the generation that the member in [`stable`] gets when it first joins with this JoinGroup version.
+/// [`stable`] tests all versions on the same group. The generation goes up twice per version: once when the member
+/// joins, and once when it leaves.
 fn first_generation(version: i16) -> i32 {
     2 * i32::from(version - 5) + 1
 }

@@ -20,8 +20,8 @@ pub struct Responses {
     pub bytes: u64,
 }
 
-/// Sends bursts to their addresses one after the other and discards the responses, until all are complete or the time
-/// limit is reached.
+/// Sends the bursts one at a time, each to its own address, and discards the responses. Stops early if the time limit
+/// is reached.
 pub fn run<'a>(requests: impl Iterator<Item = (&'a str, &'a Burst)>, limit: Duration) -> Responses {
     // Lower this thread's priority: it shares the machine with the brokers and clients being measured.
     let _ = rustix::process::nice(10);

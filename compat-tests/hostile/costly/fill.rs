@@ -1,13 +1,14 @@
-//! Valid requests, generated from Kafka's schemas, with a chosen length for one of their arrays (the "long array").
+//! Generates valid requests from Kafka's schemas. The caller chooses the length of one array in each request, called
+//! the "long array".
 
 use uuid::Uuid;
 
 use crate::raw::batch::batch;
 use crate::schema::{Field, FieldType, NUMBERED_INT, Schema, Value};
 
-/// The topic that the requests name. The test's well-behaved clients use a different topic.
+/// The topic used in the generated requests. The test's well-behaved clients use a different topic.
 pub const TOPIC: &str = "costly";
-/// The group that the requests name. It has members and many committed offsets.
+/// The group used in the generated requests. It has members and many committed offsets.
 pub const GROUP: &str = "costly";
 /// Ottla's limit on the number of array elements in a request, minus a few for the arrays that enclose the long array.
 const ENTRIES: usize = 250_000 - 10;
@@ -46,8 +47,8 @@ pub struct Fill<'a> {
     pub version: i16,
     /// The path of the long array (such as `Topics.Partitions`) and its length. Length 0 means the maximum.
     pub many: (&'a str, usize),
-    /// True if the elements of the long array refer to different entities, most of which do not exist. Otherwise they
-    /// all refer to the same existing entity.
+    /// If true, each element of the long array refers to a different entity (such as a topic, partition or group), and
+    /// most of these do not exist. If false, all elements refer to the same existing entity.
     pub distinct: bool,
     /// Values that override the generated ones, by field path. A path that ends in `[]` sets each element of an array.
     pub sets: &'a [(&'a str, Value)],

@@ -8,7 +8,7 @@ use crate::schema::{Copies, Schema, Schemas, Value};
 
 /// The id of a consumer group (KIP-848) with one member.
 pub const CONSUMERS: &str = "costly-consumers";
-/// Number of requests in a burst, for APIs whose requests have no array.
+/// Number of requests to send at once if an API's requests have no array. Other APIs get one large request instead.
 const BURST: usize = 2000;
 /// Keys of the APIs that `--quick` tests with long strings: Fetch, and APIs with a top-level group id or transactional
 /// id.
@@ -101,14 +101,14 @@ fn long_forms(schema: &Schema, key: i16, version: i16, strings: LongStrings, is_
         let many = (path.as_str(), 1);
         let short = Fill { version, many, distinct: false, sets: &[], long_strings: None, topic_id: Uuid::nil() };
         let long = Fill { long_strings: Some(strings), ..short };
-        // Check whether there is a string to pad. With `Ids` there always is one: the client id.
+        // There is a string to pad if padding changes the request. With `Ids`, the client id can always be padded.
         let has_strings = strings == LongStrings::Ids || long.request(schema) != short.request(schema);
         let is_innermost = !paths.iter().any(|other| fill::is_inside(other, path));
         if has_strings && (is_innermost || !is_quick) {
             let form = |length, distinct| Form { path: path.clone(), length, distinct, sets: usual(key) };
             // The longer a request's strings, the fewer array elements Ottla accepts. It accepts 2,000 elements with
-            // one long string, and 1,000 with two. Length 0 means the maximum number of elements, which Ottla rejects
-            // in combination with long strings.
+            // one long string, and 1,000 with two. Length 0 stands for the maximum number of elements. Ottla rejects
+            // that many if the request also has long strings.
             forms.extend([form(0, true), form(2_000, true), form(1_000, false)]);
         }
     }
@@ -158,8 +158,8 @@ fn by_hand(node_id: i32) -> Vec<ByHand> {
     ]
 }
 
-/// Returns the field overrides for an API. They make its requests valid, and keep the requests from changing the
-/// topics, groups and offsets that later checks need.
+/// Returns the field overrides for an API. The overrides make the requests valid. They also protect the topics, groups
+/// and offsets that later checks need.
 fn usual(key: i16) -> Vec<(&'static str, Value)> {
     let text = |text: &str| Value::Text(text.to_owned());
     match key {

@@ -1,5 +1,5 @@
-//! Consumer groups (KIP-848) that are expensive for the coordinator: thousands of members, and a costly regular
-//! expression for each.
+//! Consumer groups (KIP-848) that are expensive for the coordinator: they have thousands of members, and each member
+//! may subscribe with its own costly regular expression.
 
 use std::time::Duration;
 

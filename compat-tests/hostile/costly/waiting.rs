@@ -13,14 +13,15 @@ use crate::kit::Stopwatch;
 use crate::pause;
 use crate::raw::{Connection, frames};
 
-/// Number of fetches on one connection. A broker may stop reading until it has responded to some.
+/// Number of fetches to send on each connection. A broker may stop reading from the connection until it has responded
+/// to some of them.
 const EACH: usize = 64;
 const CONNECTIONS: usize = 8;
 /// Maximum number of responses per second that an idle consumer may get. Each of its fetches should wait for half a
 /// second.
 const MOST_FETCHES: f64 = 20.0;
 
-/// Parks fetches at the brokers, and meanwhile runs consumers of idle partitions. Returns the highest number of
+/// Fills each broker's fetch purgatory, and meanwhile runs consumers of idle partitions. Returns the highest number of
 /// responses per second that any of these consumers got.
 ///
 /// # Errors

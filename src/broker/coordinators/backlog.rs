@@ -19,8 +19,8 @@ pub(super) enum Job<M: CoordinatorShard> {
     Deadlines(Timestamp),
 }
 
-/// The queue. It has no length limit, because each connection limits its requests in flight. It holds at most one
-/// `Job::Deadlines`.
+/// The queue. It needs no length limit, because each connection can have only a limited number of requests in flight.
+/// The queue holds at most one `Job::Deadlines`.
 pub(super) struct Backlog<M: CoordinatorShard> {
     jobs: Mutex<VecDeque<Job<M>>>,
     /// True while a thread processes the queue.

@@ -1,5 +1,5 @@
-//! One coordinator: a state machine, the partition with its records, and the requests that wait for its replies
-//! (`CoordinatorRuntime`).
+//! One coordinator (`CoordinatorRuntime`). It consists of a state machine, the partition that stores the state
+//! machine's records, and the requests that are waiting for a reply.
 //!
 //! | phase | meaning | `send()` returns | next |
 //! |---|---|---|---|
@@ -32,8 +32,8 @@ use super::shard::{CoordinatorShard, ShardEffect};
 use super::writer::{WriteError, Writer};
 use crate::partition::Partition;
 
-/// Maximum wait for the state machine's lock before a request is queued in the backlog instead. Cheap decisions hold
-/// the lock for only microseconds, so a longer wait suggests that an expensive decision is running.
+/// How long a request waits for the state machine's lock. After that, the request is queued in the backlog. Cheap
+/// decisions hold the lock for only microseconds, so a longer wait suggests that an expensive decision is running.
 const LOCK_TIMEOUT: Duration = Duration::from_millis(1);
 
 /// The reply of a coordinator, or the error of the request.
@@ -75,7 +75,7 @@ pub(super) struct Core<M: CoordinatorShard> {
     current: Option<(u64, Option<CoordinatorResult<M>>)>,
     /// True while `Coordinator::committed` is registered with the partition.
     parked: bool,
-    /// Time of the next check for replies that have waited too long for their commit.
+    /// When to check next for requests whose records were not committed in time.
     timeout_check_at: Option<Timestamp>,
     /// True while a `Job::Deadlines` is in the backlog. The timer ignores the state machine's deadlines meanwhile.
     deadlines_queued: bool,
@@ -122,8 +122,8 @@ impl<M: CoordinatorShard> Coordinator<M> {
         })
     }
 
-    /// Returns true if this is the coordinator of the partition in its current leader epoch. Also checks that it is the
-    /// same `Partition` object, because a recreated topic may have the same leader epoch.
+    /// Returns true if this coordinator was created for `partition` and for its current leader epoch. The `Partition`
+    /// objects are compared by identity, because the partition of a recreated topic may have the same leader epoch.
     pub fn serves(&self, partition: &Arc<Partition>) -> bool {
         Arc::ptr_eq(&self.partition, partition) && self.epoch == partition.leader_epoch()
     }
@@ -138,8 +138,9 @@ impl<M: CoordinatorShard> Coordinator<M> {
     ///
     /// Records above the high watermark, written by earlier leaders, are replayed too, without waiting for them to be
     /// committed (`CoordinatorLoaderImpl`). So OffsetFetch still works while the ISR is below its minimum and the high
-    /// watermark cannot advance. These records could be lost if this leader fails, so replies and commands that depend
-    /// on them wait until they are committed (see `Machine::record_scope`). Read-only queries do not wait.
+    /// watermark cannot advance. These records could be lost if this leader fails, so the replies and commands that
+    /// depend on them are held back until the records are committed (see `Machine::record_scope`). Read-only queries
+    /// do not wait.
     pub(super) fn load(self: &Arc<Self>, initial_events: impl FnOnce() -> Vec<M::Event>) -> bool {
         let begun = clock::monotonic();
         let loaded =
@@ -193,8 +194,8 @@ impl<M: CoordinatorShard> Coordinator<M> {
         Ok(PendingReply::Later(receiver))
     }
 
-    /// Sends an event that has no reply. If the coordinator is still loading, the event is dropped. The initial events,
-    /// which are sent after loading, bring the state machine up to date instead.
+    /// Sends an event that has no reply. If the coordinator is still loading, the event is dropped. This is safe,
+    /// because the `initial_events` of [`Coordinator::load`] bring the state machine up to date afterwards.
     pub fn notify(self: &Arc<Self>, event: M::Event) {
         match self.lock_if_idle(&event) {
             Ok(Some(mut core)) => self.handle_event(&mut core, event),
@@ -223,8 +224,9 @@ impl<M: CoordinatorShard> Coordinator<M> {
         self.resigned.load(Ordering::Acquire) || self.partition.leader_epoch() != self.epoch
     }
 
-    /// Returns the partition's high watermark, or 0 once the leadership has ended. A follower's high watermark must not
-    /// release any reply: the new leader may have other records at the offsets that this coordinator wrote.
+    /// Returns the partition's high watermark, or 0 once the leadership has ended. After this broker becomes a
+    /// follower, its high watermark no longer proves that this coordinator's records are committed: the new leader may
+    /// have other records at the same offsets. Returning 0 keeps the waiting replies from being sent.
     fn high_watermark(&self) -> Offset {
         // Check the leadership after reading the offset, to be sure that the offset was read as the leader.
         let high_watermark = self.partition.log().high_watermark();
@@ -356,7 +358,7 @@ impl<M: CoordinatorShard> Coordinator<M> {
             (false, false) => {
                 self.partition.delayed_produces.park(&self.committed);
                 core.parked = true;
-                // Check the high watermark again, because an advance just before subscribing sent no notification.
+                // Check the high watermark again. If it advanced just before we subscribed, we got no notification.
                 self.on_committed(core);
             }
             _ => {}
@@ -435,8 +437,8 @@ impl<M: CoordinatorShard> Coordinator<M> {
 
     /// Processes all deadlines that have passed. Blocks, but releases the lock between deadlines.
     ///
-    /// If requests are waiting in the backlog, queues the deadlines behind them instead. This keeps a member's session
-    /// from expiring while its heartbeat is waiting in the queue.
+    /// If requests are waiting in the backlog, the deadlines are not processed now but queued behind those requests.
+    /// This keeps a member's session from expiring while its heartbeat is waiting in the queue.
     fn process_deadlines(self: &Arc<Self>) {
         loop {
             let mut core = self.core.lock();

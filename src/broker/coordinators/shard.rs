@@ -13,8 +13,8 @@ pub struct EncodedRecord<'a> {
     pub key: &'a [u8],
     /// The value; `None` for a tombstone.
     pub value: Option<&'a [u8]>,
-    /// Settings of the batch for this record: plain, transactional or a transaction marker. The writer chooses the
-    /// compression.
+    /// The kind of batch that this record needs: plain, transactional or a transaction marker. The code that writes the
+    /// batch chooses the compression.
     pub batch: BatchSettings,
 }
 

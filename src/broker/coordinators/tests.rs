@@ -32,7 +32,8 @@ type Gate = Arc<Mutex<()>>;
 const REPLY_AT_TICK: i64 = -1;
 /// A request that waits until the `Gate` is unlocked, and then reads the sum.
 const SLOW: i64 = -2;
-/// A request that reads the sum, and starts a command (background work) whose result adds ten.
+/// A request that reads the sum and starts a command (background work). When the command completes, ten is added to the
+/// sum.
 const COMMAND: i64 = -3;
 /// A request that adds one, and runs a command that adds ten.
 const ADD_AND_COMMAND: i64 = -4;
@@ -265,14 +266,15 @@ async fn a_write_that_is_not_replicated_times_out_and_does_not_block_reads() {
 }
 
 #[tokio::test]
-async fn a_pending_write_is_not_acknowledged_after_becoming_a_follower() {
+async fn a_pending_write_is_not_acknowledged_after_the_broker_becomes_a_follower() {
     let dir = tempfile::tempdir().unwrap();
     let partition = partition(dir.path(), &[1, 2]);
     let coordinator = start(&partition, runtime(&Gate::default()), false);
     assert_eq!(send_when_loaded(&coordinator, 0).await, Ok(0));
     let pending_write = coordinator.send(5).unwrap();
     assert_eq!(send(&coordinator, 0).await, Ok(0), "the write should be uncommitted");
-    // Follow a new leader and adopt its high watermark, before the metadata publisher has stopped the coordinator.
+    // Make the partition a follower, and advance its high watermark as if the new leader had sent it. The coordinator
+    // is still running, as it is in a real broker until the metadata publisher stops it.
     partition.become_follower(LeaderEpoch(EPOCH.0 + 1));
     partition.log().set_high_watermark(Offset(1));
     assert_eq!(pending_write.result().await, Err(ErrorCode::NotCoordinator));
@@ -280,7 +282,7 @@ async fn a_pending_write_is_not_acknowledged_after_becoming_a_follower() {
 }
 
 #[tokio::test]
-async fn records_of_another_writer_make_a_coordinator_reload() {
+async fn a_coordinator_reloads_if_another_writer_has_appended_to_its_partition() {
     let dir = tempfile::tempdir().unwrap();
     let partition = partition(dir.path(), &[1]);
     let coordinator = start(&partition, runtime(&Gate::default()), false);
@@ -297,15 +299,15 @@ async fn a_slow_request_blocks_no_caller_and_replies_keep_their_order() {
     let coordinator = start(&partition(dir.path(), &[1]), runtime(&gate), false);
     assert_eq!(send_when_loaded(&coordinator, 1).await, Ok(1));
     let gate_guard = gate.lock();
-    // Send while holding the gate: the test deadlocks if `send` processes the slow request on this thread or waits for
-    // it.
+    // The gate is locked, so the slow request cannot finish. If `send` processed that request on this thread or waited
+    // for its result, the test would deadlock.
     let (slow, behind) = (coordinator.send(SLOW).unwrap(), coordinator.send(5).unwrap());
     drop(gate_guard);
     assert_eq!((slow.result().await, behind.result().await), (Ok(1), Ok(6)));
 }
 
 #[tokio::test]
-async fn a_deadline_does_not_overtake_requests_that_arrived_before_it() {
+async fn a_tick_waits_for_requests_that_arrived_before_it_was_due() {
     let dir = tempfile::tempdir().unwrap();
     let coordinator = start(&partition(dir.path(), &[1]), runtime(&Gate::default()), false);
     assert_eq!(send_when_loaded(&coordinator, 0).await, Ok(0));
@@ -319,7 +321,7 @@ async fn a_deadline_does_not_overtake_requests_that_arrived_before_it() {
 }
 
 #[tokio::test]
-async fn the_result_of_a_command_returns_as_an_event() {
+async fn the_result_of_a_command_is_delivered_as_an_event() {
     let dir = tempfile::tempdir().unwrap();
     let coordinator = start(&partition(dir.path(), &[1]), runtime(&Gate::default()), false);
     assert_eq!(send_when_loaded(&coordinator, COMMAND).await, Ok(0));

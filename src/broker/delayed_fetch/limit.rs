@@ -22,7 +22,7 @@ pub struct DelayedFetchLimit {
 /// The capacity reserved for one parked fetch, released on drop.
 #[derive(Debug)]
 pub struct DelayedFetchPermit {
-    /// The number of partitions in all parked fetches of this fetch's connection.
+    /// The connection's total number of partitions in parked fetches, including this fetch.
     of_connection: Arc<AtomicUsize>,
     partitions: OwnedSemaphorePermit,
 }

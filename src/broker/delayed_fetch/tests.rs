@@ -49,7 +49,7 @@ fn batch(value_len: usize) -> Bytes {
 }
 
 #[test]
-fn a_fetch_is_woken_when_all_partitions_together_have_enough() {
+fn a_fetch_is_woken_when_its_partitions_together_reach_min_bytes() {
     let partitions = [Case::new(1 << 20), Case::new(1 << 20)];
     let fetch = DelayedFetch::new(FetchIsolation::HighWatermark, 2);
     partitions.iter().enumerate().for_each(|(at, partition)| partition.fetches.park(&fetch, at));
@@ -83,7 +83,7 @@ fn only_bytes_that_fit_into_the_response_count_towards_min_bytes() {
 }
 
 #[test]
-fn a_new_segment_wakes_a_fetch_only_if_it_already_has_records() {
+fn a_new_segment_wakes_only_a_fetch_that_already_has_records() {
     let partition = Case::new(1000);
     let fetch = DelayedFetch::new(FetchIsolation::HighWatermark, 1);
     partition.fetches.park(&fetch, 0);

@@ -45,9 +45,9 @@ pub async fn run(node: Weak<Node>, leader: Arc<LeaderFetcher>) {
             idle(&leader, wake).await;
             continue;
         };
-        // Adding a partition interrupts a long poll. If there is no fetch session yet, the only way to interrupt it is
-        // to reconnect. So get a session quickly: after connecting or after an interruption, send a fetch that does not
-        // wait for records.
+        // A fetch that waits for records (a long poll) is interrupted when a partition is added. Without a fetch
+        // session, interrupting the fetch requires a reconnect. To get a session quickly, the first fetch after
+        // connecting or after an interruption does not wait for records.
         let is_short_poll = connection.is_none() || is_interrupted;
         let round_trip = async {
             if connection.is_none() {
@@ -88,8 +88,9 @@ pub async fn run(node: Weak<Node>, leader: Arc<LeaderFetcher>) {
                 idle(&leader, Some(retry_at)).await;
             }
             None => {
-                // The fetch was interrupted. Replace the fetch session, which makes the leader respond to the pending
-                // fetch. If there is no session, close the connection: nothing else ends the fetch early.
+                // The fetch was interrupted. Start a new fetch session: when the old session is replaced, the leader
+                // responds to the pending fetch. If there is no session, close the connection: nothing else ends the
+                // fetch early.
                 if request.session_id == 0 {
                     connection = None;
                 }
@@ -209,8 +210,9 @@ impl LeaderFetcher {
         self.fetcher.lock().update(key, epoch, start, |follower| follower.appended(end, last_epoch, high_watermark));
     }
 
-    /// Fetches the start and end offset of the leader's log, and truncates the follower's log to match. If the follower
-    /// is behind the leader's log start offset, its log is emptied and starts at that offset.
+    /// Fetches the start and end offset of the leader's log, and adjusts the follower's log. If the follower is ahead
+    /// of the leader's log end offset, it truncates to that offset. If it is behind the leader's log start offset, it
+    /// empties its log and restarts at that offset.
     async fn fetch_leader_offsets(
         &self,
         node: &Node,

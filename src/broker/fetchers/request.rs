@@ -16,7 +16,8 @@ use crate::text::topic_name;
 pub fn fetch(node: &Node, request: &FetchRequestData, wait_limit_ms: Option<i64>) -> FetchRequest {
     let config = node.config();
     let replication = &config.replication;
-    // Group only adjacent partitions by topic, to keep their order. A topic may thus be listed more than once.
+    // Keep the partitions in order: start a new topic entry whenever the topic changes. A topic may thus be listed more
+    // than once.
     let mut topics: Vec<(TopicId, Vec<FetchPartition>)> = Vec::new();
     for ((topic, index), request) in &request.partitions {
         let next = partition(*index, request, replication.fetch_max_bytes);

@@ -10,8 +10,8 @@ use tokio::sync::Semaphore;
 
 use crate::coordinators::{CoordinatorShard, EncodedRecord, ShardEffect};
 
-/// Allows one regex refresh at a time. A refresh matches subscribed regular expressions against the topic names. That
-/// is slow, so concurrent refreshes could occupy all CPUs.
+/// Allows one regex refresh at a time. A refresh finds the topics that match the consumers' regex subscriptions.
+/// Matching is slow, so concurrent refreshes could occupy all CPUs.
 pub struct RegexRefreshes(Semaphore);
 
 impl Default for RegexRefreshes {

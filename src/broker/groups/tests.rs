@@ -74,7 +74,7 @@ async fn deleting_a_topic_while_the_coordinator_loads_deletes_the_committed_offs
     create_topics(address).await;
     assert_eq!(commit(&node).await, Ok(()));
     assert_eq!(committed(&node).await, 5);
-    // Stop the coordinators, so that the metadata update that deletes the topic makes them reload.
+    // Stop the coordinators. The next metadata update restarts them, so they are loading when the topic is deleted.
     node.groups.resign();
     let topic = DeleteTopicState::default().with_name(Some(StrBytes::from_static_str(TOPIC).into()));
     let deleted = send(address, 6, DeleteTopicsRequest::default().with_topics(vec![topic])).await;

@@ -22,8 +22,8 @@ use crate::node::{FileSlice, Node};
 use crate::text::topic_name;
 use crate::transactions::{PendingTransactionReply, client_error};
 
-/// How long a batched request from another broker waits for the coordinator's results. Without this limit, one
-/// transaction waiting for its state change to be replicated would hold up the others in the request.
+/// How long a batched request from another broker waits for the coordinator's results. One transaction may have to wait
+/// until its state change is replicated. Without this limit, it would hold up the other transactions in the request.
 const MAX_BATCH_WAIT: Duration = Duration::from_secs(1);
 
 /// The result of each partition of one transaction.

@@ -1,6 +1,6 @@
 //! AlterConfigs v0 to v2 and IncrementalAlterConfigs v0 to v1 (KIP-133, KIP-339). Some checks need information that
-//! only this broker has. The broker runs those checks first, then forwards the resources that pass to the controller
-//! (`ConfigAdminManager`). Dynamic configurations take effect before the response is sent.
+//! only this broker has. The broker runs those checks first, and may reject some resources. It forwards the rest
+//! to the controller (`ConfigAdminManager`). Dynamic configurations take effect before the response is sent.
 
 use config::{NodeConfig, Settings};
 use controller::{ConfigChange, altered_configs};

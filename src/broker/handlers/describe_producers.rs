@@ -27,8 +27,8 @@ impl Handle<DescribeProducersRequest> for Node {
         for topic in request.topics {
             let name_check = TopicName::check(&topic.name);
             let is_authorized = name_check.is_err() || rights.topic(AclOperation::Read, &topic.name);
-            // Repeat duplicate partitions in the response, as Apache Kafka does. If the partition list is long, drop
-            // them instead to limit the response size: a partition may have many producers.
+            // If the request lists a partition twice, describe it twice, as Apache Kafka does. But if the partition
+            // list is long, skip the duplicates to limit the response size: a partition may have many producers.
             let (is_short, mut seen) = (topic.partition_indexes.len() <= LONG_REQUEST_ENTRIES, BTreeSet::new());
             let indexes = topic.partition_indexes.iter().filter(|index| is_short || seen.insert(**index));
             let mut metrics = None;
@@ -40,7 +40,8 @@ impl Handle<DescribeProducersRequest> for Node {
                 }
                 if let Err(error) = &name_check {
                     let code = ErrorCode::InvalidTopicException.code();
-                    // Omit the message if the partition list is long: each copy may contain a huge topic name.
+                    // Omit the error message if the partition list is long. The message is repeated for each partition,
+                    // and it may contain a huge topic name.
                     let message = is_short.then(|| text(error.to_string()));
                     return response.with_error_code(code).with_error_message(message);
                 }

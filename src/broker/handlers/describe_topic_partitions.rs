@@ -93,7 +93,7 @@ impl Handle<DescribeTopicPartitionsRequest> for Node {
 fn describe(image: &Image, partition: &Partition, context: &Context) -> DescribeTopicPartitionsResponsePartition {
     let offline = partition.replicas.iter().filter(|replica| !is_online(image, partition, **replica, context));
     let is_leader_reachable = is_reachable(image, partition.leader, context);
-    // Unlike in Metadata, set no error code for a partition without a leader (`KRaftMetadataCache`).
+    // A partition without a leader gets no error code here, unlike in a Metadata response (`KRaftMetadataCache`).
     DescribeTopicPartitionsResponsePartition::default()
         .with_leader_id(BrokerId(if is_leader_reachable { partition.leader.0 } else { -1 }))
         .with_leader_epoch(partition.leader_epoch.0)

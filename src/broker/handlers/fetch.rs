@@ -22,9 +22,9 @@ const NO_ROOM_DELAY: Duration = Duration::from_millis(100);
 
 impl Handle<FetchRequest> for Node {
     async fn handle(&self, context: &Context, request: FetchRequest) -> HandlerResponse<FetchResponse, FileSlice> {
-        // Move fetches with many partitions off the network thread. Count the partitions in the fetch session, because
-        // an incremental request lists only some of them. Keep an authorized follower's fetch on the network thread:
-        // otherwise it could queue behind other expensive requests and delay acks=all writes.
+        // Move fetches with many partitions off the network thread. Take the partition count from the fetch session,
+        // because an incremental request lists only some of the partitions. Keep an authorized follower's fetch on the
+        // network thread: otherwise it could queue behind other expensive requests and delay acks=all writes.
         let is_follower = replica_of(&request) >= 0 && self.may_replicate(context);
         let is_long = !is_follower && self.sessions.size_of(request.session_id) > LONG_REQUEST_ENTRIES;
         if !is_long {
@@ -84,8 +84,8 @@ impl Node {
         let params = self.params(context, &request);
         let replica_id = replica_of(&request);
         context.session().is_follower.store(replica_id >= 0, Relaxed);
-        // A follower whose partitions have changed opens a new session, even if its previous fetch is still parked.
-        // Detect this case, so that the parked fetch can be woken below.
+        // A follower whose partitions have changed opens a new session, even if its previous fetch is still parked in
+        // the purgatory. Detect this case, so that the parked fetch can be woken below.
         let replaces_session = replica_id >= 0 && request.session_id != 0 && request.session_epoch == INITIAL_EPOCH;
         let session = match self.sessions.begin(session_request(context, request, replica_id), host::clock::now()) {
             Ok(session) => session,
@@ -280,9 +280,9 @@ impl Node {
         self.sessions.resolve_names(session_id, name_of);
     }
 
-    /// Replaces UNKNOWN_TOPIC_ID with a more specific error for ids that the session resolved earlier. Either the topic
-    /// was deleted, or its name belongs to another topic now (`KafkaApis.handleFetchRequest`,
-    /// `ReplicaManager.readFromLog`).
+    /// Replaces UNKNOWN_TOPIC_ID with a more specific error if the fetch session has cached a name for the topic id.
+    /// The error is UNKNOWN_TOPIC_OR_PARTITION if the topic was deleted, or INCONSISTENT_TOPIC_ID if another topic has
+    /// that name now (`KafkaApis.handleFetchRequest`, `ReplicaManager.readFromLog`).
     fn replace_stale_topic_ids(&self, session: &fetch_sessions::FetchContext, fetched: &mut FetchResult) {
         let published = self.published();
         fetched.replace_unknown_topic_ids(|at| {

@@ -67,7 +67,8 @@ impl Handle<ListOffsetsRequest> for Node {
             let is_authorized = rights.topic(AclOperation::Describe, &name);
             let mut partitions = Vec::with_capacity(requested.len());
             for (index, requested) in requested {
-                // Each lookup by timestamp may decompress a large batch, so let other expensive requests take turns.
+                // Each lookup by timestamp may decompress a large batch, so yield to other expensive requests between
+                // lookups.
                 time_slice.yield_if_over().await;
                 let result = if !is_authorized {
                     Err(ErrorCode::TopicAuthorizationFailed)

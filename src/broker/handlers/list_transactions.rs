@@ -16,7 +16,7 @@ use crate::coordinators::coordinator_result;
 use crate::node::{FileSlice, Node};
 use crate::text::text;
 
-/// Names of Kafka's `TransactionState`. The coordinator never writes the last two.
+/// The state names in Kafka's `TransactionState` enum. The coordinator never writes the last two states to its log.
 const STATES: [&str; 8] = [
     "Empty",
     "Ongoing",

@@ -161,7 +161,8 @@ where
     }
 }
 
-/// Returns the response entry for a topic with an error. The topic may exist, as with TOPIC_AUTHORIZATION_FAILED.
+/// Returns the response entry for a topic with an error. The error does not always mean that the topic is missing: it
+/// can be TOPIC_AUTHORIZATION_FAILED, for example.
 fn error_topic(name: Option<&TopicName>, id: TopicId, error: ErrorCode) -> MetadataResponseTopic {
     MetadataResponseTopic::default()
         .with_error_code(error.code())

@@ -59,8 +59,8 @@ impl Handle<OffsetCommit> for Node {
     }
 }
 
-/// Selects the partitions that exist and that the client may read. Returns them twice: as request entries, and
-/// converted for the group coordinator. Adds error entries for all other partitions to `errors`.
+/// Selects the partitions that exist and that the client may read. Returns them in two forms: as entries of the
+/// request, and as [`CommitTopic`]s for the group coordinator. Adds error entries for all other partitions to `errors`.
 pub(super) fn existing_topics(
     image: &Image,
     rights: &Authorization,

@@ -22,8 +22,8 @@ impl Handle<OffsetDeleteRequest> for Node {
             let error = ErrorCode::GroupAuthorizationFailed.code();
             return OffsetDeleteResponse::default().with_error_code(error).into();
         }
-        // Group the results by topic, so that the response lists each topic once. The map keeps insertion order, so
-        // topics with unknown or unauthorized partitions come first.
+        // Group the results by topic, so that the response lists each topic once. The map keeps insertion order.
+        // Unknown and unauthorized partitions are inserted before the coordinator responds, so their topics come first.
         let mut results: indexmap::IndexMap<TopicName, Vec<(PartitionIndex, ErrorCode)>> = indexmap::IndexMap::new();
         let mut topics = Vec::with_capacity(request.topics.len());
         {

@@ -97,8 +97,9 @@ impl Node {
         }
         let published = self.published();
         let mut unknown = Vec::new();
-        // Repeat duplicate partitions in the response, as Apache Kafka does. In a long request, drop them instead to
-        // limit the response size: an offset's metadata may be a thousand times the size of its request entry.
+        // A partition that is requested twice appears twice in the response, as in Apache Kafka. But if the request
+        // lists many partitions, drop the duplicates to limit the response size. With its offset metadata, a partition
+        // may take a thousand times more space in the response than in the request.
         let partition_count = group.topics.iter().flatten().map(|topic| topic.partition_indexes.len()).sum::<usize>();
         let mut seen = BTreeSet::new();
         let mut should_keep = |partition| partition_count <= LONG_REQUEST_ENTRIES || seen.insert(partition);
@@ -147,7 +148,7 @@ impl GroupFetch {
         let fetched = match group_result(pending).await {
             Ok(Response::OffsetFetch(fetched)) => fetched,
             Ok(_) => Err(ErrorCode::UnknownServerError),
-            // The fetch depends on an offset commit that was not replicated in time. Report NOT_COORDINATOR instead:
+            // The fetch waited for an offset commit that was not replicated in time. Report this as NOT_COORDINATOR.
             // Java consumers before 3.9 fail on COORDINATOR_NOT_AVAILABLE, but rediscover the coordinator and retry on
             // NOT_COORDINATOR (`handleOffsetFetchException`).
             Err(ErrorCode::CoordinatorNotAvailable) => Err(ErrorCode::NotCoordinator),

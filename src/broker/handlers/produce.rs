@@ -73,7 +73,7 @@ impl Handle<ProduceRequest> for Node {
             && is_transactional
             && rejection.is_none()
         {
-            // Boxed to keep the future of non-transactional requests small.
+            // Box this future, so that it does not enlarge the handler's future for non-transactional requests.
             match Box::pin(self.verify_partitions(context, id, &topics, &rights)).await {
                 Ok(partitions) => verified = partitions,
                 Err(error) => rejection = Some((error, None)),
@@ -367,9 +367,9 @@ fn are_distinct<T: Ord>(mut all: Vec<T>) -> bool {
     all.is_sorted_by(|a, b| a < b)
 }
 
-/// Returns true if the error response includes the log start offset. As in Kafka, the offset is omitted if the record
-/// set as a whole is rejected, for example as corrupt or too large (`ReplicaManager.appendRecordsToLeader`,
-/// `ProduceRequest.validateRecords`).
+/// Returns true if the error response should include the log start offset. As in Kafka, the offset is omitted if the
+/// error concerns the whole record set, for example if the set is corrupt or too large
+/// (`ReplicaManager.appendRecordsToLeader`, `ProduceRequest.validateRecords`).
 fn has_log_start_offset(error: &ValidationError, records: &[u8]) -> bool {
     let record_set_errors = [
         ErrorCode::CorruptMessage,

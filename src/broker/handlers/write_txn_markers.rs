@@ -1,8 +1,8 @@
 //! WriteTxnMarkers v1 and v2: ends transactions on partitions that this broker leads (KIP-98, KIP-664). The request
 //! comes from a transaction coordinator or an administrator. Responds when the ISR has replicated the markers.
 //!
-//! Markers for `__consumer_offsets` go through the group coordinator of the partition, which applies or drops the
-//! offsets of the transaction.
+//! A marker for a `__consumer_offsets` partition goes through that partition's group coordinator. The coordinator
+//! applies the transaction's pending offsets on a commit, and drops them on an abort.
 
 use std::sync::Arc;
 use std::time::Duration;

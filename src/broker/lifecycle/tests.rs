@@ -1,4 +1,4 @@
-//! Tests the states that a broker requests in its heartbeats, using a fake controller.
+//! A broker's heartbeats ask the controller to fence it, unfence it or let it shut down. The controller is a fake.
 
 use controller_server::ControllerError;
 use parking_lot::Mutex;

@@ -16,7 +16,8 @@ use crate::groups::group_result;
 use crate::node::Node;
 use crate::text::topic_name;
 
-/// Timeout for fetching end offsets from another broker. On timeout, the lag of its partitions is not reported.
+/// Timeout for fetching end offsets from another broker. On timeout, no lag is reported for the partitions that it
+/// leads.
 const TIMEOUT: Duration = Duration::from_secs(1);
 /// The ListOffsets timestamp that requests the latest offset.
 const LATEST: i64 = -1;

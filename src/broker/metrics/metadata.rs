@@ -77,7 +77,8 @@ pub fn write_quorum(
     page.value(&metrics::RAFT_CURRENT_VOTE, f64::from(vote.0));
     page.value(&metrics::RAFT_CURRENT_EPOCH, f64::from(status.epoch.0));
     page.value(&metrics::RAFT_HIGH_WATERMARK, status.end.0 as f64);
-    // Unlike in Apache Kafka, the metadata log holds only committed records, so it ends at the high watermark.
+    // Report the high watermark as the log end offset too. Unlike in Apache Kafka, a voter appends only committed
+    // records to its metadata log. An observer's log may have uncommitted records, but they are not counted here.
     page.value(&metrics::RAFT_LOG_END_OFFSET, status.end.0 as f64);
     page.value(&metrics::METADATA_APPLIED_OFFSET, (applied.end.0 - 1) as f64);
     let record_rate = rates.metadata_records.update(status.end.0 as f64);

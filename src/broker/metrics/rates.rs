@@ -33,8 +33,8 @@ pub struct Rates {
 }
 
 impl Rate {
-    /// Takes the current total and returns the rate over the last window of at least 10 seconds; 0 until the first
-    /// window ends.
+    /// Returns the rate over the last complete window, given the counter's current `total`. A window lasts at least 10
+    /// seconds. The rate is 0 until the first window ends.
     pub fn update(&self, total: f64) -> f64 {
         self.update_at(monotonic(), total)
     }

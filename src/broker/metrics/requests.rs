@@ -6,7 +6,8 @@ use telemetry::{Page, metrics};
 
 use crate::node::Node;
 
-/// The index of follower fetches in the request metrics. Other requests are indexed by their API key.
+/// The slot in which the request metrics record Fetch requests from followers. For all other requests, the slot is the
+/// API key.
 pub const FETCH_FOLLOWER: usize = telemetry::RequestMetrics::SLOTS - 1;
 
 /// Values of the `BrokerState` metric. The startup states are omitted, because metrics are served only once the broker

@@ -67,7 +67,8 @@ impl Partition {
         })
     }
 
-    /// Truncates the log to `offset`, where it diverges from the log of the leader of `epoch`.
+    /// Truncates the log to `offset`, the point at which it diverges from the leader's log. `epoch` is that leader's
+    /// epoch.
     ///
     /// # Errors
     /// The leader epoch has changed, or the disk failed.

@@ -13,7 +13,8 @@ use tokio::sync::Notify;
 
 use super::Partition;
 
-/// Maximum number of copy steps while appends are blocked. If more are needed, the replacement is retried later.
+/// Maximum number of copy steps while appends are blocked for the switch to the future log. If the future log has not
+/// caught up by then, the switch is retried later.
 const LAST_STEPS: usize = 4;
 /// Maximum number of bytes copied per step while appends are blocked.
 const LAST_BYTES: usize = 256 << 10;

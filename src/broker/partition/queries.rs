@@ -29,7 +29,8 @@ impl Partition {
     /// Advances the log start offset to `before`. Fails if `before` is above the high watermark.
     ///
     /// # Errors
-    /// Outer: NOT_LEADER_OR_FOLLOWER. Inner: the offset is out of range, or a storage error.
+    /// The outer error is NOT_LEADER_OR_FOLLOWER. The inner error means that the offset is out of range or that storage
+    /// failed.
     pub fn delete_records(&self, before: Offset) -> Result<Result<(), ReadError>, ErrorCode> {
         match &*self.role.read() {
             Role::Leader { .. } => Ok(self.log().increment_log_start_offset(before)),
@@ -37,7 +38,8 @@ impl Partition {
         }
     }
 
-    /// Returns the lowest log start offset of all live replicas, a future replica on this broker included.
+    /// Returns the lowest log start offset of all live replicas. This includes a future replica, which exists while
+    /// this broker moves the partition to another log directory.
     ///
     /// # Errors
     /// NOT_LEADER_OR_FOLLOWER.

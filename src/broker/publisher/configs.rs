@@ -12,8 +12,8 @@ use crate::node::Node;
 use crate::topic_settings::TopicSettings;
 
 impl Node {
-    /// Sets a changed `min.insync.replicas` before the partition changes in the same delta are applied: a new leader
-    /// must not advance the high watermark based on the old value.
+    /// Applies a changed `min.insync.replicas` to the partitions in `delta`. Runs before the delta's partition changes
+    /// are applied, because a new leader must not advance the high watermark based on the old value.
     pub(super) fn prepare_min_isr(&self, image: &Image, delta: &Delta, has_new_defaults: bool) {
         let config = self.config();
         for (id, partitions) in &delta.topics {

@@ -131,15 +131,15 @@ impl Node {
         }
         let is_damaged_and_replicated = matches!(error, CreateError::Corrupt(_)) && it.registered.replicas.len() > 1;
         if is_damaged_and_replicated || self.logs.get(at).is_none() && self.logs.future_log(at).is_some() {
-            // The log is damaged, or the assigned directory has only a future replica. Report the replica's directory
-            // as lost, so that the controller lets another broker lead.
+            // Either the log is damaged and other replicas exist, or this broker has only a future log. Report the
+            // replica's directory as lost, so that the controller lets another broker lead.
             self.pending_assignments.lock().insert((id, at.partition), DirectoryId::LOST_DIR);
         }
     }
 
-    /// Makes the replica a leader or a follower. For a follower, returns the partition to add to the fetchers. Until
-    /// this broker has registered, it leads nothing: any leadership in the metadata belongs to its previous
-    /// incarnation.
+    /// Makes the replica a leader or a follower. For a follower, returns the partition to add to the fetchers. This
+    /// broker leads no partition until it has registered. If the metadata names it as leader before then, that refers
+    /// to its previous incarnation.
     fn apply_role(&self, partition: &Arc<Partition>, registered: &PartitionRegistration) -> Option<FollowerPartition> {
         let (leader, epoch) = (registered.leader, registered.leader_epoch);
         if leader != self.id() || self.epoch() == BrokerEpoch(-1) {

@@ -18,7 +18,7 @@ use crate::replication_tests::{node, quorum, send, start, until};
 
 const TOPIC: &str = "again";
 
-/// Has the controller create a topic with one partition, without waiting for the broker to apply it.
+/// Asks the controller to create a topic with one partition. Does not wait for the broker to apply the change.
 async fn create(on: &Running, id: TopicId) {
     let new = NewTopic {
         name: TOPIC.into(),

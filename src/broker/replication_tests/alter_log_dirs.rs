@@ -1,5 +1,5 @@
-//! Replicas move between the log directories of a broker: leaders under load, and followers while they fetch (KIP-113,
-//! KIP-858).
+//! Tests that move a replica between the log directories of a broker (KIP-113, KIP-858). The replica may be a leader
+//! under load, or a follower that is fetching.
 
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -216,7 +216,7 @@ async fn moves_that_are_impossible_fail_with_kafkas_errors() {
     assert_eq!(alter(leader, "absent", 0, &there).await, ErrorCode::UnknownTopicOrPartition);
     assert_eq!(alter(leader, TOPIC, 7, &there).await, ErrorCode::UnknownTopicOrPartition);
     assert_eq!(alter(leader, "", -1, &there).await, ErrorCode::UnknownTopicOrPartition);
-    // Fail the future replica's disk. The move should be cancelled, and a new move to that directory rejected.
+    // Make the future replica's disk fail. The broker should cancel the move and reject a new move to that directory.
     pair.set("replica.alter.log.dirs.io.max.bytes.per.second", "0").await;
     assert_eq!(pair.produce(1, 10_000).await, (ErrorCode::None, 0));
     assert_eq!(alter(leader, TOPIC, 0, &there).await, ErrorCode::None);

@@ -1,5 +1,6 @@
-//! Damaged records fail only the fetches that read them. The node stops if an essential task panics, if the metadata
-//! log directory or all log directories fail, or if a failed directory cannot be reported to the controller.
+//! Tests of damaged records and fatal failures. A fetch fails if it reads damaged records, but other requests still
+//! work. The node stops if an essential task panics, if the metadata log directory fails, or if all log directories
+//! fail. It also stops if it cannot report a failed directory to the controller.
 
 use std::os::unix::fs::FileExt;
 

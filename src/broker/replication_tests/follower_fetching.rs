@@ -237,8 +237,8 @@ async fn a_new_leader_withholds_the_latest_offset_while_its_high_watermark_lags(
         (ErrorCode::from_code(data.error_code).unwrap(), data.offset)
     };
     assert_eq!(offset(5, -1, -1).await, (ErrorCode::OffsetNotAvailable, -1), "the latest offset should be withheld");
-    assert_eq!(offset(4, -1, -1).await, (ErrorCode::LeaderNotAvailable, -1), "v4 should get the older error code");
-    assert_eq!(offset(5, -1, 2).await, (ErrorCode::OffsetNotAvailable, -1), "a lookup with no match should fail");
+    assert_eq!(offset(4, -1, -1).await, (ErrorCode::LeaderNotAvailable, -1), "v4 predates OFFSET_NOT_AVAILABLE");
+    assert_eq!(offset(5, -1, 2).await, (ErrorCode::OffsetNotAvailable, -1), "an unmatched timestamp should fail");
     assert_eq!(offset(5, -1, -2).await, (ErrorCode::None, 0), "the earliest offset should be available");
     assert_eq!(offset(5, -1, 1).await, (ErrorCode::None, 0), "a committed record should be found by timestamp");
     assert_eq!(offset(5, 2, -1).await, (ErrorCode::None, 2), "a replica should get the log end offset");

@@ -1,4 +1,5 @@
-//! Background work runs on time: checkpoints (even while the controller does not respond) and file deletion.
+//! Tests that a broker writes checkpoints and deletes files on time. It must write checkpoints even while the
+//! controller does not respond.
 
 use std::net::TcpListener;
 

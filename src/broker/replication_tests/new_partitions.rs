@@ -1,5 +1,5 @@
-//! New partitions: a Produce request waits for their metadata. A follower fetches them at once, even if its previous
-//! fetch is still parked on the leader.
+//! Tests of new partitions. A Produce request waits until the broker has the partition's metadata. A follower fetches a
+//! new partition at once, even if its previous Fetch request is still waiting on the leader.
 
 use controller::{CreatePartitions, NewPartitions};
 use metadata::Record;

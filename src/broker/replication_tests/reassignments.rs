@@ -31,7 +31,7 @@ impl Pair {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_whose_replica_is_reassigned_rejects_records_and_deletes_its_log() {
+async fn a_leader_rejects_records_and_deletes_its_log_when_the_partition_is_moved_away() {
     let pair = Pair::start("1").await;
     pair.publish_to_follower().await;
     assert_eq!(pair.produce(-1, 10_000).await, (ErrorCode::None, 0));
@@ -59,7 +59,7 @@ async fn a_leader_whose_replica_is_reassigned_rejects_records_and_deletes_its_lo
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_follower_whose_replica_is_reassigned_deletes_its_log() {
+async fn a_follower_deletes_its_log_when_the_partition_is_moved_away() {
     let pair = Pair::start("1").await;
     pair.publish_to_follower().await;
     assert_eq!(pair.produce(-1, 10_000).await, (ErrorCode::None, 0));
@@ -71,7 +71,7 @@ async fn a_follower_whose_replica_is_reassigned_deletes_its_log() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_log_that_cannot_be_opened_is_replaced_by_reassigning_it_away_and_back() {
+async fn moving_a_partition_away_and_back_replaces_a_log_that_cannot_be_opened() {
     let pair = Pair::start("1").await;
     let logs = &node(&pair.follower).logs;
     let dir = logs.dirs().next().unwrap().path().join(format!("{TOPIC}-0"));

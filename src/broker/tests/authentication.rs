@@ -138,8 +138,8 @@ async fn a_session_expires_unless_the_client_reauthenticates() {
         client::connect("127.0.0.1", port, &ChannelBuilder::default(), -1, deadline).await.unwrap();
     exchange(&expiring, &mut expiring_responses, &frame(1, &handshake)).await;
     exchange(&expiring, &mut expiring_responses, &authenticate(b"\0bob\0b")).await;
-    // Re-authentications must be at least one second apart, so pause between them. No pause is needed after the initial
-    // login.
+    // Re-authentications must be at least one second apart, so pause between them. The first one may follow the
+    // initial login at once.
     for pause_ms in [0, 1_100, 1_100] {
         exchange(&requests, &mut responses, &frame(1, &handshake)).await;
         let response = exchange(&requests, &mut responses, &authenticate(b"\0bob\0b")).await;

@@ -119,7 +119,7 @@ async fn producers_and_consumers_are_throttled_above_their_quota() {
     assert!(started.elapsed_ms() < 400, "{}", started.elapsed_ms());
     limited.send(3, &ApiVersionsRequest::default().with_client_software_name(text("a"))).await;
     assert!(started.elapsed_ms() >= 450, "{}", started.elapsed_ms());
-    // An acks=0 request gets no response, so check that it is throttled by timing the next request.
+    // An acks=0 request gets no response, so time the next request to check that the client is throttled.
     limited.request(9, &produce(0, 15)).await;
     let started = monotonic();
     limited.send(3, &ApiVersionsRequest::default().with_client_software_name(text("a"))).await;
@@ -130,8 +130,8 @@ async fn producers_and_consumers_are_throttled_above_their_quota() {
     }
     let (total_bytes, _) = admin.fetch().await;
     assert!(total_bytes > 39 * RECORD);
-    // Keep fetching until the first batch has arrived three times. The broker sends the whole batch, although it is
-    // larger than one quota window allows. Throttled responses should have no records.
+    // Fetch from offset 0 repeatedly, until the first batch has arrived three times. That batch exceeds the quota for
+    // one window, but the broker still sends all of it. Throttled responses should have no records.
     let mut consumer = Client::connect(address, "limited").await;
     let mut fetched = 0;
     let started = monotonic();

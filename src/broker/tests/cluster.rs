@@ -1,5 +1,5 @@
-//! Tests of clusters that run in one process, with the nodes' clocks set a week apart. When a broker responds to a
-//! request for a change, the tests expect that change to be visible on that broker already.
+//! Tests of clusters that run in one process, with the nodes' clocks set a week apart. The tests expect a change, such
+//! as a new topic, to be visible on a broker as soon as that broker has acknowledged it.
 
 #[path = "../test_client.rs"]
 mod test_client;

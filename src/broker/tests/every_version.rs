@@ -334,7 +334,7 @@ fn classic_group_lifecycle(s: &mut TestClient, version: i16, topic: uuid::Uuid) 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn api_versions_in_an_unsupported_version_gets_a_version_0_response() {
+async fn an_api_versions_request_with_an_unsupported_version_gets_a_v0_response() {
     let dir = tempfile::tempdir().unwrap();
     let node = node(&dir).await;
     let address = node.addresses()[0];
@@ -353,7 +353,8 @@ async fn api_versions_in_an_unsupported_version_gets_a_version_0_response() {
         let mut response = vec![0; u32::from_be_bytes(length) as usize];
         stream.read_exact(&mut response).unwrap();
         assert_eq!(response[..6], [0, 0, 0, 10, 0, 0]);
-        // Send Produce v2 and expect a disconnect: that version is advertised for librdkafka's sake, but not served.
+        // Send Produce v2 and expect a disconnect. The broker does not serve v0 to v2. It advertises them only because
+        // librdkafka would otherwise disable compression.
         stream.write_all(&[0, 0, 0, 12, 0, 0, 0, 2, 0, 0, 0, 9, 0xff, 0xff, 0, 0]).unwrap();
         assert_eq!(stream.read(&mut [0; 4]).unwrap(), 0);
     });

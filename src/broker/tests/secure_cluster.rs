@@ -26,9 +26,8 @@ use tls::ClientTls;
 const STORES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../tls/testdata");
 const CLUSTER: &str = "b3R0bGEtdGVzdC1vZi0zIA";
 
-/// Returns the configuration of a node. The controller listener uses PLAIN because it cannot use SCRAM: SCRAM
-/// credentials are stored in the metadata log, and the controllers must log in to each other before they have loaded
-/// it.
+/// Returns the configuration of a node. The controller listener uses PLAIN, not SCRAM. SCRAM credentials are stored in
+/// the metadata log, which the controllers have not yet loaded when they log in to each other.
 fn config(id: usize, ports: &[u16], dir: &tempfile::TempDir) -> NodeConfig {
     let voters: Vec<String> =
         ports.iter().enumerate().map(|(index, port)| format!("{}@127.0.0.1:{port}", index + 1)).collect();
@@ -167,8 +166,8 @@ async fn the_controller_authorizes_the_principal_in_an_envelope() {
         .with_permission_type(allow);
     let request = CreateAclsRequest::default().with_creations(vec![acl]);
     assert_eq!(cluster.log_in(0, "node").await.call(&request, deadline()).await.unwrap().results[0].error_code, 0);
-    // Try every node. Two of them forward Alice's requests to the active controller while logged in as a super user,
-    // but her ACLs must still apply.
+    // Try every node. Two of the nodes forward Alice's requests to the active controller. These nodes log in as a super
+    // user, but the controller must still apply Alice's ACLs.
     for index in 0..3 {
         let mut alice = cluster.log_in(index, "alice").await;
         assert_eq!(create(&mut alice, &format!("alice-{index}")).await, 0);

@@ -120,7 +120,8 @@ impl Client {
         response.responses[0].partition_responses.iter().map(|partition| partition.error_code).collect()
     }
 
-    /// Ends the transaction. Returns the producer id and epoch for the next one; both are -1 before EndTxn v5.
+    /// Ends the transaction. Returns the producer id and epoch for the next transaction. EndTxn versions below 5 return
+    /// -1 for both.
     fn end(&mut self, version: i16, producer: Producer, commit: bool) -> Result<Producer, i16> {
         let request = EndTxnRequest::default()
             .with_transactional_id(text(ID).into())

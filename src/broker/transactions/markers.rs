@@ -92,7 +92,7 @@ impl MarkerSender {
 }
 
 impl Channel {
-    /// Sends a marker with the next request, and returns its results.
+    /// Sends a marker in the next request, and returns the results for the marker's partitions.
     async fn send(self: Arc<Self>, node: Arc<Node>, to: NodeId, marker: WritableTxnMarker) -> Results {
         let (sender, mut receiver) = oneshot::channel();
         self.queue.lock().push_back(QueuedMarker { marker, results: sender });

@@ -14,7 +14,7 @@ use crate::node::Node;
 /// Requests with more partitions than this are handled on a blocking thread.
 const MANY_PARTITIONS: usize = 1000;
 
-/// Work that needs other nodes.
+/// Work that the broker does for the state machine, because it requires requests to other nodes.
 pub enum Command {
     /// Writes the markers of a transaction.
     WriteMarkers(MarkerRequest),

@@ -41,8 +41,8 @@ struct CoordinatorBroker {
 
 impl AddPartitionsToTxnManager {
     /// Asks the coordinator whether a transaction is open and includes the partitions. If `adds_partitions` is true,
-    /// asks the coordinator to add the partitions instead. Waits for an earlier request to the same broker, if there is
-    /// one.
+    /// asks the coordinator to add the partitions instead. If a request to the coordinator's broker is already in
+    /// flight, waits for that request to finish first.
     ///
     /// # Errors
     /// COORDINATOR_NOT_AVAILABLE, NETWORK_EXCEPTION, or a top-level error in the coordinator's response.
@@ -94,9 +94,9 @@ async fn send_all(node: Arc<Node>, broker: Arc<CoordinatorBroker>) {
     }
 }
 
-/// Sends a request to the coordinators of a broker. Returns `None` if there is no response. Stops waiting as soon as
-/// that broker is fenced: its coordinators move to other brokers, so waiting for the timeout would only delay
-/// producers.
+/// Sends a request to a broker that hosts transaction coordinators. Returns `None` if there is no response. Stops
+/// waiting as soon as that broker is fenced: its coordinators move to other brokers, so waiting for the timeout would
+/// only delay producers.
 async fn send(
     node: &Node,
     broker: &CoordinatorBroker,

@@ -28,8 +28,8 @@ pub async fn run(args: &Topics) -> Result<String> {
             let topics = metadata(&mut cluster, topic).await?;
             let error = topics.iter().map(|it| it.error_code).find(|code| *code != 0);
             match topic.zip(error) {
-                // With `--if-exists`, ignore any topic error: Kafka's tool also treats a topic as missing if its name
-                // is invalid or ACLs hide it.
+                // With `--if-exists`, treat every topic error as a missing topic. This matches Kafka's tool, which
+                // considers a topic missing even if its name is invalid or ACLs hide it.
                 Some(_) if args.if_exists => Ok(String::new()),
                 Some((topic, code)) if code == ErrorCode::UnknownTopicOrPartition.code() => {
                     // Use the same wording as Kafka's tool.

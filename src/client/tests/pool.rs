@@ -64,7 +64,7 @@ async fn a_failed_call_closes_the_other_connections_to_the_node() {
 }
 
 #[tokio::test]
-async fn a_connection_that_the_peer_closed_while_idle_is_not_used() {
+async fn an_idle_connection_is_not_reused_after_the_peer_closes_it() {
     let (peer, pool) = (Peer::bind(), Pool::new("test".into(), ChannelBuilder::default()));
     let (_, connection) = tokio::join!(call(&pool, &peer.address), peer.serve_one(1));
     drop(connection);

@@ -1,4 +1,4 @@
-//! The node as a whole: id, threads, message size, compression, fetch limits.
+//! General settings of the node: id, threads, message size, compression, fetch limits.
 
 use crate::key::keys;
 use crate::validator::{Validator, any, at_least, between, list};

@@ -57,7 +57,7 @@ fn listeners_are_derived_from_advertised_ones() {
 
 /// With images older than Kafka 4, Testcontainers runs ZooKeeper in the broker's container and sets these variables.
 #[test]
-fn a_zookeeper_in_the_same_container_becomes_a_quorum_of_one() {
+fn a_zookeeper_in_the_same_container_is_replaced_by_a_single_voter_quorum() {
     let settings_with = |zookeeper| {
         settings(
             &[
@@ -75,8 +75,8 @@ fn a_zookeeper_in_the_same_container_becomes_a_quorum_of_one() {
     assert_eq!(found["controller.quorum.voters"], "7@127.0.0.1:9094");
     let config = NodeConfig::from_settings(found).unwrap();
     assert!(config.is_broker && config.is_controller);
-    // A ZooKeeper on another host must be rejected. Several brokers may share it; if it were accepted, each of them
-    // would become a separate single-node cluster.
+    // A ZooKeeper on another host must be rejected, because several brokers may share it. Otherwise each of those
+    // brokers would become a separate single-node cluster.
     assert!(
         settings_with("zookeeper:2181")
             .unwrap_err()

@@ -112,7 +112,8 @@ fn attempt(node: &NodeConfig, kind: &str, name: &str, changes: &str) -> Result<(
     for part in changes.split(',') {
         match part.split_once('=') {
             Some((key, value)) => drop(new.insert(key.to_owned(), value.to_owned())),
-            // This part continues a value that contains a comma. Such fixture lines set only one key.
+            // A part without `=` continues a value that contains a comma. A fixture line with such a value sets only
+            // one key, so `new` has just one value to extend.
             None => new.values_mut().for_each(|value| *value = format!("{value},{part}")),
         }
     }

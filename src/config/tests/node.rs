@@ -7,7 +7,7 @@ fn pairs(text: &str) -> Settings {
     text.split_whitespace().filter_map(|p| p.split_once('=')).map(|(k, v)| (k.to_owned(), v.to_owned())).collect()
 }
 
-/// Returns the single-node preset with these settings on top; `-key` removes a key.
+/// Returns the single-node preset with the changes in `text`: `key=value` sets a key, and `-key` removes it.
 fn node(text: &str) -> Result<NodeConfig, config::ConfigError> {
     let mut settings = preset::single_node();
     settings.extend(pairs(text));

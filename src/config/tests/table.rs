@@ -1,4 +1,5 @@
-//! Compares the table of configuration keys with Apache Kafka's declarations. Only the documentation differs.
+//! Compares the table of configuration keys with Apache Kafka's declarations. Everything but each key's documentation
+//! must match.
 
 use config::{Default, Key, Scope, Update, dynamic_only, keys};
 

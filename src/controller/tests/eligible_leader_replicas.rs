@@ -62,7 +62,8 @@ fn electing_a_leader_clears_the_elr_if_min_isr_is_1() {
     let mut script = without_leader();
     send(&mut script, "lower to 1", alter(2, "t", &[(MIN_ISR, 0, Some("1"))]));
     script.text();
-    // Let broker 2 lead, then fence it. It may have committed records alone, so broker 3 must not be elected.
+    // Let broker 2 lead, then fence it. Broker 2 may have committed records while it was alone in the ISR. Broker 3
+    // would lack those records, so it must not be elected.
     send_heartbeat(&mut script, 2);
     fence(&mut script, 2);
     send_heartbeat(&mut script, 3);

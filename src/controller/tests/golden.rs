@@ -1,7 +1,8 @@
-//! Compares partition changes with the records of Apache Kafka 4.3.1's `PartitionChangeBuilder`, byte by byte.
+//! Checks that partition change records are byte-identical to those that `PartitionChangeBuilder` produces in Apache
+//! Kafka 4.3.1.
 //!
-//! Each line of the test data gives a partition, the live brokers and the requested change; `~` means unchanged, `-`
-//! the empty list. The expected record, including its header, follows `=>` in hexadecimal.
+//! Each line of the test data gives a partition, the live brokers and the requested change. `~` means unchanged, and
+//! `-` is the empty list. After `=>` comes the expected record in hexadecimal, including its header.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -115,7 +116,7 @@ fn record_of(line: &Line<'_>) -> String {
 }
 
 #[test]
-fn partition_change_records_are_those_of_apache_kafka() {
+fn partition_change_records_match_apache_kafka() {
     let all = include_str!("../testdata/partition-changes-4.3.1.txt");
     for text in all.lines() {
         let (given, kafka) = text.split_once(" => ").unwrap();

@@ -36,7 +36,7 @@ pub(super) fn cluster(brokers: i32) -> Script {
     cluster_with(brokers, "")
 }
 
-/// As [`cluster`], with more lines in the controller's configuration.
+/// Like [`cluster`], but appends the lines in `more` to the controller's configuration.
 pub(super) fn cluster_with(brokers: i32, more: &str) -> Script {
     with_features(Script::new(machine_with(more)), brokers, default_features())
 }
@@ -143,8 +143,9 @@ pub(super) fn create(topics: Vec<NewTopic>) -> Event {
     Event::CreateTopics(CreateTopics { topics, validate_only: false, seed: 1 })
 }
 
-/// Returns an IncrementalAlterConfigs event. `kind` is the resource type: 2 topic, 4 broker, 16 client metrics, 32
-/// group. Each entry of `ops` is (key, operation, value); the operations are 0 SET, 1 DELETE, 2 APPEND, 3 SUBTRACT.
+/// Returns an IncrementalAlterConfigs event. `kind` is the resource type: topic (2), broker (4), client metrics (16) or
+/// group (32). Each entry of `ops` is (key, operation, value). The operation is SET (0), DELETE (1), APPEND (2) or
+/// SUBTRACT (3).
 pub(super) fn alter(kind: i8, name: &str, ops: &[(&str, i8, Option<&str>)]) -> Event {
     let change = |(name, operation, value): &(&str, i8, Option<&str>)| ConfigChange {
         name: (*name).into(),
@@ -170,8 +171,8 @@ pub(super) fn pass_seconds(script: &mut Script, seconds: i64, alive: &[i32]) {
     }
 }
 
-/// Advances the clock by 7 seconds without any heartbeat from `broker`. That is long enough for a new incarnation on
-/// the same disk to be allowed to register, but shorter than the session timeout.
+/// Advances the clock by 7 seconds without any heartbeat from `broker`. Its session has not expired by then, but a new
+/// incarnation on the same disk may already register.
 pub(super) fn go_silent(script: &mut Script, broker: i32) {
     let brokers = &script.shard.latest().brokers;
     let others = brokers.values().filter(|it| !it.fenced && it.broker_id != NodeId(broker));

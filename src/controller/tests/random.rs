@@ -1,5 +1,5 @@
-//! Runs random sequences of events, and checks that the metadata image stays consistent, no clean election loses
-//! committed records, and every reassignment ends.
+//! Runs random sequences of events. Checks that the metadata image stays consistent, that clean elections lose no
+//! committed records, and that every reassignment ends.
 
 mod model_of_logs;
 
@@ -29,9 +29,9 @@ enum Step {
     MinIsr(u8, i32),
     DefaultMinIsr(i32),
     Unclean(u8, bool),
-    /// The leader proposes a new ISR. The last field is a bit mask in which bit `n` selects broker `n`. Inactive
-    /// brokers are left out unless bit 0 is set. Bit 0 also keeps a recovering leader in recovery if it is alone in
-    /// the new ISR.
+    /// The leader proposes a new ISR. The last field is a bit mask in which bit `n` selects broker `n`. There is no
+    /// broker 0, so bit 0 is a flag with two effects. If it is set, inactive brokers can be selected too, and a
+    /// recovering leader that is alone in the new ISR stays in recovery.
     Isr(u8, i32, u8),
     Reassign(u8, i32, Vec<i32>),
     Cancel(u8, i32),
@@ -253,8 +253,8 @@ fn run(script: &mut Script, model: &mut Model, event: Event) {
     script.shard.on_committed(script.shard.next_offset());
 }
 
-/// Lets time pass without heartbeats from `broker`: enough for a new incarnation to be allowed to register, but not
-/// enough for its session to expire. The other brokers keep sending heartbeats.
+/// Lets time pass without heartbeats from `broker`. The pause is long enough that a new incarnation of the broker may
+/// register, but shorter than the session timeout. The other brokers keep sending heartbeats.
 fn go_silent(script: &mut Script, model: &mut Model, broker: i32) {
     for _ in 0..4 {
         script.now.0 += 2_000;
@@ -285,7 +285,7 @@ fn restore_all_brokers(script: &mut Script, model: &mut Model) {
             let image = script.shard.latest().clone();
             let Some((topic, it)) = find(&image, n, index) else { continue };
             if it.leader != NodeId::NONE {
-                // A recovering leader cannot expand its ISR, so in the first round only report that it has recovered.
+                // A recovering leader cannot expand its ISR. In the first round, it only reports that it has recovered.
                 let mask = if it.recovering && round == 0 { 0 } else { 0xfe };
                 run(script, model, isr_of(&image, (topic, index), it, mask));
             } else if it.is_reassigning() {

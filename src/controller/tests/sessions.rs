@@ -1,4 +1,6 @@
 //! Broker sessions, and brokers whose process ends before the session expires.
+//!
+//! *Evidence* is a report that suggests a broker's process has ended, such as a closed or refused connection.
 
 use expect_test::expect;
 use model::NodeId;
@@ -169,7 +171,7 @@ fn incomplete_or_stale_evidence_does_not_fence_a_broker() {
 }
 
 #[test]
-fn wrong_evidence_fences_a_broker_only_once() {
+fn a_live_broker_is_fenced_by_a_false_alarm_only_once() {
     let mut script = cluster(3);
     send(&mut script, "create", create_with_min_isr_2(1, &[(0, &[1, 2, 3])]));
     let report_evidence = |script: &mut Script| {
@@ -204,7 +206,8 @@ fn a_broker_with_new_disks_cannot_register_until_its_old_session_expires() {
     assert!(written_records(&mut script).contains("RegisterBrokerRecord"));
 }
 
-/// Registers a new incarnation of broker 2 on the same disk, or on a copy of it. Returns whether it was accepted.
+/// Tries to register incarnation `n` of broker 2 with the same log directory id. That simulates a restart on the same
+/// disk, or on a copy of the disk. Returns true if the registration was accepted.
 fn register_on_the_disk_of_2(script: &mut Script, n: u8) -> bool {
     send(script, "again", Event::RegisterBroker(RegisterBroker { incarnation: id(n), ..registration(2) }));
     script.text().contains("RegisterBroker(Ok(")
@@ -247,7 +250,7 @@ fn a_broker_on_a_copied_disk_cannot_register_while_the_original_lives() {
         }
         assert!(
             !register_on_the_disk_of_2(&mut script, 40),
-            "evidence should be ignored once the original has proved to be merely slow"
+            "evidence should be ignored after a heartbeat has shown that the original broker was only slow"
         );
     }
     assert!(script.shard.latest().is_active(NodeId(2)));
@@ -283,12 +286,12 @@ fn a_restart_on_the_same_disk_does_not_wait_for_the_session_to_expire() {
         assert!(register_on_the_disk_of_2(&mut script, 9));
         send_heartbeat(&mut script, 2);
         assert!(script.shard.latest().is_active(NodeId(2)));
-        assert!(!register_on_the_disk_of_2(&mut script, 10), "the live new incarnation should not be replaced");
+        assert!(!register_on_the_disk_of_2(&mut script, 10), "a running incarnation should not be replaced");
     }
 }
 
 #[test]
-fn the_controllers_own_broker_registers_at_once_even_with_new_disks() {
+fn the_broker_on_the_controller_node_registers_at_once_even_with_new_disks() {
     let mut script = cluster(2);
     pass_seconds(&mut script, 1, &[1, 2]);
     script.shard.machine_mut().become_active();

@@ -46,7 +46,7 @@ fn new_topics_have_the_records_that_kafka_writes() {
 }
 
 #[test]
-fn the_configuration_of_a_new_topic_is_returned() {
+fn the_create_topics_response_includes_the_topic_configs() {
     let mut script = cluster(1);
     send(&mut script, "", alter(4, "", &[("log.retention.ms", 0, Some("3600000"))]));
     let described = NewTopic {
@@ -164,7 +164,7 @@ fn replicas_are_striped_over_racks() {
 }
 
 #[test]
-fn a_new_replica_has_no_assigned_directory_if_its_broker_has_several() {
+fn a_new_replica_gets_no_directory_if_its_broker_has_several_log_directories() {
     let mut script = cluster(0);
     send(
         &mut script,

@@ -35,8 +35,8 @@ pub(super) fn partition(
     }
 }
 
-/// Validates the manual assignment of one partition. If `replication_factor` is given, the number of replicas must
-/// equal it. It is the replica count of the topic's other partitions.
+/// Validates the manual assignment of one partition. `replication_factor`, if given, is the replica count of the
+/// topic's other partitions. This partition must have the same count.
 pub(crate) fn check_manual(
     image: &Image,
     replicas: &[NodeId],

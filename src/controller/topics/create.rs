@@ -52,7 +52,7 @@ impl Controller {
         let partitions = |topic: &&NewTopic| match topic {
             topic if !topic.assignments.is_empty() => topic.assignments.len() as i64,
             topic if topic.partitions == -1 => i64::from(self.config.node.topics.num_partitions),
-            // Count an invalid partition count as 1, so that the limit also caps the number of invalid topics.
+            // Treat an invalid partition count as 1, so that `MAX_PARTITIONS` also caps the number of invalid topics.
             topic => i64::from(topic.partitions.max(1)),
         };
         topics.iter().map(partitions).sum::<i64>() > MAX_PARTITIONS

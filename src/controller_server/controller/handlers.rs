@@ -56,8 +56,8 @@ fn submit_error(context: &Context, result: &Result<Reply, SubmitError>) -> ApiEr
 
 /// Returns NOT_CONTROLLER. If the request arrived in an Envelope, the Envelope fails too, so that the broker retries.
 ///
-/// When this node's broker fails to forward a request, it calls the controller's handler locally to build the error
-/// response. In that case this function returns the forwarding error instead of NOT_CONTROLLER.
+/// Brokers use these handlers too: if a broker fails to forward a request, it runs the handler locally, only to build
+/// the error response. In that case this function returns the forwarding error instead of NOT_CONTROLLER.
 fn not_controller(context: &Context) -> ApiError {
     context.session().got_not_controller.store(true, Ordering::Relaxed);
     ApiError::code(context.session().forwarding_error.unwrap_or(ErrorCode::NotController))

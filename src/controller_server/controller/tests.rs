@@ -140,7 +140,7 @@ async fn a_change_that_does_not_fit_into_a_batch_is_rejected() {
 
     let end = voter.quorum.status().end;
     assert_eq!(call(&node, "admin", 3, allow_describe([name(0)])).await.results[0].error_code, 0);
-    assert!(voter.quorum.status().end > end, "the ACL should be written now, since the first request was rejected");
+    assert!(voter.quorum.status().end > end, "the ACL should be new: the rejected request should have created none");
     voter.stop().await;
 }
 
@@ -206,7 +206,7 @@ async fn forwarding_is_not_retried_after_a_permanent_error() {
     voter.stop().await;
     let HandlerResponse::Now(response) = response else { panic!("the broker should have built the response itself") };
     let error_code = response.replica_election_results[0].partition_result[0].error_code;
-    assert_eq!(error_code, ErrorCode::UnknownServerError.code(), "the client should not retry either");
+    assert_eq!(error_code, ErrorCode::UnknownServerError.code(), "the client should get a non-retriable error");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -222,7 +222,7 @@ async fn forwarding_times_out_without_an_active_controller() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_controller_without_metadata_registers() {
+async fn a_controller_registers_even_if_its_metadata_image_is_empty() {
     let voter = start().await;
     let (mut images, status) = (voter.quorum.watch(), voter.quorum.watch_status());
     let (_images, empty) = watch::channel(AppliedImage { image: Arc::default(), ..images.borrow().clone() });

@@ -1,5 +1,5 @@
 //! Fetches the metadata log on a broker-only node, by sending Fetch and FetchSnapshot to the active controller
-//! (KIP-595, KIP-630). The active controller is discovered through any configured controller.
+//! (KIP-595, KIP-630). To find the active controller, the fetcher asks the configured controllers in turn.
 
 use std::io;
 use std::sync::Arc;

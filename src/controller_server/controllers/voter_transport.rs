@@ -107,7 +107,8 @@ impl VoterChannel {
     }
 }
 
-/// Retires the connection on drop, that is, when the caller times out. Set `connection` to `None` to prevent this.
+/// A guard that retires the connection if the caller times out, which drops the guard. Setting `connection` to `None`
+/// disarms the guard.
 struct RetireOnTimeout {
     voter_channel: Arc<VoterChannel>,
     connection: Option<mpsc::Sender<PendingMessage>>,
@@ -121,7 +122,7 @@ impl Drop for RetireOnTimeout {
     }
 }
 
-/// Runs one connection. Retiring the connection closes `messages`.
+/// Runs one connection. `messages` is its send queue, which closes after [`VoterChannel::retire`].
 async fn run_connection(listener: Arc<Listener>, mut messages: mpsc::Receiver<PendingMessage>) {
     let in_flight = Mutex::new(VecDeque::new());
     let deadline = host::clock::monotonic().plus(listener.timeout);

@@ -1,5 +1,5 @@
-//! A connection that the controller opens to a broker to learn whether the broker is alive. It may use any of the
-//! broker's endpoints.
+//! A connection that the controller opens to a broker to learn whether the broker is alive. The controller may connect
+//! to any of the broker's endpoints.
 
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;

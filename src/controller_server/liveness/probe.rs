@@ -15,11 +15,11 @@ use quorum::{Quorum, Status};
 
 use super::connection::{self, ConnectResult, ConnectionEnd};
 
-/// Reconnect backoff while the broker keeps closing connections soon after accepting them.
+/// Delays before each reconnect, for a broker that keeps closing connections soon after accepting them.
 const CLOSED_MS: &[u64] = &[0, 20, 50, 100, 250, 500, 1_000];
 /// Delays after refused connections.
 const REFUSED_MS: &[u64] = &[20, 50, 100, 250];
-/// Delays after inconclusive attempts.
+/// Delays after inconclusive attempts, such as timeouts, which do not show whether the broker is dead or alive.
 const INCONCLUSIVE_MS: &[u64] = &[100, 250, 500, 1_000];
 /// After a reconnect, a broker that does not respond to ApiVersions within this time is reported as not serving.
 const RESPONSE_TIMEOUT: Duration = Duration::from_millis(100);
@@ -34,9 +34,9 @@ struct ConnectionHistory {
     is_dead: bool,
     /// The quorum epoch in which this node, as the active controller, last reported the broker's death.
     reported_in: Option<LeaderEpoch>,
-    /// The last established connection was closed by the broker's side.
+    /// True if the broker closed the last established connection.
     was_closed: bool,
-    /// Every attempt to connect has been refused since the broker closed the last connection.
+    /// True if the broker closed the last connection, and every attempt to connect since then has been refused.
     refused_since: bool,
 }
 
@@ -137,11 +137,11 @@ pub async fn watch(quorum: Arc<Quorum>, broker: Arc<RegisterBrokerRecord>) {
                 }
             }
             ConnectResult::Refused => {
-                // Report the disconnect again before the refusal: a heartbeat that was in flight may have cleared the
-                // earlier evidence.
+                // Report the closed connection again, then the refused one. The controller discards evidence when it
+                // receives a heartbeat, and one may still have been in flight at the time of the first report.
                 if history.refused_since {
-                    // Notify the quorum too. In combined mode the dead process may have been the quorum leader, and an
-                    // election then starts sooner.
+                    // Notify the quorum too. In combined mode the dead process may have been the quorum leader. If so,
+                    // this call makes the election start sooner.
                     quorum.suspect(broker.broker_id);
                     report(Evidence::Disconnected).await;
                 }

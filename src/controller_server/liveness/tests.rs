@@ -178,7 +178,8 @@ async fn a_broker_that_sends_garbage_is_not_fenced() {
     let mut broker_socket = FakeBroker::start(Behavior::SendsGarbage);
     controller.join(BROKER, vec![broker_socket.end_point()]).await;
     broker_socket.until_seen(|observed| observed.ended >= 2).await;
-    // The peer did not behave like a broker, so its death is no evidence that the registered broker has died.
+    // The server on this port sent garbage, so it may not be the registered broker at all. Killing the server therefore
+    // does not prove that the broker has died.
     broker_socket.kill().await;
     assert!(!controller.is_fenced_within(Duration::from_millis(400), BROKER).await, "the broker should stay unfenced");
     controller.stop().await;

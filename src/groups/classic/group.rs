@@ -63,8 +63,9 @@ pub(crate) struct ClassicGroup {
     pub(crate) subscribed: Option<BTreeSet<TopicName>>,
     /// True if a member has joined during the current initial rebalance delay.
     pub(super) new_member_added: bool,
-    /// The length of the current initial rebalance delay, and the time left for extending it, in milliseconds. Set only
-    /// while a previously empty group waits for more members (`group.initial.rebalance.delay.ms`).
+    /// The length of the current initial rebalance delay, and how much more time extensions may add to it, both in
+    /// milliseconds. Set only while a previously empty group waits for more members
+    /// (`group.initial.rebalance.delay.ms`).
     pub(super) initial_delay: Option<(i32, i32)>,
 }
 
@@ -209,8 +210,8 @@ impl ClassicGroup {
         self.pending_sync.remove(id);
     }
 
-    /// Unparks a member's JoinGroup request, and returns the token for responding to it. `member` must be a copy, or
-    /// already taken out of `members`.
+    /// Unparks a member's JoinGroup request, and returns the token for responding to it. `member` cannot be borrowed
+    /// from `self.members`: pass a clone, or remove the member from the map first.
     pub(super) fn take_join(&mut self, member: &mut Member) -> Option<Token> {
         let token = member.join.take();
         self.awaiting_join -= usize::from(token.is_some());

@@ -97,7 +97,8 @@ impl ClassicGroup {
             self.join_new(ctx, to, request);
         } else if self.pending_join.contains(request.member.as_str()) {
             if request.instance.is_some() {
-                // Reject the join: static members never get a pending member id. Kafka has no specific error for this.
+                // Reject the join: the request is from a static member, but only dynamic members can be pending. Kafka
+                // has no specific error for this.
                 ctx.respond(to, Response::JoinGroup(JoinGroupResult::failed(ErrorCode::UnknownServerError, "")));
                 return;
             }
@@ -135,7 +136,7 @@ impl ClassicGroup {
         }
     }
 
-    /// Adds a member and parks its JoinGroup request until the join phase of the rebalance ends.
+    /// Adds a member. Its JoinGroup request is parked: it gets no response until the join phase of the rebalance ends.
     fn add(&mut self, ctx: &mut GroupContext<'_>, to: Token, id: MemberId, request: JoinGroup) {
         if self.state == GroupState::PreparingRebalance && self.previous_state == GroupState::Empty {
             self.new_member_added = true;
@@ -145,8 +146,9 @@ impl ClassicGroup {
         }
         ctx.set_timer(&self.id, Timer::Session(id.clone()), NEW_MEMBER_JOIN_TIMEOUT_MS);
         let topics = self.topics_in(&request.protocols);
-        // Record the join in the group's rebalance history. Omit the client's reason if it contains the new member id.
-        // Such a reason only says that the Java client rejoins after MEMBER_ID_REQUIRED (KIP-394).
+        // Record the join in the group's rebalance history. Omit the request's `reason` if it contains the new member
+        // id. The Java client sends such a text when it rejoins after MEMBER_ID_REQUIRED (KIP-394), and the text says
+        // nothing else.
         let reason = request.reason.as_deref().filter(|reason| !reason.contains(&*id));
         let names = [&id, request.client_id.as_str(), &request.client_host];
         let joined = event(names, &with_reason("joined", reason));

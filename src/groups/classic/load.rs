@@ -9,8 +9,8 @@ use crate::records::GroupMetadataValue;
 use crate::{Decision, GroupId, Groups};
 
 impl Groups {
-    /// Restores a group from its record, if it has members. A group larger than `group.max.size` rebalances, so that
-    /// its members can commit offsets before the excess members are rejected.
+    /// Restores a group from its record, unless the group is empty. If the group is larger than `group.max.size`,
+    /// starts a rebalance. That gives the members time to commit their offsets before the excess members are rejected.
     pub(crate) fn load_classic_group(
         &mut self,
         now: Timestamp,

@@ -5,7 +5,8 @@ use bytes::Bytes;
 use crate::records::MemberMetadata;
 use crate::{DescribedMember, JoinedMember, MemberId, Protocol, Token};
 
-/// A member and its parked requests: a JoinGroup or SyncGroup whose response has to wait for the rebalance.
+/// A member and its parked requests. A JoinGroup or SyncGroup request is parked while its response has to wait for the
+/// rebalance.
 #[derive(Clone, Debug)]
 pub(crate) struct Member {
     pub(crate) id: MemberId,
@@ -72,8 +73,8 @@ impl Member {
         self.join.is_some()
     }
 
-    /// Returns true if the member's session must not expire now: a member with a parked request cannot send heartbeats.
-    /// New members are the exception: they can expire while parked.
+    /// Returns true if the member's session must not expire now. This is the case while the member has a parked
+    /// request, because it cannot send heartbeats then. A new member can expire even with a parked request.
     pub(super) fn has_satisfied_heartbeat(&self) -> bool {
         !self.is_new && (self.join.is_some() || self.sync.is_some())
     }

@@ -8,7 +8,7 @@ use super::{ClassicGroup, GroupState, Member};
 use crate::Protocol;
 use crate::protocol::ConsumerProtocolSubscription;
 
-/// Subscriptions larger than this are not decoded for the group's rebalance history.
+/// The size limit for a subscription in `topics_in`, which decodes subscriptions for the group's rebalance history.
 const MAX_DECODED_BYTES: usize = 64 << 10;
 
 impl ClassicGroup {

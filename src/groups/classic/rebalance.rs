@@ -50,8 +50,8 @@ impl ClassicGroup {
         }
     }
 
-    /// Starts a rebalance: all members must rejoin (`prepareRebalance`). A group that was empty first waits for more
-    /// members (KIP-134).
+    /// Starts a rebalance: all members must rejoin (`prepareRebalance`). If the group was empty, the rebalance begins
+    /// with an initial delay, so that more members can join (KIP-134).
     pub(super) fn prepare_rebalance(&mut self, ctx: &mut GroupContext<'_>) {
         if self.state == GroupState::CompletingRebalance {
             self.reset_assignments(ctx, ErrorCode::RebalanceInProgress);
@@ -110,7 +110,7 @@ impl ClassicGroup {
             let record = self.record(|_| bytes::Bytes::new());
             ctx.out.records.push(record);
         } else if !self.elect_leader() {
-            // Only static members that have not rejoined are left. Wait until they rejoin or their sessions expire.
+            // All remaining members are static, and none has rejoined. Wait until they rejoin or their sessions expire.
             ctx.set_timer(&self.id, Timer::Join, self.rebalance_timeout_ms().max(MIN_REJOIN_WAIT_MS));
         } else {
             self.generation = self.generation.wrapping_add(1);

@@ -52,9 +52,9 @@ impl ClassicGroup {
                 if request.supports_skipping_assignment {
                     joined.skip_assignment = self.is_leader(&new);
                 } else {
-                    // The client does not support `skip_assignment`. Send it the leader's member id from before the
-                    // replacement. That id never equals the member's new id, so the client does not act as the leader
-                    // and computes no assignment.
+                    // The client does not support `skip_assignment`, so it would compute a new assignment if it saw
+                    // itself as the leader. To prevent that, send the member id that the leader had before this call.
+                    // That id never equals the client's new member id.
                     joined = JoinGroupResult { leader, members: vec![], ..joined };
                 }
                 ctx.respond(to, Response::JoinGroup(joined));

@@ -32,7 +32,8 @@ impl Groups {
             return;
         }
         let id = request.group.clone();
-        // `with_classic` returns `None` if the group has no in-memory state, and hence no members: reject the request.
+        // `with_classic` returns `None` if the group has no in-memory state. Such a group has no members, so reject the
+        // request.
         if self.with_classic(now, &id, out, |group, ctx| group.sync(ctx, to, request)).is_none() {
             out.respond(to, fail(ErrorCode::UnknownMemberId));
         }
@@ -107,7 +108,8 @@ impl ClassicGroup {
         }
     }
 
-    /// Starts a new rebalance because the assignment could not be written. Parked SyncGroup requests fail with `error`.
+    /// Starts a new rebalance because the assignment could not be written. Parked SyncGroup requests (those still
+    /// waiting for a response) fail with `error`.
     fn restart_rebalance(&mut self, ctx: &mut GroupContext<'_>, error: ErrorCode) {
         ctx.out.explain(&self.id, NO_MEMBER, "rebalances again: the assignment could not be written");
         self.reset_assignments(ctx, error);

@@ -1,4 +1,5 @@
-//! Members of a consumer group that use the classic protocol: JoinGroup, SyncGroup, Heartbeat and LeaveGroup.
+//! Handles JoinGroup, SyncGroup, Heartbeat and LeaveGroup for members that belong to a consumer group but use the
+//! classic protocol.
 //!
 //! Such a member has to rejoin for each step towards its target assignment. When the next step is possible, its
 //! heartbeats return REBALANCE_IN_PROGRESS to make it rejoin.
@@ -125,7 +126,7 @@ impl Groups {
         results
     }
 
-    /// Returns the classic member that a request identifies, with its first protocol.
+    /// Returns the classic member that a request identifies, and the first protocol that this member supports.
     fn classic_member(
         &self,
         group: &ConsumerGroup,

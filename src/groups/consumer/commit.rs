@@ -28,8 +28,8 @@ pub struct ConsumerCommitter<'a> {
 pub enum CommitValidator {
     /// All partitions.
     All,
-    /// Partitions that were assigned to the member in the request's epoch (the `i32`) or earlier. Applies when the
-    /// member commits with an older epoch than its current one (KIP-1251).
+    /// Only partitions that were assigned to the member in or before the given epoch, which comes from the request.
+    /// Used when that epoch is older than the member's current epoch (KIP-1251).
     AssignedUpTo(Arc<Member>, i32),
 }
 

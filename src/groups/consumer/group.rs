@@ -1,5 +1,5 @@
-//! The durable state of a consumer group (KIP-848), replayed from its records, with indexes derived from it
-//! (`ConsumerGroup`).
+//! The durable state of a consumer group (KIP-848, `ConsumerGroup`), and indexes over that state. Both are built by
+//! replaying the group's records.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use crate::{Map, MemberId, Record};
 pub struct ConsumerGroup {
     /// The group epoch, which is bumped by changes of members, subscriptions and topics.
     pub epoch: i32,
-    /// The hash of the subscribed topics' metadata at the group epoch (KIP-1101).
+    /// The hash of the subscribed topics' metadata (KIP-1101), as of the last bump of the group epoch.
     pub metadata_hash: i64,
     /// True if the group still has a partition metadata record that needs a tombstone. Kafka wrote such records before
     /// version 4.1.
@@ -205,8 +205,8 @@ impl ConsumerGroup {
         votes.into_iter().max_by_key(|(_, votes)| *votes).map(|(name, _)| name)
     }
 
-    /// Returns the group id of a consumer group's record, and whether the record is a tombstone; `None` for other
-    /// records.
+    /// Returns a record's group id, and whether the record is a tombstone. Returns `None` if the record does not
+    /// describe a consumer group.
     pub(crate) fn of(record: &Record) -> Option<(&str, bool)> {
         match record {
             Record::ConsumerGroupMetadata(key, value) => Some((&key.group_id, value.is_none())),

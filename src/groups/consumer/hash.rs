@@ -1,8 +1,8 @@
 //! The metadata hash of a group's subscribed topics (KIP-1101). The group epoch is bumped when the hash changes.
 //!
 //! The hash is stored in `__consumer_offsets`, so it must equal the one that Apache Kafka computes
-//! (`Utils.computeTopicHash`, `Utils.computeGroupHash`). Kafka uses hash4j's XXH3-64, which writes numbers
-//! little-endian, and strings as UTF-16 followed by their length.
+//! (`Utils.computeTopicHash`, `Utils.computeGroupHash`). Kafka uses XXH3-64 from the hash4j library. That library
+//! encodes a number in little-endian order, and a string as UTF-16 followed by its length.
 
 use std::sync::Arc;
 

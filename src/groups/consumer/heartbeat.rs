@@ -68,8 +68,8 @@ impl Groups {
         Self::explain_subscription(&before, (&member, &updated), None, &mut draft);
         let names_changed = updated.topics != member.topics;
         let regex = self.update_regex(out.wall, &before, (&member, &updated), &mut draft)?;
-        // Bump the group epoch if the subscription has changed. For a new regular expression that is not yet resolved
-        // to topics, the bump is deferred until the expression is resolved.
+        // Bump the group epoch if the subscription has changed. A new regular expression counts as a change only once
+        // it has been resolved to topics.
         self.refresh_group_epoch(&mut draft, names_changed || regex.resolved);
         // 2. Compute the target assignment, if there is none for this epoch.
         self.update_target(out.wall, &mut draft);
@@ -96,7 +96,7 @@ impl Groups {
     }
 
     /// Returns GROUP_MAX_SIZE_REACHED if the group has no room for the member. A returning static member always fits:
-    /// it replaces its old member id.
+    /// it takes the place of the existing member with the same instance id.
     pub(crate) fn check_group_size(
         &self,
         group: &ConsumerGroup,

@@ -64,7 +64,7 @@ impl Groups {
         {
             return self.downgrade(now, draft, classic_group, true, out);
         }
-        // Delete the regular expressions that lose their last subscriber, even if they were never resolved
+        // Delete each subscription regex that loses its last subscriber, even if the regex was never resolved to topics
         // (`maybeDeleteResolvedRegularExpressions`).
         let regexes: BTreeSet<_> = members.iter().filter_map(|it| draft.group.member(it)?.regex.clone()).collect();
         for member in members {

@@ -183,7 +183,7 @@ fn to_record(assigned: &AssignedPartitions) -> Vec<TopicPartitions> {
 }
 
 /// Reads partitions from a record. Records written before Kafka 4.3 have no assignment epochs, so the member epoch is
-/// used instead, or 0 for a static member that left temporarily.
+/// used instead. A static member that left temporarily has a negative member epoch, so 0 is used for it.
 fn from_record(partitions: &[TopicPartitions], member_epoch: i32) -> AssignedPartitions {
     let topic = |it: &TopicPartitions| {
         let epochs = it.assignment_epochs.as_ref().filter(|epochs| epochs.len() == it.partitions.len());

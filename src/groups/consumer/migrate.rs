@@ -20,8 +20,8 @@ use crate::records::{ClassicMemberMetadata, ClassicProtocol, GroupMetadataKey};
 use crate::{Decision, GroupId, Groups, MemberId, Record};
 
 impl Groups {
-    /// Returns a [`Draft`] (a working copy with its records) that converts a classic group to a consumer group. The
-    /// coordinator's in-memory state does not change until the draft is written.
+    /// Prepares the conversion of a classic group to a consumer group. Returns a [`Draft`], which holds the new group
+    /// and the records to write. The coordinator's in-memory state does not change until the draft is written.
     pub(crate) fn upgrade(&mut self, id: &str) -> Result<Draft, ApiError> {
         let mut draft = Draft::of(id, None);
         let key = GroupMetadataKey { group: id.to_owned(), ..Default::default() };

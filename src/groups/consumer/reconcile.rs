@@ -115,8 +115,8 @@ fn next(member: &Member, input: &ReconcileInput<'_>) -> Member {
             if kept.get(topic).is_some_and(|kept| kept.contains_key(partition)) {
                 continue;
             }
-            // Assign the partition only if no other member owns it. A partition that this member was revoking can be
-            // assigned to it again, although `is_owned` is true for that partition.
+            // Assign the partition only if no other member owns it. `is_owned` is also true for a partition that this
+            // member was revoking, but this member is the owner, so it may get that partition back.
             let was_revoking = member.revoking.get(topic).is_some_and(|revoking| revoking.contains_key(partition));
             if was_revoking || !(input.is_owned)(*topic, *partition) {
                 kept.entry(*topic).or_default().insert(*partition, input.epoch);

@@ -11,8 +11,8 @@ use crate::history::event;
 use crate::records::*;
 use crate::{Decision, GroupEvent, GroupId, Record};
 
-/// A working copy of a consumer group, with the records of its changes. Each record is applied to the copy at once, so
-/// that the next step sees it.
+/// A working copy of a consumer group, together with the records that change it. Each record is applied to the copy
+/// immediately, so that later changes see its effect.
 #[derive(Debug)]
 pub(crate) struct Draft {
     /// The group id.

@@ -88,8 +88,8 @@ impl Groups {
                 self.timers.cancel(&draft.id, timer);
             }
         } else if next.epoch != member.epoch {
-            // A classic member gets a revocation timer only when the group is loaded. Cancel that timer, because it
-            // applied to the member's old epoch.
+            // This function never starts a revocation timer for a classic member, but `load_consumer_group` may have
+            // started one. Cancel that timer, because it applied to the member's old epoch.
             self.timers.cancel(&draft.id, Timer::Revocation(next.id.clone()));
         }
         Ok(next)

@@ -9,14 +9,15 @@ use crate::{ClusterView, Group, GroupId, State};
 /// The soft state of all consumer groups. It can be rebuilt at any time.
 #[derive(Debug)]
 pub(crate) struct SoftState {
-    /// For each group, the version of the topics ([`ClusterView::changes`]) from which its metadata hash was last
-    /// computed.
+    /// For each group, the value of [`ClusterView::changes`] when the group's metadata hash was last computed. If the
+    /// current value differs, a topic has changed since then.
     checked_topics: BTreeMap<GroupId, (i64, u64)>,
-    /// Groups with a refresh of regular expressions in progress.
+    /// The groups whose regex subscriptions are being refreshed, that is, matched against the current topics.
     pub(crate) refreshing_regexes: BTreeSet<GroupId>,
     /// The cached hashes of subscribed topics; cleared when any topic changes.
     pub(crate) topic_hashes: BTreeMap<TopicName, i64>,
-    /// The offset of the metadata image that most recently added a topic; -1 until the first image arrives.
+    /// The offset of the last metadata image that contained a new topic; -1 until the first image arrives. A regex that
+    /// was resolved against an older image needs a refresh.
     pub(crate) newest_topic_version: i64,
 }
 

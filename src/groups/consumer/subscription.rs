@@ -88,8 +88,9 @@ impl Groups {
         due && !subscribed.is_empty()
     }
 
-    /// Adds a member's join or changed subscription to the group's rebalance history. `old` and `before` are the member
-    /// and the group before the request. `client_reason` is the reason that the client gave for joining (KIP-800).
+    /// Adds an event to the group's rebalance history if a member has joined or changed its subscription. `old` and
+    /// `before` are the member and the group before the request. `client_reason` is the reason that the client gave for
+    /// joining (KIP-800).
     pub(crate) fn explain_subscription(
         before: &ConsumerGroup,
         (old, new): (&Member, &Member),
@@ -133,8 +134,8 @@ impl Groups {
             return false;
         }
         let changed = self.metadata_hash(group) != group.metadata_hash;
-        // If the topics changed, do not mark them as checked: the next join must see the change too, so that it bumps
-        // the group epoch.
+        // If the topics changed, do not mark them as checked. The caller only tells a classic member to rejoin. That
+        // member's JoinGroup must detect the change again in order to bump the group epoch.
         if !changed {
             self.consumer.mark_topics_checked(id, &self.cluster);
         }

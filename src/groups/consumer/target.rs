@@ -16,8 +16,8 @@ impl Groups {
     /// Computes the target assignment if there is none for the group epoch. The assignor runs at most once per
     /// `group.consumer.assignment.interval.ms` (KIP-1263), so a burst of joins does not run it for every member.
     ///
-    /// The wall-clock time `wall` is stored as the assignment timestamp, which starts the next interval. If the stored
-    /// timestamp is in the future (it may come from another coordinator's clock), the interval counts as passed.
+    /// The wall-clock time `wall` is stored as the assignment timestamp. The interval is measured from that timestamp.
+    /// A timestamp from another coordinator's clock may be in the future. The interval then counts as elapsed.
     pub(crate) fn update_target(&self, wall: Timestamp, draft: &mut Draft) {
         let group = &draft.group;
         if !self.is_target_due(wall, &draft.id, group) {

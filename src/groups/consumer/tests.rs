@@ -15,7 +15,7 @@ use crate::*;
 struct Kit {
     shard: Shard<Groups>,
     now: i64,
-    /// The offset of the wall clock from the steady clock, in milliseconds.
+    /// How far the wall clock is ahead of the steady (monotonic) clock `now`, in milliseconds.
     wall: i64,
     cluster: Arc<ClusterView>,
     /// True if the log rejects the next append.
@@ -182,7 +182,7 @@ fn fencing_is_retried_after_a_rejected_append() {
 }
 
 #[test]
-fn a_target_assignment_with_a_future_timestamp_does_not_delay_the_next_one() {
+fn setting_the_wall_clock_back_does_not_delay_the_next_target_assignment() {
     let mut kit = Kit::new();
     kit.wall = 3_600_000;
     kit.beat(join("m1", &["a"])).unwrap();
@@ -254,7 +254,7 @@ fn a_static_member_can_return_to_a_full_group() {
 }
 
 #[test]
-fn a_subscription_change_is_detected_when_a_duplicate_keeps_the_topic_count_equal() {
+fn replacing_a_subscribed_topic_with_a_duplicate_of_another_changes_the_subscription() {
     let mut kit = Kit::new();
     let epoch = kit.beat(join("m1", &["a", "b"])).unwrap().epoch;
     let topics = Some(vec!["a".into(), "a".into()]);

@@ -75,9 +75,9 @@ impl Groups {
         })
     }
 
-    /// Validates the committer. If the group does not exist, a commit with a generation fails with
-    /// `unknown_group_error`. A commit without a generation creates the missing group as a simple group, which only
-    /// stores offsets.
+    /// Validates the committer. If the group does not exist, the result depends on the committer's generation. With a
+    /// generation of 0 or more, the commit fails with `unknown_group_error`. With a negative one, the commit creates a
+    /// simple group: a group that only stores offsets.
     fn validate_commit(
         &self,
         state: &State,
@@ -192,7 +192,7 @@ impl Groups {
 }
 
 /// Validates a commit to a classic group (`ClassicGroup.validateOffsetCommit`). If `classic` is `None`, the group is
-/// empty.
+/// treated as `Empty`.
 fn check_classic(classic: Option<&ClassicGroup>, committer: &Committer<'_>) -> Result<(), ErrorCode> {
     let state = classic.map_or(GroupState::Empty, |classic| classic.state);
     if committer.generation < 0 && state == GroupState::Empty {

@@ -10,7 +10,7 @@ use super::delete::tombstone;
 use crate::classic::GroupState;
 use crate::{ClusterView, Decision, Group, GroupId, Groups, State};
 
-/// The time from which an offset's retention counts (`OffsetExpirationCondition`).
+/// The start of an offset's retention period (`OffsetExpirationCondition`).
 #[derive(Clone, Copy)]
 enum ExpirationBase {
     /// The time at which the offset was committed.
@@ -64,8 +64,9 @@ impl Groups {
         now.0.saturating_sub(since.0) >= self.settings.offsets_retention_ms
     }
 
-    /// Returns the time from which retention counts for offsets of topics without subscribers, or `None` if those
-    /// offsets do not expire in the group's current state (`ClassicGroup.offsetExpirationCondition`).
+    /// Returns when the retention period of the group's offsets starts. This applies only to topics that no member
+    /// subscribes to. Returns `None` if no offsets expire in the group's current state
+    /// (`ClassicGroup.offsetExpirationCondition`).
     fn expiration_base(&self, id: &GroupId, group: &Group) -> Option<ExpirationBase> {
         let Group::Classic(saved) = group else { return Some(ExpirationBase::Commit) };
         let (state, is_simple_group, since) = match self.classic_group(id) {

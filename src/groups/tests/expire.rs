@@ -17,7 +17,7 @@ fn at(script: &mut Script, ms: i64) {
 }
 
 #[test]
-fn retention_in_a_simple_group_counts_from_each_commit() {
+fn retention_counts_from_each_commit_if_the_group_only_stores_offsets() {
     let mut script = script();
     commit(&mut script, committing("t", 5));
     at(&mut script, DAY);

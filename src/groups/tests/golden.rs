@@ -278,7 +278,7 @@ fn unknown_records_are_skipped_and_malformed_ones_rejected() {
 }
 
 #[test]
-fn records_of_transactions_need_their_own_kind_of_batch() {
+fn plain_commits_transactional_commits_and_markers_use_different_batch_kinds() {
     let producer = ProducerIdAndEpoch { id: ProducerId(4), epoch: ProducerEpoch(1) };
     let plain = Record::OffsetCommit(commit_key(), Some(commit()));
     let pending = plain.clone().in_transaction(producer);

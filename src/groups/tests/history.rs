@@ -13,7 +13,7 @@ fn history(script: &Script) -> String {
 }
 
 #[test]
-fn the_history_says_who_left_expired_or_changed_its_subscription() {
+fn the_history_shows_leaves_session_timeouts_and_subscription_changes() {
     let mut script = stable(&["a", "b", "c"]);
     let leaving = MemberIdentity { reason: Some("the consumer is being closed".into()), ..leaving(&id("a"), None) };
     leave(&mut script, 1, vec![leaving]);

@@ -128,7 +128,7 @@ fn invalid_joins_are_rejected() {
 }
 
 #[test]
-fn a_member_needs_the_groups_protocol_type_and_a_common_protocol() {
+fn a_member_must_have_the_same_protocol_type_as_the_group_and_share_a_protocol_with_it() {
     let mut script = stable(&["a"]);
     join(&mut script, 2, JoinGroup { protocol_type: "connect".into(), ..joining("b") });
     join(&mut script, 2, JoinGroup { protocols: vec![protocol("roundrobin")], ..joining("b") });
@@ -256,7 +256,7 @@ fn a_member_that_does_not_rejoin_in_time_is_removed() {
 }
 
 #[test]
-fn a_repeated_join_fails_the_earlier_one() {
+fn a_waiting_join_fails_when_the_same_member_joins_again() {
     let mut script = stable(&["a", "b"]);
     join(&mut script, 1, rejoining("a"));
     join(&mut script, 11, rejoining("a"));

@@ -178,7 +178,7 @@ fn a_commit_larger_than_a_batch_is_rejected() {
 }
 
 #[test]
-fn a_fetch_returns_the_requested_offsets() {
+fn an_offset_fetch_returns_the_requested_offsets() {
     let mut script = script();
     let mut request = committing("t", 5);
     request.topics[0].id = uuid(7);
@@ -291,7 +291,7 @@ fn an_offset_that_is_repeated_in_a_delete_request_gets_one_tombstone() {
 }
 
 #[test]
-fn subscriptions_larger_than_a_batch_are_not_decoded() {
+fn subscriptions_are_not_decoded_if_their_total_size_exceeds_the_batch_limit() {
     let mut script = with(Settings { max_batch_bytes: 500, ..Settings::default() });
     for (client, name) in [(1, "a"), (2, "b")] {
         let protocols = vec![Protocol { name: "range".into(), metadata: subscription(&[""; 200]) }];

@@ -143,7 +143,7 @@ struct Pending {
 struct World {
     shard: Shard<Groups>,
     now: i64,
-    /// The offset of the wall clock from the steady clock, in milliseconds.
+    /// How far the wall clock is ahead of the steady clock, in milliseconds. May be negative.
     wall: i64,
     /// The number of upcoming appends that the log rejects.
     rejects: u8,
@@ -157,8 +157,8 @@ struct World {
     clients: BTreeMap<(usize, usize), Client>,
     /// The largest generation written to the log, by group.
     generations: BTreeMap<usize, i32>,
-    /// The member that was assigned each partition, by group and generation. The bytes of an assignment stand for one
-    /// partition.
+    /// The member that was assigned each partition, by group and generation. This test treats each distinct assignment
+    /// (the bytes in the key) as one partition.
     owners: BTreeMap<(usize, i32, Vec<u8>), String>,
 }
 
@@ -308,8 +308,8 @@ impl World {
     fn joined(&mut self, group: usize, client: usize, joined: JoinGroupResult) {
         match joined.error {
             ErrorCode::None => {
-                // Do not check the generation here: the group may have been deleted while this response was waiting for
-                // its records to be committed.
+                // Do not check the generation here. The group may have been deleted, which resets its generation, while
+                // this response was waiting for its records to be committed.
                 let group_members = joined.members.iter().filter(|_| !joined.skip_assignment);
                 let group_members = group_members.map(|it| it.member.clone()).collect();
                 let (member, generation) = (joined.member, joined.generation);

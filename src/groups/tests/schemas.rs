@@ -11,7 +11,7 @@ use wire::schema::{Field, Kind, Layout, Versions};
 use crate::Record;
 
 #[test]
-fn every_schema_equals_kafkas() {
+fn every_schema_matches_the_one_in_kafka() {
     let Some(libs) = std::env::var_os("OTTLA_KAFKA_LIBS") else { return };
     let schemas = read_schemas(&libs.to_string_lossy());
     let mut names: Vec<_> = Record::LAYOUTS.iter().map(|layout| layout.name).collect();
@@ -27,8 +27,8 @@ fn every_schema_equals_kafkas() {
     }
 }
 
-/// Compares the fields of `layout` with those in the JSON object `of`. If that object has no field list, looks the
-/// struct up in the schema's `commonStructs`.
+/// Compares the fields of `layout` with those in its JSON definition (the parameter `of`). If that definition has no
+/// field list, looks the struct up in the schema's `commonStructs`.
 fn check_fields(layout: &Layout, of: &Value, schema: &Value) {
     let common = schema["commonStructs"].as_array();
     let common = common.and_then(|all| all.iter().find(|it| it["name"] == layout.name));
@@ -109,7 +109,7 @@ fn read_schemas(libs: &str) -> BTreeMap<String, Value> {
     let out = Command::new("unzip").args(["-p"]).arg(jar).arg("common/message/*.json").output().unwrap();
     let plain: String = String::from_utf8(out.stdout)
         .unwrap()
-        .replace("}//", "}\n//") // Add the line break that one of the concatenated files lacks at its end.
+        .replace("}//", "}\n//") // `unzip -p` concatenates the files, and one lacks a final line break.
         .lines()
         .filter(|line| !line.trim_start().starts_with("//"))
         .flat_map(|line| [line, "\n"])

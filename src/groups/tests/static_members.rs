@@ -22,7 +22,7 @@ fn restarted(name: &str) -> JoinGroup {
 }
 
 #[test]
-fn a_static_follower_that_restarts_only_changes_its_member_id() {
+fn a_restarted_static_follower_gets_a_new_member_id_without_a_rebalance() {
     let mut script = group();
     join(&mut script, 3, restarted("b"));
     heartbeat(&mut script, 2, Heartbeat { instance: Some("b".into()), ..heartbeat_of("b", 1) });
@@ -54,7 +54,7 @@ fn a_static_leader_that_restarts_must_skip_the_assignment() {
 }
 
 #[test]
-fn a_restarted_leader_without_kip_814_sees_its_previous_member_id_as_the_leader() {
+fn a_restarted_leader_that_cannot_skip_the_assignment_is_told_that_its_old_member_id_leads() {
     let mut script = group();
     join(&mut script, 3, JoinGroup { supports_skipping_assignment: false, ..restarted("a") });
     expect![[r#"

@@ -195,8 +195,8 @@ fn a_new_coordinator_returns_offsets_loaded_from_above_the_high_watermark() {
     let mut next = take_over(&first, Settings::default());
     next.shard = next.shard.with_uncommitted(Offset(99), uncommitted);
     next.commit = false;
-    // The fetch must not wait for the loaded records to be replicated. They stay above the high watermark while the ISR
-    // is below its minimum size, and consumers must still be able to start.
+    // The fetch must not wait for the loaded records to be replicated. The high watermark cannot advance while the ISR
+    // is below its minimum size, and consumers must be able to start even then.
     fetch(&mut next, stable_fetch());
     assert!(next.text().contains("offset: 5"));
 }

@@ -135,8 +135,8 @@ impl File {
         self.0.set_modified(std::time::UNIX_EPOCH + since)
     }
 
-    /// Extends the file to a length (`log.preallocate`); never truncates it. The file is sparse, as in Kafka: reserving
-    /// a whole segment for every partition could fill the disk with empty logs.
+    /// Extends the file to a length (`log.preallocate`); never truncates it. As in Kafka, the file is sparse, so no
+    /// disk space is reserved. Reserving a whole segment for every partition could fill the disk with empty logs.
     pub fn allocate(&self, len: u64) -> io::Result<()> {
         self.set_len(len.max(self.len()?))
     }

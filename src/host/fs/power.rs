@@ -9,8 +9,8 @@
 //! - Creations, removals, renames and truncations are recorded in order in a single journal. A power cut preserves a
 //!   random prefix of the journal that includes all synced entries.
 //! - Each page of unsynced data may survive or be lost. A file may end anywhere between its old and its new
-//!   length, with zeros where pages are missing. The length is journaled too: if a journal entry is lost, so is any
-//!   growth of a file after that entry.
+//!   length, with zeros where pages are missing. File lengths are journaled too. So if a journal entry is lost, files
+//!   also lose whatever they grew by after that entry.
 //! - POSIX guarantees that a new name is durable only after its directory was synced. With [`Names::Posix`], a new name
 //!   in an unsynced directory may therefore be lost even if later changes survive.
 
@@ -56,7 +56,7 @@ struct State {
     journal: Vec<Entry>,
     /// Number of journal entries that are durable.
     durable: usize,
-    /// Names whose directory was not synced since they were created.
+    /// Names that were created since the last sync of their directory.
     unsynced_names: BTreeSet<(usize, String)>,
     changes: u64,
     cut_at: Option<u64>,
@@ -193,7 +193,7 @@ impl State {
         node
     }
 
-    /// Records a change; `None` if it is outside of the root or changes nothing.
+    /// Records a change. Returns `None` if the change is outside the root or has no effect.
     fn apply_change(&mut self, root: &Path, change: &Change<'_>) -> Option<()> {
         match change {
             Change::Directory(path) => {

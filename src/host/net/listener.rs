@@ -55,7 +55,7 @@ impl Listener {
     }
 }
 
-/// Returns an IPv4-mapped IPv6 address as IPv4, and any other unchanged.
+/// Converts an IPv4-mapped IPv6 address to IPv4. Returns any other address unchanged.
 pub(super) fn canonical(address: SocketAddr) -> SocketAddr {
     SocketAddr::new(address.ip().to_canonical(), address.port())
 }

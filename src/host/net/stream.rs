@@ -26,8 +26,8 @@ pub struct Stream {
 }
 
 impl Stream {
-    /// Connects. Only the operating system's timeout applies, so wrap the call in `task::timeout`. Error messages
-    /// include the address.
+    /// Connects to `address`. This function sets no timeout of its own, so wrap the call in `task::timeout`. Otherwise
+    /// only the operating system's timeout applies. Error messages include the address.
     pub async fn connect(address: SocketAddr, options: SocketOptions) -> io::Result<Self> {
         let with_address = |e: io::Error| io::Error::new(e.kind(), format!("{address}: {e}"));
         let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }.map_err(with_address)?;
@@ -168,8 +168,8 @@ impl WriteHalf {
     }
 }
 
-/// Returns whether the error means that `sendfile` does not support this file or socket, rather than that sending
-/// failed.
+/// Returns true if the error means that `sendfile` does not support this file or socket. Any other error is a real
+/// failure to send.
 fn is_unsupported(error: &io::Error) -> bool {
     [Errno::INVAL, Errno::NOSYS, Errno::OPNOTSUPP].iter().any(|e| error.raw_os_error() == Some(e.raw_os_error()))
 }

@@ -1,4 +1,4 @@
-//! Tests that simulated nodes in one process have separate clocks and random numbers.
+//! Each simulated node has its own clock and random numbers, even if several nodes run in one process.
 
 use std::num::NonZeroUsize;
 use std::sync::Barrier;
@@ -98,7 +98,7 @@ async fn setting_the_wall_clock_affects_only_that_node_and_its_steady_clock_does
 /// A future may hold values whose destructors read the clock or start tasks, so its node's `System` must still be in
 /// effect when the future is dropped.
 #[tokio::test]
-async fn a_future_is_dropped_on_the_system_of_its_node() {
+async fn the_nodes_clock_still_applies_while_a_future_is_dropped() {
     struct ReadOnDrop(mpsc::Sender<Timestamp>);
     impl Drop for ReadOnDrop {
         fn drop(&mut self) {

@@ -8,7 +8,7 @@ use tokio::task::JoinError;
 use super::blocking;
 use crate::system;
 
-/// The threads' nice value. Competing with a normal thread, a background thread still gets about 25% of a CPU.
+/// The threads' nice value. A background thread still gets about 25% of a CPU that it shares with a normal thread.
 const NICE: i32 = 5;
 /// Maximum number of threads. Further calls are queued.
 const MAX_THREADS: usize = 64;

@@ -1,4 +1,4 @@
-//! Waiting for a condition whose changes are announced by a [`Notify`].
+//! Waits until a condition holds. A [`Notify`] signals that the condition may have changed.
 
 use tokio::sync::Notify;
 

@@ -25,9 +25,9 @@ thread_local! {
 }
 
 /// Runs a future that may compute for milliseconds or seconds without reaching an `await`. Each poll first waits for a
-/// permit, which limits the number of concurrent computations. During the poll, the runtime moves its other tasks to
-/// another thread. The future should await [`TimeSlice::yield_if_over`] now and then, to release its permit to others.
-/// Calls may be nested.
+/// permit, which limits the number of concurrent computations. During the poll, the runtime moves this thread's other
+/// tasks to another thread. The future should await [`TimeSlice::yield_if_over`] now and then, to release its permit to
+/// others. Calls may be nested.
 pub async fn cpu_bound<F: Future>(work: F) -> F::Output {
     let mut work = pin!(work);
     loop {

@@ -43,8 +43,8 @@ impl Failure {
     }
 }
 
-/// The tasks that a node cannot run without. A panic in any of them is fatal: await [`Essential::failed`] while the
-/// node runs, and exit the process when it returns.
+/// The tasks that a node cannot run without. A panic in any of them is fatal. The caller must await
+/// [`Essential::failed`] while the node runs, and exit the process if that call returns.
 #[derive(Clone, Debug, Default)]
 pub struct Essential(Arc<Failure>);
 

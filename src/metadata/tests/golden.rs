@@ -220,7 +220,7 @@ fn records_are_encoded_as_kafka_encodes_them() {
 }
 
 #[test]
-fn fields_that_a_record_version_lacks_are_rejected() {
+fn encoding_fails_if_the_metadata_version_is_too_old_for_a_field() {
     let cordoned = Record::from(RegisterBrokerRecord { cordoned_log_dirs: Some(vec![]), ..broker() });
     assert!(cordoned.encode(MetadataVersion(21)).is_err());
 }

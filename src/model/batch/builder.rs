@@ -67,9 +67,10 @@ const BUFFERED_BYTES: usize = 16 * 1024;
 /// compressed as they are appended, so the builder needs only slightly more memory than the finished batch.
 pub struct BatchBuilder {
     settings: BatchSettings,
-    /// Records waiting to be compressed. Without compression: space for the header, followed by all records.
+    /// Records waiting to be compressed. If the batch is uncompressed, this holds the whole batch: space for the
+    /// header, followed by all records.
     records: Vec<u8>,
-    /// Compresses records into a buffer that starts with space for the header; `None` without compression. A
+    /// Compresses records into a buffer that starts with space for the header. `None` if the batch is uncompressed. A
     /// compression error is kept here until `build` returns it.
     encoder: Option<Result<Encoder, BatchError>>,
     uncompressed_len: usize,
@@ -120,7 +121,8 @@ impl BatchBuilder {
         self.compress(BUFFERED_BYTES);
     }
 
-    /// Appends a record of another batch, unchanged except for `offset_delta` (which must increase) and `timestamp`.
+    /// Appends a copy of a record from another batch, with the given `offset_delta` and `timestamp`. `offset_delta`
+    /// must be greater than that of the previous record.
     pub fn append_record(&mut self, record: &Record<'_>, offset_delta: i32, timestamp: Timestamp) {
         self.begin(offset_delta, timestamp, record.body.len());
         self.records.extend_from_slice(record.body);

@@ -112,8 +112,8 @@ pub(super) fn reader<'a>(codec: Compression, bytes: &'a [u8]) -> Result<Box<dyn 
             let failed = |_| BatchError::Decompress(codec);
             let mut decoder = zstd::stream::read::Decoder::with_buffer(bytes).map_err(failed)?;
             if !has_wide_window(bytes) {
-                // `streaming_limit` looks only at the first frame, whose window is at most 8 MiB here. Make the decoder
-                // reject any later frame with a larger window, because that frame would escape the limit.
+                // The first frame's window is at most 8 MiB, so `streaming_limit` does not lower the output limit. It
+                // never looks at later frames, so make the decoder reject any of them that has a larger window.
                 decoder.window_log_max(WINDOW_LOG).map_err(failed)?;
             }
             Box::new(decoder)
@@ -121,11 +121,11 @@ pub(super) fn reader<'a>(codec: Compression, bytes: &'a [u8]) -> Result<Box<dyn 
     })
 }
 
-/// The base-2 logarithm of 8 MiB, the zstd window size that RFC 8878 recommends every decoder support. A larger window
-/// is called "wide" here. Compression levels 20 and above use windows of up to 128 MiB.
+/// The base-2 logarithm of 8 MiB. According to RFC 8878, every zstd decoder should support windows up to this size. A
+/// larger window is called "wide" here. Compression levels 20 and above use windows of up to 128 MiB.
 const WINDOW_LOG: u32 = 23;
-/// Maximum decompressed size when streaming a zstd frame with a wide window. The window holds only past output, so
-/// limiting the output also limits the decoder's memory use.
+/// Maximum decompressed size when streaming a zstd frame with a wide window. The window is a buffer of the bytes
+/// decompressed so far, so this also limits the decoder's memory use.
 const MAX_WIDE_WINDOW_CONTENT: usize = 32 << 20;
 
 /// Returns the maximum decompressed size for streaming: `limit`, or less if the codec would need a large window.
@@ -141,7 +141,7 @@ fn has_wide_window(bytes: &[u8]) -> bool {
     if !single_segment {
         return rest.first().is_some_and(|window| u32::from(window >> 3) + 10 >= WINDOW_LOG && *window != 13 << 3);
     }
-    // In a single-segment frame the window is the whole content, so read the content size after the dictionary id.
+    // In a single-segment frame, the window size equals the content size. That field follows the dictionary id.
     let id_len = [0, 1, 2, 4][usize::from(descriptor & 3)];
     let size_len = [1, 2, 4, 8][usize::from(descriptor >> 6)];
     let field = rest.get(id_len..id_len + size_len).unwrap_or_default();

@@ -4,7 +4,7 @@ use crate::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, Timestamp}
 
 /// Length of the header in bytes.
 pub const HEADER_LENGTH: usize = 61;
-/// Size in bytes of the base offset and length fields, which a batch's length field does not count.
+/// Size in bytes of a batch's first two fields: the base offset and the length. The stored length excludes these bytes.
 pub const LOG_OVERHEAD: usize = 12;
 /// Position of the four-byte partition leader epoch. The CRC covers neither this field nor the base offset.
 pub const LEADER_EPOCH_AT: usize = 12;

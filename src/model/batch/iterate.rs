@@ -1,6 +1,6 @@
 //! Iterates over the records of a batch and validates them, without holding them all in memory.
-//! [`for_each_partial_record`] leaves out keys and values (`DefaultRecordBatch.skipKeyValueIterator`). It is the hot
-//! path: it visits each appended record.
+//! [`for_each_partial_record`] leaves out keys and values (`DefaultRecordBatch.skipKeyValueIterator`). That function is
+//! on the hot path, because it visits each appended record.
 
 use super::compression::{reader, streaming_limit};
 use super::cursor::Cursor;

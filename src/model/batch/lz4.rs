@@ -1,6 +1,6 @@
-//! Decompresses lz4 frames, accepting only those that Apache Kafka's decoder (`Lz4BlockInputStream`) accepts. Any other
-//! frame would stall Java consumers forever if it reached the log. A frame must have independent blocks and an end
-//! mark. Bytes after the end mark are ignored.
+//! Decompresses lz4 frames, accepting only those that Apache Kafka's decoder (`Lz4BlockInputStream`) accepts. If any
+//! other frame reached the log, Java consumers could never read past it. A frame must have independent blocks and an
+//! end mark. Bytes after the end mark are ignored.
 
 use std::hash::Hasher;
 use std::io::{self, Read};

@@ -109,7 +109,7 @@ async fn silent_clients_cannot_keep_others_out() {
     send(&mut honest, b"hello").await;
     assert_eq!(receive(&mut honest, 9).await, b"\0\0\0\x05hello");
     // Expect a delay of about 1 s. While over half the handshake slots are taken, new handshakes time out after 1 s
-    // instead of 10 s. That applies to the fourth silent client, whose slot thus becomes free first.
+    // instead of 10 s. The fourth silent client gets this shorter timeout, so its slot is the first to become free.
     assert!((1_000..3_000).contains(&start.elapsed_ms()), "{}", start.elapsed_ms());
 }
 

@@ -72,7 +72,7 @@ async fn responses_keep_the_order_of_requests() {
 }
 
 #[tokio::test]
-async fn a_close_waits_for_earlier_responses_and_reads_no_later_request() {
+async fn a_closing_connection_sends_pending_responses_and_reads_no_more_requests() {
     let setup = serve(Limits::default());
     let mut client = setup.client().await;
     client.send(LATER, &[1]).await;
@@ -110,13 +110,15 @@ async fn the_request_size_limit_can_be_lowered_per_connection() {
 fn a_client_that_sends_without_pause_gets_its_response() {
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
     let limits = Limits { requests_in_flight: usize::MAX, request_bytes_in_flight: u64::MAX, ..Limits::default() };
-    // Use a large socket buffer to avoid short reads, which make Tokio assume that the socket is drained.
+    // Use a large socket buffer, so that the reader task always finds more data. After a short read, Tokio would assume
+    // that the socket is drained, and the task would pause.
     let options = host::net::SocketOptions { receive_buffer_bytes: 1 << 20, ..Default::default() };
     let setup = runtime.block_on(async { serve_with(limits, &[("PLAINTEXT", false)], options) });
     let mut client = std::net::TcpStream::connect(setup.addresses[0]).unwrap();
     client.set_read_timeout(Some(Duration::from_secs(30))).unwrap();
     let mut sending = client.try_clone().unwrap();
-    // Send enough frames to exhaust the reader task's cooperative budget, at different points in the read loop.
+    // Tokio limits how much I/O a task may do before it yields (its cooperative budget). Send many frames, so that the
+    // reader task hits this limit repeatedly, at different points in its loop.
     let sender = std::thread::spawn(move || {
         let frame = request(WORK, &[7; 70_000]);
         (0..300).try_for_each(|_| sending.write_all(&frame))?;

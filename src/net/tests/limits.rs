@@ -67,7 +67,8 @@ async fn requests_in_flight_are_bounded() {
         client.send(LATER, &[i]).await;
     }
     setup.service.handled(5).await;
-    // Do a round trip on another connection, so that a server that ignores the limit has time for a sixth request.
+    // Do a round trip on another connection. If the server ignored the limit, this would give it time to handle the
+    // first client's sixth request.
     assert!(setup.client().await.echo(b"others").await);
     assert_eq!(*setup.service.handled.borrow(), 5 + 1);
     for i in 0..8 {
@@ -158,7 +159,7 @@ async fn max_connections_per_ip_is_enforced_and_may_change() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn at_max_connections_a_new_client_waits_but_a_broker_evicts_a_client() {
+async fn at_max_connections_a_client_must_wait_but_a_broker_connection_evicts_a_client_connection() {
     let limits = Limits { max_connections: 2, connections_max_idle_ms: -1, ..Limits::default() };
     let setup = serve_on(limits, &[("CLIENT", false), ("BROKER", true)]);
     let (mut quiet, mut busy) = (setup.client().await, setup.client().await);
@@ -220,11 +221,12 @@ async fn clients_must_authenticate_in_time() {
 }
 
 #[tokio::test]
-async fn a_reauthentication_does_not_time_out_behind_a_delayed_response() {
+async fn a_reauthentication_does_not_time_out_while_an_earlier_response_is_pending() {
     let setup = serve_on(Limits { login_ms: 200, ..Limits::default() }, &[("PLAINTEXT", false), ("SASL", false)]);
     let mut client = setup.client().await;
     client.send(LATER, &[1]).await;
-    // Simulate a re-authentication: `SHORT` sets a request size limit, which marks an authentication as pending.
+    // Simulate a re-authentication. `SHORT` sets a request size limit on the connection, and the server takes such a
+    // limit to mean that the client is authenticating.
     client.send(SHORT, &[9]).await;
     setup.service.handled(2).await;
     // Let `login_ms` elapse: open a new SASL connection and wait for the server to close it.

@@ -30,7 +30,7 @@ pub(crate) fn scramble(bytes: &mut [u8]) {
     bytes.iter_mut().for_each(|byte| *byte ^= KEY);
 }
 
-/// Waits for the client's first byte, and rejects any other than [`HELLO`].
+/// Waits for the client's first byte. Fails unless that byte is [`HELLO`].
 pub(super) async fn handshake(
     mut read: host::net::ReadHalf,
     write: host::net::WriteHalf,

@@ -23,9 +23,9 @@ pub(crate) enum InvalidBatches {
     Epoch { at: Offset, found: LeaderEpoch, least: LeaderEpoch, most: LeaderEpoch },
 }
 
-/// Returns the whole batches at the start of `bytes`. Their offsets must be contiguous from `log_end`, and their epochs
-/// must neither decrease nor exceed `leader_epoch`. A partial batch after them is ignored, since a fetch response may
-/// end with one.
+/// Returns the complete batches at the start of `bytes`. Their offsets must be contiguous from `log_end`, and their
+/// epochs must neither decrease nor exceed `leader_epoch`. A partial batch after them is ignored, since a fetch
+/// response may end with one.
 pub(crate) fn check_batches(
     bytes: &Bytes,
     log_end: OffsetAndEpoch,
@@ -55,7 +55,8 @@ impl MetadataStateMachine {
     /// Returns the log end offset and epoch, including uncommitted records.
     pub(crate) fn log_end(&self) -> OffsetAndEpoch {
         let end = self.log.end();
-        // A log that is empty after a snapshot has no last epoch, so use the applied position.
+        // After a snapshot the log may be empty, and then it has no last epoch. So if the log has nothing beyond the
+        // applied records, return their end offset and epoch.
         if end <= self.mark.position.end {
             self.mark.position
         } else {
@@ -68,7 +69,7 @@ impl MetadataStateMachine {
         self.append_to_log(batches)
     }
 
-    /// Applies the whole batches below `upto`, the leader's high watermark. Returns true if there were any.
+    /// Applies the batches that lie entirely below `upto`, the leader's high watermark. Returns true if there were any.
     pub(crate) fn commit_upto(&mut self, upto: Offset) -> Result<bool, StateMachineError> {
         let before = self.mark.position;
         let upto = upto.min(self.log.end());

@@ -161,7 +161,7 @@ impl Fetcher {
         let received = incoming.download.received().saturating_add(chunk.bytes.len() as u64);
         let is_size_consistent = incoming.size.is_none_or(|size| size == chunk.size) && received <= chunk.size;
         if !is_size_consistent || chunk.bytes.is_empty() || chunk.bytes.len() > self.snapshot_max_bytes {
-            // Earlier chunks may be corrupt too, so drop `incoming`, which makes the download start over.
+            // Earlier chunks may be corrupt too. Return without putting `incoming` back, so the download starts over.
             return Err(ApplyError::BadResponse(format!(
                 "invalid chunk of {} bytes at position {} of snapshot {} (total size {} bytes)",
                 chunk.bytes.len(),

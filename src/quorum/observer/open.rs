@@ -14,8 +14,8 @@ use crate::raft::{Mark, OffsetAndEpoch};
 use crate::snapshot::SnapshotId;
 use crate::start::{self, Replayed, StartError};
 
-/// Opens the replica, or creates it on a new node. Truncates a torn batch at the end. Returns the state machine and the
-/// content of `quorum-state`, if that file exists. Blocks on the disk.
+/// Opens the replica, or creates it on a new node. Removes a partly written batch from the end of the log. Returns the
+/// state machine and the content of `quorum-state`, if that file exists. Does blocking disk I/O.
 pub(super) fn open(
     config: &ObserverConfig,
     now: Timestamp,

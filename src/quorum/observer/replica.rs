@@ -61,8 +61,8 @@ impl LogReplica {
         self.state_machine.lock().log_end()
     }
 
-    /// Applies a fetch response; `requested` is the position that was fetched. Returns the id of the snapshot to fetch
-    /// next, if any.
+    /// Applies a fetch response. `requested` holds the request's fetch offset and last fetched epoch. Returns the id of
+    /// the snapshot to fetch next, if any.
     pub(super) fn apply(
         &self,
         response: MetadataFetchResponse,
@@ -122,7 +122,8 @@ impl LogReplica {
         if id.end.0 < 0 || id.epoch.0 < 0 {
             return Err(ApplyError::BadResponse(format!("invalid snapshot id {id:?}")));
         }
-        // Treat a lower epoch as divergence too, even if the snapshot ends later: epochs never decrease in a log.
+        // Epochs never decrease in a log. So if the snapshot's epoch is below that of the last applied record, the logs
+        // have diverged, even if the snapshot ends at a higher offset.
         if id.end <= applied.end || id.epoch < applied.epoch {
             return Err(ApplyError::Fatal(diverged(&state_machine, id.end)));
         }

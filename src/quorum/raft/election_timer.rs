@@ -5,13 +5,14 @@
 //!
 //! A voter goes through these states:
 //!
-//! 1. *Following*: it receives the leader's messages, until the leader times out.
+//! 1. *Following*: it receives the leader's messages. This state ends when the leader has been silent for too long.
 //! 2. *Backoff*: it waits for its turn, so that the voters do not all become candidates at once.
 //! 3. *Pre-vote*: it continues if a majority grants the pre-vote, and otherwise backs off again.
 //! 4. *Candidate*: it becomes the leader if it wins the election, and otherwise backs off again.
 //!
 //! A voter that receives EndQuorumEpoch from the leader skips the backoff and the pre-vote. It waits only for the
-//! leader lease: the time after the leader's last message in which voters refuse to vote.
+//! leader lease to expire. The lease is a short period after each message from the leader. During the lease, voters
+//! reject vote requests.
 
 use std::sync::Arc;
 
@@ -29,8 +30,8 @@ pub(crate) struct ElectionTimer {
     journal: Arc<Journal>,
     /// When to start an election, if a resigning leader has asked this voter to succeed it.
     stand_at: Mutex<Option<Instant>>,
-    /// Set when this voter grants a pre-vote: the time until which it postpones its own election, and the candidate
-    /// that asked.
+    /// This voter postpones its own election after it grants a pre-vote. Holds the end of that delay, and the candidate
+    /// that asked for the pre-vote.
     yields_to: Mutex<Option<(Instant, NodeId)>>,
     wake: Notify,
 }
@@ -40,7 +41,7 @@ impl ElectionTimer {
         Self { peers, journal, stand_at: Mutex::new(None), yields_to: Mutex::new(None), wake: Notify::new() }
     }
 
-    /// Starts elections while there is no leader. Runs until it is dropped.
+    /// Starts elections while there is no leader. Runs until the future is dropped.
     pub(crate) async fn run(&self, raft: &Raft) {
         let election = &self.peers.election;
         // Wait only briefly before the first pre-vote. This is safe: if there is a leader, the other voters deny the
@@ -130,8 +131,8 @@ impl ElectionTimer {
         slot * turn as u64 + host::random::below(slot / 2 + 1)
     }
 
-    /// Grants or denies a pre-vote. Granted if this voter has no leader, and the candidate's log is at least as up to
-    /// date as its own.
+    /// Returns true if this voter grants the pre-vote. It does so only if it has no leader, and the candidate's log is
+    /// at least as up to date as this voter's log.
     pub(crate) fn grant_pre_vote(&self, raft: &Raft, candidate: NodeId, term: u64, last: Option<LogId>) -> bool {
         let now = clock::monotonic();
         let leader = raft.server_metrics().borrow().current_leader.map(node_id);
@@ -157,8 +158,8 @@ impl ElectionTimer {
         self.yields_to.lock().is_some_and(|(until, candidate)| until > now && candidate < self.peers.me)
     }
 
-    /// Handles a resigning leader's request that this voter succeed it. The election starts when the leader lease
-    /// expires, since the other voters grant no vote before then.
+    /// Handles EndQuorumEpoch: the leader is resigning, and asks this voter to be its successor. The election starts
+    /// when the leader lease expires, since the other voters grant no vote before then.
     pub(crate) fn on_end_quorum_epoch(&self, raft: &Raft, from: NodeId, term: u64) {
         let metrics = raft.server_metrics().borrow().clone();
         if metrics.current_leader == Some(raft_id(from)) && metrics.vote.leader_id.term == term {

@@ -1,13 +1,14 @@
 //! The leader's heartbeats. They use a separate connection from replication, so that large transfers do not delay them.
 //! They also keep each voter's commit index up to date.
 //!
-//! A heartbeat is an empty AppendEntries. The leader first asks openraft for the commit index, and that call does not
-//! return while the disk hangs. A leader with a hung disk therefore sends no heartbeats, and the other voters elect a
-//! leader that can write.
+//! A heartbeat is an empty AppendEntries request. Before each round of heartbeats, the leader asks openraft (the Raft
+//! library) for the commit index. That call does not return while the disk hangs. A leader with a hung disk therefore
+//! sends no heartbeats, and the other voters elect a leader that can write.
 //!
-//! A voter that receives heartbeats denies pre-votes, so a leader that reaches only a minority could block the election
-//! of its successor. Such a leader therefore alternates between sending heartbeats and pausing for the length of an
-//! election. It never stops for good, because it needs the responses to learn when a majority is reachable again.
+//! A voter denies pre-votes as long as it receives heartbeats. A leader that has lost its majority may still reach some
+//! voters, and its heartbeats would keep them from electing a successor. Such a leader therefore alternates between
+//! sending heartbeats and pausing long enough for an election. It never stops for good, because it needs the responses
+//! to learn when a majority is reachable again.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -19,7 +20,7 @@ use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
 
 use super::{Journal, Message, Peers, Raft, raft_id};
 
-/// Sending pauses once `UNANSWERED * voters` heartbeats are in flight.
+/// The leader stops sending heartbeats while at least `UNANSWERED * voters` of them are in flight.
 const UNANSWERED: usize = 32;
 
 /// Sends heartbeats while this voter is the leader.

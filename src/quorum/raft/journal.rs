@@ -30,7 +30,7 @@ pub(crate) struct StoredEntry {
 /// The Raft entries after the base, which is the last purged entry. Reads come from memory.
 pub(crate) struct Journal {
     files: Mutex<Files>,
-    /// Set if this node is the only voter. Only then may the write of an entry without records be deferred.
+    /// True if this node is the only voter. In that case, entries without records are buffered and written later.
     only_voter: AtomicBool,
     memory: RwLock<Memory>,
 }
@@ -133,14 +133,14 @@ impl Journal {
         self.memory.read().base
     }
 
-    /// Returns the last entry's id, purged or not.
+    /// Returns the id of the last entry, even if that entry has been purged.
     pub(crate) fn last(&self) -> Option<LogId> {
         let memory = self.memory.read();
         memory.entries.last_key_value().map_or(memory.base.0, |(_, stored)| Some(stored.entry.log_id))
     }
 
-    /// Returns true if the last entry, purged or not, is from the leader's term or a later one. If the journal has an
-    /// entry from the leader's term, all entries up to that one match the leader's (Raft's log matching property).
+    /// Returns true if the last entry, purged or not, is from the leader's term or a later one. An entry from the
+    /// leader's term proves that the journal matches the leader's log up to that entry (Raft's log matching property).
     pub(crate) fn has_entries_since(&self, leader: &super::Vote) -> bool {
         self.last().is_some_and(|last| super::term(&last) >= leader.leader_id.term)
     }

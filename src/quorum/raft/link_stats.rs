@@ -52,7 +52,7 @@ impl LinkStats {
 
     /// Records that a small message timed out, which doubles the next timeout.
     pub(crate) fn on_timeout(&mut self, waited_ms: u64) {
-        // The timeout is four round trips, so this makes it twice `waited_ms`.
+        // The timeout is four times `round_trip_ms`, so the next timeout will be twice `waited_ms`.
         self.round_trip_ms = Some(waited_ms / 2);
     }
 

@@ -1,12 +1,12 @@
 //! A mark pairs the id of a Raft entry with the end of the metadata log after that entry (like `lastIncludedIndex` in
 //! Raft's snapshots).
 //!
-//! Marks are needed because entry indexes differ from record offsets. Normally only one mark is stored, and the offsets
-//! of later entries are computed from the journal, which holds the Raft entries.
-//! While a snapshot is being installed there are two marks.
+//! Marks are needed because entry indexes differ from record offsets. The Raft entries are stored in the journal.
+//! Normally only one mark is stored, for the point where the journal starts. The offsets of later entries are computed
+//! from the journal. While a snapshot is being installed there are two marks.
 //!
-//! A log taken over from Apache Kafka may differ from the leader's log, and must then be replaced by it. While that
-//! replacement is pending, the mark describes the leader's log; see [`crate::foreign_log`].
+//! A log that Ottla takes over from Apache Kafka may differ from the leader's log. The leader's log must then replace
+//! it. While that replacement is pending, the mark describes the leader's log; see [`crate::foreign_log`].
 
 use std::io;
 use std::path::Path;
@@ -29,15 +29,15 @@ pub(crate) struct Mark {
 }
 
 impl Mark {
-    /// Returns true if the log up to here is known to be committed. A log that Apache Kafka wrote may have an
+    /// Returns true if the log up to this mark is known to be committed. A log that Apache Kafka wrote may have an
     /// uncommitted tail, so it is unconfirmed until a later entry is committed.
     pub(crate) fn is_confirmed(&self) -> bool {
         self.id.is_none() || self.id != synthetic_log_id(self.position)
     }
 }
 
-/// The content of the `raft-mark` file: the mark after which the journal starts (`base`), and the mark of a snapshot
-/// that is being installed (`incoming`).
+/// The content of the `raft-mark` file. The journal starts after the mark `base`. While a snapshot is being installed,
+/// `incoming` is the mark of that snapshot.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Marks {
     pub(crate) base: Mark,
@@ -49,8 +49,8 @@ pub(crate) struct Marks {
 /// A local log that is waiting to be replaced by a leader's log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ReplacedLog {
-    /// The end of the local log when the leader's log was accepted. If the log now ends elsewhere, Apache Kafka has
-    /// run on this directory in the meantime.
+    /// The end of the local log at the time when this voter accepted the leader's log. If the log now ends elsewhere,
+    /// Apache Kafka has run on this directory in the meantime.
     pub(crate) position: OffsetAndEpoch,
     pub(crate) stage: ReplacementStage,
 }

@@ -83,13 +83,14 @@ pub(crate) enum Message {
         vote: Vote,
         received: u64,
     },
-    /// The leader resigns: start an election (Kafka's EndQuorumEpoch, Raft's TimeoutNow).
+    /// Announces that the leader resigns, and asks the receiver to start an election (Kafka's EndQuorumEpoch, Raft's
+    /// TimeoutNow).
     EndQuorumEpoch {
         term: u64,
     },
     EndQuorumEpochResponse,
-    /// Rejects an `Append` because the follower's log, which Apache Kafka wrote, diverges from the leader's. The leader
-    /// must send the whole log instead.
+    /// Rejects an `Append`: the follower's log was written by Apache Kafka and diverges from the leader's log. The
+    /// leader must send its whole log instead (see the `foreign_log` module).
     DivergingLog,
     /// One part of a message that is too large to send at once. `at` is the part's byte position, and `total` is the
     /// size of the message. All parts of a message have the same random `transfer` id. The last part is answered with
@@ -397,7 +398,7 @@ mod tests {
     }
 
     #[test]
-    fn messages_are_decoded_and_truncated_ones_rejected() {
+    fn complete_messages_are_decoded_but_truncated_ones_are_rejected() {
         for message in all() {
             let bytes = message.encode(&envelope());
             let (decoded_envelope, decoded) = Message::decode(&bytes).unwrap();

@@ -19,7 +19,8 @@ use super::transfer::MAX_TRIES;
 use super::{Journal, Message, Peers, Types, Vote, node_id};
 use crate::metadata_state_machine::{self, MetadataSnapshot, MetadataStateMachine};
 
-/// The slowest expected rate of installing a snapshot, in bytes per millisecond. Extends the timeout of the last chunk.
+/// The slowest rate at which a voter is expected to install a snapshot, in bytes per millisecond. The timeout of the
+/// last chunk includes the time to install the whole snapshot at this rate.
 const INSTALL_RATE: u64 = 1024;
 
 type Rpc<E> = RPCError<u64, EmptyNode, RaftError<u64, E>>;

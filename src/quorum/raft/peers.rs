@@ -36,7 +36,7 @@ struct PeerState {
     /// Voters whose process seems to have ended. A voter is removed from the set when it next sends a message as the
     /// leader.
     gone: BTreeSet<NodeId>,
-    /// A term, and the voters that voted for this node in it.
+    /// A term, and the voters that voted for this node in that term.
     granted: (u64, BTreeSet<NodeId>),
     links: BTreeMap<NodeId, LinkStats>,
 }
@@ -193,7 +193,8 @@ impl Peers {
         LeaderMessageGuard(self)
     }
 
-    /// Returns how long the leader may be silent before an election starts: a multiple of its recent message gaps.
+    /// Returns how long the leader may be silent before an election starts. The timeout grows with the longest recent
+    /// gap between the leader's messages.
     pub(crate) fn leader_timeout_ms(&self) -> u64 {
         self.election.leader_timeout_ms(self.state.lock().leader.pause_ms)
     }

@@ -1,8 +1,8 @@
-//! openraft's async runtime: uses `host` for tasks, timers and random numbers, and disables message timeouts.
+//! The async runtime for openraft. It uses the `host` crate for tasks, timers and random numbers. It also disables
+//! openraft's own message timeouts.
 //!
-//! With those timeouts, openraft would give up on any message, however large, that gets no response within the
-//! heartbeat interval. Instead, [`super::Peers`] chooses a timeout for each message, based on its size and the link
-//! that carries it.
+//! With those timeouts, openraft would wait only one heartbeat interval for a response, even to a very large message.
+//! Instead, [`super::Peers`] chooses a timeout for each message, based on its size and the link that carries it.
 
 use std::time::Duration;
 

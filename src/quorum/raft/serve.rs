@@ -37,7 +37,7 @@ pub(crate) struct Server {
     restarts: mpsc::Sender<RestartRequest>,
 }
 
-/// Request to restart this voter with a leader's log that has already been downloaded.
+/// A request to restart this voter so that it adopts the leader's log. That log has already been downloaded.
 pub(crate) struct RestartRequest {
     /// The leader's term and node id, which openraft calls a vote.
     pub(crate) vote: Vote,
@@ -150,8 +150,8 @@ impl Server {
         if is_voter { Ok(()) } else { Err(MessageError::NotAVoter) }
     }
 
-    /// Returns true if the local log is unconfirmed (Apache Kafka wrote it, and its end may be uncommitted), and the
-    /// entries in the request do not continue it.
+    /// Returns true if the local log is unconfirmed and conflicts with the leader's log, as seen in `request`.
+    /// "Unconfirmed" means that Apache Kafka wrote the log and its tail may be uncommitted (see [`foreign_log`]).
     fn diverges(&self, request: &AppendEntriesRequest<Types>) -> bool {
         let Some(base) = self.journal.base().0 else { return false };
         let conflicts_with_base = |id: LogId| id.index <= base.index && id != base;
@@ -203,8 +203,9 @@ impl Server {
             return Ok(Message::SnapshotResponse { vote: known, received: 0 });
         }
         let mut incoming = self.incoming.lock().await;
-        // If this voter's log or the leader's is unconfirmed (see `diverges`), adopt the leader's log and restart. If
-        // this voter already has the leader's log, just report the snapshot as fully received.
+        // If this voter's log or the leader's is unconfirmed (see `foreign_log`), the snapshot stands for the leader's
+        // whole log. This voter then adopts that log and restarts. If it already has that log, it just reports the
+        // snapshot as fully received.
         let adopt = !mark.is_confirmed() || self.state_machine.lock().is_unconfirmed();
         if adopt && (mark.id == self.journal.base().0 || self.journal.has_entries_since(&vote)) {
             return Ok(Message::SnapshotResponse { vote, received: u64::MAX });

@@ -56,7 +56,8 @@ impl StateMachineAdapter {
     fn apply_all(&self, entries: &[Entry]) -> Result<Vec<ApplyResult>, StateMachineError> {
         let mut state_machine = self.state_machine.lock();
         self.check()?;
-        // The first committed entry also commits any log inherited from Apache Kafka.
+        // If this node took over a metadata log from Apache Kafka, the end of that log may be uncommitted. Committing
+        // the first entry after that log also commits the whole log.
         let confirmed = !entries.is_empty() && state_machine.confirm(host::clock::now())?;
         let results = entries.iter().map(|entry| state_machine.apply(entry)).collect::<Result<Vec<_>, _>>()?;
         let changed = confirmed || results.iter().any(|one| matches!(one, ApplyResult::Appended(_)));

@@ -29,8 +29,8 @@ pub(crate) struct Store {
     votes: Arc<Mutex<Votes>>,
 }
 
-/// The vote in `quorum-state` and the latest vote in memory. The file may lag behind: it is not rewritten immediately
-/// when the candidate that received the vote wins the election.
+/// The vote in `quorum-state` and the latest vote in memory. The file may lag behind: if this voter's candidate wins
+/// the election, the file records the win only later, in [`Store::write_leader`].
 struct Votes {
     static_voters: Option<Vec<NodeId>>,
     written: Option<QuorumState>,
@@ -47,7 +47,7 @@ impl Store {
         static_voters: Option<Vec<NodeId>>,
     ) -> io::Result<Self> {
         let written = QuorumState::read(dir)?;
-        // Never start in a term older than that of the last entry, even if `quorum-state` is missing. Otherwise a
+        // Start in the last entry's term or a later one, even if `quorum-state` is missing. Otherwise a
         // second leader could be elected for a past term.
         let floor = journal.last().map(|id| Vote {
             leader_id: openraft::LeaderId { term: super::term(&id), voted_for: None },
@@ -66,7 +66,7 @@ impl Store {
     }
 
     /// Writes the leader to `quorum-state`, for operators and for compatibility with Apache Kafka. Correctness does not
-    /// depend on this write: after a restart a leader must be elected again.
+    /// depend on this write, because a restarted voter does not assume that the stored leader still leads.
     pub(crate) fn write_leader(&self) -> io::Result<()> {
         let mut votes = self.votes.lock();
         let Some(vote) = votes.latest else { return Ok(()) };
@@ -158,7 +158,8 @@ impl RaftLogStorage<Types> for Store {
             let mut votes = this.votes.lock();
             let written_vote = votes.written.as_ref().map(|state| vote_of(state).leader_id);
             votes.latest = Some(vote);
-            // Skip the write if the only change is that the candidate stored in `quorum-state` has won.
+            // Skip the write if `quorum-state` already has this term and candidate, and the only news is that the
+            // candidate has won.
             if vote.committed && written_vote == Some(vote.leader_id) { Ok(()) } else { votes.write(&this.dir, &vote) }
         };
         self.blocking(StorageIOError::write_vote, work).await

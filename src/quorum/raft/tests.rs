@@ -116,7 +116,7 @@ fn an_entry_with_the_wrong_base_offset_or_epoch_is_skipped() {
 }
 
 #[test]
-fn a_journal_cut_at_any_byte_keeps_every_whole_chunk() {
+fn cutting_a_journal_at_any_byte_keeps_every_complete_chunk() {
     let dir = tempfile::tempdir().unwrap();
     let journal = open(dir.path()).unwrap();
     // The file length after each step, and the entries that a file of that length holds.
@@ -192,7 +192,7 @@ fn a_journal_with_legacy_file_names_can_be_read_and_appended_to() {
 fn purged_entries_are_deleted_from_disk() {
     let dir = tempfile::tempdir().unwrap();
     let journal = open(dir.path()).unwrap();
-    // Append entries that exceed the file size limit, so that each gets its own file.
+    // Each entry is larger than the file size limit, so each gets its own file.
     let mut base = 0;
     for index in 0..4 {
         journal.append(vec![records(1, index, base, 60_000)]).unwrap();

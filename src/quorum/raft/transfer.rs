@@ -11,7 +11,7 @@ use tokio::sync::{Mutex, MutexGuard};
 
 use super::{Message, Peers, Vote};
 
-/// Attempts without progress before a transfer fails.
+/// A transfer fails after this many consecutive attempts that make no progress.
 pub(super) const MAX_TRIES: usize = 4;
 /// Maximum size of a reassembled message. The journal (the Raft log on disk) has the same limit for one chunk.
 const MAX_MESSAGE: u64 = 1 << 30;
@@ -76,7 +76,7 @@ pub(super) enum PartOutcome<'a> {
     Received(u64),
     /// The message is complete. The response must be passed to [`PendingResponse::respond`].
     Complete(Bytes, PendingResponse<'a>),
-    /// The part is a retry of a completed message; this is the cached response.
+    /// The part was resent after its message was already complete. Holds the cached response.
     Repeated(Bytes),
 }
 

@@ -1,5 +1,5 @@
-//! Directories formatted by Apache Kafka 4.4: the bootstrap records are in the bootstrap snapshot (KIP-1170), and
-//! nowhere else until the first leader has written them to the log.
+//! Starting from a directory that Apache Kafka 4.4 has formatted. The bootstrap records exist only in the bootstrap
+//! snapshot (KIP-1170) until the first leader writes them to the log.
 
 use metadata::Record;
 use metadata::records::FeatureLevelRecord;

@@ -66,7 +66,7 @@ async fn a_killed_leader_is_replaced_within_a_second() {
 /// Each voter has its own clock. A record's timestamp must come from the active controller's clock, whichever task or
 /// thread writes the record.
 #[tokio::test(start_paused = true)]
-async fn records_have_the_time_of_the_leader_that_wrote_them() {
+async fn record_timestamps_come_from_the_clock_of_the_leader_that_wrote_them() {
     let mut cluster = Cluster::started().await;
     let mut leaders = BTreeMap::new();
     for round in 0..3 {
@@ -185,7 +185,7 @@ async fn events_fail_without_a_majority() {
     create(&leader, "before").await.unwrap();
     let old_end = leader.status().end;
     cluster.net.isolate(leader.node());
-    // Create a topic before the leader notices its isolation. The entry reaches only its own disk, so the request
+    // Create a topic before the leader notices its isolation. The entry reaches only the leader's disk, so the request
     // fails.
     let error = create(&leader, "lost").await.unwrap_err();
     assert!(error.contains("a majority of the controllers cannot be reached"), "{error}");
@@ -205,7 +205,7 @@ async fn events_fail_without_a_majority() {
     assert_eq!(cluster.stop_and_compare().await.topics().count(), 3);
 }
 
-/// The isolated leader is reachable again before it hears of its successor.
+/// When the network heals, the old leader does not know yet that another leader has been elected.
 #[tokio::test(start_paused = true)]
 async fn a_replaced_leader_does_not_resume_its_old_epoch() {
     let cluster = Cluster::started().await;

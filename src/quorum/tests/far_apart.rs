@@ -52,7 +52,7 @@ async fn distant_voters_replace_a_killed_leader() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_topic_of_ten_thousand_partitions_over_slow_links_causes_no_election() {
+async fn creating_ten_thousand_partitions_over_slow_links_causes_no_election() {
     let mut cluster = far_apart(SLOW_BYTES_PER_MS).await;
     let leader = cluster.leader().await;
     for broker in ALL {

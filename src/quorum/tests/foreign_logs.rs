@@ -1,6 +1,6 @@
-//! Three voters start on logs left by another program, such as Apache Kafka. Committed records survive, uncommitted
-//! ones are never published, and the voters end with equal logs, in whatever order they start. A foreign log is
-//! *unconfirmed* until the voter that holds it learns which of the records are committed.
+//! Three voters start on *foreign logs*: logs that another program, such as Apache Kafka, has written. The voters may
+//! start in any order. Committed records must survive, uncommitted ones must never be published, and the logs must end
+//! up equal. A foreign log is *unconfirmed* until the voter that holds it learns which of the records are committed.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -20,7 +20,7 @@ fn written(epoch: i32, names: &[&str]) -> Vec<TopicRecord> {
 /// Three voters that created a topic and were killed. Another program then appended to their logs.
 struct ForeignLogs {
     cluster: Cluster,
-    /// The topics in all published images.
+    /// Every topic that has been seen in a voter's published image.
     published: BTreeSet<String>,
 }
 
@@ -184,7 +184,7 @@ async fn a_voter_that_starts_late_truncates_uncommitted_records_of_a_newer_epoch
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_change_history_handle_stays_current_when_the_log_is_replaced() {
+async fn an_existing_change_history_is_still_updated_after_the_log_is_replaced() {
     let logs = [written(9, &["a"]), written(9, &["a"]), written(9, &["a", "bb"])];
     let mut voters = ForeignLogs::new(logs, [9; 3], [true; 3]).await;
     voters.start(ONE).await;
@@ -264,7 +264,8 @@ async fn a_voter_whose_snapshot_is_ahead_of_its_log_joins_the_others() {
     voters.converge(&names(&full)).await;
 }
 
-/// The state that another program's quorum leaves behind after random elections and appends that obey Raft's rules.
+/// The state that another program's quorum leaves behind. It is simulated with random elections and writes, all of
+/// which obey Raft's rules.
 struct ForeignQuorum {
     logs: [Vec<TopicRecord>; 3],
     epochs: [i32; 3],

@@ -27,7 +27,7 @@ pub(super) fn start_time(node: NodeId) -> Timestamp {
     Timestamp(1_900_000_000_000 + i64::from(node.0) * WEEK_MS)
 }
 
-/// Random numbers from a seed.
+/// A seeded random number generator.
 pub(crate) struct Dice(pub(crate) u64);
 
 impl Dice {
@@ -58,7 +58,8 @@ type Direction = (NodeId, NodeId, Channel);
 /// Locked while a message is being sent, so that a connection sends one message at a time.
 type SendLock = Arc<tokio::sync::Mutex<()>>;
 
-/// Network links with limited bandwidth. All connections on a link share its bandwidth, so messages may queue.
+/// Network links with limited bandwidth. A link is the path from one voter to another. All connections on a link share
+/// its bandwidth, so messages may queue.
 #[derive(Clone)]
 struct Links {
     delay: Duration,
@@ -198,7 +199,7 @@ pub(super) struct Cluster {
 }
 
 impl Cluster {
-    /// Formats three directories of one cluster with static voters.
+    /// Creates a cluster of three static voters, and formats a directory for each.
     pub(super) fn formatted(change: impl Fn(&mut QuorumConfig)) -> Self {
         let net = Network {
             online: Mutex::default(),
@@ -265,8 +266,8 @@ impl Cluster {
         let _ = task.await;
         let _ = quorum.parts.running().raft.shutdown().await;
         // Wait for the state machine's task to end, so that it cannot write to the directory after a restart. The task
-        // cannot be awaited, but it holds a reference to the publisher. It has ended once `quorum` holds the only
-        // remaining reference.
+        // cannot be awaited, but it holds a reference to the publisher. So wait until only `quorum` still refers to the
+        // publisher.
         while Arc::strong_count(&quorum.parts.publisher) > 1 {
             task::yield_now().await;
         }

@@ -123,7 +123,7 @@ fn no_controller() -> impl MetadataSource {
     Controllers(|| None)
 }
 
-/// Checks that a copied log matches the original from the copy's first batch to its last, and that it reaches `end`.
+/// Checks that `copy` equals `original` over the offset range that `copy` covers, and that `copy` reaches `end`.
 fn assert_copied(copy: &[(i64, Vec<u8>)], original: &[(i64, Vec<u8>)], end: Offset) {
     let (from, upto) = (copy.first().unwrap().0, copy.last().unwrap().0);
     let expected: Vec<_> = original.iter().filter(|(base, _)| (from..=upto).contains(base)).cloned().collect();
@@ -148,7 +148,8 @@ async fn an_observer_follows_leader_changes_and_copies_the_log() {
         }
         reaches(&observer, leader.status().end).await;
         assert_eq!(observer.watch().borrow().image, leader.watch().borrow().image);
-        // Both nodes should list the same metadata changes, even if the leader has restarted and read them from disk.
+        // The observer and the leader should have the same history of metadata changes, even if the leader has
+        // restarted and rebuilt its history from disk.
         let history = observer.history().latest();
         assert!(history.len() > round && history == leader.history().latest(), "{history:?}");
         let status = observer.status();
@@ -400,7 +401,7 @@ async fn uncommitted_records_are_truncated() {
     let script = ScriptedSource::new(vec![
         // Cut the second batch short, so that the observer has to fetch it again.
         batches(1, -1, &[&first, &lost.slice(..lost.len() - 1)]),
-        // Report high watermarks in the middle of a batch. A partly covered batch should not count as committed.
+        // Report high watermarks that fall inside a batch. Such a batch should not count as committed.
         batches(1, 1, &[&lost]),
         batches(1, 3, &[]),
         batches(2, -1, &[&also_lost]),
@@ -430,8 +431,8 @@ async fn truncation_ends_at_a_batch_boundary() {
     let (first, lost, also_lost) = (batch(0, 1, &["a", "b"]), batch(2, 3, &["c", "d"]), batch(4, 3, &["e"]));
     let written = batches(3, 2, &[&first, &lost, &also_lost]);
     let instead = batch(2, 5, &["instead"]);
-    // Try three diverging epochs: one that is not in the observer's log, one that ends within a batch, and one that
-    // ends between batches.
+    // Try three responses with a diverging epoch. In the first, the epoch is not in the observer's log. In the second,
+    // its end offset falls inside a batch. In the third, its end offset is a batch boundary.
     for (diverging_response, position) in
         [(diverging(5, 2, 6), (2, 1)), (diverging(5, 3, 3), (2, 1)), (diverging(5, 3, 4), (4, 3))]
     {
@@ -450,7 +451,7 @@ async fn truncation_ends_at_a_batch_boundary() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_observer_fails_rather_than_truncate_committed_records_or_skip_unknown_ones() {
+async fn an_observer_fails_instead_of_truncating_committed_records_or_skipping_unknown_records() {
     let first = batch(0, 1, &["a", "b"]);
     let behind = SnapshotId { epoch: LeaderEpoch(3), end: Offset(1) };
     let snapshot = response(3, 9, Fetched::Snapshot(behind));

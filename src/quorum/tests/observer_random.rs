@@ -86,7 +86,8 @@ impl History {
         self.knows_high_watermark = false;
     }
 
-    /// Commits up to a random batch of this epoch. A Raft leader commits batches of earlier epochs only indirectly.
+    /// Commits up to a random batch of this epoch. In Raft, batches of earlier epochs become committed only when
+    /// a batch of the leader's own epoch does.
     fn commit(&mut self) {
         let committable_ends: Vec<i64> = self
             .log
@@ -114,7 +115,8 @@ impl History {
         self.log.iter().rfind(|one| one.end <= end).map_or(0, |one| one.epoch)
     }
 
-    /// Returns the log's highest epoch up to `epoch`, and its end offset (`ReplicatedLog.validateOffsetAndEpoch`).
+    /// Finds the highest epoch in the log that is at most `epoch`. Returns that epoch and the offset at which it ends
+    /// (`ReplicatedLog.validateOffsetAndEpoch`).
     fn end_of(&self, epoch: i32) -> (i32, i64) {
         let last = self.log.iter().rfind(|one| one.epoch <= epoch);
         last.map_or((0, 0), |last| (last.epoch, last.end))

@@ -1,5 +1,5 @@
-//! Random schedules of crashes, network partitions and slow networks: no acknowledged event is lost, and all logs end
-//! up equal.
+//! Runs random schedules of crashes, network partitions and slow networks. Checks that no acknowledged metadata change
+//! is lost, and that all logs end up equal.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -156,7 +156,8 @@ proptest! {
         if let Some(epoch) = epoch_to_begin(&current, &future) {
             future.epochs.assign(epoch, future.end());
         }
-        // Compare epochs only if the current log has one: `restart` clears its epochs, but the future log may keep one.
+        // Compare the latest epochs only if the current log has an epoch. `Event::Restarted` clears the current log's
+        // epochs, while the future log may still have one.
         prop_assert!(current.latest_epoch().is_none() || current.latest_epoch() == future.latest_epoch());
     }
 }
@@ -197,7 +198,7 @@ fn records_that_a_new_leader_replaced_are_copied_again() {
     assert_eq!(next_step(&current, &future), FutureLogStep::Truncate(Offset(3)));
     while step(&current, &mut future, 1) {}
     assert_eq!(current.records, future.records);
-    // Remove all of the latest epoch from the current log. The future log must then be truncated too.
+    // Remove all records of the latest epoch from the current log. The future log must then be truncated too.
     current.truncate(3);
     assert_eq!(next_step(&current, &future), FutureLogStep::Truncate(Offset(3)));
 }

@@ -56,7 +56,7 @@ fn epochs_are_found_by_offset() {
 }
 
 #[test]
-fn truncation_removes_epochs_at_both_ends() {
+fn truncation_removes_epochs_from_the_start_or_from_the_end() {
     let known = cache(&[(2, 6), (3, 8), (4, 11)]);
     let from_start = |offset| {
         let mut truncated = known.clone();

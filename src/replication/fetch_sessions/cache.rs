@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use super::INVALID_SESSION_ID;
 use super::session::FetchSession;
 
-/// The sessions of a broker, at most `max.incremental.fetch.session.cache.slots`.
+/// The fetch sessions of a broker. Their number is limited by `max.incremental.fetch.session.cache.slots`.
 #[derive(Debug)]
 pub(super) struct Cache {
     max_sessions: usize,
@@ -41,8 +41,8 @@ pub(super) struct Entry {
 /// consumers before followers, then smaller before larger.
 type Value = (bool, usize, i32);
 
-/// The idle time after which a session is stale, in milliseconds. A new session is also protected from eviction for
-/// this long, except that a follower's session may always evict a consumer's.
+/// A session is stale once it has been idle for this many milliseconds. The same period protects a new session from
+/// eviction, with one exception: a follower's session may evict a consumer's session at any time.
 pub(super) const EVICTION_MS: i64 = 120_000;
 
 impl Cache {

@@ -31,13 +31,14 @@ struct CachedPartition {
     log_start_offset: Offset,
 }
 
-/// Removes duplicate partitions. Each keeps its first position and its last value.
+/// Removes duplicates. A partition that is listed more than once keeps the position of its first entry and the fetch
+/// parameters of its last entry.
 pub(super) fn last_of_each(partitions: Vec<(PartitionKey, SessionPartition)>) -> Vec<(PartitionKey, SessionPartition)> {
     partitions.into_iter().collect::<IndexMap<_, _>>().into_iter().collect()
 }
 
 impl FetchSession {
-    /// Creates a session from a full fetch of `partitions`, whose response had `statuses`.
+    /// Creates a session from a full fetch. `partitions` comes from the request, and `statuses` from the response.
     pub(super) fn new(
         partitions: &[(PartitionKey, SessionPartition)],
         statuses: &[(PartitionKey, PartitionStatus)],

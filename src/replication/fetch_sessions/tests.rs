@@ -90,7 +90,7 @@ fn the_response_after_an_error_always_contains_the_partition() {
 }
 
 #[test]
-fn a_partition_with_records_moves_to_the_end() {
+fn a_partition_that_returned_records_is_read_last_in_the_next_fetch() {
     let sessions = with_session();
     let context = sessions.begin(request(7, 1, &[(1, 6), (4, 0)], &[2]), NOW).unwrap();
     assert_eq!(to_read(&context), [(0, 0), (1, 6), (4, 0)], "should update t-1 in place, add t-4 and remove t-2");
@@ -146,7 +146,7 @@ fn open(sessions: &FetchSessions, from_follower: bool, size: i32, now: i64, id: 
 }
 
 #[test]
-fn stale_sessions_are_evicted_first_then_the_least_valuable() {
+fn a_full_cache_evicts_stale_sessions_first_then_the_smallest_consumer_session() {
     let later = cache::EVICTION_MS + 1;
     let sessions = FetchSessions::new(2);
     assert_eq!([open(&sessions, false, 3, 0, 1), open(&sessions, false, 2, 0, 2)], [1, 2]);
@@ -156,11 +156,11 @@ fn stale_sessions_are_evicted_first_then_the_least_valuable() {
     assert_eq!(open(&sessions, false, 1, later, 5), 5, "the stale session 1 should be evicted");
     assert_eq!(sessions.begin(request(1, 1, &[], &[]), Timestamp(later)), Err(ErrorCode::FetchSessionIdNotFound));
     assert_eq!((sessions.len(), sessions.partitions(), sessions.evictions()), (2, 2, 2));
-    assert_eq!(open(&FetchSessions::new(0), true, 1, 0, 1), INVALID_SESSION_ID, "0 slots should hold no session");
+    assert_eq!(open(&FetchSessions::new(0), true, 1, 0, 1), INVALID_SESSION_ID, "a cache of size 0 should stay empty");
 }
 
 #[test]
-fn new_session_ids_are_drawn_until_one_is_unused() {
+fn a_new_session_never_gets_id_0_or_an_id_that_is_in_use() {
     let sessions = with_session();
     let mut ids = [7, 0, 12].into_iter();
     let context = sessions.begin(request(0, INITIAL_EPOCH, &[(0, 0)], &[]), NOW).unwrap();
@@ -183,7 +183,7 @@ fn sessions_are_evicted_to_make_room_for_partitions() {
     let later = cache::EVICTION_MS + 1;
     let sessions = FetchSessions::with_room(9, 6);
     assert_eq!([1, 2, 3].map(|id| open(&sessions, false, 2, 0, id)), [1, 2, 3]);
-    assert_eq!((open(&sessions, true, 7, later, 4), sessions.len()), (0, 3), "an oversized session should evict none");
+    assert_eq!((open(&sessions, true, 7, later, 4), sessions.len()), (0, 3), "too large: nothing should be evicted");
     assert_eq!((open(&sessions, false, 4, later, 5), sessions.len()), (5, 2), "two sessions should be evicted");
     assert_eq!(open(&sessions, true, 6, later, 6), 6, "a follower should also evict active consumer sessions");
     assert_eq!((sessions.len(), sessions.partitions(), sessions.evictions()), (1, 6, 4));

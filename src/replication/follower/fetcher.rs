@@ -110,8 +110,8 @@ impl Fetcher {
             self.changed.clear();
             self.sent.extend(self.partitions.iter().filter_map(|(key, it)| Some((*key, it.request(now)?))));
             let mut partitions: Vec<_> = self.sent.iter().map(|(key, request)| (*key, *request)).collect();
-            // The leader fills its response in the order of the request. Start with the partitions that have gone
-            // longest without records, so that partitions with a backlog cannot starve them (`PartitionStates`).
+            // The leader fills its response in the order of the request. Put the partitions that have waited longest
+            // for records first, so that partitions with a backlog cannot starve them (Kafka's `PartitionStates`).
             partitions.sort_by_cached_key(|(key, _)| self.partitions.get(key).map(|it| it.last_advance));
             return (!partitions.is_empty()).then(|| self.build(partitions, Vec::new()));
         }
@@ -133,7 +133,8 @@ impl Fetcher {
         (!self.sent.is_empty() || !forgotten.is_empty()).then(|| self.build(partitions, forgotten))
     }
 
-    /// Pauses out-of-sync throttled partitions until `until` (`shouldFollowerThrottle`).
+    /// Pauses the partitions that are throttled and out of sync (Kafka's `shouldFollowerThrottle`). The pause ends at
+    /// `until`.
     ///
     /// Looks at every partition, so call it only while the quota is exceeded.
     pub fn delay_throttled(
@@ -161,10 +162,10 @@ impl Fetcher {
         self.delayed.first().map(|(at, _)| *at)
     }
 
-    /// Applies the top-level fields of the response to the last request.
+    /// Updates the fetch session from the top-level fields of the latest Fetch response.
     ///
     /// # Errors
-    /// The top-level error. The response has no partitions then.
+    /// The response has a top-level error. Such a response contains no partitions.
     pub fn on_response(&mut self, status: SessionStatus) -> Result<(), ErrorCode> {
         self.session.on_response(status)
     }

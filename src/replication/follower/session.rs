@@ -59,8 +59,8 @@ impl FetchSessionHandler {
         Ok(())
     }
 
-    /// Makes the next request replace the current session with a new one. Needed when it is unclear which session epoch
-    /// the leader expects.
+    /// Makes the next request replace the current session with a new one. Call this when the follower no longer knows
+    /// which session epoch the leader expects.
     pub(super) fn restart(&mut self) {
         self.epoch = INITIAL_EPOCH;
     }

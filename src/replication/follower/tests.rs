@@ -71,7 +71,7 @@ fn a_log_that_diverges_again_at_the_same_offset_delays_the_next_fetch() {
 }
 
 #[test]
-fn records_that_cannot_be_appended_are_fetched_with_increasing_delays() {
+fn records_that_cannot_be_appended_are_refetched_with_increasing_delays() {
     let log = log_with(&[(0, 0)], 10);
     let mut follower = follow(&log);
     let mut waits = Vec::new();
@@ -117,7 +117,7 @@ fn a_diverging_log_is_truncated_to_the_end_of_the_last_common_epoch() {
 }
 
 #[test]
-fn an_offset_out_of_range_is_reset_using_the_leaders_start_and_end_offsets() {
+fn an_out_of_range_offset_is_reset_using_the_leaders_start_and_end_offsets() {
     let log = log_with(&[(1, 0)], 10);
     let out_of_range = PartitionResponse::Failed(ErrorCode::OffsetOutOfRange);
     assert_eq!(follow(&log).on_response(out_of_range, &log, backoff(0)), FollowerStep::ListOffsets);
@@ -130,12 +130,12 @@ fn an_offset_out_of_range_is_reset_using_the_leaders_start_and_end_offsets() {
 }
 
 #[test]
-fn errors_delay_the_fetch_and_a_fenced_leader_epoch_stops_it() {
+fn a_follower_backs_off_after_errors_and_stops_if_its_leader_epoch_is_fenced() {
     let log = log_with(&[(1, 0)], 10);
     let mut follower = follow(&log);
     let error = PartitionResponse::Failed(ErrorCode::NotLeaderOrFollower);
     let mut now = 0;
-    // Expect a quick first retry, since the leader's metadata may merely be late, and then exponential backoff.
+    // The first retry is quick, since the leader may just have stale metadata. Later retries back off exponentially.
     for wait in [10, 20, 40, 80, 160, 320, 500, 500] {
         assert_eq!(follower.on_response(error, &log, backoff(now)), FollowerStep::Wait);
         now += wait;
@@ -199,7 +199,7 @@ fn an_incremental_fetch_contains_only_changed_partitions() {
 }
 
 #[test]
-fn delayed_partitions_leave_the_session_and_return() {
+fn a_delayed_partition_leaves_the_fetch_session_until_its_delay_ends() {
     let mut fetcher = fetcher();
     let _ = fetcher.update(key(2), LeaderEpoch(9), Offset(0), |follower| follower.wait(Timestamp(500)));
     assert_eq!(
@@ -278,7 +278,8 @@ fn there_is_no_request_without_a_ready_partition() {
 #[test]
 fn throttled_partitions_are_fetched_after_their_delay() {
     let mut fetcher = fetcher();
-    // Partitions 0 and 1 are throttled, and partitions 1 and 2 lag. Only partition 1 should be delayed.
+    // Partitions 0 and 1 are throttled. Partitions 1 and 2 lag behind the leader. Only partition 1 is both throttled
+    // and lagging, so only it should be delayed.
     for (index, end) in [(0, 12), (1, 11), (2, 11)] {
         fetcher.update(key(index), LeaderEpoch(9), Offset(0), |it| it.appended(Offset(end), None, Offset(12))).unwrap();
     }

@@ -7,7 +7,8 @@ use super::{BrokerView, Leader, LeaderEffects};
 
 impl Leader {
     /// Advances the high watermark to the lowest log end offset of the replicas in the maximal ISR (see
-    /// [`Leader::in_maximal_isr`]). Followers that have caught up and may join the ISR count too.
+    /// [`Leader::in_maximal_isr`]). The high watermark also waits for followers that have caught up and may join the
+    /// ISR.
     ///
     /// Does nothing with fewer than `min.insync.replicas` in the ISR (KIP-966).
     pub(super) fn advance_high_watermark(&mut self, now: Timestamp, brokers: &impl BrokerView) -> LeaderEffects {

@@ -7,9 +7,9 @@
 //!                                  +-----+  retriable error: send the same change again
 //! ```
 //!
-//! OPERATION_NOT_ATTEMPTED and INELIGIBLE_REPLICA drop the pending change. Errors such as FENCED_LEADER_EPOCH mean that
-//! the leader's metadata is stale, so the change stays pending until newer metadata arrives. All other errors are
-//! retriable.
+//! The leader drops the pending change if the controller returns OPERATION_NOT_ATTEMPTED or INELIGIBLE_REPLICA. Errors
+//! such as FENCED_LEADER_EPOCH mean that the leader's metadata is stale, so the change stays pending until newer
+//! metadata arrives. All other errors are retriable.
 
 use model::{BrokerEpoch, ErrorCode, LeaderEpoch, NodeId, PartitionEpoch, Timestamp};
 
@@ -23,7 +23,7 @@ pub struct IsrChange {
     pub leader_epoch: LeaderEpoch,
     /// The partition epoch that the change is based on.
     pub partition_epoch: PartitionEpoch,
-    /// The new ISR. Each replica is paired with the broker epoch that the leader has seen, or -1.
+    /// The new ISR. Each replica is paired with its broker epoch, or with -1 if the leader does not know that epoch.
     pub isr: Vec<(NodeId, BrokerEpoch)>,
 }
 
@@ -47,17 +47,19 @@ pub enum IsrChangeResult {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct PendingIsrChange {
     pub(super) isr_change: IsrChange,
-    /// The replica being added; `None` for a shrink. It holds back the high watermark at once, since the controller may
-    /// commit the change before the leader finds out. In a shrink, a replica being removed keeps holding back the high
-    /// watermark until the controller accepts the change.
+    /// The replica being added; `None` for a shrink.
+    ///
+    /// The high watermark waits for this replica as soon as the change is proposed, because the controller may commit
+    /// the change before the leader finds out. In a shrink, the high watermark still waits for the replicas being
+    /// removed, until the controller accepts the change.
     pub(super) added: Option<NodeId>,
 }
 
 impl Leader {
     /// Handles the controller's response. `sent` is the ISR change that was requested.
     ///
-    /// Checks for lagging followers right away, since no shrink was possible while the change was in flight. Otherwise
-    /// back-to-back expansions could starve the shrink that removes a dead follower.
+    /// Also checks for lagging followers right away, because the leader could not propose a shrink while the change was
+    /// in flight. Otherwise back-to-back expansions could starve the shrink that removes a dead follower.
     pub fn on_isr_change_result(
         &mut self,
         sent: &IsrChange,
@@ -99,7 +101,8 @@ impl Leader {
         }
     }
 
-    /// Proposes `follower` for the ISR once it has reached the high watermark and the start of this leader epoch.
+    /// Proposes `follower` for the ISR once its log end offset has reached both the high watermark and the start offset
+    /// of this leader epoch.
     pub(super) fn expand(&mut self, follower: NodeId, brokers: &impl BrokerView) -> Option<IsrChange> {
         if self.pending.is_some() || self.isr.contains(&follower) {
             return None;
@@ -139,8 +142,8 @@ impl Leader {
         let epoch_of = |id: NodeId| match id == self.broker_id {
             true => brokers.registered(id),
             // Send broker epoch -1 for a follower that has not fetched from this leader yet. The controller then cannot
-            // check that broker epoch, but this is safe: if it has since removed the follower from the ISR, it rejects
-            // the change for its stale partition epoch.
+            // check the follower's broker epoch, but this is safe. If the controller has already removed the follower
+            // from the ISR, this change carries a stale partition epoch and is rejected.
             false => self.followers.get(&id).and_then(Progress::broker_epoch),
         };
         let isr = isr.into_iter().map(|id| (id, epoch_of(id).unwrap_or(BrokerEpoch(-1)))).collect();

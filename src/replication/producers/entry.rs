@@ -116,7 +116,7 @@ impl ProducerStateEntry {
         } else if batch.producer_epoch != self.epoch {
             batch.base_sequence == Sequence(0)
         } else {
-            // No special cases are needed: `plus(1)` returns 0 both for -1 (no batch yet) and for 2^31-1.
+            // This also works if `last` is -1 (no batch yet) or 2^31-1 (wraparound): `plus(1)` returns 0 for both.
             batch.base_sequence == last.plus(1)
         };
         let error = ProducerError::Sequence { id: batch.producer_id, sequence: batch.base_sequence, last };

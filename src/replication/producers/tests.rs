@@ -62,7 +62,7 @@ const OUT_OF_ORDER: Result<i64, ErrorCode> = Err(ErrorCode::OutOfOrderSequenceNu
 const FENCED: Result<i64, ErrorCode> = Err(ErrorCode::InvalidProducerEpoch);
 
 #[test]
-fn sequence_numbers_must_be_in_order_or_duplicates() {
+fn a_batch_must_continue_the_sequence_unless_it_is_a_duplicate() {
     let mut state = Producers::default();
     let table = [
         (batch(0, 0, 3), Ok(0)),
@@ -192,7 +192,7 @@ fn idle_producers_expire_unless_they_have_an_open_transaction() {
 }
 
 #[test]
-fn active_producers_have_the_fields_of_describe_producers() {
+fn active_producers_are_listed_with_the_fields_that_the_describe_producers_api_needs() {
     let mut state = Producers::default();
     state.append(&in_transaction(1, 5, 3), Offset(9));
     state.append(&of(7, marker(2, true, 4)), Offset(12));
@@ -264,7 +264,8 @@ fn corrupt_snapshots_are_rejected() {
         flipped[position] ^= 1;
         assert!(read(&flipped).is_err(), "a flipped bit in byte {position} should be detected");
     }
-    // Claim a huge number of producer entries, and recompute the checksum so that only the length check fails.
+    // Overwrite the count of producer entries with a huge number, and recompute the checksum so that only the length
+    // check fails.
     let mut huge_count = [&good[..6], &[0x7f, 0xff, 0xff, 0xff], &good[10..]].concat();
     let crc = model::batch::crc32c(&huge_count[6..]);
     huge_count[2..6].copy_from_slice(&crc.to_be_bytes());

@@ -1,4 +1,4 @@
-//! Verifications of transactions before their first append to the partition (KIP-890, `VerificationStateEntry`).
+//! Verifies a transaction before its first batch is appended to the partition (KIP-890, `VerificationStateEntry`).
 //!
 //! The leader asks the transaction coordinator whether the transaction is open and includes the partition. Meanwhile a
 //! marker may end the transaction, and the next transaction may begin. To detect this race, each verification gets a
@@ -14,8 +14,8 @@ use crate::validate::BatchInfo;
 /// start a verification for any producer id.
 const MAX_VERIFICATIONS: usize = 10_000;
 
-/// The verification of a producer that has no open transaction yet. Until the first append, all of the producer's
-/// requests share this state, including retries of rejected batches.
+/// The verification state of a producer whose transaction is not yet open on this partition. Until the first append,
+/// all of the producer's requests share this state, including retries of rejected batches.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Verification {
     pub(super) guard: VerificationGuard,
@@ -46,8 +46,8 @@ impl Verification {
 impl Producers {
     /// Starts or continues the verification of a producer's transaction (`maybeStartTransactionVerification`). Returns
     /// [`TransactionCheck::Ongoing`] if the transaction is already open on the partition and needs no verification.
-    /// Otherwise the caller must ask the transaction coordinator to confirm the transaction, and then append with the
-    /// returned check.
+    /// Otherwise the caller must ask the transaction coordinator to confirm the transaction. The caller then passes the
+    /// returned [`TransactionCheck`] along with the batch when it appends.
     ///
     /// `sequence` is the first sequence number of the batch to append; `guard` is a random number, used only if this
     /// call starts a new verification.
@@ -86,8 +86,9 @@ impl Producers {
     }
 
     /// Checks that the leader may append a batch of a transaction now. A data batch needs an open or verified
-    /// transaction. In transaction version 2, a marker has a higher epoch than the transaction it ends. A marker with
-    /// the same epoch as the open transaction thus belongs to the previous one, and is rejected (KAFKA-19999).
+    /// transaction. In transaction version 2, a marker has a higher epoch than the transaction it ends. So if a marker
+    /// has the same epoch as the open transaction, it belongs to the previous transaction and is rejected
+    /// (KAFKA-19999).
     pub(super) fn check_transaction(&self, batch: &BatchInfo, check: TransactionCheck) -> Result<(), ProducerError> {
         if !batch.is_transactional {
             return Ok(());

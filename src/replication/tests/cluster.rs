@@ -129,10 +129,10 @@ enum PendingStep {
 pub struct Arrival {
     /// True to deliver the newest response in flight, false for the oldest.
     pub newest: bool,
-    /// True to deliver a duplicate later.
+    /// True to keep a copy of the response in flight, so that it can be delivered again later.
     pub again: bool,
-    /// The number of steps to run immediately, out of three: decide, change the log, update the fetcher. The rest run
-    /// before the next fetch or response.
+    /// The number of steps to run immediately. A follower processes a response in three steps: it decides what to do,
+    /// changes its log, and updates its fetcher. The remaining steps run before its next fetch or response.
     pub steps: usize,
 }
 
@@ -443,7 +443,7 @@ impl Cluster {
         broker.pending = None;
     }
 
-    /// Fences a broker, alive or not, and removes it from the ISR unless it is the last replica there.
+    /// Fences a broker, even if it is still running. Removes it from the ISR, unless it is the ISR's only member.
     pub fn fence(&mut self, id: i32) {
         if let Some(broker) = self.image.brokers.get_mut(&id) {
             broker.1 = false;
@@ -478,7 +478,7 @@ impl Cluster {
         self.apply_metadata(id, usize::MAX);
     }
 
-    /// Elects the next unfenced replica of the ISR.
+    /// Elects an unfenced ISR member as leader. Leadership rotates through the broker ids in ascending order.
     pub fn elect(&mut self) {
         let before = self.image.leader;
         let unfenced: BTreeSet<i32> =
@@ -544,7 +544,8 @@ impl Cluster {
         assert_eq!(self.committed.len(), self.brokers[&1].disk.log.len(), "all records should be committed");
     }
 
-    /// Carries out a leader's effects, and compares the records that it commits with those committed before.
+    /// Applies a leader's effects: its ISR change request and its new high watermark. Checks that the leader's log
+    /// below that high watermark agrees with the records that were committed earlier.
     fn apply_effects(&mut self, id: i32, effects: LeaderEffects) {
         let broker = self.brokers.get_mut(&id).unwrap();
         if let Some(isr_change) = effects.isr_change {

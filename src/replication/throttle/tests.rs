@@ -68,7 +68,8 @@ fn expired_samples_do_not_count() {
     let mut throttle = throttle(1_000);
     throttle.record(1_000_000, Timestamp(0));
     throttle.record(2_500, Timestamp(5_000));
-    // The million bytes expire after 11 s. The other 2,500 are then averaged over 6 s, which is within the quota.
+    // The first sample expires at 11 s. That leaves 2,500 bytes in the 6 s since the second sample began, and this rate
+    // is within the quota.
     assert_eq!(throttle.free_at(Timestamp(5_000)), Some(Timestamp(11_000)));
     assert!(!throttle.is_exceeded(Timestamp(11_000)));
     throttle.set_bound(0);

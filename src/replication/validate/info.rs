@@ -22,8 +22,8 @@ pub struct BatchInfo {
     pub base_timestamp: Timestamp,
     /// The largest timestamp of its records, or -1.
     pub max_timestamp: Timestamp,
-    /// The offset of the first record with the largest timestamp, relative to the base offset. Exact only if
-    /// [`super::validate()`] has read the records; otherwise the offset of the last record.
+    /// The offset of the first record with the largest timestamp, relative to the base offset. The value is exact only
+    /// if [`super::validate()`] has read the records. Otherwise it equals `last_offset_delta`.
     pub offset_of_max_timestamp: i32,
     /// The timestamp type.
     pub timestamp_type: TimestampType,

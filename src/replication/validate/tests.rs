@@ -157,7 +157,7 @@ fn timestamp_limits_do_not_apply_to_a_record_without_a_timestamp() {
 }
 
 #[test]
-fn a_batch_flagged_log_append_time_is_rejected_only_by_a_log_append_time_topic() {
+fn a_batch_with_the_log_append_time_flag_is_rejected_only_if_the_topic_uses_log_append_time() {
     let bytes = built(BatchSettings { append_time: Some(NOW), ..BatchSettings::default() }, Some(b"k"));
     let log_append_time = Rules { timestamp_type: TimestampType::LogAppendTime, ..Rules::default() };
     assert_eq!(code(&bytes, &log_append_time), ErrorCode::InvalidTimestamp);

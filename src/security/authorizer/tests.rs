@@ -7,7 +7,8 @@ use model::{KafkaPrincipal, Uuid};
 
 use super::*;
 
-/// Returns an image with these ACLs for Write on topics: pattern type, topic name, principal, host, permission.
+/// Returns a metadata image with one ACL per tuple. Every ACL is for the Write operation on topics. A tuple is
+/// (pattern type, topic name, principal, host, permission).
 fn image(acls: &[(PatternType, &str, &str, &str, AclPermissionType)]) -> Image {
     let mut image = Image::default();
     for (id, (pattern_type, name, principal, host, permission_type)) in (1..).zip(acls) {
@@ -50,7 +51,7 @@ fn access_is_decided_by_super_users_then_deny_acls_then_allow_acls_then_the_defa
     assert!(may("bob", Write, "ora"));
     assert!(!may("carol", Write, "orders"));
     assert!(!may("dave", Write, "ore"));
-    assert!(may("dave", Write, "öl") && !may("dave", Write, "ö"), "the ACL on topic `*` should disable the default");
+    assert!(may("dave", Write, "öl") && !may("dave", Write, "ö"), "no default should apply: an ACL covers topic `*`");
     assert!(may("alice", Describe, "orders"), "Write should imply Describe");
     assert!(!may("alice", Read, "orders"));
     assert!(may("root", Delete, "orders") && may("CN=admin,O=x", Delete, "orders"));

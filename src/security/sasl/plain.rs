@@ -8,7 +8,7 @@ use super::{Credentials, SaslError};
 pub(super) fn evaluate(token: &[u8], credentials: &impl Credentials) -> Result<String, SaslError> {
     let reject = |reason: String| Err(SaslError::Rejected(reason));
     let token = String::from_utf8_lossy(token);
-    // Split into at most four parts: a fourth is enough to reject the token, however many NULs follow.
+    // A valid token has three parts. Stop splitting at four, which is enough to detect that there are too many.
     let parts: Vec<&str> = token.splitn(4, '\0').collect();
     let [authorization_id, user, password] = parts[..] else {
         return reject(format!("Invalid SASL/PLAIN response: expected 3 tokens, got {}", parts.len()));

@@ -2,8 +2,9 @@
 //!
 //! A checkpoint entry can become wrong between two periodic writes. After a truncation, its offset may be too high.
 //! After a topic is deleted and recreated, the entry would apply to the new log, because entries have no topic id. In
-//! both cases the checkpoint is rewritten before the log's files change, so that a restart never uses a wrong offset. A
-//! log whose offsets must be lowered registers a [`Limit`], and one write applies the pending limits of all logs.
+//! both cases the checkpoint is rewritten before the log's files change, so that a restart never uses a wrong offset.
+//! To lower its checkpointed offsets, a log registers a [`Limit`]. The pending limits of all logs are then written
+//! together.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -62,7 +63,7 @@ impl DirCheckpoints {
         self.on_disk.lock().get(RECOVERY_POINT).is_some_and(|offsets| offsets.contains_key(at))
     }
 
-    /// Writes the recovery point of one log, unless the file already contains it.
+    /// Writes the recovery point of one log, unless the file already has the same offset for that log.
     pub fn set_recovery_point(&self, at: &TopicPartition, offset: impl FnOnce() -> Offset) -> io::Result<()> {
         let mut on_disk = self.on_disk.lock();
         let offset = offset();
@@ -97,7 +98,8 @@ impl DirCheckpoints {
     /// Applies all pending limits at once, rewriting each file that has an offset above its log's limit.
     pub fn apply_limits(&self) -> Result<(), CheckpointError> {
         let mut on_disk = self.on_disk.lock();
-        // Keep `limits` locked until all files are written: other logs may rely on this call to persist their limits.
+        // Keep `limits` locked until all files are written. This call writes the limits of other logs too, and those
+        // logs must not continue before their limits are on disk.
         let mut limits = self.limits.lock();
         for name in ALL {
             let Some(stored) = on_disk.get_mut(name) else { continue };

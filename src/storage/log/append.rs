@@ -12,7 +12,8 @@ use replication::validate::{BatchInfo, Validated};
 
 use super::{AbortedTxn, AppendError, Log, LogEnd, StorageError, Writer};
 
-/// Length of the rewritten prefix, up to the magic byte: base offset, batch length, leader epoch.
+/// Length of the batch prefix that a leader rewrites: the base offset, the batch length and the leader epoch. The magic
+/// byte comes next.
 const PATCHED: usize = LEADER_EPOCH_AT + 4;
 
 /// The result of an append (`LogAppendInfo`).
@@ -24,7 +25,8 @@ pub struct LogAppendInfo {
     pub last_offset: Offset,
     /// The log start offset at the time of the append.
     pub log_start_offset: Offset,
-    /// The broker's time for LogAppendTime, else -1. For a duplicate, the timestamp of the original batch.
+    /// The broker's timestamp if the topic uses LogAppendTime, otherwise -1. For a duplicate, this is the timestamp of
+    /// the original batch.
     pub append_time: Timestamp,
     /// True if the producer had sent the batch before: nothing was appended, and the offsets are those of the original.
     pub duplicate: bool,

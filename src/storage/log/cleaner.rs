@@ -128,7 +128,8 @@ pub struct Cleaning {
     cleaner_config: CleanerConfig,
     range: CleanableRange,
     now: Timestamp,
-    /// The size at which a compacted segment is rolled. Recompression can make the output larger than the input.
+    /// The size at which a compacted segment is rolled. The limit is needed because recompression can make the output
+    /// larger than the input.
     pub(super) max_segment_bytes: u64,
     map: OffsetMap,
     transactions: Transactions,
@@ -369,7 +370,8 @@ impl Cleaning {
         Ok(CleanStep::More(0))
     }
 
-    /// Copies a group's next batches, or swaps in the new segments once no batch is left (`Cleaner.cleanSegments`).
+    /// Copies the next batches of the current [`SegmentGroup`]. Once all its batches are copied, swaps in the new
+    /// segments (`Cleaner.cleanSegments`).
     fn clean_segments(&mut self) -> Result<CleanStep, CleanError> {
         let Stage::Copy { left, group } = &mut self.stage else { return Ok(CleanStep::More(0)) };
         let Some(mut current) = group.take() else {

@@ -17,7 +17,7 @@ pub struct LogConfig {
     pub flush_messages: i64,
     /// `flush.ms`: sync unsynced records at this interval.
     pub flush_ms: i64,
-    /// `retention.bytes`: delete the oldest segments as long as at least this many bytes remain; no limit if negative.
+    /// `retention.bytes`: delete the oldest segments, but keep at least this many bytes; no limit if negative.
     pub retention_bytes: i64,
     /// `retention.ms`: delete segments whose newest record is older than this; no limit if negative.
     pub retention_ms: i64,
@@ -31,11 +31,11 @@ pub struct LogConfig {
     pub min_cleanable_ratio: f64,
     /// `min.compaction.lag.ms`: do not compact records younger than this.
     pub min_compaction_lag_ms: i64,
-    /// `max.compaction.lag.ms`: compact once a dirty record is older than this. Also an upper bound for `segment.ms` of
-    /// a compacted log, since the active segment is never compacted.
+    /// `max.compaction.lag.ms`: compact once a dirty record is older than this. In a compacted log, this also caps
+    /// `segment.ms`, because a segment cannot be compacted until it has rolled.
     pub max_compaction_lag_ms: i64,
-    /// `delete.retention.ms`: keep a tombstone for this long after it is first compacted. For a transaction marker, the
-    /// period starts when a compaction finds none of the transaction's batches left.
+    /// `delete.retention.ms`: keep a tombstone for this long after it is first compacted. A transaction marker is kept
+    /// equally long, starting when a compaction finds that all batches of its transaction are gone.
     pub delete_retention_ms: i64,
     /// `preallocate`: create each segment as a sparse file of `segment.bytes`.
     pub preallocate: bool,

@@ -64,8 +64,8 @@ impl Log {
         self.truncations.load(Ordering::Acquire)
     }
 
-    /// Does one copy step: truncates this future log where it diverges from `current`, or copies up to `max_bytes`, but
-    /// at least one batch. Also copies the high watermark and the log start offset.
+    /// Does one copy step. If this future log diverges from `current`, truncates it. Otherwise copies up to
+    /// `max_bytes`, or one batch if that is larger. Also copies the high watermark and the log start offset.
     pub fn copy_from(&self, current: &Self, max_bytes: usize, now: Timestamp) -> Result<CopyStep, CopyError> {
         let step = match alter_log_dirs::next_step(current, self) {
             FutureLogStep::UpToDate => CopyStep::CaughtUp,
@@ -90,8 +90,8 @@ impl Log {
         }
     }
 
-    /// Copies the state that the records do not contain: a leader epoch without records, and the cleaner checkpoint.
-    /// Called once this future log has caught up with `current`.
+    /// Copies the state that does not come with the records: the cleaner checkpoint, and the latest leader epoch if
+    /// that epoch has no records yet. Called once this future log has caught up with `current`.
     ///
     /// # Errors
     /// The disk failed.
@@ -99,19 +99,20 @@ impl Log {
         if let Some(epoch) = alter_log_dirs::epoch_to_begin(current, self) {
             self.begin_epoch(epoch)?;
         }
-        // Flush the whole future log before the current log is deleted. Any record of the current log may already be
-        // on disk, and the copy must be no less durable.
+        // Flush the whole future log before the current log is deleted. The current log may already have flushed all
+        // its records, and the copy must be just as durable.
         self.flush(self.end_offset())?;
         self.copy_cleaner_checkpoint(current);
         Ok(())
     }
 
-    /// Reads complete batches from `from` on; none if the log was truncated during the read.
+    /// Reads complete batches, starting at the offset `from`. Returns no bytes if the log was truncated during the
+    /// read.
     ///
     /// # Errors
-    /// Besides read errors, [`StorageError::Corrupt`] if a batch's leader epoch disagrees with the epoch cache. The
-    /// checksum does not cover the epoch. Without this check, the future log would record the wrong epoch and appear to
-    /// diverge from the current log on every attempt.
+    /// The read failed, or a batch's leader epoch disagrees with the epoch cache ([`StorageError::Corrupt`]). The
+    /// batch's checksum cannot detect a corrupt epoch, because it does not cover that field. Without this check, the
+    /// future log would record the wrong epoch and appear to diverge from the current log on every attempt.
     fn read_untruncated(&self, from: Offset, max_bytes: usize) -> Result<Bytes, StorageError> {
         let before = self.truncations();
         let read = match self.read(from, max_bytes, self.end_offset(), true) {

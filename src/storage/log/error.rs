@@ -108,8 +108,8 @@ pub enum AppendError {
         /// The log end offset.
         end: Offset,
     },
-    /// The leader sent a batch whose epoch is later than the one that this replica follows: the fetch raced with a
-    /// leader election, or the response is corrupt.
+    /// The leader sent a batch whose leader epoch is newer than this replica's current leader epoch. Either the fetch
+    /// raced with a leader election, or the response is corrupt.
     #[error("the leader of epoch {current} sent a batch of epoch {epoch}")]
     LaterEpoch {
         /// The batch's epoch.

@@ -53,9 +53,9 @@ impl Log {
         Ok(has_unflushed)
     }
 
-    /// Syncs the sealed segments; returns whether any was unsynced. A roll does not sync, so a background thread calls
-    /// this method (Kafka's `flush-log` task). These syncs ensure that a crash puts only the newest segments at risk,
-    /// and that only they need recovery.
+    /// Syncs the sealed segments; returns whether any was unsynced. Rolling a segment does not sync it, so a background
+    /// thread calls this method (Kafka's `flush-log` task). As a result, only the newest segments can lose data in a
+    /// crash, and only they need recovery.
     pub fn flush_sealed(&self) -> Result<bool, StorageError> {
         let has_unflushed = self.has_unflushed_segments();
         if has_unflushed {
@@ -73,7 +73,8 @@ impl Log {
 
     /// Syncs the sealed segments and writes the recovery point to disk. Called before compacted segments are swapped
     /// in. Without the sync, a crash could lose a key's latest record after compaction has removed the older ones.
-    /// Without the write, recovery would mistake compaction gaps above the recovery point for data loss.
+    /// Without the updated recovery point, the offset gaps left by compaction could lie above the old one, and recovery
+    /// would mistake them for data loss.
     pub(super) fn secure_sealed(&self) -> Result<(), CleanError> {
         self.flush_sealed()?;
         let attached = self.checkpoints.read();
@@ -93,8 +94,8 @@ impl Log {
     pub(super) fn flush_held(&self, writer: MutexGuard<'_, Writer>, upto: Offset) -> Result<(), StorageError> {
         // Release the writer lock, so that appends continue while this flush waits for the `flushing` lock.
         drop(writer);
-        // A concurrent flush may be syncing files that this one depends on, so wait for it to finish before the
-        // recovery point moves.
+        // Wait for any concurrent flush to finish. It may still be syncing files that must be on disk before this flush
+        // advances the recovery point.
         let _flushing = self.flushing.lock();
         let mut writer = self.writer.lock();
         self.check(&writer)?;
@@ -135,8 +136,8 @@ impl Log {
         if self.segment_with(last).is_some_and(|(segment, _)| is_dirty(&segment)) { last } else { point }
     }
 
-    /// Returns the unsynced segments with offsets from `from` to `upto`, including a segment that ends exactly at
-    /// `from`: its records are synced, but its indexes may not be.
+    /// Returns the unsynced segments that overlap the offset range `from..upto`. Also includes an unsynced segment that
+    /// ends exactly at `from`: its records are on disk, but its indexes may not be.
     fn unsynced_segments(&self, from: Offset, upto: Offset) -> Vec<Arc<Segment>> {
         let segments = self.segments_from(from.plus(-1)).into_iter();
         segments.take_while(|segment| segment.base < upto.max(from)).filter(|segment| segment.is_dirty()).collect()

@@ -1,7 +1,7 @@
 //! A sorted index of a segment: most entries are in its file, the newest ones in memory (`AbstractIndex`).
 //!
-//! Entries of the active segment are buffered, and written when the buffer is full, at a roll, and at close. After a
-//! crash they are rebuilt from the log, so it is safe for the file to lag behind.
+//! Entries of the active segment are buffered. They are written when the buffer is full, and when the segment is rolled
+//! or closed. The file can safely lag behind, because the entries are rebuilt from the log after a crash.
 
 use std::io;
 use std::path::Path;
@@ -12,7 +12,7 @@ use model::Offset;
 
 /// The number of buffered entries that triggers a write.
 const MAX_UNWRITTEN: usize = 128;
-/// Once a binary search has narrowed the range to this many entries, they are read at once and scanned.
+/// A binary search stops once at most this many entries remain. They are then loaded in a single read and scanned.
 const SEARCH_BLOCK: usize = 512;
 
 /// An index entry, whose offset is stored relative to the segment's base offset.
@@ -27,7 +27,7 @@ pub(super) trait Entry: Copy {
 #[derive(Debug)]
 pub(super) struct Index<E> {
     base: Offset,
-    /// The newest entries, from entry number `in_memory_from` on.
+    /// The newest entries. The first of them is at position `in_memory_from` in the whole index.
     in_memory: Vec<E>,
     /// Number of entries that are only in the file.
     in_memory_from: usize,
@@ -103,7 +103,8 @@ impl<E: Entry> Index<E> {
         Ok(())
     }
 
-    /// Writes the new entries and keeps none in memory. Called at a roll, at close, and before a truncation.
+    /// Writes the new entries and keeps none in memory. Called when the segment is rolled or closed, and before a
+    /// truncation.
     pub(super) fn seal(&mut self, path: &Path) -> io::Result<()> {
         self.write_entries(path)?;
         self.in_memory_from = self.len();
@@ -117,8 +118,8 @@ impl<E: Entry> Index<E> {
         File::open_append_rw(path)?.set_len(0)
     }
 
-    /// Returns the last entry that satisfies `before`. All entries that satisfy it must precede all others. `open`
-    /// opens the file, if needed.
+    /// Returns the last entry for which `before` is true. As with `partition_point`, `before` must be true for a prefix
+    /// of the index and false for the rest. Calls `open` only if the file has to be searched.
     pub(super) fn floor(
         &self,
         open: impl FnOnce() -> io::Result<Arc<File>>,
@@ -146,7 +147,8 @@ impl<E: Entry> Index<E> {
         Ok(())
     }
 
-    /// Returns how many of the first `entries` entries in the file satisfy `before`, and the last one of them.
+    /// Searches the start of the file; `entries` is the number of entries to search. Returns how many of them satisfy
+    /// `before`, and the last entry that does.
     fn search(&self, file: &File, entries: usize, before: impl Fn(&E) -> bool) -> io::Result<(usize, Option<E>)> {
         let (mut low, mut high, mut found) = (0, entries, None);
         while high - low > SEARCH_BLOCK {

@@ -31,7 +31,7 @@ impl Log {
     }
 
     /// Writes out the leader epochs, producer state and indexes, then syncs every unsynced file. This is needed even
-    /// without new records, because a startup that follows a clean shutdown trusts all files.
+    /// if there are no new records: after a clean shutdown, the next startup skips recovery and trusts all files.
     fn finish(&self, writer: &mut Writer) -> io::Result<()> {
         let end = self.end_offset();
         self.write_epochs_if_changed(writer)?;
@@ -93,7 +93,7 @@ impl Log {
         Ok(due.len())
     }
 
-    /// The number of deleted files that are still on disk.
+    /// The number of files that were renamed to `.deleted` but are not removed yet.
     pub fn files_to_remove(&self) -> usize {
         self.writer.lock().deleted_files.len()
     }

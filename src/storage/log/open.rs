@@ -35,8 +35,8 @@ pub struct OpenOptions {
     /// From `cleaner-offset-checkpoint`, if the log is listed there.
     pub cleaner_checkpoint: Option<Offset>,
     /// The checkpoints of the log directory, and the log's key in them. The log lowers its checkpointed offsets before
-    /// each truncation, so that no offset lies past the log end after a crash. `None` for a log that is read in full at
-    /// every startup.
+    /// each truncation, so that they cannot lie past the log end after a crash. `None` for a log without checkpoints,
+    /// such as the metadata log, which is read in full at every startup.
     pub checkpoints: Option<(Arc<DirCheckpoints>, TopicPartition)>,
 }
 
@@ -58,7 +58,8 @@ impl OpenOptions {
     }
 
     /// Returns true for a compacted log that has no recovery point on disk, for example because it was moved here by
-    /// hand or restored from a backup. Any offset gap in such a log may be the result of compaction.
+    /// hand or restored from a backup. Recovery must not treat an offset gap in such a log as lost records, because
+    /// compaction may have left the gap.
     pub(super) fn is_compacted_without_checkpoint(&self) -> bool {
         let Some((checkpoints, partition)) = &self.checkpoints else { return false };
         self.config.compact && !checkpoints.has_recovery_point(partition)
@@ -83,7 +84,8 @@ impl Log {
         let log = Self::assemble(options, partition_dir, topic_id, loaded, now);
         if may_have_gaps {
             // Compaction may have left offset gaps. Flush now, so that the first checkpointed recovery point lies
-            // beyond the gaps. The next recovery would mistake a gap above the recovery point for lost records.
+            // beyond the gaps. Otherwise the next recovery would mistake a gap above the recovery point for lost
+            // records.
             log.flush_sealed()?;
         }
         Ok(log)
@@ -92,8 +94,9 @@ impl Log {
     /// Creates an empty log in a new directory, skipping the scan for segments. If the directory already exists, opens
     /// the log instead.
     ///
-    /// `sibling` is the directory of another partition of the topic. Its `partition.metadata` has the same content and
-    /// is hard-linked, so only the first partition of a topic has to write and sync that file.
+    /// `sibling` is the directory of another partition of the topic. `partition.metadata` is the same for all
+    /// partitions of a topic, so this method hard-links the sibling's file. Only the first partition has to write and
+    /// sync it.
     ///
     /// # Errors
     /// Like [`Log::open`]; also if the parent directory does not exist.
@@ -174,8 +177,8 @@ impl Log {
     }
 }
 
-/// Creates the directory, `leader-epoch-checkpoint` and `partition.metadata` if they are missing. Checks and returns
-/// the topic id.
+/// Creates the directory, `leader-epoch-checkpoint` and `partition.metadata` if they are missing. Returns the topic id.
+/// Fails if the id on disk differs from the one in `options`.
 fn claim(options: &OpenOptions) -> Result<Option<TopicId>, OpenError> {
     let dir = &options.dir;
     host::fs::create_dir_all(dir)?;

@@ -1,5 +1,5 @@
-//! Plans reads: uses the indexes and a few batch headers to find the byte range in a segment file, without reading
-//! records.
+//! Finds the byte range of a segment file that a read returns. Uses only the indexes and a few batch headers, and reads
+//! no records.
 
 use std::io;
 use std::sync::Arc;
@@ -24,9 +24,9 @@ pub struct Slice {
     pub position: u64,
     /// The length, in bytes.
     pub len: u32,
-    /// The slice is empty because the first batch exceeds the size limit.
+    /// True if the slice is empty because the first batch exceeds the size limit.
     pub first_batch_larger_than_max: bool,
-    /// The slice reaches the end of its segment, and the next segment has more records.
+    /// True if the slice reaches the end of its segment, and the next segment has more records.
     pub ends_at_roll: bool,
     /// The requested offset.
     pub from: Offset,
@@ -59,9 +59,9 @@ impl Slice {
 
 impl Log {
     /// Returns complete batches, starting with the one that contains `from` and ending below `upto`. For `upto`, pass
-    /// the log end offset, the high watermark or the last stable offset. The size is limited to `max_bytes`, but
-    /// `min_one_batch` always allows the first batch. If `from` is in a gap left by compaction, the slice starts with
-    /// the first batch after the gap. The slice is empty if the range has no records.
+    /// the log end offset, the high watermark or the last stable offset. The size is limited to `max_bytes`. If
+    /// `min_one_batch` is true, the first batch is returned even if it is larger. If `from` is in a gap left by
+    /// compaction, the slice starts with the first batch after the gap. The slice is empty if the range has no records.
     ///
     /// # Errors
     /// [`ReadError::OutOfRange`] if `from` is below the log start offset or above the log end offset;
@@ -88,7 +88,7 @@ impl Log {
                 let _writer = self.writer.lock();
                 read()
             }
-            // The files of a deleted log are gone, which must not be reported as a disk failure.
+            // A read of a deleted log fails because its files are gone. Do not report that as a disk failure.
             Err(ReadError::Storage(StorageError::Io(_))) if self.writer.lock().closed => {
                 Err(StorageError::Closed.into())
             }
@@ -175,7 +175,7 @@ impl Log {
         Ok(aborted)
     }
 
-    /// Returns the aborted transactions with records from `from` up to, not including, `upto`
+    /// Returns the aborted transactions that overlap the offset range `from..upto`
     /// (`UnifiedLog.collectAbortedTransactions`).
     pub fn aborted_txns(&self, from: Offset, upto: Offset) -> Result<Vec<AbortedTxn>, ReadError> {
         self.retry_if_corrupt(|| self.find_aborted(from, upto))

@@ -17,7 +17,7 @@ use super::segment::Segment;
 use super::{AbortedTxn, OpenError, scan};
 
 impl LogLoader<'_> {
-    /// Recovers a segment from its first byte on. Returns true if invalid bytes follow the last valid batch.
+    /// Recovers a whole segment, starting at its first byte. Returns true if invalid bytes follow the last valid batch.
     /// Call [`Segment::truncate_file`] to remove them.
     pub(super) fn recover_segment(
         &mut self,
@@ -87,8 +87,8 @@ impl LogLoader<'_> {
         Ok((end, problem.or(scan_error)))
     }
 
-    /// Adds the leader epoch of a batch to the epoch cache. The batch takes precedence over `leader-epoch-checkpoint`,
-    /// because after a power cut that file can be stale and still list truncated epochs.
+    /// Adds the leader epoch of a batch to the epoch cache. If the batch contradicts `leader-epoch-checkpoint`, the
+    /// batch is trusted. After a power cut, that file can still list epochs that a truncation removed from the log.
     fn note_epoch(&mut self, epoch: LeaderEpoch, first: Offset, last: Offset) {
         if epoch.0 >= 0 && self.epochs.latest_epoch().is_some_and(|latest| latest > epoch) {
             let stale = self.epochs.entries().find(|(known, start)| *known > epoch && *start <= last);
@@ -102,8 +102,8 @@ impl LogLoader<'_> {
     }
 }
 
-/// Updates the producer state by replaying the batches from `producers.end_offset()` to `upto`. Calls `at_base`
-/// whenever the replay is at a segment's base offset. Corruption must not prevent the log from opening, so corrupt
+/// Updates the producer state by replaying the batches from `producers.end_offset()` to `upto`. Calls `at_base` before
+/// each segment that is replayed from its base offset. Corruption must not prevent the log from opening, so corrupt
 /// batches are skipped. If a batch cannot be parsed at all, the rest of its segment is skipped too.
 pub(super) fn advance(
     producers: &mut Producers,

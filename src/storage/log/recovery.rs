@@ -63,7 +63,7 @@ pub(super) struct LogLoader<'a> {
     now: Timestamp,
     pub(super) snapshots: Snapshots,
     pub(super) epochs: EpochCache,
-    /// The producer state at the end of the segment that was recovered last.
+    /// The producer state at the end of the most recently recovered segment.
     pub(super) producers: Option<Producers>,
     deleted_files: DeletedFiles,
     /// The end offset of the most recently recovered segment; `None` if that segment has offset gaps.
@@ -256,8 +256,8 @@ impl<'a> LogLoader<'a> {
         checkpoints.apply_limits().map_err(io::Error::other)
     }
 
-    /// Given a segment's base offset, returns whether the previous segment lost its tail in a power cut. If only whole
-    /// batches were lost, the offset gap is the sole evidence.
+    /// Returns true if the segment before `base` lost its tail in a power cut. If only whole batches were lost, that
+    /// segment still looks valid. The only evidence is then the gap between its end offset and `base`.
     ///
     /// Compaction leaves gaps too, but compacted segments are synced before they are swapped in. So a gap below the
     /// recovery point or the cleaner checkpoint is not data loss. Nor is a gap below the log start offset.
@@ -313,8 +313,8 @@ impl<'a> LogLoader<'a> {
         let mut producers = match self.producers.take() {
             Some(producers) if producers.end_offset() == end => producers,
             _ if had_no_snapshots && self.options.clean && self.trust_flushed => {
-                // No snapshots after a clean shutdown: do not rebuild the state from the log. Either no batch ever had
-                // a producer id, or the snapshots were removed on purpose.
+                // The shutdown was clean, but there are no snapshots. Either no batch ever had a producer id, or the
+                // snapshots were removed on purpose. So do not rebuild the state from the log.
                 let mut producers = Producers::starting_at(start);
                 for base in newest {
                     producers.set_end_offset(base);

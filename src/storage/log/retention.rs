@@ -1,4 +1,5 @@
-//! Deletes segments by age, by size, and below the log start offset (`UnifiedLog.deleteOldSegments`).
+//! Deletes segments that exceed the retention time or size, or that lie below the log start offset
+//! (`UnifiedLog.deleteOldSegments`).
 
 use std::io;
 use std::sync::Arc;

@@ -60,14 +60,16 @@ impl Log {
     }
 
     fn begin_segment(&self, writer: &mut Writer, old: &Arc<Segment>, base: Offset, now: Timestamp) -> io::Result<()> {
-        // If the recovery point was lowered only in memory (`has_pending_limit`), checkpoint it now. `old` is about to be
-        // sealed with unsynced indexes, and a stale checkpoint could make recovery trust them.
+        // If the recovery point was lowered only in memory (`has_pending_limit`), checkpoint it now. The segment `old`
+        // is about to be sealed, but its indexes are not synced yet. Recovery could trust those indexes if the
+        // checkpoint still held the higher recovery point.
         if std::mem::take(&mut writer.has_pending_limit) {
             self.apply_checkpoint_limits()?;
         }
         let config = self.config.load();
-        // Recovery detects a lost segment tail in a compacted log only if the log has a recovery point on disk. So
-        // write the recovery point before the first roll, unless the periodic checkpoint has already written it.
+        // An offset gap between segments may come from compaction or from lost records. Recovery can tell the two apart
+        // only if the compacted log has a recovery point on disk. So write the recovery point before the first roll,
+        // unless the periodic checkpoint has already written it.
         if config.compact
             && self.segment_count() == 1
             && let Some((checkpoints, partition)) = &*self.checkpoints.read()
@@ -113,8 +115,8 @@ impl Log {
         if self.epochs_unwritten.load(Ordering::Acquire) { self.write_epochs(writer) } else { Ok(()) }
     }
 
-    /// Writes `leader-epoch-checkpoint`. The next flush syncs it before the recovery point moves. After a power cut,
-    /// recovery restores any missing epochs from the batch headers.
+    /// Writes `leader-epoch-checkpoint`. The file is not synced here: the next flush syncs it, and only then advances
+    /// the recovery point. After a power cut, recovery restores any missing epochs from the batch headers.
     pub(super) fn write_epochs(&self, writer: &mut Writer) -> io::Result<()> {
         writer.unsynced.epochs = true;
         self.epochs_unwritten.store(false, Ordering::Release);

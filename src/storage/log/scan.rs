@@ -7,9 +7,9 @@ use host::fs::File;
 use model::batch::{Batch, BatchError, HEADER_LENGTH, LOG_OVERHEAD, crc32c_append};
 use model::{LeaderEpoch, Offset, Timestamp};
 
-/// Bytes per read for headers; usually more than the distance between two index entries.
+/// The read size in bytes when scanning headers. It usually exceeds the distance between two index entries.
 const WINDOW: u64 = 4096 + 1024;
-/// Bytes per read for complete batches.
+/// The read size in bytes when scanning whole batches.
 const LARGE: u64 = 1 << 20;
 /// Position of a batch's checksum, which covers all bytes after it.
 const CRC_AT: u64 = 17;
@@ -34,8 +34,9 @@ impl BatchHeader {
     }
 }
 
-/// Iterates over the batch headers between two positions. The checksum does not cover base offset and length, so both
-/// are checked against the segment and the previous batch.
+/// Iterates over the batch headers between two positions. A batch's checksum does not cover its base offset or length.
+/// The iterator therefore checks that each batch fits in the segment, and that its offsets are above those of the
+/// previous batch.
 pub(super) struct BatchHeaders<'f> {
     file: &'f File,
     /// The lowest base offset that the next batch may have.

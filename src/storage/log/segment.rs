@@ -21,7 +21,7 @@ use super::txn_index::{self, AbortedTxn};
 /// A segment, shared by many readers and one writer. The writer holds the log's writer lock.
 #[derive(Debug)]
 pub(super) struct Segment {
-    /// The offset in the file names. The first record can have a higher one.
+    /// The base offset, which appears in the file names. The first record can have a higher offset.
     pub(super) base: Offset,
     files: SegmentFiles,
     /// The `.log` file, opened on demand.
@@ -376,8 +376,8 @@ impl Segment {
     }
 
     fn find_from(&self, from: u64, file: &File, offset: Offset, limit: u64) -> io::Result<Option<BatchHeader>> {
-        // A nonzero `from` comes from the offset index. Fail if it lies beyond the batch that contains `offset`:
-        // starting there would skip records.
+        // If `from` is not 0, it is a position taken from the offset index. Fail if that position lies beyond the batch
+        // that contains `offset`: starting there would skip records.
         let too_far = || {
             let message = format!("the index entry for offset {offset} points too far, to position {from}");
             io::Error::new(io::ErrorKind::InvalidData, message)
@@ -416,8 +416,8 @@ impl Segment {
         Ok(())
     }
 
-    /// Removes unused preallocated space. The file's length decides whether there is any. The `preallocate` config
-    /// cannot tell, because it may have changed since the segment was created.
+    /// Removes unused preallocated space. Checks the file's length instead of the `preallocate` config, because the
+    /// config may have changed since the segment was created.
     pub(super) fn trim(&self) -> io::Result<()> {
         if self.file_uncached()?.len()? > self.size() { self.truncate_file() } else { Ok(()) }
     }

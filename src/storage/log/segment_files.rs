@@ -25,8 +25,8 @@ pub(super) struct SegmentFiles {
 enum State {
     /// The files have their regular names plus this suffix: empty, `.cleaned` or `.swap`.
     Live(&'static str),
-    /// The files are renamed to `.deleted`. They stay open here for readers, since another segment may reuse their
-    /// names.
+    /// The files have the suffix `.deleted`. This variant keeps them open, because readers cannot safely open them by
+    /// name: another segment may reuse the names.
     Deleted(Vec<(&'static str, Arc<File>)>),
 }
 
@@ -76,7 +76,7 @@ impl SegmentFiles {
         OF_SEGMENT.map(|extension| format!("{}{temp_suffix}", files::name(base, extension)))
     }
 
-    /// Replaces the temporary suffix of all file names, such as `.cleaned`, with `to`.
+    /// Renames all files of the segment: replaces their temporary suffix, such as `.cleaned`, with `to`.
     pub(super) fn rename(&self, to: &'static str) -> io::Result<()> {
         let mut state = self.state.write();
         let State::Live(from) = *state else { return Err(io::ErrorKind::NotFound.into()) };

@@ -54,7 +54,7 @@ impl Snapshots {
         Ok(())
     }
 
-    /// Renames the snapshot at `offset` to `.deleted`, for removal at `due`.
+    /// Adds the suffix `.deleted` to the snapshot at `offset`, and schedules its removal for the time `due`.
     pub(super) fn delete_later(
         &mut self,
         partition_dir: &PartitionDir,

@@ -11,8 +11,9 @@ use super::segment::Segment;
 use super::{Log, StorageError};
 
 impl Log {
-    /// Returns the cleaning generation, which increases when the log is truncated, moved, closed or deleted, or
-    /// compaction is paused or switched off. A compaction aborts if the generation has changed since it started.
+    /// Returns the cleaning generation. This counter increases when the log is truncated, moved, closed or deleted. It
+    /// also increases when compaction is paused or switched off. A compaction aborts if the generation has changed
+    /// since it started.
     pub(super) fn cleaning_generation(&self) -> u64 {
         self.cleaning_generation.load(Ordering::Acquire)
     }
@@ -73,7 +74,8 @@ impl Log {
         Ok(true)
     }
 
-    /// Returns the index of `old` in the segment list, if all its segments are still there and none is the active one.
+    /// Returns the index at which `old` starts in the segment list. Returns `None` if a segment of `old` is no longer
+    /// in the list, or is the active segment.
     fn index_of(&self, old: &[Arc<Segment>]) -> Option<usize> {
         let segments = self.segments.read();
         let first = old.first()?;
@@ -99,7 +101,7 @@ impl Log {
         self.cleaner_checkpoint_lowered.swap(false, Ordering::AcqRel)
     }
 
-    /// Lowers the cleaner checkpoint: records from `offset` on are dirty.
+    /// Lowers the cleaner checkpoint to at most `offset`, so that the records from `offset` onward count as dirty.
     pub(super) fn lower_cleaner_checkpoint(&self, offset: Offset) {
         if self.cleaner_checkpoint.fetch_min(offset.0, Ordering::AcqRel) > offset.0 {
             self.cleaner_checkpoint_lowered.store(true, Ordering::Release);

@@ -27,7 +27,7 @@ impl Entry for TimeEntry {
 }
 
 impl Index<TimeEntry> {
-    /// Adds an entry if its timestamp is larger than the last one.
+    /// Adds an entry if its timestamp is larger than the last entry's timestamp.
     pub(super) fn push_if_larger(&mut self, entry: TimeEntry) {
         if entry.timestamp > self.last().map_or(Timestamp::NONE, |last| last.timestamp) {
             self.push(entry);

@@ -45,9 +45,9 @@ impl Log {
         Ok(None)
     }
 
-    /// Finds the first record with the largest timestamp; `None` if no record has a timestamp. Also `None` if
-    /// compaction has emptied the batch with the largest timestamp: Kafka does not search further either
-    /// (`RecordBatch.offsetOfMaxTimestamp`).
+    /// Finds the first record with the largest timestamp; `None` if no record has a timestamp. Also returns `None` if
+    /// compaction has emptied the batch with the largest timestamp. Like Kafka, this method does not try other batches
+    /// in that case (`RecordBatch.offsetOfMaxTimestamp`).
     pub fn max_timestamp_offset(&self) -> Result<TimestampAndOffset, ReadError> {
         self.retry_if_corrupt(|| self.find_max_timestamp())
     }

@@ -104,8 +104,9 @@ impl Log {
     /// after a power cut.
     fn truncate_checkpoints(&self, end: Offset) -> io::Result<()> {
         self.recovery_point.fetch_min(end.0, Ordering::AcqRel);
-        // Truncating a segment does not fsync its indexes. Keep the recovery point inside the truncated segment, so
-        // that recovery rebuilds the indexes even if the log rolls before a crash.
+        // Truncating a segment does not fsync its indexes, so recovery must rebuild them after a crash. Recovery starts
+        // in the segment that contains the recovery point. Keep that point inside the truncated segment: if the log
+        // rolls before the crash, `end` may be the base offset of the next segment.
         let base = self.segment_with(end).map_or(end, |(segment, _)| segment.base);
         self.limit_checkpoints(Limit { recovery_point: end.plus(-1).max(base.min(end)), end });
         self.apply_checkpoint_limits()

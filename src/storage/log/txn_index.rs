@@ -1,4 +1,5 @@
-//! The `.txnindex` file, with the aborted transactions whose markers are in the segment (`TransactionIndex`, KIP-98).
+//! A segment's `.txnindex` file (`TransactionIndex`, KIP-98). It lists each transaction whose abort marker is in that
+//! segment.
 
 use std::io;
 use std::path::Path;

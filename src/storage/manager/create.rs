@@ -89,13 +89,13 @@ impl LogManager {
     /// Returns the logs of partitions, and creates those that do not exist. `specs` must not contain duplicates; the
     /// results are in the same order.
     ///
-    /// A new log is created in the first of these directories that is online: its preferred directory
-    /// ([`LogManager::set_preferred_dir`]), its assigned directory, the directory with the fewest logs. In the last
-    /// case, cordoned directories are avoided if possible. If a directory fails during the call, the same rules choose
+    /// A new log goes into its preferred directory ([`LogManager::set_preferred_dir`]), or else its assigned directory,
+    /// or else the directory with the fewest logs. Offline directories are skipped. When the choice is by number of
+    /// logs, cordoned directories are avoided if possible. If a directory fails during the call, the same rules choose
     /// another directory.
     ///
-    /// While any directory is offline, a log that has an assigned directory is created only if that directory is online
-    /// on this broker. Otherwise the log may already exist on the failed disk.
+    /// A stricter rule applies while any directory is offline: a log with an assigned directory is created only if that
+    /// directory is online on this broker. If it is not, the log may already exist on the failed disk.
     pub fn get_or_create_all(&self, specs: Vec<LogSpec>) -> Vec<Result<Arc<Log>, CreateError>> {
         let _lock = self.creation_or_deletion.lock();
         let names: Vec<TopicPartition> = specs.iter().map(|spec| spec.at.clone()).collect();
@@ -139,8 +139,8 @@ impl LogManager {
                 Some(found) if found != spec.topic_id && dir.is_online() => {
                     return Err(CreateError::OtherTopic { at: at.clone(), found, expected: spec.topic_id });
                 }
-                // Ignore the log of a deleted topic in an offline directory. It becomes a stray log when the directory
-                // is back online.
+                // This log belongs to a deleted topic, and its directory is offline. Ignore the log: it becomes a stray
+                // log when the directory is back online.
                 Some(found) if found != spec.topic_id => {}
                 _ if dir.is_online() => return Ok(Some(log.clone())),
                 _ => return Err(CreateError::Offline(at.clone())),

@@ -21,7 +21,8 @@ use crate::log::{Log, LogConfig, OpenOptions, StorageError};
 /// The maximum number of entries in `preferred_dirs`. Beyond it, existing entries are evicted.
 const MAX_PREFERRED_DIRS: usize = 50_000;
 
-/// Why the current log was not replaced. Nothing has changed, except that a directory may have failed.
+/// The reason why the future log did not replace the current log. The attempt changes nothing, except that it may take
+/// a log directory offline.
 #[derive(Debug, thiserror::Error)]
 pub enum ReplaceError {
     /// The current or the future log was deleted, or its directory is offline.
@@ -33,7 +34,7 @@ pub enum ReplaceError {
 }
 
 impl LogManager {
-    /// Returns the log directory with exactly this path, as DescribeLogDirs reports it.
+    /// Returns the log directory at `path`. The path must be spelled exactly as DescribeLogDirs reports it.
     pub fn dir_at(&self, path: &str) -> Option<&Arc<LogDir>> {
         self.dirs().find(|dir| dir.path().to_str() == Some(path))
     }

@@ -70,8 +70,8 @@ impl LogManager {
         self.write_cleaner_checkpoints();
         self.write_stale_checkpoints();
         if retention {
-            // Skip compacted logs, because a compaction may be reading their segments. The cleaner applies their
-            // retention.
+            // Skip compacted logs, because a compaction may be reading their segments. The cleaner enforces retention
+            // for those logs instead.
             // A future log takes its start offset from the current log, and only deletes segments below that offset.
             self.for_each_log(|log, is_future| match () {
                 () if is_future => log.delete_before_start(now).map(drop),

@@ -126,8 +126,8 @@ impl LogManager {
     }
 }
 
-/// Returns the offset to write for `log` in the checkpoint file `name`. Log start offsets are included only if they
-/// differ from the first segment's base offset.
+/// Returns the offset to write for `log` in the checkpoint file `name`, or `None` if the log gets no entry there. The
+/// log start offset is written only if it is above the first segment's base offset.
 fn point(log: &Log, name: &str) -> Option<Offset> {
     match name {
         checkpoints::RECOVERY_POINT => Some(log.recovery_checkpoint()),

@@ -139,8 +139,8 @@ impl LogManager {
             let is_here = |at: &TopicPartition| {
                 [logs.get(at), future_logs.get(at)].into_iter().flatten().any(|it| Arc::ptr_eq(&it.dir, &directory.dir))
             };
-            // If the checkpoints have entries for missing logs, mark the checkpoints for rewriting. If those entries
-            // stayed, they could apply to a new log of the same name.
+            // Have the checkpoints rewritten if they list logs that are not open in this directory. Otherwise a new log
+            // of the same name could inherit the stale offsets.
             if !checkpoints.all().all(is_here) {
                 self.mark_checkpoints_stale(&directory.dir);
             }
@@ -174,9 +174,9 @@ impl LogManager {
         jobs
     }
 
-    /// Decides which future logs resume copying. A future log without a current log is promoted to be the current log:
-    /// either a move was interrupted while swapping the two logs, or the future log is the only copy left. The future
-    /// log is not promoted if the current log is corrupt or may be in an offline directory.
+    /// Decides which future logs resume copying. If a partition has only a future log, that log becomes the current
+    /// log. This happens when a move was interrupted while swapping the two logs, or when the future log is the only
+    /// copy left. But the future log is not promoted if the current log is corrupt or may be in an offline directory.
     fn resolve_future_logs(
         &self,
         logs: &mut BTreeMap<TopicPartition, Hosted>,

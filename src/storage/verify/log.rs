@@ -80,8 +80,9 @@ fn segment(path: &Path, base: Offset, at: &mut Position, is_last: bool) -> io::R
                 false => drop(wrong_entry.get_or_insert((*offset, *entry_position))),
             }
         }
-        // Before 4.0, Apache Kafka indexed a multi-batch append by its last offset and the position of its first batch.
-        // An entry's offset can therefore belong to a later batch. Check the offset only on reaching that batch.
+        // Before 4.0, Apache Kafka wrote one index entry for an append of several batches. The entry has the position
+        // of the first batch, but the last offset of the last batch. So keep the entry pending, and check its offset
+        // when the scan reaches that offset.
         if let Some(entry) = pending_entry.take_if(|(offset, _)| *offset <= batch.last_offset())
             && entry.0 != batch.last_offset()
         {

@@ -83,7 +83,8 @@ fn read_metric(metric: &[u8], points: &mut Vec<DataPoint>) -> Option<()> {
     })?;
     let kind = if is_monotonic { Kind::Counter } else { Kind::Gauge };
     let name = String::from_utf8_lossy(name);
-    // Prefix names outside `org.apache.kafka.` with `client_`, so that a client cannot spoof broker metrics.
+    // Add the prefix `client_` unless the name starts with `org.apache.kafka.`, so that a client cannot spoof broker
+    // metrics.
     let prefix = if name.starts_with("org.apache.kafka.") { "" } else { "client_" };
     let suffix = if kind == Kind::Counter && !name.ends_with("total") { "_total" } else { "" };
     let name = format!("{prefix}{}{suffix}", prometheus_name(&name));

@@ -72,7 +72,7 @@ pub async fn check(cluster: &mut Cluster, max_disk_usage: u8) -> Result<Health, 
     problems.extend(response.brokers.iter().filter(|it| it.is_fenced).map(|it| brokers::fenced(it.broker_id.0)));
 
     let partitions = match is_quorum_down {
-        // The quorum request has just failed, so avoid another request that needs the controller.
+        // DescribeQuorum has just failed, so skip the reassignments: listing them also needs the controller.
         true => state::read_metadata(cluster, None).await?,
         false => state::read_for_display(cluster, None).await?,
     };

@@ -1,4 +1,4 @@
-//! The records of a Fetch response (`CompletedFetch`).
+//! The records of a Fetch response (Kafka's `CompletedFetch`).
 
 use std::collections::BTreeSet;
 use std::ops::Range;

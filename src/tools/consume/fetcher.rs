@@ -107,12 +107,12 @@ impl Fetcher {
         self.partitions.retain(|partition, _| is_needed(partition));
     }
 
-    /// Stops fetching and returns the cluster, for other requests.
+    /// Stops fetching and returns the cluster, so that the caller can send other requests.
     pub fn into_cluster(self) -> Cluster {
         self.cluster
     }
 
-    /// Returns the cluster, for other requests.
+    /// Returns the cluster, so that the caller can send other requests.
     pub fn cluster(&mut self) -> &mut Cluster {
         &mut self.cluster
     }
@@ -144,7 +144,7 @@ impl Fetcher {
         }
         self.send().await?;
         let Some(event) = self.tasks.join_next().await else {
-            // No request could be sent, so back off: no partition has a leader, or no leader accepts connections.
+            // No request could be sent, because no partition has a leader or no leader accepts connections. Back off.
             host::task::sleep(RETRY_INTERVAL).await;
             return Ok(Progress::Continues);
         };

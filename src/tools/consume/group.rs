@@ -26,7 +26,7 @@ pub use membership::Membership;
 
 /// Time between commits, in milliseconds (`auto.commit.interval.ms`).
 const COMMIT_INTERVAL_MS: u64 = 5_000;
-/// How long to retry looking up where to start in newly assigned partitions.
+/// The time limit for retries when the start positions of newly assigned partitions cannot be looked up.
 const RETRY_TIMEOUT_MS: u64 = 120_000;
 
 /// A consumer in a group.
@@ -37,8 +37,8 @@ pub struct GroupConsumer {
     /// The start position for partitions without a committed offset.
     from: Position,
     is_read_committed: bool,
-    /// The `Assignment::term` of the last assignment. It grows each time the member is fenced. A change means
-    /// that the member lost its partitions, so `positions` must not be committed.
+    /// The number of times the member had been fenced at its last assignment (`Assignment::term`). If a new assignment
+    /// has a higher term, the member has lost its partitions, so `positions` must not be committed.
     term: u32,
     /// The offset of the next record to print, for each partition that this member owns.
     positions: BTreeMap<TopicPartition, i64>,

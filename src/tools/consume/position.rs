@@ -1,4 +1,4 @@
-//! Positions in partitions: where `ottla consume` starts and ends.
+//! The positions at which `ottla consume` starts and stops reading each partition.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! Searches topics for records, the newest first.
+//! Searches a topic for records, starting with the newest records.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -24,7 +24,7 @@ const FIRST_WINDOW: i64 = 10_000;
 pub struct Search {
     /// The topic, or some of its partitions.
     pub partitions: TopicPartitions,
-    /// Only records before this position of each partition.
+    /// The search covers only the records before this position in each partition.
     pub before: Position,
     /// Only records with exactly this key.
     pub key: Option<Vec<u8>>,

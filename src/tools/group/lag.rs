@@ -1,4 +1,4 @@
-//! The lag of groups, in records and in time.
+//! The lag of consumer groups, measured as a number of records and as a duration.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -108,8 +108,8 @@ fn table(offsets: &[NewOffset]) -> String {
     table.to_string()
 }
 
-/// Reads a file of `TOPIC,PARTITION,OFFSET` or `GROUP,TOPIC,PARTITION,OFFSET` lines, skipping those of other groups.
-/// `kafka-consumer-groups` exports both formats, with or without quotes.
+/// Reads a file of `TOPIC,PARTITION,OFFSET` or `GROUP,TOPIC,PARTITION,OFFSET` lines. Lines for other groups are
+/// skipped. `kafka-consumer-groups` exports both formats, with or without quotes.
 fn read_file(file: &Path, group: &str) -> Result<BTreeMap<TopicPartition, i64>, ToolError> {
     let context = |reason: String| ToolError::Usage(format!("{}: {reason}", file.display()));
     let text = host::fs::read_to_string(file).map_err(|error| context(error.to_string()))?;

@@ -34,7 +34,7 @@ pub struct ExecuteArgs {
 
 /// The polling interval for reassignments in progress.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// How long failed polls are retried before the command gives up. Giving up does not stop the moves.
+/// How long the command retries failed polls before it gives up. Giving up does not stop the moves.
 const RETRY_TIMEOUT_MS: u64 = 120_000;
 /// The time allowed for a metadata change to reach every broker.
 const METADATA_DELAY: Duration = Duration::from_secs(5);

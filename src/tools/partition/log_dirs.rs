@@ -1,4 +1,4 @@
-//! Moves of replicas between the log directories of their broker (KIP-113).
+//! Moves replicas between log directories on the same broker (KIP-113).
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -27,8 +27,8 @@ pub struct DirMove {
 const START_TIMEOUT: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Starts the moves, and returns the errors of those that failed to start. A replica that does not exist yet is created
-/// directly in the target directory.
+/// Starts the moves, and returns an error for each move that failed to start. A replica that does not exist yet is
+/// created directly in the target directory.
 pub async fn start(cluster: &mut Cluster, moves: &[DirMove]) -> BTreeMap<DirMove, ToolError> {
     let mut errors = BTreeMap::new();
     let deadline = monotonic().plus(START_TIMEOUT);

@@ -39,6 +39,9 @@ pub type Plan = Vec<Move>;
 /// preferably in a rack that the partition does not use yet. All other replicas stay where they are, even on brokers
 /// that are down. A broker's load is the number of partitions in `counted` that have a replica on it.
 ///
+/// `drained` holds the brokers that must give up their replicas. If `replication_factor` is given, replicas are added
+/// or removed to match it.
+///
 /// # Errors
 /// There are fewer brokers than replicas.
 pub fn relocate(
@@ -193,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_replica_is_in_another_rack() {
+    fn a_new_replica_goes_to_a_rack_that_the_partition_does_not_use_yet() {
         let partitions = topic(&[&[1, 3]]);
         let available = brokers(&[(1, "a"), (2, "a"), (4, "b")]);
         let plan = relocate(&partitions, &partitions, &available, &BTreeSet::from([3]), None).unwrap();
@@ -210,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn a_replica_stays_while_its_broker_restarts() {
+    fn a_replica_is_not_moved_just_because_its_broker_is_down() {
         let partitions = topic(&[&[1, 3]]);
         let plan = relocate(&partitions, &partitions, &brokers(&[(1, ""), (2, "")]), &BTreeSet::new(), Some(3));
         assert_eq!(to(&plan.unwrap()), [[1, 3, 2]]);

@@ -44,8 +44,8 @@ impl<'a> Progress<'a> {
     }
 }
 
-/// Returns for each partition the percentage of its data copied to new replicas; `None` if there is nothing to copy, or
-/// the brokers do not respond.
+/// Returns the percentage of each partition's data that has been copied to its new replicas. An entry is `None` if
+/// there is nothing to copy, or if the brokers do not respond.
 pub async fn percent_copied(cluster: &mut Cluster, partitions: &[&PartitionState]) -> Vec<Option<i64>> {
     let moves: Vec<Move> = partitions.iter().map(|partition| Move::new(partition, partition.target())).collect();
     let sizes = sizes(cluster, &moves).await;

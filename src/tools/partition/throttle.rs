@@ -1,4 +1,5 @@
-//! The replication throttle for reassignments (KIP-73): a rate for each broker, and each topic's throttled replicas.
+//! The replication throttle for reassignments (KIP-73). It consists of a rate for each broker, and lists of throttled
+//! replicas for each topic.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,7 +16,8 @@ use crate::protocol::joined;
 const RATES: [&str; 2] = ["leader.replication.throttled.rate", "follower.replication.throttled.rate"];
 const REPLICAS: [&str; 2] = ["leader.replication.throttled.replicas", "follower.replication.throttled.replicas"];
 
-/// Throttles the replicas of a plan, and of moves already in progress, to `rate` bytes per second on each broker.
+/// Throttles the moves in `plan` to `rate` bytes per second on each broker. Also throttles the moves that are already
+/// in progress.
 ///
 /// # Errors
 /// The client is not authorized to alter configurations, or a broker does not respond.

@@ -32,7 +32,7 @@ mod tests {
 
     /// The expected values come from Kafka's `UtilsTest`.
     #[test]
-    fn hashes_are_those_of_the_java_client() {
+    fn hashes_match_the_java_client() {
         let expected: [(&[u8], i32); 6] = [
             (b"21", -973_932_308),
             (b"foobar", -790_332_482),

@@ -45,7 +45,7 @@ pub struct Sender {
     /// The partitions with a batch in flight, perhaps to a former leader.
     in_flight: BTreeSet<i32>,
     tasks: JoinSet<Event>,
-    /// The time of the first failure since a batch was last acknowledged.
+    /// When the current series of failures began. An acknowledged batch resets it to `None`.
     failing_since: Option<Instant>,
     is_retry_scheduled: bool,
     written: BTreeMap<i32, ProducedPartition>,

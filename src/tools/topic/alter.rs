@@ -54,7 +54,8 @@ pub struct DeleteArgs {
     dry_run: bool,
 }
 
-/// Changes configurations, then adds partitions. A topic whose configuration change fails gets no new partitions.
+/// Changes configurations, then adds partitions. If the configuration change fails for a topic, that topic gets no new
+/// partitions.
 pub async fn alter(cluster: &mut Cluster, args: &AlterArgs) -> Result<Report, ToolError> {
     let mut outcomes: BTreeMap<String, Result<(), ToolError>> =
         args.topics.iter().map(|topic| (topic.clone(), Ok(()))).collect();

@@ -39,7 +39,7 @@ pub struct TopicProducer {
 /// # Errors
 /// The caller is not authorized to read the topic.
 pub async fn producers(cluster: &mut Cluster, topic: &DescribedTopic) -> Result<Vec<TopicProducer>, ToolError> {
-    // Ask for one partition per leader: the response covers all partitions of the topic on that broker.
+    // Ask each leader about just one partition: its response covers all partitions of the topic on that broker.
     let leaders = topic.partitions.iter().filter_map(|it| Some((it.leader?, it.partition)));
     let partitions = leaders.collect::<BTreeMap<i32, i32>>().into_values();
     let partitions = partitions.map(|partition| TopicPartition::new(topic.name.as_str(), partition));

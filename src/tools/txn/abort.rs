@@ -65,7 +65,7 @@ pub async fn abort(cluster: &mut Cluster, args: &AbortArgs) -> Result<Report, To
             producer_epoch: ProducerEpoch(producer.producer_epoch as i16),
             transaction_result: false,
             topics: topics.into_iter().map(topic).collect(),
-            // If the partition has no marker for this producer yet, it reports no coordinator epoch. Fall back to 0,
+            // The coordinator epoch is unknown if the partition has no marker for this producer yet. Fall back to 0,
             // the lowest epoch, which cannot fence any coordinator.
             coordinator_epoch: producer.coordinator_epoch.unwrap_or(0),
             ..Default::default()

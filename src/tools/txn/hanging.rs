@@ -11,7 +11,8 @@ use crate::leaders::{self, TopicPartitions};
 use crate::report::Report;
 use crate::time::parse_duration;
 
-/// The idle time before a transaction can count as hanging. Matches the default `transaction.max.timeout.ms`.
+/// How long a transaction must be idle before it can count as hanging. Matches the default
+/// `transaction.max.timeout.ms`.
 pub const MIN_AGE_MS: i64 = 15 * 60 * 1000;
 
 /// The options of `ottla txn hanging`.

@@ -168,7 +168,7 @@ pub async fn describe_id(cluster: &mut Cluster, id: &str) -> Result<DescribedTra
 /// Returns the partitions of a transaction that still need a marker; none if the transactional id does not exist.
 ///
 /// # Errors
-/// The coordinator cannot be reached, or the client may not see the transaction.
+/// The coordinator cannot be reached, or the client is not authorized to describe the transactional id.
 pub async fn open_partitions(cluster: &mut Cluster, id: &str) -> Result<BTreeSet<String>, ToolError> {
     match describe_id(cluster, id).await {
         Ok(transaction) => Ok(transaction.partitions),

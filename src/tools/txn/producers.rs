@@ -144,9 +144,9 @@ async fn read(
     Ok(producers)
 }
 
-/// Looks up the transactional ids of `producers`. The result is keyed by producer id and partition, with one entry for
-/// each partition that a coordinator lists in an open transaction. Coordinators silently omit ids that the client is
-/// not authorized to describe.
+/// Asks the transaction coordinators for the transactional ids of `producers`. Returns a map from (producer id,
+/// `TOPIC-PARTITION`) to transactional id, with one entry for each partition of each open transaction. Coordinators
+/// silently omit transactional ids that the client is not authorized to describe.
 ///
 /// # Errors
 /// A coordinator cannot be reached, or has not loaded its transactions yet.

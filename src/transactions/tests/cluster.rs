@@ -81,7 +81,7 @@ struct Known {
 struct Partition {
     producers: Producers,
     end: i64,
-    /// Records with their producer id, and the outcome once the marker is written.
+    /// The producer id, transaction and outcome (true if committed) of each record. The marker sets the outcome.
     records: Vec<(ProducerId, Txn, Option<bool>)>,
 }
 
@@ -263,7 +263,8 @@ impl World {
         self.transactions.push(Known { partitions, ..Known::default() });
     }
 
-    /// Drops a message. A lost WriteTxnMarkers request times out, which its coordinator sees as empty results.
+    /// Drops a message. A lost WriteTxnMarkers request times out: if its sender is still the coordinator, the sender
+    /// gets a `MarkersWritten` event with no results.
     fn lose(&mut self, message: Message) {
         if let Message::Markers(MarkerRequest { id, producer, .. }, epoch) = message
             && epoch == self.coordinator_epoch

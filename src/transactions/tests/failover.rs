@@ -7,8 +7,8 @@ use model::{ErrorCode, ProducerIdAndEpoch};
 use super::kit::*;
 use crate::*;
 
-/// Sends `request` to the `old` coordinator. Returns a successor that has loaded the request's record, which is
-/// not fully replicated yet.
+/// Sends `request` to the `old` coordinator. Returns a new coordinator that has loaded the record written for that
+/// request. The record is not fully replicated yet.
 fn take_over(mut old: Coordinator, request: Request) -> Shard<Transactions> {
     let high_watermark = old.shard.next_offset();
     let append = old.shard.on_event(old.now, Event::Request { to: Token(1), request }).append.unwrap();

@@ -89,7 +89,7 @@ impl Coordinator {
         }
     }
 
-    /// Advances the time, with a tick at each deadline.
+    /// Advances the clock by `ms`. Sends a `Tick` event at each of the coordinator's deadlines along the way.
     pub(super) fn pass(&mut self, ms: i64) {
         let end = self.now.plus_ms(ms);
         while let Some(at) = self.shard.machine().next_deadline().filter(|at| *at <= end) {

@@ -28,7 +28,8 @@ fn in_state(state: TransactionState, version: TransactionVersion) -> (Coordinato
     (coordinator, next)
 }
 
-/// Returns a table of the responses to EndTxn in each state. `deltas` are added to the current producer epoch.
+/// Returns a table of the responses to EndTxn in each state. Each request is sent with the current producer epoch plus
+/// one of `deltas`.
 fn end_txn(version: TransactionVersion, deltas: &[i16]) -> String {
     let mut table = String::new();
     for state in [Empty, Ongoing, PrepareCommit, PrepareAbort, CompleteCommit, CompleteAbort] {
@@ -78,7 +79,7 @@ fn end_txn_is_idempotent_under_transaction_version_2() {
 }
 
 #[test]
-fn end_txn_keeps_the_epoch_before_transaction_version_2() {
+fn end_txn_does_not_bump_the_epoch_if_the_transaction_version_is_below_2() {
     expect![[r#"
         Empty          abort  +0: INVALID_TXN_STATE
         Empty          commit +0: INVALID_TXN_STATE
@@ -138,7 +139,7 @@ fn a_transaction_that_takes_too_long_is_aborted() {
 }
 
 #[test]
-fn markers_are_written_until_every_partition_has_one() {
+fn failed_marker_writes_are_retried_until_every_partition_has_its_marker() {
     let (mut coordinator, producer) = in_state(Ongoing, V2);
     coordinator.add(producer, 1);
     coordinator.end(producer, true, V2).unwrap();
@@ -201,7 +202,7 @@ fn epoch_exhaustion_leads_to_a_new_producer_id() {
 }
 
 #[test]
-fn a_rejected_append_fails_a_waiting_end_txn_with_coordinator_not_available() {
+fn a_waiting_end_txn_gets_coordinator_not_available_when_an_append_is_rejected() {
     let (coordinator, producer) = in_state(Ongoing, V2);
     let mut machine = Transactions::new(Settings::default());
     machine.waiting.push((Token(0), Request::EndTxn(EndTxn { id: ID.into(), producer, commit: true, version: V2 })));

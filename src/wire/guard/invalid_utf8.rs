@@ -123,7 +123,8 @@ mod tests {
         // Metadata v9, which uses compact strings: one topic, three flags, no tags.
         let (bad, good) = (b"\x02\x03\xc3\x28\0\0\0\0\0".as_slice(), b"\x02\x05\xef\xbf\xbd(\0\0\0\0\0".as_slice());
         assert_eq!(replace_invalid_utf8(&request_shapes::Metadata, 9, bad).unwrap(), good);
-        // Fetch v12 with two empty lists and an empty rack. The cluster id is a tagged field, whose size must grow too.
+        // Fetch v12 with two empty lists and an empty rack. The invalid byte is in the cluster id, a tagged field. So
+        // both the string's length and the field's size must grow.
         let fetch = |tags: &[u8]| [&[0; 25], b"\x01\x01\x01".as_slice(), tags].concat();
         let repaired = replace_invalid_utf8(&request_shapes::Fetch, 12, &fetch(b"\x01\0\x03\x03\xffc"));
         assert_eq!(repaired.unwrap(), fetch(b"\x01\0\x05\x05\xef\xbf\xbdc"));

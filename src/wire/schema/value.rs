@@ -23,7 +23,7 @@ pub struct Encoding {
     pub flexible: bool,
     /// True if the value may be null.
     pub nullable: bool,
-    /// True if the value is a tagged field, where a null structure is encoded as 0 instead of -1.
+    /// True if the value is a tagged field. In a tagged field, a null structure is encoded as 0 instead of -1.
     pub tagged: bool,
 }
 
@@ -75,7 +75,7 @@ pub trait Nullable: Value {
     /// Appends the encoded value, or null.
     fn encode_nullable(value: Option<&Self>, out: &mut BytesMut, encoding: Encoding) -> Result<(), EncodeError>;
 
-    /// Decodes the value; `None` is null.
+    /// Decodes the value. Returns `None` if it is null.
     fn decode_nullable(input: &mut Bytes, encoding: Encoding) -> Result<Option<Self>, DecodeError>;
 }
 

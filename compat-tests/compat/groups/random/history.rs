@@ -49,7 +49,7 @@ impl GroupHistory {
         self.lock().acknowledged.clone()
     }
 
-    /// Returns the number of generations in which a partition had an owner.
+    /// Returns the number of generations in which at least one partition had an owner.
     pub fn generations(&self) -> usize {
         self.lock().owners.keys().map(|(generation, _)| generation).collect::<BTreeSet<_>>().len()
     }

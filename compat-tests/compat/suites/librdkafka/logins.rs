@@ -1,5 +1,5 @@
 //! Runs librdkafka's SASL tests on three nodes: 0126 (OIDC), 0135 (new credentials) and 0142 (re-authentication).
-//! Subtests that need share groups are left out; the others are selected by name.
+//! The subtests are selected by name, to leave out those that need share groups.
 
 use std::process::Command;
 
@@ -29,7 +29,7 @@ const OIDC: &Parts = &[("0126", "do_test_produce_consumer_with_OIDC", 19), ("012
 const OPENSSL: &[&str] =
     &["genrsa -out key.pem 2048", "pkcs8 -topk8 -in key.pem -out encrypted-key.pem -passout pass:secret"];
 
-/// Returns the checks only with `--all`, because they spend minutes waiting for sessions and tokens to expire.
+/// Returns no checks unless `--all` is given: these checks spend minutes waiting for sessions and tokens to expire.
 pub fn entries(options: &Options) -> Vec<Entry> {
     let entries = [
         Entry::isolated("suite librdkafka logins with SCRAM", scram),
@@ -80,8 +80,8 @@ fn with_tokens(layout: Layout) -> Layout {
         .with_listener("USERS", "SASL_PLAINTEXT", 0)
         .with("sasl.enabled.mechanisms", "OAUTHBEARER")
         .with("listener.name.users.oauthbearer.sasl.jaas.config", &module)
-        // Use a high value, because the tests' tokens expire after half of `connections.max.reauth.ms`. A low value
-        // would make clients re-authenticate more than once per second, which brokers reject.
+        // The tests use tokens that expire after half of `connections.max.reauth.ms`, so keep this value high.
+        // Otherwise clients would re-authenticate more than once per second, which brokers reject.
         .with("connections.max.reauth.ms", "20000")
 }
 

@@ -1,4 +1,4 @@
-//! Sends requests to leaders and coordinators, rediscovering them and retrying until they respond.
+//! Sends requests to leaders and coordinators. After a failure, looks up the receiver again and retries.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -35,7 +35,7 @@ pub enum Receiver {
 pub struct Reply<T> {
     pub response: T,
     pub code: i16,
-    /// True if an earlier attempt failed. The broker may have processed it nevertheless.
+    /// True if an earlier attempt failed. The broker may still have processed that attempt.
     pub is_retry: bool,
 }
 

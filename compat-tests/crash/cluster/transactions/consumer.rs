@@ -25,7 +25,8 @@ const RETRIABLE: [i16; 8] = [3, 5, 6, 9, 56, 74, 75, 78];
 const CONTROL: i16 = 0x20;
 const TRANSACTIONAL: i16 = 0x10;
 
-/// Reads records into `view` until the test is over and none are left. On an error, reports it to `run` and stops.
+/// Reads records into `view` until the test is over and all records have been read. If an error occurs, reports it to
+/// `run` as a fault and stops.
 pub fn run(run: &TestRun, mut view: View) -> View {
     let mut metadata_client = MetadataClient::new(run, usize::try_from(view.partition).unwrap_or_default());
     let mut position = 0;

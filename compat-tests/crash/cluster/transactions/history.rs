@@ -19,13 +19,13 @@ pub enum Outcome {
 /// A transaction of one producer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Transaction {
-    /// Index of the producer, shared by all instances with the same transactional id.
+    /// Index of the producer. Producer instances with the same transactional id have the same index.
     pub producer: usize,
     /// Index of this transaction among the producer's transactions.
     pub number: u64,
     /// Number of records that were sent to each partition.
     pub records: BTreeMap<i32, u64>,
-    /// Start and end of the input range that the transaction consumed. The end is the offset that it commits.
+    /// Start and end offsets of the input that the transaction consumed. The transaction commits the end offset.
     pub consumed: Option<(i64, i64)>,
     pub outcome: Outcome,
 }

@@ -23,8 +23,8 @@ use crate::raw::record::{BatchOptions, Codec, NewRecord};
 use crate::raw::transaction::{Versions, added, produced};
 use crate::raw::{Connection, admin};
 
-/// Node ids. `COORDINATOR` coordinates all transactions until it is killed and `SUCCESSOR` takes over. `LEADER` leads
-/// the partition whose marker is late.
+/// Node ids. `COORDINATOR` coordinates all transactions. `SUCCESSOR` takes over when `COORDINATOR` is killed. `LEADER`
+/// leads the partition whose marker is late.
 const COORDINATOR: i32 = 1;
 const SUCCESSOR: i32 = 2;
 const LEADER: i32 = 3;

@@ -89,7 +89,7 @@ impl<'a> Producer<'a> {
         if self.consumes { Ok(Some((self.number, self.client.committed_offset()?))) } else { Ok(None) }
     }
 
-    /// Runs a transaction. Returns false if another instance has to start.
+    /// Runs a transaction. Returns false if this instance has crashed or is fenced, so that a new one must start.
     fn transaction(&mut self, instance: &mut Transactional, consumed: &mut Option<i64>) -> Result<bool> {
         if !self.write(instance, *consumed)? {
             return Ok(false);
@@ -138,7 +138,8 @@ impl<'a> Producer<'a> {
         }
     }
 
-    /// Writes the records of a new transaction, and its consumed offset. Returns false if the producer is fenced.
+    /// Writes the records of a new transaction. If `consumed` (the group's current offset) is set, also advances that
+    /// offset within the transaction. Returns false if the producer is fenced.
     fn write(&mut self, instance: &mut Transactional, consumed: Option<i64>) -> Result<bool> {
         let number = self.transactions.len() as u64;
         let mut records = BTreeMap::new();

@@ -17,7 +17,7 @@ pub struct RequestTraffic {
 }
 
 impl RequestTraffic {
-    /// Adds an append of `bytes` bytes.
+    /// Counts the records and bytes that were appended to one partition.
     pub fn add(&mut self, partition: &Partition, appended: &LogAppendInfo, bytes: usize) {
         self.produced.add(Produced { records: appended.record_count(), bytes: bytes as u64 });
         self.metrics.get_or_insert_with(|| partition.metrics.clone());

@@ -17,8 +17,8 @@ use crate::txn_verification::TransactionalAppend;
 /// Initial backoff between attempts to add a partition to a transaction. It doubles with each attempt.
 const FIRST_BACKOFF: Duration = Duration::from_millis(1);
 
-/// Verification results, keyed by the positions of the topic and the partition in the request. Only partitions with
-/// transactional records have an entry.
+/// The verification result of each partition. The key is the partition's place in the request: its topic's position in
+/// the topic list, and its own position within that topic. Only partitions with transactional records have an entry.
 #[derive(Default)]
 pub(super) struct VerifiedPartitions(BTreeMap<(usize, usize), Result<TransactionCheck, ProduceError>>);
 
@@ -93,8 +93,9 @@ impl Node {
     }
 }
 
-/// Translates a transaction coordinator error for a producer. Older clients treat some retriable coordinator errors as
-/// fatal, so those errors become NOT_ENOUGH_REPLICAS, which clients retry without refreshing their metadata.
+/// Converts an error from the transaction coordinator into the error for the Produce response. Older clients treat some
+/// retriable coordinator errors as fatal, so those errors become NOT_ENOUGH_REPLICAS, which clients retry without
+/// refreshing their metadata.
 fn produce_error(context: &Context, error: ErrorCode) -> ProduceError {
     let is_retriable = match error {
         ErrorCode::NetworkException

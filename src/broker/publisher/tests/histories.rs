@@ -159,8 +159,8 @@ fn replica_states(
             fetched_from: node.fetchers.followed(key),
             settings: (log.config().retention_ms, partition.rules.load().max_message_bytes),
             is_coordinator: node.groups.serves(&partition),
-            // Ignore replicas that were ever removed. A removal cancels the move to another log directory, but a broker
-            // that skips images may never see the removal.
+            // Ignore the move if the replica was removed from this broker at some point. A removal cancels the move to
+            // another log directory, but a broker that skips images may never see the removal.
             is_moving: partition.future().is_some() && !removed.contains(&key),
         };
         (partition.id.clone(), state)
@@ -168,8 +168,8 @@ fn replica_states(
     states.collect()
 }
 
-/// Starts to move a replica to the other log directory on each node. The moves never complete, since the metadata never
-/// shows the new directory.
+/// Starts to move a replica to the other log directory on each node. The moves never complete: they wait for the
+/// metadata to assign the replica to the new directory, and this test's metadata never does.
 fn begin_move(nodes: [&Arc<Node>; 2], at: &TopicPartition) {
     for node in nodes {
         let Some(here) = node.logs.dir_of(at) else { return };
@@ -205,8 +205,8 @@ async fn skipping_images_leads_to_the_same_state_as_applying_all() {
             ..RegisterBrokerRecord::default()
         });
     }
-    // Start at a metadata offset that the nodes' own controllers never reach, so that the nodes ignore those
-    // controllers' images as outdated.
+    // Each node also receives images from its own controller. Start at a much higher metadata offset than those images
+    // have, so that the node ignores them as outdated.
     let mut offset = 1_000_000;
     for round in 0..ROUNDS {
         if round % 4 == 0

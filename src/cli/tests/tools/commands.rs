@@ -113,7 +113,7 @@ fn a_container_finds_its_key_store_and_password_by_file_name() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_signal_stops_a_broker_that_waits_for_its_controller() {
+async fn sigterm_stops_a_broker_that_is_still_waiting_for_its_controller() {
     let dir = tempfile::tempdir().unwrap();
     let controller = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let voters = format!("1@{}", controller.local_addr().unwrap());

@@ -155,7 +155,7 @@ async fn a_restarted_group_resumes_from_its_committed_offsets() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn records_of_a_killed_member_are_printed_by_another() {
+async fn another_member_takes_over_the_partitions_of_a_killed_member() {
     let (test, running) = start("1000").await;
     let mut killed = test.join("killed", "");
     let mut other = test.join("other", "");

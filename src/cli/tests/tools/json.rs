@@ -16,8 +16,8 @@ use tools::queries::{Cluster, Options};
 
 use super::start;
 
-/// The JAAS login of the node, which is a super user. The commands use the same login, because delegation tokens
-/// require authentication.
+/// The JAAS login that the node uses, as the super user `node`. The commands log in as that user too, because
+/// delegation token requests require an authenticated client.
 const LOGIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule required username=\"node\" password=\"n\"";
 
 /// Commands that print a result. Some of the results include errors for individual items, such as a missing topic.
@@ -79,8 +79,8 @@ txn terminate copier
 check-config {dir}/server.properties
 ";
 
-/// Commands that fail, each with its expected error code. `Tools::ottla` runs the bare `topic describe` with an
-/// unreachable address, and `topic list` with a wrong password.
+/// Commands that fail, each with its expected error code. `Tools::ottla` makes two of them fail: it gives
+/// `topic describe` (without a topic) an unreachable address, and `topic list` a wrong password.
 const FAILING: &[(&str, &str)] = &[
     ("topic describe absent", "UNKNOWN_TOPIC_OR_PARTITION"),
     ("topic describe", "CONNECTION_FAILED"),

@@ -24,8 +24,9 @@ pub(super) struct Model {
 }
 
 impl Model {
-    /// Applies one metadata record. For an ISR change, `up_to_date` lists the members of the proposed ISR, which have
-    /// caught up with the leader. For a broker registration, it lists the broker if its shutdown was clean.
+    /// Applies one metadata record. For an ISR change, `up_to_date` lists the members of the proposed ISR; they have
+    /// caught up with the leader. For a broker registration, `up_to_date` contains the broker if its last shutdown was
+    /// clean, and is empty otherwise.
     pub(super) fn apply(
         &mut self,
         before: &Image,

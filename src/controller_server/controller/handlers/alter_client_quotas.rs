@@ -67,7 +67,7 @@ impl Handle<AlterClientQuotasRequest> for ControllerNode {
     }
 }
 
-/// Returns the names of IP entities that are neither an address nor a host that can be resolved.
+/// Returns the invalid names of `ip` entities. A valid name is an IP address or a resolvable host name.
 async fn unknown_hosts(entities: &[QuotaEntity]) -> BTreeSet<String> {
     let names = entities.iter().filter_map(|entity| entity.get("ip")?.as_deref());
     let hosts: BTreeSet<&str> = names.filter(|name| name.parse::<IpAddr>().is_err()).collect();

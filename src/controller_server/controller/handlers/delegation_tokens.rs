@@ -108,7 +108,8 @@ impl Handle<ExpireDelegationTokenRequest> for ControllerNode {
 }
 
 impl ControllerNode {
-    /// Submits a change to the token with this HMAC. Returns the error code and the expiry timestamp for the response.
+    /// Asks the controller to renew or expire the token that has this HMAC. Returns the error code and the expiry
+    /// timestamp for the response.
     async fn change_token(
         &self,
         context: &Context,

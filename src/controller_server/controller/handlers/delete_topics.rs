@@ -1,4 +1,5 @@
-//! DeleteTopics v1 to v6, by name or by id, unless `delete.topic.enable` is false (KIP-4, KIP-516).
+//! DeleteTopics v1 to v6: deletes topics by name or by id (KIP-4, KIP-516). If `delete.topic.enable` is false, every
+//! deletion is rejected.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -75,8 +76,8 @@ impl ControllerNode {
     /// includes the topic's name only if the client may describe the topic, or sent the name itself.
     ///
     /// A client with the Delete permission on the cluster may delete any topic. For other clients, topics that are
-    /// missing from the committed metadata are rejected here. The controller's state machine also sees uncommitted
-    /// topics, so if such an entry were passed on, a new topic could be deleted without an ACL check.
+    /// missing from the committed metadata are rejected here. They must not reach the controller's state machine: it
+    /// also sees topics whose creation is not committed yet, and would delete them without an ACL check.
     fn deletable_topics(&self, context: &Context, topics: Vec<TopicRef>) -> (Vec<TopicRef>, Vec<DeleteTopicResult>) {
         let rights = self.authorization(context);
         if rights.cluster_or_resource(AclOperation::Delete) {

@@ -57,7 +57,8 @@ impl Handle<ElectLeadersRequest> for ControllerNode {
     }
 }
 
-/// Returns a response with the same error for every requested partition. From v1 on, it is also the top-level error.
+/// Returns a response with the same error for every requested partition. From v1 on, the response also has this error
+/// at the top level.
 fn reject(context: &Context, request: ElectLeadersRequest, error: &ApiError) -> ElectLeadersResponse {
     let (code, message) = (error.code.code(), text_or_null(error.message.clone()));
     let results = request.topic_partitions.unwrap_or_default().into_iter().map(|topic| {

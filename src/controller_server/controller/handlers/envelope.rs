@@ -15,7 +15,8 @@ use wire::{Chunk, Context, EncodedResponse, Handle, HandlerResponse, Header, Hea
 use crate::controller::ControllerNode;
 use crate::controller::apis::{APIS, dispatch, is_forwardable};
 
-/// The tag of an Envelope response field that holds the offset of the controller's last applied metadata record.
+/// The tag of an extra field in Envelope responses. The field holds the offset of the last metadata record that the
+/// controller has applied.
 ///
 /// The forwarding broker waits until its own metadata includes that record before it responds, so the client's next
 /// read from that broker sees the change. Only Ottla's controllers send the field, and only Ottla's brokers read it.
@@ -49,7 +50,7 @@ impl Handle<EnvelopeRequest> for ControllerNode {
 }
 
 impl ControllerNode {
-    /// Dispatches the inner request. It cannot be another Envelope, so the recursion ends here.
+    /// Dispatches the inner request. That request cannot be another Envelope, so this call never recurses further.
     fn dispatch(&self, context: Context, body: Bytes) -> BoxFuture<'_, ServeResult<FileSlice>> {
         Box::pin(dispatch(self, context, body))
     }
@@ -77,7 +78,7 @@ impl ControllerNode {
 }
 
 /// Returns the context and the body of the inner request. The context's session has the principal and address of the
-/// client, and the listener of the forwarding broker (`EnvelopeUtils`).
+/// client, and the listener that the forwarding broker connected to (`EnvelopeUtils`).
 fn open(context: &Context, envelope: EnvelopeRequest) -> Result<(Context, Bytes), ErrorCode> {
     let principal = envelope.request_principal.and_then(wire::decode_principal);
     let (principal, is_token_authenticated) = principal.ok_or(ErrorCode::PrincipalDeserializationFailure)?;

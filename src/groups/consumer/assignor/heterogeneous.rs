@@ -3,8 +3,8 @@
 //! 1. Members keep the partitions of topics that they still subscribe to.
 //! 2. Unassigned partitions go to the least loaded subscribers. Topics with the most partitions per subscriber come
 //!    first.
-//! 3. Partitions move from the most to the least loaded subscribers, topic by topic, until the balance no longer
-//!    improves.
+//! 3. Partitions move from the most loaded subscribers to the least loaded ones, topic by topic, until the balance no
+//!    longer improves.
 
 mod balancer;
 
@@ -99,7 +99,8 @@ impl Builder {
         }
     }
 
-    /// Moves partitions of one topic from its most to its least loaded subscribers. Returns the number of moves.
+    /// Moves partitions of one topic from the most loaded subscribers to the least loaded ones. Returns the number of
+    /// moves.
     fn balance_topic(&mut self, id: TopicId) -> usize {
         let Some(topic) = self.topics.get_mut(&id) else { return 0 };
         let mut balancer = Balancer::new(&topic.subscribers, &self.loads);

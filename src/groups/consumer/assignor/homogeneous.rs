@@ -28,8 +28,8 @@ pub(super) fn assign(spec: &GroupSpec) -> GroupAssignment {
         let mut room = quota + i64::from(extra);
         assignments.insert(id.clone(), keep_assigned(member, &mut room, &mut free));
         // If the partitions do not divide evenly, some members get an extra one. If this member does not already own an
-        // extra partition, leave the extra to a later member. That is possible only while more members than extras are
-        // left.
+        // extra partition, leave the extra to a later member, provided that enough members follow to take all the
+        // remaining extras.
         if room > 0 && extra && members_left > extras_left {
             room -= 1;
             extra = false;

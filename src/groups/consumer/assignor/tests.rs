@@ -35,8 +35,8 @@ fn text(assignments: &GroupAssignment) -> String {
     lines
 }
 
-/// Creates a spec from topics as `(id, partition count)` and members as `(id, topics, current assignment)`. An id
-/// with a slash is `member/instance`.
+/// Creates a spec from topics as `(id, partition count)` and members as `(id, topics, current assignment)`. A static
+/// member's id is written as `member id/instance id`.
 fn spec(topics: &[(u8, i32)], members: &[(&str, &[u8], &str)]) -> GroupSpec {
     let counts = topics.iter().map(|(id, count)| (topic(*id), *count)).collect();
     let homogeneous = members.windows(2).all(|pair| pair[0].1 == pair[1].1);
@@ -118,7 +118,7 @@ fn the_range_assignor_keeps_topics_co_partitioned() {
 }
 
 #[test]
-fn range_keeps_the_partitions_of_a_static_member() {
+fn the_range_assignor_lets_a_static_member_keep_its_partitions() {
     let range = |members: &[_], expected| check(Assignor::Range, &[(1, 5)], members, expected);
     range(&[("A/i1", &[1], ""), ("B/i2", &[1], ""), ("C", &[1], "")], "A: 1:0,1\nB: 1:2,3\nC: 1:4");
     range(&[("Z/i1", &[1], ""), ("B/i2", &[1], ""), ("A", &[1], "")], "A: 1:4\nB: 1:2,3\nZ: 1:0,1");

@@ -75,11 +75,13 @@ impl Groups {
                 None => Member::new(request.member.as_str().into()),
             },
         };
-        // Downgrade the group if its last consumer-protocol member has rejoined with the classic protocol.
+        // A static member may switch from the consumer protocol to the classic protocol when it rejoins. If all other
+        // members are classic already, downgrade the group to a classic group.
         let downgrade = existing_static.as_ref().is_some_and(|old| {
             old.classic.is_none() && before.classic_members() + 1 == before.len() && self.allows_classic(before.len())
         });
-        // Reject metadata that is too large to store. Do so before decoding, which multiplies its size in memory.
+        // Reject metadata that is too large to store. Check this before decoding it, because decoded metadata takes
+        // several times as much memory.
         if request.metadata_bytes() > self.settings.max_batch_bytes {
             return Err(ApiError::code(ErrorCode::UnknownServerError));
         }
@@ -116,7 +118,7 @@ impl Groups {
             self.downgrade(now, draft, classic_group, !skip_rebalance, out);
             return Ok(joined);
         }
-        // Finish without refreshing the group's regex subscriptions: a later ConsumerGroupHeartbeat refreshes them.
+        // Do not resolve the group's regular expressions to topics here. A later ConsumerGroupHeartbeat does that.
         let id = draft.id.clone();
         self.close_draft(now, draft, out)?;
         self.timers.cancel(&id, Timer::Rejoin(updated.id.clone()));

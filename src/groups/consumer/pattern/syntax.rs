@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 
 use regex_syntax::hir::{Capture, ClassUnicode, ClassUnicodeRange, Hir, HirKind, Look, Repetition};
 
-/// RE2/J's error messages (`com.google.re2j.Parser`). The last two are not from RE2/J, which has no such limits.
+/// RE2/J's error messages (`com.google.re2j.Parser`). `DEPTH` and `SIZE` are Ottla's own: RE2/J has no such limits.
 pub(super) mod errors {
     pub const CHAR_RANGE: &str = "invalid character class range";
     pub const ESCAPE: &str = "invalid escape sequence";
@@ -50,10 +50,10 @@ struct Parser<'a> {
     /// True if matching ignores case at the current position.
     fold: bool,
     level: Level,
-    /// The enclosing levels, each with the value of `fold` to restore when parsing returns to it.
+    /// The enclosing levels. Each is paired with its value of `fold`, which is restored when the inner level closes.
     opened: Vec<(Level, bool)>,
     names: BTreeSet<&'a str>,
-    /// False once a search for the `:]` that ends a POSIX class has failed, so that the search is not repeated.
+    /// False if `rest` is known to contain no `:]`, which ends a POSIX class. This avoids repeating a failed search.
     may_have_posix: bool,
 }
 
@@ -147,7 +147,7 @@ impl<'a> Parser<'a> {
         rest.is_some()
     }
 
-    /// Returns the text before `end` and skips both; skips nothing if `end` is missing.
+    /// Consumes the input through `end`, and returns the text before `end`. Consumes nothing if `end` is missing.
     fn take_until(&mut self, end: &str) -> Option<&'a str> {
         let (text, rest) = self.rest.split_once(end)?;
         self.rest = rest;
@@ -175,8 +175,8 @@ impl<'a> Parser<'a> {
     /// If matching ignores case, extends `class` with the upper-case and lower-case forms of its letters.
     fn folded(&self, mut class: ClassUnicode) -> ClassUnicode {
         if self.fold {
-            // Folding visits every character of a range, so fold only the characters that can match a letter of a topic
-            // name: ASCII letters, the long s (which folds to `s`) and the Kelvin sign (which folds to `k`).
+            // Case folding visits every character of a range. To save time, fold only those that can match a letter of
+            // a topic name: ASCII letters, the long s (which folds to `s`) and the Kelvin sign (which folds to `k`).
             let mut letters = class::of(&["AZ", "az", "\u{17f}\u{17f}", "\u{212a}\u{212a}"]);
             letters.intersect(&class);
             // Ignore the result: folding cannot fail, because the Unicode case tables are compiled in.

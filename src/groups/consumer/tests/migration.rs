@@ -8,7 +8,8 @@ use expect_test::{Expect, expect};
 
 use super::*;
 
-/// A group with a transcript that has one line for each record and each response.
+/// A group under test, and a transcript of what happens to it. Each line of the transcript is an event (`>`), a record
+/// (`+`), or a response (`<`) with the number of its client.
 struct Scenario {
     kit: Kit,
     text: String,
@@ -82,7 +83,8 @@ impl Scenario {
         );
     }
 
-    /// Checks `expected` against the transcript since the last call, followed by the group's current state.
+    /// Adds the group's current state (`=`) to the transcript, and compares the transcript with `expected`. Then clears
+    /// the transcript.
     fn expect(&mut self, expected: Expect) {
         let summary = match self.kit.shard.latest().group("g") {
             None => "no group".to_owned(),
@@ -217,7 +219,8 @@ fn one_classic(policy: &str) -> Scenario {
     scenario
 }
 
-/// A consumer group with a consumer that owns all partitions and a classic member that is waiting for its share.
+/// A consumer group with two members. The consumer `c` owns all partitions, and the classic member `a` is waiting for
+/// its share.
 fn one_of_each(policy: &str) -> Scenario {
     let mut scenario = Scenario::of(policy);
     scenario.consumer_heartbeats(1, "", join("c", &["a"]));

@@ -74,7 +74,8 @@ impl Members {
             // Another client claims the instance id of a static member.
             5 if slot >= 3 => {
                 let response = self.send(slot, beat("stranger", epoch, None));
-                // Accept UNKNOWN_MEMBER_ID too: the group forgets the instance id of a member that was removed.
+                // Accept UNKNOWN_MEMBER_ID too: the static member may have been removed from the group, and then its
+                // instance id is unknown.
                 let code = response.map(|response| response.map(|_| ()).map_err(|it| it.code));
                 let is_fenced = matches!(code, Some(Err(ErrorCode::FencedInstanceId | ErrorCode::UnknownMemberId)));
                 assert!(is_fenced, "a second client with the same instance id should be rejected: {code:?}");

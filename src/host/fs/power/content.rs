@@ -10,7 +10,8 @@ pub(super) struct Node {
     pub(super) synced: Vec<u8>,
     /// The current length.
     pub(super) len: usize,
-    /// Writes and truncations since the last sync, each with the length of the file system's journal at that time.
+    /// Writes and truncations since the last sync. Each is paired with the number of entries that the simulated file
+    /// system's journal had when the change was made.
     pub(super) since: Vec<(usize, Data)>,
 }
 
@@ -34,7 +35,8 @@ impl Data {
 }
 
 impl Node {
-    /// Returns the content after a power cut that preserves the first `surviving` journal entries.
+    /// Returns the file's content after a power cut. `surviving` is the number of entries that survive the cut, counted
+    /// from the start of the journal.
     pub(super) fn leave(&self, surviving: usize, dice: &mut Dice) -> Vec<u8> {
         // Version n of the file is its content after the first n changes in `since`.
         let mut content = self.synced.clone();
@@ -68,7 +70,8 @@ impl Node {
             1 => shortest + dice.below(longest - shortest + 1),
             _ => ends[dice.below(ends.len())],
         };
-        // Pick the version of each page that reached the disk: the latest in half of the runs, else a random one.
+        // For each page, pick the version that reached the disk. With probability 1/2, the pages get `last_version`.
+        // Otherwise each page gets a random version. `split_page` always gets a random version.
         let keeps_latest = dice.below(2) == 0;
         let versions = (0..len.div_ceil(PAGE)).map(|page| match split_page == Some(page) {
             true => dice.below(self.since.len() + 1),

@@ -1,4 +1,4 @@
-//! Malformed bytes: they cause an error, never a panic, and use no memory beyond a small multiple of their size.
+//! Malformed input must cause an error, never a panic. Reading it may use only a small multiple of its size in memory.
 
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -127,8 +127,9 @@ fn decompression_bombs_stop_at_the_limit() {
 }
 
 #[test]
-fn announced_lengths_reserve_no_memory() {
-    // Raw snappy that announces 4 GiB, a xerial block of 2 GiB, lz4 and zstd frames with a huge content size.
+fn no_memory_is_allocated_for_huge_declared_lengths() {
+    // Each payload declares a huge size: 4 GiB for raw snappy, 2 GiB for a snappy block in xerial framing, and a huge
+    // content size for the lz4 and zstd frames.
     let table: &[(Compression, &[u8])] = &[
         (Compression::Snappy, b"\xff\xff\xff\xff\x0f\0"),
         (Compression::Snappy, b"\x82SNAPPY\0\0\0\0\x01\0\0\0\x01\x7f\xff\xff\xff\0"),
@@ -169,7 +170,8 @@ fn a_zstd_window_above_8_mib_limits_the_decompressed_size() {
         };
         for_each_partial_record(&Batch::first(&wrapped(Compression::Zstd, 1, &compressed)).unwrap(), usize::MAX, |_| {})
     };
-    // The record announces 2 GiB, so a read that does not hit the size limit fails with `truncated`.
+    // The record declares a length of 2 GiB but is far shorter. So a read fails with `truncated`, unless it hits the
+    // size limit first.
     let (oversized, truncated) = (record(max_content + 1), Err(BatchError::Records("the bytes end inside a record")));
     assert_eq!(walked(23, false, &oversized), truncated, "a window of 8 MiB should be allowed");
     assert_eq!(walked(24, false, &oversized), Err(BatchError::TooLarge(max_content)));

@@ -17,7 +17,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::sync::{oneshot, watch};
 
-/// Responds with the request.
+/// Echoes the request.
 pub const ECHO: u8 = b'e';
 /// Responds when [`Tester::release`] is called with the request's second byte.
 pub const LATER: u8 = b'l';
@@ -25,7 +25,7 @@ pub const NOTHING: u8 = b'n';
 /// Sends no response, and burns CPU time so that the service falls behind the client.
 pub const WORK: u8 = b'w';
 pub const CLOSE: u8 = b'c';
-/// Responds with the request, and closes the connection.
+/// Echoes the request, and closes the connection.
 pub const LAST: u8 = b'z';
 /// Limits the size of later requests on this connection to the value of the second byte.
 pub const SHORT: u8 = b's';
@@ -74,7 +74,8 @@ impl Service for Tester {
 
     fn connected(&self, peer: PeerInfo) -> Option<i32> {
         self.connected.send_modify(|n| *n += 1);
-        // The server treats a connection with a size limit as not yet authenticated.
+        // Give SASL connections a request size limit. While a connection has one, the server treats it as
+        // unauthenticated.
         (&*peer.listener == "SASL").then_some(9)
     }
 

@@ -14,7 +14,7 @@ use host::fs::File;
 use crate::codec::{Malformed, Reader, Writer};
 use crate::raft::{Entry, entry};
 
-/// Prefix of the file names. The names have no suffix that Apache Kafka recognizes, so it ignores these files.
+/// Prefix of the file names. Apache Kafka ignores these files, because their names have no suffix that it recognizes.
 const PREFIX: &str = "raft-entries-";
 /// Size of a chunk's header: length and checksum.
 const HEADER: usize = 8;
@@ -45,8 +45,8 @@ struct JournalFile {
     last: u64,
 }
 
-/// The sort key of a journal file. Earlier versions of Ottla named a file by its first entry and a counter; such files
-/// sort before all numbered ones.
+/// The sort key of a journal file. In earlier versions of Ottla, a file's name contained the index of its first entry
+/// and a counter. Such legacy files sort before all numbered files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum FileOrder {
     Legacy { first: u64, count: u64 },
@@ -195,7 +195,8 @@ fn with_header(out: Writer) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-/// Reads a file chunk by chunk, and truncates a torn chunk at the end of the last file. Returns the file's length.
+/// Reads a file chunk by chunk. If this is the journal's last file and it ends with a torn chunk, cuts that chunk off.
+/// Returns the file's length.
 fn read_chunks(path: &Path, file: &File, is_last: bool, mut each: impl FnMut(Chunk)) -> io::Result<u64> {
     let bytes = host::fs::read(path)?;
     let mut at = 0;
@@ -229,8 +230,8 @@ fn whole_chunk(bytes: &[u8]) -> Option<(&[u8], usize)> {
 /// it computes the checksum only if the bytes look like the start of a chunk.
 fn begins_with_chunk(bytes: &[u8]) -> bool {
     let begins = match bytes.get(HEADER..).and_then(<[u8]>::split_first) {
-        // Skip the entry count (a varint). The first entry's Raft term follows as a u64. Real terms are small, so
-        // require its four high bytes to be zero.
+        // Skip the entry count (a varint). The first entry's Raft term follows as a u64. Real terms are small, so the
+        // four high bytes of that u64 must be zero.
         Some((&APPENDED, rest)) => {
             let last_count_byte = rest.iter().take(5).position(|byte| byte & 0x80 == 0);
             last_count_byte.and_then(|at| rest.get(at + 1..at + 5)).is_some_and(|high| high == [0; 4])

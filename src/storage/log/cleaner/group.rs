@@ -14,8 +14,8 @@ pub(super) struct SegmentSize {
     pub(super) time_index: u64,
 }
 
-/// Returns groups of neighbouring segments that fit into one segment, as ranges of `segments`. `end` is the offset
-/// after the last segment.
+/// Groups neighbouring segments, so that each group fits into one segment. Returns each group as a range of indexes
+/// into `segments`. `end` is the offset after the last segment.
 pub(super) fn groups(segments: &[SegmentSize], max_log: u64, max_index: u64, end: Offset) -> Vec<Range<usize>> {
     let mut groups = Vec::new();
     let mut current: Option<(Range<usize>, SegmentSize)> = None;

@@ -14,7 +14,8 @@ const JUMPS: u64 = 16;
 /// clients cannot choose keys that collide.
 pub(super) struct OffsetMap {
     secret: [u8; 16],
-    /// Each slot holds the two halves of a key's 128-bit hash, and the offset plus one. An empty slot is all zeros.
+    /// Each slot holds the two halves of a key's 128-bit hash, and `offset + 1`. An empty slot is all zeros: adding one
+    /// keeps offset 0 from looking empty.
     slots: Vec<[u64; 3]>,
     entries: u64,
     /// The maximum number of keys.

@@ -13,8 +13,8 @@ use crate::log::{AbortedTxn, files};
 /// The largest file position that an index can store, and also the largest relative offset.
 pub(super) const MAX_POSITION: u64 = i32::MAX as u64;
 
-/// The compacted segment being written, and the full ones before it. Dropping the `Output` removes their files, unless
-/// the segments were swapped in.
+/// The segments that a compaction writes: the current one, and the earlier ones that are already full. Dropping the
+/// `Output` removes their files, unless the segments were swapped into the log.
 pub(super) struct Output {
     partition_dir: Arc<PartitionDir>,
     index_interval_bytes: u64,
@@ -57,8 +57,8 @@ impl Output {
         let (len, last_offset) = (bytes.len() as u64, batch.last_offset());
         let mut position = self.position();
         let offset_overflows = u64::try_from(last_offset.0 - self.current.base.0).unwrap_or(0) > MAX_POSITION;
-        // Roll if the segment would overflow, as it may when recompression enlarges batches. Never roll an empty
-        // segment.
+        // Roll if the batch does not fit in the segment. This can happen when recompression enlarges batches. Never
+        // roll an empty segment.
         if position > 0 && (position + len > self.max_segment_bytes || offset_overflows) {
             self.next_segment(batch.base_offset())?;
             position = 0;

@@ -24,7 +24,7 @@ pub(super) struct LogState {
 /// The part of a log that may be compacted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CleanableRange {
-    /// The first dirty offset: records below are compacted already.
+    /// The first dirty offset. The records below it have already been compacted.
     pub first_dirty: Offset,
     /// The base offset of the first segment that must not be compacted yet.
     pub first_uncleanable: Offset,
@@ -34,7 +34,7 @@ pub struct CleanableRange {
     pub cleanable_bytes: u64,
     /// True if some dirty records are older than `max.compaction.lag.ms`.
     pub is_overdue: bool,
-    /// The value of [`crate::log::Log::cleaning_generation`] for which the range is valid.
+    /// The range is valid only while [`crate::log::Log::cleaning_generation`] has this value.
     pub(in crate::log) generation: u64,
 }
 
@@ -54,8 +54,8 @@ impl CleanableRange {
 }
 
 impl LogState {
-    /// Returns the range that can be compacted. Given a segment's position in `segments`, `newest` returns its largest
-    /// timestamp and `first` returns the timestamp of its first batch. Both are called only if needed.
+    /// Returns the range that can be compacted. Both callbacks take an index into `segments`, and are called only if
+    /// needed. `newest` returns that segment's largest timestamp, and `first` returns the timestamp of its first batch.
     pub(super) fn cleanable_range(
         &self,
         newest: impl Fn(usize) -> io::Result<Timestamp>,
@@ -77,8 +77,8 @@ impl LogState {
         }
         let limit = limit.max(first_dirty);
         let mut is_overdue = false;
-        // Records older than `cutoff` are overdue. With the default, unlimited maximum lag, `cutoff` is negative and no
-        // record can be overdue, so skip reading the timestamps.
+        // Records older than `cutoff` are overdue. By default the maximum lag is unlimited, which makes `cutoff`
+        // negative. No record can be overdue then, so skip reading the timestamps.
         let cutoff = self.now.plus_ms(self.max_lag_ms.max(0).saturating_neg());
         if cutoff > Timestamp(0) {
             for at in dirty {
@@ -106,7 +106,7 @@ impl LogState {
         self.segments.get(at).map_or(self.end, |(base, _)| *base)
     }
 
-    /// Returns the segments from the one that contains `from` up to the last one with a base offset below `to`.
+    /// Returns the indexes of the segments that overlap the offset range `from..to`.
     fn between(&self, from: Offset, to: Offset) -> Range<usize> {
         if from >= to {
             return 0..0;

@@ -29,7 +29,7 @@ pub(super) struct RecordFilter<'a> {
     pub(super) delete_retention_ms: i64,
 }
 
-/// The decision about a batch, independent of its keys (`BatchRetention`).
+/// What compaction decides for a batch as a whole, before it looks at the record keys (`BatchRetention`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct BatchRetention {
     /// No record is retained: the transaction was aborted, or the marker's delete horizon has passed.

@@ -29,10 +29,11 @@ struct Aborted {
     met: bool,
 }
 
-/// The status of a transaction marker, once the batches before it are filtered.
+/// Whether a transaction marker is still needed. The cleaner knows this once it has read the batches before the marker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Marker {
-    /// The log still contains batches of the transaction. For an abort marker, holds the `.txnindex` entry to keep.
+    /// The log still contains batches of the transaction. For an abort marker, the value is the `.txnindex` entry to
+    /// keep.
     Needed(Option<AbortedTxn>),
     /// The log has no batch of the transaction any more.
     Obsolete,

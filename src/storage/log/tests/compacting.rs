@@ -101,11 +101,11 @@ fn several_compactions_are_needed_if_the_offset_map_is_small() {
         assert_eq!(table(&log), expected);
         rounds += 1;
     }
-    assert_eq!((rounds, upto, log.end_offset()), (50, Offset(200), Offset(200)), "each round should map four keys");
+    assert_eq!((rounds, upto, log.end_offset()), (50, Offset(200), Offset(200)), "each round should cover four keys");
 }
 
 #[test]
-fn a_range_computed_before_a_truncation_is_not_compacted() {
+fn a_truncation_invalidates_an_earlier_cleanable_range() {
     let dir = tempfile::tempdir().unwrap();
     let log = fresh(&dir);
     fill(&log, 60);
@@ -164,7 +164,7 @@ fn markers_are_removed_once_their_transactions_are_compacted_away() {
     log.roll(NOW).unwrap();
     let aborted = |log: &Log| log.aborted_txns(Offset(0), log.end_offset()).unwrap().len();
     compact(&log, NOW);
-    // Both records are removed, but their batches stay, empty, because each is its producer's last batch.
+    // Compaction removes a=1 and b=1. It keeps the two empty batches, because each is its producer's last batch.
     assert_eq!((one_line(&log).as_str(), aborted(&log)), ("0:empty 1:marker 2:empty 3:marker 4:b=2", 1));
     let log = reopen(dir.path(), false, &log);
     assert_eq!((one_line(&log).as_str(), aborted(&log)), ("0:empty 1:marker 2:empty 3:marker 4:b=2", 1), "recovered");

@@ -88,8 +88,8 @@ fn survives(dir: &Path, original: &Log, expected: &[(String, String)], when: &st
     }
 }
 
-/// Configurations in which the compaction creates one segment, a few, or as many as before. The second element of
-/// each pair overrides the size at which a compacted segment is rolled.
+/// Returns three configurations. They make the compaction write one segment, a few segments, or as many segments as the
+/// log had before. The second element of each pair overrides the size at which a compacted segment is rolled.
 fn shapes() -> [(LogConfig, Option<u64>); 3] {
     let large = LogConfig { segment_bytes: 1 << 20, ..compacted() };
     [(large.clone(), None), (large, Some(600)), (compacted(), None)]
@@ -125,7 +125,8 @@ fn a_crash_while_segments_are_copied_loses_nothing() {
     assert_eq!(committed(&log), expected);
 }
 
-/// Runs a compaction while a directory blocks the rename to `name`. Returns whether that made the compaction fail.
+/// Creates a directory called `name`, so that no file can be renamed to `name`. Then runs a compaction, and returns
+/// true if it failed.
 fn obstructed(name: &str, shape: &(LogConfig, Option<u64>)) -> bool {
     let dir = tempfile::tempdir().unwrap();
     let log = filled(&dir);
@@ -134,7 +135,7 @@ fn obstructed(name: &str, shape: &(LogConfig, Option<u64>)) -> bool {
     let result = finish(begin_as(&log, shape));
     let removed = host::fs::remove_dir_all(dir.path().join(name));
     match result {
-        // `removed` may be an error here, if the compaction mistook the directory for an index file and renamed it.
+        // Do not check `removed` here: the compaction may have mistaken the directory for an index file and renamed it.
         Ok(_) => return false,
         Err(error) => assert!(matches!(error, CleanError::Storage(StorageError::Io(_))), "{name}: {error:?}"),
     }

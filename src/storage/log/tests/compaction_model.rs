@@ -18,7 +18,7 @@ enum Step {
     Write(usize, Vec<(u8, Option<u8>)>),
     /// Sends the last batch of a producer again.
     Retry(usize),
-    /// A transaction with one batch for each key, and whether it is committed.
+    /// Writes a transaction with one batch for each key. The flag is true to commit it, false to abort it.
     Transact(usize, Vec<u8>, bool),
     Roll,
     /// Starts a compaction and runs part of it. The fields are the offset map's capacity in keys, and the number of
@@ -70,7 +70,7 @@ struct World {
     records: Vec<Record>,
     /// The offsets of the aborted records.
     aborted: Vec<i64>,
-    /// For each producer, the next sequence number, and the last batch with its offset.
+    /// One entry per producer: its next sequence number, and its last batch with that batch's base offset.
     producers: Vec<(i32, Option<(bytes::Bytes, i64)>)>,
     /// The time elapsed since `NOW`.
     now_ms: i64,

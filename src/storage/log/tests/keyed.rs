@@ -11,7 +11,7 @@ use replication::validate::{Rules, validate};
 use super::kit::*;
 use crate::log::{CleanError, CleanStep, CleanerConfig, Cleaning, Log, LogAppendInfo, LogConfig, OpenOptions};
 
-/// A configuration with small segments, in which any dirty sealed segment makes a compaction due.
+/// A configuration with small segments. A compaction is due as soon as any segment before the active one is dirty.
 pub(super) fn compacted() -> LogConfig {
     LogConfig { compact: true, delete: false, min_cleanable_ratio: 0.0, delete_retention_ms: 1000, ..small() }
 }

@@ -53,7 +53,7 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
 struct World {
     dir: tempfile::TempDir,
     log: Log,
-    /// Offset and value of all records that are not truncated.
+    /// The offset and value of each appended record, except those that a truncation has removed.
     records: Vec<(i64, String)>,
     /// The first and last offset of each batch.
     batches: Vec<(i64, i64)>,
@@ -120,8 +120,8 @@ impl World {
                 self.records.retain(|(offset, _)| *offset < to);
                 self.batches.retain(|(base, _)| *base < to);
                 self.epochs.retain(|(_, start)| *start < to);
-                // Expect the log to end at `to`, even if an offset gap precedes `to`. After a restart, the log may end
-                // before that gap.
+                // Expect the log end offset to be `to`, even if there is an offset gap between the last record and
+                // `to`. A later restart may drop that gap (see below).
                 self.end = to;
                 self.start = self.start.min(to);
                 self.log.set_high_watermark(Offset(to));

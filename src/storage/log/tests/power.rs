@@ -51,8 +51,8 @@ struct World {
     disk: Arc<Disk>,
     logs: Option<LogManager>,
     now: Timestamp,
-    /// The number of the previous operation (see `step`), and a coin toss (0 or 1). If that operation was a truncation
-    /// and the toss is 0, the next operation writes to the same log.
+    /// The random number that chose the previous operation (see the `match` in `step`), and a coin toss (0 or 1). If
+    /// that operation was a truncation and the toss is 0, the next operation writes to the same log.
     last: Option<(u64, u64)>,
     /// The topic of the previous operation.
     name: &'static str,
@@ -134,7 +134,7 @@ impl World {
     }
 
     fn step(&mut self) {
-        // Stay on the same topic after a truncation (13..16) or a deletion (20).
+        // Stay on the same topic after a truncation (operations 13 to 15 below) or a deletion (operation 20).
         let name = match (self.last, &self.name) {
             (Some((13..16 | 20, _)), name) => *name,
             _ => ["plain", "other", "compacted"][self.dice.below(3) as usize],

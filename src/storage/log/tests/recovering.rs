@@ -17,7 +17,7 @@ fn filled(dir: &tempfile::TempDir) -> Log {
     log
 }
 
-/// The content of all files, except for producer snapshots, which depend on when they were written.
+/// Returns the content of all files except producer snapshots. A snapshot's content depends on when it was taken.
 fn content(dir: &tempfile::TempDir) -> BTreeMap<String, Vec<u8>> {
     let entries = host::fs::list_dir(dir.path()).unwrap();
     let files = entries.into_iter().filter(|entry| !entry.name.ends_with(".snapshot"));
@@ -254,8 +254,8 @@ fn the_recovery_point_does_not_advance_while_an_earlier_flush_is_running() {
     let dir = tempfile::tempdir().unwrap();
     let log = filled(&dir);
     std::thread::scope(|scope| {
-        // Simulate a running flush that has yet to sync the leader epochs and the directory. A second flush must wait
-        // for it.
+        // Simulate a flush that is in progress and has not yet synced the leader epochs and the directory. A second
+        // flush must wait for the first.
         let flushing = log.flushing.lock();
         let unsynced = log.writer.lock().take_unsynced();
         assert!(unsynced.epochs && unsynced.files);

@@ -208,7 +208,7 @@ fn a_compacted_log_keeps_its_records_when_it_is_moved_to_a_new_disk_by_hand() {
 }
 
 #[test]
-fn a_lost_segment_tail_is_detected_in_a_new_compacted_log() {
+fn recovery_does_not_mistake_lost_records_in_a_new_log_for_a_compaction_gap() {
     let root = tempfile::tempdir().unwrap();
     let logs = open(root.path(), 1);
     let path = filled(&logs, "t", 3, compacted(false)).dir().join("00000000000000000000.log");

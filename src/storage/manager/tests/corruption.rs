@@ -157,7 +157,7 @@ impl Node {
         }
     }
 
-    /// Checks that reads return every record or an error, never silently fewer.
+    /// Checks that reading the whole log either returns every record or fails. No record may be skipped silently.
     fn check_records(&self) {
         let Some(log) = self.logs.get(&at("t", 0)) else { return };
         for max in [1, 300, 5000] {
@@ -339,7 +339,7 @@ fn a_follower_copies_all_batches_before_a_corrupt_one() {
 }
 
 #[test]
-fn a_log_that_cannot_be_opened_is_offline_and_not_changed() {
+fn a_log_that_cannot_be_opened_stays_offline_and_keeps_its_data() {
     let root = tempfile::tempdir().unwrap();
     let logs = open(root.path(), 1);
     let (log, id) = make(&logs, &at("t", 0));
@@ -366,7 +366,7 @@ fn a_log_that_cannot_be_opened_is_offline_and_not_changed() {
 }
 
 #[test]
-fn the_checksum_of_a_large_batch_is_checked_before_it_is_read() {
+fn a_large_batch_is_read_into_memory_only_if_its_checksum_is_valid() {
     let root = tempfile::tempdir().unwrap();
     let logs = open(root.path(), 1);
     let config = LogConfig { compact: true, min_cleanable_ratio: 0.0, ..LogConfig::default() };

@@ -3,7 +3,8 @@
 use super::*;
 use crate::log::{CleanerConfig, CopyStep};
 
-/// A log of ten records in directory 0, three of them deleted, and its future log in directory 1.
+/// A log in directory 0, and its future log in directory 1. The log has ten records, of which the first three are
+/// deleted.
 struct LogMove {
     root: tempfile::TempDir,
     logs: LogManager,
@@ -137,7 +138,7 @@ fn copying_to_a_future_log_resumes_after_a_crash() {
 }
 
 #[test]
-fn a_crash_between_the_renames_loses_nothing() {
+fn a_crash_between_renaming_the_current_log_and_renaming_the_future_log_loses_nothing() {
     for assigned in [true, false] {
         let log_move = LogMove::begin();
         catch_up(&log_move.future, &log_move.current);

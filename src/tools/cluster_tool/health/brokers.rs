@@ -11,7 +11,7 @@ pub fn fenced(id: i32) -> Problem {
     problem(format!("broker {id}"), "is fenced: it is down, or still loading its logs", advice)
 }
 
-/// Returns the problems of a broker's log directories. `max_usage` is in percent.
+/// Returns the problems of a broker's log directories. A disk is reported if it is more than `max_usage` percent full.
 pub fn log_dirs(id: i32, response: &Result<DescribeLogDirsResponse, ToolError>, max_usage: u8) -> Vec<Problem> {
     let subject = format!("broker {id}");
     let response = match response {

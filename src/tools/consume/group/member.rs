@@ -191,8 +191,8 @@ impl Task {
     ) -> Result<ConsumerGroupHeartbeatResponse, ToolError> {
         let group = self.membership.group();
         let code = |response: &ConsumerGroupHeartbeatResponse| response.error_code;
-        // `Duration::ZERO` turns off retries after a connection error. Resending the same heartbeat is not enough,
-        // because a response may have been lost. The caller must build a new heartbeat that carries all fields.
+        // Do not retry after a connection error (`Duration::ZERO`). A response may have been lost, so the next
+        // heartbeat must carry all fields, and this one may omit some. The caller builds the new heartbeat.
         let response =
             self.cluster.call_coordinator_within(Duration::ZERO, CoordinatorType::Group, group, request, code).await;
         let checked = response.and_then(|response| {

@@ -1,7 +1,8 @@
 //! The state of a group member, from which its heartbeats are built (`ConsumerMembershipManager`).
 //!
-//! Send [`Membership::heartbeat`] at every interval and when the owned partitions change, then call
-//! [`Membership::accept`] with the response, or [`Membership::lose`] if the coordinator has removed the member.
+//! Send the request from [`Membership::heartbeat`] once per heartbeat interval, and whenever the owned partitions
+//! change. Pass the response to [`Membership::accept`]. If the coordinator has removed the member, call
+//! [`Membership::lose`] instead.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,8 +23,9 @@ const LEAVE: i32 = -1;
 /// The partitions that a member may read.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Assignment {
-    /// The number of times the member has been fenced (removed from the group by the coordinator). An assignment with
-    /// an older count is stale: the member has lost those partitions and cannot commit offsets for them.
+    /// The number of times the member has been fenced (removed from the group by the coordinator). An assignment whose
+    /// `term` is below the current one is stale: the member has lost those partitions and cannot commit offsets for
+    /// them.
     pub term: u32,
     pub partitions: BTreeSet<TopicPartition>,
 }
@@ -87,9 +89,9 @@ impl Membership {
         self.ids = ids;
     }
 
-    /// Returns the next heartbeat, which always lists the owned partitions. The list is needed if a response was lost:
-    /// the member may then send an outdated epoch, and the coordinator accepts the previous epoch only together with
-    /// this list.
+    /// Returns the next heartbeat, which always lists the owned partitions. If a response was lost, the member may
+    /// still be sending its previous epoch. The coordinator accepts that epoch only if the heartbeat includes this
+    /// list.
     pub fn heartbeat(&self) -> ConsumerGroupHeartbeatRequest {
         let topic = |(name, partitions): (TopicName, Vec<i32>)| {
             let id = self.ids.get(&name).copied().unwrap_or_default();

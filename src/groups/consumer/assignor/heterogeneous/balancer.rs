@@ -2,12 +2,15 @@
 //! (`MemberAssignmentBalancer`).
 //!
 //! Subscribers are sorted by load, which is their number of assigned partitions. The least loaded members form a range
-//! of this list, and their common load is the range's level. Each of them receives one partition in turn. The level
-//! then rises by one, and the range grows to include the members that already have that load. The most loaded members
-//! form a second range, whose level falls as they give up partitions. When the two levels differ by at most one, the
-//! balance cannot improve.
+//! at the start of the sorted list. They all have the same load, called the range's level. Each of them receives one
+//! partition in turn. The level then rises by one, and the range grows to include the members whose load equals the new
+//! level.
+//!
+//! The most loaded members form a second range at the other end of the list. Its level falls as its members give up
+//! partitions. When the two levels differ by at most one, the balance cannot improve.
 
-/// The subscribers of one topic, sorted by load, with the ranges of the least and the most loaded ones.
+/// The subscribers of one topic, sorted by load. Tracks the range of the least loaded members and the range of the most
+/// loaded members.
 pub(super) struct Balancer {
     members: Vec<usize>,
     least_end: usize,
@@ -16,7 +19,7 @@ pub(super) struct Balancer {
     most_start: usize,
     most_end: usize,
     most_level: isize,
-    /// One past the index in `members` of the next member to give up a partition.
+    /// `members[next_most - 1]` is the next member to give up a partition.
     next_most: usize,
 }
 
@@ -68,7 +71,8 @@ impl Balancer {
         if self.next_most <= self.most_start {
             let next = self.most_start.checked_sub(1).and_then(|at| self.members.get(at));
             if self.most_end <= self.most_start && next.is_some() {
-                // All members of the range were excluded: restart the range at the next member's load.
+                // All members of the range were excluded. Start a new range with the most loaded member that remains,
+                // and use its load as the level.
                 self.most_level = load(loads, next);
             } else {
                 self.most_level -= 1;

@@ -6,7 +6,7 @@ use regex_syntax::hir::{ClassUnicode, ClassUnicodeRange};
 
 use super::{ParseResult, Parser, errors};
 
-/// POSIX classes (`CharGroup.POSIX_GROUPS`) and their ranges.
+/// POSIX classes (`CharGroup.POSIX_GROUPS`) and their ranges. Each range is written as its first and last character.
 const POSIX: [(&str, &[&str]); 14] = [
     ("alnum", &["09", "AZ", "az"]),
     ("alpha", &["AZ", "az"]),

@@ -24,13 +24,14 @@ pub(super) struct ExpectedLog {
     mark: u128,
     pub(super) epoch: i32,
     records: Vec<Record>,
-    /// Copies of `records`, saved before each truncation since the last power cut. A power cut may restore any of them.
+    /// Earlier versions of `records`, saved before each truncation. A power cut may undo truncations, so the log may
+    /// return to any of these versions. The list is cleared after each power cut.
     former: Vec<Vec<Record>>,
     /// The offset up to which records are synced, as a pair: its value before the current step, and its value now.
     synced: (i64, i64),
     /// The highest log start offset that the log may have after a power cut.
     start: i64,
-    /// A counter that gives each idempotent batch a new producer epoch. Holds the most recently used epoch.
+    /// The producer epoch of the latest idempotent batch. Each such batch gets a new epoch.
     producer_epoch: i32,
     /// The log end offset at shutdown, if the last step was a clean shutdown.
     closed: Option<i64>,
@@ -91,8 +92,9 @@ impl ExpectedLog {
         // Truncate nothing if the chosen batch starts below the log start offset.
         let to = if base < log.start_offset() { log.end_offset() } else { base };
         self.former.push(self.records.clone());
-        // Also save the log's actual records, which lack those that compaction has removed. After an interrupted
-        // truncation a key may have no record at all: compaction removed the older ones, and the truncation the newest.
+        // Also save what the log actually contains, because compaction may have removed records. After an interrupted
+        // truncation, a key may have no record at all: compaction has removed its older records, and the truncation has
+        // removed its newest one.
         self.former.push(records(log));
         self.records.retain(|record| record.offset < to.0);
         self.synced.1 = self.synced.1.min(to.0);
@@ -106,7 +108,8 @@ impl ExpectedLog {
         format!("truncate to {to}")
     }
 
-    /// Expects an empty log that starts at `at`. Call it before `truncate_fully_and_start_at`.
+    /// Resets the expected content to an empty log that starts at `at`. Call this method before
+    /// `truncate_fully_and_start_at`.
     pub(super) fn restart(&mut self, log: &Log, at: Offset) {
         self.former.extend([std::mem::take(&mut self.records), records(log)]);
         (self.synced, self.start) = ((0, 0), self.start.max(at.0));
@@ -118,7 +121,7 @@ impl ExpectedLog {
         (self.synced.1, self.closed) = (end, Some(end));
     }
 
-    /// Checks that a missing log had no synced records.
+    /// Called if the log is missing after a power cut. Checks that none of its records had been synced.
     pub(super) fn check_missing(&self) {
         let synced_upto = self.synced.0.min(self.synced.1);
         assert!(
