@@ -76,7 +76,7 @@ impl Three {
             let aim = if name == "p99" { HALF } else { NOT_MORE };
             sheet.add(&format!("{name} at {RATE} rec/s, 3 nodes"), Unit::Milliseconds, aim, self.name, millis);
         }
-        let title = format!("a record at {RATE} rec/s, 3 nodes, CPU");
+        let title = format!("CPU per record at {RATE} rec/s, 3 nodes");
         let micros_per_record = cpu.as_secs_f64() * 1e6 / all.len().max(1) as f64;
         sheet.add(&title, Unit::CpuMicroseconds, NOT_MORE, self.name, micros_per_record);
         admin::delete(&mut self.any()?, topic)

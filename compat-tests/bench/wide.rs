@@ -54,16 +54,16 @@ fn measure(cluster: &mut Three, partitions: i32, sheet: &mut Sheet) -> Result<()
         cluster.make(&format!("wide-{topic}"), EACH)?;
     }
     wait_led(cluster, topics)?;
-    add("all made and led", NOT_MORE, watch.elapsed());
+    add("create topics, until all partitions have leaders", NOT_MORE, watch.elapsed());
     wait_in_sync(cluster, topics)?;
 
     cluster.kill_all();
     let watch = Stopwatch::start();
     cluster.start_all()?;
     wait_led(cluster, topics)?;
-    add("started after SIGKILL of all and led", LED_AGAIN, watch.elapsed());
+    add("restart after SIGKILL, until all partitions have leaders", LED_AGAIN, watch.elapsed());
     wait_in_sync(cluster, topics)?;
-    add("started after SIGKILL of all and in sync", NOT_MORE, watch.elapsed());
+    add("restart after SIGKILL, until all replicas are in sync", NOT_MORE, watch.elapsed());
 
     lead_evenly(cluster, topics)?;
     let active = state::active_controller(&mut cluster.any()?)?;
@@ -74,17 +74,17 @@ fn measure(cluster: &mut Three, partitions: i32, sheet: &mut Sheet) -> Result<()
         let led = wait_led(cluster, topics).map(|()| watch.elapsed());
         (making.join().unwrap_or_else(|_| anyhow::bail!("a thread panicked")), led)
     });
-    add("active controller killed, all led again", LED_AGAIN, led?);
-    add("active controller killed, a topic made", DECIDES_AGAIN, made?);
+    add("active controller killed, until all partitions have leaders", LED_AGAIN, led?);
+    add("active controller killed, until a topic is created", DECIDES_AGAIN, made?);
 
     let watch = Stopwatch::start();
     cluster.start_all()?;
     wait_in_sync(cluster, topics)?;
-    add("one started again and in sync everywhere", IN_SYNC_AGAIN, watch.elapsed());
+    add("restart one node, until it is in every ISR", IN_SYNC_AGAIN, watch.elapsed());
 
     let resident = cluster.running().map(|(_, it)| Ok(it.process.resident_kib()?.0)).sum::<Result<u64>>()?;
     let mean = resident as f64 / 1024.0 / cluster.count() as f64;
-    sheet.add(&format!("{title_prefix}: memory of each"), Unit::Mib, NOT_MORE, contender, mean);
+    sheet.add(&format!("{title_prefix}: memory per node"), Unit::Mib, NOT_MORE, contender, mean);
     make_large(cluster, partitions * LARGE, sheet)
 }
 
@@ -92,7 +92,7 @@ fn measure(cluster: &mut Three, partitions: i32, sheet: &mut Sheet) -> Result<()
 /// not measured, because it is not comparable: Apache Kafka responds before any partition exists, Ottla only once the
 /// partitions have leaders.
 fn make_large(cluster: &Three, partitions: i32, sheet: &mut Sheet) -> Result<()> {
-    let title = format!("3 nodes, {partitions} partitions with 3 replicas in one topic: all led");
+    let title = format!("3 nodes, {partitions} partitions with 3 replicas in one topic: until all have leaders");
     let watch = Stopwatch::start();
     state::create(&mut cluster.any()?, "large", partitions)?;
     let large = Topics { prefix: "large", partitions, each: partitions };

@@ -1,5 +1,5 @@
-//! Client quotas of this broker (`QuotaFactory`, `ClientQuotaManager`, `ClientRequestQuotaManager`; KIP-219): bytes per
-//! second of producers and consumers, and the time spent on requests.
+//! Client quotas of this broker (`QuotaFactory`, `ClientQuotaManager`, `ClientRequestQuotaManager`; KIP-219). They
+//! limit the byte rates of producers and consumers, and the time spent on requests.
 //!
 //! If no client has a quota, a request costs one atomic read here.
 //!

@@ -39,8 +39,8 @@ pub struct AppliedImage {
     pub end: Offset,
     /// The epoch of the last record in the image.
     pub epoch: LeaderEpoch,
-    /// The level of `kraft.version`: 1 if the log stores the voters (a dynamic quorum, KIP-853), else 0. It comes from a
-    /// control record, so it is not among the features in `image`.
+    /// The level of `kraft.version`: 1 if the log stores the voters (a dynamic quorum, KIP-853), else 0. It comes from
+    /// a control record, so it is not among the features in `image`.
     pub kraft_version: i16,
 }
 

@@ -41,8 +41,8 @@ pub(crate) const MAX_STRING: usize = i16::MAX as usize;
 
 /// Limit on the bytes that a handler may have to copy or compare for the strings of one request. Each string counts
 /// once for every entry in the structure that contains the string. For example, a topic name counts once for each
-/// partition listed under that topic. Topic names of legal length (up to 249 bytes) never reach this limit on their
-/// own.
+/// partition listed under that topic. Topic names of legal length (up to 249 bytes) reach this limit only together
+/// with other long strings.
 const MAX_REPEATED_BYTES: usize = 64 << 20;
 
 /// The layout of a message.

@@ -16,8 +16,8 @@ pub type Outcomes = BTreeMap<(&'static str, &'static str), bool>;
 /// A cell has no result because its check was not run.
 pub fn markdown(date: &str, outcomes: &Outcomes) -> Result<String> {
     let mut out = format!(
-        "As of {date}. [What each scenario does](../compat-tests/clients/README.md). Besides the client's own result, the records on the broker, \
-         or the assignments of the group, are checked.\n\n| client |"
+        "As of {date}. [What each scenario does](../compat-tests/clients/README.md). The checks also verify the \
+         records on the broker and the group's assignments.\n\n| client |"
     );
     for scenario in SCENARIOS {
         write!(out, " {scenario} |")?;

@@ -75,7 +75,7 @@ pub const UNSUPPORTED: &[(&str, &str, &str)] = &[
     ("kafka-go", "group-848", "it supports only the classic protocol"),
     ("kafka-go", "idempotent", "it has no idempotent producer"),
     ("kafka-go", "transactions", "it has no transactional producer"),
-    ("platformatic", "transactions", "it drops aborted records only in a group"),
+    ("platformatic", "transactions", "it filters out aborted records only as a group member"),
     ("rskafka", "keys", "it has no partitioner"),
     ("rskafka", "admin", "it cannot read or alter configs, or add partitions"),
     ("rskafka", "idempotent", "it has no idempotent producer"),

@@ -104,8 +104,8 @@ impl Node {
     /// Removes the resources that this broker rejects; the rest are to be forwarded to the controller. Returns the
     /// outcome of the check for every resource, in request order.
     ///
-    /// `altered` returns the new configs of a broker resource, or `None` if the changes are malformed. Malformed,
-    /// repeated and unauthorized resources are left for the controller to reject.
+    /// The closure `altered` gives the new configs of a broker resource, or `None` if the changes are malformed.
+    /// Malformed, repeated and unauthorized resources are left for the controller to reject.
     fn take_rejected<R>(
         &self,
         context: &Context,

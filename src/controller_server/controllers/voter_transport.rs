@@ -39,7 +39,7 @@ struct Listener {
     timeout: Duration,
 }
 
-/// A message to be sent, and the sender that delivers its response to the caller.
+/// A message to be sent, and the channel for its response.
 struct PendingMessage {
     message: Bytes,
     response: oneshot::Sender<io::Result<Bytes>>,
@@ -107,8 +107,8 @@ impl VoterChannel {
     }
 }
 
-/// A guard that retires the connection if the caller times out, which drops the guard. Setting `connection` to `None`
-/// disarms the guard.
+/// A guard that retires the connection when it is dropped, as happens if the caller times out. Setting `connection` to
+/// `None` disarms the guard.
 struct RetireOnTimeout {
     voter_channel: Arc<VoterChannel>,
     connection: Option<mpsc::Sender<PendingMessage>>,

@@ -16,7 +16,7 @@ pub(crate) struct SoftState {
     pub(crate) refreshing_regexes: BTreeSet<GroupId>,
     /// The cached hashes of subscribed topics; cleared when any topic changes.
     pub(crate) topic_hashes: BTreeMap<TopicName, i64>,
-    /// The offset of the last metadata image that contained a new topic; -1 until the first image arrives. A regex that
+    /// The offset of the last metadata image that introduced a topic; -1 until the first image arrives. A regex that
     /// was resolved against an older image needs a refresh.
     pub(crate) newest_topic_version: i64,
 }

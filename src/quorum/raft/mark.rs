@@ -1,7 +1,7 @@
-//! A mark pairs the id of a Raft entry with the end of the metadata log after that entry (like `lastIncludedIndex` in
-//! Raft's snapshots).
+//! A voter has two logs: the journal holds Raft entries, and the metadata log holds the records of committed entries.
+//! A mark links them. It pairs the id of an entry with the end offset that the metadata log has once that entry is
+//! applied (like `lastIncludedIndex` in Raft's snapshots).
 //!
-//! Marks are needed because entry indexes differ from record offsets. The Raft entries are stored in the journal.
 //! Normally only one mark is stored, for the point where the journal starts. The offsets of later entries are computed
 //! from the journal. While a snapshot is being installed there are two marks.
 //!

@@ -73,7 +73,7 @@ impl Log {
 
     /// Syncs the sealed segments and writes the recovery point to disk. Called before compacted segments are swapped
     /// in. Without the sync, a crash could lose a key's latest record after compaction has removed the older ones.
-    /// Without the updated recovery point, the offset gaps left by compaction could lie above the old one, and recovery
+    /// Without the write, the offset gaps left by compaction could lie above the stored recovery point, and recovery
     /// would mistake them for data loss.
     pub(super) fn secure_sealed(&self) -> Result<(), CleanError> {
         self.flush_sealed()?;

@@ -21,8 +21,8 @@ use crate::log::{Log, LogConfig, OpenOptions, StorageError};
 /// The maximum number of entries in `preferred_dirs`. Beyond it, existing entries are evicted.
 const MAX_PREFERRED_DIRS: usize = 50_000;
 
-/// The reason why the future log did not replace the current log. The attempt changes nothing, except that it may take
-/// a log directory offline.
+/// The reason why the future log did not replace the current log. A failed attempt changes nothing, except that it may
+/// take a log directory offline.
 #[derive(Debug, thiserror::Error)]
 pub enum ReplaceError {
     /// The current or the future log was deleted, or its directory is offline.

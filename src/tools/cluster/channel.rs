@@ -10,7 +10,8 @@ use config::{NodeConfig, Settings, preset};
 /// The placeholder listener name used to translate client settings into node settings.
 const LISTENER: &str = "CLIENT";
 
-/// Reads `security.protocol`, `sasl.*` and `ssl.*`. Without a file, connections are neither encrypted nor authenticated.
+/// Reads `security.protocol`, `sasl.*` and `ssl.*`. Without a file, connections are neither encrypted nor
+/// authenticated.
 ///
 /// # Errors
 /// The file cannot be read, or a value is invalid.
