@@ -13,7 +13,7 @@ use kafka_protocol::messages::ApiKey;
 use kafka_protocol::protocol::Request;
 use libfuzzer_sys::fuzz_target;
 use model::SecurityProtocol;
-use wire::{ApiRequestHandler, Context, Handle, HandlerResponse, Header, ServeResult, Session, Slice};
+use wire::{ApiRequestHandler, Context, Handle, HandlerResponse, Header, ServeResult, Session, Slice, Work};
 
 /// The broker's table of APIs, with handlers that do nothing.
 #[path = "../../src/broker/apis.rs"]
@@ -39,12 +39,7 @@ impl Slice for NoFile {
 impl ApiRequestHandler for Node {
     type Slice = NoFile;
 
-    async fn run(
-        &self,
-        _: ApiKey,
-        _entries: usize,
-        work: impl Future<Output = ServeResult<Self::Slice>> + Send,
-    ) -> ServeResult<Self::Slice> {
+    async fn run(&self, _: ApiKey, _entries: usize, work: Work<'_, Self::Slice>) -> ServeResult<Self::Slice> {
         work.await
     }
 }

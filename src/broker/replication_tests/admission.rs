@@ -2,6 +2,7 @@
 //! requests may skip the admission queue.
 
 use std::future::{pending, ready};
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -24,10 +25,11 @@ async fn a_large_follower_fetch_does_not_wait_for_admission() {
     let mut follower = Connection::connect("127.0.0.1", port, &node.channel, -1, client_id, deadline).await.unwrap();
     let partitions = (0..2_000).map(|index| FetchPartition::default().with_partition(index));
     let fetch = FetchRequest::default().with_topics(vec![FetchTopic::default().with_partitions(partitions.collect())]);
+    let endless = pin!(pending());
     tokio::select! {
         biased;
         // This request takes all admission permits, and never ends.
-        _ = node.run(ApiKey::Produce, wire::guard::MAX_ENTRIES, pending()) => unreachable!(),
+        _ = node.run(ApiKey::Produce, wire::guard::MAX_ENTRIES, endless) => unreachable!(),
         response = follower.call(&fetch, deadline) => drop(response.expect("the follower should get a response")),
     }
     running.stop().await.unwrap();
@@ -59,11 +61,12 @@ async fn a_large_produce_does_not_wait_for_a_forwarded_request() {
     let dir = tempfile::tempdir().unwrap();
     let running = start(1, &dir, &[]).await;
     let node = node(&running);
+    let (endless, immediate) = (pin!(pending()), pin!(ready(Ok(EncodedResponse::Nothing))));
     tokio::select! {
         biased;
         // Simulate a forwarded request that has the maximum number of entries and never gets a response.
-        _ = node.run(ApiKey::CreateTopics, wire::guard::MAX_ENTRIES, pending()) => unreachable!(),
-        outcome = node.run(ApiKey::Produce, 2_000, ready(Ok(EncodedResponse::Nothing))) => assert!(outcome.is_ok()),
+        _ = node.run(ApiKey::CreateTopics, wire::guard::MAX_ENTRIES, endless) => unreachable!(),
+        outcome = node.run(ApiKey::Produce, 2_000, immediate) => assert!(outcome.is_ok()),
         () = host::task::sleep(Duration::from_secs(4)) => panic!("the Produce request was not admitted"),
     }
     running.stop().await.unwrap();
