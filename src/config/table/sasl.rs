@@ -10,11 +10,11 @@ keys! {
     "sasl.enabled.mechanisms" List "GSSAPI" list(), Medium PerBroker,
         "SASL mechanisms that clients may use.";
     "sasl.server.callback.handler.class" Class null any(), Medium ReadOnly,
-        "Java class that verifies credentials. The key needs the prefix `listener.name.LISTENER.MECHANISM.`";
+        "Java class that verifies credentials. Put `listener.name.LISTENER.MECHANISM.` before the key.";
     "sasl.kerberos.principal.to.local.rules" List "DEFAULT" list(), Medium PerBroker,
         "Rules that map Kerberos principals to short names. The first matching one applies.";
     "sasl.jaas.config" Password null any(), Medium PerBroker,
-        "Login modules and their options, in JAAS notation. The key needs the prefix `listener.name.LISTENER.MECHANISM.`";
+        "Login modules and their options, in JAAS notation. Put `listener.name.LISTENER.MECHANISM.` before the key.";
     "sasl.client.callback.handler.class" Class null any(), Medium ReadOnly,
         "Java class that provides credentials for connections to other nodes.";
     "sasl.login.class" Class null any(), Medium ReadOnly,
