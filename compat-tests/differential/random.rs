@@ -1,5 +1,10 @@
 //! Sends random request sequences, which are generated from a seed. If Ottla and Apache Kafka respond differently, the
 //! sequence is shrunk to a shorter one that still shows a difference.
+//!
+//! The two brokers compress the same records to slightly different sizes, so no response may depend on the exact size
+//! of a batch that a broker has compressed.
+//!
+//! `OTTLA_SEED` repeats a run, and `OTTLA_SEQUENCES` sets the number of sequences.
 
 use anyhow::{Result, anyhow, bail};
 use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
@@ -12,9 +17,10 @@ use super::compare::difference;
 use super::requests::{fetch, fetch_partition, list_offsets, name, produce, set, topic_with};
 use crate::kit::Broker;
 use crate::kit::stopwatch::now_ms;
+use crate::raw::batch::split_batches;
 use crate::rng::Rng;
 
-const SEQUENCES: usize = 12;
+const SEQUENCES: u64 = 12;
 const LENGTH: usize = 40;
 /// Maximum number of attempts to shorten a sequence.
 const MAX_TRIES: usize = 400;
@@ -25,8 +31,8 @@ enum Action {
     Produce(Vec<i64>, i16, i64, i16, i32),
     DeleteRecords(i64),
     ListOffsets(i64),
-    /// Fetch offset, `partition_max_bytes`, and `current_leader_epoch + 1` (so 0 means no epoch).
-    Fetch(i64, i32, i32),
+    /// Fetch offset, `partition_max_bytes`, and current leader epoch (-1 for none).
+    Fetch(i64, FetchLimit, i32),
     /// The next request of a fetch session, optionally with a new fetch offset.
     FetchInSession(Option<i64>),
     /// Current leader epoch, requested leader epoch.
@@ -36,9 +42,30 @@ enum Action {
     DescribeProducers,
 }
 
+/// The `partition_max_bytes` of a Fetch request, relative to the sizes of the batches that a broker has stored.
+#[derive(Clone, Copy, Debug)]
+struct FetchLimit {
+    /// The number of batches whose sizes are added up, starting at the fetch offset.
+    batches: usize,
+    /// The number of bytes to add to that sum; may be negative.
+    extra_bytes: i32,
+}
+
+impl FetchLimit {
+    /// Returns the limit in bytes for the broker of `client`. Fetches from `offset` to learn the sizes of its batches.
+    fn bytes(self, client: &mut Client, topic: &str, offset: i64) -> Result<i32> {
+        let response = client.call(11, &fetch(topic, vec![fetch_partition(0, offset)]))?;
+        let partitions = response.responses.iter().flat_map(|topic| &topic.partitions);
+        let batches = partitions.filter_map(|partition| partition.records.as_deref()).flat_map(split_batches);
+        let size: usize = batches.take(self.batches).map(|batch| batch.bytes.len()).sum();
+        Ok((i32::try_from(size)? + self.extra_bytes).max(0))
+    }
+}
+
 /// Topic configurations that a sequence may set or delete. Their effects do not depend on time.
 const CONFIGS: &[(&str, Option<&str>)] = &[
-    ("max.message.bytes", Some("150")),
+    // An uncompressed batch with one record fits (72 bytes). No compressed batch does, on either broker.
+    ("max.message.bytes", Some("75")),
     ("max.message.bytes", None),
     ("compression.type", Some("gzip")),
     ("compression.type", Some("zstd")),
@@ -52,14 +79,12 @@ const CONFIGS: &[(&str, Option<&str>)] = &[
 /// # Errors
 /// The responses to a sequence differ; the error lists the shortened sequence.
 pub fn run(expected: &Broker, actual: &Broker) -> Result<String> {
-    let seed = match std::env::var("OTTLA_SEED") {
-        Ok(text) => text.parse()?,
-        Err(_) => now_ms(),
-    };
+    let number = |variable, default| std::env::var(variable).map_or(Ok(default), |text| text.parse());
+    let (seed, sequences) = (number("OTTLA_SEED", now_ms())?, number("OTTLA_SEQUENCES", SEQUENCES)?);
     let mut rng = Rng::new(seed);
     let mut sides = (Client::connect(expected)?, Client::connect(actual)?);
     let mut topics = 0;
-    for sequence in 0..SEQUENCES {
+    for sequence in 0..sequences {
         let compacted = rng.below(4) == 0;
         let mut actions: Vec<Action> = (0..LENGTH).map(|_| action(&mut rng)).collect();
         let mut differ = |actions: &[Action]| -> Result<Option<String>> {
@@ -78,7 +103,7 @@ pub fn run(expected: &Broker, actual: &Broker) -> Result<String> {
             actions.join("\n")
         );
     }
-    Ok(format!("compared {SEQUENCES} sequences of {LENGTH} requests with seed {seed}"))
+    Ok(format!("compared {sequences} sequences of {LENGTH} requests with seed {seed}"))
 }
 
 /// Returns a shorter or simpler sequence whose responses still differ.
@@ -159,7 +184,15 @@ fn action(rng: &mut Rng) -> Action {
         // Sometimes use a special timestamp: latest offset (-1), earliest offset (-2), and largest timestamp (-3).
         7 | 8 if rng.below(4) == 0 => Action::ListOffsets(-1 - i64::from(small(rng, 3))),
         7 | 8 => Action::ListOffsets(i64::from(small(rng, 32)) * 10),
-        9 | 10 => Action::Fetch(i64::from(small(rng, 40)), small(rng, 600), small(rng, 3)),
+        9 | 10 => {
+            // Most limits are at the end of a batch, or one byte away from it.
+            let extra_bytes = if rng.below(4) == 0 { small(rng, 60) } else { small(rng, 3) - 1 };
+            let limit = FetchLimit { batches: rng.index(5), extra_bytes };
+            // Prefer low offsets and accepted epochs: the limit matters only if the fetch finds several batches.
+            let offset = if rng.below(3) == 0 { small(rng, 40) } else { small(rng, 6) };
+            let epoch = if rng.below(8) == 0 { 1 } else { small(rng, 2) - 1 };
+            Action::Fetch(i64::from(offset), limit, epoch)
+        }
         11 | 12 => Action::FetchInSession((rng.below(2) == 0).then(|| i64::from(small(rng, 40)))),
         13 => Action::OffsetForLeaderEpoch(small(rng, 4) - 2, small(rng, 4) - 2),
         14 => {
@@ -210,9 +243,10 @@ fn run_actions(client: &mut Client, topic: &str, compacted: bool, actions: &[Act
                     .map(drop)?;
             }
             Action::ListOffsets(time) => client.send(&label, 7, &list_offsets(topic, &[(0, *time)])).map(drop)?,
-            Action::Fetch(offset, max, epoch) => {
+            Action::Fetch(offset, limit, epoch) => {
+                let max_bytes = limit.bytes(client, topic, *offset)?;
                 let part =
-                    fetch_partition(0, *offset).with_partition_max_bytes(*max).with_current_leader_epoch(*epoch - 1);
+                    fetch_partition(0, *offset).with_partition_max_bytes(max_bytes).with_current_leader_epoch(*epoch);
                 client.fetch(&label, 11, &fetch(topic, vec![part])).map(drop)?;
             }
             Action::FetchInSession(offset) => {
