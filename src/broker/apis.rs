@@ -1,11 +1,9 @@
 //! The broker's APIs and their versions. Each row of the table generates the API's entry in the ApiVersions response,
 //! and the code that calls the API's handler.
 
-use std::sync::LazyLock;
-
 use kafka_protocol::messages::{
     AddOffsetsToTxnRequest, AddPartitionsToTxnRequest, AlterClientQuotasRequest, AlterConfigsRequest,
-    AlterPartitionReassignmentsRequest, AlterReplicaLogDirsRequest, AlterUserScramCredentialsRequest, ApiKey,
+    AlterPartitionReassignmentsRequest, AlterReplicaLogDirsRequest, AlterUserScramCredentialsRequest,
     ApiVersionsRequest, ConsumerGroupDescribeRequest, ConsumerGroupHeartbeatRequest, CreateAclsRequest,
     CreateDelegationTokenRequest, CreatePartitionsRequest, CreateTopicsRequest, DeleteAclsRequest, DeleteGroupsRequest,
     DeleteRecordsRequest, DeleteTopicsRequest, DescribeAclsRequest, DescribeClientQuotasRequest,
@@ -19,19 +17,11 @@ use kafka_protocol::messages::{
     PushTelemetryRequest, RenewDelegationTokenRequest, SaslAuthenticateRequest, SaslHandshakeRequest, SyncGroupRequest,
     TxnOffsetCommitRequest, UnregisterBrokerRequest, UpdateFeaturesRequest,
 };
-use wire::Api;
 use wire::committed_offsets::{OffsetCommit, OffsetFetch};
 use wire::log_dirs::DescribeLogDirs as DescribeLogDirsRequest;
 use wire::txn_markers::WriteTxnMarkersRequest;
 
 use crate::node::Node;
-
-/// The APIs that a broker advertises if it has no Prometheus endpoint. Such a broker cannot export client metrics, so
-/// it omits the client telemetry APIs, as Apache Kafka does without a telemetry plugin.
-pub static WITHOUT_CLIENT_TELEMETRY: LazyLock<Vec<Api>> = LazyLock::new(|| {
-    let is_telemetry = |key| matches!(key, ApiKey::GetTelemetrySubscriptions | ApiKey::PushTelemetry);
-    APIS.iter().filter(|api| !is_telemetry(api.key)).copied().collect()
-});
 
 // The documentation of `wire::apis!` explains the `as` and `throttle time` clauses.
 wire::apis!(Node {

@@ -1,11 +1,20 @@
 //! ApiVersions v0 to v4 on the broker's listeners.
 
-use kafka_protocol::messages::{ApiVersionsRequest, ApiVersionsResponse};
-use requests::api_versions::{ListenerApis, api_versions_response};
-use wire::{Context, Handle, HandlerResponse};
+use std::sync::LazyLock;
 
-use crate::apis::{APIS, WITHOUT_CLIENT_TELEMETRY};
+use kafka_protocol::messages::{ApiKey, ApiVersionsRequest, ApiVersionsResponse};
+use requests::api_versions::{ListenerApis, api_versions_response};
+use wire::{Api, Context, Handle, HandlerResponse};
+
+use crate::apis::APIS;
 use crate::node::{FileSlice, Node};
+
+/// The APIs that a broker advertises if it has no Prometheus endpoint. Such a broker cannot export client metrics, so
+/// it omits the client telemetry APIs, as Apache Kafka does without a telemetry plugin.
+static WITHOUT_CLIENT_TELEMETRY: LazyLock<Vec<Api>> = LazyLock::new(|| {
+    let is_telemetry = |key| matches!(key, ApiKey::GetTelemetrySubscriptions | ApiKey::PushTelemetry);
+    APIS.iter().filter(|api| !is_telemetry(api.key)).copied().collect()
+});
 
 impl Handle<ApiVersionsRequest> for Node {
     async fn handle(
