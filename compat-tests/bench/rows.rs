@@ -1,5 +1,5 @@
-//! Runs the benchmark. A row is one workload, which adds one or more lines to the table of results. A contender is a
-//! broker being measured, or the minimal server (`Floor`). The contenders take turns over several rounds.
+//! Runs the benchmark. Each [`Row`] is a workload that yields one or more results. A contender is a broker being
+//! measured, or the minimal server (`Floor`). The contenders take turns over several rounds.
 
 use std::path::Path;
 use std::time::Duration;
@@ -23,7 +23,7 @@ pub const NOT_WORSE: Aim = Aim::AtLeast(1.0);
 pub const NOT_MORE: Aim = Aim::AtMost(1.0);
 const A_TENTH: Aim = Aim::AtMost(0.1);
 const A_TWENTIETH: Aim = Aim::AtMost(0.05);
-/// Number of clients in the `commits` row, in its measurement with many clients.
+/// The `commits` workload runs twice: with one client, and with this many.
 const MANY: usize = 32;
 /// Number of transactional producers in the measurement of concurrent transactions.
 const TRANSACTIONAL: i32 = 8;
@@ -247,7 +247,13 @@ fn one(it: &Running, row: Row, plan: &Plan, round: &str, sheet: &mut Sheet) -> R
             let (alone, beside) = throttled::measure(&it.address(), &topic, plan.seconds)?;
             let title = "quiet client beside a throttled one, p99";
             sheet.add(title, Unit::Milliseconds, NOT_MORE, it.site.name, beside);
-            sheet.add(&format!("{title}, against alone"), Unit::Times, Aim::Under(2.0), it.site.name, beside / alone);
+            sheet.add(
+                &format!("{title}, relative to running alone"),
+                Unit::Times,
+                Aim::Under(2.0),
+                it.site.name,
+                beside / alone,
+            );
         }
         Row::Commits => paces(it, &topic, plan.seconds, sheet)?,
         Row::Transactions => transactional(it, &topic, plan.seconds, sheet)?,
@@ -346,7 +352,7 @@ fn paces(it: &Running, topic: &str, seconds: u64, sheet: &mut Sheet) -> Result<(
         }
         let [(_, _, commits), produces @ ..] = &rows;
         for (_, operation, measurement) in produces {
-            let title = format!("commit against {operation}, {how}, CPU");
+            let title = format!("CPU of a commit relative to a {operation}, {how}");
             sheet.add(&title, Unit::Times, NOT_MORE, it.site.name, commits.cpu_us() / measurement.cpu_us());
         }
     }

@@ -10,9 +10,9 @@ use crate::kit::dump_log::{self, Compacted};
 /// Number of files in one call of the tool.
 const AT_ONCE: usize = 50;
 
-/// Runs DumpLogSegments on the log directory. An offset gap is accepted only where the cleaner's checkpoint shows that
-/// the log was compacted. In addition, any gap is accepted in the topics that `also_compacted` lists by name and
-/// partition count.
+/// Runs DumpLogSegments on the log directory. An offset gap is accepted in two places: where the cleaner's checkpoint
+/// shows that the log was compacted, and anywhere in the topics of `also_compacted`. Each of its entries is a topic
+/// name and a partition count.
 ///
 /// # Errors
 /// The tool reports a fault; the error quotes that line of the output.

@@ -40,8 +40,8 @@ pub use voter_transport::VoterTransport;
 const RETRY_DELAY: Duration = Duration::from_millis(50);
 /// The maximum number of forwarded client requests in flight.
 const MAX_FORWARDED: usize = 64;
-/// After a request has changed the metadata, its response is held until this broker shows the change to clients. This
-/// is the time limit for that wait: half of the clients' default request timeout.
+/// The longest time that a response to a metadata change waits for this broker to show the change to clients. The value
+/// is half of the clients' default request timeout.
 const PUBLISH_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Finds the active controller and sends requests to it.

@@ -6,7 +6,7 @@ use telemetry::RequestTimes;
 /// The timestamps of one request.
 #[derive(Debug)]
 pub(crate) struct Timer {
-    /// The index under which the request metrics record the latencies of this request's API.
+    /// The index of this request's API in the latency metrics.
     slot: usize,
     arrived: Instant,
     started: Instant,

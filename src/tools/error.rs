@@ -30,7 +30,7 @@ pub enum ToolError {
     Login(String),
 }
 
-/// An error in JSON.
+/// The JSON form of an error.
 #[derive(Debug, Serialize, JsonSchema)]
 pub struct ErrorReport {
     /// Kafka's name for the error, or one of `INVALID_USAGE`, `CONNECTION_FAILED` and `LOGIN_FAILED`.

@@ -162,8 +162,7 @@ fn records(stored: &[Vec<StoredBatch>], partition: usize) -> impl Iterator<Item 
 }
 
 /// Checks that every batch has the codec `name`. Small batches may be uncompressed, because librdkafka and franz-go
-/// skip compression when it saves no space. A batch can be that small when the client sends the first record on its
-/// own.
+/// skip compression when it saves no space. Such batches occur when a client sends its first record alone.
 fn codec(stored: &[Vec<StoredBatch>], partition: usize, name: &str) -> Result<()> {
     let length = |field: &Option<Vec<u8>>| field.as_ref().map_or(0, Vec::len);
     for batch in stored.get(partition).into_iter().flatten() {
@@ -171,7 +170,7 @@ fn codec(stored: &[Vec<StoredBatch>], partition: usize, name: &str) -> Result<()
         let bytes: usize = batch.records.iter().map(|record| length(&record.key) + length(&record.value)).sum();
         ensure!(
             found == Some(name) || found == Some("none") && bytes < INCOMPRESSIBLE,
-            "the batch at {} of {} records and {bytes} bytes has the codec {found:?}, not {name}",
+            "the batch at offset {} ({} records, {bytes} bytes) has the codec {found:?}, not {name}",
             batch.base,
             batch.records.len()
         );
@@ -226,7 +225,7 @@ mod tests {
         };
         assert_eq!(fault("gzip", &stored(1)), None);
         let fault = fault("gzip", &stored(0)).unwrap();
-        assert!(fault.starts_with("the batch at 100 of 100 records"), "{fault}");
+        assert!(fault.starts_with("the batch at offset 100 (100 records"), "{fault}");
     }
 
     #[test]

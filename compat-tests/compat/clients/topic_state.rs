@@ -23,7 +23,7 @@ type State = Option<(usize, Option<String>)>;
 /// Checks the topic each time the program prints `ready`, and after the program has ended.
 ///
 /// # Errors
-/// The topic's state does not reflect the program's changes in time.
+/// The topic's state does not reflect the program's changes within `TIMEOUT`.
 pub fn check(program: &mut Program, address: &str, topic: &str) -> Result<()> {
     let mut connection = Connection::open(address)?;
     let states = [Some((3, Some("3600000".to_owned()))), Some((5, Some("7200000".to_owned())))];

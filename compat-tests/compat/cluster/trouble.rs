@@ -55,7 +55,8 @@ pub fn run(kind: Kind, dir: &Path) -> Result<String> {
     ensure!(joined == 1, "the member joined {joined} times instead of once");
     nodes.check_health()?;
     Ok(format!(
-        "commits failed after {} ms with one follower frozen, after {} ms below the minimum ISR; reads took {} ms at most",
+        "with one follower frozen, commits failed after {} ms; below the minimum ISR, they failed after {} ms; \
+         reads took {} ms at most",
         frozen.as_millis(),
         below_min_isr.as_millis(),
         slowest.as_millis()

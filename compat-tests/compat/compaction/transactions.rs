@@ -180,7 +180,7 @@ fn compact(node: &Node, kind: Kind, start: i64, open_segment_base: i64) -> Resul
         }
         writer.plain("ended", 4 + 2 * number, "y=1 m=2")?;
         writer.plain("ended", 5 + 2 * number, "z=1")?;
-        // Wait until the delete horizons set in this pass have expired, so that the next pass can remove their markers.
+        // This pass set a delete horizon on some markers. Wait until it expires, so that the next pass can remove them.
         pause::until(Stopwatch::start(), std::time::Duration::from_millis(20));
     }
     broker.stop()?;

@@ -25,7 +25,7 @@ impl Controller {
         let mut results = Vec::new();
         for topic in &request.topics {
             if topic.name.is_none() && ids_also_named.contains(&topic.id) {
-                continue; // The request lists this topic both by id and by name. Report only the entry by name.
+                continue; // The request lists this topic both by id and by name. Only the named entry gets a result.
             }
             let duplicated = match &topic.name {
                 Some(name) => topic.id.is_zero() && duplicate_names.contains(name.as_str()),

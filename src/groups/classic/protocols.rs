@@ -8,7 +8,7 @@ use super::{ClassicGroup, GroupState, Member};
 use crate::Protocol;
 use crate::protocol::ConsumerProtocolSubscription;
 
-/// The size limit for a subscription in `topics_in`, which decodes subscriptions for the group's rebalance history.
+/// The size of the largest subscription that `topics_in` decodes for the group's rebalance history.
 const MAX_DECODED_BYTES: usize = 64 << 10;
 
 impl ClassicGroup {

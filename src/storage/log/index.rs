@@ -147,8 +147,8 @@ impl<E: Entry> Index<E> {
         Ok(())
     }
 
-    /// Searches the start of the file; `entries` is the number of entries to search. Returns how many of them satisfy
-    /// `before`, and the last entry that does.
+    /// Searches the first `entries` entries of the file. Returns how many of them satisfy `before`, and the last entry
+    /// that does.
     fn search(&self, file: &File, entries: usize, before: impl Fn(&E) -> bool) -> io::Result<(usize, Option<E>)> {
         let (mut low, mut high, mut found) = (0, entries, None);
         while high - low > SEARCH_BLOCK {

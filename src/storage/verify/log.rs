@@ -97,7 +97,8 @@ fn segment(path: &Path, base: Offset, at: &mut Position, is_last: bool) -> io::R
         problems.push(problem(path, format!("no batch at position {end}: {error}{repair}")));
     }
     if let Some((offset, position)) = wrong_entry.or(pending_entry).or_else(|| entries.next().copied()) {
-        let message = format!("no batch with the last offset {offset} is at position {position}");
+        let message =
+            format!("the entry for offset {offset} points to position {position}, but its batch is not there");
         problems.push(problem(&index_path, message));
     }
     let time_path = path.with_extension("timeindex");

@@ -51,8 +51,8 @@ fn damaged_files_are_reported() {
     let found = problems(&path);
     assert_eq!(found.len(), 2, "{found:?}");
     assert!(found[0].starts_with("00000000000000000000.log: the batch at offset 0, position 0: the checksum"));
-    assert!(found[1].starts_with("00000000000000000000.index: no batch with the last offset"), "{found:?}");
-    assert!(found[1].ends_with("is at position 1"));
+    assert!(found[1].starts_with("00000000000000000000.index: the entry for offset"), "{found:?}");
+    assert!(found[1].ends_with("points to position 1, but its batch is not there"));
 }
 
 #[test]
