@@ -23,7 +23,7 @@ pub const NOT_WORSE: Aim = Aim::AtLeast(1.0);
 pub const NOT_MORE: Aim = Aim::AtMost(1.0);
 const A_TENTH: Aim = Aim::AtMost(0.1);
 const A_TWENTIETH: Aim = Aim::AtMost(0.05);
-/// The `commits` workload runs twice: with one client, and with this many.
+/// Number of clients in the measurement of concurrent offset commits.
 const MANY: usize = 32;
 /// Number of transactional producers in the measurement of concurrent transactions.
 const TRANSACTIONAL: i32 = 8;
