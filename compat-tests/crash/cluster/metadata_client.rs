@@ -1,5 +1,6 @@
 //! Finds leaders and coordinators through any node that responds, as clients do after a broken connection.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
@@ -22,12 +23,14 @@ pub struct MetadataClient<'a> {
     /// The index of the current node, modulo the number of nodes.
     at: usize,
     connection: Option<Connection>,
+    /// The highest leader epoch seen so far, by topic and partition.
+    leader_epochs: BTreeMap<(String, i32), i32>,
 }
 
 impl<'a> MetadataClient<'a> {
     /// Creates a client. `node_index` selects the node that it contacts first.
     pub fn new(run: &'a TestRun, node_index: usize) -> Self {
-        Self { run, at: node_index, connection: None }
+        Self { run, at: node_index, connection: None, leader_epochs: BTreeMap::new() }
     }
 
     /// Sends a request to the current node.
@@ -59,7 +62,8 @@ impl<'a> MetadataClient<'a> {
     /// Returns the address of the partition's leader, according to the current node.
     ///
     /// # Errors
-    /// The node's metadata names no leader for the partition, or the node does not respond.
+    /// The node's metadata names no leader for the partition or has an outdated leader epoch, or the node does not
+    /// respond.
     pub fn leader(&mut self, topic: &str, partition: i32) -> Result<String> {
         Ok(self.leader_and_epoch(topic, partition)?.0)
     }
@@ -80,6 +84,14 @@ impl<'a> MetadataClient<'a> {
             self.skip_node();
             anyhow::bail!("{topic}-{partition} has no leader");
         };
+        // Reject older metadata, as Kafka's clients do (KIP-320). An isolated node still names itself as the leader,
+        // and returns OFFSET_OUT_OF_RANGE to a consumer that has read further on the new leader.
+        let highest_epoch = self.leader_epochs.entry((topic.to_owned(), partition)).or_insert(found.leader_epoch);
+        if found.leader_epoch < *highest_epoch {
+            self.skip_node();
+            anyhow::bail!("leader epoch {} of {topic}-{partition} is outdated", found.leader_epoch);
+        }
+        *highest_epoch = found.leader_epoch;
         Ok((format!("{}:{}", leader.host.as_str(), leader.port), found.leader_epoch))
     }
 

@@ -69,7 +69,7 @@ fn with_leader(
                 metadata_client.skip_node();
                 return Ok(false);
             }
-            code => bail!("Fetch returned error {code} at offset {position}"),
+            code => bail!("{leader} in epoch {epoch} returned error {code} for a fetch at offset {position}"),
         }
         if read(view, position, &part).with_context(|| format!("{leader} in epoch {epoch} at offset {position}"))? {
             last_progress = run.now();
