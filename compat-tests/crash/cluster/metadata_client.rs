@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
-use kafka_protocol::messages::{FindCoordinatorRequest, MetadataRequest};
+use kafka_protocol::messages::{FindCoordinatorRequest, MetadataRequest, MetadataResponse};
 
 use super::test_run::TestRun;
 use crate::kit::Stopwatch;
@@ -76,6 +76,11 @@ impl<'a> MetadataClient<'a> {
         let wanted = MetadataRequestTopic::default().with_name(Some(admin::name(topic)));
         let request = MetadataRequest::default().with_topics(Some(vec![wanted]));
         let response = self.send(|connection| connection.call(9, &request.with_allow_auto_topic_creation(false)))?;
+        self.accept_leader(&response, topic, partition)
+    }
+
+    /// Returns the partition's leader and leader epoch from a response for `topic`, and remembers the epoch.
+    fn accept_leader(&mut self, response: &MetadataResponse, topic: &str, partition: i32) -> Result<(String, i32)> {
         let mut partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
         let found = partitions.find(|it| it.partition_index == partition).context("no such partition")?;
         let leader = response.brokers.iter().find(|broker| broker.node_id == found.leader_id);
@@ -84,8 +89,8 @@ impl<'a> MetadataClient<'a> {
             self.skip_node();
             anyhow::bail!("{topic}-{partition} has no leader");
         };
-        // Reject older metadata, as Kafka's clients do (KIP-320). An isolated node still names itself as the leader,
-        // and returns OFFSET_OUT_OF_RANGE to a consumer that has read further on the new leader.
+        // Reject older metadata, as Kafka's clients do (KIP-320). A node that was isolated or paused still names itself
+        // as the leader, and returns OFFSET_OUT_OF_RANGE to a consumer that has read further on the new leader.
         let highest_epoch = self.leader_epochs.entry((topic.to_owned(), partition)).or_insert(found.leader_epoch);
         if found.leader_epoch < *highest_epoch {
             self.skip_node();
@@ -140,5 +145,43 @@ impl<'a> MetadataClient<'a> {
             Ok(response)
         })?;
         Ok(format!("{}:{}", response.host.as_str(), response.port))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kafka_protocol::messages::metadata_response::{
+        MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
+    };
+
+    use super::*;
+
+    /// Returns a response with one partition. The leader's port equals its node id.
+    fn response(partition: i32, leader: i32, epoch: i32) -> MetadataResponse {
+        let broker = MetadataResponseBroker::default().with_node_id(leader.into()).with_host("host".into());
+        let partition = MetadataResponsePartition::default()
+            .with_partition_index(partition)
+            .with_leader_id(leader.into())
+            .with_leader_epoch(epoch);
+        MetadataResponse::default()
+            .with_brokers(vec![broker.with_port(leader)])
+            .with_topics(vec![MetadataResponseTopic::default().with_partitions(vec![partition])])
+    }
+
+    #[test]
+    fn the_client_does_not_return_to_a_deposed_leader() {
+        let run = TestRun::new(Vec::new());
+        let mut client = MetadataClient::new(&run, 0);
+        let mut accept = |topic, partition, leader, epoch| {
+            client.accept_leader(&response(partition, leader, epoch), topic, partition).ok().map(|(address, _)| address)
+        };
+        assert_eq!(accept("t", 0, 2, 0).as_deref(), Some("host:2"));
+        assert_eq!(accept("t", 0, 3, 1).as_deref(), Some("host:3"));
+        assert_eq!(accept("t", 0, 2, 0), None);
+        assert_eq!(accept("t", 0, 3, 1).as_deref(), Some("host:3"));
+        // Each partition has its own leader epoch.
+        assert_eq!(accept("t", 1, 2, 0).as_deref(), Some("host:2"));
+        assert_eq!(accept("u", 0, 2, 0).as_deref(), Some("host:2"));
+        assert_eq!(client.at, 1, "the client should leave the node with the outdated metadata");
     }
 }
