@@ -14,7 +14,6 @@ use super::Entry;
 use super::harness::{Harness, Target};
 use super::page;
 use crate::kit::broker::api_versions;
-use crate::kit::stopwatch::now_ms;
 use crate::schema::Schemas;
 
 pub fn entries() -> Vec<Entry> {
@@ -59,11 +58,6 @@ fn run(harness: &Harness, _: &str) -> Result<String> {
         theirs.len(),
         if missing.is_empty() { "none".to_owned() } else { missing.join(", ") }
     ))
-}
-
-/// Returns the seed of this run's random messages: `OTTLA_SEED`, or the current time.
-fn seed() -> Result<u64> {
-    std::env::var("OTTLA_SEED").map_or_else(|_| Ok(now_ms()), |text| Ok(text.parse()?))
 }
 
 /// Returns the versions in the ApiVersions response of a broker.

@@ -16,9 +16,8 @@ use super::client::{Client, Step};
 use super::compare::difference;
 use super::requests::{fetch, fetch_partition, list_offsets, name, produce, set, topic_with};
 use crate::kit::Broker;
-use crate::kit::stopwatch::now_ms;
 use crate::raw::batch::split_batches;
-use crate::rng::Rng;
+use crate::rng::{Rng, seed};
 
 const SEQUENCES: u64 = 12;
 const LENGTH: usize = 40;
@@ -79,8 +78,8 @@ const CONFIGS: &[(&str, Option<&str>)] = &[
 /// # Errors
 /// The responses to a sequence differ; the error lists the shortened sequence.
 pub fn run(expected: &Broker, actual: &Broker) -> Result<String> {
-    let number = |variable, default| std::env::var(variable).map_or(Ok(default), |text| text.parse());
-    let (seed, sequences) = (number("OTTLA_SEED", now_ms())?, number("OTTLA_SEQUENCES", SEQUENCES)?);
+    let seed = seed()?;
+    let sequences = std::env::var("OTTLA_SEQUENCES").map_or(Ok(SEQUENCES), |text| text.parse())?;
     let mut rng = Rng::new(seed);
     let mut sides = (Client::connect(expected)?, Client::connect(actual)?);
     let mut topics = 0;

@@ -16,9 +16,9 @@ use super::super::Entry;
 use super::super::harness::Harness;
 use super::offset_monitor::OffsetMonitor;
 use super::until;
-use crate::kit::{Layout, Stopwatch, stopwatch};
+use crate::kit::{Layout, Stopwatch};
 use crate::raw::{Connection, admin};
-use crate::rng::Rng;
+use crate::rng::{Rng, seed};
 use history::GroupHistory;
 use member::Member;
 
@@ -36,12 +36,12 @@ pub fn entries() -> Vec<Entry> {
 fn run(harness: &Harness, _: &str) -> Result<String> {
     let layout = Layout::default().with("group.min.session.timeout.ms", "500");
     harness.with_broker("groups at random", layout, |target| {
-        let seed = stopwatch::now_ms();
+        let seed = seed()?;
         let mut connection = Connection::open(&target.address)?;
         // Send FindCoordinator to make the broker create `__consumer_offsets`.
         connection.call(3, &FindCoordinatorRequest::default().with_key(StrBytes::from_static_str(TOPIC)))?;
         admin::create(&mut connection, TOPIC, i32::from(PARTITIONS))?;
-        let summary = run_groups(&target.address, seed).with_context(|| format!("seed {seed}"))?;
+        let summary = run_groups(&target.address, seed).with_context(|| format!("OTTLA_SEED={seed}"))?;
         target.ensure_running()?;
         Ok(summary)
     })

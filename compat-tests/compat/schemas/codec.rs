@@ -7,10 +7,10 @@ use anyhow::{Context, Result, bail, ensure};
 use bytes::{Bytes, BytesMut};
 use kafka_protocol::messages::{ApiKey, RequestKind, ResponseKind};
 
-use super::{advertised, seed, table};
+use super::{advertised, table};
 use crate::compat::harness::Harness;
 use crate::flat::flat;
-use crate::rng::Rng;
+use crate::rng::{Rng, seed};
 use crate::schema::{Schema, Schemas, plain, random};
 
 /// The codec's error message for a version that is in `valid_versions()` but is not implemented.
