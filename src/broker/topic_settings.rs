@@ -1,6 +1,6 @@
 //! Converts a topic's configuration into the settings that its logs and partition leaders use.
 
-use config::{NodeConfig, TopicConfig, validate_topic_config};
+use config::{NodeConfig, Scope, TopicConfig, valid_overrides};
 use metadata::{ConfigResource, Image};
 use model::batch::{Compression, TimestampType};
 use replication::throttle::Throttled;
@@ -31,9 +31,7 @@ impl TopicSettings {
             // the invalid overrides: dropping all of them would restore the default retention, which could delete
             // records.
             tracing::warn!(topic, %error, "ignoring invalid topic configs; using the broker's defaults for them");
-            let mut valid = overrides.clone();
-            valid.retain(|name, value| validate_topic_config(name, value).is_ok());
-            TopicConfig::new(node, &valid)
+            TopicConfig::new(node, &valid_overrides(Scope::Topic, &overrides))
         });
         match config {
             Ok(config) => Self::from_config(node, &config),

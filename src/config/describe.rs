@@ -3,7 +3,7 @@
 use crate::layers::{Resolved, Settings};
 use crate::synonyms::{broker_synonyms, group_synonym, topic_synonyms};
 use crate::topic::resolve_topic;
-use crate::{ConfigError, ConfigType, Key, NodeConfig, Scope, dynamic_only, key, keys, order};
+use crate::{ConfigError, ConfigType, Key, NodeConfig, Scope, dynamic_only, key, keys, order, valid_overrides};
 
 /// The source of a value, with its number on the wire (`DescribeConfigsResponse.ConfigSource`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -130,13 +130,6 @@ pub fn describe(node: &NodeConfig, resource: Resource<'_>) -> Result<Vec<Describ
             }))
         }
     }
-}
-
-/// Returns the overrides whose key exists for this resource type and whose value passes that key's validation.
-fn valid_overrides(scope: Scope, own: &Settings) -> Settings {
-    let mut valid = own.clone();
-    valid.retain(|name, text| key(scope, name).is_some_and(|key| key.parse(text).is_ok()));
-    valid
 }
 
 /// Returns the configs of a new topic for the CreateTopics response, sorted by name

@@ -56,9 +56,9 @@ pub use synonyms::{group_synonym, topic_synonyms};
 pub use table::{dynamic_only, key, keys};
 pub use topic::TopicConfig;
 pub use validate::{
-    bounded_group_value, validate_broker_configs, validate_broker_dynamic, validate_client_metrics,
+    bounded_group_value, valid_overrides, validate_broker_configs, validate_broker_dynamic, validate_client_metrics,
     validate_client_metrics_configs, validate_group, validate_group_configs, validate_resource_name,
-    validate_topic_config, validate_topic_configs,
+    validate_topic_configs,
 };
 pub use validator::Validator;
 pub use value::Value;

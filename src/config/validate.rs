@@ -10,7 +10,7 @@ use model::ErrorCode;
 pub use broker::{validate_broker_configs, validate_broker_dynamic};
 pub use client_metrics::{validate_client_metrics, validate_client_metrics_configs};
 pub use group::{bounded_group_value, validate_group, validate_group_configs};
-pub use topic::{validate_topic_config, validate_topic_configs};
+pub use topic::validate_topic_configs;
 
 use crate::layers::Settings;
 use crate::{AlterConfigError, ConfigError, Scope, key};
@@ -32,6 +32,13 @@ pub fn validate_resource_name(scope: Scope, name: &str) -> Result<(), AlterConfi
         _ => return Ok(()),
     };
     Err(AlterConfigError { code: ErrorCode::InvalidRequest, message: text.to_owned() })
+}
+
+/// Returns the overrides whose key exists for this resource type and whose value passes that key's validation.
+pub fn valid_overrides(scope: Scope, overrides: &Settings) -> Settings {
+    let mut valid = overrides.clone();
+    valid.retain(|name, text| key(scope, name).is_some_and(|key| key.parse(text).is_ok()));
+    valid
 }
 
 fn check_names(scope: Scope, new: &Settings, prefix: &str) -> Result<(), String> {

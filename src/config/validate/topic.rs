@@ -3,17 +3,7 @@
 use super::{check_local_retention, check_names};
 use crate::layers::Settings;
 use crate::topic::{TopicConfig, resolve_topic};
-use crate::{AlterConfigError, ConfigError, NodeConfig, Scope, key};
-
-/// Validates a single topic config: the name must be known, and the value must be valid for it.
-///
-/// # Errors
-/// `INVALID_CONFIG`.
-pub fn validate_topic_config(name: &str, value: &str) -> Result<(), AlterConfigError> {
-    let key = key(Scope::Topic, name)
-        .ok_or_else(|| AlterConfigError::config(format!("Unknown topic config name: {name}")))?;
-    key.parse(value).map(drop).map_err(AlterConfigError::config)
-}
+use crate::{AlterConfigError, ConfigError, NodeConfig, Scope};
 
 /// Validates a change to a topic's configs (`LogConfig.validate`). `existing` and `new` hold all of the topic's
 /// overrides before and after the change. Keys without an override take the broker's values.
