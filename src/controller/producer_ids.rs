@@ -1,4 +1,4 @@
-//! Blocks of producer ids (KIP-730, `ProducerIdControlManager`).
+//! Producer id blocks (KIP-730, `ProducerIdControlManager`).
 
 use metadata::Image;
 use metadata::records::ProducerIdsRecord;

@@ -67,9 +67,9 @@ struct Client {
     commit: bool,
 }
 
-/// What a client knows of its transaction.
+/// A transaction as its producer sees it.
 #[derive(Clone, Debug, Default)]
-struct Known {
+struct ProducerView {
     partitions: BTreeSet<i32>,
     /// The outcome that the client requested (true to commit); `None` until it sends EndTxn.
     requested: Option<bool>,
@@ -97,7 +97,7 @@ struct World {
     now: Timestamp,
     partitions: Vec<Partition>,
     clients: Vec<Client>,
-    transactions: Vec<Known>,
+    transactions: Vec<ProducerView>,
     network: Vec<Message>,
 }
 
@@ -260,7 +260,7 @@ impl World {
         client.missing = partitions.clone();
         client.commit = txn % 3 != 2;
         client.step = if partitions.is_empty() { Step::End(txn) } else { Step::Produce(txn) };
-        self.transactions.push(Known { partitions, ..Known::default() });
+        self.transactions.push(ProducerView { partitions, ..ProducerView::default() });
     }
 
     /// Drops a message. A lost WriteTxnMarkers request times out: if its sender is still the coordinator, the sender
@@ -401,7 +401,7 @@ impl World {
         for (id, transaction) in self.shard.latest().iter() {
             assert!(!transaction.state.is_open(), "the transaction of {id} should have ended: {:?}", transaction.state);
         }
-        for (txn, known) in self.transactions.iter().enumerate() {
+        for (txn, view) in self.transactions.iter().enumerate() {
             let outcomes: Vec<_> = self
                 .partitions
                 .iter()
@@ -411,12 +411,12 @@ impl World {
                 .collect();
             assert!(outcomes.windows(2).all(|pair| pair[0] == pair[1]), "transaction {txn} is torn: {outcomes:?}");
             if let Some(true) = outcomes.first() {
-                assert_eq!(known.requested, Some(true), "transaction {txn} should commit only on request");
-                assert_eq!(outcomes.len(), known.partitions.len(), "transaction {txn} should have each record once");
+                assert_eq!(view.requested, Some(true), "transaction {txn} should commit only on request");
+                assert_eq!(outcomes.len(), view.partitions.len(), "transaction {txn} should have each record once");
             }
-            if known.is_acknowledged {
-                assert!(outcomes.iter().all(|it| Some(*it) == known.requested), "txn {txn}: wrong outcome: {known:?}");
-                assert_eq!(outcomes.len(), known.partitions.len(), "transaction {txn} should have each record once");
+            if view.is_acknowledged {
+                assert!(outcomes.iter().all(|it| Some(*it) == view.requested), "txn {txn}: wrong outcome: {view:?}");
+                assert_eq!(outcomes.len(), view.partitions.len(), "transaction {txn} should have each record once");
             }
         }
     }
