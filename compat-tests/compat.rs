@@ -42,18 +42,47 @@ struct Entry {
     /// True if the check starts its own brokers, in its own directory. Such checks are skipped when `--address` names
     /// an external broker.
     own_directory: bool,
+    phase: Phase,
     run: fn(&Harness, &str) -> Result<String>,
+}
+
+/// A group of checks that run together. The phases run one after another, and differ in their parallelism.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Phase {
+    /// Checks that measure startup time. They run one by one, so that no other check slows them down.
+    Timed,
+    /// Checks that keep a core busy.
+    Busy,
+    /// Checks that spend most of their time waiting for timeouts. Twice as many of them run at a time.
+    Waiting,
+}
+
+impl Phase {
+    const ALL: [Self; 3] = [Self::Timed, Self::Busy, Self::Waiting];
+
+    /// Returns the number of checks that run at a time. With `--threads 1`, no checks overlap in any phase.
+    fn threads(self, options: &Options) -> usize {
+        match (self, options.threads) {
+            (Self::Timed, _) | (_, 1) => 1,
+            (Self::Busy, threads) => threads,
+            (Self::Waiting, threads) => threads.saturating_mul(2),
+        }
+    }
 }
 
 impl Entry {
     /// A check that needs no broker of its own, and may share one with other checks.
     fn shared(name: impl Into<String>, run: fn(&Harness, &str) -> Result<String>) -> Self {
-        Self { name: name.into(), own_directory: false, run }
+        Self { name: name.into(), own_directory: false, phase: Phase::Busy, run }
     }
 
     /// A check that starts and stops its own brokers.
     fn isolated(name: impl Into<String>, run: fn(&Harness, &str) -> Result<String>) -> Self {
-        Self { name: name.into(), own_directory: true, run }
+        Self { name: name.into(), own_directory: true, phase: Phase::Busy, run }
+    }
+
+    fn in_phase(self, phase: Phase) -> Self {
+        Self { phase, ..self }
     }
 }
 
@@ -100,16 +129,15 @@ pub fn compat(args: &[String]) -> Result<bool> {
         entries.iter().for_each(|entry| println!("{}", entry.name));
         return Ok(true);
     }
-    // Run the checks that measure startup time first and one by one, so that other checks do not slow them down.
-    let (timed, others): (Vec<_>, Vec<_>) = entries.iter().partition(|entry| entry.name.starts_with("start "));
     let harness = Harness::new(&options)?;
     let report = Report::default();
-    for (entries, threads) in [(timed, 1), (others, options.threads)] {
+    for phase in Phase::ALL {
         let checks: Vec<Check<'_>> = entries
-            .into_iter()
+            .iter()
+            .filter(|entry| entry.phase == phase)
             .map(|entry| Check::new(entry.name.as_str(), || (entry.run)(&harness, &entry.name)))
             .collect();
-        report.run(&checks, threads);
+        report.run(&checks, phase.threads(&options));
     }
     let all_passed = report.conclude();
     if options.page && harness.judges_ottla() {

@@ -43,7 +43,7 @@ NAMES              only the checks whose names contain one of these words
 --all              run the slow checks too
 --against kafka    run the same checks against Apache Kafka
 --address A        test the broker running at HOST:PORT
---threads N        run N checks at a time (2)
+--threads N        run N checks at a time (2); if N > 1, twice as many of those that mostly wait
 --show             print the responses and tool outputs for the broker under test
 --page             write the results into docs/compatibility.md",
     },

@@ -10,9 +10,9 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 
-use super::Entry;
 use super::harness::Harness;
 use super::options::Options;
+use super::{Entry, Phase};
 use crate::kit::cache::{cached, run};
 use crate::kit::{Kind, Stopwatch, programs};
 use podman::Podman;
@@ -39,7 +39,7 @@ const PYTHON: &[(&str, &str)] = &[
 
 /// Returns the checks. Those that install client libraries run only with `--all`, or when selected by name.
 pub fn entries(options: &Options) -> Vec<Entry> {
-    let mut entries = vec![Entry::isolated("start in a container", start)];
+    let mut entries = vec![Entry::isolated("start in a container", start).in_phase(Phase::Timed)];
     if options.all || options.names.iter().any(|name| name.contains("container")) {
         entries.push(Entry::isolated("container for Testcontainers in Java", java));
         entries.push(Entry::isolated("container for Testcontainers in Node", node));

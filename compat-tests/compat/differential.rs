@@ -2,8 +2,8 @@
 
 use anyhow::Result;
 
-use super::Entry;
 use super::harness::Harness;
+use super::{Entry, Phase};
 use crate::differential;
 
 pub fn entries() -> Vec<Entry> {
@@ -11,7 +11,7 @@ pub fn entries() -> Vec<Entry> {
         Entry::isolated("differential script", script),
         Entry::isolated("differential restart", restart),
         Entry::isolated("differential deadlines", deadlines),
-        Entry::isolated("differential retention", retention),
+        Entry::isolated("differential retention", retention).in_phase(Phase::Waiting),
         Entry::isolated("differential bytes", bytes),
         Entry::isolated("differential starts", starts),
         Entry::isolated("differential random sequences", random_sequences),

@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use anyhow::{Result, bail};
 
-use super::Entry;
 use super::harness::Harness;
+use super::{Entry, Phase};
 use crate::kit::broker::Node;
 use crate::kit::{Kind, Layout, programs};
 
 pub fn entries() -> Vec<Entry> {
-    vec![Entry::isolated("start on an empty directory", run)]
+    vec![Entry::isolated("start on an empty directory", run).in_phase(Phase::Timed)]
 }
 
 fn run(harness: &Harness, name: &str) -> Result<String> {

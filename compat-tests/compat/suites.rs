@@ -15,7 +15,7 @@ use anyhow::{Context, Result, bail};
 
 use super::harness::{Harness, Target};
 use super::options::Options;
-use super::{Entry, kills};
+use super::{Entry, Phase, kills};
 use crate::crash::cluster::state;
 use crate::kit::process::Process;
 use crate::kit::{Kind, Layout, port};
@@ -59,6 +59,11 @@ trait Suite: Sync {
         false
     }
 
+    /// Returns the phase in which the tests run.
+    fn phase(&self) -> Phase {
+        Phase::Busy
+    }
+
     /// Returns the broker configuration that a check needs, and a name for that configuration. Checks that get the same
     /// name share one broker.
     fn broker(&self, check: &str) -> (&'static str, Layout);
@@ -97,7 +102,7 @@ pub fn entries(options: &Options) -> Result<Vec<Entry>> {
         for row in rows(*suite)?.iter().filter(|row| is_selected(row, options)) {
             let check = suite.check(row.test);
             if !checks.contains(&check) {
-                entries.push(Entry::shared(format!("suite {} {check}", suite.name()), run));
+                entries.push(Entry::shared(format!("suite {} {check}", suite.name()), run).in_phase(suite.phase()));
                 checks.push(check);
             }
         }

@@ -16,7 +16,7 @@ use std::sync::OnceLock;
 use anyhow::{Context, Result, bail, ensure};
 use serde_json::Value;
 
-use super::{CheckRun, Outcome, Suite, login_port, table};
+use super::{CheckRun, Outcome, Phase, Suite, login_port, table};
 use crate::kit::cache::{cached, run};
 use crate::kit::{Layout, jars};
 
@@ -139,6 +139,11 @@ impl Suite for Librdkafka {
 
     fn needs_cluster(&self) -> bool {
         self.name == CLUSTER.name
+    }
+
+    /// Most tests for a single broker wait for session timeouts or metadata refreshes.
+    fn phase(&self) -> Phase {
+        if self.needs_cluster() { Phase::Busy } else { Phase::Waiting }
     }
 
     fn broker(&self, check: &str) -> (&'static str, Layout) {
