@@ -76,7 +76,12 @@ const PARTS: &[(&str, Part)] = &[
 /// # Errors
 /// Responses differ in a way that `differences.rs` does not list, or a listed difference does not occur.
 pub fn script(folder: &Path, judged: Kind, show: bool) -> Result<String> {
-    let (actual, expected) = run_both(folder, judged, layout(), |broker| {
+    // Later parts list the groups of earlier parts, whose members no longer send heartbeats.
+    let session_timeout = requests::LONG_TIMEOUT_MS.to_string();
+    let layout = layout()
+        .with("group.consumer.session.timeout.ms", &session_timeout)
+        .with("group.consumer.max.session.timeout.ms", &session_timeout);
+    let (actual, expected) = run_both(folder, judged, layout, |broker| {
         let mut client = Client::new(broker)?;
         for (name, part) in PARTS {
             client.start_part(name);

@@ -17,7 +17,7 @@ use uuid::Uuid;
 use wire::committed_offsets::{OffsetCommit, OffsetFetch};
 
 use super::client::Client;
-use super::requests::{name, s, set, topic};
+use super::requests::{LONG_TIMEOUT_MS, name, s, set, topic};
 use crate::kit::Stopwatch;
 
 const TOPIC: &str = "consumed";
@@ -68,7 +68,7 @@ fn heartbeat(group: &str, member: &str, epoch: i32) -> ConsumerGroupHeartbeatReq
 
 fn joins(group: &str, member: &str, topics: &[&str]) -> ConsumerGroupHeartbeatRequest {
     heartbeat(group, member, 0)
-        .with_rebalance_timeout_ms(60_000)
+        .with_rebalance_timeout_ms(LONG_TIMEOUT_MS)
         .with_subscribed_topic_names(Some(topics.iter().map(|topic| name(topic)).collect()))
         .with_topic_partitions(Some(vec![]))
 }
@@ -481,7 +481,7 @@ fn rebalance_timeout(client: &mut Client) -> Result<()> {
 fn group_configs(client: &mut Client) -> Result<()> {
     let group = "c-configured";
     for (key, values) in [
-        ("consumer.session.timeout.ms", &["45000", "44999", "60001", "1", "x", "50000"][..]),
+        ("consumer.session.timeout.ms", &["45000", "44999", "900001", "1", "x", "50000"][..]),
         ("consumer.heartbeat.interval.ms", &["4999", "15001", "0", "5000", "8000"]),
         ("consumer.assignment.interval.ms", &["-1", "15001", "0", "15000"]),
         ("consumer.assignor.offload.enable", &["false"]),

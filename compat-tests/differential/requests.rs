@@ -14,6 +14,11 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 
+/// The timeout of sessions, rebalances and transactions that must not expire during a script. Apache Kafka runs a
+/// script much more slowly than Ottla, so a shorter timeout could expire on one side only. The value is the default of
+/// `transaction.max.timeout.ms`.
+pub const LONG_TIMEOUT_MS: i32 = 900_000;
+
 pub fn s(text: &str) -> StrBytes {
     StrBytes::from_string(text.to_owned())
 }

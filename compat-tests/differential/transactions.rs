@@ -18,7 +18,7 @@ use wire::txn_markers::{WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarke
 use super::batches::draft;
 use super::client::Client;
 use super::groups::wait_for_coordinators;
-use super::requests::{fetch, fetch_partition, list_offsets, name, produce, s, topic};
+use super::requests::{LONG_TIMEOUT_MS, fetch, fetch_partition, list_offsets, name, produce, s, topic};
 use crate::kit::Stopwatch;
 
 const TOPIC: &str = "transactional";
@@ -54,7 +54,7 @@ fn id(text: &str) -> TransactionalId {
 fn init(id_text: &str) -> InitProducerIdRequest {
     InitProducerIdRequest::default()
         .with_transactional_id(Some(id(id_text)))
-        .with_transaction_timeout_ms(60_000)
+        .with_transaction_timeout_ms(LONG_TIMEOUT_MS)
         .with_producer_id(ProducerId(-1))
         .with_producer_epoch(-1)
 }

@@ -10,7 +10,7 @@ use kafka_protocol::messages::{
 
 use super::{TOPIC, describe, heartbeat, joins, owns, send};
 use crate::differential::client::Client;
-use crate::differential::requests::s;
+use crate::differential::requests::{LONG_TIMEOUT_MS, s};
 
 /// Encodes a subscription to the topic in this version of `ConsumerProtocolSubscription`.
 fn wants(version: u8, owned: &[i32]) -> Bytes {
@@ -39,8 +39,8 @@ fn join(group: &str, member: &str, owned: &[i32]) -> JoinGroupRequest {
     let protocol = JoinGroupRequestProtocol::default().with_name(s("range")).with_metadata(wants(1, owned));
     JoinGroupRequest::default()
         .with_group_id(GroupId(s(group)))
-        .with_session_timeout_ms(30_000)
-        .with_rebalance_timeout_ms(30_000)
+        .with_session_timeout_ms(LONG_TIMEOUT_MS)
+        .with_rebalance_timeout_ms(LONG_TIMEOUT_MS)
         .with_member_id(s(member))
         .with_protocol_type(s("consumer"))
         .with_protocols(vec![protocol])

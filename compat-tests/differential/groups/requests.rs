@@ -14,7 +14,7 @@ use kafka_protocol::messages::{
 };
 
 use super::super::client::Client;
-use super::super::requests::{name, s};
+use super::super::requests::{LONG_TIMEOUT_MS, name, s};
 use crate::kit::Stopwatch;
 
 pub const TOPIC: &str = "grouped";
@@ -47,8 +47,8 @@ pub fn join(group: &str, member: &str, protocols: &[&str]) -> JoinGroupRequest {
     });
     JoinGroupRequest::default()
         .with_group_id(GroupId(s(group)))
-        .with_session_timeout_ms(30_000)
-        .with_rebalance_timeout_ms(30_000)
+        .with_session_timeout_ms(LONG_TIMEOUT_MS)
+        .with_rebalance_timeout_ms(LONG_TIMEOUT_MS)
         .with_member_id(s(member))
         .with_protocol_type(s("consumer"))
         .with_protocols(protocols.collect())

@@ -51,8 +51,7 @@ pub fn run(broker: Broker) -> Result<Vec<Step>> {
 
 /// Creates a stable group with one member, whose session timeout is longer than this script takes to run.
 fn stable_group_of_one(client: &mut Client, group: &str) -> Result<String> {
-    let joining = join(group, "", &["range"]).with_session_timeout_ms(300_000).with_rebalance_timeout_ms(300_000);
-    let member = client.call(3, &joining)?.member_id.to_string();
+    let member = client.call(3, &join(group, "", &["range"]))?.member_id.to_string();
     client.call(5, &with_protocol(sync(group, &member, 1, &[&member]), "consumer", "range"))?;
     Ok(member)
 }

@@ -79,7 +79,7 @@ pub fn run(mut cluster: Cluster) -> Result<Vec<Step>> {
 /// Creates a group that has a member, and another group that has only offsets. Returns the member id.
 fn create_groups(client: &mut Client) -> Result<String> {
     wait_for_coordinators(client, &["simple", "stable"])?;
-    let request = join("stable", "", &["range"]).with_session_timeout_ms(600_000);
+    let request = join("stable", "", &["range"]);
     let member = client.call(3, &request)?.member_id.to_string();
     client.call(5, &with_protocol(sync("stable", &member, 1, &[&member]), "consumer", "range"))?;
     wait_for_recovery(client, "before any fault", &member)?;
