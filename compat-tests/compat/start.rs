@@ -9,6 +9,9 @@ use super::{Entry, Phase};
 use crate::kit::broker::Node;
 use crate::kit::{Kind, Layout, programs};
 
+/// Number of starts. The first few are slow, because they compete with the startup of the JVM for Kafka's tools.
+const STARTS: usize = 20;
+
 pub fn entries() -> Vec<Entry> {
     vec![Entry::isolated("start on an empty directory", run).in_phase(Phase::Timed)]
 }
@@ -17,7 +20,7 @@ fn run(harness: &Harness, name: &str) -> Result<String> {
     let kind = harness.options.against;
     let limit = Duration::from_millis(if kind == Kind::Kafka { 30_000 } else { 100 });
     let mut took = Vec::new();
-    for _ in 0..3 {
+    for _ in 0..STARTS {
         let node = Node::new(&harness.folder(name)?, Layout::default())?;
         if kind == Kind::Kafka {
             // Format the log directories first: unlike Ottla, Apache Kafka does not do so at startup.
@@ -36,8 +39,10 @@ fn run(harness: &Harness, name: &str) -> Result<String> {
     }
     took.sort();
     // Compare only the fastest start with the limit, so that other load on the machine does not fail the check.
-    match took.first() {
-        Some(best) if *best <= limit => Ok(format!("the starts took {took:?}")),
+    match (took.first(), took.get(took.len() / 2)) {
+        (Some(best), Some(median)) if *best <= limit => {
+            Ok(format!("the fastest start took {best:.0?}, the median {median:.0?}"))
+        }
         _ => bail!("every start took longer than {limit:?}: {took:?}"),
     }
 }
