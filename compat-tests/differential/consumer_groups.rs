@@ -480,8 +480,10 @@ fn rebalance_timeout(client: &mut Client) -> Result<()> {
 /// Sets valid and invalid group configurations, and observes their effect on heartbeats and assignments.
 fn group_configs(client: &mut Client) -> Result<()> {
     let group = "c-configured";
+    // The script sets `group.consumer.max.session.timeout.ms` to `LONG_TIMEOUT_MS`.
+    let too_long = (LONG_TIMEOUT_MS + 1).to_string();
     for (key, values) in [
-        ("consumer.session.timeout.ms", &["45000", "44999", "900001", "1", "x", "50000"][..]),
+        ("consumer.session.timeout.ms", &["45000", "44999", too_long.as_str(), "1", "x", "50000"][..]),
         ("consumer.heartbeat.interval.ms", &["4999", "15001", "0", "5000", "8000"]),
         ("consumer.assignment.interval.ms", &["-1", "15001", "0", "15000"]),
         ("consumer.assignor.offload.enable", &["false"]),
