@@ -9,7 +9,7 @@ use super::{Entry, Phase};
 use crate::kit::broker::Node;
 use crate::kit::{Kind, Layout, programs};
 
-/// Number of starts. The first few are slow, because they compete with the startup of the JVM for Kafka's tools.
+/// Number of starts. A few are not enough: times vary widely, and the JVM for Kafka's tools is starting too.
 const STARTS: usize = 20;
 
 pub fn entries() -> Vec<Entry> {
