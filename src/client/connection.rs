@@ -30,11 +30,12 @@ pub struct Connection {
     expected: usize,
     /// True after an error or a partially written frame.
     is_broken: bool,
-    /// The result of [`Connection::negotiate`].
+    /// The result of [`Connection::negotiate`]; `None` before the first call.
     peer_versions: Option<PeerVersions>,
 }
 
 /// The time limit of a call.
+#[derive(Clone, Copy)]
 enum Limit {
     /// The whole response must arrive by this time.
     Deadline(Instant),
@@ -70,25 +71,20 @@ impl Connection {
         })
     }
 
-    /// Asks the peer which API versions it supports (ApiVersions). Later requests are sent in the newest version that
-    /// both sides support.
+    /// Asks the peer which API versions it supports (ApiVersions). The first call does this by itself; a caller
+    /// negotiates earlier to learn whether the peer is a Kafka node at all.
     ///
     /// # Errors
     /// The connection broke, the response is invalid, or it does not arrive before the deadline.
     pub async fn negotiate(&mut self, deadline: Instant) -> io::Result<()> {
-        let id = self.next_correlation_id();
-        let frame = PeerVersions::request(id, &self.client_id).map_err(invalid_request)?;
-        let response = self.exchange_within(&frame, Limit::Deadline(deadline)).await?;
-        let versions = PeerVersions::decode(response, id);
-        self.peer_versions = Some(versions.map_err(|error| self.invalid_response(error))?);
-        Ok(())
+        self.peer_versions(Limit::Deadline(deadline)).await.map(drop)
     }
 
     /// Sends a request and returns its response.
     ///
     /// # Errors
-    /// The connection broke, the response is invalid, or it does not arrive before the deadline. Also fails if version
-    /// negotiation showed that the peer does not support the request.
+    /// The connection broke, the response is invalid, or it does not arrive before the deadline. Also fails if the peer
+    /// supports no version of the request.
     pub async fn call<R: ClientRequest>(&mut self, request: &R, deadline: Instant) -> io::Result<R::Response> {
         self.call_within(request, Limit::Deadline(deadline)).await
     }
@@ -118,16 +114,28 @@ impl Connection {
     }
 
     async fn call_within<R: ClientRequest>(&mut self, request: &R, limit: Limit) -> io::Result<R::Response> {
-        let version = match &self.peer_versions {
-            Some(versions) => {
-                versions.choose(request).map_err(|error| io::Error::new(io::ErrorKind::Unsupported, error))?
-            }
-            None => request.version(),
-        };
+        let version = self.peer_versions(limit).await?.choose(request);
+        let version = version.map_err(|error| io::Error::new(io::ErrorKind::Unsupported, error))?;
         let id = self.next_correlation_id();
+        let downgraded = request.downgraded(version);
+        let request = downgraded.as_ref().unwrap_or(request);
         let frame = client::encode_request(request, version, id, &self.client_id).map_err(invalid_request)?;
         let response = self.exchange_within(&frame, limit).await?;
         client::decode_response::<R>(response, version, id).map_err(|error| self.invalid_response(error))
+    }
+
+    /// Returns the versions that the peer supports, and asks for them once.
+    async fn peer_versions(&mut self, limit: Limit) -> io::Result<&PeerVersions> {
+        let versions = match self.peer_versions.take() {
+            Some(versions) => versions,
+            None => {
+                let id = self.next_correlation_id();
+                let frame = PeerVersions::request(id, &self.client_id).map_err(invalid_request)?;
+                let response = self.exchange_within(&frame, limit).await?;
+                PeerVersions::decode(response, id).map_err(|error| self.invalid_response(error))?
+            }
+        };
+        Ok(self.peer_versions.insert(versions))
     }
 
     /// Runs [`Self::exchange`] with a time limit.

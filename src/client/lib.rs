@@ -1,10 +1,8 @@
 //! Connections to other nodes, for sending requests and receiving responses (`NetworkClient`).
 //!
 //! - [`Pool::call`] sends a request to a node, over an idle connection or a new one.
-//! - [`Connection`] has one request in flight: [`Connection::connect`], then [`Connection::call`]. A request is sent in
-//!   the newest version that every Apache Kafka 4.x supports, which saves an ApiVersions round trip. If the peer may
-//!   not support that version, call [`Connection::negotiate`] first: requests are then sent in the newest version that
-//!   both sides support.
+//! - [`Connection`] has one request in flight: [`Connection::connect`], then [`Connection::call`]. The first call asks
+//!   which versions the peer supports, because the peer may run an older release.
 //! - A [`ChannelBuilder`] sets up TLS and SASL on each new connection, if the other node's listener requires them.
 //! - [`connect`] returns the sending and receiving halves of a connection, so that requests can be sent before earlier
 //!   responses have arrived.

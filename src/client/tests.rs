@@ -47,9 +47,16 @@ impl Peer {
         PeerConnection { requests, responses }
     }
 
+    /// Accepts a connection, and responds to its ApiVersions.
+    async fn negotiate(&self) -> PeerConnection {
+        let mut connection = self.accept().await;
+        connection.advertise(&[(AllocateProducerIdsRequest::KEY, 0, 0)]).await;
+        connection
+    }
+
     /// Accepts a connection, and responds to one request on it.
     async fn serve_one(&self, producer_id: i64) -> PeerConnection {
-        let mut connection = self.accept().await;
+        let mut connection = self.negotiate().await;
         connection.serve_one(producer_id).await;
         connection
     }
@@ -61,6 +68,18 @@ impl PeerConnection {
         let int16 = |at: usize| i16::from_be_bytes([frame[at], frame[at + 1]]);
         let correlation_id = i32::from_be_bytes(frame[4..8].try_into().unwrap());
         Received { key: int16(0), version: int16(2), correlation_id }
+    }
+
+    /// Responds to ApiVersions with these API keys, oldest versions and newest versions.
+    async fn advertise(&mut self, ranges: &[(i16, i16, i16)]) {
+        let request = self.request().await;
+        assert_eq!((request.key, request.version), (18, 0), "the first request should be ApiVersions v0");
+        let mut body = BytesMut::new();
+        body.put_i32(request.correlation_id);
+        body.put_i16(0);
+        body.put_i32(ranges.len() as i32);
+        ranges.iter().flat_map(|(key, min, max)| [key, min, max]).for_each(|number| body.put_i16(*number));
+        self.send(&body).await;
     }
 
     async fn respond<R: Request>(&self, to: Received, response: &R::Response) {

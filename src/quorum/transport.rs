@@ -29,6 +29,11 @@ pub trait Transport: Send + Sync + 'static {
     ///   another message, or make other messages fail.
     /// - An error of kind `ConnectionRefused` or `ConnectionReset` means that the voter's process is not running.
     fn call(&self, target: NodeId, channel: Channel, message: Bytes) -> ResponseFuture;
+
+    /// Returns false if the voter is known to run a release that needs each message whole.
+    fn accepts_parts(&self, _target: NodeId) -> bool {
+        true
+    }
 }
 
 /// The transport of a quorum with a single voter.

@@ -1,9 +1,8 @@
 //! Encodes the requests that this node sends as a client, and decodes their responses.
 //!
 //! [`encode_request`] returns a frame to send, and [`decode_response`] decodes the response. The caller passes the API
-//! version, normally [`ClientRequest::version`]. If the peer may run an older release, use [`PeerVersions::choose`]
-//! instead. Requests that are forwarded to the active controller (KIP-590) keep the client's version: see
-//! [`encode_forwarded_request`] and [`decode_forwarded_response`].
+//! version that [`PeerVersions::choose`] returns. Requests that are forwarded to the active controller (KIP-590) keep
+//! the client's version: see [`encode_forwarded_request`] and [`decode_forwarded_response`].
 
 mod peer_versions;
 
@@ -30,6 +29,11 @@ pub trait ClientRequest: Request {
     fn version(&self) -> i16 {
         Self::VERSION
     }
+
+    /// Returns the request without the optional fields that `version` lacks; `None` if it can be sent as it is.
+    fn downgraded(&self, _version: i16) -> Option<Self> {
+        None
+    }
 }
 
 impl ClientRequest for BrokerHeartbeatRequest {
@@ -38,6 +42,11 @@ impl ClientRequest for BrokerHeartbeatRequest {
 
     fn version(&self) -> i16 {
         if self.cordoned_log_dirs.is_some() { 2 } else { Self::VERSION }
+    }
+
+    /// A controller without v2 cannot cordon directories. It learns of them after its upgrade, from the next heartbeat.
+    fn downgraded(&self, version: i16) -> Option<Self> {
+        (version < self.version()).then(|| Self { cordoned_log_dirs: None, ..self.clone() })
     }
 }
 

@@ -5,12 +5,19 @@
 //! never share a quorum with Ottla's.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+use kafka_protocol::messages::ApiKey;
 
-use crate::client::InvalidResponse;
+use crate::client::{InvalidResponse, PeerVersions};
 use crate::guard::Malformed;
 
 /// The API key, far above those that Kafka uses.
 const KEY: i16 = 0x4f74;
+
+/// Returns true if the voter with these API versions accepts Raft entries in parts. The voters of format 1 do not; they
+/// are the only ones that lack BrokerHeartbeat v2.
+pub fn accepts_parts(voter: &PeerVersions) -> bool {
+    voter.serves(ApiKey::BrokerHeartbeat as i16, 2)
+}
 
 /// Wraps a message in a request frame, including the size prefix.
 pub fn encode_request(correlation_id: i32, message: &[u8]) -> Bytes {

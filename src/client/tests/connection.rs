@@ -7,47 +7,40 @@ use bytes::{BufMut, BytesMut};
 use kafka_protocol::messages::describe_quorum_response::{PartitionData, ReplicaState, TopicData};
 use kafka_protocol::messages::{AllocateProducerIdsRequest, DescribeQuorumRequest, DescribeQuorumResponse};
 use kafka_protocol::protocol::Request;
+use wire::broker_heartbeat::BrokerHeartbeatRequest;
 
 use super::*;
 use crate::{ChannelBuilder, Connection};
 
-async fn connected(peer: &Peer) -> (Connection, PeerConnection) {
+async fn opened(peer: &Peer) -> (Connection, PeerConnection) {
     let channel = ChannelBuilder::default();
     let connect = Connection::connect(&peer.address.host, peer.address.port, &channel, -1, "test".into(), far());
     let (connection, accepted) = tokio::join!(connect, peer.accept());
     (connection.unwrap(), accepted)
 }
 
-fn api_versions(request: Received, ranges: &[(i16, i16, i16)]) -> BytesMut {
-    let mut body = BytesMut::new();
-    body.put_i32(request.correlation_id);
-    body.put_i16(0);
-    body.put_i32(ranges.len() as i32);
-    for (key, min, max) in ranges {
-        body.put_i16(*key);
-        body.put_i16(*min);
-        body.put_i16(*max);
-    }
-    body
+/// Returns a connection that has negotiated its versions.
+async fn connected(peer: &Peer) -> (Connection, PeerConnection) {
+    let (mut connection, mut peer) = opened(peer).await;
+    let ranges = [(AllocateProducerIdsRequest::KEY, 0, 0)];
+    tokio::join!(connection.negotiate(far()), peer.advertise(&ranges)).0.unwrap();
+    (connection, peer)
 }
 
 #[tokio::test]
 async fn requests_use_the_newest_version_that_an_older_peer_supports() {
-    let (mut connection, mut peer) = connected(&Peer::bind()).await;
+    let (mut connection, mut peer) = opened(&Peer::bind()).await;
     let replica = ReplicaState::default().with_log_end_offset(9).with_last_fetch_timestamp(7);
     let partition = PartitionData::default().with_current_voters(vec![replica]);
     let topic = TopicData::default().with_partitions(vec![partition]);
     let response = DescribeQuorumResponse::default().with_topics(vec![topic]);
     let served = async {
-        let request = peer.request().await;
-        assert_eq!((request.key, request.version), (18, 0), "the first request should be ApiVersions v0");
-        peer.send(&api_versions(request, &[(DescribeQuorumRequest::KEY, 0, 1)])).await;
+        peer.advertise(&[(DescribeQuorumRequest::KEY, 0, 1)]).await;
         let request = peer.request().await;
         assert_eq!((request.key, request.version), (DescribeQuorumRequest::KEY, 1));
         peer.respond::<DescribeQuorumRequest>(request, &response).await;
     };
     let calls = async {
-        connection.negotiate(far()).await.unwrap();
         let unsupported = connection.call(&AllocateProducerIdsRequest::default(), far()).await;
         assert_eq!(unsupported.unwrap_err().kind(), ErrorKind::Unsupported);
         connection.call(&DescribeQuorumRequest::default(), far()).await.unwrap()
@@ -56,11 +49,20 @@ async fn requests_use_the_newest_version_that_an_older_peer_supports() {
 }
 
 #[tokio::test]
-async fn without_negotiation_the_first_request_is_sent_at_once() {
-    let (mut connection, mut peer) = connected(&Peer::bind()).await;
-    let request = AllocateProducerIdsRequest::default();
-    let (response, ()) = tokio::join!(connection.call(&request, far()), peer.serve_one(5));
-    assert_eq!(response.unwrap(), allocated(5));
+async fn a_heartbeat_to_an_older_controller_omits_the_cordoned_directories() {
+    let (mut connection, mut peer) = opened(&Peer::bind()).await;
+    let served = async {
+        peer.advertise(&[(BrokerHeartbeatRequest::KEY, 0, 1)]).await;
+        let request = peer.request().await;
+        assert_eq!((request.key, request.version), (BrokerHeartbeatRequest::KEY, 1));
+        peer.respond::<BrokerHeartbeatRequest>(request, &Default::default()).await;
+    };
+    let request = BrokerHeartbeatRequest { cordoned_log_dirs: Some(Vec::new()), ..Default::default() };
+    tokio::try_join!(connection.call(&request, far()), async {
+        served.await;
+        Ok(())
+    })
+    .unwrap();
 }
 
 #[tokio::test]

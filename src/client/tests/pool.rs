@@ -24,7 +24,7 @@ async fn call_at_once(pool: &Arc<Pool>, peer: &Peer, n: usize) -> Vec<PeerConnec
     let calls: Vec<_> = (0..n).map(start).collect();
     let mut connections = Vec::new();
     for _ in 0..n {
-        connections.push(peer.accept().await);
+        connections.push(peer.negotiate().await);
     }
     for connection in &mut connections {
         connection.serve_one(0).await;

@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -13,11 +14,14 @@ use model::NodeId;
 use parking_lot::Mutex;
 use quorum::{Channel, ResponseFuture, Transport};
 use tokio::sync::{mpsc, oneshot};
+use wire::client::PeerVersions;
 
 use super::Addresses;
 
 /// The maximum number of messages that wait to be sent on one connection.
 const MAX_QUEUED: usize = 64;
+/// The correlation id of the ApiVersions request that opens each connection.
+const NEGOTIATION_ID: i32 = 0;
 
 /// Connections to the other voters.
 pub struct VoterTransport {
@@ -37,6 +41,8 @@ struct Listener {
     port: u16,
     channel: ChannelBuilder,
     timeout: Duration,
+    /// What the voter said on its latest connection; true before the first.
+    accepts_parts: AtomicBool,
 }
 
 /// A message to be sent, and the channel for its response.
@@ -50,7 +56,8 @@ impl VoterTransport {
     pub fn new(node_id: NodeId, addresses: &Addresses, timeout: Duration) -> Self {
         let mut channels = BTreeMap::new();
         for (id, (host, port)) in addresses.voters().filter(|(id, _)| *id != node_id) {
-            let listener = Arc::new(Listener { host, port, channel: addresses.raft_channel(), timeout });
+            let (channel, accepts_parts) = (addresses.raft_channel(), AtomicBool::new(true));
+            let listener = Arc::new(Listener { host, port, channel, timeout, accepts_parts });
             for channel in [Channel::Control, Channel::Replication] {
                 let voter_channel = VoterChannel { listener: listener.clone(), current: Mutex::default() };
                 channels.insert((id, channel), Arc::new(voter_channel));
@@ -76,6 +83,11 @@ impl Transport for VoterTransport {
             guard.connection = None;
             response.map_err(|_| io::Error::from(io::ErrorKind::ConnectionReset))?
         })
+    }
+
+    fn accepts_parts(&self, target: NodeId) -> bool {
+        let voter_channel = self.channels.get(&(target, Channel::Replication));
+        voter_channel.is_none_or(|it| it.listener.accepts_parts.load(Ordering::Relaxed))
     }
 }
 
@@ -129,7 +141,7 @@ async fn run_connection(listener: Arc<Listener>, mut messages: mpsc::Receiver<Pe
     let ended = match client::open(&listener.host, listener.port, &listener.channel, -1, deadline).await {
         Ok((requests, responses, session_end)) => tokio::select! {
             biased;
-            ended = receive_responses(responses, &in_flight) => ended,
+            ended = receive_responses(responses, &listener, &in_flight) => ended,
             ended = send_messages(&requests, (&mut messages, session_end), &in_flight, listener.timeout) => ended,
         },
         Err(error) => Err(error),
@@ -157,7 +169,9 @@ async fn send_messages(
     in_flight: &InFlight,
     timeout: Duration,
 ) -> io::Result<()> {
-    let mut correlation_id = 0i32;
+    // The first message does not wait for the response to ApiVersions, so negotiating does not delay an election.
+    requests.send(&PeerVersions::request(NEGOTIATION_ID, "raft-voter").map_err(io::Error::other)?).await?;
+    let mut correlation_id = NEGOTIATION_ID;
     loop {
         let next = match session_end {
             Some(end) => host::task::timeout_at(end, messages.recv()).await,
@@ -179,8 +193,11 @@ async fn send_messages(
     Ok(())
 }
 
-/// Hands each response to its caller.
-async fn receive_responses(mut responses: ResponseReceiver, in_flight: &InFlight) -> io::Result<()> {
+/// Notes which versions the voter supports, then hands each response to its caller.
+async fn receive_responses(mut responses: ResponseReceiver, voter: &Listener, in_flight: &InFlight) -> io::Result<()> {
+    let versions = PeerVersions::decode(responses.next().await?, NEGOTIATION_ID);
+    let versions = versions.map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
+    voter.accepts_parts.store(wire::voter_rpc::accepts_parts(&versions), Ordering::Relaxed);
     loop {
         let frame = responses.next().await?;
         let sent = in_flight.lock().pop_front();

@@ -122,6 +122,11 @@ impl Peers {
         Ok(message)
     }
 
+    /// Returns the size above which entries are sent to another voter in parts.
+    pub(super) fn whole_message_bytes(&self, target: NodeId) -> usize {
+        if self.transport.accepts_parts(target) { self.link(target).message_bytes() } else { usize::MAX }
+    }
+
     /// Returns the measurements of the link to another voter.
     pub(crate) fn link(&self, target: NodeId) -> LinkStats {
         self.state.lock().links.get(&target).copied().unwrap_or_default()

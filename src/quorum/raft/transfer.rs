@@ -20,7 +20,7 @@ impl Peers {
     /// Sends a leader's entries to another voter, and returns its response.
     pub(super) async fn send_entries(&self, target: NodeId, vote: Vote, message: &Message) -> io::Result<Message> {
         let bytes = self.encode(target, message);
-        if bytes.len() <= self.link(target).message_bytes() {
+        if bytes.len() <= self.whole_message_bytes(target) {
             return self.request(target, message, self.transfer_ms(bytes.len())).await;
         }
         let (transfer, total) = (host::random::below(u64::MAX), bytes.len());

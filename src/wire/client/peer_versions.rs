@@ -64,6 +64,11 @@ impl PeerVersions {
         Ok(Self { ranges })
     }
 
+    /// Returns true if the peer serves this version of an API.
+    pub(crate) fn serves(&self, key: i16, version: i16) -> bool {
+        self.ranges.get(&key).is_some_and(|(oldest, newest)| (*oldest..=*newest).contains(&version))
+    }
+
     /// Returns the newest version of a request that both sides support.
     ///
     /// # Errors
