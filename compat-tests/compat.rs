@@ -2,7 +2,6 @@
 
 mod applications;
 mod clients;
-mod cluster;
 mod compaction;
 mod console;
 mod containers;
@@ -10,6 +9,8 @@ mod differences;
 mod differential;
 mod directory;
 mod dump;
+mod entry;
+mod faults;
 mod groups;
 mod harness;
 mod kcat;
@@ -17,10 +18,11 @@ mod kerberos;
 mod kills;
 mod metrics;
 mod node_logins;
-mod options;
 mod page;
 mod quotas;
+mod releases;
 mod replicas;
+mod replication;
 mod schemas;
 mod script;
 mod scripts;
@@ -31,120 +33,102 @@ mod suites;
 mod tokens;
 
 use anyhow::{Result, ensure};
+use checks::need;
+use checks::options::{Compat as Options, Gate};
 
-use crate::kit::{Check, Report};
+use crate::kit::{Check, Kind, Report};
+use entry::{Entry, Phase, Tier};
 use harness::Harness;
-use options::Options;
-
-/// An available check, which the command line may or may not select.
-struct Entry {
-    name: String,
-    /// True if the check starts its own brokers, in its own directory. Such checks are skipped when `--address` names
-    /// an external broker.
-    own_directory: bool,
-    phase: Phase,
-    run: fn(&Harness, &str) -> Result<String>,
-}
-
-/// A group of checks that run together. The phases run one after another, and differ in their parallelism.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Phase {
-    /// Checks that measure startup time. They run one by one, so that no other check slows them down.
-    Timed,
-    /// Checks that keep a core busy.
-    Busy,
-    /// Checks that spend most of their time waiting for timeouts. Twice as many of them run at a time.
-    Waiting,
-}
-
-impl Phase {
-    const ALL: [Self; 3] = [Self::Timed, Self::Busy, Self::Waiting];
-
-    /// Returns the number of checks that run at a time. With `--threads 1`, no checks overlap in any phase.
-    fn threads(self, options: &Options) -> usize {
-        match (self, options.threads) {
-            (Self::Timed, _) | (_, 1) => 1,
-            (Self::Busy, threads) => threads,
-            (Self::Waiting, threads) => threads.saturating_mul(2),
-        }
-    }
-}
-
-impl Entry {
-    /// A check that needs no broker of its own, and may share one with other checks.
-    fn shared(name: impl Into<String>, run: fn(&Harness, &str) -> Result<String>) -> Self {
-        Self { name: name.into(), own_directory: false, phase: Phase::Busy, run }
-    }
-
-    /// A check that starts and stops its own brokers.
-    fn isolated(name: impl Into<String>, run: fn(&Harness, &str) -> Result<String>) -> Self {
-        Self { name: name.into(), own_directory: true, phase: Phase::Busy, run }
-    }
-
-    fn in_phase(self, phase: Phase) -> Self {
-        Self { phase, ..self }
-    }
-}
 
 /// Runs the selected checks. Returns true if all passed.
 ///
 /// # Errors
-/// Invalid arguments, or a missing program that a check needs.
-#[expect(clippy::print_stdout, reason = "the report is for the person at the terminal")]
-pub fn compat(args: &[String]) -> Result<bool> {
-    let options = Options::read(args)?;
-    let entries: Vec<Entry> = [
-        directory::entries(&options),
+/// Invalid arguments, or something that the checks need cannot be installed.
+#[expect(clippy::print_stdout, reason = "the list is for the person at the terminal")]
+pub fn compat(options: &Options) -> Result<bool> {
+    let entries = selected(options)?;
+    if options.list {
+        for entry in &entries {
+            let needs: Vec<String> = entry.needs.iter().map(|need| need.name()).collect();
+            println!("{:5}  {}  [{}]", format!("{:?}", entry.tier).to_lowercase(), entry.name, needs.join(" "));
+        }
+        return Ok(true);
+    }
+    ensure!(!entries.is_empty(), "these options select no check");
+    if options.all || options.tier == Some(Gate::Ci) {
+        need::install(&entries.iter().flat_map(|entry| entry.needs.iter().copied()).collect())?;
+    }
+    if options.record {
+        schemas::record()?;
+    }
+    let harness = Harness::new(options)?;
+    let is_strict = options.tier == Some(Gate::Ci) || options.record || !options.names.is_empty();
+    let report = Report::of(command_for_one(options)).strict(is_strict);
+    for phase in Phase::ALL {
+        let checks: Vec<Check<'_>> = entries
+            .iter()
+            .filter(|entry| entry.phase == phase)
+            .map(|entry| {
+                let run = || need::require(&entry.needs).and_then(|()| (entry.run)(&harness, &entry.name));
+                Check { limit: entry.limit(options.all), ..Check::new(entry.name.as_str(), run) }
+            })
+            .collect();
+        report.run(&checks, if options.tight { 1 } else { phase.threads(options.threads) });
+    }
+    if options.page && harness.judges_ottla() {
+        clients::write_page(&page::today())?;
+    }
+    if !report.is_green() {
+        harness.keep();
+    }
+    Ok(report.conclude().is_green())
+}
+
+fn selected(options: &Options) -> Result<Vec<Entry>> {
+    let only_for_ottla = [faults::entries(), releases::entries(), containers::entries()];
+    let all = [
+        differential::entries(),
+        directory::entries(options),
         start::entries(),
-        containers::entries(&options),
         compaction::entries(),
         schemas::entries(),
         kcat::entries(),
-        scripts::entries(&options),
+        scripts::entries(),
         quotas::entries(),
         metrics::entries(),
         console::entries(),
         tokens::entries(),
         secure_cluster::entries(),
-        kerberos::entries(&options),
-        node_logins::entries(&options),
+        kerberos::entries(options),
+        node_logins::entries(options),
         groups::entries(),
-        cluster::entries(&options),
-        replicas::entries(&options),
-        applications::entries(&options),
-        differential::entries(),
-        suites::entries(&options)?,
-        clients::entries(&options),
-    ]
-    .into_iter()
-    .flatten()
-    .filter(|entry| options.names.is_empty() || options.names.iter().any(|part| entry.name.contains(part.as_str())))
-    .filter(|entry| !(entry.own_directory && options.address.is_some()))
-    .collect();
-    for part in &options.names {
-        let is_known = entries.iter().any(|entry| entry.name.contains(part.as_str()));
-        ensure!(is_known, "`{part}` selects no check with these options; `--list --all` prints all names");
-    }
-    if options.list {
-        entries.iter().for_each(|entry| println!("{}", entry.name));
-        return Ok(true);
-    }
-    let harness = Harness::new(&options)?;
-    let report = Report::default();
-    for phase in Phase::ALL {
-        let checks: Vec<Check<'_>> = entries
-            .iter()
-            .filter(|entry| entry.phase == phase)
-            .map(|entry| Check::new(entry.name.as_str(), || (entry.run)(&harness, &entry.name)))
-            .collect();
-        report.run(&checks, phase.threads(&options));
-    }
-    let all_passed = report.conclude();
-    if options.page && harness.judges_ottla() {
-        clients::write_page(&page::today())?;
-    }
-    if !all_passed {
-        harness.keep();
-    }
-    Ok(all_passed)
+        replication::entries(),
+        replicas::entries(),
+        applications::entries(),
+        suites::entries()?,
+        clients::entries(options),
+    ];
+    let all = all.into_iter().chain(only_for_ottla.into_iter().filter(|_| options.against == Kind::Ottla)).flatten();
+    let is_wanted = |entry: &Entry| match options.tier {
+        _ if entry.own_directory && options.address.is_some() => false,
+        _ if options.record => entry.name.starts_with("recording of") || entry.name.starts_with("released"),
+        _ if options.tight => entry.bounds_time,
+        Some(gate) => entry.is_in(gate, seed::get()),
+        None => options.all || entry.tier != Tier::All || !options.names.is_empty(),
+    };
+    checks::select(all.filter(is_wanted).collect(), &options.names, |entry| &entry.name)
+}
+
+/// Returns the command that runs one check in the same way, given its name.
+fn command_for_one(options: &Options) -> String {
+    let flags = [
+        (options.dev || options.tier.is_some(), " --dev"),
+        (options.all, " --all"),
+        (options.tight, " --tight"),
+        (options.record, " --record"),
+        (options.against == Kind::Kafka, " --against kafka"),
+    ];
+    let flags: String = flags.iter().filter(|(is_set, _)| *is_set).map(|(_, flag)| *flag).collect();
+    let address = options.address.as_ref().map_or_else(String::new, |address| format!(" --address {address}"));
+    format!("cargo x compat{flags}{address}")
 }

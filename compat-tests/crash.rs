@@ -1,13 +1,13 @@
 //! `cargo x crash`: repeatedly kills a broker under load with SIGKILL. No acknowledged record may be lost, duplicated,
 //! or moved to a different offset.
 
-pub mod cluster;
 pub mod compaction;
 mod dump;
 mod java;
 pub mod keyed;
 pub mod load;
 mod moves;
+pub mod node_failures;
 mod power;
 mod recovery;
 mod torn;
@@ -17,12 +17,12 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
+use checks::options::Crash;
+use checks::{Skipped, Tally};
 
 use crate::bench::contender::{Contender, Running, Site};
-use crate::kit::broker::Kind;
-use crate::kit::{Scratch, Stopwatch, stopwatch};
-use crate::options::Options;
+use crate::kit::{Scratch, Stopwatch};
 use crate::pause;
 use crate::raw::{Connection, admin};
 use crate::rng::Rng;
@@ -37,108 +37,76 @@ const SEGMENT: &str = "1048576";
 
 /// Runs rounds of load, SIGKILL, restart and verification. Returns false if the test failed.
 ///
-/// `--rounds N` sets the number of rounds (default 50), and `--seed N` the random seed. After the rounds, the recovery
-/// of a large log is timed; `--gib N` sets the log's size (default 1). `--quick` runs 6 rounds and skips the large log.
-/// `--against kafka` tests Apache Kafka. `--no-java` runs without Kafka's VerifiableProducer. `--keep` keeps the
-/// scratch directory even if the test passes.
-///
-/// `--compaction` kills the broker during compactions instead, and verifies the last value of each key. `--moves`
-/// continually moves replicas between two log directories during the rounds.
-///
-/// `--cluster` injects failures into a cluster of three nodes (6 rounds).
-/// `--act kill|term|pause|torn|two|cut|full|power|blackout` selects one kind of failure; see `cluster::Act`.
-/// `--session` sets the broker session timeout in milliseconds.
-///
-/// `--cluster --transactions` adds transactional producers, and compares what they wrote with what consumers read (12
-/// rounds, or 3 with `--quick`).
-///
-/// `--power` simulates power cuts, in which unsynced writes are lost. It tests a single node (200 rounds), or three
-/// nodes with `--cluster` (50 rounds). On a single node, `--act load|stop|again|twice|rest` selects one scenario; see
-/// `power::Act`.
-///
 /// # Errors
-/// Invalid arguments, or a missing program.
-pub fn crash(args: &[String]) -> Result<bool> {
-    let options = Options::read(
-        args,
-        &["quick", "no-java", "compaction", "moves", "cluster", "power", "transactions", "keep"],
-        &["rounds", "seed", "gib", "against", "act", "session"],
-    )?;
-    let quick = options.has("quick");
-    let is_cluster = options.has("cluster");
-    let power = options.has("power") || options.value("act").is_some_and(|act| ["power", "blackout"].contains(&act));
-    if power && let Err(why) = power::mounts::enter() {
-        say(&format!("NOT RUN: power cuts, because disks cannot be mounted here: {why:#}\n0 passed, 0 failed"));
-        return Ok(true);
+/// The scratch directory cannot be made.
+pub fn crash(options: &Crash) -> Result<bool> {
+    let power = options.power || options.act.as_deref().is_some_and(|act| ["power", "blackout"].contains(&act));
+    let mounts = if power { power::mounts::enter() } else { Ok(()) };
+    let scratch = Scratch::new("crash")?;
+    say(&format!("{} in {}, seed {}", options.against.name(), scratch.path().display(), seed::get()));
+    let mut rng = Rng::seeded();
+    let can_run = mounts.and_then(|()| if power { power::test_file_systems(scratch.path(), &mut rng) } else { Ok(()) });
+    let result = can_run
+        .map_err(|why| Skipped(format!("power cuts cannot be simulated here: {why:#}")).into())
+        .and_then(|()| run(options, power, scratch.path(), &mut rng));
+    let tally = match result {
+        Ok(()) => Tally::one(true),
+        Err(error) if error.is::<Skipped>() => {
+            say(&format!("skipped: {error:#}"));
+            Tally { skipped: 1, ..Tally::default() }
+        }
+        Err(error) => {
+            say(&format!("{error:#}\nOTTLA_SEED={} repeats the random choices", seed::get()));
+            Tally::one(false)
+        }
+    };
+    if options.keep || !tally.is_green() {
+        scratch.keep();
+        say(&format!("the directory is kept: {}", scratch.path().display()));
     }
-    let (full_rounds, quick_rounds) = match (power, is_cluster) {
+    say(&tally.to_string());
+    Ok(tally.is_green())
+}
+
+fn run(options: &Crash, power: bool, dir: &Path, rng: &mut Rng) -> Result<()> {
+    let (full_rounds, quick_rounds) = match (power, options.cluster) {
         (true, false) => (200, 20),
         (true, true) => (50, 4),
-        (false, true) if options.has("transactions") => (12, 3),
+        (false, true) if options.transactions => (12, 3),
         (false, true) => (6, 6),
         (false, false) => (50, 6),
     };
-    let rounds = options.number("rounds", if quick { quick_rounds } else { full_rounds })?;
-    let seed = options.number("seed", stopwatch::now_ms())?;
-    let contender = Contender::read(options.value("against").unwrap_or("ottla"))?;
-    let scratch = Scratch::new("crash")?;
-    say(&format!("{} in {}, seed {seed}", contender.text(), scratch.path().display()));
-    let mut rng = Rng::new(seed);
-    if power && let Err(why) = power::test_file_systems(scratch.path(), &mut rng) {
-        say(&format!("NOT RUN: power cuts, because they cannot be simulated here: {why:#}\n0 passed, 0 failed"));
-        return Ok(true);
+    let rounds = options.rounds.unwrap_or(if options.quick { quick_rounds } else { full_rounds });
+    let (contender, with_java) = (Contender::from(options.against), !options.no_java);
+    match (power, options.cluster) {
+        (true, true) => node_failures::run_power_cuts(&plan(options, rounds)?, dir, rng)?,
+        (true, false) => power::run_all(contender, dir, rounds, options.act.as_deref(), rng)?,
+        (false, true) => node_failures::run_all(&plan(options, rounds)?, dir, rng)?,
+        _ if options.compaction => compaction::run_rounds(contender, dir, rounds, rng, with_java)?,
+        _ => run_rounds(contender, dir, rounds, rng, RoundOptions { with_java, moves: options.moves })?,
     }
-    let result = match options.has("compaction") {
-        _ if is_cluster && power => {
-            cluster::run_power_cuts(&plan(&options, contender, rounds)?, scratch.path(), &mut rng)
-        }
-        _ if power => power::run_all(contender, scratch.path(), rounds, options.value("act"), &mut rng),
-        _ if is_cluster => cluster::run_all(&plan(&options, contender, rounds)?, scratch.path(), &mut rng),
-        true => compaction::run_rounds(contender, scratch.path(), rounds, &mut rng),
-        false => {
-            let round_options = RoundOptions { with_java: !options.has("no-java"), moves: options.has("moves") };
-            run_rounds(contender, scratch.path(), rounds, &mut rng, round_options)
-        }
-    };
-    let measures_recovery = !quick && !power && !is_cluster && !options.has("compaction") && !options.has("moves");
-    let result = result.and_then(|()| match options.number("gib", u64::from(measures_recovery))? {
+    let measures_recovery = !(options.quick || power || options.cluster || options.compaction || options.moves);
+    match options.gib.unwrap_or(u64::from(measures_recovery)) {
         0 => Ok(()),
-        gib => recovery::measure(contender, scratch.path(), gib).map(|line| say(&line)),
-    });
-    if options.has("keep") {
-        scratch.keep();
+        gib => recovery::measure(contender, dir, gib).map(|line| say(&line)),
     }
-    match result {
-        Ok(()) => say("1 passed, 0 failed"),
-        Err(error) => {
-            scratch.keep();
-            say(&format!("-- crash, seed {seed}\n{error:#}\nthe directory is kept: {}", scratch.path().display()));
-            say("0 passed, 1 failed");
-            return Ok(false);
-        }
-    }
-    Ok(true)
 }
 
-fn plan(options: &Options, contender: Contender, rounds: u64) -> Result<cluster::Plan> {
-    let kind = match contender {
-        Contender::Ottla => Kind::Ottla,
-        Contender::Kafka => Kind::Kafka,
-        Contender::Floor | Contender::Metrics | Contender::Baseline => {
-            bail!("--cluster runs only against ottla or kafka")
-        }
-    };
-    let mut configs = Vec::new();
-    let transactions = options.has("transactions");
-    if transactions || options.value("session").is_some() {
-        // Default to a short session timeout, because transactions repeatedly have to wait for a failed node to be
-        // fenced.
-        let session = options.number("session", 3_000)?;
-        configs.push(("broker.session.timeout.ms".to_owned(), session.to_string()));
-        configs.push(("broker.heartbeat.interval.ms".to_owned(), (session / 5).max(1).to_string()));
+fn plan(options: &Crash, rounds: u64) -> Result<node_failures::Plan> {
+    let mut keys = Vec::new();
+    // Transactions get a short session timeout, because they repeatedly have to wait for a failed node to be fenced.
+    if let Some(session) = options.session.or(options.transactions.then_some(3_000)) {
+        keys.push(("broker.session.timeout.ms".to_owned(), session.to_string()));
+        keys.push(("broker.heartbeat.interval.ms".to_owned(), (session / 5).max(1).to_string()));
     }
-    let act = options.value("act").map(cluster::Act::read).transpose()?;
-    Ok(cluster::Plan { kind, rounds, act, transactions, keys: configs })
+    Ok(node_failures::Plan {
+        kind: options.against,
+        rounds,
+        act: options.act.as_deref().map(node_failures::Act::read).transpose()?,
+        transactions: options.transactions,
+        max_failover: options.max_failover_ms.map(Duration::from_millis),
+        keys,
+    })
 }
 
 /// Optional extra load: Kafka's VerifiableProducer, and replica moves between log directories.
@@ -218,7 +186,7 @@ fn run_rounds(contender: Contender, dir: &Path, rounds: u64, rng: &mut Rng, roun
     no_panic(&site)?;
     running.stop()?;
     for dir in site.log_dirs().iter().filter(|dir| moves::has_logs(dir)) {
-        say(&dump::all(dir, &[])?);
+        say(&dump::all(dir, &[], round_options.with_java)?);
     }
     if round_options.moves {
         say(&moves.summary());

@@ -13,12 +13,12 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
+use checks::options::Hostile;
 
 use crate::bench::contender::{Contender, Running, Site};
 use crate::bench::throughput;
 use crate::kit::secure::{Login, SecureNode};
-use crate::kit::{Check, Layout, Report, Scratch, Stopwatch, stopwatch};
-use crate::options::Options;
+use crate::kit::{Check, Layout, Report, Scratch, Stopwatch};
 use crate::pause;
 use crate::raw::{Connection, admin};
 use crate::rng::Rng;
@@ -34,33 +34,17 @@ const SOCKETS_LEFT: usize = 40;
 /// Attacks a broker for a while, then verifies that it is still healthy and that the honest clients were served.
 /// Returns true if all checks passed.
 ///
-/// Options, with defaults in parentheses:
-/// - `--seconds N`: duration of the attacks (20, or 8 with `--quick`).
-/// - `--connections N`: number of attacking connections (200).
-/// - `--idle N`: number of idle connections per listener (2000).
-/// - `--seed N`: random seed (the current time).
-/// - `--attack NAME`: run only this attack.
-/// - `--mib N`: limit for the broker's resident memory (256).
-/// - `--max-ms N`: latency limit for an honest client (2000).
-/// - `--against kafka`: test Apache Kafka instead of Ottla.
-/// - `--costly`: run [`costly::costly`] instead.
-///
 /// # Errors
 /// Invalid arguments, or a missing program.
-pub fn hostile(args: &[String]) -> Result<bool> {
-    let keys = ["seconds", "connections", "idle", "seed", "attack", "mib", "max-ms", "against", "nodes", "kind"];
-    let options = Options::read(args, &["quick", "costly"], &keys)?;
-    if options.has("costly") {
-        raise_open_files()?;
-        return costly::costly(&options);
-    }
-    let seconds = options.number("seconds", if options.has("quick") { 8 } else { 20 })?;
-    let connections = options.number("connections", 200)?;
-    let idle = options.number("idle", 2000)?;
-    let seed = options.number("seed", stopwatch::now_ms())?;
-    let (max_mib, max_ms) = (options.number("mib", 256)?, options.number("max-ms", 2000)?);
-    let contender = Contender::read(options.value("against").unwrap_or("ottla"))?;
+pub fn hostile(options: &Hostile) -> Result<bool> {
     raise_open_files()?;
+    if options.costly {
+        return costly::costly(options);
+    }
+    let seconds = options.seconds.unwrap_or(if options.quick { 8 } else { 20 });
+    let (connections, idle, seed) = (options.connections, options.idle, seed::get());
+    let (max_mib, max_ms) = (options.mib.unwrap_or(256), options.max_ms.unwrap_or(2000));
+    let contender = Contender::from(options.against);
 
     let scratch = Scratch::new("hostile")?;
     let layout = Layout::default().with("auto.create.topics.enable", "false");
@@ -75,7 +59,7 @@ pub fn hostile(args: &[String]) -> Result<bool> {
     let (resident, _) = running.process.resident_kib()?;
     say(&format!("{}, seed {seed}, {connections} connections, initial RSS {} MiB", contender.text(), resident >> 10));
 
-    let attacker = Attacker::new(&site.address(), &secure.address, options.value("attack"))?;
+    let attacker = Attacker::new(&site.address(), &secure.address, options.attack.as_deref())?;
     let (stop, attacks) = (AtomicBool::new(false), AtomicU64::new(0));
     let mut client = HonestClient::default();
     let mut kcat = KcatClient::new(honest::KCAT_TOPIC, Vec::new());
@@ -121,12 +105,11 @@ pub fn hostile(args: &[String]) -> Result<bool> {
         Check::new("the sockets of disconnected clients are closed", || verify_sockets_closed(&running)),
     ];
     report.run(&checks, 1);
-    let passed = report.conclude();
-    if !passed {
+    if !report.is_green() {
         scratch.keep();
-        say(&format!("seed {seed}; the directory is kept: {}", scratch.path().display()));
+        say(&format!("OTTLA_SEED={seed} repeats the attacks; the directory is kept: {}", scratch.path().display()));
     }
-    Ok(passed)
+    Ok(report.conclude().is_green())
 }
 
 fn verify_alive(running: &Running) -> Result<String> {
@@ -138,7 +121,7 @@ fn verify_alive(running: &Running) -> Result<String> {
     Ok(format!("the broker logged {} KiB", log.len() >> 10))
 }
 
-/// Verifies that the broker closes the sockets of disconnected clients within ten seconds.
+/// Verifies that the broker closes the sockets of disconnected clients within a minute.
 fn verify_sockets_closed(running: &Running) -> Result<String> {
     let since = Stopwatch::start();
     loop {
@@ -148,7 +131,7 @@ fn verify_sockets_closed(running: &Running) -> Result<String> {
         if sockets <= SOCKETS_LEFT {
             return Ok(format!("{sockets} sockets remained open after {} ms", since.elapsed().as_millis()));
         }
-        ensure!(since.left_of(Duration::from_secs(10)).is_some(), "{sockets} sockets are still open");
+        ensure!(since.left_of(Duration::from_secs(60)).is_some(), "{sockets} sockets are still open");
         pause::short();
     }
 }

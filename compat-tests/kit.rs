@@ -15,16 +15,13 @@ pub mod port;
 pub mod process;
 pub mod programs;
 pub mod properties;
-pub mod report;
 pub mod scratch;
 pub mod secure;
 pub mod segments;
-pub mod stopwatch;
 pub mod tools;
 
 pub use broker::{Broker, Kind, Layout, Quorum};
+pub use checks::{Check, Report, Stopwatch, stopwatch};
 pub use cluster::Cluster;
-pub use report::{Check, Report};
 pub use scratch::Scratch;
-pub use stopwatch::Stopwatch;
 pub use tools::{Output, Tools};

@@ -3,34 +3,50 @@
 #![allow(missing_docs, reason = "test code with descriptive names; no other crate depends on it")]
 
 mod bench;
-mod cluster;
-pub mod compat;
+mod compat;
 mod crash;
+mod demo;
 mod differential;
 mod flat;
 mod hostile;
 pub mod kit;
-mod options;
 mod pause;
 mod raw;
+mod recorded;
+mod released;
 mod rng;
 mod schema;
 
-use anyhow::{Result, bail};
+use std::path::PathBuf;
 
-/// Runs `cargo x compat|bench|crash|cluster|hostile ARGS`. Returns true if all checks passed.
-///
-/// # Errors
-/// Invalid arguments, or a missing program that a check needs.
-pub fn judge(args: &[String]) -> Result<bool> {
-    match args.split_first() {
-        Some((command, rest)) if command == "compat" => compat::compat(rest),
-        Some((command, rest)) if command == "bench" => bench::bench(rest),
-        Some((command, rest)) if command == "floor" => bench::floor::serve(rest),
-        Some((command, rest)) if command == "crash" => crash::crash(rest),
-        Some((command, rest)) if command == "cluster" => cluster::cluster(rest),
-        Some((command, rest)) if command == "hostile" => hostile::hostile(rest),
-        Some((command, rest)) if command == "seeds" => hostile::seeds::write(rest),
-        other => bail!("there is no command {other:?}"),
+use anyhow::Result;
+use checks::options::Suite;
+
+/// Runs the test suites for `cargo x`.
+#[derive(clap::Parser)]
+pub enum Judge {
+    #[command(flatten)]
+    Suite(Suite),
+    /// Runs the minimal server of the bench
+    Floor { port: u16, dir: PathBuf },
+    /// Writes valid inputs for the fuzz targets
+    Seeds { dir: PathBuf },
+}
+
+impl Judge {
+    /// Returns true if all checks passed.
+    ///
+    /// # Errors
+    /// Invalid arguments, or a missing program that a check needs.
+    pub fn run(self) -> Result<bool> {
+        match self {
+            Self::Suite(Suite::Compat(options)) => compat::compat(&options),
+            Self::Suite(Suite::Bench(options)) => bench::bench(&options),
+            Self::Suite(Suite::Crash(options)) => crash::crash(&options),
+            Self::Suite(Suite::Cluster(options)) => demo::demo(&options),
+            Self::Suite(Suite::Hostile(options)) => hostile::hostile(&options),
+            Self::Floor { port, dir } => bench::floor::serve(port, dir),
+            Self::Seeds { dir } => hostile::seeds::write(&dir),
+        }
     }
 }

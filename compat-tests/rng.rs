@@ -1,17 +1,5 @@
 //! Seeded random numbers (splitmix64), so that a failed run can be repeated.
 
-use anyhow::{Context, Result};
-
-use crate::kit::stopwatch::now_ms;
-
-/// Returns the seed for a compatibility check: the environment variable `OTTLA_SEED`, or else the current time.
-///
-/// # Errors
-/// `OTTLA_SEED` is not a number.
-pub fn seed() -> Result<u64> {
-    std::env::var("OTTLA_SEED").map_or_else(|_| Ok(now_ms()), |text| text.parse().context("OTTLA_SEED needs a number"))
-}
-
 /// A generator that yields the same numbers for the same seed.
 #[derive(Clone, Debug)]
 pub struct Rng(u64);
@@ -19,6 +7,11 @@ pub struct Rng(u64);
 impl Rng {
     pub fn new(seed: u64) -> Self {
         Self(seed)
+    }
+
+    /// Returns a generator with the seed of this run.
+    pub fn seeded() -> Self {
+        Self(seed::get())
     }
 
     pub fn next_u64(&mut self) -> u64 {

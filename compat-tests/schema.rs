@@ -1,8 +1,9 @@
-//! Kafka's own message schemas, read from its jars. Messages are generated and parsed with these schemas alone,
+//! Kafka's own message schemas, as recorded from its jars. Messages are generated and parsed with these schemas alone,
 //! independently of Ottla's codec.
 
 mod bytes;
 mod jar;
+mod notation;
 mod random;
 mod read;
 mod value;

@@ -1,68 +1,90 @@
 //! `cargo x`: the development commands of this project.
 #![allow(clippy::print_stdout, reason = "a command line program writes to the terminal")]
 
-mod ci;
+mod artifacts;
 mod cluster;
-mod compat_tests;
 mod fuzz;
-mod help;
-mod paths;
+mod judge;
+mod lints;
 mod recording;
-mod setup;
-mod shell;
-mod tally;
+mod rust_tests;
 mod tidy;
+mod tiers;
 
 use std::process::ExitCode;
 
 use anyhow::Result;
+use checks::options::Suite;
+use checks::{Need, need};
+use clap::{Parser, ValueEnum};
 
-use crate::tally::Failures;
+use crate::artifacts::Build;
+
+/// The development commands of Ottla. OTTLA_SEED sets the seed of all random tests, and OTTLA_CACHE the folder for
+/// downloads (~/.cache/ottla).
+#[derive(Parser)]
+#[command(bin_name = "cargo x")]
+enum Command {
+    /// Runs the tests that need only Rust and a C compiler
+    Test {
+        /// Runs every check, on the release binary and with a fresh seed; installs what they need
+        #[arg(long)]
+        all: bool,
+    },
+    /// Runs what CI adds to `test`: lints, real clients, Apache Kafka; installs what they need
+    Ci,
+    /// Runs the Rust tests only
+    Unit {
+        /// Only the test with this name, or else those whose names contain it, such as storage::log
+        names: Vec<String>,
+    },
+    /// Formats, and lets clippy fix what it can
+    Fix,
+    /// Checks project rules, such as permitted crate dependencies and maximum file length
+    Tidy,
+    /// Installs what the checks need
+    Setup {
+        /// Only these [default: all but kerberos]
+        needs: Vec<Need>,
+        /// Installs Kerberos too
+        #[arg(long, conflicts_with = "needs")]
+        all: bool,
+    },
+    /// Fuzzes the decoders, from a stored corpus
+    Fuzz(fuzz::Options),
+    #[command(flatten)]
+    Suite(Suite),
+}
 
 fn main() -> ExitCode {
-    let args: Vec<String> = std::env::args().skip(1).collect();
-    let (command, rest) = match args.split_first() {
-        Some((command, rest)) => (command.as_str(), rest),
-        None => ("help", &[][..]),
-    };
-    match run(command, rest) {
-        Ok(Some(true)) => ExitCode::SUCCESS,
-        Ok(Some(false)) => ExitCode::FAILURE,
-        Ok(None) => {
-            eprintln!("there is no command `{command}`\n\n{}", help::all());
-            ExitCode::from(2)
-        }
+    match run(Command::parse()) {
+        Ok(true) => ExitCode::SUCCESS,
+        Ok(false) => ExitCode::FAILURE,
         Err(error) => {
-            eprintln!("cargo x {command}: {error:#}");
+            eprintln!("cargo x: {error:#}");
             ExitCode::FAILURE
         }
     }
 }
 
-/// Runs a command and returns whether it succeeded; `None` if there is no such command.
-fn run(command: &str, rest: &[String]) -> Result<Option<bool>> {
-    if rest.first().is_some_and(|word| word == "--help" || word == "-h")
-        && let Some(text) = help::of(command)
-    {
-        println!("{text}");
-        return Ok(Some(true));
-    }
-    let succeeded = match command {
-        "help" | "--help" | "-h" => {
-            println!("{}", help::all());
+/// Runs a command and returns whether it succeeded.
+fn run(command: Command) -> Result<bool> {
+    let args: Vec<String> = std::env::args().skip(1).collect();
+    let args: Vec<&str> = args.iter().map(String::as_str).collect();
+    Ok(match command {
+        Command::Test { all: false } => tiers::test(),
+        Command::Test { all: true } => tiers::all()?,
+        Command::Ci => tiers::ci(),
+        Command::Unit { names } => rust_tests::run(&Build::dev()?, &names)?.is_green(),
+        Command::Fix => lints::fix()?,
+        Command::Tidy => tidy::tidy()?.is_green(),
+        Command::Setup { needs, all } => {
+            let by_default = Need::value_variants().iter().copied().filter(|need| all || *need != Need::Kerberos);
+            need::install(&if needs.is_empty() { by_default.collect() } else { needs.into_iter().collect() })?;
             true
         }
-        "test" | "ci" => ci::everything()?,
-        "unit" => ci::unit_tests(rest, &mut Failures::default())?.is_green(),
-        "fix" => ci::fix()?,
-        "tidy" => tidy::tidy()?.is_green(),
-        "setup" => setup::setup(rest.iter().any(|word| word == "--all"))?,
-        "compat" | "bench" | "crash" | "hostile" => {
-            compat_tests::run(command, rest, &mut Failures::default())?.is_green()
-        }
-        "cluster" => cluster::cluster(rest)?,
-        "fuzz" => fuzz::fuzz(rest)?.is_green(),
-        _ => return Ok(None),
-    };
-    Ok(Some(succeeded))
+        Command::Fuzz(options) => fuzz::fuzz(&options)?.is_green(),
+        Command::Suite(Suite::Cluster(options)) => cluster::cluster(&options, &args)?,
+        Command::Suite(suite) => judge::build_and_run(&suite, &args)?.is_green(),
+    })
 }

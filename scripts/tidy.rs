@@ -4,8 +4,7 @@ mod dependencies;
 mod sources;
 
 use anyhow::Result;
-
-use crate::tally::Tally;
+use checks::Tally;
 
 /// Prints all violations, one per line. Each rule counts as one check.
 ///

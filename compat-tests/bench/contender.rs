@@ -47,6 +47,15 @@ impl Contender {
     }
 }
 
+impl From<Kind> for Contender {
+    fn from(kind: Kind) -> Self {
+        match kind {
+            Kind::Ottla => Self::Ottla,
+            Kind::Kafka => Self::Kafka,
+        }
+    }
+}
+
 /// An installation of a contender: its ports and directories, which stay the same across restarts.
 #[derive(Clone, Debug)]
 pub struct Site {

@@ -34,10 +34,9 @@ type Logs = Arc<Mutex<BTreeMap<(String, i32), Arc<Mutex<Log>>>>>;
 ///
 /// # Errors
 /// The port is in use.
-pub fn serve(args: &[String]) -> Result<bool> {
-    let [port, dir] = args else { bail!("usage: floor PORT DIR") };
-    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port.parse()?))?;
-    let (logs, dir) = (Logs::default(), PathBuf::from(dir));
+pub fn serve(port: u16, dir: PathBuf) -> Result<bool> {
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port))?;
+    let logs = Logs::default();
     loop {
         let (stream, _) = listener.accept()?;
         let (logs, dir) = (Arc::clone(&logs), dir.clone());

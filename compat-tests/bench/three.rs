@@ -8,7 +8,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 
 use super::contender::{Contender, Running, Site};
-use crate::crash::cluster::state;
+use crate::crash::node_failures::state;
 use crate::kit::{Cluster, Layout, Stopwatch};
 use crate::pause;
 use crate::raw::{Connection, admin};

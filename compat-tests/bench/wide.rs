@@ -12,7 +12,7 @@ use super::contender::Contender;
 use super::rows::{NOT_MORE, Plan};
 use super::sheet::{Aim, Sheet, Unit};
 use super::three::{self, TIMEOUT, Three};
-use crate::crash::cluster::state::{self, Partitions};
+use crate::crash::node_failures::state::{self, Partitions};
 use crate::kit::Stopwatch;
 use crate::pause;
 use crate::raw::{Connection, admin};

@@ -15,9 +15,9 @@ use std::sync::{Mutex, PoisonError};
 
 use anyhow::{Context, Result};
 
+use super::Options;
 use super::harness::{Harness, Target};
-use super::options::Options;
-use super::{Entry, page};
+use super::{Entry, Tier, page};
 use crate::kit::secure::{Login, SecureNode};
 use crate::kit::stopwatch::now_ms;
 use crate::kit::{Broker, Kind, Layout};
@@ -30,6 +30,10 @@ use table::{CLIENTS, Client, NOT_YET, SCENARIOS, unsupported_reason};
 
 /// Partitions of each scenario's topic.
 const PARTITIONS: i32 = 4;
+
+/// The clients that `cargo x ci` runs in all scenarios, and the scenarios in which it runs all clients.
+const IN_FULL: [&str; 3] = ["java-4.3", "confluent-kafka", "kgo"];
+const BRIEFLY: [&str; 2] = ["none", "group"];
 
 static OUTCOMES: Mutex<Outcomes> = Mutex::new(Outcomes::new());
 
@@ -44,11 +48,13 @@ pub fn entries(options: &Options) -> Vec<Entry> {
         for scenario in SCENARIOS.iter().filter(|scenario| is_wanted(client.name, scenario)) {
             let name = format!("client {} {scenario}", client.name);
             // Scenarios that stop the broker or need another listener get a broker of their own.
-            entries.push(if matches!(*scenario, "reconnect" | "sasl-ssl" | "mtls") {
+            let entry = if matches!(*scenario, "reconnect" | "sasl-ssl" | "mtls") {
                 Entry::isolated(name, run)
             } else {
                 Entry::shared(name, run)
-            });
+            };
+            let is_in_ci = IN_FULL.contains(&client.name) || BRIEFLY.contains(scenario);
+            entries.push(entry.tier(if is_in_ci { Tier::Ci } else { Tier::Slice }).needs(client.program.needs()));
         }
     }
     entries

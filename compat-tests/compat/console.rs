@@ -8,11 +8,12 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use checks::Need;
 
-use super::Entry;
 use super::clients::Installed;
 use super::harness::Harness;
 use super::metrics;
+use super::{Entry, Tier};
 use crate::bench::commits;
 use crate::kit::{Cluster, Kind, Layout, Stopwatch, programs, stopwatch};
 use crate::pause;
@@ -29,7 +30,7 @@ const GROUP: &str = "billing";
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 pub fn entries() -> Vec<Entry> {
-    vec![Entry::isolated("console", run)]
+    vec![Entry::isolated("console", run).tier(Tier::Ci).needs(&[Need::Node, Need::Chromium, Need::Kcat])]
 }
 
 fn run(harness: &Harness, name: &str) -> Result<String> {

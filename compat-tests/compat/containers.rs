@@ -9,12 +9,12 @@ use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
+use checks::{Need, Skipped};
 
 use super::harness::Harness;
-use super::options::Options;
-use super::{Entry, Phase};
+use super::{Entry, Phase, Tier};
 use crate::kit::cache::{cached, run};
-use crate::kit::{Kind, Stopwatch, programs};
+use crate::kit::{Stopwatch, programs};
 use podman::Podman;
 
 /// How long to wait for a container, or for a compose file's cluster, to become ready.
@@ -38,29 +38,24 @@ const PYTHON: &[(&str, &str)] = &[
 ];
 
 /// Returns the checks. Those that install client libraries run only with `--all`, or when selected by name.
-pub fn entries(options: &Options) -> Vec<Entry> {
-    let mut entries = vec![Entry::isolated("start in a container", start).in_phase(Phase::Timed)];
-    if options.all || options.names.iter().any(|name| name.contains("container")) {
-        entries.push(Entry::isolated("container for Testcontainers in Java", java));
-        entries.push(Entry::isolated("container for Testcontainers in Node", node));
-        entries.push(Entry::isolated("container for Testcontainers in Python", python));
-        entries.push(Entry::isolated("container for a compose file with three nodes", compose));
-    }
-    entries
+pub fn entries() -> Vec<Entry> {
+    let slow =
+        |name: &str, run, need| Entry::isolated(name, run).tier(Tier::All).needs(&[Need::Podman, Need::Kcat, need]);
+    vec![
+        Entry::isolated("start in a container", start).needs(&[Need::Podman]).in_phase(Phase::Alone).bounding_time(),
+        slow("container for Testcontainers in Java", java, Need::Java),
+        slow("container for Testcontainers in Node", node, Need::Node),
+        slow("container for Testcontainers in Python", python, Need::Python),
+        slow("container for a compose file with three nodes", compose, Need::Python),
+    ]
 }
 
-/// Runs a check with the image. If this machine cannot run containers, the check is reported as not run and passes.
+/// Runs a check with the image. If this machine cannot run containers, the check is skipped.
 fn with_image(harness: &Harness, name: &str, check: impl FnOnce(&Podman) -> Result<String>) -> Result<String> {
-    if harness.options.against == Kind::Kafka {
-        return Ok("NOT RUN: this check applies only to Ottla's image".to_owned());
-    }
-    if !rustix::process::geteuid().is_root() {
-        return Ok("NOT RUN: building the image needs root, to set the owner of its files".to_owned());
-    }
+    let is_root = rustix::process::geteuid().is_root();
+    ensure!(is_root, Skipped("building the image needs root, to set the owner of its files".to_owned()));
     let podman = Podman::new(&harness.folder(name)?)?;
-    if let Err(error) = podman.try_container() {
-        return Ok(format!("NOT RUN: this machine cannot run containers: {error:#}"));
-    }
+    podman.try_container().map_err(|error| Skipped(format!("this machine cannot run containers: {error:#}")))?;
     podman.import(&image::make(podman.folder())?)?;
     check(&podman)
 }
@@ -88,9 +83,10 @@ fn start(harness: &Harness, name: &str) -> Result<String> {
             podman.run(&["rm", "--force", id])?;
         }
         took.sort();
+        let limit = harness.allow(START_LIMIT);
         match took.first() {
-            Some(best) if *best <= START_LIMIT => Ok(format!("three starts took {took:?}")),
-            _ => bail!("three starts took {took:?}, each more than {START_LIMIT:?}"),
+            Some(best) if *best <= limit => Ok(format!("three starts took {took:?}")),
+            _ => bail!("three starts took {took:?}, each more than {limit:?}"),
         }
     })
 }

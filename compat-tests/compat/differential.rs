@@ -1,82 +1,69 @@
-//! Sends the same requests to the broker under test and to Apache Kafka, and compares the decoded responses.
+//! Sends the same requests to the broker under test as to Apache Kafka, and compares the decoded responses.
 
-use anyhow::Result;
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use checks::Need;
 
 use super::harness::Harness;
-use super::{Entry, Phase};
-use crate::differential;
+use super::{Entry, Phase, Tier};
+use crate::differential::{self, SCRIPTS, Script};
+use crate::kit::Kind;
+
+/// The script whose reads must be prompt while commits wait.
+const TROUBLE: &str = "groups in trouble";
+const READ_LIMIT: Duration = Duration::from_millis(100);
 
 pub fn entries() -> Vec<Entry> {
-    vec![
-        Entry::isolated("differential script", script),
-        Entry::isolated("differential restart", restart),
-        Entry::isolated("differential deadlines", deadlines),
-        Entry::isolated("differential retention", retention).in_phase(Phase::Waiting),
-        Entry::isolated("differential bytes", bytes),
-        Entry::isolated("differential starts", starts),
-        Entry::isolated("differential random sequences", random_sequences),
-        Entry::isolated("differential cluster", cluster),
-        Entry::isolated("differential groups in trouble", trouble),
-        Entry::isolated("differential controller", controller),
-        Entry::shared("differential authorizer", authorizer),
-        Entry::isolated("differential rights", rights),
-        Entry::isolated("differential bearer tokens", bearer_tokens),
-        Entry::isolated("differential records of groups", records),
-    ]
+    let mut entries = Vec::new();
+    for script in SCRIPTS {
+        let entry = Entry::isolated(format!("differential {}", script.name), with_recording).needs(&[]);
+        entries.push(match script.name {
+            // This script waits for offsets to expire, which takes at least a minute.
+            "retention" => entry.tier(Tier::Ci).in_phase(Phase::Waiting),
+            TROUBLE => entry.tier(Tier::Test).bounding_time(),
+            _ => entry.tier(Tier::Test),
+        });
+        entries.push(Entry::isolated(format!("recording of {}", script.name), is_current).tier(Tier::All));
+    }
+    let live = [
+        Entry::isolated("differential starts", |harness, name| {
+            differential::starts(&harness.folder(name)?, harness.options.against)
+        }),
+        Entry::isolated("differential random sequences", |harness, name| {
+            differential::random_sequences(&harness.folder(name)?, harness.options.against)
+        })
+        .tier(Tier::Ci),
+        Entry::shared("differential authorizer", |harness, name| differential::authorizer(&harness.folder(name)?))
+            .tier(Tier::Ci),
+        Entry::isolated("differential records of groups", |harness, name| {
+            differential::records(&harness.folder(name)?, harness.options.against, &harness.tools)
+        }),
+    ];
+    entries.extend(live.map(|entry| entry.needs(&[Need::Java])));
+    entries
 }
 
-fn script(harness: &Harness, name: &str) -> Result<String> {
-    differential::script(&harness.folder(name)?, harness.options.against, harness.options.show)
+fn script(check: &str, prefix: &str) -> Result<&'static Script> {
+    SCRIPTS.iter().find(|script| check.strip_prefix(prefix) == Some(script.name)).context("there is no such script")
 }
 
-fn restart(harness: &Harness, name: &str) -> Result<String> {
-    differential::restarted(&harness.folder(name)?, harness.options.against, harness.options.show)
+fn with_recording(harness: &Harness, name: &str) -> Result<String> {
+    let (script, judged) = (script(name, "differential ")?, harness.options.against);
+    let steps = (script.run)(judged, &harness.folder(name)?)?;
+    if script.name == TROUBLE && judged == Kind::Ottla {
+        for read in steps.iter().filter(|it| it.label.contains("in trouble") && !it.label.contains("OffsetCommit")) {
+            ensure!(read.took_ms <= harness.allow(READ_LIMIT).as_millis(), "`{}` took {} ms", read.label, read.took_ms);
+        }
+    }
+    script.compare(&steps, judged, harness.options.show)
 }
 
-fn deadlines(harness: &Harness, name: &str) -> Result<String> {
-    differential::deadlines(&harness.folder(name)?, harness.options.against, harness.options.show)
-}
-
-fn retention(harness: &Harness, name: &str) -> Result<String> {
-    differential::retention(&harness.folder(name)?, harness.options.against, harness.options.show)
-}
-
-fn bytes(harness: &Harness, name: &str) -> Result<String> {
-    differential::bytes(&harness.folder(name)?, harness.options.against, harness.options.show)
-}
-
-fn starts(harness: &Harness, name: &str) -> Result<String> {
-    differential::starts(&harness.folder(name)?, harness.options.against)
-}
-
-fn cluster(harness: &Harness, name: &str) -> Result<String> {
-    differential::cluster(&harness.folder(name)?, harness.options.against, harness.options.show)
-}
-
-fn trouble(harness: &Harness, name: &str) -> Result<String> {
-    differential::trouble(&harness.folder(name)?, harness.options.against, harness.options.show)
-}
-
-fn controller(harness: &Harness, name: &str) -> Result<String> {
-    differential::controller(&harness.folder(name)?, harness.options.against, harness.options.show)
-}
-
-fn random_sequences(harness: &Harness, name: &str) -> Result<String> {
-    differential::random_sequences(&harness.folder(name)?, harness.options.against)
-}
-
-fn authorizer(harness: &Harness, name: &str) -> Result<String> {
-    differential::authorizer(&harness.folder(name)?)
-}
-
-fn rights(harness: &Harness, name: &str) -> Result<String> {
-    differential::rights(&harness.folder(name)?, harness.options.against, harness.options.show)
-}
-
-fn bearer_tokens(harness: &Harness, name: &str) -> Result<String> {
-    differential::bearer_tokens(&harness.folder(name)?, harness.options.against, harness.options.show)
-}
-
-fn records(harness: &Harness, name: &str) -> Result<String> {
-    differential::records(&harness.folder(name)?, harness.options.against, &harness.tools)
+/// Checks that a running Apache Kafka responds as recorded. With `--record`, renews the recording instead.
+fn is_current(harness: &Harness, name: &str) -> Result<String> {
+    let (script, folder) = (script(name, "recording of ")?, harness.folder(name)?);
+    if harness.options.record {
+        return script.record(&folder).map(|()| "renewed".to_owned());
+    }
+    script.compare(&(script.run)(Kind::Kafka, &folder)?, Kind::Kafka, harness.options.show)
 }

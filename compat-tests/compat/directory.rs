@@ -9,11 +9,11 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 
+use super::Options;
 use super::differences::ignored_lines;
 use super::harness::Harness;
-use super::options::Options;
 use super::script::difference;
-use super::{Entry, dump, state};
+use super::{Entry, Tier, dump, state};
 use crate::kit::broker::Node;
 use crate::kit::jars::Release;
 use crate::kit::{Broker, Kind, Layout, Quorum, Stopwatch, programs};
@@ -25,41 +25,23 @@ pub fn entries(options: &Options) -> Vec<Entry> {
     let (ours, kafka) = (options.against, Kind::Kafka);
     let pairs = if ours == kafka { vec![(kafka, kafka)] } else { vec![(ours, kafka), (kafka, ours)] };
     let mut entries = Vec::new();
-    for (writer, reader) in pairs.iter().copied().filter(|_| ours != kafka) {
-        // Apache Kafka's next release (`Release::Next`) formats directories differently, so test that release too.
-        // Without `--all`, run only one check per direction.
-        for (quorum, signal) in [("dynamic", "SIGKILL"), ("static", "SIGTERM")] {
-            if options.all || quorum == "dynamic" {
-                let name = check_name(writer, reader, quorum, signal);
-                entries.push(Entry::isolated(format!("{name}, {}", Release::Next.version()), run));
-            }
-        }
-    }
     for (writer, reader) in pairs {
-        for quorum in ["dynamic", "static"] {
-            for signal in ["SIGTERM", "SIGKILL"] {
-                // By default, each kind of quorum is tested with only one of the two signals.
-                if options.all || (quorum == "dynamic") == (signal == "SIGKILL") {
-                    entries.push(Entry::isolated(check_name(writer, reader, quorum, signal), run));
+        for signal in ["SIGTERM", "SIGKILL"] {
+            for quorum in ["dynamic", "static"] {
+                let name = check_name(writer, reader, quorum, signal);
+                // Apache Kafka's next release (`Release::Next`) formats directories differently, so test it too.
+                if ours != kafka && (quorum == "dynamic") == (signal == "SIGKILL") {
+                    entries.push(Entry::isolated(format!("{name}, {}", Release::Next.version()), run));
                 }
+                let tier = if (quorum, signal) == ("dynamic", "SIGKILL") { Tier::Ci } else { Tier::Slice };
+                entries.push(Entry::isolated(name, run).tier(tier));
             }
-        }
-        for signal in ["SIGTERM", "SIGKILL"] {
-            // By default, each direction is tested with only one of the two signals.
-            if options.all || (writer == kafka) == (signal == "SIGTERM") {
-                let name = format!("directory with groups {} to {} and back, {signal}", writer.name(), reader.name());
-                entries.push(Entry::isolated(name, groups::run));
-            }
-            let name = format!("directory with transactions {} to {} and back, {signal}", writer.name(), reader.name());
-            entries.push(Entry::isolated(name, transactions::run));
-        }
-        for signal in ["SIGTERM", "SIGKILL"] {
-            // A three-node Kafka cluster is slow, so by default run only one check per direction.
-            let by_default = (writer == kafka) == (signal == "SIGKILL");
-            if options.all || by_default {
-                let name = format!("directory three {} to {} and back, {signal}", writer.name(), reader.name());
-                entries.push(Entry::isolated(name, three::run));
-            }
+            let way = format!("{} to {} and back, {signal}", writer.name(), reader.name());
+            entries.push(Entry::isolated(format!("directory with groups {way}"), groups::run));
+            entries.push(Entry::isolated(format!("directory with transactions {way}"), transactions::run));
+            // A three-node Kafka cluster is slow, so the slice has only one signal for each direction.
+            let tier = if (writer == kafka) == (signal == "SIGKILL") { Tier::Slice } else { Tier::All };
+            entries.push(Entry::isolated(format!("directory three {way}"), three::run).tier(tier));
         }
     }
     entries

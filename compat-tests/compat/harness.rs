@@ -5,10 +5,11 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::time::Duration;
 
 use anyhow::{Result, anyhow};
 
-use super::options::Options;
+use super::Options;
 use crate::kit::{Broker, Cluster, Kind, Layout, Scratch, Tools};
 
 /// The shared resources. Each broker is started on first use.
@@ -62,7 +63,7 @@ impl Harness {
     pub fn new(options: &Options) -> Result<Self> {
         Ok(Self {
             options: options.clone(),
-            tools: Tools::start()?,
+            tools: Tools::default(),
             scratch: Scratch::new("compat")?,
             judged: OnceLock::new(),
             reference: OnceLock::new(),
@@ -154,6 +155,12 @@ impl Harness {
         self.options.against == Kind::Ottla && self.options.address.is_none()
     }
 
+    /// Returns the limit for a time whose tight limit is `tight`. Without `--tight` it is ten times as long, so that a
+    /// busy machine or an unoptimized build fails no check.
+    pub fn allow(&self, tight: Duration) -> Duration {
+        if self.options.tight { tight } else { tight * 10 }
+    }
+
     /// Creates a directory for one check.
     pub fn folder(&self, name: &str) -> Result<PathBuf> {
         let number = self.folders.fetch_add(1, Ordering::Relaxed);
@@ -168,9 +175,10 @@ impl Harness {
     }
 
     /// Keeps logs and directories after a failure.
+    #[expect(clippy::print_stdout, reason = "part of the report")]
     pub fn keep(&self) {
         self.scratch.keep();
-        eprintln!("logs and directories are kept in {}", self.path().display());
+        println!("logs and directories are kept in {}", self.path().display());
     }
 
     fn start(kind: Kind, dir: &Path, layout: Layout) -> Result<Target> {

@@ -3,10 +3,11 @@
 use std::fmt::Write;
 
 use anyhow::{Context, Result, bail};
+use checks::Need;
 
-use super::Entry;
 use super::harness::Harness;
 use super::script::difference;
+use super::{Entry, Tier};
 use crate::kit::programs::kcat;
 
 const CODECS: &[&str] = &["none", "gzip", "snappy", "lz4", "zstd"];
@@ -22,7 +23,7 @@ pub fn entries() -> Vec<Entry> {
         Entry::shared("kcat from the middle of a batch", from_inside_a_batch),
         Entry::shared("kcat acks", acks),
     ];
-    codecs.chain(others).collect()
+    codecs.chain(others).map(|entry| entry.tier(Tier::Test).needs(&[Need::Kcat])).collect()
 }
 
 fn list(harness: &Harness, _: &str) -> Result<String> {

@@ -4,22 +4,22 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::{Result, ensure};
+use checks::Need;
 
-use super::Entry;
+use super::Options;
 use super::harness::Harness;
-use super::options::Options;
+use super::{Entry, Tier};
 use crate::kit::broker::Node;
 use crate::kit::kdc::{Kdc, login_module};
 use crate::kit::{Layout, Output, Tools, port};
 
 pub fn entries(options: &Options) -> Vec<Entry> {
-    is_selected(options).then(|| Entry::isolated("kerberos logins", logins)).into_iter().collect()
+    entry(options, "kerberos logins", logins).into_iter().collect()
 }
 
-/// Returns true if the Kerberos checks are selected. `cargo x compat` enables the `gssapi` feature under the same
-/// condition.
-pub fn is_selected(options: &Options) -> bool {
-    options.all || options.names.iter().any(|name| name.contains("kerberos"))
+/// Returns a Kerberos check, if `cargo x compat` has built Ottla with the feature `gssapi`.
+pub fn entry(options: &Options, name: &str, run: fn(&Harness, &str) -> Result<String>) -> Option<Entry> {
+    options.wants_kerberos().then(|| Entry::isolated(name, run).tier(Tier::All).needs(&[Need::Java, Need::Kerberos]))
 }
 
 /// Kafka's tools, as clients of a listener with Kerberos.
@@ -63,7 +63,7 @@ fn logins(harness: &Harness, name: &str) -> Result<String> {
         .with("connections.max.reauth.ms", "2000")
         .with("delegation.token.secret.key", "secret");
     let broker = Node::new(&folder.join("broker"), layout)?.start(harness.options.against)?;
-    let tools = Tools::with_environment(&kdc.environment())?;
+    let tools = Tools::with_environment(&kdc.environment());
     let clients = Clients { tools, address: format!("localhost:{port}"), folder };
 
     let keytab = kdc.add("alice")?;

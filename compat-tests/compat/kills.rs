@@ -6,8 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow};
 
-use crate::crash::cluster::nodes::Nodes;
-use crate::kit::stopwatch::now_ms;
+use crate::crash::node_failures::nodes::Nodes;
 use crate::kit::{Kind, Stopwatch};
 use crate::pause;
 use crate::rng::Rng;
@@ -41,7 +40,7 @@ pub fn start(kind: Kind, dir: &Path) -> Result<Nodes> {
 /// `work` fails, or a node panics or does not restart.
 pub fn during<T: Send>(nodes: &mut Nodes, work: impl FnOnce() -> Result<T> + Send) -> Result<(T, usize)> {
     let (sender, receiver) = channel::<()>();
-    let mut rng = Rng::new(now_ms());
+    let mut rng = Rng::seeded();
     let (result, kills) = std::thread::scope(|scope| {
         let work = scope.spawn(move || {
             // Hold the sender until `work` returns or panics. Dropping the sender ends the kill loop below.

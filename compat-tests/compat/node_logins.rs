@@ -3,8 +3,8 @@
 
 use anyhow::{Context, Result, ensure};
 
+use super::Options;
 use super::harness::Harness;
-use super::options::Options;
 use super::{Entry, kerberos};
 use crate::kit::authorization_server::{AUDIENCE, AuthorizationServer, PACKAGE, SECRET, VALIDATOR};
 use crate::kit::kdc::{Kdc, login_module};
@@ -14,7 +14,7 @@ use crate::kit::{Cluster, Layout, Tools};
 const TOKEN_SECONDS: u64 = 8;
 
 pub fn entries(options: &Options) -> Vec<Entry> {
-    let with_tickets = kerberos::is_selected(options).then(|| Entry::isolated("kerberos between nodes", with_tickets));
+    let with_tickets = kerberos::entry(options, "kerberos between nodes", with_tickets);
     [Entry::isolated("oauthbearer between nodes", with_tokens)].into_iter().chain(with_tickets).collect()
 }
 
@@ -85,7 +85,7 @@ fn replicate(
     std::fs::write(&config_file, client_config)?;
     let port = cluster.nodes().first().and_then(|node| node.layout().listeners.first()).context("no listener")?.port;
     let (address, config_file) = (format!("localhost:{port}"), config_file.display().to_string());
-    let tools = Tools::with_environment(&layout.environment)?;
+    let tools = Tools::with_environment(&layout.environment);
     let run = |tool: &str, args: &[&str]| {
         let args = [&["--bootstrap-server", &address, "--command-config", &config_file], args].concat();
         tools.run(&format!("org.apache.kafka.tools.{tool}"), &args)?.ok()

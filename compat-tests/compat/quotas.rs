@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, ensure};
 
-use super::Entry;
 use super::harness::Harness;
+use super::{Entry, Phase};
 use crate::kit::{Layout, Stopwatch};
 use crate::raw::quotas::{BATCH, CLIENT_ID, QUOTA, produce, set_quotas};
 use crate::raw::{Connection, admin, frames, split_batches};
@@ -17,7 +17,7 @@ const TOLERANCE: f64 = 0.05;
 const TOPIC: &str = "quotas";
 
 pub fn entries() -> Vec<Entry> {
-    vec![Entry::isolated("quotas", run)]
+    vec![Entry::isolated("quotas", run).needs(&[]).in_phase(Phase::Waiting).bounding_time()]
 }
 
 fn run(harness: &Harness, name: &str) -> Result<String> {
@@ -32,7 +32,7 @@ fn run(harness: &Harness, name: &str) -> Result<String> {
         }
         // Fill partition 1 for the consumers, using a client id without a quota. The producers write to partition 0.
         let (_, fill_time) = produce(&mut connection, "judge", (TOPIC, 1), |produced| produced < 5 * QUOTA as usize)?;
-        ensure!(fill_time < Duration::from_secs(4), "a client without a quota should not be throttled");
+        ensure!(fill_time < harness.allow(Duration::from_secs(4)), "a client without a quota should not be throttled");
 
         let time = WINDOW * windows;
         let producer = |client_id| {
@@ -54,7 +54,10 @@ fn run(harness: &Harness, name: &str) -> Result<String> {
             let (bytes, _) =
                 result.map_err(|_| anyhow!("{who} panicked"))?.with_context(|| format!("{name}: {who}"))?;
             let share = bytes as f64 / (time.as_secs_f64() * f64::from(QUOTA));
-            ensure!((share - 1.0).abs() <= TOLERANCE, "{who} used {:.1} % of its quota", share * 100.0);
+            // A slow machine can only make a client use less.
+            let shortfall = time.mul_f64((1.0 - share).max(0.0));
+            let is_near = share <= 1.0 + TOLERANCE && shortfall <= harness.allow(time.mul_f64(TOLERANCE));
+            ensure!(is_near, "{who} used {:.1} % of its quota", share * 100.0);
             report.push(format!("{who} used {:.1} % of its quota", share * 100.0));
         }
         Ok(report.join(", "))

@@ -7,9 +7,8 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 
-use super::Entry;
 use super::harness::Harness;
-use super::options::Options;
+use super::{Entry, Tier};
 use crate::kit::cluster::IDS;
 use crate::kit::process::Process;
 use crate::kit::segments::segments;
@@ -30,8 +29,8 @@ const WIDE: (&str, usize) = ("wide", 6);
 const PAIRS: (&str, usize) = ("pairs", 3);
 const OFFSETS: (&str, usize) = ("__consumer_offsets", 5);
 
-pub fn entries(options: &Options) -> Vec<Entry> {
-    options.all.then(|| Entry::isolated("tools replicas", run)).into_iter().collect()
+pub fn entries() -> Vec<Entry> {
+    vec![Entry::isolated("tools replicas", run).tier(Tier::All)]
 }
 
 fn run(harness: &Harness, name: &str) -> Result<String> {

@@ -8,23 +8,38 @@ mod table;
 use std::collections::BTreeMap;
 use std::net::ToSocketAddrs;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
+use checks::Need;
 
-use super::Entry;
 use super::harness::{Harness, Target};
-use super::page;
+use super::{Entry, Tier, page};
 use crate::kit::broker::api_versions;
+use crate::recorded;
 use crate::schema::Schemas;
 
 pub fn entries() -> Vec<Entry> {
-    vec![
+    let with_kafka = [
         Entry::shared("schemas advertised versions", run),
         Entry::shared("schemas BrokerApiVersionsCommand", versions_command),
         Entry::isolated("schemas controllers", controllers::run),
         Entry::shared("schemas codec", codec::run),
-        Entry::shared("schemas guards", codec::guards),
-        Entry::shared("schemas declarations", declared::run),
-    ]
+        Entry::shared("recording of schemas", is_current),
+    ];
+    let recorded =
+        [Entry::shared("schemas guards", codec::guards), Entry::shared("schemas declarations", declared::run)];
+    let with_kafka = with_kafka.map(|entry| entry.tier(Tier::Ci).needs(&[Need::Java]));
+    with_kafka.into_iter().chain(recorded.map(|entry| entry.tier(Tier::Test).needs(&[]))).collect()
+}
+
+/// Records the schemas in Kafka's jars. Other recordings are made with them, so this comes first.
+pub fn record() -> Result<()> {
+    recorded::write(Schemas::RECORDING, &Schemas::text_from_jars()?)
+}
+
+fn is_current(_: &Harness, _: &str) -> Result<String> {
+    let is_current = recorded::read(Schemas::RECORDING)? == Schemas::text_from_jars()?;
+    ensure!(is_current, "the recorded schemas differ from those in the jars: `cargo x compat --record` renews them");
+    Ok(String::new())
 }
 
 /// Lowest and highest version by API key.

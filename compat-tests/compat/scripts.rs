@@ -3,8 +3,7 @@
 use anyhow::{Context, Result};
 
 use super::harness::Harness;
-use super::options::Options;
-use super::{Entry, script};
+use super::{Entry, Tier, script};
 use crate::kit::Layout;
 
 const SCRIPTS: &[(&str, &str)] = &[
@@ -55,7 +54,7 @@ const CLUSTER: &[(&str, &[&str])] = &[
     ("ottla cluster", &[include_str!("../scripts/ottla-cluster.txt")]),
 ];
 
-pub fn entries(options: &Options) -> Vec<Entry> {
+pub fn entries() -> Vec<Entry> {
     let scripts = SCRIPTS.iter().map(|(name, _)| Entry::shared(*name, run));
     scripts
         .chain(ISOLATED.iter().map(|(name, _)| Entry::isolated(*name, run_isolated)))
@@ -64,7 +63,7 @@ pub fn entries(options: &Options) -> Vec<Entry> {
         .chain(ACLS.iter().map(|(name, _)| Entry::isolated(*name, run_with_authorizer)))
         // Run the cluster scripts only with `--all`: they take two minutes, mostly waiting for Apache Kafka to detect a
         // dead broker.
-        .chain(CLUSTER.iter().filter(|_| options.all).map(|(name, _)| Entry::isolated(*name, run_on_clusters)))
+        .chain(CLUSTER.iter().map(|(name, _)| Entry::isolated(*name, run_on_clusters).tier(Tier::All)))
         .collect()
 }
 

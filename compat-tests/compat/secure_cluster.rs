@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 
-use super::Entry;
 use super::harness::Harness;
+use super::{Entry, Tier};
 use crate::kit::secure::Authority;
 use crate::kit::{Cluster, Layout, Stopwatch};
 use crate::pause;
@@ -17,7 +17,7 @@ const RECORDS_PER_SECOND: u32 = 1_000;
 const LIMIT: Duration = Duration::from_secs(90);
 
 pub fn entries() -> Vec<Entry> {
-    vec![Entry::isolated("secure cluster", run)]
+    vec![Entry::isolated("secure cluster", run).tier(Tier::Ci)]
 }
 
 fn run(harness: &Harness, name: &str) -> Result<String> {

@@ -3,22 +3,25 @@
 use std::time::Duration;
 
 use anyhow::{Result, bail};
+use checks::Need;
 
 use super::harness::Harness;
 use super::{Entry, Phase};
 use crate::kit::broker::Node;
 use crate::kit::{Kind, Layout, programs};
 
-/// Number of starts. A few are not enough: times vary widely, and the JVM for Kafka's tools is starting too.
+/// Number of starts. A few are not enough: times vary widely.
 const STARTS: usize = 20;
 
 pub fn entries() -> Vec<Entry> {
-    vec![Entry::isolated("start on an empty directory", run).in_phase(Phase::Timed)]
+    vec![
+        Entry::isolated("start on an empty directory", run).needs(&[Need::Kcat]).in_phase(Phase::Alone).bounding_time(),
+    ]
 }
 
 fn run(harness: &Harness, name: &str) -> Result<String> {
     let kind = harness.options.against;
-    let limit = Duration::from_millis(if kind == Kind::Kafka { 30_000 } else { 100 });
+    let limit = harness.allow(Duration::from_millis(if kind == Kind::Kafka { 30_000 } else { 100 }));
     let mut took = Vec::new();
     for _ in 0..STARTS {
         let node = Node::new(&harness.folder(name)?, Layout::default())?;

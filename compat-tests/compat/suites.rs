@@ -12,11 +12,11 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
+use checks::Need;
 
 use super::harness::{Harness, Target};
-use super::options::Options;
-use super::{Entry, Phase, kills};
-use crate::crash::cluster::state;
+use super::{Entry, Phase, Tier, kills};
+use crate::crash::node_failures::state;
 use crate::kit::process::Process;
 use crate::kit::{Kind, Layout, port};
 use crate::raw::{Connection, admin};
@@ -25,8 +25,8 @@ use table::{Row, Verdict};
 const SUITES: &[&dyn Suite] =
     &[&rust_rdkafka::RustRdkafka, &kgo::Kgo, &librdkafka::CLASSIC, &librdkafka::CONSUMER, &librdkafka::CLUSTER];
 
-/// By default, a test that is known to fail runs only if its time limit is at most this long.
-const SHORT: Duration = Duration::from_secs(60);
+/// What librdkafka's tests need. They come from npm, and call Kafka's tools.
+const LIBRDKAFKA: &[Need] = &[Need::Librdkafka, Need::Node, Need::Java];
 
 /// The checks that also run on three nodes while one node is killed every 10 seconds.
 const UNDER_KILLS: &[&str] =
@@ -44,6 +44,9 @@ trait Suite: Sync {
 
     /// Returns the path of the file that holds the list of tests, for error messages.
     fn path(&self) -> &'static str;
+
+    /// Returns what the suite is built and run with.
+    fn needs(&self) -> &'static [Need];
 
     /// Returns all tests, as listed by the suite itself.
     fn tests(&self) -> Result<Vec<String>>;
@@ -94,37 +97,31 @@ struct CheckRun<'a> {
     under_kills: bool,
 }
 
-pub fn entries(options: &Options) -> Result<Vec<Entry>> {
+pub fn entries() -> Result<Vec<Entry>> {
     let mut entries = Vec::new();
     for suite in SUITES {
-        entries.push(Entry::shared(format!("suite {} has a complete list", suite.name()), list_is_complete));
-        let mut checks: Vec<String> = Vec::new();
-        for row in rows(*suite)?.iter().filter(|row| is_selected(row, options)) {
-            let check = suite.check(row.test);
-            if !checks.contains(&check) {
-                entries.push(Entry::shared(format!("suite {} {check}", suite.name()), run).in_phase(suite.phase()));
-                checks.push(check);
-            }
+        let entry = |name: &str, run| Entry::shared(format!("suite {} {name}", suite.name()), run).needs(suite.needs());
+        entries.push(entry("has a complete list", list_is_complete));
+        let mut checks: BTreeMap<String, Tier> = BTreeMap::new();
+        for row in rows(*suite)?.iter().filter(|row| can_run(row)) {
+            // A test that is known to fail may hang until its time limit, and a racy one may fail by bad luck.
+            let tier = checks.entry(suite.check(row.test)).or_insert(Tier::Slice);
+            *tier = if row.verdict == Verdict::Pass { *tier } else { Tier::All };
         }
+        entries.extend(checks.iter().map(|(check, tier)| entry(check, run).tier(*tier).in_phase(suite.phase())));
     }
-    entries.push(librdkafka::certificates::entry());
-    entries.extend(librdkafka::logins::entries(options));
-    if options.all || options.names.iter().any(|name| name.contains("kills")) {
-        let names = UNDER_KILLS.iter().map(|check| format!("suite {check}{KILLS_SUFFIX}"));
-        entries.extend(names.map(|name| Entry::isolated(name, run_under_kills)));
+    entries.push(librdkafka::certificates::entry().needs(LIBRDKAFKA));
+    entries.extend(librdkafka::logins::entries().map(|entry| entry.tier(Tier::All).needs(LIBRDKAFKA)));
+    for check in UNDER_KILLS {
+        let name = format!("suite {check}{KILLS_SUFFIX}");
+        let needs = find(&name)?.0.needs();
+        entries.push(Entry::isolated(name, run_under_kills).tier(Tier::All).needs(needs));
     }
     Ok(entries)
 }
 
-/// Returns true if the test should run. A test that is known to fail may hang until its time limit. If that limit
-/// exceeds [`SHORT`], the test runs only with `--all` or against Apache Kafka.
-fn is_selected(row: &Row, options: &Options) -> bool {
-    match row.verdict {
-        Verdict::Pass | Verdict::Racy => true,
-        Verdict::Long => options.all,
-        Verdict::NotYet => options.all || options.against == Kind::Kafka || row.limit <= SHORT,
-        Verdict::KafkaFails | Verdict::NoBroker => false,
-    }
+fn can_run(row: &Row) -> bool {
+    !matches!(row.verdict, Verdict::KafkaFails | Verdict::NoBroker)
 }
 
 /// Returns the port of a suite's SASL listener. The port is cached, because several checks share the broker.
@@ -171,7 +168,7 @@ fn run(harness: &Harness, name: &str) -> Result<String> {
     let (suite, check_name) = find(name)?;
     let rows: Vec<Row> = rows(suite)?.into_iter().filter(|row| suite.check(row.test) == check_name).collect();
     let (layout_name, layout) = suite.broker(check_name);
-    let limit = rows.iter().filter(|row| is_selected(row, &harness.options)).map(|row| row.limit).sum();
+    let limit = rows.iter().filter(|row| can_run(row)).map(|row| row.limit).sum();
     let folder = harness.folder(name)?;
     let check = |target: &Target| {
         let brokers = if suite.needs_cluster() { 3 } else { 1 };

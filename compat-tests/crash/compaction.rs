@@ -49,7 +49,7 @@ enum Aim {
 ///
 /// # Errors
 /// A key's last value is lost or outdated, a record has moved, or files of an unfinished compaction remain.
-pub fn run_rounds(contender: Contender, dir: &Path, rounds: u64, rng: &mut Rng) -> Result<()> {
+pub fn run_rounds(contender: Contender, dir: &Path, rounds: u64, rng: &mut Rng, with_java: bool) -> Result<()> {
     let site = Site::new(contender, dir, BROKER)?;
     let log_dir = site.log_dir().context("no log directory")?;
     let folders: Vec<PathBuf> = (0..PARTITIONS).map(|n| log_dir.join(format!("{TOPIC}-{n}"))).collect();
@@ -88,14 +88,14 @@ pub fn run_rounds(contender: Contender, dir: &Path, rounds: u64, rng: &mut Rng) 
         ));
         if round % 10 == 0 {
             running.stop()?;
-            say(&dump::all(&log_dir, &[(TOPIC, PARTITIONS)])?);
+            say(&dump::all(&log_dir, &[(TOPIC, PARTITIONS)], with_java)?);
             running = site.start()?;
         }
     }
     run_last_round(&running, &mut loads, &folders)?;
     no_panic(&site)?;
     running.stop()?;
-    say(&dump::all(&log_dir, &[(TOPIC, PARTITIONS)])?);
+    say(&dump::all(&log_dir, &[(TOPIC, PARTITIONS)], with_java)?);
     say(&format!("{rounds} rounds; kills by compaction stage: {kills_by_stage:?}"));
     Ok(())
 }

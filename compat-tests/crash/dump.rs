@@ -1,11 +1,12 @@
-//! Verifies the log, index and snapshot files of a log directory with Kafka's DumpLogSegments.
+//! Verifies the log, index and snapshot files of a log directory with Kafka's DumpLogSegments, or with
+//! `ottla log verify` where there is no Java.
 
 use std::path::{Path, PathBuf};
 
 use anyhow::{Result, ensure};
 
-use crate::kit::Tools;
 use crate::kit::dump_log::{self, Compacted};
+use crate::kit::{Tools, programs};
 
 /// Number of files in one call of the tool.
 const AT_ONCE: usize = 50;
@@ -16,7 +17,10 @@ const AT_ONCE: usize = 50;
 ///
 /// # Errors
 /// The tool reports a fault; the error quotes that line of the output.
-pub fn all(log_dir: &Path, also_compacted: &[(&str, i32)]) -> Result<String> {
+pub fn all(log_dir: &Path, also_compacted: &[(&str, i32)], with_java: bool) -> Result<String> {
+    if !with_java {
+        return Ok(programs::ottla(&["log", "verify", &log_dir.to_string_lossy()], &[])?.ok()?.trim().to_owned());
+    }
     let mut files = Vec::new();
     for partition in std::fs::read_dir(log_dir)? {
         let partition = partition?.path();
@@ -37,7 +41,7 @@ pub fn all(log_dir: &Path, also_compacted: &[(&str, i32)]) -> Result<String> {
     };
     let compacted =
         also_compacted.iter().fold(Compacted::of([log_dir])?, |all, (topic, partitions)| all.and(topic, *partitions));
-    let tools = Tools::start()?;
+    let tools = Tools::default();
     let (logs, indexes) = (files_with(&["log"]), files_with(&["index", "timeindex", "txnindex", "snapshot"]));
     ensure!(!logs.is_empty(), "no logs in {}", log_dir.display());
     // Make three passes: read the records of the segments, sanity-check the indexes, then dump the indexes and

@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 
-use super::cluster::figures::{Figures, ms};
+use super::node_failures::figures::{Figures, ms};
 use super::{dump, load_faults, no_panic, run_loads, say};
 use crate::bench::contender::{Contender, Running, Site};
 use crate::kit::process::Process;
@@ -171,7 +171,7 @@ fn run_rounds(
     node.figures.lines().iter().for_each(|line| say(line));
     no_panic(&site)?;
     running.context("no node")?.stop()?;
-    say(&dump::all(&node.log_dir, &[])?);
+    say(&dump::all(&node.log_dir, &[], true)?);
     say(&format!(
         "{rounds} power cuts; {} unsynced records were lost, which is permitted; {} acknowledged topic changes were kept",
         node.records.lost, node.changes.acknowledged

@@ -87,11 +87,6 @@ pub const LISTED: &[Difference] = &[
                  the whole request.",
     },
     Difference {
-        step: r"DescribeConfigs v[34] .* documentation true$",
-        line: r"documentation",
-        reason: "The documentation is worded differently.",
-    },
-    Difference {
         step: r"Configs v[0-9]+ ( |changed |after all changes |validate only )?8 |AlterConfigs v. (validate only )?logger$",
         line: r"",
         reason: "Ottla's log levels cannot change at run time: RUST_LOG sets them at startup.",

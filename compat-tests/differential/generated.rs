@@ -72,8 +72,8 @@ pub fn run(client: &mut Client) -> Result<()> {
                 let body = schema.write(&group(&schema.fields, fill, ""), version)?;
                 client.send_body(&label, *key, version, &body, |response| {
                     let mut lines = sorted(response).lines();
-                    // Ignore the free disk space: other programs use the same disk.
-                    lines.retain(|line| !line.contains("usablebytes: "));
+                    // Ignore the size of the disk and its free space, which depend on the machine.
+                    lines.retain(|line| !line.contains("usablebytes: ") && !line.contains("totalbytes: "));
                     lines
                 })?;
                 // Recreate the topic if DeleteTopics has deleted it.

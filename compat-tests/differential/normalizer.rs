@@ -65,7 +65,7 @@ impl Normalizer {
         for (pattern, placeholder) in &self.local {
             line = pattern.replace_all(&line, placeholder).into_owned();
         }
-        let [id, member, time, session, request] = patterns();
+        let [id, member, time, session, request, documentation] = patterns();
         let ids = &mut self.ids;
         let mut id_placeholder = |text: &str| {
             if text.bytes().all(|byte| byte == b'0' || byte == b'-') {
@@ -84,6 +84,7 @@ impl Normalizer {
             })
             .into_owned();
         line = request.replace_all(&line, "The request needs").into_owned();
+        line = documentation.replace_all(&line, "documentation: TEXT").into_owned();
         line = time.replace_all(&line, "TIME").into_owned();
         session.replace_all(&line, "session_id: SESSION").into_owned()
     }
@@ -104,8 +105,8 @@ fn local(node: &Node, suffix: &str) -> Result<Vec<(Regex, String)>> {
     Ok(local)
 }
 
-fn patterns() -> &'static [Regex; 5] {
-    static PATTERNS: OnceLock<[Regex; 5]> = OnceLock::new();
+fn patterns() -> &'static [Regex; 6] {
+    static PATTERNS: OnceLock<[Regex; 6]> = OnceLock::new();
     #[expect(clippy::unwrap_used, reason = "the patterns are valid constants")]
     PATTERNS.get_or_init(|| {
         [
@@ -117,6 +118,8 @@ fn patterns() -> &'static [Regex; 5] {
             r"\bsession_?id: [1-9][0-9]*",
             // Apache Kafka's authorization error messages include a dump of the request and its buffers.
             r"Request Request\(.*\) needs",
+            // Each broker words the documentation of a configuration key in its own way.
+            r#"\bdocumentation: ".+"#,
         ]
         .map(|pattern| Regex::new(pattern).unwrap())
     })

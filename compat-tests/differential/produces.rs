@@ -346,5 +346,5 @@ fn producers(client: &mut Client) -> Result<()> {
         client.send(&format!("{n}: {id} {epoch} {sequence} {count}"), 9, &produce("ps", 0, batch)).map(drop)?;
     }
     client.fetch("all", 11, &fetch("ps", vec![fetch_partition(0, 0)]))?;
-    super::cluster::producers(client, "ps", &[0])
+    super::descriptions::producers(client, "ps", &[0])
 }

@@ -17,7 +17,7 @@ use super::compare::difference;
 use super::requests::{fetch, fetch_partition, list_offsets, name, produce, set, topic_with};
 use crate::kit::Broker;
 use crate::raw::batch::split_batches;
-use crate::rng::{Rng, seed};
+use crate::rng::Rng;
 
 const SEQUENCES: u64 = 12;
 const LENGTH: usize = 40;
@@ -78,7 +78,7 @@ const CONFIGS: &[(&str, Option<&str>)] = &[
 /// # Errors
 /// The responses to a sequence differ; the error lists the shortened sequence.
 pub fn run(expected: &Broker, actual: &Broker) -> Result<String> {
-    let seed = seed()?;
+    let seed = seed::get();
     let sequences = std::env::var("OTTLA_SEQUENCES").map_or(Ok(SEQUENCES), |text| text.parse())?;
     let mut rng = Rng::new(seed);
     let mut sides = (Client::connect(expected)?, Client::connect(actual)?);
@@ -272,7 +272,7 @@ fn run_actions(client: &mut Client, topic: &str, compacted: bool, actions: &[Act
                 client.send(&label, 1, &set(2, topic, &[(key, operation, *value)])).map(drop)?;
                 client.settle()?;
             }
-            Action::DescribeProducers => super::cluster::producers(client, topic, &[0])?,
+            Action::DescribeProducers => super::descriptions::producers(client, topic, &[0])?,
         }
     }
     Ok(client.take_steps())

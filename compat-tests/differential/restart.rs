@@ -6,7 +6,7 @@ use kafka_protocol::messages::InitProducerIdRequest;
 use super::batches::draft;
 use super::client::{Client, Step};
 use super::requests::{fetch, fetch_partition, list_offsets, produce, set, topic, topic_with};
-use super::{cluster, fetches, offsets};
+use super::{descriptions, fetches, offsets};
 use crate::kit::Broker;
 
 pub fn run(broker: Broker) -> Result<Vec<Step>> {
@@ -40,7 +40,7 @@ pub fn run(broker: Broker) -> Result<Vec<Step>> {
         }
         fetches::each_offset(client, "indexed", &round.to_string())?;
         offsets::epochs(client)?;
-        cluster::producers(client, "o", &[0, 1])?;
+        descriptions::producers(client, "o", &[0, 1])?;
         let duplicate = draft(&[1, 2]).producer(3, 0, 4 + round * 6).bytes()?;
         client.send(&format!("{round} a duplicate from before the restart"), 9, &produce("o", 1, duplicate))?;
         client.send(&format!("{round} a stale epoch"), 9, &produce("o", 1, draft(&[1]).producer(3, -1, 0).bytes()?))?;

@@ -125,7 +125,7 @@ fn read_everything(client: &mut Client, when: &str, id: Uuid) -> Result<()> {
     let mut to_unknown_partition = produce("", 7, draft(&[1]).bytes()?);
     to_unknown_partition.topic_data[0].topic_id = id;
     client.send(&format!("{when}, to an unknown partition by topic id"), 13, &to_unknown_partition)?;
-    super::cluster::producers(client, TOPIC, &[0, 1])
+    super::descriptions::producers(client, TOPIC, &[0, 1])
 }
 
 fn fetch_in_version(v: i16, id: Uuid, parts: Vec<FetchPartition>) -> FetchRequest {

@@ -16,15 +16,15 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
+use checks::options::Hostile;
 
 use super::honest::{self, HonestClient};
 use super::say;
 use crate::bench::contender::Contender;
-use crate::crash::cluster::state;
+use crate::crash::node_failures::state;
 use crate::kit::broker::api_versions;
 use crate::kit::process;
 use crate::kit::{Check, Report, Scratch, Stopwatch};
-use crate::options::Options;
 use crate::pause;
 use crate::raw::{admin, frames};
 use client::Responses;
@@ -75,29 +75,19 @@ struct Limits {
 /// Sends each kind of expensive request to one node, and then to a cluster of three. Returns true if all checks
 /// passed.
 ///
-/// Options, with defaults in parentheses:
-/// - `--quick`: send the hand-written requests, but skip most of those generated from Kafka's message schemas.
-/// - `--nodes 1|3`: test only this cluster size.
-/// - `--kind PREFIX`: send only the kinds of request whose names start with `PREFIX`. Overrides `--quick`.
-/// - `--max-ms N`: latency limit for an honest client (100).
-/// - `--mib N`: limit for a broker's resident memory (512).
-/// - `--seconds N`: time limit for each kind of request (2).
-/// - `--against kafka`: test Apache Kafka instead of Ottla.
-///
 /// # Errors
 /// Invalid arguments, or a missing program.
-pub fn costly(options: &Options) -> Result<bool> {
+pub fn costly(options: &Hostile) -> Result<bool> {
     let limits = Limits {
-        contender: Contender::read(options.value("against").unwrap_or("ottla"))?,
-        longest: Duration::from_millis(options.number("max-ms", 100)?),
-        most_mib: options.number("mib", 512)?,
-        limit: Duration::from_secs(options.number("seconds", 2)?),
+        contender: options.against.into(),
+        longest: Duration::from_millis(options.max_ms.unwrap_or(100)),
+        most_mib: options.mib.unwrap_or(512),
+        limit: Duration::from_secs(options.seconds.unwrap_or(2)),
     };
-    let counts = match options.number("nodes", 0)? {
-        0 => vec![1, 3],
-        1 => vec![1],
-        3 => vec![3],
-        other => bail!("--nodes must be 1 or 3, not {other}"),
+    let counts = match options.nodes {
+        None => vec![1, 3],
+        Some(count @ (1 | 3)) => vec![count],
+        Some(other) => bail!("--nodes must be 1 or 3, not {other}"),
     };
     let report = Report::default();
     let scratch = Scratch::new("costly")?;
@@ -105,22 +95,21 @@ pub fn costly(options: &Options) -> Result<bool> {
         let dir = scratch.path().join(count.to_string());
         run_checks(&dir, count, limits, options, &report).with_context(|| format!("{count} nodes"))?;
     }
-    let is_green = report.conclude();
-    if !is_green {
+    if !report.is_green() {
         scratch.keep();
         say(&format!("the directory is kept: {}", scratch.path().display()));
     }
-    Ok(is_green)
+    Ok(report.conclude().is_green())
 }
 
-fn run_checks(dir: &Path, count: usize, limits: Limits, options: &Options, report: &Report) -> Result<()> {
+fn run_checks(dir: &Path, count: usize, limits: Limits, options: &Hostile, report: &Report) -> Result<()> {
     let nodes = Nodes::start(limits.contender, dir, count)?;
     groups::prepare(&nodes)?;
     let (id, first) = nodes.running().next().context("no node is running")?;
     let advertised = api_versions(first.address().parse()?)?;
-    let prefix = options.value("kind").unwrap_or_default();
+    let prefix = options.kind.as_deref().unwrap_or_default();
     let wanted = |name: &str| name.starts_with(prefix);
-    let is_quick = options.has("quick") && prefix.is_empty();
+    let is_quick = options.quick && prefix.is_empty();
     let mut kinds = kinds::all(&advertised, id)?;
     kinds.retain(|kind| kind.by_hand || !is_quick);
     if count == 1 || !is_quick {

@@ -3,7 +3,7 @@
 
 use std::path::Path;
 
-use anyhow::{Result, bail};
+use anyhow::Result;
 use bytes::Bytes;
 use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use kafka_protocol::messages::*;
@@ -188,9 +188,7 @@ fn all<R: Request + Default>(
 ///
 /// # Errors
 /// The directory cannot be written.
-pub fn write(args: &[String]) -> Result<bool> {
-    let [dir] = args else { bail!("usage: judge seeds DIR") };
-    let dir = Path::new(dir);
+pub fn write(dir: &Path) -> Result<bool> {
     for kind in ["frame", "batch"] {
         std::fs::create_dir_all(dir.join(kind))?;
     }

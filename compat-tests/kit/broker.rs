@@ -6,6 +6,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
+pub use checks::options::Kind;
 
 use super::process::Process;
 pub use super::properties::{Layout, Quorum};
@@ -15,31 +16,6 @@ use super::{paths, port};
 /// Time limit for a broker to start, generous enough for a busy machine.
 const START_TIMEOUT: Duration = Duration::from_secs(180);
 const STOP_TIMEOUT: Duration = Duration::from_secs(40);
-
-/// The implementation that runs: Apache Kafka or Ottla.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Kind {
-    Kafka,
-    Ottla,
-}
-
-impl Kind {
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Kafka => "kafka",
-            Self::Ottla => "ottla",
-        }
-    }
-
-    /// Returns the other implementation: Ottla for Apache Kafka, and vice versa.
-    #[must_use]
-    pub fn other(self) -> Self {
-        match self {
-            Self::Kafka => Self::Ottla,
-            Self::Ottla => Self::Kafka,
-        }
-    }
-}
 
 /// A node's `server.properties`, ports and log directories. Apache Kafka and Ottla can take turns running as this node.
 #[derive(Clone, Debug)]
@@ -100,6 +76,15 @@ impl Node {
         &self.layout
     }
 
+    /// Makes the node run this build of Ottla from its next start on; `None` is the build under test.
+    pub fn set_program(&mut self, program: Option<PathBuf>) {
+        self.layout.program = program;
+    }
+
+    fn program(&self) -> Result<PathBuf> {
+        self.layout.program.clone().map_or_else(paths::ottla, Ok)
+    }
+
     /// Returns the `log.dirs`, in order.
     pub fn log_dirs(&self) -> Vec<PathBuf> {
         (0..self.layout.dirs).map(|n| self.dir.join(format!("data-{n}"))).collect()
@@ -120,7 +105,7 @@ impl Node {
                 java.arg("kafka.tools.StorageTool");
                 java
             }
-            Kind::Ottla => Command::new(paths::ottla()?),
+            Kind::Ottla => Command::new(self.program()?),
         };
         command.args(["format", "-t", &self.layout.cluster_id, "-c"]).arg(self.properties());
         if self.layout.quorum == Quorum::Dynamic {
@@ -179,7 +164,7 @@ impl Node {
                 java
             }
             Kind::Ottla => {
-                let mut ottla = Command::new(paths::ottla()?);
+                let mut ottla = Command::new(self.program()?);
                 ottla.args(["serve", "--config"]).arg(self.properties());
                 ottla
             }

@@ -1,7 +1,7 @@
 //! Generates the `server.properties` that both Apache Kafka and Ottla are started with.
 
 use std::fmt::Write;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use super::jars::Release;
 
@@ -25,6 +25,8 @@ pub struct Layout {
     pub dirs: usize,
     /// Release of Apache Kafka to use if the node runs Kafka rather than Ottla.
     pub release: Release,
+    /// The build of Ottla to run instead of the one under test.
+    pub program: Option<PathBuf>,
     /// The initial SCRAM users, as arguments of `format --add-scram`.
     pub users: Vec<String>,
     /// Further listeners of the broker.
@@ -54,6 +56,7 @@ impl Default for Layout {
             quorum: Quorum::Dynamic,
             dirs: 1,
             release: Release::Judge,
+            program: None,
             users: Vec::new(),
             listeners: Vec::new(),
             environment: Vec::new(),

@@ -5,10 +5,10 @@ use std::io::{BufReader, Read, Write};
 use std::os::unix::process::CommandExt;
 use std::process::{Child, ChildStdin, ChildStdout, Stdio};
 use std::sync::mpsc::{Receiver, Sender, channel};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, anyhow, bail};
 
 use super::jars;
 
@@ -36,9 +36,16 @@ impl Output {
     }
 }
 
-/// A JVM that runs the main classes of tools, several at a time. Dropping this value kills the JVM.
-#[derive(Debug)]
+/// Runs the main classes of tools, several at a time, in a JVM that starts with the first of them.
+#[derive(Debug, Default)]
 pub struct Tools {
+    environment: Vec<(String, String)>,
+    jvm: OnceLock<Result<Jvm, String>>,
+}
+
+/// Dropping this value kills the JVM.
+#[derive(Debug)]
+struct Jvm {
     child: Child,
     /// The JVM's stdin, and the id of the most recently started tool run.
     stdin: Mutex<Option<(ChildStdin, i32)>>,
@@ -46,19 +53,33 @@ pub struct Tools {
 }
 
 impl Tools {
-    /// Starts the JVM and returns at once. The JVM needs about half a second to become ready.
-    ///
-    /// # Errors
-    /// Kafka's jars cannot be fetched, or no JVM starts.
-    pub fn start() -> Result<Self> {
-        Self::with_environment(&[])
+    /// Returns tools that run with these environment variables.
+    pub fn with_environment(variables: &[(&str, String)]) -> Self {
+        let environment = variables.iter().map(|(name, value)| ((*name).to_owned(), value.clone())).collect();
+        Self { environment, jvm: OnceLock::new() }
     }
 
-    /// The same as [`Tools::start`], with these environment variables.
+    /// Runs a main class with these arguments and returns its output.
     ///
     /// # Errors
-    /// The same as for [`Tools::start`].
-    pub fn with_environment(variables: &[(&str, String)]) -> Result<Self> {
+    /// The JVM has ended or the tool does not finish. A nonzero exit status is not an error here.
+    pub fn run(&self, main: &str, args: &[&str]) -> Result<Output> {
+        let receiver = self.begin(main, args)?;
+        receiver.recv_timeout(LIMIT).with_context(|| format!("{main} {args:?} did not finish"))
+    }
+
+    /// Starts a main class without waiting. The output arrives on the channel when the tool has finished.
+    ///
+    /// # Errors
+    /// The JVM does not start, or has ended.
+    pub fn begin(&self, main: &str, args: &[&str]) -> Result<Receiver<Output>> {
+        let jvm = self.jvm.get_or_init(|| Jvm::start(&self.environment).map_err(|error| format!("{error:#}")));
+        jvm.as_ref().map_err(|error| anyhow!("{error}"))?.begin(main, args)
+    }
+}
+
+impl Jvm {
+    fn start(variables: &[(String, String)]) -> Result<Self> {
         let mut command = jars::ensure()?.java(512, "ERROR");
         command.envs(variables.iter().map(|(name, value)| (name, value)));
         command.arg("Launcher").stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::inherit()).process_group(0);
@@ -79,20 +100,7 @@ impl Tools {
         Ok(Self { child, stdin: Mutex::new(Some((stdin, 0))), running })
     }
 
-    /// Runs a main class with these arguments and returns its output.
-    ///
-    /// # Errors
-    /// The JVM has ended or the tool does not finish. A nonzero exit status is not an error here.
-    pub fn run(&self, main: &str, args: &[&str]) -> Result<Output> {
-        let receiver = self.begin(main, args)?;
-        receiver.recv_timeout(LIMIT).with_context(|| format!("{main} {args:?} did not finish"))
-    }
-
-    /// Starts a main class without waiting. The output arrives on the channel when the tool has finished.
-    ///
-    /// # Errors
-    /// The JVM has ended.
-    pub fn begin(&self, main: &str, args: &[&str]) -> Result<Receiver<Output>> {
+    fn begin(&self, main: &str, args: &[&str]) -> Result<Receiver<Output>> {
         let mut guard = lock(&self.stdin);
         let (stdin, last_id) = guard.as_mut().context("the JVM has ended")?;
         *last_id += 1;
@@ -110,7 +118,7 @@ impl Tools {
     }
 }
 
-impl Drop for Tools {
+impl Drop for Jvm {
     fn drop(&mut self) {
         // Closing stdin makes the JVM exit. Kill it as well, in case it hangs.
         *lock(&self.stdin) = None;

@@ -118,15 +118,22 @@ pub fn request_topic(
 /// # Errors
 /// The broker rejects the request.
 pub fn alter(connection: &mut Connection, topic: &str, configs: &[(&str, &str)]) -> Result<()> {
+    alter_all(connection, &[topic], configs)
+}
+
+/// Does the same as [`alter`] for several topics in one request.
+///
+/// # Errors
+/// The broker rejects a change.
+pub fn alter_all(connection: &mut Connection, topics: &[&str], configs: &[(&str, &str)]) -> Result<()> {
     let configs = configs.iter().map(|(key, value)| {
         let (key, value) = (StrBytes::from_string((*key).to_owned()), StrBytes::from_string((*value).to_owned()));
         AlterableConfig::default().with_name(key).with_config_operation(0).with_value(Some(value))
     });
-    let resource = AlterConfigsResource::default()
-        .with_resource_type(2)
-        .with_resource_name(StrBytes::from_string(topic.to_owned()))
-        .with_configs(configs.collect());
-    let response = connection.call(1, &IncrementalAlterConfigsRequest::default().with_resources(vec![resource]))?;
+    let resource = AlterConfigsResource::default().with_resource_type(2).with_configs(configs.collect());
+    let resources = topics.iter().map(|topic| resource.clone().with_resource_name(name(topic).0));
+    let response =
+        connection.call(1, &IncrementalAlterConfigsRequest::default().with_resources(resources.collect()))?;
     let rejected = response.responses.iter().find(|it| it.error_code != 0);
     ensure!(rejected.is_none(), "IncrementalAlterConfigs returned {rejected:?}");
     Ok(())

@@ -1,14 +1,13 @@
-//! Parses Kafka's message schemas.
+//! Kafka's message schemas, and where they come from.
 
-use std::collections::BTreeMap;
-use std::path::Path;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::OnceLock;
 
-use anyhow::{Context, Result, anyhow, bail, ensure};
-use serde_json::Value as Json;
+use anyhow::{Context, Result, anyhow, ensure};
 
-use super::jar;
+use super::{jar, notation};
 use crate::kit::jars;
+use crate::recorded;
 
 /// An inclusive range of versions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -77,23 +76,29 @@ pub enum FieldType {
 pub struct Schemas(BTreeMap<String, Schema>);
 
 impl Schemas {
-    /// Returns the schemas of the Kafka release that Ottla is compared with. They are cached after the first call.
+    /// The name of the recording.
+    pub const RECORDING: &str = "schemas";
+
+    /// Returns the recorded schemas of the Kafka release that Ottla is compared with.
     ///
     /// # Errors
-    /// Kafka's jars cannot be fetched.
+    /// The recording is missing or malformed.
     pub fn kafka() -> Result<&'static Self> {
         static KAFKA: OnceLock<Result<Schemas, String>> = OnceLock::new();
-        let load = || Self::load(jars::ensure()?.libs());
+        let load = || {
+            let schemas = notation::read(&recorded::read(Self::RECORDING)?)?;
+            Ok(Self(schemas.into_iter().map(|schema| (schema.name.clone(), schema)).collect()))
+        };
         let schemas = KAFKA.get_or_init(|| load().map_err(|error: anyhow::Error| format!("{error:#}")));
         schemas.as_ref().map_err(|error| anyhow!("{error}"))
     }
 
-    /// Reads the schemas from the jars in `libs`.
+    /// Returns the schemas in Kafka's jars, as the text of a recording.
     ///
     /// # Errors
-    /// A jar or a schema is malformed.
-    fn load(libs: &Path) -> Result<Self> {
-        let mut schemas = BTreeMap::new();
+    /// The jars cannot be fetched, or a jar or a schema is malformed.
+    pub fn text_from_jars() -> Result<String> {
+        let (libs, mut schemas) = (jars::ensure()?.libs(), BTreeSet::new());
         for entry in std::fs::read_dir(libs)? {
             let path = entry?.path();
             let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
@@ -103,12 +108,12 @@ impl Schemas {
                 continue;
             }
             for (file, text) in jar::schemas(&path).with_context(|| name.clone())? {
-                let schema = schema(&text).with_context(|| file.clone())?;
-                schemas.insert(schema.name.clone(), schema);
+                let json = serde_json::from_str(&without_comments(&text)).with_context(|| file.clone())?;
+                schemas.insert(notation::write(&json).with_context(|| file.clone())?);
             }
         }
         ensure!(schemas.len() > 200, "expected over 200 schemas, but found {} in {}", schemas.len(), libs.display());
-        Ok(Self(schemas))
+        Ok(schemas.into_iter().collect())
     }
 
     pub fn get(&self, name: &str) -> Option<&Schema> {
@@ -129,22 +134,6 @@ impl Schemas {
     }
 }
 
-fn schema(text: &str) -> Result<Schema> {
-    let json: Json = serde_json::from_str(&without_comments(text))?;
-    let common = json["commonStructs"].as_array().cloned().unwrap_or_default();
-    let on = |listener: &str| json["listeners"].as_array().into_iter().flatten().any(|it| it == listener);
-    Ok(Schema {
-        name: json["name"].as_str().context("the schema has no name")?.to_owned(),
-        key: json["apiKey"].as_i64().map(i16::try_from).transpose()?,
-        role: json["type"].as_str().unwrap_or_default().to_owned(),
-        on_brokers: on("broker"),
-        on_controllers: on("controller"),
-        versions: versions(&json["validVersions"])?,
-        flexible: versions(&json["flexibleVersions"])?,
-        fields: fields(&json, &common)?,
-    })
-}
-
 /// Removes the `//` comments from a schema, so that it is valid JSON.
 fn without_comments(text: &str) -> String {
     let mut plain = String::with_capacity(text.len());
@@ -160,64 +149,4 @@ fn without_comments(text: &str) -> String {
         plain.extend(Some(character).filter(|_| !commented));
     }
     plain
-}
-
-fn fields(json: &Json, common: &[Json]) -> Result<Vec<Field>> {
-    json["fields"].as_array().into_iter().flatten().map(|it| field(it, common)).collect()
-}
-
-fn field(json: &Json, common: &[Json]) -> Result<Field> {
-    let name = json["name"].as_str().context("a field has no name")?.to_owned();
-    let kind = kind(json["type"].as_str().context("a field has no type")?, json, common)
-        .with_context(|| format!("in the field {name}"))?;
-    Ok(Field {
-        versions: versions(&json["versions"])?,
-        tag: json["tag"].as_u64().map(u32::try_from).transpose()?,
-        tagged: versions(&json["taggedVersions"])?,
-        nullable: versions(&json["nullableVersions"])?,
-        ignorable: json["ignorable"].as_bool().unwrap_or(false),
-        default: match &json["default"] {
-            Json::Null => String::new(),
-            Json::String(text) => text.clone(),
-            other => other.to_string(),
-        },
-        entity: json["entityType"].as_str().unwrap_or_default().to_owned(),
-        name,
-        kind,
-    })
-}
-
-fn kind(name: &str, json: &Json, common: &[Json]) -> Result<FieldType> {
-    Ok(match name {
-        "bool" => FieldType::Bool,
-        "int8" => FieldType::Int(1, true),
-        "int16" => FieldType::Int(2, true),
-        "uint16" => FieldType::Int(2, false),
-        "int32" => FieldType::Int(4, true),
-        "uint32" => FieldType::Int(4, false),
-        "int64" => FieldType::Int(8, true),
-        "float64" => FieldType::Float,
-        "uuid" => FieldType::Uuid,
-        "string" => FieldType::Text,
-        "bytes" | "records" => FieldType::Bytes,
-        array if array.starts_with("[]") => FieldType::Array(Box::new(kind(&array[2..], json, common)?)),
-        other => {
-            let shared = common.iter().find(|it| it["name"].as_str() == Some(other));
-            match fields(shared.unwrap_or(json), common)? {
-                fields if fields.is_empty() => bail!("the type {other} is unknown"),
-                fields => FieldType::Struct(other.to_owned(), fields),
-            }
-        }
-    })
-}
-
-fn versions(json: &Json) -> Result<Versions> {
-    Ok(match json.as_str().unwrap_or_default() {
-        "" | "none" => Versions::NONE,
-        text => match text.split_once(['+', '-']) {
-            Some((min, "")) => Versions { min: min.parse()?, max: i16::MAX },
-            Some((min, max)) => Versions { min: min.parse()?, max: max.parse()? },
-            None => Versions { min: text.parse()?, max: text.parse()? },
-        },
-    })
 }

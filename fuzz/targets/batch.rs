@@ -1,9 +1,8 @@
 //! Fuzzes record batches: reads arbitrary bytes, decompresses them up to a limit, and validates them. Accepted batches
 //! must be readable afterwards.
-#![no_main]
+#![cfg_attr(not(test), no_main)]
 
 use bytes::Bytes;
-use libfuzzer_sys::fuzz_target;
 use model::Timestamp;
 use model::batch::{Batches, Compression, TimestampType, crc32c, for_each_partial_record, payload};
 use replication::validate::{Rules, TargetCompression, validate};
@@ -12,7 +11,21 @@ const LIMIT: usize = 1 << 20;
 const CODECS: [Compression; 5] =
     [Compression::None, Compression::Gzip, Compression::Snappy, Compression::Lz4, Compression::Zstd];
 
-fuzz_target!(|data: &[u8]| {
+#[cfg(not(test))]
+libfuzzer_sys::fuzz_target!(|data: &[u8]| check(data));
+
+#[test]
+fn the_corpus_of_batches_is_replayed() {
+    let corpus = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../fuzz/corpus/batch")).unwrap();
+    let files: Vec<_> = corpus.map(|entry| entry.unwrap().path()).collect();
+    assert!(!files.is_empty());
+    for file in files {
+        eprintln!("{}", file.display());
+        check(&std::fs::read(file).unwrap());
+    }
+}
+
+fn check(data: &[u8]) {
     // The first byte selects the validation rules. If its high bit is clear, first fix the batches' checksums.
     let Some((rules_byte, data)) = data.split_first() else { return };
     let mut bytes = data.to_vec();
@@ -47,7 +60,7 @@ fuzz_target!(|data: &[u8]| {
         accepted += 1;
     }
     assert_eq!(accepted, validated.batches.len(), "the number of batches should be reported correctly");
-});
+}
 
 /// Sets the correct checksum of each batch, so that the code after the CRC check is reached.
 fn fix_checksums(bytes: &mut [u8]) {

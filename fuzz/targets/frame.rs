@@ -1,6 +1,6 @@
 //! Fuzzes the decoding of request frames: the header parser, the length check, and the decoder of every API and
 //! version. None of them may panic or allocate much memory.
-#![no_main]
+#![cfg_attr(not(test), no_main)]
 
 use std::future::Future;
 use std::net::{IpAddr, Ipv4Addr};
@@ -11,7 +11,6 @@ use std::task::{Context as Task, Poll, Waker};
 use bytes::Bytes;
 use kafka_protocol::messages::ApiKey;
 use kafka_protocol::protocol::Request;
-use libfuzzer_sys::fuzz_target;
 use model::SecurityProtocol;
 use wire::{ApiRequestHandler, Context, Handle, HandlerResponse, Header, ServeResult, Session, Slice, Work};
 
@@ -51,7 +50,21 @@ impl<R: Request> Handle<R> for Node {
     }
 }
 
-fuzz_target!(|data: &[u8]| {
+#[cfg(not(test))]
+libfuzzer_sys::fuzz_target!(|data: &[u8]| check(data));
+
+#[test]
+fn the_corpus_of_frames_is_replayed() {
+    let corpus = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../fuzz/corpus/frame")).unwrap();
+    let files: Vec<_> = corpus.map(|entry| entry.unwrap().path()).collect();
+    assert!(!files.is_empty());
+    for file in files {
+        eprintln!("{}", file.display());
+        check(&std::fs::read(file).unwrap());
+    }
+}
+
+fn check(data: &[u8]) {
     let mut frame = Bytes::copy_from_slice(data);
     let Ok(header) = Header::decode(APIS, &mut frame) else { return };
     let session = Session::new(IpAddr::V4(Ipv4Addr::LOCALHOST), "PLAINTEXT".into(), SecurityProtocol::Plaintext);
@@ -60,4 +73,4 @@ fuzz_target!(|data: &[u8]| {
     let Poll::Ready(_) = served.poll(&mut Task::from_waker(Waker::noop())) else {
         panic!("decoding did not complete in one poll");
     };
-});
+}

@@ -4,9 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context, Result};
+use checks::shell;
 use serde_json::Value;
-
-use crate::shell;
 
 /// Each workspace crate, with the workspace crates that it and its tests may depend on.
 const ALLOWED: &[(&str, &[&str])] = &[
@@ -65,14 +64,23 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "tools", "wire",
         ],
     ),
-    ("compat-tests", &["host", "metadata", "model", "replication", "security", "wire"]),
+    (
+        "compat-tests",
+        &["checks", "groups", "metadata", "model", "replication", "security", "seed", "transactions", "wire"],
+    ),
     ("fuzz", &["metadata", "model", "replication", "storage", "wire"]),
-    ("scripts", &[]),
+    ("seed", &[]),
+    ("checks", &["seed"]),
+    ("scripts", &["checks", "seed"]),
 ];
 
-/// Dependencies that are permitted only in tests and examples.
-const ALLOWED_IN_TESTS: &[(&str, &[&str])] =
-    &[("console", &["broker", "config"]), ("quorum", &["config"]), ("transactions", &["replication"])];
+/// Dependencies that are permitted only in tests and examples. The tests of any crate may also use `seed`.
+const ALLOWED_IN_TESTS: &[(&str, &[&str])] = &[
+    ("cli", &["telemetry"]),
+    ("console", &["broker", "config"]),
+    ("quorum", &["config"]),
+    ("transactions", &["replication"]),
+];
 
 const ALL_BELOW_BROKER: &[&str] = &[
     "telemetry",
@@ -150,8 +158,8 @@ pub fn violations() -> Result<Vec<String>> {
         };
         for dependency in dependencies.iter().filter(|it| graph.ours.contains_key(*it)) {
             let is_runtime = graph.runtime.get(name).is_some_and(|it| it.contains(dependency));
-            let is_allowed_in_tests =
-                ALLOWED_IN_TESTS.iter().any(|(it, more)| it == name && more.contains(&dependency.as_str()));
+            let is_allowed_in_tests = dependency == "seed"
+                || ALLOWED_IN_TESTS.iter().any(|(it, more)| it == name && more.contains(&dependency.as_str()));
             if !allowed.contains(&dependency.as_str()) && (is_runtime || !is_allowed_in_tests) {
                 violations.push(format!("`{name}` must not depend on `{dependency}`"));
             }

@@ -1,9 +1,9 @@
 //! Rules for source files, checked line by line.
 
 use anyhow::Result;
+use checks::{paths, shell};
 
 use super::dependencies::PURE;
-use crate::{paths, shell};
 
 /// The maximum number of lines in a Rust file.
 const LONGEST: usize = 700;

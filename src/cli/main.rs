@@ -6,6 +6,8 @@ mod format;
 mod jaas_file;
 mod kafka_tools;
 mod logging;
+#[cfg(test)]
+mod released;
 mod serve;
 
 use std::process::ExitCode;

@@ -1,5 +1,5 @@
-//! Tests of the group coordinator. The module `schemas` compares the coordinator's record schemas with Kafka's, and
-//! `golden` compares the encoded bytes. Most other tests check transcripts of requests, records and responses.
+//! Tests of the group coordinator. The module `golden` compares the encoded records with Kafka's. Most other tests
+//! check transcripts of requests, records and responses.
 
 mod expire;
 mod golden;
@@ -10,7 +10,6 @@ mod leave;
 mod manage;
 mod offsets;
 mod random;
-mod schemas;
 mod static_members;
 mod sync;
 mod transactions;

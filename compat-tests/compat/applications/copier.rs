@@ -8,7 +8,7 @@ use anyhow::{Context, Result, ensure};
 use super::super::harness::Harness;
 use super::super::kills;
 use super::output;
-use crate::crash::cluster::state;
+use crate::crash::node_failures::state;
 use crate::kit::jars;
 use crate::kit::process::Process;
 use crate::raw::Connection;

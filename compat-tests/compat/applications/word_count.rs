@@ -12,10 +12,9 @@ use anyhow::{Context, Result, ensure};
 use super::super::harness::Harness;
 use super::super::kills;
 use super::{output, program};
-use crate::crash::cluster::state;
+use crate::crash::node_failures::state;
 use crate::kit::Stopwatch;
 use crate::kit::process::Process;
-use crate::kit::stopwatch::now_ms;
 use crate::pause;
 use crate::raw::Connection;
 use crate::rng::Rng;
@@ -91,7 +90,7 @@ impl Load {
         let mut kcat = Command::new("kcat");
         kcat.args(["-P", "-b", addresses, "-t", "lines", "-X", "enable.idempotence=true", "-X", "linger.ms=5"]);
         let (kcat, lines, _) = Process::start_piped(kcat, &dir.join("kcat.txt"))?;
-        Ok(Self { kcat, lines, rng: Rng::new(now_ms()), counts: BTreeMap::new() })
+        Ok(Self { kcat, lines, rng: Rng::seeded(), counts: BTreeMap::new() })
     }
 
     fn write_for(&mut self, duration: Duration) -> Result<()> {

@@ -7,6 +7,7 @@ use std::process::Command;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use anyhow::{Context, Result, anyhow};
+use checks::Need;
 
 use crate::kit::cache::{cached, run};
 use crate::kit::go::go;
@@ -61,6 +62,17 @@ const RUST: &[File] = &[
 ];
 
 impl Program {
+    /// Returns what the program is built and run with.
+    pub fn needs(self) -> &'static [Need] {
+        match self {
+            Self::Python(_) => &[Need::Python],
+            Self::Node(_) => &[Need::Node],
+            Self::Java(_) => &[Need::Java],
+            Self::Go(_) => &[Need::Go],
+            Self::Rust(_) => &[Need::Librdkafka, Need::Kcat],
+        }
+    }
+
     /// Returns the program's command, and installs the program if necessary. The caller adds the arguments, which
     /// `clients/README.md` describes.
     ///

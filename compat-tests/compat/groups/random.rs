@@ -18,7 +18,7 @@ use super::offset_monitor::OffsetMonitor;
 use super::until;
 use crate::kit::{Layout, Stopwatch};
 use crate::raw::{Connection, admin};
-use crate::rng::{Rng, seed};
+use crate::rng::Rng;
 use history::GroupHistory;
 use member::Member;
 
@@ -36,7 +36,7 @@ pub fn entries() -> Vec<Entry> {
 fn run(harness: &Harness, _: &str) -> Result<String> {
     let layout = Layout::default().with("group.min.session.timeout.ms", "500");
     harness.with_broker("groups at random", layout, |target| {
-        let seed = seed()?;
+        let seed = seed::get();
         let mut connection = Connection::open(&target.address)?;
         // Send FindCoordinator to make the broker create `__consumer_offsets`.
         connection.call(3, &FindCoordinatorRequest::default().with_key(StrBytes::from_static_str(TOPIC)))?;

@@ -2,15 +2,17 @@
 //! by field, and encoded again.
 
 use std::collections::BTreeSet;
+use std::fmt::Debug;
 
 use anyhow::{Context, Result, bail, ensure};
 use bytes::{Bytes, BytesMut};
-use kafka_protocol::messages::{ApiKey, RequestKind, ResponseKind};
+use kafka_protocol::messages::{self, ApiKey};
+use kafka_protocol::protocol::{Decodable, Encodable, Request};
 
 use super::{advertised, table};
 use crate::compat::harness::Harness;
 use crate::flat::flat;
-use crate::rng::{Rng, seed};
+use crate::rng::Rng;
 use crate::schema::{Schema, Schemas, plain, random};
 
 /// The codec's error message for a version that is in `valid_versions()` but is not implemented.
@@ -24,7 +26,7 @@ const MESSAGES: usize = 24;
 pub fn run(harness: &Harness, _: &str) -> Result<String> {
     let schemas = Schemas::kafka()?;
     let (ours, theirs) = (advertised(harness.judged()?)?, advertised(harness.reference()?)?);
-    let seed = seed()?;
+    let seed = seed::get();
     let mut rng = Rng::new(seed);
     let (mut faults, mut unserved_faults, mut not_in_codec) = (Vec::new(), BTreeSet::new(), Vec::new());
     let mut messages = 0;
@@ -86,21 +88,52 @@ fn check_message(schema: &Schema, key: ApiKey, version: i16, rng: &mut Rng) -> R
     Ok(())
 }
 
-/// Decodes a message and encodes it again. Returns its fields as lines, and the bytes.
+/// Calls [`round_trip_as`] with the codec's type for a message. The codec's own enums of all messages would do the same,
+/// but their feature makes every build of the workspace longer.
 fn round_trip(schema: &Schema, key: ApiKey, version: i16, bytes: &[u8]) -> Result<(Vec<String>, Bytes)> {
-    let mut input = Bytes::copy_from_slice(bytes);
-    let mut encoded = BytesMut::new();
-    let decoded = if schema.role == "request" {
-        let message = RequestKind::decode(key, &mut input, version)?;
-        message.encode(&mut encoded, version)?;
-        format!("{message:#?}")
-    } else {
-        let message = ResponseKind::decode(key, &mut input, version)?;
-        message.encode(&mut encoded, version)?;
-        format!("{message:#?}")
-    };
+    macro_rules! try_types {
+        ($($request:ident)*) => {$(
+            if messages::$request::KEY == key as i16 {
+                return match schema.role.as_str() {
+                    "request" => round_trip_as::<messages::$request>(version, bytes),
+                    _ => round_trip_as::<<messages::$request as Request>::Response>(version, bytes),
+                };
+            }
+        )*};
+    }
+    try_types! {
+        ProduceRequest FetchRequest ListOffsetsRequest MetadataRequest OffsetCommitRequest OffsetFetchRequest
+        FindCoordinatorRequest JoinGroupRequest HeartbeatRequest LeaveGroupRequest SyncGroupRequest
+        DescribeGroupsRequest ListGroupsRequest SaslHandshakeRequest ApiVersionsRequest CreateTopicsRequest
+        DeleteTopicsRequest DeleteRecordsRequest InitProducerIdRequest OffsetForLeaderEpochRequest
+        AddPartitionsToTxnRequest AddOffsetsToTxnRequest EndTxnRequest WriteTxnMarkersRequest TxnOffsetCommitRequest
+        DescribeAclsRequest CreateAclsRequest DeleteAclsRequest DescribeConfigsRequest AlterConfigsRequest
+        AlterReplicaLogDirsRequest DescribeLogDirsRequest SaslAuthenticateRequest CreatePartitionsRequest
+        CreateDelegationTokenRequest RenewDelegationTokenRequest ExpireDelegationTokenRequest
+        DescribeDelegationTokenRequest DeleteGroupsRequest ElectLeadersRequest IncrementalAlterConfigsRequest
+        AlterPartitionReassignmentsRequest ListPartitionReassignmentsRequest OffsetDeleteRequest
+        DescribeClientQuotasRequest AlterClientQuotasRequest DescribeUserScramCredentialsRequest
+        AlterUserScramCredentialsRequest VoteRequest BeginQuorumEpochRequest EndQuorumEpochRequest DescribeQuorumRequest
+        AlterPartitionRequest UpdateFeaturesRequest EnvelopeRequest FetchSnapshotRequest DescribeClusterRequest
+        DescribeProducersRequest BrokerRegistrationRequest BrokerHeartbeatRequest UnregisterBrokerRequest
+        DescribeTransactionsRequest ListTransactionsRequest AllocateProducerIdsRequest ConsumerGroupHeartbeatRequest
+        ConsumerGroupDescribeRequest ControllerRegistrationRequest GetTelemetrySubscriptionsRequest PushTelemetryRequest
+        AssignReplicasToDirsRequest ListConfigResourcesRequest DescribeTopicPartitionsRequest ShareGroupHeartbeatRequest
+        ShareGroupDescribeRequest ShareFetchRequest ShareAcknowledgeRequest AddRaftVoterRequest RemoveRaftVoterRequest
+        UpdateRaftVoterRequest InitializeShareGroupStateRequest ReadShareGroupStateRequest WriteShareGroupStateRequest
+        DeleteShareGroupStateRequest ReadShareGroupStateSummaryRequest DescribeShareGroupOffsetsRequest
+        AlterShareGroupOffsetsRequest DeleteShareGroupOffsetsRequest
+    }
+    bail!("add the request type of {key:?} to `round_trip`")
+}
+
+/// Decodes a message and encodes it again. Returns its fields as lines, and the bytes.
+fn round_trip_as<M: Decodable + Encodable + Debug>(version: i16, bytes: &[u8]) -> Result<(Vec<String>, Bytes)> {
+    let (mut input, mut encoded) = (Bytes::copy_from_slice(bytes), BytesMut::new());
+    let message = M::decode(&mut input, version)?;
     ensure!(input.is_empty(), "{} bytes are left over after decoding", input.len());
-    Ok((flat(&decoded), encoded.freeze()))
+    message.encode(&mut encoded, version)?;
+    Ok((flat(&format!("{message:#?}")), encoded.freeze()))
 }
 
 /// Converts `topics[0].error_code: 3` to `topics[0].errorcode: 3`.
@@ -116,7 +149,7 @@ fn plain_name(line: &str) -> String {
 pub fn guards(harness: &Harness, _: &str) -> Result<String> {
     let schemas = Schemas::kafka()?;
     let ours = advertised(harness.judged()?)?;
-    let seed = seed()?;
+    let seed = seed::get();
     let mut rng = Rng::new(seed);
     let mut guarded_apis = BTreeSet::new();
     let requests = wire::request_shapes::ALL.iter().map(|(name, shape)| (format!("{name}Request"), shape));

@@ -9,15 +9,30 @@ use crate::schema::{Field, FieldType, Schema, Schemas, Versions, plain};
 /// A set of Ottla's declarations.
 struct Set {
     layouts: &'static [ours::Layout],
-    /// A schema type, such as `metadata`. If it is set, `layouts` must declare every Kafka schema of that type.
-    complete: Option<&'static str>,
+    /// Selects the schemas of Kafka that `layouts` must declare.
+    must_declare: fn(&Schema) -> bool,
 }
 
 const SETS: &[Set] = &[
-    Set { layouts: metadata::Record::LAYOUTS, complete: Some("metadata") },
-    Set { layouts: wire::broker_heartbeat::LAYOUTS, complete: None },
-    Set { layouts: wire::txn_markers::LAYOUTS, complete: None },
+    Set { layouts: metadata::Record::LAYOUTS, must_declare: |schema| schema.role == "metadata" },
+    Set {
+        layouts: groups::Record::LAYOUTS,
+        must_declare: |schema| {
+            is_record(schema) && !["Share", "Streams", "Transaction"].iter().any(|it| schema.name.starts_with(it))
+        },
+    },
+    Set {
+        layouts: transactions::Record::LAYOUTS,
+        must_declare: |schema| is_record(schema) && schema.name.starts_with("Transaction"),
+    },
+    Set { layouts: wire::broker_heartbeat::LAYOUTS, must_declare: |_| false },
+    Set { layouts: wire::txn_markers::LAYOUTS, must_declare: |_| false },
 ];
+
+/// Returns true for the key or the value of a coordinator's record.
+fn is_record(schema: &Schema) -> bool {
+    schema.role.starts_with("coordinator-")
+}
 
 pub fn run(_: &Harness, _: &str) -> Result<String> {
     let schemas = Schemas::kafka()?;
@@ -31,7 +46,7 @@ pub fn run(_: &Harness, _: &str) -> Result<String> {
                 None => faults.push(format!("Apache Kafka has no {}", layout.name)),
             }
         }
-        let of_role = schemas.all().filter(|schema| Some(schema.role.as_str()) == set.complete);
+        let of_role = schemas.all().filter(|schema| (set.must_declare)(schema));
         let missing = of_role.filter(|schema| set.layouts.iter().all(|layout| layout.name != schema.name));
         faults.extend(missing.map(|schema| format!("{} is not declared", schema.name)));
     }

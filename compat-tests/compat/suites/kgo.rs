@@ -7,6 +7,7 @@ use std::sync::OnceLock;
 use std::time::Duration;
 
 use anyhow::{Result, bail};
+use checks::Need;
 
 use super::{CheckRun, Outcome, Suite, login_port};
 use crate::kit::cache::{cached, run};
@@ -39,6 +40,10 @@ impl Suite for Kgo {
 
     fn path(&self) -> &'static str {
         "compat-tests/compat/suites/kgo/tests.txt"
+    }
+
+    fn needs(&self) -> &'static [Need] {
+        &[Need::Go]
     }
 
     fn tests(&self) -> Result<Vec<String>> {

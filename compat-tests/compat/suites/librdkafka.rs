@@ -14,6 +14,7 @@ use std::process::Command;
 use std::sync::OnceLock;
 
 use anyhow::{Context, Result, bail, ensure};
+use checks::Need;
 use serde_json::Value;
 
 use super::{CheckRun, Outcome, Phase, Suite, login_port, table};
@@ -116,6 +117,10 @@ impl Suite for Librdkafka {
 
     fn path(&self) -> &'static str {
         self.path
+    }
+
+    fn needs(&self) -> &'static [Need] {
+        super::LIBRDKAFKA
     }
 
     fn tests(&self) -> Result<Vec<String>> {

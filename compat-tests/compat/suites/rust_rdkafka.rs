@@ -6,6 +6,7 @@ use std::process::Command;
 use std::sync::OnceLock;
 
 use anyhow::{Context, Result, bail};
+use checks::Need;
 use serde_json::Value;
 
 use super::{CheckRun, Outcome, Suite};
@@ -30,6 +31,10 @@ impl Suite for RustRdkafka {
 
     fn path(&self) -> &'static str {
         "compat-tests/compat/suites/rust_rdkafka/tests.txt"
+    }
+
+    fn needs(&self) -> &'static [Need] {
+        &[Need::Librdkafka]
     }
 
     fn tests(&self) -> Result<Vec<String>> {

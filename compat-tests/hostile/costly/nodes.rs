@@ -12,7 +12,7 @@ use uuid::Uuid;
 use super::super::honest;
 use super::fill::TOPIC;
 use crate::bench::contender::{Contender, Running, Site};
-use crate::crash::cluster::state;
+use crate::crash::node_failures::state;
 use crate::kit::{Cluster, Layout, Stopwatch};
 use crate::pause;
 use crate::raw::{Connection, admin};

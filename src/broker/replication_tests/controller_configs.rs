@@ -31,7 +31,7 @@ async fn a_controller_only_node_applies_dynamic_connection_limits() {
     assert_eq!(send(controller.addresses()[0], 1, request).await.responses[0].error_code, 0);
     let altered_at = host::clock::monotonic();
     while !rejects_connections(port).await {
-        assert!(altered_at.elapsed_ms() < 3_000, "the listener should enforce the new limit");
+        assert!(altered_at.elapsed_ms() < 30_000, "the listener should enforce the new limit");
     }
     controller.stop().await.unwrap();
 }

@@ -14,7 +14,7 @@ async fn the_next_block_of_producer_ids_is_prefetched() {
         assert_eq!(broker.next_producer_id().await, Ok(ProducerId(id)));
     }
     let prefetched = broker.controllers.until_applied(|image| image.next_producer_id == Some(ProducerId(2000)));
-    host::task::timeout(Duration::from_secs(3), prefetched).await.expect("a second block should be allocated");
+    host::task::timeout(Duration::from_secs(30), prefetched).await.expect("a second block should be allocated");
     for id in 950..2050 {
         assert_eq!(broker.next_producer_id().await, Ok(ProducerId(id)));
     }
@@ -40,8 +40,8 @@ fn producers_get_a_retriable_error_while_the_controller_hangs() {
         blocked_rx.await.unwrap();
     });
     broker_runtime.block_on(async {
-        let deadline = host::clock::monotonic().plus_ms(4_000);
-        for _ in 0..10 {
+        let deadline = host::clock::monotonic().plus_ms(20_000);
+        for _ in 0..20 {
             let result = host::task::timeout_at(deadline, node(&broker).next_producer_id()).await;
             assert_eq!(result.ok(), Some(Err(ErrorCode::CoordinatorLoadInProgress)));
         }

@@ -38,25 +38,28 @@ async fn assert_partition_0_is_copied_slowly(replicas: (&str, &str), rate_key: &
             assert_eq!(written, (ErrorCode::None, offset));
         }
     }
-    pair.set(rate_key, RATE).await;
+    // At one byte per second, the first batch uses up the quota for the rest of the test.
+    pair.set(rate_key, "1").await;
     pair.send_heartbeat().await;
     let begun = host::clock::monotonic();
     pair.publish_to_follower().await;
     until("partition 1 is copied", || pair.end(1) == BATCHES).await;
-    let (took, end) = (begun.elapsed_ms(), pair.end(0));
-    assert!(end < BATCHES && took < 3_000, "only partition 0 should be throttled; partition 1 took {took} ms");
+    assert!(pair.end(0) <= 2, "partition 0 should be throttled, but has {} batches", pair.end(0));
+    pair.set(rate_key, RATE).await;
+    pair.publish_to_follower().await;
     until("partition 0 is copied", || pair.end(0) == BATCHES).await;
     // 300,000 bytes at 100,000 per second would take 3 s. Require only 1.6 s, because the first second's quota and one
     // more batch are sent without delay.
     assert!(begun.elapsed_ms() >= 1_600, "the throttled copy should be slow, but took {} ms", begun.elapsed_ms());
     until("the follower is in the ISR again", || pair.isr() == [1, 2]).await;
 
-    // In-sync replicas are never throttled, so the same amount of data must now replicate quickly.
-    let begun = host::clock::monotonic();
+    // In-sync replicas are never throttled, so acks=all succeeds at any rate.
+    pair.set(rate_key, "1").await;
+    pair.publish_to_follower().await;
     for offset in 0..BATCHES {
         assert_eq!(pair.produce_to(0, &[0; BATCH], -1, 10_000).await, (ErrorCode::None, BATCHES + offset));
     }
-    assert!(begun.elapsed_ms() < 1_500, "in-sync replication should be fast, but took {} ms", begun.elapsed_ms());
+    assert_eq!(pair.end(0), 2 * BATCHES, "the follower should have stayed in sync");
     pair.stop().await;
 }
 

@@ -111,17 +111,27 @@ async fn producers_and_consumers_are_throttled_above_their_quota() {
     admin.set_quota("limited", "producer_byte_rate", 100_000.0).await;
     admin.set_quota("limited", "consumer_byte_rate", 100_000.0).await;
 
-    // Exceed the quota. The broker should answer this request at once, and delay the next request by the throttle time.
+    // Exceed a small quota by far. The response must not wait for the throttle time, which is over two minutes.
+    admin.set_quota("flooding", "producer_byte_rate", 1_000.0).await;
+    admin.create(7, "b").await;
+    let mut flood = produce(1, 15);
+    flood.topic_data[0].name = TopicName(text("b"));
+    let mut flooding = Client::connect(address, "flooding").await;
+    let started = monotonic();
+    let throttle_ms = flooding.send(9, &flood).await.throttle_time_ms;
+    assert!(started.elapsed_ms() * 10 < u64::try_from(throttle_ms).unwrap(), "throttled for {throttle_ms} ms");
+    drop(flooding);
+
+    // Exceed the quota. The broker should delay the next request by the throttle time.
     let mut limited = Client::connect(address, "limited").await;
     let started = monotonic();
     let throttle_ms = limited.send(9, &produce(1, 15)).await.throttle_time_ms;
     assert!((450..600).contains(&throttle_ms), "{throttle_ms}");
-    assert!(started.elapsed_ms() < 400, "{}", started.elapsed_ms());
     limited.send(3, &ApiVersionsRequest::default().with_client_software_name(text("a"))).await;
     assert!(started.elapsed_ms() >= 450, "{}", started.elapsed_ms());
     // An acks=0 request gets no response, so time the next request to check that the client is throttled.
-    limited.request(9, &produce(0, 15)).await;
     let started = monotonic();
+    limited.request(9, &produce(0, 15)).await;
     limited.send(3, &ApiVersionsRequest::default().with_client_software_name(text("a"))).await;
     assert!(started.elapsed_ms() >= 200, "{}", started.elapsed_ms());
 

@@ -1,13 +1,10 @@
 //! Tests of clusters that run in one process, with the nodes' clocks set a week apart. The tests expect a change, such
 //! as a new topic, to be visible on a broker as soon as that broker has acknowledged it.
 
-#[path = "../test_client.rs"]
-mod test_client;
-#[path = "../test_port.rs"]
-mod test_port;
-
 use std::net::Ipv4Addr;
 
+use crate::test_client::TestClient;
+use crate::test_port::free_port;
 use broker::Running;
 use bytes::{Bytes, BytesMut};
 use config::NodeConfig;
@@ -28,8 +25,6 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::{Encodable, HeaderVersion, Request, StrBytes};
 use model::batch::{BatchBuilder, BatchSettings};
 use model::{BrokerEpoch, ClusterId, ErrorCode, NodeId, Timestamp};
-use test_client::TestClient;
-use test_port::free_port;
 use wire::broker_heartbeat::BrokerHeartbeatRequest;
 
 const CLUSTER: &str = "b3R0bGEtdGVzdC1vZi0zIA";

@@ -1,17 +1,17 @@
-//! Sends every version of the main APIs over a socket, and checks that `kafka-protocol` can decode the responses.
+//! Sends every version of the main APIs over a socket, and checks the responses and their error codes.
 
-#[path = "../test_client.rs"]
-mod test_client;
-
+use std::fmt::Debug;
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 
+use crate::test_client::TestClient;
 use broker::Running;
 use bytes::Bytes;
 use config::{NodeConfig, preset};
+use expect_test::expect;
 use kafka_protocol::messages::*;
 use kafka_protocol::protocol::{Request, StrBytes};
-use test_client::TestClient;
+use model::ErrorCode;
 use tokio::runtime::Handle;
 use wire::committed_offsets::{OffsetCommit, OffsetFetch};
 use wire::log_dirs::DescribeLogDirs;
@@ -35,15 +35,28 @@ fn send<R: Request>(client: &mut TestClient, version: i16, layout: i16, request:
 }
 
 /// Sends the request in every advertised version of the API. `newest_layout` is the newest version that
-/// `kafka-protocol` can encode; later versions reuse its encoding.
-fn send_all_versions<R: Request>(client: &mut TestClient, newest_layout: i16, request: impl Fn(i16) -> R) {
+/// `kafka-protocol` can encode; later versions reuse its encoding. Returns a line with the error codes of each run of
+/// versions whose responses have the same ones.
+fn send_all_versions<R: Request>(client: &mut TestClient, newest_layout: i16, request: impl Fn(i16) -> R) -> String
+where
+    R::Response: Debug,
+{
     let api = broker::apis::APIS.iter().find(|api| api.key as i16 == R::KEY).unwrap();
-    for version in api.min..=api.max.min(newest_layout) {
-        send(client, version, version, &request(version));
-    }
-    for version in newest_layout + 1..=api.max {
-        send(client, version, newest_layout, &request(newest_layout));
-    }
+    let send = |version: i16| {
+        let layout = version.min(newest_layout);
+        (version, errors(&send(client, version, layout, &request(layout))))
+    };
+    let responses: Vec<(i16, Vec<&str>)> = (api.min..=api.max).map(send).collect();
+    let line =
+        |run: &[(i16, Vec<&str>)]| format!("{:?} {}-{}: {:?}\n", api.key, run[0].0, run[run.len() - 1].0, run[0].1);
+    responses.chunk_by(|one, next| one.1 == next.1).map(line).collect()
+}
+
+/// Returns the names of the errors in a response, at any depth.
+fn errors(response: &impl Debug) -> Vec<&'static str> {
+    let text = format!("{response:?}");
+    let codes = text.split("error_code: ").skip(1).map(|rest| rest.split([',', ' ']).next().unwrap().parse().unwrap());
+    codes.filter(|code| *code != 0).map(|code| ErrorCode::from_code(code).unwrap().name()).collect()
 }
 
 fn name() -> TopicName {
@@ -57,8 +70,8 @@ async fn every_version_has_a_response() {
     let address = node.addresses()[0];
     let client = host::task::blocking(move || {
         let mut stream = connect(address);
-        let s = &mut stream;
-        send_all_versions(s, 4, |version| {
+        let (s, mut seen) = (&mut stream, String::new());
+        seen += &send_all_versions(s, 4, |version| {
             let request = ApiVersionsRequest::default();
             if version < 3 {
                 return request;
@@ -66,29 +79,29 @@ async fn every_version_has_a_response() {
             let text = StrBytes::from_static_str("test");
             request.with_client_software_name(text.clone()).with_client_software_version(text)
         });
-        send_all_versions(s, 7, |_| {
+        seen += &send_all_versions(s, 7, |_| {
             let topic = create_topics_request::CreatableTopic::default().with_name(name());
             CreateTopicsRequest::default().with_topics(vec![topic.with_num_partitions(2).with_replication_factor(1)])
         });
-        send_all_versions(s, 13, |_| MetadataRequest::default().with_topics(Some(vec![])));
-        send_all_versions(s, 13, |version| {
+        seen += &send_all_versions(s, 13, |_| MetadataRequest::default().with_topics(Some(vec![])));
+        seen += &send_all_versions(s, 13, |version| {
             let topic = metadata_request::MetadataRequestTopic::default().with_name(Some(name()));
             let request = MetadataRequest::default().with_topics(Some(vec![topic]));
             request.with_include_topic_authorized_operations(version >= 8)
         });
-        send_all_versions(s, 13, |version| {
+        seen += &send_all_versions(s, 13, |version| {
             let partition = produce_request::PartitionProduceData::default().with_records(Some(Bytes::new()));
             let topic = produce_request::TopicProduceData::default().with_partition_data(vec![partition]);
             let topic = if version < 13 { topic.with_name(name()) } else { topic };
             ProduceRequest::default().with_acks(1).with_timeout_ms(1000).with_topic_data(vec![topic])
         });
-        send_all_versions(s, 18, |version| {
+        seen += &send_all_versions(s, 18, |version| {
             let partition = fetch_request::FetchPartition::default().with_partition_max_bytes(1000);
             let topic = fetch_request::FetchTopic::default().with_partitions(vec![partition]);
             let topic = if version < 13 { topic.with_topic(name()) } else { topic };
             FetchRequest::default().with_max_bytes(1000).with_topics(vec![topic]).with_replica_id(BrokerId(-1))
         });
-        send_all_versions(s, 10, |_| {
+        seen += &send_all_versions(s, 10, |_| {
             let times = [-1, -2, -3, -4, -5, -6, -7, 0, 5];
             let partitions =
                 times.map(|time| list_offsets_request::ListOffsetsPartition::default().with_timestamp(time));
@@ -97,27 +110,27 @@ async fn every_version_has_a_response() {
             });
             ListOffsetsRequest::default().with_replica_id(BrokerId(-1)).with_topics(topics.into())
         });
-        send_all_versions(s, 4, |_| {
+        seen += &send_all_versions(s, 4, |_| {
             let partition = offset_for_leader_epoch_request::OffsetForLeaderPartition::default();
             let topic = offset_for_leader_epoch_request::OffsetForLeaderTopic::default().with_topic(name());
             OffsetForLeaderEpochRequest::default().with_topics(vec![topic.with_partitions(vec![partition])])
         });
-        send_all_versions(s, 5, |_| InitProducerIdRequest::default().with_transactional_id(None));
-        send_all_versions(s, 5, |version| match version {
+        seen += &send_all_versions(s, 5, |_| InitProducerIdRequest::default().with_transactional_id(None));
+        seen += &send_all_versions(s, 5, |version| match version {
             ..4 => AddPartitionsToTxnRequest::default(),
             _ => {
                 let transaction = add_partitions_to_txn_request::AddPartitionsToTxnTransaction::default();
                 AddPartitionsToTxnRequest::default().with_transactions(vec![transaction])
             }
         });
-        send_all_versions(s, 4, |_| AddOffsetsToTxnRequest::default());
-        send_all_versions(s, 5, |_| EndTxnRequest::default());
-        send_all_versions(s, 0, |_| {
+        seen += &send_all_versions(s, 4, |_| AddOffsetsToTxnRequest::default());
+        seen += &send_all_versions(s, 5, |_| EndTxnRequest::default());
+        seen += &send_all_versions(s, 0, |_| {
             let id = TransactionalId(StrBytes::from_static_str("no-transaction"));
             DescribeTransactionsRequest::default().with_transactional_ids(vec![id])
         });
-        send_all_versions(s, 2, |_| ListTransactionsRequest::default());
-        send_all_versions(s, 4, |_| {
+        seen += &send_all_versions(s, 2, |_| ListTransactionsRequest::default());
+        seen += &send_all_versions(s, 4, |_| {
             let resources = [(2, "a-topic"), (4, "1"), (4, ""), (2, "no-topic"), (99, "x")].map(|(kind, name)| {
                 describe_configs_request::DescribeConfigsResource::default()
                     .with_resource_type(kind)
@@ -126,12 +139,12 @@ async fn every_version_has_a_response() {
             });
             DescribeConfigsRequest::default().with_resources(resources.into()).with_include_synonyms(true)
         });
-        send_all_versions(s, 2, |_| {
+        seen += &send_all_versions(s, 2, |_| {
             let resource = alter_configs_request::AlterConfigsResource::default().with_resource_type(2);
             let resource = resource.with_resource_name(StrBytes::from_static_str("a-topic"));
             AlterConfigsRequest::default().with_resources(vec![resource])
         });
-        send_all_versions(s, 1, |_| {
+        seen += &send_all_versions(s, 1, |_| {
             let config = incremental_alter_configs_request::AlterableConfig::default()
                 .with_name(StrBytes::from_static_str("retention.ms"))
                 .with_value(Some(StrBytes::from_static_str("7")));
@@ -139,64 +152,108 @@ async fn every_version_has_a_response() {
             let resource = resource.with_resource_name(StrBytes::from_static_str("a-topic"));
             IncrementalAlterConfigsRequest::default().with_resources(vec![resource.with_configs(vec![config])])
         });
-        send_all_versions(s, 2, |_| {
+        seen += &send_all_versions(s, 2, |_| {
             let topic = alter_replica_log_dirs_request::AlterReplicaLogDirTopic::default().with_name(name());
             let dir = alter_replica_log_dirs_request::AlterReplicaLogDir::default();
             AlterReplicaLogDirsRequest::default().with_dirs(vec![dir.with_topics(vec![topic.with_partitions(vec![0])])])
         });
         // Skip DescribeLogDirs v5, which `kafka-protocol` lacks. The `wire` crate tests that version's encoding.
         for version in 1..=4 {
-            send(s, version, version, &DescribeLogDirs(DescribeLogDirsRequest::default().with_topics(None)));
+            let response =
+                send(s, version, version, &DescribeLogDirs(DescribeLogDirsRequest::default().with_topics(None)));
+            assert_eq!(errors(&response), [""; 0], "DescribeLogDirs {version}");
         }
-        send_all_versions(s, 3, |version| {
+        seen += &send_all_versions(s, 3, |version| {
             let topic = create_partitions_request::CreatePartitionsTopic::default().with_name(name());
             CreatePartitionsRequest::default().with_topics(vec![topic.with_count(3 + i32::from(version))])
         });
-        send_all_versions(s, 0, |_| ListPartitionReassignmentsRequest::default().with_topics(None));
-        send_all_versions(s, 2, |_| {
+        seen += &send_all_versions(s, 0, |_| ListPartitionReassignmentsRequest::default().with_topics(None));
+        seen += &send_all_versions(s, 2, |_| {
             let topic = describe_quorum_request::TopicData::default();
             let partition = describe_quorum_request::PartitionData::default();
             DescribeQuorumRequest::default().with_topics(vec![topic.with_partitions(vec![partition])])
         });
-        send_all_versions(s, 2, |version| {
+        seen += &send_all_versions(s, 2, |version| {
             let feature = update_features_request::FeatureUpdateKey::default();
             UpdateFeaturesRequest::default().with_feature_updates(vec![feature]).with_validate_only(version > 0)
         });
-        send_all_versions(s, 1, |_| AlterPartitionReassignmentsRequest::default());
-        send_all_versions(s, 2, |_| ElectLeadersRequest::default().with_topic_partitions(None));
-        send_all_versions(s, 0, |_| UnregisterBrokerRequest::default().with_broker_id(BrokerId(99)));
-        send_all_versions(s, 2, |_| DescribeClusterRequest::default().with_include_cluster_authorized_operations(true));
-        send_all_versions(s, 0, |_| {
+        seen += &send_all_versions(s, 1, |_| AlterPartitionReassignmentsRequest::default());
+        seen += &send_all_versions(s, 2, |_| ElectLeadersRequest::default().with_topic_partitions(None));
+        seen += &send_all_versions(s, 0, |_| UnregisterBrokerRequest::default().with_broker_id(BrokerId(99)));
+        seen += &send_all_versions(s, 2, |_| {
+            DescribeClusterRequest::default().with_include_cluster_authorized_operations(true)
+        });
+        seen += &send_all_versions(s, 0, |_| {
             let topic = describe_producers_request::TopicRequest::default().with_name(name());
             DescribeProducersRequest::default().with_topics(vec![topic.with_partition_indexes(vec![0, 99])])
         });
-        send_all_versions(s, 1, |_| ListConfigResourcesRequest::default());
-        send_all_versions(s, 1, |_| {
+        seen += &send_all_versions(s, 1, |_| ListConfigResourcesRequest::default());
+        seen += &send_all_versions(s, 1, |_| {
             let quota = alter_client_quotas_request::OpData::default().with_remove(true);
             let entry = alter_client_quotas_request::EntryData::default().with_ops(vec![quota]);
             AlterClientQuotasRequest::default().with_entries(vec![entry])
         });
-        send_all_versions(s, 1, |_| {
+        seen += &send_all_versions(s, 1, |_| {
             let user = describe_client_quotas_request::ComponentData::default().with_match_type(1).with_match(None);
             DescribeClientQuotasRequest::default().with_components(vec![user])
         });
-        send_all_versions(s, 0, |_| {
+        seen += &send_all_versions(s, 0, |_| {
             DescribeTopicPartitionsRequest::default().with_response_partition_limit(1).with_cursor(None)
         });
-        send_all_versions(s, 2, |_| {
+        seen += &send_all_versions(s, 2, |_| {
             let partition = delete_records_request::DeleteRecordsPartition::default().with_offset(0);
             let topic = delete_records_request::DeleteRecordsTopic::default().with_name(name());
             DeleteRecordsRequest::default().with_topics(vec![topic.with_partitions(vec![partition])])
         });
-        send_all_versions(s, 6, |version| match version {
+        seen += &send_all_versions(s, 6, |version| match version {
             ..6 => DeleteTopicsRequest::default().with_topic_names(vec![name()]),
             _ => {
                 let topic = delete_topics_request::DeleteTopicState::default().with_name(Some(name()));
                 DeleteTopicsRequest::default().with_topics(vec![topic])
             }
         });
+        seen
     });
-    client.await.unwrap();
+    expect![[r#"
+        ApiVersions 0-4: []
+        CreateTopics 2-2: []
+        CreateTopics 3-7: ["TOPIC_ALREADY_EXISTS"]
+        Metadata 0-13: []
+        Metadata 0-13: []
+        Produce 3-12: ["INVALID_RECORD"]
+        Produce 13-13: ["UNKNOWN_TOPIC_ID"]
+        Fetch 4-12: []
+        Fetch 13-18: ["UNKNOWN_TOPIC_ID"]
+        ListOffsets 1-11: ["INVALID_REQUEST"]
+        OffsetForLeaderEpoch 2-4: []
+        InitProducerId 0-5: []
+        AddPartitionsToTxn 0-5: []
+        AddOffsetsToTxn 0-4: ["COORDINATOR_NOT_AVAILABLE"]
+        EndTxn 0-5: ["INVALID_REQUEST"]
+        DescribeTransactions 0-0: ["NOT_COORDINATOR"]
+        ListTransactions 0-2: []
+        DescribeConfigs 1-4: ["UNKNOWN_TOPIC_OR_PARTITION", "INVALID_REQUEST"]
+        AlterConfigs 0-2: []
+        IncrementalAlterConfigs 0-1: []
+        AlterReplicaLogDirs 1-2: ["LOG_DIR_NOT_FOUND"]
+        CreatePartitions 0-3: ["INVALID_REPLICA_ASSIGNMENT"]
+        ListPartitionReassignments 0-0: []
+        DescribeQuorum 0-2: ["UNKNOWN_TOPIC_OR_PARTITION"]
+        UpdateFeatures 0-2: ["INVALID_UPDATE_VERSION"]
+        AlterPartitionReassignments 0-1: []
+        ElectLeaders 0-2: []
+        UnregisterBroker 0-0: ["BROKER_ID_NOT_REGISTERED"]
+        DescribeCluster 0-2: []
+        DescribeProducers 0-0: ["UNKNOWN_TOPIC_OR_PARTITION"]
+        ListConfigResources 0-1: []
+        AlterClientQuotas 0-1: ["INVALID_REQUEST"]
+        DescribeClientQuotas 0-1: ["INVALID_REQUEST"]
+        DescribeTopicPartitions 0-0: []
+        DeleteRecords 0-2: []
+        DeleteTopics 1-1: []
+        DeleteTopics 2-6: ["UNKNOWN_TOPIC_OR_PARTITION"]
+    "#]]
+    .assert_eq(&client.await.unwrap());
     node.stop().await.unwrap();
 }
 

@@ -1,11 +1,9 @@
 //! Transaction handling in partition leaders and group coordinators: the last stable offset, aborted transactions,
 //! fencing, and pending offset commits. The tests write the markers themselves, as an admin client can (KIP-664).
 
-#[path = "../test_client.rs"]
-mod test_client;
-
 use std::net::SocketAddr;
 
+use crate::test_client::TestClient;
 use broker::Running;
 use config::{NodeConfig, preset};
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
@@ -23,7 +21,6 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::{Request, StrBytes};
 use model::batch::{BatchBuilder, BatchSettings};
 use model::{ErrorCode, PartitionIndex, ProducerEpoch, ProducerId, Sequence, Timestamp};
-use test_client::TestClient;
 use tokio::runtime::Handle;
 use wire::committed_offsets::OffsetFetch;
 use wire::txn_markers::{WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest};

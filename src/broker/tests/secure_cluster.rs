@@ -1,8 +1,5 @@
 //! A cluster whose listeners all use SASL_SSL: the nodes log in to each other, and a client logs in to them.
 
-#[path = "../test_port.rs"]
-mod test_port;
-
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
@@ -71,7 +68,7 @@ struct Cluster {
 impl Cluster {
     async fn start() -> Self {
         let dirs: Vec<_> = (0..3).map(|_| tempfile::tempdir().unwrap()).collect();
-        let ports: Vec<u16> = (0..3).map(|_| test_port::free_port()).collect();
+        let ports: Vec<u16> = (0..3).map(|_| crate::test_port::free_port()).collect();
         let users = ["node", "alice"].map(|name| {
             let user = format!("SCRAM-SHA-512=[name={name},password=n]");
             security::add_scram::parse(&user, Bytes::from_static(b"salt")).unwrap()

@@ -1,10 +1,8 @@
 //! End-to-end tests of transactions, from AddPartitionsToTxn to the markers: across API versions and across a restart.
 
-#[path = "../test_client.rs"]
-mod test_client;
-
 use std::net::SocketAddr;
 
+use crate::test_client::TestClient;
 use broker::Running;
 use config::{NodeConfig, preset};
 use kafka_protocol::messages::add_partitions_to_txn_request::AddPartitionsToTxnTopic;
@@ -16,7 +14,6 @@ use kafka_protocol::messages::*;
 use kafka_protocol::protocol::{Request, StrBytes};
 use model::batch::{BatchBuilder, BatchSettings, Batches};
 use model::{ErrorCode, Sequence};
-use test_client::TestClient;
 use tokio::runtime::Handle;
 
 const ID: &str = "orders";

@@ -299,7 +299,7 @@ fn restore_all_brokers(script: &mut Script, model: &mut Model) {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 64, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(seed::cases(64))]
 
     #[test]
     fn random_histories_keep_the_image_consistent(steps in proptest::collection::vec(step(), 1..120)) {

@@ -202,7 +202,7 @@ async fn forwarding_is_not_retried_after_a_permanent_error() {
     let topic = TopicPartitions::default().with_topic(TopicName("t".into())).with_partitions(vec![0]);
     let request = ElectLeadersRequest::default().with_election_type(1).with_topic_partitions(Some(vec![topic]));
     let client = context::<ElectLeadersRequest>("admin", 0);
-    let response = timeout(Duration::from_secs(1), channel.forward(&client, request)).await.unwrap();
+    let response = timeout(TEST_TIMEOUT / 3, channel.forward(&client, request)).await.unwrap();
     voter.stop().await;
     let HandlerResponse::Now(response) = response else { panic!("the broker should have built the response itself") };
     let error_code = response.replica_election_results[0].partition_result[0].error_code;
@@ -230,7 +230,7 @@ async fn a_controller_registers_even_if_its_metadata_image_is_empty() {
     let channel = Controllers::new(id, node_of(&voter), (empty, status), TEST_TIMEOUT);
     let registration = crate::ControllerRegistration::start(channel, id, Vec::new());
     let registered = images.wait_for(|applied| applied.image.controllers.contains_key(&id));
-    assert!(timeout(Duration::from_secs(4), registered).await.is_ok());
+    assert!(timeout(TEST_TIMEOUT, registered).await.is_ok());
     registration.stop().await;
     voter.stop().await;
 }

@@ -24,10 +24,10 @@ async fn a_broker_is_fenced_at_once_each_time_it_is_killed() {
         let observed = broker_socket.until_seen(|observed| observed.bytes > 0).await;
         assert_eq!(observed.connections, 1);
         broker_socket.kill().await;
-        assert!(controller.is_fenced_within(Duration::from_secs(1), BROKER).await);
+        assert!(controller.is_fenced_within(TEST_TIMEOUT, BROKER).await);
         assert!(!controller.is_fenced(NodeId(3)));
         bystander.kill().await;
-        assert!(controller.is_fenced_within(Duration::from_secs(1), NodeId(3)).await);
+        assert!(controller.is_fenced_within(TEST_TIMEOUT, NodeId(3)).await);
     }
     controller.stop().await;
 }
@@ -40,7 +40,7 @@ async fn a_broker_that_accepts_and_then_closes_connections_is_not_fenced() {
     broker_socket.until_seen(|observed| observed.connections > 7).await;
     assert!(!controller.is_fenced(BROKER));
     broker_socket.kill().await;
-    assert!(controller.is_fenced_within(Duration::from_secs(2), BROKER).await, "the killed broker should be fenced");
+    assert!(controller.is_fenced_within(TEST_TIMEOUT, BROKER).await, "the killed broker should be fenced");
     controller.stop().await;
 }
 
@@ -90,7 +90,7 @@ async fn a_broker_is_fenced_only_if_all_its_endpoints_refuse_connections() {
     second.until_seen(|observed| observed.bytes > 0).await;
     assert!(!controller.is_fenced(BROKER));
     second.kill().await;
-    assert!(controller.is_fenced_within(Duration::from_secs(1), BROKER).await);
+    assert!(controller.is_fenced_within(TEST_TIMEOUT, BROKER).await);
 
     let no_evidence = [end_point("0.0.0.0", 9092), end_point("", 9092), end_point("name.invalid", 9092)];
     for (broker, no_evidence) in (5..).map(NodeId).zip(no_evidence) {
@@ -117,7 +117,7 @@ async fn nothing_is_sent_to_tls_listeners() {
             .is_err()
     );
     broker_socket.kill().await;
-    assert!(controller.is_fenced_within(Duration::from_secs(1), BROKER).await);
+    assert!(controller.is_fenced_within(TEST_TIMEOUT, BROKER).await);
     assert_eq!(observed.borrow().bytes, 0);
     controller.stop().await;
 }
@@ -139,7 +139,7 @@ async fn a_new_active_controller_fences_a_broker_that_died_before_the_election()
     );
     first.quorum.shutdown().await;
     let second = controllers.remove(active_index(&controllers).await);
-    assert!(second.is_fenced_within(Duration::from_secs(1), BROKER).await, "the dead broker should be fenced");
+    assert!(second.is_fenced_within(TEST_TIMEOUT, BROKER).await, "the dead broker should be fenced");
     for controller in controllers.into_iter().chain([first, second]) {
         controller.stop().await;
     }
@@ -165,7 +165,7 @@ async fn a_new_active_controller_fences_a_dead_broker_even_if_its_port_is_open_a
     restarted.until_seen(|observed| observed.connections == 2).await;
     first.quorum.shutdown().await;
     let second = controllers.remove(active_index(&controllers).await);
-    assert!(second.is_fenced_within(Duration::from_secs(2), BROKER).await, "the dead broker should be fenced");
+    assert!(second.is_fenced_within(TEST_TIMEOUT, BROKER).await, "the dead broker should be fenced");
     second.join(BROKER, vec![end_point]).await;
     for controller in controllers.into_iter().chain([first, second]) {
         controller.stop().await;

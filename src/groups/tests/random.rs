@@ -463,7 +463,7 @@ impl World {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(seed::cases(256))]
 
     #[test]
     fn the_invariants_hold_for_random_actions(actions in proptest::collection::vec(action(), 1..150)) {

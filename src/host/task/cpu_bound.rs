@@ -102,28 +102,22 @@ mod tests {
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
     async fn long_computations_do_not_delay_short_tasks() {
-        let long = |_| {
-            spawn(cpu_bound(async {
-                let mut time_slice = TimeSlice::default();
-                for _ in 0..3 {
-                    let start = monotonic();
-                    cpu_bound(async { while start.elapsed_ms() < 200 {} }).await;
-                    time_slice.yield_if_over().await;
-                    sleep(Duration::from_millis(1)).await;
-                }
-                7
-            }))
-        };
-        let long: Vec<_> = (0..3).map(long).collect();
-        let mut slowest = 0;
-        while !long.iter().all(|task| task.is_finished()) {
-            let start = monotonic();
-            spawn(sleep(Duration::from_millis(1))).await.unwrap();
-            slowest = slowest.max(start.elapsed_ms());
-        }
-        assert!(slowest < 100, "a short task took {slowest} ms");
-        for task in long {
-            assert_eq!(task.await.unwrap(), 7);
-        }
+        let (release, released) = std::sync::mpsc::channel::<()>();
+        let (start, started) = tokio::sync::oneshot::channel();
+        // The computation keeps its thread until a short task has run on the only worker thread.
+        let long = spawn(cpu_bound(async move {
+            let mut time_slice = TimeSlice::default();
+            time_slice.yield_if_over().await;
+            sleep(Duration::from_millis(1)).await;
+            start.send(()).unwrap();
+            cpu_bound(async move { released.recv_timeout(Duration::from_secs(30)) }).await
+        }));
+        started.await.unwrap();
+        let short = spawn(async move {
+            sleep(Duration::from_millis(1)).await;
+            release.send(())
+        });
+        assert_eq!(long.await.unwrap(), Ok(()), "the short task should run during the computation");
+        short.await.unwrap().unwrap();
     }
 }

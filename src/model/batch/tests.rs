@@ -47,9 +47,3 @@ fn batch_of(compression: Compression, values: &[&[u8]]) -> Vec<u8> {
 
 const CODECS: [Compression; 5] =
     [Compression::None, Compression::Gzip, Compression::Snappy, Compression::Lz4, Compression::Zstd];
-
-/// Returns a proptest configuration with this number of cases. Failures are not persisted, because proptest would
-/// create its regression file outside the crate.
-fn cases(cases: u32) -> proptest::test_runner::Config {
-    proptest::test_runner::Config { cases, failure_persistence: None, ..Default::default() }
-}

@@ -2,13 +2,11 @@
 //!
 //! An echoed response starts with the request's type byte: `e` for `ECHO`, `z` for `LAST`.
 
-mod common;
-
 use std::io::{Read, Write};
 use std::sync::Arc;
 use std::time::Duration;
 
-use common::*;
+use crate::common::*;
 use host::fs::File;
 use net::{Chunk, Limits};
 

@@ -1,11 +1,9 @@
 //! Limits on frame lengths, memory, requests in flight, connections and idle time.
 
-mod common;
-
 use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
 
-use common::*;
+use crate::common::*;
 use net::Limits;
 use tokio::time::Instant;
 

@@ -1,10 +1,8 @@
 //! Connections that are muted after a response (KIP-219).
 
-mod common;
-
 use std::time::Duration;
 
-use common::*;
+use crate::common::*;
 use net::Limits;
 use tokio::time::Instant;
 

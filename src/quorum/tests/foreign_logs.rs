@@ -341,9 +341,8 @@ async fn history(seed: u64) {
 
 #[tokio::test(start_paused = true)]
 async fn random_logs_of_another_quorum_converge() {
-    let seeds = std::env::var("OTTLA_SEEDS").ok().and_then(|n| n.parse().ok()).unwrap_or(20);
-    let first = std::env::var("OTTLA_SEED").ok().and_then(|n| n.parse().ok()).unwrap_or(0);
-    for seed in first..first + seeds {
+    for seed in seed::series(20) {
+        eprintln!("seed {seed}");
         history(seed).await;
     }
 }

@@ -229,9 +229,7 @@ async fn follow(seed: u64) {
 
 #[tokio::test(start_paused = true)]
 async fn an_observer_publishes_committed_records_only() {
-    let seeds = std::env::var("OTTLA_SEEDS").ok().and_then(|n| n.parse().ok()).unwrap_or(12);
-    let first = std::env::var("OTTLA_SEED").ok().and_then(|n| n.parse().ok()).unwrap_or(0);
-    for seed in first..first + seeds {
+    for seed in seed::series(12) {
         eprintln!("seed {seed}");
         host::task::timeout(LONG * 10, follow(seed)).await.expect("the history should end in time");
     }

@@ -89,9 +89,7 @@ async fn history(seed: u64) {
 
 #[tokio::test(start_paused = true)]
 async fn no_acknowledged_topic_is_lost() {
-    let seeds = std::env::var("OTTLA_SEEDS").ok().and_then(|n| n.parse().ok()).unwrap_or(6);
-    let first = std::env::var("OTTLA_SEED").ok().and_then(|n| n.parse().ok()).unwrap_or(0);
-    for seed in first..first + seeds {
+    for seed in seed::series(6) {
         eprintln!("seed {seed}");
         history(seed).await;
     }

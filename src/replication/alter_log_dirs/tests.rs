@@ -113,6 +113,8 @@ fn event() -> impl Strategy<Value = Event> {
 }
 
 proptest! {
+    #![proptest_config(seed::cases(256))]
+
     #[test]
     fn the_future_log_becomes_equal_to_the_current_log(events in prop::collection::vec(event(), 1..60)) {
         let (mut current, mut future) = (Log::default(), Log::default());

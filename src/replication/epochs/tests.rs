@@ -94,12 +94,11 @@ fn the_checkpoint_has_kafkas_version_0_format() {
 mod properties {
     use proptest::collection::vec;
     use proptest::prelude::*;
-    use proptest::test_runner::Config;
 
     use super::*;
 
     proptest! {
-        #![proptest_config(Config { cases: 256, failure_persistence: None, ..Config::default() })]
+        #![proptest_config(seed::cases(256))]
 
         #[test]
         fn epochs_and_offsets_always_increase(steps in vec((0u8..3, -2i32..9, -2i64..40), 0..30)) {

@@ -200,12 +200,11 @@ fn cached_partitions_can_be_updated_while_the_cache_is_full() {
 mod properties {
     use proptest::collection::vec;
     use proptest::prelude::*;
-    use proptest::test_runner::Config;
 
     use super::*;
 
     proptest! {
-        #![proptest_config(Config { cases: 256, failure_persistence: None, ..Config::default() })]
+        #![proptest_config(seed::cases(256))]
 
         #[test]
         fn the_cache_stays_within_its_limits_under_random_requests(

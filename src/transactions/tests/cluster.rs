@@ -423,7 +423,7 @@ impl World {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(seed::cases(256))]
 
     #[test]
     fn no_transaction_is_torn(choices in proptest::collection::vec(any::<u16>(), 1..1500)) {

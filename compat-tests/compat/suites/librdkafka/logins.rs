@@ -8,7 +8,6 @@ use anyhow::{Context, Result, ensure};
 use super::{SCRAM_CLIENT, openssl, program, with_fixtures, with_scram};
 use crate::compat::Entry;
 use crate::compat::harness::Harness;
-use crate::compat::options::Options;
 use crate::kit::authorization_server::{AUDIENCE, AuthorizationServer, PACKAGE, SECRET, VALIDATOR};
 use crate::kit::{Cluster, Layout, jars};
 
@@ -30,13 +29,12 @@ const OPENSSL: &[&str] =
     &["genrsa -out key.pem 2048", "pkcs8 -topk8 -in key.pem -out encrypted-key.pem -passout pass:secret"];
 
 /// Returns no checks unless `--all` is given: these checks spend minutes waiting for sessions and tokens to expire.
-pub fn entries(options: &Options) -> Vec<Entry> {
-    let entries = [
+pub fn entries() -> [Entry; 3] {
+    [
         Entry::isolated("suite librdkafka logins with SCRAM", scram),
         Entry::isolated("suite librdkafka logins with unsigned tokens", unsigned_tokens),
         Entry::isolated("suite librdkafka logins with OIDC", oidc),
-    ];
-    entries.into_iter().filter(|_| options.all).collect()
+    ]
 }
 
 fn scram(harness: &Harness, name: &str) -> Result<String> {

@@ -4,6 +4,7 @@ mod commands;
 mod groups;
 mod json;
 mod password;
+mod routes;
 
 use std::path::Path;
 

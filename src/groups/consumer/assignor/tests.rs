@@ -196,7 +196,7 @@ fn sizes(assignments: &GroupAssignment) -> Vec<usize> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 256, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(seed::cases(256))]
 
     #[test]
     fn homogeneous_assignments_are_balanced_and_sticky(spec in group(true)) {

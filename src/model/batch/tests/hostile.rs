@@ -39,7 +39,7 @@ fn error(bytes: &[u8]) -> Option<BatchError> {
 }
 
 proptest! {
-    #![proptest_config(cases(512))]
+    #![proptest_config(seed::cases(512))]
 
     #[test]
     fn random_bytes_cause_no_panic(bytes in vec(any::<u8>(), 0..200)) {

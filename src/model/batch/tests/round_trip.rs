@@ -32,7 +32,7 @@ fn built(compression: Compression, level: Option<i32>, given: &[Given]) -> Vec<u
 }
 
 proptest! {
-    #![proptest_config(cases(64))]
+    #![proptest_config(seed::cases(64))]
 
     #[test]
     fn records_are_read_back(codec in prop::sample::select(&CODECS[..]), given in vec(given(), 1..20)) {

@@ -99,8 +99,8 @@ fn history(seed: u64) {
 
 #[test]
 fn a_reopened_journal_has_the_expected_entries_after_random_operations() {
-    let seeds = std::env::var("OTTLA_SEEDS").ok().and_then(|n| n.parse().ok()).unwrap_or(40);
-    for seed in 0..seeds {
+    for seed in seed::series(40) {
+        eprintln!("seed {seed}");
         history(seed);
     }
 }

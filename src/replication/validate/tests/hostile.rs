@@ -2,7 +2,6 @@
 
 use proptest::collection::vec;
 use proptest::prelude::*;
-use proptest::test_runner::Config;
 
 use super::*;
 
@@ -11,10 +10,6 @@ const CODECS: [Compression; 5] =
 
 const ORIGINS: [AppendOrigin; 4] =
     [AppendOrigin::Client, AppendOrigin::Coordinator, AppendOrigin::Replication, AppendOrigin::Raft];
-
-fn cases(cases: u32) -> Config {
-    Config { cases, failure_persistence: None, ..Config::default() }
-}
 
 fn rules() -> impl Strategy<Value = Rules> {
     let codec = prop_oneof![
@@ -34,7 +29,7 @@ fn rules() -> impl Strategy<Value = Rules> {
 }
 
 proptest! {
-    #![proptest_config(cases(512))]
+    #![proptest_config(seed::cases(512))]
 
     #[test]
     fn random_payloads_with_a_valid_header_cause_no_panic(

@@ -208,7 +208,7 @@ impl World {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 80, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(seed::cases(80))]
 
     #[test]
     fn a_log_behaves_like_a_list_of_records(steps in steps()) {

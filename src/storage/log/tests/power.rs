@@ -1,8 +1,7 @@
 //! Cuts the power during random sequences of operations (histories) on a log manager. Every restart must succeed, and
 //! no synced record may be lost.
 //!
-//! [`host::fs::power`] creates the states that a power cut can leave. `SEEDS=17..18 cargo test -p storage power`
-//! repeats one history.
+//! [`host::fs::power`] creates the states that a power cut can leave.
 
 mod expected;
 
@@ -20,9 +19,6 @@ use crate::log::{CopyStep, Log, LogConfig};
 use crate::manager::{LogManager, LogManagerConfig};
 use crate::meta_properties::MetaProperties;
 use expected::ExpectedLog;
-
-/// The default seeds, one per history.
-const SEEDS: std::ops::Range<u64> = 0..300;
 
 struct Dice(u64);
 
@@ -314,16 +310,13 @@ fn play(seed: u64) -> Result<(), String> {
     played.map_err(|panic| {
         let text = panic.downcast_ref::<String>().cloned();
         let text = text.or_else(|| panic.downcast_ref::<&str>().map(|text| (*text).to_owned()));
-        format!("SEEDS={seed}..{}: {}\n{}", seed + 1, text.unwrap_or_default(), world.history.join("\n"))
+        format!("OTTLA_SEED={seed} OTTLA_SEEDS=1: {}\n{}", text.unwrap_or_default(), world.history.join("\n"))
     })
 }
 
 #[test]
 fn a_power_cut_loses_no_synced_record() {
-    let requested = std::env::var("SEEDS").ok();
-    let requested = requested.as_deref().and_then(|range| range.split_once(".."));
-    let seeds = requested.map_or(SEEDS, |(from, to)| from.parse().unwrap()..to.parse().unwrap());
-    let failed: Vec<String> = seeds.filter_map(|seed| play(seed).err()).collect();
+    let failed: Vec<String> = seed::series(300).filter_map(|seed| play(seed).err()).collect();
     let first_lines: Vec<&str> = failed.iter().filter_map(|history| history.lines().next()).collect();
     assert!(failed.is_empty(), "{} histories failed: {first_lines:#?}\nthe first:\n{}", failed.len(), failed[0]);
 }

@@ -253,9 +253,7 @@ impl Node {
 
 #[test]
 fn any_flipped_bit_affects_only_its_own_partition() {
-    let seeds = std::env::var("OTTLA_SEEDS").ok().and_then(|n| n.parse().ok()).unwrap_or(15);
-    let first = std::env::var("OTTLA_SEED").ok().and_then(|n| n.parse().ok()).unwrap_or(0);
-    for seed in first..first + seeds {
+    for seed in seed::series(15) {
         let mut dice = Dice(seed);
         let mut node = Node::start(dice.below(2) == 0);
         // How to restart before and after the bit flip: 0 = not at all, 1 = cleanly, 2 = uncleanly.

@@ -85,7 +85,7 @@ fn a_clean_shutdown_syncs_the_leader_epochs_of_an_idle_partition() {
     let disk = Disk::watch(root.path()).unwrap();
     log.increment_log_start_offset(Offset(1)).unwrap();
     logs.shutdown(BrokerEpoch(1));
-    for seed in 0..20 {
+    for seed in seed::series(20) {
         let after_power_cut = tempfile::tempdir().unwrap();
         disk.leave(after_power_cut.path(), Names::Journaled, seed).unwrap();
         assert!(host::fs::exists(after_power_cut.path().join("0").join(CLEAN_SHUTDOWN_FILE)));

@@ -1,0 +1,33 @@
+//! The Java client produces to newly created topics on a three-node cluster. Every record must be acknowledged.
+//!
+//! The check targets a race: a broker that learns of a partition later than the client does may reject the producer's
+//! first batch but accept the second (KAFKA-15591).
+
+use std::path::Path;
+
+use anyhow::{Context, Result};
+
+use crate::crash::node_failures::nodes::Nodes;
+use crate::kit::broker::Kind;
+use crate::kit::tools::Tools;
+
+const TOPICS: &str = "240";
+const RECORDS: &str = "50";
+
+/// Sends 50 records to each of 240 new topics, `runs` times.
+///
+/// # Errors
+/// A record was not acknowledged.
+pub fn acknowledged(kind: Kind, dir: &Path, runs: usize) -> Result<String> {
+    let mut nodes = Nodes::new(kind, dir, &[])?;
+    nodes.start(&nodes.ids())?;
+    let (tools, addresses) = (Tools::default(), nodes.addresses().join(","));
+    let mut results = Vec::new();
+    for run in 1..=runs {
+        let output = tools.run("NewTopics", &[&addresses, TOPICS, RECORDS])?;
+        results.push(output.ok().with_context(|| format!("run {run}"))?.trim().to_owned());
+    }
+    nodes.check_health()?;
+    results.dedup();
+    Ok(format!("ran {runs} times: {}", results.join(", ")))
+}

@@ -1,0 +1,64 @@
+//! Earlier releases of Ottla: their programs, and the data directories that they wrote.
+
+mod contents;
+pub mod directories;
+
+use std::path::PathBuf;
+use std::process::Command;
+use std::sync::{Mutex, PoisonError};
+
+use anyhow::{Context, Result};
+
+use crate::kit::cache::{cached, run};
+use crate::kit::paths;
+
+/// A released format, and the commit that released it.
+pub struct Release {
+    pub format: u32,
+    commit: &'static str,
+}
+
+pub const RELEASES: &[Release] = &[
+    Release { format: 1, commit: "de9c6e04d3fce680e227952fb68b6fba9e46d72a" },
+    Release { format: 2, commit: "d19583a038cdd5bd149ed6b74fd7a5d36315e5bf" },
+];
+
+/// The number of nodes of a stored cluster.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Size {
+    One,
+    Three,
+}
+
+impl Release {
+    pub fn has_transactions_and_security(&self) -> bool {
+        self.format >= 2
+    }
+
+    /// Returns the release's `ottla`, which is built from the git history on first use.
+    ///
+    /// # Errors
+    /// The clone lacks the commit, or the build fails.
+    pub fn program(&self) -> Result<PathBuf> {
+        static ONE_BUILD: Mutex<()> = Mutex::new(());
+        let _building = ONE_BUILD.lock().unwrap_or_else(PoisonError::into_inner);
+        let dir = cached(&format!("ottla-format-{}", self.format), &[("commit", self.commit)], |dir| {
+            let sources = dir.join("sources");
+            let mut clone = Command::new("git");
+            clone.args(["clone", "--quiet", "--no-checkout"]).arg(paths::checkout()?).arg(&sources);
+            run(clone, dir)?;
+            let mut checkout = Command::new("git");
+            checkout.args(["checkout", "--quiet", self.commit]);
+            run(checkout, &sources).context("this check needs the whole git history")?;
+            // Build without optimization, which takes a fraction of the time.
+            let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
+            cargo.args(["build", "--quiet", "--locked", "--package", "cli", "--target-dir", "target"]);
+            cargo.args(["--config", "profile.dev.package.'*'.opt-level=0", "--config", "profile.dev.debug=false"]);
+            cargo.env("CARGO_INCREMENTAL", "0");
+            run(cargo, &sources)?;
+            std::fs::rename(sources.join("target/debug/ottla"), dir.join("ottla"))?;
+            Ok(std::fs::remove_dir_all(sources)?)
+        })?;
+        Ok(dir.join("ottla"))
+    }
+}

@@ -1,0 +1,65 @@
+//! Builds the programs that the checks run, and finds them.
+
+use std::path::PathBuf;
+use std::process::Stdio;
+
+use anyhow::{Context, Result, ensure};
+use checks::shell;
+use serde_json::Value;
+
+/// The results of one or more cargo builds.
+#[derive(Default)]
+pub struct Build {
+    programs: Vec<(String, PathBuf)>,
+    pub test_binaries: Vec<TestBinary>,
+}
+
+/// A binary of Rust tests.
+pub struct TestBinary {
+    /// The name of the crate's folder.
+    pub crate_name: String,
+    pub crate_dir: PathBuf,
+    pub path: PathBuf,
+}
+
+impl Build {
+    /// Builds everything in the dev profile: the Rust tests, `ottla` and `judge`. It is one call of cargo, so that all
+    /// share the same features of their dependencies, and nothing is compiled twice.
+    pub fn dev() -> Result<Self> {
+        Self::default().and(&["--workspace", "--all-targets"])
+    }
+
+    /// Builds the release binary of `ottla`, as `cargo build --release` does.
+    pub fn release(with_kerberos: bool) -> Result<Self> {
+        let features: &[&str] = if with_kerberos { &["--features", "gssapi"] } else { &[] };
+        Self::default().and(&[&["--release", "--package", "cli"], features].concat())
+    }
+
+    /// Runs `cargo build` with these arguments, and adds its results.
+    pub fn and(mut self, args: &[&str]) -> Result<Self> {
+        let mut cargo = shell::cargo(&["build", "--message-format", "json-render-diagnostics"])?;
+        if !std::io::IsTerminal::is_terminal(&std::io::stderr()) {
+            cargo.arg("--quiet");
+        }
+        let output = cargo.args(args).stderr(Stdio::inherit()).output()?;
+        ensure!(output.status.success(), "`cargo build {}` failed", args.join(" "));
+        for message in serde_json::Deserializer::from_slice(&output.stdout).into_iter::<Value>() {
+            let message = message?;
+            let Some(path) = message["executable"].as_str().map(PathBuf::from) else { continue };
+            if message["profile"]["test"] == true {
+                let manifest = PathBuf::from(message["manifest_path"].as_str().context("no manifest_path")?);
+                let crate_dir = manifest.parent().context("no folder")?.to_owned();
+                let crate_name = crate_dir.file_name().unwrap_or_default().to_string_lossy().into_owned();
+                self.test_binaries.push(TestBinary { crate_name, crate_dir, path });
+            } else {
+                self.programs.push((message["target"]["name"].as_str().unwrap_or_default().to_owned(), path));
+            }
+        }
+        Ok(self)
+    }
+
+    /// Returns the path of a program.
+    pub fn program(&self, name: &str) -> Option<&PathBuf> {
+        self.programs.iter().find(|(it, _)| it == name).map(|(_, path)| path)
+    }
+}

@@ -1,0 +1,48 @@
+//! Runs the Rust tests, each in a process of its own. So each has a time limit, and tests of all crates share the cores.
+
+use std::io::Read;
+use std::time::Duration;
+
+use anyhow::{Result, bail, ensure};
+use checks::{Check, Report, Tally, shell};
+
+use crate::artifacts::{Build, TestBinary};
+
+/// The time limit of one test.
+const LIMIT_SECONDS: u64 = 300;
+
+/// Runs the tests that `names` select, or all. A test's name is its crate and its path: `storage::log::tests::NAME`.
+pub fn run(build: &Build, names: &[String]) -> Result<Tally> {
+    let mut checks = Vec::new();
+    for binary in &build.test_binaries {
+        let list = shell::output(shell::program(&binary.path, &["--list", "--format", "terse"])?)?;
+        for test in list.lines().filter_map(|line| line.strip_suffix(": test")).map(str::to_owned) {
+            checks.push(Check::new(format!("{}::{test}", binary.crate_name), move || run_one(binary, &test)));
+        }
+    }
+    checks.sort_by(|one, other| one.name.cmp(&other.name));
+    let checks = checks::select(checks, names, |check| &check.name)?;
+    let report = Report::of("cargo x unit").quiet_below(Duration::from_secs(5));
+    // Many tests wait for timers, so run more tests than there are cores.
+    report.run(&checks, 2 * std::thread::available_parallelism()?.get());
+    Ok(report.conclude())
+}
+
+fn run_one(binary: &TestBinary, test: &str) -> Result<String> {
+    let (mut reader, writer) = std::io::pipe()?;
+    // `timeout` kills the whole process group, so also the brokers that a test has started.
+    let mut command = shell::program("timeout", &["--signal=KILL", &LIMIT_SECONDS.to_string()])?;
+    command.arg(&binary.path).args(["--exact", test, "--nocapture"]).current_dir(&binary.crate_dir);
+    command.env("CARGO_MANIFEST_DIR", &binary.crate_dir).env(seed::VARIABLE, seed::get().to_string());
+    let mut child = command.stdout(writer.try_clone()?).stderr(writer).spawn()?;
+    drop(command);
+    let mut output = Vec::new();
+    reader.read_to_end(&mut output)?;
+    let (status, output) = (child.wait()?, String::from_utf8_lossy(&output));
+    match status.code() {
+        Some(0) => ensure!(output.contains("test result: ok. 1 passed"), "the test did not run\n{output}"),
+        Some(_) => bail!("{}", output.trim()),
+        None => bail!("{}\nended by {status}; the time limit is {LIMIT_SECONDS} s", output.trim()),
+    }
+    Ok(String::new())
+}

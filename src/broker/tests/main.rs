@@ -1,0 +1,14 @@
+//! Tests of whole nodes, over their sockets.
+
+mod authentication;
+mod client_quotas;
+mod cluster;
+mod every_version;
+mod open_transactions;
+mod own_fields;
+mod secure_cluster;
+#[path = "../test_client.rs"]
+mod test_client;
+#[path = "../test_port.rs"]
+mod test_port;
+mod transactions;
