@@ -53,6 +53,11 @@ pub(crate) fn fallback_host_name(certificate: &[u8]) -> Option<String> {
     if names.is_some_and(|(_, names)| names.0.iter().any(|name| matches!(name, GeneralName::DnsName(_)))) {
         return None;
     }
+    common_name(&certificate)
+}
+
+/// Returns the most specific common name (CN) of a certificate.
+pub(crate) fn common_name(certificate: &Certificate) -> Option<String> {
     let subject = certificate.tbs_certificate().subject();
     subject.iter().filter(|attribute| attribute.oid == COMMON_NAME).last().and_then(text)
 }

@@ -13,6 +13,7 @@ mod distinguished_name;
 mod error;
 pub mod https;
 mod jks;
+mod path_rules;
 mod pem;
 mod reload;
 mod server;

@@ -1,8 +1,10 @@
 //! Key stores and trust stores (`DefaultSslEngineFactory`): PEM files and values, PKCS#12 and JKS files.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use p12_keystore::{KeyStore, KeyStoreEntry, Pkcs12ImportPolicy};
+use parking_lot::Mutex;
 use pkcs8::der::asn1::OctetStringRef;
 use pkcs8::der::{Decode, Encode};
 use pkcs8::{EncryptedPrivateKeyInfoRef, ObjectIdentifier, PrivateKeyInfoRef};
@@ -136,8 +138,10 @@ pub(crate) fn trusted(settings: &Settings<'_>) -> Result<Option<Vec<CertificateD
     }
 }
 
+/// Warns once for each file, however many listeners and checks read it.
 fn warn_if_public(path: &str) {
-    if host::fs::is_public(path) {
+    static WARNED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
+    if host::fs::is_public(path) && WARNED.lock().insert(path.to_owned()) {
         tracing::warn!(path, "all users of this machine can read the private key");
     }
 }
@@ -207,11 +211,15 @@ fn certificates_of_store(file: &[u8], password: Option<&str>) -> Result<Vec<Cert
         let key_certificates = entries.keys.into_iter().filter_map(|(_, chain)| chain.into_iter().next());
         return Ok(entries.trusted.into_iter().chain(key_certificates).map(CertificateDer::from).collect());
     }
-    let store = KeyStore::from_pkcs12(file, password.unwrap_or_default(), Pkcs12ImportPolicy::Raw);
-    let store = store.map_err(|error| error.to_string())?;
+    let open = |policy| KeyStore::from_pkcs12(file, password.unwrap_or_default(), policy).map_err(|it| it.to_string());
+    // OpenSSL does not mark certificates as trusted, so all count in a file without keys. In a file with a key, the
+    // unmarked ones are the key's issuers, which Java does not trust.
+    let all = open(Pkcs12ImportPolicy::Raw)?;
+    let store = if all.private_key_chain().is_some() { open(Pkcs12ImportPolicy::Strict)? } else { all };
     let certificates = store.entries().filter_map(|(_, entry)| match entry {
-        KeyStoreEntry::Certificate(certificate) => Some(certificate.as_der().to_vec().into()),
-        _ => None,
+        KeyStoreEntry::Certificate(certificate) => Some(certificate),
+        KeyStoreEntry::PrivateKeyChain(entry) => entry.certs().first(),
+        KeyStoreEntry::Secret(_) => None,
     });
-    Ok(certificates.collect())
+    Ok(certificates.map(|certificate| certificate.as_der().to_vec().into()).collect())
 }

@@ -1,8 +1,10 @@
 //! Handshakes and transfers between client and server, with key stores written by OpenSSL and Java 17's `keytool`.
 
+mod paths;
+
 use std::io::IoSlice;
 use std::net::Ipv4Addr;
-
+use std::path::Path;
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
@@ -22,7 +24,7 @@ fn config(settings: &[(&str, &str)]) -> SharedConfig {
     all.insert("listener.security.protocol.map".into(), "CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,TLS:SSL".into());
     for (key, value) in settings {
         let is_file = key.ends_with(".location");
-        let value = if is_file { format!("{STORES}{value}") } else { (*value).to_owned() };
+        let value = if is_file { Path::new(STORES).join(value).display().to_string() } else { (*value).to_owned() };
         all.insert(format!("listener.name.tls.{key}"), value);
     }
     Arc::new(ArcSwap::from_pointee(NodeConfig::from_settings(all).unwrap()))
@@ -165,7 +167,7 @@ async fn large_transfers_arrive_intact_in_both_directions() {
 }
 
 /// Writes a self-signed certificate with this common name, and its key, to a PEM file. Returns the certificate.
-fn write_certificate(path: &std::path::Path, name: &str) -> Vec<u8> {
+fn write_certificate(path: &Path, name: &str) -> Vec<u8> {
     let key = rcgen::KeyPair::generate().unwrap();
     let mut params = rcgen::CertificateParams::new(vec!["localhost".to_owned()]).unwrap();
     params.distinguished_name.push(rcgen::DnType::CommonName, name);
@@ -179,7 +181,7 @@ async fn a_changed_certificate_is_used_without_a_restart() {
     let dir = tempfile::tempdir().unwrap();
     let (server_file, trusted) = (dir.path().join("server.pem"), dir.path().join("trusted.pem"));
     let old = write_certificate(&server_file, "broker");
-    let config = |kind: &str, path: &std::path::Path| {
+    let config = |kind: &str, path: &Path| {
         let mut all = preset::single_node();
         all.insert("listener.security.protocol.map".into(), "CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,TLS:SSL".into());
         all.insert(format!("listener.name.tls.ssl.{kind}.type"), "PEM".into());
