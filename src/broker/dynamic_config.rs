@@ -2,15 +2,15 @@
 
 use std::sync::Arc;
 
-use config::NodeConfig;
-use metadata::Image;
+use config::{NodeConfig, Scope};
+use metadata::{ConfigResource, Image, ResourceType};
 use net::SharedLimits;
 use quorum::AppliedImage;
 use requests::ProcessEnvironment;
 use requests::describe_configs::dynamic_configs;
 use tls::SharedConfig;
 use tokio::sync::watch;
-use tracing::warn;
+use tracing::{info, warn};
 
 use crate::listeners;
 
@@ -34,6 +34,22 @@ pub fn resolve(current: &NodeConfig, image: &Image) -> Option<NodeConfig> {
             }
             Some(config)
         }
+    }
+}
+
+/// Logs the dynamic configs of `resources` that have no effect, in one line.
+pub fn log_without_effect<'a>(image: &'a Image, resources: impl IntoIterator<Item = &'a ConfigResource>) {
+    let configs = resources.into_iter().filter_map(|resource| {
+        let scope = match resource.kind {
+            ResourceType::BROKER => Scope::Broker,
+            ResourceType::TOPIC => Scope::Topic,
+            ResourceType::GROUP => Scope::Group,
+            _ => return None,
+        };
+        Some(image.config(resource)?.iter().map(move |(name, value)| (scope, name.as_str(), value.as_str())))
+    });
+    if let Some(list) = config::without_effect(configs.flatten()) {
+        info!("dynamic configs without effect: {list}");
     }
 }
 

@@ -14,6 +14,7 @@ mod auto_topic_creation;
 mod brokers;
 mod cleaner;
 mod client_quotas;
+mod config_check;
 mod coordinators;
 mod delayed_fetch;
 mod delayed_produce;
@@ -70,6 +71,7 @@ use tls::SharedConfig;
 use tokio::sync::watch;
 use tracing::info;
 
+pub use config_check::check_config;
 pub use directories::{FormatOptions, format};
 use housekeeping::Housekeeping;
 use isr::IsrManager;
@@ -153,9 +155,7 @@ impl Running {
 
     async fn start_node(config: NodeConfig) -> anyhow::Result<Self> {
         // Reject invalid settings before opening any socket or directory.
-        replica_selector::check(&config)?;
-        metrics::naming(&config)?;
-        requests::authorizer(&config).map_err(anyhow::Error::msg)?;
+        check_config(&config).await?;
         host::limits::raise_open_files();
         listeners::resolve_host_name(&config).await?;
         let config = Arc::new(config);
@@ -475,5 +475,6 @@ fn load(node: &Node) -> anyhow::Result<()> {
         |at: &TopicPartition| image.topic(&at.topic)?.partitions.get(&at.partition)?.directory(node.id());
     logs.load(config_of, is_stray, assigned_dir, host::clock::now())?;
     node.add_loaded_partitions(image);
+    dynamic_config::log_without_effect(image, image.configs.keys());
     Ok(())
 }

@@ -4,14 +4,13 @@ use std::collections::BTreeMap;
 use std::net::{Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 
-use anyhow::{Context, anyhow};
+use anyhow::Context;
 use config::{Listener, NodeConfig, Value};
 use host::net::{SocketOptions, resolve};
 use metadata::Image;
 use metadata::records::{BrokerEndpoint, ControllerEndpoint};
 use net::{BoundListeners, Limits, ListenerSpec, SharedLimits};
 use quotas::{EntityPart, Window};
-use requests::{SaslListener, principal_mapper};
 use tls::{ServerTls, SharedConfig};
 
 /// The error message for an advertised listener whose host name cannot be determined.
@@ -36,21 +35,10 @@ async fn bind_all(
     let mut specs = Vec::new();
     let names: Vec<&str> = listeners.iter().map(|listener| listener.name.as_str()).collect();
     for listener in listeners {
-        if listener.protocol.has_sasl() {
-            let sasl = SaslListener::new(config, &listener.name).map_err(anyhow::Error::msg)?;
-            sasl.check_files().await.map_err(|error| anyhow!("listener {}: {error}", listener.name))?;
-        }
         let host = listener.host.as_deref().unwrap_or("0.0.0.0");
         let addresses = resolve(host, listener.port).await.with_context(|| format!("listener {}", listener.name))?;
         let Some(address) = java_address(&addresses) else { continue };
-        let tls = match listener.protocol.has_tls() {
-            true => {
-                // Fail now if `ssl.principal.mapping.rules` is invalid.
-                principal_mapper(config, &listener.name).map_err(anyhow::Error::msg)?;
-                Some(ServerTls::new(shared_config, &listener.name)?)
-            }
-            false => None,
-        };
+        let tls = listener.protocol.has_tls().then(|| ServerTls::new(shared_config, &listener.name)).transpose()?;
         specs.push(ListenerSpec {
             name: listener.name.clone(),
             address,

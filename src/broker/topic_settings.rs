@@ -92,7 +92,7 @@ fn compression_target(topic: &TopicConfig) -> TargetCompression {
         "uncompressed" => (Compression::None, None),
         "gzip" => (Compression::Gzip, Some(topic.compression_gzip_level)),
         "snappy" => (Compression::Snappy, None),
-        "lz4" => (Compression::Lz4, Some(topic.compression_lz4_level)),
+        "lz4" => (Compression::Lz4, None),
         "zstd" => (Compression::Zstd, Some(topic.compression_zstd_level)),
         _ => return TargetCompression::Producer,
     };

@@ -1,29 +1,39 @@
 //! Reads the JAAS file named in `KAFKA_OPTS`, as Apache Kafka does (`JaasContext.loadServerContext`). The file's login
 //! modules apply to the listeners that have no `sasl.jaas.config` of their own.
 
-use anyhow::{Context, anyhow};
+use std::collections::BTreeSet;
+
+use anyhow::{Context, ensure};
 use config::Settings;
 use security::Mechanism;
 use security::jaas::{self, LoginModule};
 
-/// The JVM option that names the JAAS file.
-const OPTION: &str = "-Djava.security.auth.login.config=";
+use crate::system_properties::SystemProperties;
+
+/// The system property that names the JAAS file.
+const PROPERTY: &str = "java.security.auth.login.config";
 
 /// If `KAFKA_OPTS` names a JAAS file, adds the file's login modules to `settings`.
 ///
 /// # Errors
 /// The file cannot be read, or is invalid.
-pub fn apply(settings: &mut Settings) -> anyhow::Result<()> {
-    let options = std::env::var("KAFKA_OPTS").unwrap_or_default();
-    let Some(path) = options.split_whitespace().rev().find_map(|option| option.strip_prefix(OPTION)) else {
-        return Ok(());
-    };
+pub fn apply(settings: &mut Settings, properties: &SystemProperties) -> anyhow::Result<()> {
+    let Some(location) = properties.get(PROPERTY) else { return Ok(()) };
+    // A leading `=` tells Java to read no other JAAS files. The location may be a URL.
+    let location = properties.expand(location.strip_prefix('=').unwrap_or(location)).context(PROPERTY)?;
+    let path = location.strip_prefix("file:").map_or(&*location, |path| path.strip_prefix("//").unwrap_or(path));
     let text = host::fs::read_to_string(path).with_context(|| format!("KAFKA_OPTS: {path}"))?;
-    add(settings, &text).map_err(|reason| anyhow!("{path}: {reason}"))
+    for class in add(settings, &text, properties).with_context(|| path.to_owned())? {
+        tracing::warn!("{path}: a login module {class} has no effect");
+    }
+    Ok(())
 }
 
-fn add(settings: &mut Settings, text: &str) -> Result<(), jaas::JaasError> {
-    let sections = jaas::parse_file(text)?;
+/// Returns the classes of the modules that apply to a listener but cannot be used.
+fn add(settings: &mut Settings, text: &str, properties: &SystemProperties) -> anyhow::Result<BTreeSet<String>> {
+    let mut sections = jaas::parse_file(text)?;
+    sections.retain(|_, modules| !modules.is_empty());
+    let mut ignored = BTreeSet::new();
     let listeners = settings.get("listeners").cloned().unwrap_or_default();
     let bound = listeners.split(',').filter_map(|listener| listener.split_once("://")).map(|(name, _)| name);
     // Include the controller listeners: a broker needs a login for them even if they are not in its `listeners`.
@@ -33,14 +43,43 @@ fn add(settings: &mut Settings, text: &str) -> Result<(), jaas::JaasError> {
         // Use the listener's own section, or fall back to `KafkaServer`.
         let own = sections.get(&format!("{listener}.KafkaServer"));
         let modules: &[LoginModule] = own.or_else(|| sections.get("KafkaServer")).map_or(&[], Vec::as_slice);
+        let mut unused: Vec<&LoginModule> = modules.iter().collect();
         for mechanism in Mechanism::ALL {
-            if let Some(module) = modules.iter().find(|module| module.class.ends_with(mechanism.login_module())) {
-                let key = format!("listener.name.{listener}.{}.sasl.jaas.config", mechanism.name().to_lowercase());
-                settings.entry(key).or_insert_with(|| module.to_string());
+            let used = modules_of(mechanism, modules);
+            unused.retain(|module| !used.contains(module));
+            let key = format!("listener.name.{listener}.{}.sasl.jaas.config", mechanism.name().to_lowercase());
+            if !settings.contains_key(&key)
+                && let Some(module) = merge(mechanism, &used, properties)?
+            {
+                settings.insert(key, module.to_string());
             }
         }
+        ignored.extend(unused.into_iter().map(|module| module.class.clone()));
     }
-    Ok(())
+    Ok(ignored)
+}
+
+/// Returns the first module of a mechanism, and the others of the same class. A node has only one Kerberos identity.
+fn modules_of(mechanism: Mechanism, modules: &[LoginModule]) -> Vec<&LoginModule> {
+    let first = modules.iter().find(|module| module.class.ends_with(mechanism.login_module()));
+    let all = modules.iter().filter(|module| first.is_some_and(|first| first.class == module.class));
+    all.take(if mechanism == Mechanism::Gssapi { 1 } else { usize::MAX }).collect()
+}
+
+/// Merges modules into one, with system properties expanded. The first module that has an option decides its value
+/// (`JaasContext.configEntryOption`).
+fn merge(
+    mechanism: Mechanism,
+    modules: &[&LoginModule],
+    properties: &SystemProperties,
+) -> anyhow::Result<Option<LoginModule>> {
+    let Some(class) = modules.first().map(|module| module.class.clone()) else { return Ok(None) };
+    ensure!(mechanism != Mechanism::OAuthBearer || modules.len() == 1, "a section may have only one {class}");
+    let mut merged = LoginModule { class, options: Default::default() };
+    for (key, value) in modules.iter().rev().flat_map(|module| &module.options) {
+        merged.options.insert(key.clone(), properties.expand(value).with_context(|| key.clone())?);
+    }
+    Ok(Some(merged))
 }
 
 #[cfg(test)]
@@ -50,8 +89,18 @@ mod tests {
     #[test]
     fn a_broker_gets_a_login_for_the_controller_listener() {
         let mut settings = Settings::from([("controller.listener.names".into(), "CONTROLLER".into())]);
-        add(&mut settings, "KafkaServer { x.PlainLoginModule required; };").unwrap();
+        add(&mut settings, "KafkaServer { x.PlainLoginModule required; };", &SystemProperties::parse("")).unwrap();
         assert!(settings.contains_key("listener.name.controller.plain.sasl.jaas.config"));
+    }
+
+    #[test]
+    fn modules_that_cannot_be_used_are_reported() {
+        let text = "KafkaServer { x.PlainLoginModule required; y.PlainLoginModule required user_a=b; x.Ldap required; \
+                    x.Krb5LoginModule required principal=a; x.Krb5LoginModule required principal=b; };";
+        let mut settings = Settings::from([("listeners".into(), "A://:1".into())]);
+        let ignored = add(&mut settings, text, &SystemProperties::parse("")).unwrap();
+        assert_eq!(Vec::from_iter(ignored), ["x.Krb5LoginModule", "x.Ldap", "y.PlainLoginModule"]);
+        assert_eq!(settings["listener.name.a.plain.sasl.jaas.config"], "x.PlainLoginModule required;");
     }
 
     #[test]
@@ -61,7 +110,7 @@ mod tests {
                     inner.KafkaServer { x.PlainLoginModule required user_b=\"2\"; };";
         let mut settings = Settings::from([("listeners".into(), "INNER://:1, OUTER://:2,OWN://:3".into())]);
         settings.insert("listener.name.own.plain.sasl.jaas.config".into(), "own".into());
-        add(&mut settings, text).unwrap();
+        assert_eq!(add(&mut settings, text, &SystemProperties::parse("")).unwrap(), BTreeSet::new());
         let of = |listener, mechanism| {
             settings.get(&format!("listener.name.{listener}.{mechanism}.sasl.jaas.config")).map(String::as_str)
         };

@@ -9,6 +9,7 @@ mod logging;
 #[cfg(test)]
 mod released;
 mod serve;
+mod system_properties;
 
 use std::process::ExitCode;
 
@@ -67,7 +68,7 @@ fn main() -> ExitCode {
         Some(Command::Container(container)) => {
             container::container(&container, &with_pages(args.overrides, args.metrics, args.console))
         }
-        Some(Command::Tool(tool)) => return tool.run(),
+        Some(Command::Tool(tool)) => return tool.run(serve::check),
         Some(Command::KafkaTopics(topics)) => kafka_tools::topics(&topics),
         Some(Command::KafkaBrokerApiVersions(bootstrap)) => kafka_tools::api_versions(&bootstrap),
     };

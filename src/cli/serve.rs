@@ -5,11 +5,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, anyhow};
-use config::{Hint, NodeConfig, Settings, preset};
+use config::{Hint, NodeConfig, Scope, Settings, preset};
 use console::Console;
 use host::signals::Stop;
 use tools::ProcessEnvironment;
 
+use crate::system_properties::SystemProperties;
 use crate::{Failure, jaas_file};
 
 /// How long startup may continue after SIGTERM or Ctrl-C. If startup finishes within this time, the node then shuts
@@ -31,6 +32,10 @@ pub fn run(config: NodeConfig, on_ready: impl FnOnce()) -> Result<(), Failure> {
             Hint::Newer => tracing::info!("configuration key {key} is from a newer Apache Kafka and has no effect"),
             Hint::None => tracing::warn!("unknown configuration key {key}"),
         }
+    }
+    let settings = config.settings().iter().map(|(name, value)| (Scope::Broker, name.as_str(), value.as_str()));
+    if let Some(list) = config::without_effect(settings) {
+        tracing::info!("settings without effect: {list}");
     }
     let (has_console, schema_registry) = (config.console_enable, config.schema_registry_url.clone());
     let runtime = host::task::runtime().context("the runtime cannot be started")?;
@@ -110,8 +115,20 @@ pub fn read(file: Option<&Path>, overrides: &[String]) -> Result<NodeConfig, Fai
 pub fn resolve(mut settings: Settings) -> Result<NodeConfig, Failure> {
     // Replace the variables first: JAAS sections are looked up by listener name, which may come from a variable.
     config::resolve_providers(&mut settings, &ProcessEnvironment)?;
-    jaas_file::apply(&mut settings).map_err(Failure::InvalidUsage)?;
-    Ok(NodeConfig::from_settings(settings)?)
+    let properties = SystemProperties::of_process();
+    jaas_file::apply(&mut settings, &properties).map_err(Failure::InvalidUsage)?;
+    let config = NodeConfig::from_settings(settings)?;
+    properties.check(&config).map_err(Failure::InvalidUsage)?;
+    Ok(config)
+}
+
+/// Runs the checks of a node's start on `settings`, for `ottla check-config`. Returns the reason of a failure.
+pub fn check(settings: Settings) -> Result<(), String> {
+    let checked = resolve(settings).and_then(|config| {
+        let runtime = host::task::runtime().context("the runtime cannot be started")?;
+        Ok(runtime.block_on(broker::check_config(&config))?)
+    });
+    checked.map_err(|(Failure::Failed(error) | Failure::InvalidUsage(error))| format!("{error:#}"))
 }
 
 #[allow(clippy::print_stdout, reason = "the startup message")]

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::rules::check_class;
+use crate::effect::check_supported;
 use crate::synonyms::{broker_synonyms, listener_base, listener_key};
 use crate::value::FromValue;
 use crate::{ConfigError, Default, Key, Scope, Update, Value, key, keys};
@@ -127,7 +127,7 @@ static CLUSTER_LEVEL_LISTENER: &[&str] = &["max.connections", "max.connection.cr
 /// read-only keys that have no listener prefix.
 pub(crate) fn check_dynamic_value(name: &str, value: &str) -> Result<(), ConfigError> {
     match listener_key(name).or_else(|| key(Scope::Broker, name).filter(|key| !key.is_read_only())) {
-        Some(key) => key.parse(value).and_then(|_| check_class(name, value)),
+        Some(key) => key.parse(value).and_then(|_| check_supported(name, value)),
         None => Ok(()),
     }
 }

@@ -4,6 +4,7 @@
 //! - The keys and their defaults are declared only in `table/`, one file per subject. [`key()`] looks up a key.
 //! - To read `server.properties`: [`NodeConfig::settings_of`] parses it, [`resolve_providers`] replaces variables such
 //!   as `${env:NAME}`, and [`NodeConfig::from_settings`] validates the result.
+//! - [`Key::effect`] says whether a node acts on a key, ignores it or refuses it.
 //! - [`lint()`] reports a file's unknown, invalid and deprecated settings, and those that have no effect.
 //! - In a container, [`container_settings`] takes the settings from environment variables instead of a file.
 //! - [`NodeConfig::with_dynamic`] returns a copy of the configuration with new dynamic configs.
@@ -15,6 +16,7 @@
 mod address;
 mod container;
 mod describe;
+mod effect;
 mod error;
 mod hint;
 mod key;
@@ -39,6 +41,7 @@ mod value;
 pub use address::{HostPort, Listener, Voter};
 pub use container::container_settings;
 pub use describe::{ConfigSource, DescribedConfig, Resource, Synonym, describe, describe_new_topic, is_list};
+pub use effect::{Effect, without_effect};
 pub use error::{AlterConfigError, ConfigError};
 pub use hint::{Hint, hint};
 pub use key::{ConfigType, Default, Importance, Key, Scope, Update};

@@ -34,8 +34,6 @@ fn of_one_node<const N: usize>(settings: [(&str, &str); N]) -> Settings {
         ("offsets.topic.replication.factor", "1"),
         ("transaction.state.log.replication.factor", "1"),
         ("transaction.state.log.min.isr", "1"),
-        ("share.coordinator.state.topic.replication.factor", "1"),
-        ("share.coordinator.state.topic.min.isr", "1"),
     ];
     common.into_iter().chain(settings).map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
 }

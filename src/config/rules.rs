@@ -2,10 +2,9 @@
 
 use crate::ConfigError::{self, Requirement, Rule};
 use crate::NodeConfig;
-use crate::Scope;
 use crate::Value;
+use crate::effect::check_supported;
 use crate::layers::Resolved;
-use crate::synonyms::listener_key;
 use crate::topic::TopicConfig;
 
 /// Checks all rules. The checks follow Kafka's order, so that the same error is reported if several rules are violated.
@@ -21,20 +20,7 @@ pub(crate) fn check(node: &NodeConfig) -> Result<(), ConfigError> {
     roles(node)?;
     listeners(node)?;
     sockets(node)?;
-    r.raw.iter().try_for_each(|(name, value)| check_class(name, value))
-}
-
-/// Rejects Java plugin classes that restrict what clients may do. Such classes cannot be loaded, and ignoring them
-/// would silently lift the restrictions.
-pub(crate) fn check_class(name: &str, value: &str) -> Result<(), ConfigError> {
-    const KEYS: [&str; 3] =
-        ["create.topic.policy.class.name", "alter.config.policy.class.name", "principal.builder.class"];
-    match listener_key(name).or_else(|| crate::key(Scope::Broker, name)) {
-        Some(key) if KEYS.contains(&key.name) && key.parse(value).ok() != key.default_value() => {
-            Err(Rule(format!("{name}: {value} is not supported; Java classes cannot be loaded")))
-        }
-        _ => Ok(()),
-    }
+    r.raw.iter().try_for_each(|(name, value)| check_supported(name, value))
 }
 
 fn require(holds: bool, text: impl FnOnce() -> String) -> Result<(), ConfigError> {

@@ -212,7 +212,6 @@ sections! {
         min_insync_replicas: i32 = "min.insync.replicas",
         compression_type: String = "compression.type",
         compression_gzip_level: i32 = "compression.gzip.level",
-        compression_lz4_level: i32 = "compression.lz4.level",
         compression_zstd_level: i32 = "compression.zstd.level",
         preallocate: bool = "preallocate",
         message_timestamp_type: String = "message.timestamp.type",

@@ -42,6 +42,9 @@ pub enum JaasError {
     /// A section of a file has no name or no braces.
     #[error("a section of a JAAS file must have a name and braces")]
     Section,
+    /// A file has two sections with this name.
+    #[error("the section {0} occurs twice")]
+    DuplicateSection(String),
     /// The semicolon at the end is missing.
     #[error("JAAS config entry not terminated by semi-colon")]
     NotTerminated,
@@ -75,7 +78,9 @@ pub fn parse_file(text: &str) -> Result<BTreeMap<String, Vec<LoginModule>>, Jaas
         if !matches!(tokens.next(), Some(Token::Symbol(';'))) {
             return Err(JaasError::NotTerminated);
         }
-        sections.insert(name, modules);
+        if sections.insert(name.clone(), modules).is_some() {
+            return Err(JaasError::DuplicateSection(name));
+        }
     }
     Ok(sections)
 }
@@ -83,10 +88,11 @@ pub fn parse_file(text: &str) -> Result<BTreeMap<String, Vec<LoginModule>>, Jaas
 impl fmt::Display for LoginModule {
     /// Writes the module as in `sasl.jaas.config`, passwords included.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let escape =
+            |text: &str| text.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n").replace('\r', "\\r");
         write!(f, "{} required", self.class)?;
         for (key, value) in &self.options {
-            let value = value.replace('\\', "\\\\").replace('"', "\\\"");
-            write!(f, " \"{key}\"=\"{value}\"")?;
+            write!(f, " \"{}\"=\"{}\"", escape(key), escape(value))?;
         }
         f.write_str(";")
     }
@@ -147,7 +153,7 @@ impl Iterator for Tokens<'_> {
     type Item = Token;
 
     fn next(&mut self) -> Option<Token> {
-        let is_word_char = |c: &char| c.is_alphanumeric() || ['.', '-', '_', '$'].contains(c);
+        let is_word_char = |c: &char| c.is_alphanumeric() || ['.', '-', '_', '$', '*'].contains(c);
         loop {
             let first = self.0.next()?;
             match first {
@@ -173,7 +179,7 @@ impl Tokens<'_> {
         let is_block = self.0.next_if_eq(&'*').is_some();
         let mut previous = ' ';
         for c in self.0.by_ref() {
-            if if is_block { previous == '*' && c == '/' } else { c == '\n' } {
+            if if is_block { previous == '*' && c == '/' } else { c == '\n' || c == '\r' } {
                 return;
             }
             previous = c;
@@ -182,19 +188,33 @@ impl Tokens<'_> {
 
     fn quoted(&mut self, quote: char) -> String {
         let mut text = String::new();
-        while let Some(c) = self.0.next_if(|c| *c != '\n') {
+        while let Some(c) = self.0.next_if(|c| !['\n', '\r'].contains(c)) {
             match c {
                 c if c == quote => break,
-                '\\' => text.extend(self.0.next().map(|c| match c {
-                    'n' => '\n',
-                    'r' => '\r',
-                    't' => '\t',
-                    c => c,
-                })),
+                '\\' => text.extend(self.escaped()),
                 c => text.push(c),
             }
         }
         text
+    }
+
+    /// Reads what follows a backslash: a letter as in C, or an octal number up to 377.
+    fn escaped(&mut self) -> Option<char> {
+        Some(match self.0.next()? {
+            'a' => '\x07',
+            'b' => '\x08',
+            'f' => '\x0c',
+            'n' => '\n',
+            'r' => '\r',
+            't' => '\t',
+            'v' => '\x0b',
+            first @ '0'..='7' => {
+                let more = std::iter::from_fn(|| self.0.next_if(|c| c.is_digit(8)));
+                let digits: String = std::iter::once(first).chain(more.take(if first < '4' { 2 } else { 1 })).collect();
+                u8::from_str_radix(&digits, 8).ok()?.into()
+            }
+            c => c,
+        })
     }
 }
 
@@ -223,6 +243,20 @@ mod tests {
         for text in ["KafkaServer", "KafkaServer { A required; }", "KafkaServer { A required;", "{ };"] {
             assert!(parse_file(text).is_err(), "{text}");
         }
+    }
+
+    #[test]
+    fn escapes_mean_what_they_mean_in_java() {
+        let module = parse(r#"A required p="\101\60x\477\a\b\f\v\n\r\q" principal=*;"#).unwrap();
+        assert_eq!(module.options["p"], "A0x'7\x07\x08\x0c\x0b\n\rq");
+        assert_eq!(module.options["principal"], "*");
+        assert_eq!(parse(&module.to_string()), Ok(module));
+    }
+
+    #[test]
+    fn a_section_may_occur_only_once() {
+        let error = parse_file("A { B required; }; A { C required; };").unwrap_err();
+        assert!(error.to_string().contains("section A"), "{error}");
     }
 
     #[test]

@@ -2,13 +2,13 @@
 
 use std::path::PathBuf;
 
-use config::{Finding, FindingKind};
+use config::{Finding, FindingKind, Settings};
 use requests::ProcessEnvironment;
 use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::error::ToolError;
-use crate::options::{self, RunLocally};
+use crate::options;
 use crate::report::Report;
 
 /// The arguments of `ottla check-config`.
@@ -36,10 +36,19 @@ struct FindingReport {
     message: String,
 }
 
-impl RunLocally for CheckConfigArgs {
-    fn run(self, _as_json: bool) -> Result<Report, ToolError> {
-        let findings = config::lint(&options::properties(&self.file)?, &ProcessEnvironment);
-        let is_valid = findings.iter().all(|finding| finding.kind != FindingKind::Invalid);
+/// The checks that a node runs on its settings when it starts. Returns the reason of a failure.
+pub type StartupCheck = fn(Settings) -> Result<(), String>;
+
+impl CheckConfigArgs {
+    /// Checks each line of the file. If none is invalid, checks the whole as a starting node does.
+    pub fn run(self, startup_check: StartupCheck) -> Result<Report, ToolError> {
+        let pairs = options::properties(&self.file)?;
+        let mut findings = config::lint(&pairs, &ProcessEnvironment);
+        let mut is_valid = findings.iter().all(|finding| finding.kind != FindingKind::Invalid);
+        if is_valid && let Err(message) = startup_check(pairs.into_iter().collect()) {
+            findings.push(Finding { kind: FindingKind::Invalid, key: None, message });
+            is_valid = false;
+        }
         let findings: Vec<FindingReport> = findings.into_iter().map(report).collect();
         let line = |finding: &FindingReport| match &finding.key {
             Some(key) => format!("{}: {key}: {}\n", finding.kind, finding.message),

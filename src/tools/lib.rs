@@ -43,6 +43,7 @@ use std::process::ExitCode;
 
 use options::{Local, Single, WithOptions};
 
+pub use check_config::StartupCheck;
 pub use completion::complete;
 pub use error::print_usage_error;
 pub use requests::ProcessEnvironment;
@@ -86,7 +87,7 @@ pub enum Tool {
 
 impl Tool {
     /// Runs the tool, prints its output, and returns the exit code.
-    pub fn run(self) -> ExitCode {
+    pub fn run(self, startup_check: StartupCheck) -> ExitCode {
         match self {
             Self::Topic(topic) => topic.run(),
             Self::Group(group) => group.run(),
@@ -102,8 +103,8 @@ impl Tool {
             Self::Acl(acl) => acl.run(),
             Self::Quota(quota) => quota.run(),
             Self::Token(token) => token.run(),
-            Self::Log(log) => log.run(),
-            Self::CheckConfig(check) => check.run(),
+            Self::Log(log) => log.run(log::LogArgs::run),
+            Self::CheckConfig(check) => check.run(|args, _| args.run(startup_check)),
         }
     }
 }

@@ -8,7 +8,6 @@ pub mod verify;
 use std::path::PathBuf;
 
 use crate::error::ToolError;
-use crate::options::RunLocally;
 use crate::report::Report;
 
 /// The arguments of `ottla log`.
@@ -31,8 +30,9 @@ enum Command {
     },
 }
 
-impl RunLocally for LogArgs {
-    fn run(self, as_json: bool) -> Result<Report, ToolError> {
+impl LogArgs {
+    /// Runs the command and returns its output.
+    pub fn run(self, as_json: bool) -> Result<Report, ToolError> {
         match self.command {
             Command::Dump(args) => dump::dump(&args, as_json),
             Command::Verify { directory } => verify::verify(&directory),

@@ -104,15 +104,6 @@ pub fn properties(file: &Path) -> Result<Vec<(String, String)>, ToolError> {
     config::parse_properties(&config::decode_properties(&bytes)).map_err(|error| ToolError::file(file, error))
 }
 
-/// A command that needs no cluster.
-pub trait RunLocally {
-    /// Runs the command and returns its output.
-    ///
-    /// # Errors
-    /// The arguments are invalid, or a file cannot be read.
-    fn run(self, as_json: bool) -> Result<Report, ToolError>;
-}
-
 /// The arguments of a command that needs no cluster.
 #[derive(Debug, clap::Args)]
 pub struct Local<C: clap::Args> {
@@ -123,10 +114,11 @@ pub struct Local<C: clap::Args> {
     command: C,
 }
 
-impl<C: clap::Args + RunLocally> Local<C> {
-    /// Runs the command, prints its output, and returns the exit code.
-    pub fn run(self) -> ExitCode {
-        finish(self.command.run(self.json), self.json)
+impl<C: clap::Args> Local<C> {
+    /// Runs the command with `run`, prints its output, and returns the exit code. The second argument of `run` is true
+    /// for JSON output.
+    pub fn run(self, run: impl FnOnce(C, bool) -> Result<Report, ToolError>) -> ExitCode {
+        finish(run(self.command, self.json), self.json)
     }
 }
 

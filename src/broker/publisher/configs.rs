@@ -30,6 +30,7 @@ impl Node {
     /// Applies changed topic configurations and client metrics subscriptions. If the broker configuration has changed
     /// (`has_new_defaults`), all topics are updated, because they inherit their defaults from it.
     pub(super) fn apply_configs(&self, image: &Image, delta: &Delta, has_new_defaults: bool) {
+        dynamic_config::log_without_effect(image, &delta.configs);
         if delta.configs.iter().any(|resource| resource.kind == ResourceType::CLIENT_METRICS) {
             self.metrics.clients.set_subscriptions(subscriptions(image));
         }

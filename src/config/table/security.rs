@@ -50,7 +50,7 @@ keys! {
     "ssl.keymanager.algorithm" String "SunX509" any(), Medium PerBroker,
         "Java's key manager algorithm. Kept for compatibility.";
     "ssl.trustmanager.algorithm" String "PKIX" any(), Medium PerBroker,
-        "Java's trust manager algorithm. Kept for compatibility.";
+        "Java's trust manager algorithm. Only Java's own are supported.";
     "ssl.endpoint.identification.algorithm" String "https" any(), Low PerBroker,
         "Verification of host names against the server's certificate: https, or empty to disable it.";
     "ssl.secure.random.implementation" String null any(), Low PerBroker,
@@ -58,5 +58,5 @@ keys! {
     "ssl.cipher.suites" List "" list(), Medium PerBroker,
         "Cipher suites that are accepted. If empty, all safe ones are accepted.";
     "ssl.engine.factory.class" Class null any(), Low PerBroker,
-        "Java class that creates TLS engines. Has no effect.";
+        "Java class that creates TLS engines. Only Kafka's own are supported.";
 }

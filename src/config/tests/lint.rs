@@ -50,7 +50,34 @@ fn a_contradiction_between_settings_is_reported_without_a_key() {
 
 #[test]
 fn keys_without_effect_are_reported() {
-    for setting in ["metrics.num.samples=3", "group.coordinator.append.linger.ms=5", "listener.name.x.ssl.provider=a"] {
+    for setting in [
+        "metrics.num.samples=3",
+        "group.coordinator.append.linger.ms=5",
+        "compression.lz4.level=3",
+        "listener.name.x.ssl.provider=a",
+        "listener.name.plaintext.max.connections.per.ip=5",
+        "listener.name.plaintext.ssl.client.auht=required",
+        "listener.name.PLAINTEXT.ssl.client.auth=required",
+        "listener.name.plaintext.plain.ssl.client.auth=required",
+        "sasl.server.callback.handler.class=com.example.Own",
+        "listener.name.plaintext.sasl.jaas.config=x",
+        "listener.name.plaintext.plain.sasl.login.callback.handler.class=com.example.Own",
+    ] {
         assert!(findings(setting).starts_with("NoEffect"), "{setting}");
+    }
+}
+
+#[test]
+fn keys_that_listeners_read_are_not_reported() {
+    for setting in [
+        "max.connections=5",
+        "ssl.client.auth=required",
+        "sasl.enabled.mechanisms=PLAIN",
+        "plain.sasl.jaas.config=x",
+        "scram-sha-256.connections.max.reauth.ms=5",
+        "oauthbearer.sasl.oauthbearer.expected.issuer=x",
+        "oauthbearer.sasl.login.callback.handler.class=x",
+    ] {
+        assert_eq!(findings(&format!("listener.name.plaintext.{setting}")), "", "{setting}");
     }
 }

@@ -2,6 +2,7 @@
 
 mod container;
 mod describe;
+mod effect;
 mod lint;
 mod node;
 mod properties;

@@ -131,17 +131,30 @@ fn a_dynamic_config_that_breaks_a_rule_does_not_affect_the_others() {
 }
 
 #[test]
-fn policy_classes_and_custom_principal_builders_are_rejected() {
+fn classes_that_restrict_clients_are_rejected() {
     for key in [
         "create.topic.policy.class.name",
         "alter.config.policy.class.name",
         "principal.builder.class",
         "listener.name.x.principal.builder.class",
+        "client.quota.callback.class",
+        "ssl.engine.factory.class",
+        "listener.name.x.ssl.trustmanager.algorithm",
+        "sasl.oauthbearer.jwt.validator.class",
+        "listener.name.x.oauthbearer.sasl.oauthbearer.jwt.validator.class",
     ] {
         assert!(node(&format!("{key}=com.example.Own")).is_err_and(|error| error.plain().contains(key)), "{key}");
     }
     let default = "org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder";
     assert!(node(&format!("principal.builder.class={default}")).is_ok());
+    for harmless in [
+        "ssl.trustmanager.algorithm=",
+        "ssl.engine.factory.class=org.apache.kafka.common.security.ssl.DefaultSslEngineFactory",
+        "ssl.trustmanager.algorithm=SunX509",
+        "sasl.oauthbearer.jwt.validator.class=org.apache.kafka.common.security.oauthbearer.BrokerJwtValidator",
+    ] {
+        assert!(node(harmless).is_ok(), "{harmless}");
+    }
 }
 
 #[test]

@@ -26,7 +26,12 @@ pub fn read(file: Option<&Path>) -> Result<ChannelBuilder, String> {
     channel(settings.into_iter().collect()).map_err(context)
 }
 
-fn channel(client: Settings) -> Result<ChannelBuilder, String> {
+fn channel(mut client: Settings) -> Result<ChannelBuilder, String> {
+    if client.contains_key("config.providers") {
+        // Only the security settings are used, so the variables of the others need not resolve.
+        client.retain(|key, _| ["config.providers", "security.", "ssl.", "sasl."].iter().any(|it| key.starts_with(it)));
+        config::resolve_providers(&mut client, &requests::ProcessEnvironment).map_err(|error| error.to_string())?;
+    }
     let node = NodeConfig::from_settings(node_settings(client)?).map_err(|error| error.to_string())?;
     requests::inter_broker_channel(&Arc::new(ArcSwap::from_pointee(node)))
 }
@@ -52,6 +57,8 @@ fn node_settings(client: Settings) -> Result<Settings, String> {
     for (key, value) in client {
         match key.as_str() {
             "sasl.jaas.config" | "sasl.login.callback.handler.class" => node.insert(format!("{prefix}.{key}"), value),
+            // A client validates only its own tokens, which restricts nobody.
+            "sasl.oauthbearer.jwt.validator.class" => None,
             key if key.starts_with("ssl.") || key.starts_with("sasl.") => node.insert(key.to_owned(), value),
             _ => None,
         };

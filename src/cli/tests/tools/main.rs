@@ -5,6 +5,7 @@ mod groups;
 mod json;
 mod password;
 mod routes;
+mod startup;
 
 use std::path::Path;
 

@@ -1,0 +1,187 @@
+//! What `ottla serve` does with its settings, its JAAS file and its output, and what `ottla check-config` predicts.
+
+use std::fs::{self, File};
+use std::io::{BufRead, BufReader};
+use std::process::{Child, Command, Output, Stdio};
+
+const PLAIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule required";
+const JAAS: &str = "-Djava.security.auth.login.config=jaas.conf";
+/// Adds the listener `USERS`, which is the first one.
+const USERS: &str = "listeners=USERS://127.0.0.1:0,PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:0\n\
+    listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,USERS:SASL_PLAINTEXT\n\
+    sasl.enabled.mechanisms=PLAIN\n";
+
+/// A directory with a `server.properties`.
+pub struct Setup {
+    pub dir: tempfile::TempDir,
+    kafka_opts: String,
+}
+
+/// A node in its own process, which is killed when this is dropped.
+pub struct Node {
+    process: Child,
+    /// The address of the first listener.
+    pub address: String,
+}
+
+impl Drop for Node {
+    fn drop(&mut self) {
+        self.process.kill().unwrap();
+        self.process.wait().unwrap();
+    }
+}
+
+impl Setup {
+    pub fn new(settings: &str) -> Self {
+        let setup = Self { dir: tempfile::tempdir().unwrap(), kafka_opts: String::new() };
+        let preset = config::preset::single_node().into_iter().map(|(key, value)| format!("{key}={value}\n"));
+        let common = "listeners=PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:0\noffsets.topic.num.partitions=1\n";
+        setup.write("server.properties", &(preset.collect::<String>() + common + settings));
+        setup
+    }
+
+    fn with_jaas(text: &str, kafka_opts: &str) -> Self {
+        let setup = Self { kafka_opts: kafka_opts.to_owned(), ..Self::new(USERS) };
+        setup.write("jaas.conf", text);
+        setup
+    }
+
+    pub fn write(&self, name: &str, text: &str) {
+        fs::write(self.dir.path().join(name), text).unwrap();
+    }
+
+    pub fn command(&self, arguments: &[&str]) -> Command {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_ottla"));
+        command.args(arguments).current_dir(&self.dir).env_remove("RUST_LOG").env("KAFKA_OPTS", &self.kafka_opts);
+        command
+    }
+
+    fn serve(&self, stdout: Stdio) -> Child {
+        let log = File::create(self.dir.path().join("log")).unwrap();
+        self.command(&["serve", "-c", "server.properties"]).stdout(stdout).stderr(log).spawn().unwrap()
+    }
+
+    /// Starts the node. Returns its log if it exits instead.
+    pub fn start(&self) -> Result<Node, String> {
+        let mut node = Node { process: self.serve(Stdio::piped()), address: String::new() };
+        let ready = BufReader::new(node.process.stdout.take().unwrap()).lines().next().ok_or_else(|| self.log())?;
+        node.address = ready.unwrap().split([' ', ',']).nth(4).unwrap().to_owned();
+        Ok(node)
+    }
+
+    pub fn log(&self) -> String {
+        fs::read_to_string(self.dir.path().join("log")).unwrap()
+    }
+
+    /// Waits until the log contains `text`.
+    pub fn wait_for_log(&self, text: &str) {
+        let started = host::clock::monotonic();
+        while !self.log().contains(text) {
+            assert!(started.elapsed_ms() < 60_000, "{text:?} never appeared in {}", self.log());
+            std::thread::yield_now();
+        }
+    }
+
+    /// Checks that `check-config` and `serve` both refuse the setup, with `reason`, before anything is written.
+    fn assert_refused(&self, reason: &str) {
+        let Output { status, stdout, .. } = self.command(&["check-config", "server.properties"]).output().unwrap();
+        let findings = String::from_utf8(stdout).unwrap();
+        assert!(!status.success() && findings.contains(reason), "{reason}: {findings}");
+        let log = self.start().err().unwrap_or_else(|| panic!("{reason}: the node should not start"));
+        assert!(log.contains(reason), "{reason}: {log}");
+        assert!(!self.dir.path().join("ottla-data").exists(), "{reason}");
+    }
+
+    fn logs_in(&self, node: &Node, user: &str, password: &str) -> bool {
+        let login = format!("sasl.jaas.config={PLAIN} username=\"{user}\" password=\"{password}\";");
+        self.connects(node, &login)
+    }
+
+    fn connects(&self, node: &Node, login: &str) -> bool {
+        self.write("client.properties", &format!("security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\n{login}"));
+        let arguments = ["cluster", "id", "-b", &node.address, "--command-config", "client.properties"];
+        self.command(&arguments).output().unwrap().status.success()
+    }
+}
+
+#[test]
+fn check_config_refuses_what_serve_refuses() {
+    let protocols = |broker: &str, controller: &str| {
+        format!("listener.security.protocol.map=PLAINTEXT:{broker},CONTROLLER:{controller}\n")
+    };
+    let plain = "sasl.enabled.mechanisms=PLAIN\nsasl.mechanism.inter.broker.protocol=PLAIN\n\
+                 sasl.mechanism.controller.protocol=PLAIN\n";
+    let without_login = |listener: &str| format!("{plain}listener.name.{listener}.plain.sasl.jaas.config={PLAIN};");
+    for (settings, reason) in [
+        ("authorizer.class.name=kafka.security.authorizer.AclAuthorizer".to_owned(), "AclAuthorizer"),
+        ("replica.selector.class=com.example.Selector".to_owned(), "com.example.Selector"),
+        ("ottla.metrics.naming=prometheus".to_owned(), "prometheus is unknown"),
+        (protocols("SSL", "PLAINTEXT"), "there is no ssl.keystore.location"),
+        (protocols("SASL_PLAINTEXT", "PLAINTEXT") + plain, "plain.sasl.jaas.config is not set"),
+        (protocols("SASL_PLAINTEXT", "PLAINTEXT") + &without_login("plaintext"), "has no username"),
+        (protocols("PLAINTEXT", "SASL_PLAINTEXT") + &without_login("controller"), "has no username"),
+    ] {
+        Setup::new(&settings).assert_refused(reason);
+    }
+}
+
+#[test]
+fn a_node_with_tls_refuses_to_skip_the_revocation_checks_of_java() {
+    let kafka_opts = || "-Dcom.sun.net.ssl.checkRevocation=true".to_owned();
+    let tls = Setup::new("listener.security.protocol.map=PLAINTEXT:SSL,CONTROLLER:PLAINTEXT");
+    Setup { kafka_opts: kafka_opts(), ..tls }.assert_refused("checkRevocation");
+    Setup { kafka_opts: kafka_opts(), ..Setup::new("") }.start().unwrap();
+}
+
+#[test]
+fn settings_without_effect_are_logged_in_one_line_with_the_reason() {
+    let setup = Setup::new("metric.reporters=com.example.Own\nnum.replica.fetchers=4\nnum.io.threads=8\n");
+    let node = setup.start().unwrap();
+    let log = setup.log();
+    let lines: Vec<&str> = log.lines().filter(|line| line.contains("without effect")).collect();
+    let expected = "metric.reporters (Java classes cannot be loaded); \
+                    num.replica.fetchers (a follower always uses one connection per leader)";
+    assert!(matches!(lines[..], [line] if line.ends_with(expected) && !line.contains("num.io.threads")), "{log}");
+
+    let create = ["topic", "create", "t", "--config", "compression.lz4.level=3", "-b", &node.address];
+    assert!(setup.command(&create).status().unwrap().success());
+    setup.wait_for_log("without effect: compression.lz4.level (");
+    drop(node);
+    let _node = setup.start().unwrap();
+    setup.wait_for_log("without effect: compression.lz4.level (");
+}
+
+#[test]
+fn a_jaas_file_has_system_properties_and_the_users_of_all_modules() {
+    let text = format!(
+        "KafkaServer {{ {PLAIN} user_admin=\"${{admin.password}}\"; {PLAIN} user_admin=\"later\" user_second=\"2\"; }};\
+         users.KafkaServer {{ }}; KafkaClient {{ {PLAIN} password=\"${{unset}}\"; }};"
+    );
+    // `==` tells Java to read only this file.
+    let kafka_opts = "-Dadmin.password=old -Djava.security.auth.login.config==jaas.conf -Dadmin.password=s3cret";
+    let setup = Setup::with_jaas(&text, kafka_opts);
+    let node = setup.start().unwrap();
+    let logins = [("admin", "s3cret"), ("admin", "${admin.password}"), ("admin", "later"), ("second", "2")];
+    assert_eq!(logins.map(|(user, password)| setup.logs_in(&node, user, password)), [true, false, false, true]);
+}
+
+#[test]
+fn a_jaas_file_that_java_rejects_is_refused() {
+    let text = format!("KafkaServer {{ {PLAIN} user_admin=\"${{admin.password}}\"; }};");
+    Setup::with_jaas(&text, JAAS).assert_refused("admin.password");
+    Setup::with_jaas(&text, &format!("{JAAS} -Dadmin.password=")).assert_refused("user_admin");
+    let text = "KafkaServer { a.OAuthBearerLoginModule required; a.OAuthBearerLoginModule required a=b; };";
+    Setup::with_jaas(text, JAAS).assert_refused("OAuthBearerLoginModule");
+}
+
+#[test]
+fn client_properties_may_use_config_providers() {
+    let setup = Setup::with_jaas(&format!("KafkaServer {{ {PLAIN} user_admin=\"s3cret\"; }};"), JAAS);
+    let node = setup.start().unwrap();
+    setup.write("secrets", "password=s3cret");
+    let login = format!(
+        "config.providers=file\nconfig.providers.file.class=org.apache.kafka.common.config.provider.FileConfigProvider\n\
+         sasl.jaas.config={PLAIN} username=\"admin\" password=\"${{file:secrets:password}}\";"
+    );
+    assert!(setup.connects(&node, &login));
+}
