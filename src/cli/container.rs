@@ -1,6 +1,7 @@
 //! `ottla container`: runs a node that is configured by environment variables, like the container images `apache/kafka`
 //! and `confluentinc/cp-kafka`.
 
+use std::io::{self, Write as _};
 use std::path::Path;
 
 use anyhow::Context;
@@ -39,8 +40,7 @@ pub fn container(args: &Container, overrides: &[String]) -> Result<(), Failure> 
         settings.extend([config::parse_override(text)?]);
     }
     if args.print {
-        print(&settings);
-        return Ok(());
+        return Ok(print(&settings).context("the settings cannot be printed")?);
     }
     let config = serve::resolve(settings)?;
     let cluster_id = std::env::var("CLUSTER_ID").ok().filter(|id| !id.is_empty());
@@ -82,16 +82,14 @@ fn add_key_stores(settings: &mut config::Settings) -> anyhow::Result<()> {
 }
 
 /// Prints Kafka's startup messages regardless of the log level, because Testcontainers and scripts wait for them.
-#[allow(clippy::print_stdout, reason = "the startup message")]
 fn announce(id: NodeId) {
-    println!("[BrokerLifecycleManager id={id}] Transitioning from RECOVERY to RUNNING");
-    println!("[KafkaServer id={id}] started");
-    println!("[KafkaRaftServer nodeId={id}] Kafka Server started");
+    serve::print_ready(&format!("[BrokerLifecycleManager id={id}] Transitioning from RECOVERY to RUNNING"));
+    serve::print_ready(&format!("[KafkaServer id={id}] started"));
+    serve::print_ready(&format!("[KafkaRaftServer nodeId={id}] Kafka Server started"));
 }
 
-#[allow(clippy::print_stdout, reason = "the output of the command")]
-fn print(settings: &config::Settings) {
-    for (key, value) in settings {
-        println!("{key}={}", value.replace('\\', r"\\").replace('\n', r"\n"));
-    }
+fn print(settings: &config::Settings) -> io::Result<()> {
+    let mut out = io::stdout().lock();
+    let escape = |value: &str| value.replace('\\', r"\\").replace('\n', r"\n");
+    settings.iter().try_for_each(|(key, value)| writeln!(out, "{key}={}", escape(value)))
 }

@@ -1,5 +1,6 @@
 //! `ottla` and `ottla serve`: run a node until SIGTERM or Ctrl-C.
 
+use std::io::Write as _;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -131,13 +132,19 @@ pub fn check(settings: Settings) -> Result<(), String> {
     checked.map_err(|(Failure::Failed(error) | Failure::InvalidUsage(error))| format!("{error:#}"))
 }
 
-#[allow(clippy::print_stdout, reason = "the startup message")]
 fn announce(node: &broker::Running, after_ms: u64) {
     let addresses: Vec<String> = node.addresses().iter().map(ToString::to_string).collect();
-    println!(
+    print_ready(&format!(
         "ottla is ready on {} (cluster {}, data in {}, after {after_ms} ms)",
         addresses.join(", "),
         node.cluster_id(),
         node.directories().join(", "),
-    );
+    ));
+}
+
+/// Prints a startup message. The node keeps running if stdout cannot be written, such as a file on a full disk.
+pub fn print_ready(message: &str) {
+    if let Err(error) = writeln!(std::io::stdout(), "{message}") {
+        tracing::warn!(%error, "the standard output cannot be written: {message}");
+    }
 }

@@ -4,7 +4,7 @@ use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::error::{ErrorReport, ToolError};
-use crate::report::Report;
+use crate::report::{Report, lines};
 
 /// The outcome of a command for each resource that it changes.
 #[derive(Debug, Serialize, JsonSchema)]
@@ -40,12 +40,12 @@ impl Changes {
     pub fn report(self, done: &str) -> Report {
         let (prefix, suffix) = if self.is_dry_run { ("would be ", " (dry run)") } else { ("", "") };
         let line = |change: &Change| match &change.error {
-            None => format!("{}: {prefix}{done}{suffix}\n", change.name),
-            Some(error) => format!("{}: error: {}\n", change.name, error.message),
+            None => format!("{}: {prefix}{done}{suffix}", change.name),
+            Some(error) => format!("{}: error: {}", change.name, error.message),
         };
         let text = match self.changes.as_slice() {
             [] => "nothing to do\n".to_owned(),
-            changes => changes.iter().map(line).collect(),
+            changes => lines(changes.iter().map(line)),
         };
         Report::new(text, &self).failed_if(self.changes.iter().any(|change| change.error.is_some()))
     }

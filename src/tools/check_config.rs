@@ -9,7 +9,7 @@ use serde::Serialize;
 
 use crate::error::ToolError;
 use crate::options;
-use crate::report::Report;
+use crate::report::{Report, lines};
 
 /// The arguments of `ottla check-config`.
 #[derive(Debug, clap::Args)]
@@ -51,12 +51,12 @@ impl CheckConfigArgs {
         }
         let findings: Vec<FindingReport> = findings.into_iter().map(report).collect();
         let line = |finding: &FindingReport| match &finding.key {
-            Some(key) => format!("{}: {key}: {}\n", finding.kind, finding.message),
-            None => format!("{}: {}\n", finding.kind, finding.message),
+            Some(key) => format!("{}: {key}: {}", finding.kind, finding.message),
+            None => format!("{}: {}", finding.kind, finding.message),
         };
         let text = match findings.as_slice() {
             [] => "no problems\n".to_owned(),
-            findings => findings.iter().map(line).collect(),
+            findings => lines(findings.iter().map(line)),
         };
         Ok(Report::new(text, &ConfigCheck { is_valid, findings }).failed_if(!is_valid))
     }

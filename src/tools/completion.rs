@@ -84,7 +84,14 @@ fn names(list: impl AsyncFnOnce(&mut Cluster) -> Result<Vec<String>, ToolError>)
         host::task::timeout(TIMEOUT, names).await
     });
     runtime.shutdown_background();
-    names.into_iter().flatten().flatten().map(CompletionCandidate::new).collect()
+    names.into_iter().flatten().flatten().filter(|name| is_plain_word(name)).map(CompletionCandidate::new).collect()
+}
+
+/// Returns true if a name is neither an option nor special to a shell. Any client can choose a group's name, and Bash
+/// and PowerShell put candidates on the command line without quotes.
+fn is_plain_word(name: &str) -> bool {
+    name.starts_with(|c: char| c.is_alphanumeric() || "._".contains(c))
+        && name.chars().all(|c| c.is_alphanumeric() || "._-:/@+=".contains(c))
 }
 
 /// Returns the value that follows an option. Rejoins `HOST:PORT`, which Bash splits at the colon.

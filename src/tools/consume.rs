@@ -12,7 +12,7 @@ pub mod position;
 pub mod search;
 
 use std::collections::BTreeMap;
-use std::io::{self, Write as _};
+use std::io::{self, IsTerminal as _, Write as _};
 
 use crate::cluster::Cluster;
 use crate::completion;
@@ -50,7 +50,7 @@ pub struct ConsumeArgs {
     #[arg(long, value_name = "NUMBER")]
     max_messages: Option<u64>,
     /// The text for each record: %t topic, %p partition, %o offset, %T timestamp, %k key, %v value, %h headers, and
-    /// escapes such as `\n`.
+    /// escapes such as `\n`. On a terminal, control characters in records are escaped.
     #[arg(long, short, default_value = "%v\\n", conflicts_with = "json")]
     format: Format,
     /// `read_committed` leaves out the records of transactions that are open or aborted.
@@ -73,7 +73,11 @@ impl Run for ConsumeArgs {
         let selected = leaders::select(&mut cluster, &self.partitions).await?;
         let is_read_committed = self.isolation_level == IsolationLevel::ReadCommitted;
         let from = if self.from_beginning { Position::Earliest } else { self.from };
-        let format = if options.json { Format::Json } else { self.format };
+        let format = match self.format {
+            _ if options.json => Format::Json,
+            Format::Text(parts) if io::stdout().is_terminal() => Format::Terminal(parts),
+            format => format,
+        };
         let mut left = self.max_messages.unwrap_or(u64::MAX);
         if let Some(group) = self.group {
             let topics = leaders::whole_topics(&self.partitions).ok_or_else(|| {

@@ -78,7 +78,7 @@ impl ToolError {
     pub fn print(&self, as_json: bool) {
         match as_json {
             true => report::print_json(&FailedCommand { error: self.into() }),
-            false => eprintln!("error: {self}"),
+            false => report::note(format!("error: {self}")),
         }
     }
 }

@@ -6,6 +6,8 @@
 //!
 //! [`queries`] exposes the data behind the commands, for other front ends such as the console.
 
+#![warn(clippy::print_stderr, reason = "`eprintln!` panics if stderr cannot be written: use `report::note`")]
+
 mod acl;
 mod broker;
 mod changes;
@@ -24,6 +26,7 @@ mod log;
 mod options;
 mod partition;
 mod password;
+mod printable;
 mod produce;
 mod protocol;
 pub mod queries;
@@ -46,6 +49,7 @@ use options::{Local, Single, WithOptions};
 pub use check_config::StartupCheck;
 pub use completion::complete;
 pub use error::print_usage_error;
+pub use printable::printable;
 pub use requests::ProcessEnvironment;
 
 /// The tools.

@@ -18,7 +18,7 @@ use crate::cluster::Cluster;
 use crate::error::ToolError;
 use crate::options::ClusterCommand;
 use crate::protocol::joined;
-use crate::report::{Report, Table};
+use crate::report::{Report, Table, note};
 pub use execute::{ExecuteArgs, execute};
 pub use plan::relocate;
 pub use reassign::brokers;
@@ -110,7 +110,7 @@ async fn list(cluster: &mut Cluster, args: &ListArgs) -> Result<Report, ToolErro
     let mut partitions = args.selection.read_metadata(cluster).await?;
     match state::add_reassignments(cluster, &mut partitions).await {
         Err(error) if error.is_transient() && !args.reassigning => {
-            eprintln!("reassignments are not shown, because no active controller responds: {error}");
+            note(format!("reassignments are not shown, because no active controller responds: {error}"));
         }
         result => result?,
     }

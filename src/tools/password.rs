@@ -20,7 +20,7 @@ pub async fn read(user: &str) -> Result<String, ToolError> {
             tokio::select! {
                 biased;
                 _ = stop.requested() => {
-                    eprintln!();
+                    crate::report::note("");
                     return Err(ToolError::Usage("interrupted".to_owned()));
                 }
                 typed = typed_twice(user) => typed?,

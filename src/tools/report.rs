@@ -1,10 +1,13 @@
 //! The output of a command: human-readable text, and the same information in JSON.
 
+use std::fmt::Display;
 use std::io::Write as _;
 
 use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::Value;
+
+use crate::printable::{printable, printable_lines};
 
 /// The output of a command.
 #[derive(Debug)]
@@ -16,10 +19,13 @@ pub struct Report {
 
 impl Report {
     /// Creates a report. `text` is the human-readable output; `json` must be an object.
+    ///
+    /// Control characters in `text` are escaped, except line breaks and tabs. Build it with [`Table`] or [`lines`],
+    /// which escape those too.
     pub fn new<T: Serialize + JsonSchema>(text: impl Into<String>, json: &T) -> Self {
         // Ignore the error: serialization fails only for maps with non-string keys.
         let json = serde_json::to_value(json).unwrap_or_default();
-        Self { text: text.into(), json, has_failures: false }
+        Self { text: printable_lines(text.into().as_bytes()), json, has_failures: false }
     }
 
     /// Returns an empty report, for a command that has already printed its output.
@@ -71,6 +77,26 @@ fn print(text: &str) {
     let _ = out.write_all(text.as_bytes()).and_then(|()| out.write_all(end.as_bytes()));
 }
 
+/// Writes a line to stderr, with its control characters escaped.
+pub fn note(text: impl Display) {
+    write_stderr(&lines([text]));
+}
+
+/// Replaces the current line of the terminal with `text`.
+pub fn progress(text: &str) {
+    write_stderr(&format!("\r\x1b[K{text}"));
+}
+
+fn write_stderr(text: &str) {
+    // Ignore errors: there is nowhere left to report them.
+    let _ = std::io::stderr().write_all(text.as_bytes());
+}
+
+/// Returns one line for each item, with its control characters escaped.
+pub fn lines(items: impl IntoIterator<Item = impl Display>) -> String {
+    items.into_iter().map(|item| printable(&item.to_string()) + "\n").collect()
+}
+
 /// A text table: left-aligned columns, two spaces between them, `-` for an empty cell.
 #[derive(Debug)]
 pub struct Table {
@@ -83,13 +109,13 @@ impl Table {
         Self { rows: vec![titles.map(str::to_owned).to_vec()] }
     }
 
-    /// Adds a row.
+    /// Adds a row, with its control characters escaped.
     pub fn row<const N: usize>(&mut self, cells: [String; N]) {
-        self.rows.push(cells.map(|cell| if cell.is_empty() { "-".to_owned() } else { cell }).to_vec());
+        self.rows.push(cells.map(|cell| if cell.is_empty() { "-".to_owned() } else { printable(&cell) }).to_vec());
     }
 }
 
-impl std::fmt::Display for Table {
+impl Display for Table {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let columns = self.rows.first().map_or(0, Vec::len);
         let width = |column: usize| self.rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0);

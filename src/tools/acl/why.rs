@@ -88,7 +88,7 @@ pub async fn why(cluster: &mut Cluster, args: &WhyArgs) -> Result<Report, ToolEr
     };
     let decision = Decision { is_allowed: rule.is_allowed(), reason, acl };
     let word = if decision.is_allowed { "allowed" } else { "denied" };
-    Ok(Report::new(format!("{word}: {}", decision.reason), &decision))
+    Ok(Report::new(format!("{word}: {}", crate::printable(&decision.reason)), &decision))
 }
 
 /// Returns the ACLs in the form that the authorizer reads.

@@ -15,7 +15,7 @@ use crate::cluster_tool::quorum::{self, Role};
 use crate::configs::{self, Resource};
 use crate::error::{self, ToolError};
 use crate::partition::state::{self, PartitionState};
-use crate::report::Report;
+use crate::report::{Report, lines};
 pub use problem::Problem;
 use problem::problem;
 
@@ -50,7 +50,7 @@ pub async fn health(cluster: &mut Cluster, args: &HealthArgs) -> Result<Report, 
     let health = check(cluster, args.max_disk_usage).await?;
     let text: String = match health.problems.as_slice() {
         [] => format!("healthy: {} brokers, {} partitions\n", health.brokers, health.partitions),
-        problems => problems.iter().map(|problem| format!("{problem}\n")).collect(),
+        problems => lines(problems),
     };
     Ok(Report::new(text, &health).failed_if(!health.is_healthy))
 }

@@ -8,6 +8,7 @@ use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::escapes::unescape;
+use crate::printable::printable_lines;
 
 /// A record with its topic, partition and offset.
 #[derive(Clone, Copy, Debug)]
@@ -24,6 +25,8 @@ pub struct ConsumedRecord<'a> {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Format {
     Text(Vec<Part>),
+    /// Like `Text`, but what producers wrote cannot control the terminal.
+    Terminal(Vec<Part>),
     /// One JSON object per line.
     Json,
 }
@@ -122,7 +125,7 @@ impl Format {
     /// Appends a record to `out`. A null key or value is written as `null`, as in Kafka's console consumer.
     pub fn write(&self, record: ConsumedRecord<'_>, out: &mut Vec<u8>) {
         let parts = match self {
-            Self::Text(parts) => parts,
+            Self::Text(parts) | Self::Terminal(parts) => parts,
             Self::Json => {
                 // Ignore the error case: serialization cannot fail, because all map keys are strings.
                 out.extend(serde_json::to_vec(&json(&record)).unwrap_or_default());
@@ -130,6 +133,7 @@ impl Format {
             }
         };
         for part in parts {
+            let start = out.len();
             match part {
                 Part::Literal(text) => out.extend_from_slice(text),
                 Part::Topic => out.extend_from_slice(record.topic.as_bytes()),
@@ -144,6 +148,10 @@ impl Format {
                         out.extend([comma, header.key, b":", header.value.unwrap_or(b"null")].concat());
                     }
                 }
+            }
+            if matches!(self, Self::Terminal(_)) && !matches!(part, Part::Literal(_)) {
+                let raw = out.split_off(start);
+                out.extend(printable_lines(&raw).into_bytes());
             }
         }
     }

@@ -16,7 +16,7 @@ use crate::completion;
 use crate::error::{self, ToolError};
 use crate::leaders::{self, LATEST};
 use crate::protocol::string;
-use crate::report::{Report, Table};
+use crate::report::{Report, Table, lines};
 
 /// The options of `ottla group describe`.
 #[derive(Debug, clap::Args)]
@@ -201,7 +201,7 @@ async fn consumer_members(cluster: &mut Cluster, coordinator: i32, name: &str) -
 
 fn text(group: &DescribedGroup) -> String {
     let ListedGroup { name, r#type, state, .. } = &group.group;
-    let mut text = format!("{name} ({type}, {state}, coordinator {})\n", group.coordinator);
+    let mut text = lines([format!("{name} ({type}, {state}, coordinator {})", group.coordinator)]);
     let number = |number: Option<i64>| number.map(|number| number.to_string()).unwrap_or_default();
     if !group.offsets.is_empty() {
         let mut table = Table::new(["TOPIC", "PARTITION", "COMMITTED", "END", "LAG", "MEMBER"]);

@@ -12,7 +12,7 @@ use storage::log::inspect;
 use super::decode::Content;
 use super::lines::{BatchLine, Line, RecordLine};
 use crate::error::ToolError;
-use crate::report::Report;
+use crate::report::{Report, lines, note};
 
 /// The arguments of `ottla log dump`.
 #[derive(Debug, clap::Args)]
@@ -41,7 +41,7 @@ impl Output {
     fn line(&mut self, line: &Line) -> io::Result<()> {
         match self.as_json {
             true => writeln!(self.out, "{}", serde_json::to_string(line)?),
-            false => writeln!(self.out, "{line}"),
+            false => self.out.write_all(lines([line]).as_bytes()),
         }
     }
 
@@ -103,14 +103,14 @@ fn dump_batches(path: &Path, args: &DumpArgs, output: &mut Output) -> io::Result
                 Err(Stop::Output(error)) => return Err(error),
                 Err(Stop::Batch(error)) => {
                     is_valid = false;
-                    eprintln!("{}: the batch at position {position}: {error}", path.display());
+                    note(format!("{}: the batch at position {position}: {error}", path.display()));
                 }
             }
         }
         Ok(ControlFlow::Continue(()))
     })?;
     if let Some(error) = error {
-        eprintln!("{}: no batch at position {end}: {error}", path.display());
+        note(format!("{}: no batch at position {end}: {error}", path.display()));
     }
     Ok(is_valid && error.is_none())
 }

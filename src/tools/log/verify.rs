@@ -10,7 +10,7 @@ use storage::dirs::LOCK_FILE;
 use storage::verify::{LogDirCheck, Problem};
 
 use crate::error::ToolError;
-use crate::report::Report;
+use crate::report::{Report, lines, progress};
 
 /// The output of `ottla log verify`.
 #[derive(Debug, Serialize, JsonSchema)]
@@ -45,7 +45,7 @@ pub fn verify(dir: &Path) -> Result<Report, ToolError> {
     let has_terminal = stderr().is_terminal();
     for (logs_done, log) in check.logs.iter().enumerate() {
         if has_terminal {
-            eprint!("\r\x1b[K{logs_done} of {} logs, {} MiB", check.logs.len(), verification.bytes >> 20);
+            progress(&format!("{logs_done} of {} logs, {} MiB", check.logs.len(), verification.bytes >> 20));
         }
         match check.check(log) {
             Ok(result) => {
@@ -59,11 +59,11 @@ pub fn verify(dir: &Path) -> Result<Report, ToolError> {
         }
     }
     if has_terminal {
-        eprint!("\r\x1b[K");
+        progress("");
     }
     let text = match verification.problems.as_slice() {
         [] => format!("no problems in {} logs ({} MiB)\n", verification.logs, verification.bytes >> 20),
-        problems => problems.iter().map(|problem| format!("{}: {}\n", problem.path, problem.message)).collect(),
+        problems => lines(problems.iter().map(|problem| format!("{}: {}", problem.path, problem.message))),
     };
     let has_problems = !verification.problems.is_empty();
     Ok(Report::new(text, &verification).failed_if(has_problems))

@@ -181,7 +181,9 @@ pub async fn finish_throttle(cluster: &mut Cluster, plan: &[Move]) -> Result<(),
     if state::reassignments(cluster).await?.is_empty() {
         throttle::remove(cluster, Some(plan)).await
     } else {
-        eprintln!("other moves are in progress: `ottla partition move --wait` removes the throttle when they finish");
+        crate::report::note(
+            "other moves are in progress: `ottla partition move --wait` removes the throttle when they finish",
+        );
         Ok(())
     }
 }

@@ -10,6 +10,7 @@ use super::plan::Move;
 use super::state::PartitionState;
 use crate::cluster::Cluster;
 use crate::protocol::topic_name;
+use crate::report;
 
 /// The progress of a plan.
 #[derive(Debug)]
@@ -32,14 +33,14 @@ impl<'a> Progress<'a> {
         if self.is_shown {
             let (copied, total) = copied(self.plan, &sizes(cluster, self.plan).await);
             let percent = if total > 0 { format!(", {} % copied", copied * 100 / total) } else { String::new() };
-            eprint!("\r\x1b[K{left} partitions left{percent}");
+            report::progress(&format!("{left} partitions left{percent}"));
         }
     }
 
     /// Clears the progress line.
     pub fn end(&mut self) {
         if self.is_shown {
-            eprint!("\r\x1b[K");
+            report::progress("");
         }
     }
 }

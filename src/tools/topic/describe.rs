@@ -1,7 +1,6 @@
 //! `ottla topic describe`.
 
 use std::collections::BTreeMap;
-use std::fmt::Write as _;
 use std::ops::Range;
 
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
@@ -18,7 +17,7 @@ use crate::completion;
 use crate::error::{self, ToolError};
 use crate::leaders::{self, EARLIEST, LATEST, Results};
 use crate::protocol::{string, topic_name};
-use crate::report::{Report, Table};
+use crate::report::{Report, Table, lines};
 
 /// `ConfigResource.Type.TOPIC`.
 pub const TOPIC_RESOURCE: i8 = 2;
@@ -206,9 +205,8 @@ async fn sizes(cluster: &mut Cluster, partitions: Vec<TopicPartition>) -> Result
 
 fn text(topic: &DescribedTopic) -> String {
     let mut text = format!("{}  TopicId: {}\n", topic.name, topic.id);
-    for (name, value) in &topic.configs {
-        let _ = writeln!(text, "  {name}={}", value.as_deref().unwrap_or("(secret)"));
-    }
+    let configs = topic.configs.iter();
+    text += &lines(configs.map(|(name, value)| format!("  {name}={}", value.as_deref().unwrap_or("(secret)"))));
     let mut table = Table::new(["PARTITION", "LEADER", "REPLICAS", "ISR", "START OFFSET", "END OFFSET", "BYTES"]);
     let list = |ids: &[i32]| ids.iter().map(i32::to_string).collect::<Vec<_>>().join(",");
     let number = |number: Option<i64>| number.map(|number| number.to_string()).unwrap_or_default();

@@ -3,6 +3,7 @@
 mod commands;
 mod groups;
 mod json;
+mod names;
 mod password;
 mod routes;
 mod startup;

@@ -10,15 +10,15 @@ use rustix::pty::{OpenptFlags, grantpt, openpt, ptsname, unlockpt};
 use rustix::termios::{LocalModes, tcgetattr};
 
 /// A pseudo-terminal. `screen` is its master end, where the test writes keystrokes and reads the program's output.
-struct Terminal {
+pub struct Terminal {
     screen: File,
     /// The end that the program uses as stdin and stderr.
-    program: File,
-    shown: String,
+    pub program: File,
+    pub shown: String,
 }
 
 impl Terminal {
-    fn open() -> Self {
+    pub fn open() -> Self {
         let screen = openpt(OpenptFlags::RDWR | OpenptFlags::NOCTTY).unwrap();
         grantpt(&screen).unwrap();
         unlockpt(&screen).unwrap();
@@ -32,7 +32,7 @@ impl Terminal {
         Command::new(env!("CARGO_BIN_EXE_ottla")).args(arguments).stdin(side()).stderr(side()).spawn().unwrap()
     }
 
-    async fn wait_for(&mut self, text: &str) {
+    pub async fn wait_for(&mut self, text: &str) {
         while !self.shown.contains(text) {
             let mut screen = self.screen.try_clone().unwrap();
             let read = host::task::blocking(move || {

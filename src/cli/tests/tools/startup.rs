@@ -4,6 +4,8 @@ use std::fs::{self, File};
 use std::io::{BufRead, BufReader};
 use std::process::{Child, Command, Output, Stdio};
 
+use rustix::process::{Pid, Signal, kill_process};
+
 const PLAIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule required";
 const JAAS: &str = "-Djava.security.auth.login.config=jaas.conf";
 /// Adds the listener `USERS`, which is the first one.
@@ -184,4 +186,31 @@ fn client_properties_may_use_config_providers() {
          sasl.jaas.config={PLAIN} username=\"admin\" password=\"${{file:secrets:password}}\";"
     );
     assert!(setup.connects(&node, &login));
+}
+
+fn full_disk() -> Stdio {
+    File::options().write(true).open("/dev/full").unwrap().into()
+}
+
+#[test]
+fn a_node_outlives_an_unwritable_stdout() {
+    let setup = Setup::new("");
+    for arguments in [&["serve", "-c", "server.properties"], &["container", "--mounted", "server.properties"]] {
+        let mut command = setup.command(arguments);
+        let mut process = command.stdout(full_disk()).stderr(Stdio::piped()).spawn().unwrap();
+        let mut log = BufReader::new(process.stderr.take().unwrap()).lines().map(Result::unwrap);
+        // The broker has nearly started. It handles the signal after its startup message.
+        assert!(log.any(|line| line.contains("loaded all logs")), "{arguments:?}");
+        kill_process(Pid::from_child(&process), Signal::TERM).unwrap();
+        let log: Vec<String> = log.collect();
+        assert_ne!(process.wait().unwrap().code(), Some(101), "{arguments:?}: {log:#?}");
+    }
+}
+
+#[test]
+fn commands_keep_their_exit_codes_if_their_output_is_unwritable() {
+    let setup = Setup::new("");
+    let code = |arguments: &[&str]| setup.command(arguments).stdout(full_disk()).stderr(full_disk()).status().unwrap();
+    assert_eq!(code(&["log", "verify", "absent"]).code(), Some(2));
+    assert_eq!(code(&["container", "--print"]).code(), Some(1));
 }

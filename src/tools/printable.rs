@@ -1,0 +1,46 @@
+//! Escapes text that clients choose, such as group ids, so that it cannot control a terminal or start a line.
+
+use std::fmt::Write as _;
+
+/// Returns `text` with its control characters written as escapes, such as `\n` and `\x1b`.
+pub fn printable(text: &str) -> String {
+    escape(text.as_bytes(), &[])
+}
+
+/// Like [`printable`], but keeps line breaks and tabs, and also escapes bytes that are not UTF-8.
+pub(crate) fn printable_lines(bytes: &[u8]) -> String {
+    escape(bytes, &['\n', '\t'])
+}
+
+fn escape(bytes: &[u8], kept: &[char]) -> String {
+    let mut out = String::with_capacity(bytes.len());
+    for chunk in bytes.utf8_chunks() {
+        for c in chunk.valid().chars() {
+            match u8::try_from(c) {
+                _ if !is_control(c) || kept.contains(&c) => out.push(c),
+                Ok(byte) if byte.is_ascii() => out.extend(byte.escape_ascii().map(char::from)),
+                _ => out.extend(c.escape_unicode()),
+            }
+        }
+        // Ignore the result: writing to a string cannot fail.
+        let _ = write!(out, "{}", chunk.invalid().escape_ascii());
+    }
+    out
+}
+
+/// Includes Unicode's line and paragraph separators, and the characters that reorder the text after them.
+fn is_control(c: char) -> bool {
+    c.is_control() || matches!(c, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_control_characters_and_invalid_bytes_are_escaped() {
+        assert_eq!(printable(r#"CN=a\, "b" 'ü' 東京"#), r#"CN=a\, "b" 'ü' 東京"#);
+        assert_eq!(printable("\0\r\n\t\x7f\u{85}\u{2028}"), r"\x00\r\n\t\x7f\u{85}\u{2028}");
+        assert_eq!(printable_lines(b"a\n\tb\r\x9b\xc3\xbc"), "a\n\tb\\r\\x9bü");
+    }
+}
