@@ -23,6 +23,7 @@ use crate::activation;
 use crate::active_controller::{ActiveController, PendingWrite, Submission};
 use crate::cleaner::{self, HOUSEKEEPING_MS};
 use crate::handle::{Status, SubmitError};
+use crate::lasting_wait::LastingWait;
 use crate::metadata_state_machine::{self, MetadataStateMachine};
 use crate::raft::{self, Heartbeats, Peers, Raft, RestartRequest, Store};
 use crate::settings::QuorumConfig;
@@ -54,6 +55,8 @@ pub(crate) struct Driver {
     pub(crate) activation: Option<(u64, PendingWrite)>,
     /// The job that writes snapshots and applies retention, while it runs.
     pub(crate) housekeeping: Option<task::JoinHandle<Result<(), String>>>,
+    /// The wait for a leader.
+    pub(crate) leaderless: LastingWait,
 }
 
 /// Outcome of [`Driver::run`].
@@ -135,11 +138,25 @@ impl Driver {
             self.peers.begin_term();
         }
         self.leads = leads;
-        let leader = raft_state.current_leader.map(raft::node_id);
+        // Forget a leader whose entries do not arrive, even if it can be reached: this node's metadata is frozen. Its
+        // broker then sends no heartbeats, so it is fenced and gets no partitions that it would never hear of.
+        let leader = raft_state.current_leader.map(raft::node_id).filter(|_| leads || self.peers.is_supplied());
+        let is_caught_up = self.peers.is_caught_up(raft_state.last_applied);
         self.update_status(|status| {
             status.epoch = epoch;
             status.leader = leader.filter(|_| status.majority || !leads);
+            status.caught_up |= is_caught_up;
         });
+        if leader.is_some() {
+            self.leaderless.end();
+        } else if self.leaderless.should_report("no leader") {
+            let (voters, needed) = (self.voters.ids.len(), self.peers.majority());
+            tracing::warn!(
+                voters,
+                needed,
+                "waiting for a leader: none is elected, or its requests do not reach this controller"
+            );
+        }
         // Become active only once an entry of this term is applied, which implies that all entries of earlier terms are
         // applied too.
         if leads
@@ -181,7 +198,7 @@ impl Driver {
         let commit_times = self.commit_times.clone();
         self.active_controller = Some(ActiveController::begin(epoch, (self.controller)(), image, end, commit_times));
         tracing::info!(node = self.config.node_id.0, epoch = epoch.0, "this node is the active controller");
-        self.update_status(|status| status.active = status.majority);
+        self.update_status(|status| (status.active, status.caught_up) = (status.majority, true));
         Ok(())
     }
 

@@ -15,6 +15,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use crate::active_controller::Submission;
 use crate::change_history::ChangeHistory;
 use crate::driver::{Driver, DriverExit};
+use crate::lasting_wait::LastingWait;
 use crate::metadata_state_machine::AppliedImage;
 use crate::publisher::{ImagePublisher, OnApplied};
 use crate::raft::{MessageError, Peers, RestartRequest};
@@ -69,7 +70,8 @@ impl Parts {
 /// The state of the quorum, as this node sees it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Status {
-    /// The leader of the epoch; `None` if it is unknown, or if this node is the leader but cannot reach a majority.
+    /// The leader of the epoch; `None` if it is unknown, if its heartbeats or entries have stopped arriving, or if this
+    /// node is the leader but cannot reach a majority.
     pub leader: Option<NodeId>,
     /// The latest known epoch.
     pub epoch: LeaderEpoch,
@@ -80,6 +82,9 @@ pub struct Status {
     pub active: bool,
     /// False on a leader that has lost contact with a majority of the voters: nothing can be committed.
     pub majority: bool,
+    /// True once this node has, since its start, applied everything that a leader reported as committed. Until then its
+    /// image may be of any age.
+    pub caught_up: bool,
     /// The reason why this node's metadata log failed, if it did. After a failure the node should exit, as Apache Kafka
     /// does.
     pub failure: Option<Arc<str>>,
@@ -186,6 +191,7 @@ impl Quorum {
             end: applied.end,
             active: false,
             majority: true,
+            caught_up: false,
             failure: None,
         };
         let (status, status_receiver) = watch::channel(initial_status);
@@ -217,6 +223,7 @@ impl Quorum {
             active_controller: None,
             activation: None,
             housekeeping: None,
+            leaderless: LastingWait::default(),
         };
         let (alive, over) = watch::channel(());
         let running_parts = parts.clone();
@@ -274,6 +281,12 @@ impl Quorum {
         if self.parts.voters.ids.contains(&node) && node != self.node {
             self.parts.running().election_timer.suspect(node);
         }
+    }
+
+    /// Returns what keeps this voter from working with other voters, for each voter that is affected.
+    pub fn obstacles(&self) -> Vec<(NodeId, String)> {
+        let probes = &self.parts.running().probes;
+        self.parts.peers.others().filter_map(|node| Some((node, probes.obstacle(node)?))).collect()
     }
 
     /// Returns the current state of the quorum.
@@ -336,8 +349,8 @@ impl Quorum {
     }
 }
 
-/// Runs the event loop, the election timer and the heartbeats until the voter stops. Restarts the openraft instance
-/// whenever the event loop asks for a restart.
+/// Runs the event loop, the election timer, the heartbeats and the probes until the voter stops. Restarts the openraft
+/// instance whenever the event loop asks for a restart.
 async fn run_voter(
     mut driver: Driver,
     parts: &Parts,
@@ -357,10 +370,15 @@ async fn run_voter(
             timers.spawn(async move { for_elections.election_timer.run(&for_elections.raft).await });
             timers.spawn(async move { for_heartbeats.heartbeats.run(&for_heartbeats.raft).await });
         }
+        for node in parts.peers.others() {
+            let probes = running.probes.clone();
+            timers.spawn(async move { probes.run(node).await });
+        }
         // Poll the timers first, so that a timer's panic stops the node even if the voter restarts at the same time.
         let ended = tokio::select! {
             biased;
             reason = failed(&mut timers) => Err(reason),
+            reason = running.probes.diverged() => Err(reason),
             ended = driver.run((&mut submissions, &mut stopped, &mut restarts)) => ended,
         };
         timers.shutdown().await;

@@ -2,6 +2,7 @@
 //! controller with Kafka's protocol, and stores it in the same files as a Kafka broker does (`KafkaRaftClient` as an
 //! observer, KIP-595, KIP-630).
 
+mod committed;
 mod fetcher;
 mod open;
 mod replica;
@@ -110,20 +111,29 @@ impl Observer {
                 None => DirLock::acquire(&config.dir)?,
             };
             let opened = open::open(&config, host::clock::now())?;
-            Ok::<_, StartError>((config, lock, opened))
+            let committed = committed::read(opened.0.dir())?;
+            Ok::<_, StartError>((config, lock, opened, committed))
         });
-        let (config, lock, (state_machine, state)) = opened.await.map_err(io::Error::other)??;
+        let (config, lock, (state_machine, state), committed) = opened.await.map_err(io::Error::other)??;
         let applied = state_machine.applied();
         let last_epoch = state.as_ref().map_or(LeaderEpoch(0), |state| state.epoch).max(state_machine.log_end().epoch);
-        let initial =
-            Status { leader: None, epoch: last_epoch, end: applied.end, active: false, majority: true, failure: None };
+        let initial = Status {
+            leader: None,
+            epoch: last_epoch,
+            end: applied.end,
+            active: false,
+            majority: true,
+            caught_up: false,
+            failure: None,
+        };
         let (status, status_receiver) = watch::channel(initial);
         let status = Arc::new(status);
         let publisher = Arc::new(ImagePublisher::new(applied, status.clone()));
         let history = state_machine.history();
         let state_machine = Arc::new(Mutex::new(state_machine));
         let image = publisher.subscribe(&state_machine, Box::new(on_applied)).image;
-        let replica = LogReplica::new(state_machine, publisher.clone(), state, config.static_voters.clone());
+        let replica =
+            LogReplica::new(state_machine, publisher.clone(), (state, committed), config.static_voters.clone());
         let (stop, stopped) = oneshot::channel();
         let mut fetcher = Fetcher::new(&config, source, Arc::new(replica), status.clone());
         let task = task::spawn(async move {

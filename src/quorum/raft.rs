@@ -1,9 +1,11 @@
 //! The adapter between openraft and the quorum: openraft's types, storage, network and timers. Nothing outside of this
 //! crate sees openraft.
 
+mod contact;
 mod election_timer;
 mod entry;
 mod heartbeat;
+mod history;
 mod instant;
 mod journal;
 mod link_stats;
@@ -11,6 +13,7 @@ mod mark;
 mod message;
 mod network;
 mod peers;
+mod probes;
 mod runtime;
 mod serve;
 mod state_machine;
@@ -25,12 +28,14 @@ use openraft::{EmptyNode, Membership, StoredMembership};
 pub(crate) use election_timer::ElectionTimer;
 pub(crate) use entry::Proposal;
 pub(crate) use heartbeat::Heartbeats;
+pub(crate) use history::History;
 pub(crate) use journal::Journal;
 pub(crate) use mark::{Mark, Marks, ReplacedLog, ReplacementStage};
 pub use message::MessageError;
 pub(crate) use message::{Envelope, Message};
 pub(crate) use network::Network;
 pub(crate) use peers::Peers;
+pub(crate) use probes::Probes;
 pub(crate) use serve::{RestartRequest, Server};
 pub(crate) use state_machine::StateMachineAdapter;
 pub(crate) use store::Store;

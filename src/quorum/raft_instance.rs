@@ -14,8 +14,8 @@ use crate::format::METADATA_DIR;
 use crate::metadata_state_machine::MetadataStateMachine;
 use crate::publisher::ImagePublisher;
 use crate::raft::{
-    self, ElectionTimer, Heartbeats, Journal, Mark, Network, Peers, Raft, RestartRequest, Server, StateMachineAdapter,
-    Store, Vote,
+    self, ElectionTimer, Heartbeats, History, Journal, Mark, Network, Peers, Probes, Raft, RestartRequest, Server,
+    StateMachineAdapter, Store, Vote,
 };
 use crate::settings::QuorumConfig;
 use crate::start::{self, StartError, VoterSet};
@@ -37,6 +37,7 @@ pub(crate) struct RaftInstance {
     pub(crate) store: Store,
     pub(crate) election_timer: Arc<ElectionTimer>,
     pub(crate) heartbeats: Arc<Heartbeats>,
+    pub(crate) probes: Arc<Probes>,
     pub(crate) server: Server,
     /// True once a restart replaces this instance. It can then no longer change the shared state machine.
     retired: Arc<AtomicBool>,
@@ -61,15 +62,18 @@ impl RaftInstance {
         let raft = raft.map_err(|e| StartError::Raft(e.to_string()))?;
         let election_timer = Arc::new(ElectionTimer::new(peers.clone(), store.journal().clone()));
         let heartbeats = Arc::new(Heartbeats::new(peers.clone(), store.journal().clone()));
+        let history =
+            History { raft: raft.clone(), journal: store.journal().clone(), state_machine: state_machine.clone() };
+        let probes = Arc::new(Probes::new(peers.clone(), history));
         let server = Server::new(
             raft.clone(),
             peers.clone(),
             store.journal().clone(),
             state_machine.clone(),
-            (election_timer.clone(), voters.dynamic.clone()),
+            (election_timer.clone(), probes.clone(), voters.dynamic.clone()),
             restarts.clone(),
         );
-        Ok(Self { raft, store, election_timer, heartbeats, server, retired })
+        Ok(Self { raft, store, election_timer, heartbeats, probes, server, retired })
     }
 
     /// Stops openraft, and starts it again with the leader's log, which has already been downloaded. Keeps the local

@@ -34,6 +34,11 @@ pub trait Transport: Send + Sync + 'static {
     fn accepts_parts(&self, _target: NodeId) -> bool {
         true
     }
+
+    /// Returns the voter's address, for the log.
+    fn address(&self, _target: NodeId) -> Option<String> {
+        None
+    }
 }
 
 /// The transport of a quorum with a single voter.

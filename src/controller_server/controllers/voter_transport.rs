@@ -85,6 +85,11 @@ impl Transport for VoterTransport {
         })
     }
 
+    fn address(&self, target: NodeId) -> Option<String> {
+        let listener = &self.channels.get(&(target, Channel::Control))?.listener;
+        Some(format!("{}:{}", listener.host, listener.port))
+    }
+
     fn accepts_parts(&self, target: NodeId) -> bool {
         let voter_channel = self.channels.get(&(target, Channel::Replication));
         voter_channel.is_none_or(|it| it.listener.accepts_parts.load(Ordering::Relaxed))

@@ -11,8 +11,9 @@ use super::replica::{ApplyError, LogReplica};
 use super::{MetadataFetchResponse, MetadataSource, ObserverConfig};
 use crate::cleaner::{self, HOUSEKEEPING_MS};
 use crate::handle::Status;
+use crate::lasting_wait::LastingWait;
 use crate::raft::OffsetAndEpoch;
-use crate::read::SnapshotChunk;
+use crate::read::{Fetched, SnapshotChunk};
 use crate::snapshot::SnapshotId;
 use crate::snapshot_download::SnapshotDownload;
 
@@ -32,6 +33,7 @@ pub(super) struct Fetcher {
     failing: Option<u64>,
     /// The backoff before the next request, in milliseconds. Set only if the previous request failed.
     wait: Option<u64>,
+    failures: LastingWait,
     next_housekeeping: Instant,
 }
 
@@ -73,6 +75,7 @@ impl Fetcher {
             incoming: None,
             failing: None,
             wait: None,
+            failures: LastingWait::default(),
             next_housekeeping: clock::monotonic().plus_ms(HOUSEKEEPING_MS),
         }
     }
@@ -101,7 +104,12 @@ impl Fetcher {
                 // Do not reset the backoff until the snapshot download is complete.
                 Ok(()) => {}
                 Err(ApplyError::BadResponse(reason)) => self.back_off(&reason),
-                Err(ApplyError::Fatal(reason)) => return Err(reason),
+                Err(ApplyError::Fatal(reason)) => {
+                    // Ignore a second failure: the first one says more.
+                    let replica = self.replica.clone();
+                    let _ = task::blocking(move || replica.record_committed()).await;
+                    return Err(reason);
+                }
             }
             if cleaner::take_snapshot(self.replica.state_machine(), clock::monotonic()).await?
                 || clock::monotonic() >= self.next_housekeeping
@@ -140,7 +148,14 @@ impl Fetcher {
             changed
         });
         let replica = self.replica.clone();
+        let (high_watermark, has_batches) =
+            (response.fetch.high_watermark, matches!(response.fetch.fetched, Fetched::Batches(_)));
         let needed_snapshot = blocking(move || replica.apply(response, requested)).await?;
+        self.status.send_if_modified(|status| {
+            let catches_up = !status.caught_up && has_batches && high_watermark.0 > 0 && status.end >= high_watermark;
+            status.caught_up |= catches_up;
+            catches_up
+        });
         let Some(id) = needed_snapshot else {
             self.incoming = None;
             return Ok(());
@@ -180,18 +195,15 @@ impl Fetcher {
         blocking(move || replica.install(incoming.download)).await
     }
 
-    /// Starts or doubles the backoff. Only the first failure in a series is logged.
+    /// Starts or doubles the backoff. Logs the first failure in a series, and each other reason once if it lasts.
     fn back_off(&mut self, reason: &str) {
         if let Some(incoming) = &mut self.incoming {
             incoming.wanted = false;
         }
-        let wait = match self.failing {
-            None => {
-                tracing::warn!(reason, "fetching metadata failed; retrying");
-                BACKOFF_MS.0
-            }
-            Some(before) => before.saturating_mul(2).min(BACKOFF_MS.1),
-        };
+        if self.failures.should_report_at_once(reason) {
+            tracing::warn!(reason, "fetching metadata failed; retrying");
+        }
+        let wait = self.failing.map_or(BACKOFF_MS.0, |before| before.saturating_mul(2).min(BACKOFF_MS.1));
         (self.failing, self.wait) = (Some(wait), Some(wait));
         if wait == BACKOFF_MS.1 {
             self.status.send_if_modified(|status| status.leader.take().is_some());
@@ -199,7 +211,8 @@ impl Fetcher {
     }
 
     fn recovered(&mut self) {
-        if self.failing.take().is_some() {
+        self.failing = None;
+        if self.failures.end() {
             tracing::info!("fetching metadata works again");
         }
     }

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use model::{DirectoryId, LeaderEpoch, NodeId, Offset};
 use parking_lot::Mutex;
 
-use super::MetadataFetchResponse;
+use super::{MetadataFetchResponse, committed};
 use crate::cleaner;
 use crate::metadata_state_machine::{MetadataStateMachine, StateMachineError, uncommitted};
 use crate::publisher::ImagePublisher;
@@ -39,6 +39,8 @@ pub(super) struct LogReplica {
     publisher: Arc<ImagePublisher>,
     /// The content of `quorum-state`.
     state: Mutex<Option<QuorumState>>,
+    /// The position up to which the log is recorded as committed; see [`committed`].
+    recorded: Mutex<OffsetAndEpoch>,
     static_voters: Vec<NodeId>,
 }
 
@@ -46,10 +48,10 @@ impl LogReplica {
     pub(super) fn new(
         state_machine: Arc<Mutex<MetadataStateMachine>>,
         publisher: Arc<ImagePublisher>,
-        state: Option<QuorumState>,
+        (state, recorded): (Option<QuorumState>, OffsetAndEpoch),
         static_voters: Vec<NodeId>,
     ) -> Self {
-        Self { state_machine, publisher, state: Mutex::new(state), static_voters }
+        Self { state_machine, publisher, state: Mutex::new(state), recorded: Mutex::new(recorded), static_voters }
     }
 
     pub(super) fn state_machine(&self) -> &Arc<Mutex<MetadataStateMachine>> {
@@ -91,7 +93,12 @@ impl LogReplica {
         state_machine.append_uncommitted(&batches)?;
         // The leader found no divergence at the fetch position, so the local log matches the leader's. All local
         // records below the leader's high watermark are therefore committed.
-        let applied = state_machine.commit_upto(committed)?.then(|| state_machine.applied());
+        let has_applied = state_machine.commit_upto(committed).map_err(|error| {
+            // An unsupported feature level allows records that cannot be decoded, so name the feature if there is one.
+            let levels = crate::start::check_levels(state_machine.image());
+            ApplyError::Fatal(levels.map_or_else(|unsupported| unsupported.to_string(), |()| error.to_string()))
+        })?;
+        let applied = has_applied.then(|| state_machine.applied());
         drop(state_machine);
         if let Some(applied) = applied {
             self.publisher.publish(applied);
@@ -101,10 +108,10 @@ impl LogReplica {
 
     fn truncate(&self, epoch: LeaderEpoch, end: Offset) -> Result<(), ApplyError> {
         let mut state_machine = self.state_machine.lock();
-        let (log_end, applied) = (state_machine.log_end(), state_machine.mark().position);
+        let (log_end, committed) = (state_machine.log_end(), self.committed(&state_machine));
         let new_end = state_machine.truncation_point(epoch, end)?;
-        if new_end < applied.end {
-            return Err(ApplyError::Fatal(diverged(&state_machine, new_end)));
+        if new_end < committed.end {
+            return Err(ApplyError::Fatal(diverged(&state_machine, committed, new_end)));
         }
         if new_end >= log_end.end {
             let what =
@@ -113,6 +120,24 @@ impl LogReplica {
         }
         tracing::info!(from = new_end.0, end = log_end.end.0, "truncated uncommitted metadata");
         Ok(state_machine.truncate_to(new_end, host::clock::now())?)
+    }
+
+    /// Returns how much of the local log is known to be committed, in this run or an earlier one.
+    fn committed(&self, state_machine: &MetadataStateMachine) -> OffsetAndEpoch {
+        let (applied, recorded) = (state_machine.mark().position, *self.recorded.lock());
+        if applied.end < recorded.end && recorded.end <= state_machine.log_end().end { recorded } else { applied }
+    }
+
+    /// Records on disk how much of the log is committed.
+    pub(super) fn record_committed(&self) -> Result<(), String> {
+        let state_machine = self.state_machine.lock();
+        let position = self.committed(&state_machine);
+        if position != *self.recorded.lock() {
+            state_machine.flush().map_err(|e| e.to_string())?;
+            committed::write(state_machine.dir(), position).map_err(|e| e.to_string())?;
+            *self.recorded.lock() = position;
+        }
+        Ok(())
     }
 
     /// Checks that a snapshot is newer than the applied records.
@@ -124,8 +149,9 @@ impl LogReplica {
         }
         // Epochs never decrease in a log. So if the snapshot's epoch is below that of the last applied record, the logs
         // have diverged, even if the snapshot ends at a higher offset.
-        if id.end <= applied.end || id.epoch < applied.epoch {
-            return Err(ApplyError::Fatal(diverged(&state_machine, id.end)));
+        let committed = self.committed(&state_machine);
+        if id.end <= applied.end || id.end < committed.end || id.epoch < committed.epoch {
+            return Err(ApplyError::Fatal(diverged(&state_machine, committed, id.end)));
         }
         Ok(())
     }
@@ -176,19 +202,22 @@ impl LogReplica {
 
     /// Flushes the log, and deletes old snapshots and segments.
     pub(super) fn flush_and_clean(&self) -> Result<(), String> {
+        self.record_committed()?;
         cleaner::flush_and_clean(&self.state_machine).map_err(|e| e.to_string())
     }
 
     pub(super) fn close(&self) -> Result<(), String> {
+        self.record_committed()?;
         cleaner::close(&self.state_machine).map_err(|e| e.to_string())
     }
 }
 
-fn diverged(state_machine: &MetadataStateMachine, at: Offset) -> String {
+fn diverged(state_machine: &MetadataStateMachine, committed: OffsetAndEpoch, at: Offset) -> String {
     format!(
         "the controllers' metadata log diverges at offset {at}, but everything before {applied} was committed here: \
-         their log was lost, or this directory belongs to another cluster; remove {dir} to fetch the log again",
-        applied = state_machine.mark().position.end,
+         their log was lost, or this directory belongs to another cluster; remove {dir} to fetch the log again, \
+         and to give up the topics that it lacks",
+        applied = committed.end,
         dir = state_machine.dir().display()
     )
 }

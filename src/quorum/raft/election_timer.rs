@@ -132,8 +132,9 @@ impl ElectionTimer {
     }
 
     /// Returns true if this voter grants the pre-vote. It does so only if it has no leader, and the candidate's log is
-    /// at least as up to date as this voter's log.
-    pub(crate) fn grant_pre_vote(&self, raft: &Raft, candidate: NodeId, term: u64, last: Option<LogId>) -> bool {
+    /// at least as up to date as this voter's log. The candidate's term does not matter: if it is behind, the election
+    /// fails and tells the candidate the current term, which a pre-vote cannot.
+    pub(crate) fn grant_pre_vote(&self, raft: &Raft, candidate: NodeId, last: Option<LogId>) -> bool {
         let now = clock::monotonic();
         let leader = raft.server_metrics().borrow().current_leader.map(node_id);
         let timeout = match leader {
@@ -141,9 +142,9 @@ impl ElectionTimer {
             _ => self.peers.leader_timeout_ms() * 3 / 4,
         };
         let has_leader = self.peers.last_leader_message().is_some_and(|heard| now.ms_since(heard) < timeout);
-        let current_term = raft.server_metrics().borrow().vote.leader_id.term;
         let leads = serve::is_leader(raft) && self.peers.majority_within(now, self.peers.leader_timeout_ms());
-        let grants = !has_leader && !leads && term >= current_term && last >= self.journal.last();
+        let is_eligible = last >= self.journal.last() && (last.is_some() || self.peers.may_found_cluster());
+        let grants = !has_leader && !leads && is_eligible && !self.peers.refuses(candidate);
         if grants {
             // Defer to this candidate to avoid a split vote, but only briefly, since it may fail.
             *self.yields_to.lock() = Some((now.plus_ms(self.peers.spread_ms() / 2), candidate));
@@ -172,6 +173,9 @@ impl ElectionTimer {
     async fn pre_vote(&self, raft: &Raft) -> bool {
         let term = raft.server_metrics().borrow().vote.leader_id.term + 1;
         let last = self.journal.last();
+        if last.is_none() && !self.peers.may_found_cluster() {
+            return false;
+        }
         let mut requests = JoinSet::new();
         for node in self.peers.others() {
             let peers = self.peers.clone();

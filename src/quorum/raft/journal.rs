@@ -11,8 +11,11 @@ use std::ops::RangeBounds;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use model::Timestamp;
+use model::batch::Batches;
 use parking_lot::{Mutex, RwLock};
 
+use super::history::Point;
 use super::{ApplyResult, Entry, LogId, OffsetAndEpoch, entry};
 use files::Files;
 
@@ -25,6 +28,16 @@ pub(crate) struct StoredEntry {
     pub(crate) entry: Entry,
     pub(crate) after: OffsetAndEpoch,
     pub(crate) result: ApplyResult,
+}
+
+/// What a journal has at an index.
+pub(crate) enum Place {
+    /// The index is before the base, whose id and position are given.
+    Purged(LogId, OffsetAndEpoch),
+    /// An entry, or the base. The timestamp is unknown if no entry up to this one has records.
+    At(Point),
+    /// The journal ends earlier.
+    AfterEnd,
 }
 
 /// The Raft entries after the base, which is the last purged entry. Reads come from memory.
@@ -176,6 +189,25 @@ impl Journal {
         }
     }
 
+    /// Returns what the journal has at an index.
+    pub(crate) fn place_of(&self, index: u64) -> Place {
+        let memory = self.memory.read();
+        match (memory.entries.get(&index), memory.base) {
+            (Some(stored), _) => Place::At(memory.point(stored)),
+            (None, (Some(id), position)) if index < id.index => Place::Purged(id, position),
+            (None, (Some(id), position)) if index == id.index => {
+                Place::At(Point { id, position, timestamp: Timestamp::NONE })
+            }
+            _ => Place::AfterEnd,
+        }
+    }
+
+    /// Returns the points of all entries after `id`.
+    pub(crate) fn points_after(&self, id: Option<LogId>) -> Vec<Point> {
+        let memory = self.memory.read();
+        memory.entries.range(id.map_or(0, |id| id.index + 1)..).map(|(_, stored)| memory.point(stored)).collect()
+    }
+
     /// Returns the index up to which entries must be purged to shrink the journal to at most `count` entries and
     /// `bytes` bytes; `None` if it is already within both limits.
     pub(crate) fn purgeable(&self, count: usize, bytes: usize) -> Option<u64> {
@@ -198,6 +230,18 @@ impl Journal {
 impl Memory {
     fn end(&self) -> OffsetAndEpoch {
         self.entries.last_key_value().map_or(self.base.1, |(_, stored)| stored.after)
+    }
+
+    fn point(&self, stored: &StoredEntry) -> Point {
+        let id = stored.entry.log_id;
+        let timestamp =
+            self.entries.range(..=id.index).rev().find_map(|(_, it)| match (&it.entry.payload, it.result) {
+                (openraft::EntryPayload::Normal(proposal), ApplyResult::Appended(_)) => {
+                    Batches::new(&proposal.bytes).flatten().last().map(|batch| batch.max_timestamp())
+                }
+                _ => None,
+            });
+        Point { id, position: stored.after, timestamp: timestamp.unwrap_or(Timestamp::NONE) }
     }
 
     fn insert(&mut self, entry: Entry) {

@@ -4,6 +4,7 @@ use bytes::Bytes;
 use model::{ClusterId, DirectoryId, NodeId, Uuid};
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest, VoteResponse};
 
+use super::history::{Account, Point, Verdict};
 use super::{Entry, LogId, Mark, OffsetAndEpoch, Types, Vote, entry};
 use crate::codec::{Malformed, Reader, Writer};
 use crate::transport::Channel;
@@ -38,6 +39,12 @@ pub enum MessageError {
         /// The latest term known here.
         known: u64,
     },
+    /// The sender may not lead this voter: it cannot be reached, or its log diverges.
+    #[error("the sender cannot be reached, or its metadata log diverges")]
+    Refused,
+    /// Another voter leads the sender's term. Only a voter that has forgotten its vote can cause this.
+    #[error("the sender's term has another leader")]
+    SecondLeader,
     /// This voter has failed or is shutting down.
     #[error("this voter is not available")]
     Unavailable,
@@ -107,6 +114,19 @@ pub(crate) enum Message {
         vote: Vote,
         received: u64,
     },
+    /// Asks for a response; see [`super::probes`]. It is encoded as a pre-vote for term 0, which no candidate sends, so
+    /// a voter of an earlier release responds with a `PreVoteResponse`.
+    Probe,
+    /// Shows that the responder understands `Compare`, and describes its log.
+    ProbeResponse {
+        /// True if the responder counts the sender among the voters.
+        is_voter: bool,
+        has_records: bool,
+        last: Option<LogId>,
+    },
+    /// Asks the receiver to compare the sender's log with its own.
+    Compare(Account),
+    CompareResponse(Verdict),
 }
 
 impl Message {
@@ -160,7 +180,7 @@ impl Message {
 
     fn kind(&self) -> u8 {
         match self {
-            Self::PreVote { .. } => 0,
+            Self::PreVote { .. } | Self::Probe => 0,
             Self::PreVoteResponse { .. } => 1,
             Self::Vote(_) => 2,
             Self::VoteResponse(_) => 3,
@@ -173,6 +193,9 @@ impl Message {
             Self::DivergingLog => 10,
             Self::Part { .. } => 11,
             Self::PartResponse { .. } => 12,
+            Self::ProbeResponse { .. } => 13,
+            Self::Compare(_) => 14,
+            Self::CompareResponse(_) => 15,
         }
     }
 
@@ -181,6 +204,21 @@ impl Message {
             Self::PreVote { term, last } => {
                 out.u64(*term);
                 entry::encode_optional_id(last.as_ref(), out);
+            }
+            Self::Probe => Self::PreVote { term: 0, last: None }.encode_body(out),
+            Self::ProbeResponse { is_voter, has_records, last } => {
+                out.bytes(&[(*is_voter).into(), (*has_records).into()]);
+                entry::encode_optional_id(last.as_ref(), out);
+            }
+            Self::Compare(Account { term, committed, tail }) => {
+                out.u64(*term);
+                encode_points(committed.as_slice(), out);
+                encode_points(tail, out);
+            }
+            Self::CompareResponse(Verdict { diverges, committed, led_term, is_established }) => {
+                out.bytes(&[(*diverges).into(), (*is_established).into()]);
+                out.u64(*led_term);
+                encode_points(committed.as_slice(), out);
             }
             Self::PreVoteResponse { granted } => out.bytes(&[(*granted).into()]),
             Self::Vote(VoteRequest { vote, last_log_id }) => {
@@ -240,7 +278,10 @@ impl Message {
 
     fn decode_body(kind: u8, from: &mut Reader<'_>) -> Result<Self, Malformed> {
         Ok(match kind {
-            0 => Self::PreVote { term: from.u64()?, last: entry::decode_optional_id(from)? },
+            0 => match (from.u64()?, entry::decode_optional_id(from)?) {
+                (0, _) => Self::Probe,
+                (term, last) => Self::PreVote { term, last },
+            },
             1 => Self::PreVoteResponse { granted: boolean(from)? },
             2 => Self::Vote(VoteRequest { vote: decode_vote(from)?, last_log_id: entry::decode_optional_id(from)? }),
             3 => Self::VoteResponse(VoteResponse {
@@ -281,6 +322,22 @@ impl Message {
                 bytes: Bytes::copy_from_slice(from.blob()?),
             },
             12 => Self::PartResponse { vote: decode_vote(from)?, received: from.u64()? },
+            13 => Self::ProbeResponse {
+                is_voter: boolean(from)?,
+                has_records: boolean(from)?,
+                last: entry::decode_optional_id(from)?,
+            },
+            14 => Self::Compare(Account {
+                term: from.u64()?,
+                committed: from.array(decode_point)?.pop(),
+                tail: from.array(decode_point)?,
+            }),
+            15 => Self::CompareResponse(Verdict {
+                diverges: boolean(from)?,
+                is_established: boolean(from)?,
+                led_term: from.u64()?,
+                committed: from.array(decode_point)?.pop(),
+            }),
             _ => return Err(Malformed),
         })
     }
@@ -332,6 +389,22 @@ fn decode_vote(from: &mut Reader<'_>) -> Result<Vote, Malformed> {
     })
 }
 
+fn encode_points(points: &[Point], out: &mut Writer) {
+    out.length(points.len());
+    for Point { id, position, timestamp } in points {
+        entry::encode_id(id, out);
+        out.i64(position.end.0);
+        out.i32(position.epoch.0);
+        out.i64(timestamp.0);
+    }
+}
+
+fn decode_point(from: &mut Reader<'_>) -> Result<Point, Malformed> {
+    let id = entry::decode_id(from)?;
+    let position = OffsetAndEpoch { end: model::Offset(from.i64()?), epoch: model::LeaderEpoch(from.i32()?) };
+    Ok(Point { id, position, timestamp: model::Timestamp(from.i64()?) })
+}
+
 fn encode_mark(mark: &Mark, out: &mut Writer) {
     entry::encode_optional_id(mark.id.as_ref(), out);
     out.i64(mark.position.end.0);
@@ -377,6 +450,7 @@ mod tests {
             position: OffsetAndEpoch { end: Offset(9), epoch: LeaderEpoch(2) },
             members: members(&[NodeId(1), NodeId(2)]),
         };
+        let point = Point { id: log_id(2, 5), position: mark.position, timestamp: model::Timestamp(77) };
         vec![
             Message::PreVote { term: 4, last: prev_log_id },
             Message::PreVoteResponse { granted: true },
@@ -394,7 +468,21 @@ mod tests {
             Message::DivergingLog,
             Message::Part { vote, transfer: 7, at: 3, total: 99, bytes: Bytes::from_static(b"abc") },
             Message::PartResponse { vote, received: 6 },
+            Message::Probe,
+            Message::ProbeResponse { is_voter: true, has_records: false, last: prev_log_id },
+            Message::Compare(Account { term: 3, committed: None, tail: vec![point, point] }),
+            Message::CompareResponse(Verdict {
+                diverges: true,
+                committed: Some(point),
+                led_term: 3,
+                is_established: false,
+            }),
         ]
+    }
+
+    #[test]
+    fn a_probe_is_a_pre_vote_to_earlier_releases() {
+        assert_eq!(Message::Probe.encode(&envelope()), Message::PreVote { term: 0, last: None }.encode(&envelope()));
     }
 
     #[test]

@@ -10,6 +10,7 @@ use host::clock::{self, Instant};
 use model::{ClusterId, DirectoryId, NodeId, Timestamp};
 use parking_lot::Mutex;
 
+use super::contact::Contact;
 use super::link_stats::{self, LinkStats};
 use super::{Envelope, LogId, Message};
 use crate::settings::ElectionConfig;
@@ -39,6 +40,9 @@ struct PeerState {
     /// A term, and the voters that voted for this node in that term.
     granted: (u64, BTreeSet<NodeId>),
     links: BTreeMap<NodeId, LinkStats>,
+    contacts: BTreeMap<NodeId, Contact>,
+    /// The lowest entry that a leader has reported as committed in its own term, since this voter started.
+    first_commit: Option<LogId>,
 }
 
 /// The last contact with the leader.
@@ -50,6 +54,8 @@ struct LeaderContact {
     pause_ms: u64,
     /// Number of the leader's messages that are being processed.
     in_progress: usize,
+    /// Since when this voter has lacked committed entries without receiving any.
+    starved_since: Option<Instant>,
 }
 
 /// Replication state of a follower, on the leader (`LeaderState.ReplicaState`).
@@ -104,6 +110,32 @@ impl Peers {
         response
     }
 
+    /// Sends a probe or a comparison. Its timeout is not adapted to the link, so that only a real failure counts.
+    pub(crate) async fn inquire(&self, target: NodeId, message: &Message) -> io::Result<Message> {
+        let timeout = self.election.request_timeout_ms.max(self.election.leader_timeout_ms(u64::MAX));
+        self.exchange(target, Channel::Control, self.encode(target, message), timeout).await
+    }
+
+    /// Reads or updates what is known about working with another voter.
+    pub(crate) fn contact<T>(&self, node: NodeId, access: impl FnOnce(&mut Contact) -> T) -> T {
+        access(self.state.lock().contacts.entry(node).or_default())
+    }
+
+    /// Returns true if this voter must neither follow nor elect another one.
+    pub(crate) fn refuses(&self, node: NodeId) -> bool {
+        self.contact(node, |contact| contact.is_refused())
+    }
+
+    /// Returns true if no other voter is known to have a log, so that a voter without one may lead.
+    pub(crate) fn may_found_cluster(&self) -> bool {
+        !self.others().any(|node| self.contact(node, |contact| contact.may_have_records()))
+    }
+
+    /// Returns another voter's address, for the log.
+    pub(crate) fn address(&self, node: NodeId) -> Option<String> {
+        self.transport.address(node)
+    }
+
     /// Encodes a message to another voter.
     pub(crate) fn encode(&self, target: NodeId, message: &Message) -> Bytes {
         let envelope = Envelope { cluster: self.cluster.clone(), from: self.me, directory: self.directory, to: target };
@@ -116,9 +148,14 @@ impl Peers {
         let response = response.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))??;
         let invalid = |reason| io::Error::new(io::ErrorKind::InvalidData, reason);
         let (envelope, message) = Message::decode(&response).map_err(|e| invalid(e.to_string()))?;
-        if envelope.cluster != self.cluster || envelope.from != target || envelope.to != self.me {
-            return Err(invalid(format!("the response from voter {target} has the wrong cluster id or node id")));
+        if envelope.cluster != self.cluster {
+            let (theirs, own) = (envelope.cluster, &self.cluster);
+            return Err(invalid(format!("it has the cluster id {theirs}, and this node has {own}")));
         }
+        if envelope.from != target || envelope.to != self.me {
+            return Err(invalid(format!("node {} responds at its address", envelope.from)));
+        }
+        self.contact(target, Contact::on_response);
         Ok(message)
     }
 
@@ -218,6 +255,48 @@ impl Peers {
     pub(crate) fn last_leader_message(&self) -> Option<Instant> {
         let contact = &self.state.lock().leader;
         if contact.in_progress > 0 { Some(clock::monotonic()) } else { contact.at }
+    }
+
+    /// Returns true if a leader has sent a message within `controller.quorum.fetch.timeout.ms`.
+    pub(crate) fn hears_leader(&self) -> bool {
+        self.last_leader_message().is_some_and(|at| at.elapsed_ms() < self.election.leader_timeout_ms(u64::MAX))
+    }
+
+    /// Records whether a leader's request shows that this voter lacks committed entries, and brings none of them.
+    pub(crate) fn note_starved(&self, is_starved: bool) {
+        let since = &mut self.state.lock().leader.starved_since;
+        *since = is_starved.then(|| since.unwrap_or_else(clock::monotonic));
+    }
+
+    /// Returns true if a leader keeps this voter's log up to date, or is bringing it up to date. The limit leaves a
+    /// leader time to write a snapshot.
+    pub(crate) fn is_supplied(&self) -> bool {
+        let starved_since = self.state.lock().leader.starved_since;
+        let limit_ms = self.election.leader_timeout_ms(u64::MAX).saturating_mul(3);
+        self.hears_leader() && starved_since.is_none_or(|since| since.elapsed_ms() < limit_ms)
+    }
+
+    /// Records an entry that the leader has committed in its own term, and with it all entries of earlier terms.
+    pub(crate) fn note_commit(&self, id: LogId) {
+        let first = &mut self.state.lock().first_commit;
+        *first = Some(first.map_or(id, |first| first.min(id)));
+    }
+
+    /// Returns true if `applied` includes everything that was committed when this voter first heard of a commit.
+    pub(crate) fn is_caught_up(&self, applied: Option<LogId>) -> bool {
+        self.state.lock().first_commit.is_some_and(|id| applied >= Some(id))
+    }
+
+    /// Records that a follower's journal ends at `last`, whatever it has acknowledged before.
+    pub(crate) fn limit_matched(&self, node: NodeId, last: Option<LogId>) {
+        self.state.lock().followers.entry(node).and_modify(|follower| follower.matched = follower.matched.min(last));
+    }
+
+    /// Returns true if this leader and followers other than `absent` are a majority that is in contact.
+    pub(crate) fn has_majority_without(&self, absent: NodeId) -> bool {
+        let window = self.election.leader_timeout_ms(0);
+        let is_fresh = |node: NodeId| self.follower(node).is_some_and(|follower| follower.at.elapsed_ms() < window);
+        self.others().filter(|node| *node != absent && is_fresh(*node)).count() + 1 >= self.majority()
     }
 
     /// Returns a follower's state; `None` if it has not responded in this term.

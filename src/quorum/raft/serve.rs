@@ -11,8 +11,12 @@ use parking_lot::Mutex;
 use tokio::sync::{Mutex as AsyncMutex, mpsc, oneshot};
 
 use super::peers::LeaderMessageGuard;
+use super::probes::Change;
 use super::transfer::{PartOutcome, Reassembly};
-use super::{ElectionTimer, Envelope, Journal, LogId, Mark, Message, MessageError, Peers, Raft, Types, Vote, node_id};
+use super::{
+    ElectionTimer, Envelope, Journal, LogId, Mark, Message, MessageError, Peers, Probes, Raft, Types, Vote, node_id,
+    term,
+};
 use crate::control::Voter;
 use crate::foreign_log;
 use crate::metadata_state_machine::{self, MetadataSnapshot, MetadataStateMachine};
@@ -29,6 +33,7 @@ pub(crate) struct Server {
     journal: Arc<Journal>,
     state_machine: Arc<Mutex<MetadataStateMachine>>,
     election_timer: Arc<ElectionTimer>,
+    probes: Arc<Probes>,
     /// The dynamic voters with their directory ids; empty if voters are static.
     dynamic_voters: Vec<Voter>,
     incoming: AsyncMutex<Option<Incoming>>,
@@ -58,28 +63,50 @@ impl Server {
         peers: Arc<Peers>,
         journal: Arc<Journal>,
         state_machine: Arc<Mutex<MetadataStateMachine>>,
-        (election_timer, dynamic_voters): (Arc<ElectionTimer>, Vec<Voter>),
+        (election_timer, probes, dynamic_voters): (Arc<ElectionTimer>, Arc<Probes>, Vec<Voter>),
         restarts: mpsc::Sender<RestartRequest>,
     ) -> Self {
         let (incoming, reassembly) = (AsyncMutex::new(None), Reassembly::default());
-        Self { raft, peers, journal, state_machine, election_timer, dynamic_voters, incoming, reassembly, restarts }
+        Self {
+            raft,
+            peers,
+            journal,
+            state_machine,
+            election_timer,
+            probes,
+            dynamic_voters,
+            incoming,
+            reassembly,
+            restarts,
+        }
     }
 
     /// Processes a request, and returns the response. On an error, the connection must be closed.
     pub(crate) async fn serve(&self, bytes: &[u8]) -> Result<Bytes, MessageError> {
         let (envelope, message) = Message::decode(bytes)?;
-        self.check_sender(&envelope)?;
+        let (from, sender) = (envelope.from, self.check_sender(&envelope));
+        if matches!(message, Message::Probe) {
+            // Respond to any sender: the response tells a misconfigured one what is wrong.
+            return Ok(self.peers.encode(from, &self.probes.on_probe(sender.is_ok())?));
+        }
+        sender?;
         self.check_term(&message)?;
+        if message.term().is_some() {
+            self.peers.contact(from, |contact| contact.on_request(host::clock::monotonic()));
+        }
         let response = match message {
-            Message::PreVote { term, last } => Message::PreVoteResponse {
-                granted: self.election_timer.grant_pre_vote(&self.raft, envelope.from, term, last),
-            },
+            Message::Compare(account) => self.probes.on_compare(from, &account).await?,
+            Message::PreVote { last, .. } => {
+                Message::PreVoteResponse { granted: self.election_timer.grant_pre_vote(&self.raft, from, last) }
+            }
+            Message::Vote(_) if self.peers.refuses(from) => return Err(MessageError::Refused),
             Message::Vote(request) => {
                 Message::VoteResponse(self.raft.vote(request).await.map_err(|_| MessageError::Unavailable)?)
             }
-            Message::Append(request) => self.append(request).await?,
+            Message::Append(request) => self.append(from, request).await?,
             Message::Part { vote, transfer, at, total, bytes } => {
-                let _guard = self.note_leader_message(&vote);
+                let _guard = self.admit(from, vote, Change::None).await?;
+                self.peers.note_starved(false);
                 let known = self.raft.server_metrics().borrow().vote;
                 if known > vote {
                     Message::PartResponse { vote: known, received: 0 }
@@ -96,7 +123,8 @@ impl Server {
                 }
             }
             Message::Snapshot { vote, mark, at, bytes, done } => {
-                let _guard = self.note_leader_message(&vote);
+                let _guard = self.admit(from, vote, if done { Change::Replace } else { Change::None }).await?;
+                self.peers.note_starved(false);
                 self.receive_snapshot((vote, mark), at, bytes, done).await?
             }
             Message::EndQuorumEpoch { term } => {
@@ -114,7 +142,7 @@ impl Server {
         self.check_term(&message)?;
         match message {
             Message::Append(request) if envelope == *sender => {
-                Ok(self.peers.encode(sender.from, &self.append(request).await?))
+                Ok(self.peers.encode(sender.from, &self.append(sender.from, request).await?))
             }
             _ => Err(crate::codec::Malformed.into()),
         }
@@ -159,29 +187,60 @@ impl Server {
         sent.into_iter().any(conflicts_with_base) && self.state_machine.lock().is_unconfirmed()
     }
 
-    /// Accepts a leader by persisting its `vote` (term and node id), without appending any entries. If this voter
-    /// already knows a newer vote, rejects the leader and returns that vote.
-    async fn accept_leader(&self, vote: Vote) -> Result<Option<Vote>, MessageError> {
-        let empty = AppendEntriesRequest { vote, prev_log_id: None, entries: Vec::new(), leader_commit: None };
-        match self.raft.append_entries(empty).await.map_err(|_| MessageError::Unavailable)? {
-            AppendEntriesResponse::HigherVote(newer) => Ok(Some(newer)),
-            _ => Ok(None),
-        }
-    }
-
-    async fn append(&self, request: AppendEntriesRequest<Types>) -> Result<Message, MessageError> {
-        let _guard = self.note_leader_message(&request.vote);
+    async fn append(&self, from: NodeId, mut request: AppendEntriesRequest<Types>) -> Result<Message, MessageError> {
+        let (vote, last) = (request.vote, request.entries.last().map(|entry| entry.log_id));
+        let is_heartbeat = last.is_none() && request.prev_log_id.is_none();
+        let change = if last.is_some() { Change::After(request.prev_log_id) } else { Change::None };
+        let guard = match self.admit(from, vote, change).await {
+            // Make the sender step down, so that a new term gets a single leader.
+            Err(MessageError::SecondLeader) => {
+                let leader_id = openraft::LeaderId { term: vote.leader_id.term + 1, voted_for: None };
+                let next = Vote { leader_id, committed: false };
+                return Ok(Message::AppendResponse(AppendEntriesResponse::HigherVote(next)));
+            }
+            admitted => admitted?,
+        };
         // Discard a snapshot that an earlier leader did not finish sending.
         if let Ok(mut incoming) = self.incoming.try_lock() {
             drop(incoming.take_if(|one| one.vote < request.vote));
         }
         if self.diverges(&request) {
-            return Ok(match self.accept_leader(request.vote).await? {
+            return Ok(match self.probes.accept(vote).await? {
                 Some(newer) => Message::AppendResponse(AppendEntriesResponse::HigherVote(newer)),
                 None => Message::DivergingLog,
             });
         }
-        Ok(Message::AppendResponse(self.raft.append_entries(request).await.map_err(|_| MessageError::Unavailable)?))
+        let committed = request.leader_commit;
+        if let Some(id) = committed.filter(|id| guard.is_some() && term(id) == vote.leader_id.term) {
+            self.peers.note_commit(id);
+        }
+        if guard.is_some() {
+            self.peers.note_starved(last.is_none() && committed > self.journal.last());
+        }
+        if is_heartbeat {
+            // After a restart, openraft commits nothing until a request shows how far the logs match.
+            request.prev_log_id = committed.filter(|id| self.journal.position_of(*id).is_some());
+        }
+        let response = self.raft.append_entries(request).await.map_err(|_| MessageError::Unavailable)?;
+        if let (AppendEntriesResponse::Success, Some(last)) = (&response, last) {
+            self.probes.note_appended(from, last);
+        }
+        Ok(Message::AppendResponse(response))
+    }
+
+    /// Fails unless this voter may process a request of this leader. Returns a guard unless the leader's term is stale.
+    async fn admit(
+        &self,
+        from: NodeId,
+        vote: Vote,
+        change: Change,
+    ) -> Result<Option<LeaderMessageGuard<'_>>, MessageError> {
+        if self.peers.refuses(from) {
+            return Err(MessageError::Refused);
+        }
+        let guard = self.note_leader_message(&vote);
+        self.probes.admit(from, vote, change).await?;
+        Ok(guard)
     }
 
     /// Records that a message from the leader has arrived, unless the message's term is stale.
@@ -263,7 +322,7 @@ impl Server {
         mark: Mark,
         download: Option<SnapshotDownload>,
     ) -> Result<Message, MessageError> {
-        if let Some(newer) = self.accept_leader(vote).await? {
+        if let Some(newer) = self.probes.accept(vote).await? {
             return Ok(Message::SnapshotResponse { vote: newer, received: 0 });
         }
         if let Some(download) = download {
@@ -278,6 +337,16 @@ impl Server {
     }
 
     async fn install(&self, vote: Vote, snapshot: MetadataSnapshot) -> Result<Message, MessageError> {
+        // openraft assumes that a journal that ends before the snapshot has no entry of a later term. Such entries are
+        // uncommitted, so have them truncated by a request that conflicts with the first.
+        if let Some(last) = snapshot.mark.id
+            && let Some(later) =
+                self.journal.points_after(None).iter().find(|it| it.id > last && it.id.index <= last.index)
+        {
+            let prev_log_id = Some(super::log_id(term(&last), later.id.index));
+            let conflict = AppendEntriesRequest { vote, prev_log_id, entries: Vec::new(), leader_commit: None };
+            self.raft.append_entries(conflict).await.map_err(|_| MessageError::Unavailable)?;
+        }
         let meta = openraft::SnapshotMeta {
             last_log_id: snapshot.mark.id,
             last_membership: snapshot.mark.members.clone(),

@@ -51,6 +51,7 @@ impl StoreBuilder<Types, Store, StateMachineAdapter, tempfile::TempDir> for Fres
             end: applied.end,
             active: false,
             majority: true,
+            caught_up: true,
             failure: None,
         };
         let publisher = Arc::new(ImagePublisher::new(applied, Arc::new(watch::Sender::new(status))));

@@ -8,10 +8,6 @@ use host::task;
 use super::kit::*;
 use super::*;
 
-fn other_than(node: NodeId) -> Vec<NodeId> {
-    ALL.into_iter().filter(|other| *other != node).collect()
-}
-
 #[tokio::test(start_paused = true)]
 async fn three_voters_elect_a_leader_and_have_equal_logs() {
     let cluster = Cluster::started().await;

@@ -46,6 +46,10 @@ pub(super) struct Network {
     systems: BTreeMap<NodeId, System>,
     /// Pairs of sender and receiver between which all messages are lost.
     cut: Mutex<BTreeSet<(NodeId, NodeId)>>,
+    /// Pairs of nodes of which the first cannot connect to the second. It still responds to the second's requests.
+    blocked: Mutex<BTreeSet<(NodeId, NodeId)>>,
+    /// The receiver whose entries and snapshots are lost, as on a link that drops large packets.
+    pub(super) starved: Mutex<Option<NodeId>>,
     /// If set, latency and limited bandwidth are simulated, separately for each sender and receiver.
     links: Mutex<Option<Links>>,
     /// If set, each message gets a random delay of up to this many milliseconds, which reorders messages. Some messages
@@ -140,8 +144,20 @@ impl Network {
         self.cut.lock().insert((from, to));
     }
 
+    /// Drops the connections that `from` makes to `to`, as a firewall rule does.
+    pub(super) fn block(&self, from: NodeId, to: NodeId) {
+        self.blocked.lock().insert((from, to));
+    }
+
+    /// Returns true if each of the two nodes gets responses from the other.
+    pub(super) fn connects(&self, one: NodeId, other: NodeId) -> bool {
+        let is_open = |way: &(NodeId, NodeId)| !self.cut.lock().contains(way) && !self.blocked.lock().contains(way);
+        [(one, other), (other, one)].iter().all(is_open)
+    }
+
     pub(super) fn heal(&self) {
         self.cut.lock().clear();
+        self.blocked.lock().clear();
     }
 
     /// Returns the active controller, if there is one.
@@ -162,7 +178,8 @@ impl Transport for TestTransport {
         let response = task::spawn(async move {
             let twice = net.delay().1;
             net.carry((me, target), channel, message.len()).await;
-            if net.is_cut(me, target) {
+            let is_starved = channel == Channel::Replication && *net.starved.lock() == Some(target);
+            if is_starved || net.is_cut(me, target) || net.blocked.lock().contains(&(me, target)) {
                 return std::future::pending().await;
             }
             let refused = || std::io::Error::from(std::io::ErrorKind::ConnectionRefused);
@@ -192,6 +209,29 @@ pub(super) struct Member {
     pub(super) ends: Arc<Mutex<Vec<i64>>>,
 }
 
+/// The files of a voter's metadata log, with their contents.
+pub(super) struct Backup(Vec<(PathBuf, Vec<u8>)>);
+
+/// Empties a directory and formats it for a static voter.
+pub(super) fn format_voter(dir: &Path, node: NodeId, cluster: &str) {
+    host::fs::remove_dir_all(dir).unwrap();
+    let what = Format {
+        cluster_id: ClusterId(cluster.into()),
+        node_id: node,
+        log_dirs: vec![dir.to_owned()],
+        metadata_log_dir: None,
+        standalone: None,
+        ignore_formatted: false,
+        features: Vec::new(),
+        credentials: Vec::new(),
+    };
+    format(&what, host::clock::now()).unwrap();
+}
+
+pub(super) fn other_than(node: NodeId) -> Vec<NodeId> {
+    ALL.into_iter().filter(|other| *other != node).collect()
+}
+
 /// Three voters.
 pub(super) struct Cluster {
     pub(super) net: Arc<Network>,
@@ -205,22 +245,14 @@ impl Cluster {
             online: Mutex::default(),
             systems: ALL.map(|node| (node, System::simulated(node.0 as u64, start_time(node)))).into(),
             cut: Mutex::default(),
+            blocked: Mutex::default(),
+            starved: Mutex::default(),
             links: Mutex::default(),
             unreliable: Mutex::default(),
         };
         let member = |node: NodeId| {
             let dir = tempfile::tempdir().unwrap();
-            let what = Format {
-                cluster_id: ClusterId(CLUSTER.into()),
-                node_id: node,
-                log_dirs: vec![dir.path().to_owned()],
-                metadata_log_dir: None,
-                standalone: None,
-                ignore_formatted: false,
-                features: Vec::new(),
-                credentials: Vec::new(),
-            };
-            format(&what, host::clock::now()).unwrap();
+            format_voter(dir.path(), node, CLUSTER);
             let mut config = QuorumConfig {
                 node_id: node,
                 dir: dir.path().to_owned(),
@@ -271,6 +303,31 @@ impl Cluster {
         while Arc::strong_count(&quorum.parts.publisher) > 1 {
             task::yield_now().await;
         }
+    }
+
+    /// Kills a voter, and waits for its writes to the disk: the paused clock stands still while any is running.
+    async fn power_off(&mut self, node: NodeId) -> PathBuf {
+        self.kill(node).await;
+        task::sleep(Duration::from_millis(1)).await;
+        self.members[&node].dir.path().to_owned()
+    }
+
+    /// Kills a voter and replaces its disk with a newly formatted one.
+    pub(super) async fn wipe(&mut self, node: NodeId) {
+        format_voter(&self.power_off(node).await, node, CLUSTER);
+    }
+
+    /// Kills a voter and copies its files.
+    pub(super) async fn back_up(&mut self, node: NodeId) -> Backup {
+        let files = host::fs::list_dir(self.power_off(node).await.join(METADATA_DIR)).unwrap_or_default();
+        Backup(files.into_iter().map(|file| (file.path.clone(), host::fs::read(&file.path).unwrap())).collect())
+    }
+
+    /// Kills a voter and replaces its files with those of a backup.
+    pub(super) async fn restore(&mut self, node: NodeId, backup: &Backup) {
+        self.wipe(node).await;
+        host::fs::create_dir_all(self.members[&node].dir.path().join(METADATA_DIR)).unwrap();
+        backup.0.iter().for_each(|(path, bytes)| host::fs::write_atomically(path, bytes).unwrap());
     }
 
     /// Stops a voter, as SIGTERM does.
@@ -368,11 +425,16 @@ pub(super) fn dump(dir: &Path) -> Vec<(i64, Vec<u8>)> {
 }
 
 fn controller_of(node: NodeId) -> Controller {
+    static CONFIGS: Mutex<BTreeMap<NodeId, Arc<NodeConfig>>> = Mutex::new(BTreeMap::new());
+    let config = CONFIGS.lock().entry(node).or_insert_with(|| config_of(node)).clone();
+    Controller::new(ControllerConfig { cluster_id: ClusterId(CLUSTER.into()), node: config, node_id: node })
+}
+
+fn config_of(node: NodeId) -> Arc<NodeConfig> {
     let text = format!(
         "process.roles=broker,controller\nnode.id={node}\ncontroller.quorum.voters=1@a:9093,2@b:9093,3@c:9093\n\
          listeners=PLAINTEXT://127.0.0.1:29092,CONTROLLER://127.0.0.1:29093\n\
          controller.listener.names=CONTROLLER\nlog.dirs=/x\n"
     );
-    let config = Arc::new(NodeConfig::from_text(&text, &[]).unwrap());
-    Controller::new(ControllerConfig { cluster_id: ClusterId(CLUSTER.into()), node: config, node_id: node })
+    Arc::new(NodeConfig::from_text(&text, &[]).unwrap())
 }

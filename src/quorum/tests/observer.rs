@@ -76,7 +76,7 @@ pub(super) async fn reaches(observer: &Observer, end: Offset) {
     assert_eq!(observer.watch().borrow().end, status.end);
 }
 
-async fn reason(observer: &Observer) -> String {
+pub(super) async fn reason(observer: &Observer) -> String {
     task::timeout(LONG, observer.failed()).await.expect("the observer should fail").to_string()
 }
 
@@ -114,7 +114,7 @@ impl<F: Fn() -> Option<Arc<Quorum>> + Send + Sync + 'static> MetadataSource for 
     }
 }
 
-fn controllers_of(cluster: &Cluster) -> impl MetadataSource + use<> {
+pub(super) fn controllers_of(cluster: &Cluster) -> impl MetadataSource + use<> {
     let net = cluster.net.clone();
     Controllers(move || net.active())
 }
@@ -170,7 +170,11 @@ async fn an_observer_follows_leader_changes_and_copies_the_log() {
     let ends: Vec<i64> = applied.lock().iter().map(|one| one.end.0).collect();
     assert!(ends.windows(2).all(|pair| pair[0] < pair[1]), "images should be published once, in order: {ends:?}");
     assert_eq!(applied.lock().last().unwrap().image.topics().count(), 20);
-    assert!(broker.files().iter().all(|name| !name.starts_with("raft-")), "{:?}", broker.files());
+    assert!(
+        broker.files().iter().all(|name| !name.starts_with("raft-") || name == "raft-committed"),
+        "{:?}",
+        broker.files()
+    );
     cluster.all_reach(end).await;
     for node in ALL {
         cluster.stop(node).await;

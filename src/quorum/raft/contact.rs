@@ -1,0 +1,87 @@
+//! What this voter knows about working with another one: whether it can be reached, and whether their logs agree.
+
+use host::clock::Instant;
+
+/// The results of the latest probes of another voter; see [`super::probes`].
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Contact {
+    /// The outcome of the latest probe; `None` before the first has ended.
+    probed: Option<Result<Peer, String>>,
+    /// The arrival of the voter's first and latest Raft request since its latest response.
+    heard: Option<(Instant, Instant)>,
+    /// True if the voter's requests arrive, while this voter's get no response.
+    is_one_way: bool,
+    /// True if the voter had metadata records at its latest response to a probe.
+    has_records: bool,
+    /// True if the latest comparison showed that the logs diverge.
+    pub(crate) diverges: bool,
+}
+
+/// A voter that responds to probes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Peer {
+    /// It runs a release that does not compare logs.
+    Older,
+    /// It compares logs.
+    Current,
+    /// It does not count this node, or this directory, among the voters.
+    Stranger,
+}
+
+impl Contact {
+    /// Records a request for a vote, or a leader's request.
+    pub(crate) fn on_request(&mut self, now: Instant) {
+        self.heard = Some((self.heard.map_or(now, |(first, _)| first), now));
+    }
+
+    /// Records a response to any request.
+    pub(crate) fn on_response(&mut self) {
+        (self.heard, self.is_one_way) = (None, false);
+    }
+
+    pub(crate) fn on_probe(&mut self, peer: Peer, has_records: bool) {
+        (self.probed, self.has_records) = (Some(Ok(peer)), has_records);
+        self.diverges &= peer == Peer::Current;
+    }
+
+    /// Records a failed probe. The link is one-way if the voter's requests have kept arriving for `patience_ms`.
+    pub(crate) fn on_failed_probe(&mut self, reason: String, patience_ms: u64) {
+        self.is_one_way |= self.heard.is_some_and(|(first, latest)| latest.ms_since(first) >= patience_ms);
+        (self.probed, self.diverges) = (Some(Err(reason)), false);
+    }
+
+    /// Returns true if the voter is known to compare logs.
+    pub(crate) fn compares_logs(&self) -> bool {
+        self.probed == Some(Ok(Peer::Current))
+    }
+
+    /// Returns true if this voter must neither follow nor elect the other one.
+    pub(crate) fn is_refused(&self) -> bool {
+        self.is_one_way || self.diverges
+    }
+
+    /// Returns true if the voter may have the log of an existing cluster. This stays true while the voter is down.
+    pub(crate) fn may_have_records(&self) -> bool {
+        self.probed.is_none() || self.has_records
+    }
+
+    /// Says what keeps this voter from working with the other one. `is_new` means that this voter has neither a log nor
+    /// a leader.
+    pub(crate) fn obstacle(&self, is_new: bool) -> Option<String> {
+        let link = match &self.probed {
+            Some(Err(reason)) if self.is_one_way => {
+                Some(format!("its requests arrive, but it cannot be reached, so it may not lead: {reason}"))
+            }
+            Some(Err(reason)) => Some(reason.clone()),
+            Some(Ok(Peer::Stranger)) => Some(
+                "this node is not in its controller.quorum.voters, or its dynamic quorum lacks this directory"
+                    .to_owned(),
+            ),
+            _ if self.diverges => Some("its metadata log diverges from this voter's".to_owned()),
+            _ => None,
+        };
+        let wait = "it has a metadata log and this voter has none, so this voter does not found a new cluster";
+        let reasons: Vec<String> = link.into_iter().chain((is_new && self.has_records).then(|| wait.into())).collect();
+        (!reasons.is_empty()).then(|| reasons.join("; "))
+    }
+}
