@@ -1,5 +1,7 @@
 //! Formats and opens the log directories of a node, and opens its metadata log.
 
+mod company;
+
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -57,26 +59,11 @@ pub fn format(config: &NodeConfig, cluster_id: &str, options: FormatOptions) -> 
     Ok(quorum::format(&options, host::clock::now())?)
 }
 
-/// Opens the log directories. Formats them first if none is formatted and this node is the only voter of its quorum.
+/// Opens the log directories. Formats them first if none is formatted and nothing says that this node has company.
 pub async fn open(config: Arc<NodeConfig>) -> anyhow::Result<LogManager> {
+    format_if_new(config.clone()).await?;
     host::task::blocking(move || {
         let dirs = paths(&config)?;
-        let metadata_dir = absolute(&config.metadata_log_dir)?;
-        if dirs.iter().chain([&metadata_dir]).all(|dir| is_fresh(dir)) {
-            if !config.is_controller {
-                bail!("{} is not formatted: run `ottla format` with the cluster's id first", metadata_dir.display());
-            }
-            if config.voters.iter().any(|voter| voter.id != config.node_id.0) {
-                bail!(
-                    "{} is not formatted, and this node is one of several voters: run `ottla format` first. A voter that \
-                     lost its directory must not format itself, because it could vote a second time",
-                    metadata_dir.display()
-                );
-            }
-            let cluster_id = host::random::uuid().to_string();
-            let standalone = config.voters.is_empty();
-            format(&config, &cluster_id, FormatOptions { standalone, ..Default::default() })?;
-        }
         let logs = &config.logs;
         let settings = LogManagerConfig {
             recovery_threads_per_dir: NonZeroUsize::new(logs.recovery_threads_per_data_dir.max(1) as usize)
@@ -94,6 +81,42 @@ pub async fn open(config: Arc<NodeConfig>) -> anyhow::Result<LogManager> {
         Ok(LogManager::open(settings, host::clock::now())?)
     })
     .await?
+}
+
+/// Formats the directories for a new cluster of one node, unless one of them is formatted.
+async fn format_if_new(config: Arc<NodeConfig>) -> anyhow::Result<()> {
+    let metadata_dir = absolute(&config.metadata_log_dir)?;
+    let dirs = [paths(&config)?, vec![metadata_dir.clone()]].concat();
+    let (is_new, log) = host::task::blocking(move || {
+        let is_new = dirs.iter().all(|dir| is_fresh(dir));
+        (is_new, dirs.iter().filter(|_| is_new).find_map(|dir| first_log(dir)))
+    })
+    .await?;
+    if !is_new {
+        return Ok(());
+    }
+    let sign = match log {
+        Some(log) => Some(format!("{} belongs to an earlier cluster", log.display())),
+        None => company::sign_of_company(&config).await,
+    };
+    let standalone = config.voters.is_empty();
+    if let Some(sign) = sign {
+        let or_standalone =
+            if standalone && config.is_controller { ", with --standalone for a new quorum" } else { "" };
+        bail!(
+            "{} is not formatted, and {sign}: run `ottla format` with the cluster's id first{or_standalone}",
+            metadata_dir.display()
+        );
+    }
+    let (cluster_id, options) = (host::random::uuid().to_string(), FormatOptions { standalone, ..Default::default() });
+    host::task::blocking(move || format(&config, &cluster_id, options)).await?.map(drop)
+}
+
+/// Returns the first subdirectory, by name, that holds a log segment.
+fn first_log(dir: &Path) -> Option<PathBuf> {
+    let list = |dir: &Path| host::fs::list_dir(dir).unwrap_or_default().into_iter();
+    let has_segment = |dir: &PathBuf| list(dir).any(|file| file.name.ends_with(".log") && file.name.starts_with('0'));
+    list(dir).filter(|entry| entry.is_dir).map(|entry| entry.path).filter(has_segment).min()
 }
 
 /// Waits for a directory failure that stops the node, and returns the reason. The node stops if all log directories

@@ -1,0 +1,67 @@
+//! Decides whether a node with unformatted directories may found a cluster of its own.
+//!
+//! Apache Kafka never formats at startup. Ottla does, so that a single node needs no preparation, but only if nothing
+//! says that the node has company: several nodes would otherwise become several clusters.
+
+use std::net::{IpAddr, SocketAddr};
+
+use config::{NodeConfig, preset};
+use host::net::{self, Listener, SocketOptions};
+
+const BOOTSTRAP: &str = "controller.quorum.bootstrap.servers";
+const AUTO_JOIN: &str = "controller.quorum.auto.join.enable";
+
+/// Returns the sign in the configuration that other controllers exist, if there is one.
+pub(super) async fn sign_of_company(config: &NodeConfig) -> Option<String> {
+    if !config.is_controller {
+        return Some("this node is not a controller".to_owned());
+    }
+    if config.voters.iter().any(|voter| voter.id != config.node_id.0) {
+        return Some(
+            "this node is one of several voters, and a voter that lost its directory could vote a second time"
+                .to_owned(),
+        );
+    }
+    if config.settings().get(AUTO_JOIN).is_some_and(|value| value.trim().eq_ignore_ascii_case("true")) {
+        return Some(format!("{AUTO_JOIN} says that this node joins a quorum"));
+    }
+    // The default of a single node stays in place when only `listeners` is overridden.
+    if config.settings().get(BOOTSTRAP) == preset::single_node().get(BOOTSTRAP) {
+        return None;
+    }
+    for server in &config.bootstrap_servers {
+        if !is_own(config, &server.host, server.port).await {
+            return Some(format!("{BOOTSTRAP} names {}:{}, which is not this node", server.host, server.port));
+        }
+    }
+    None
+}
+
+/// Returns true if an address is advertised for, or leads to, one of this node's controller listeners.
+async fn is_own(config: &NodeConfig, host: &str, port: u16) -> bool {
+    let listeners = &config.listeners;
+    let mut advertised = listeners.advertised_controller.iter().filter(|listener| listener.port == port);
+    if advertised.any(|listener| listener.host.as_deref().is_some_and(|own| own.eq_ignore_ascii_case(host))) {
+        return true;
+    }
+    let Ok(named) = net::resolve(host, port).await else { return false };
+    for listener in listeners.all.iter().filter(|it| it.port == port && listeners.controller_names.contains(&it.name)) {
+        let bound = match listener.host.as_deref() {
+            None | Some("") => Vec::new(),
+            Some(own) => net::resolve(own, port).await.unwrap_or_default(),
+        };
+        let is_wildcard =
+            listener.host.as_deref().is_none_or(str::is_empty) || bound.iter().any(|it| it.ip().is_unspecified());
+        // A name with an address on another machine stands for several controllers.
+        let is_only_local = named.iter().all(|address| is_local(address.ip()));
+        if is_only_local && (is_wildcard || named.iter().any(|address| bound.contains(address))) {
+            return true;
+        }
+    }
+    false
+}
+
+/// Returns true if an address belongs to this machine: only such an address can be bound.
+fn is_local(ip: IpAddr) -> bool {
+    ip.is_loopback() || Listener::bind(SocketAddr::new(ip, 0), SocketOptions::default()).is_ok()
+}
