@@ -116,12 +116,24 @@ impl ControllerNode {
         self.images.borrow().image.clone()
     }
 
-    /// Returns the permissions of the client that sent a request.
-    fn authorization(&self, context: &Context) -> Authorization {
-        Authorization::new(self.authorizer.as_ref(), &self.image(), context)
+    /// Returns true if this node has caught up with the quorum since it started.
+    fn is_caught_up(&self) -> bool {
+        self.status.borrow().caught_up
     }
 
-    /// Returns true if the session's client is authorized to send Raft messages.
+    /// The metadata whose ACLs and credentials count. It is empty until this node has caught up, because those on its
+    /// disk may have been revoked while it was down. Only super users have rights until then (KIP-801).
+    fn trusted_image(&self) -> Arc<Image> {
+        if self.is_caught_up() { self.image() } else { Arc::default() }
+    }
+
+    /// Returns the permissions of the client that sent a request.
+    fn authorization(&self, context: &Context) -> Authorization {
+        Authorization::new(self.authorizer.as_ref(), &self.trusted_image(), context)
+    }
+
+    /// Returns true if the session's client is authorized to send Raft messages. The stored ACLs count even before this
+    /// node has caught up: it catches up through these messages.
     fn is_voter_session(&self, session: &Session) -> bool {
         let permissions = Authorization::of_session(self.authorizer.as_ref(), &self.image(), session, ApiKey::Vote);
         permissions.cluster(AclOperation::ClusterAction)

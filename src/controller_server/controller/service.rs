@@ -65,7 +65,11 @@ impl net::Service for ControllerService {
 
 impl CredentialStore for ControllerNode {
     fn metadata(&self) -> Image {
-        Image::clone(&self.image())
+        // Voters that log in to each other with SCRAM need the stored credentials to catch up.
+        let mechanism = self.config.settings().get("sasl.mechanism.controller.protocol");
+        let voters_use_scram = mechanism.is_some_and(|name| name.trim().starts_with("SCRAM-"));
+        let image = if voters_use_scram { self.image() } else { self.trusted_image() };
+        Image::clone(&image)
     }
 
     fn delegation_tokens(&self) -> &DelegationTokens {

@@ -19,11 +19,14 @@ impl Handle<BrokerRegistrationRequest> for ControllerNode {
         context: &Context,
         request: BrokerRegistrationRequest,
     ) -> HandlerResponse<BrokerRegistrationResponse, FileSlice> {
+        let reject =
+            |code: ErrorCode| BrokerRegistrationResponse::default().with_error_code(code.code()).with_broker_epoch(-1);
+        // Before this node has caught up, a denial would be wrong and final, while NOT_CONTROLLER is retried.
+        if !self.is_caught_up() {
+            return reject(ErrorCode::NotController).into();
+        }
         if let Err(error) = self.authorization(context).check_cluster(AclOperation::ClusterAction) {
-            return BrokerRegistrationResponse::default()
-                .with_error_code(error.code.code())
-                .with_broker_epoch(-1)
-                .into();
+            return reject(error.code).into();
         }
         let endpoints = request.listeners.iter().map(|listener| BrokerEndpoint {
             name: listener.name.to_string(),

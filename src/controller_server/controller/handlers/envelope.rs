@@ -29,6 +29,10 @@ impl Handle<EnvelopeRequest> for ControllerNode {
         request: EnvelopeRequest,
     ) -> HandlerResponse<EnvelopeResponse, FileSlice> {
         let response = EnvelopeResponse::default().with_response_data(None);
+        // Before this node has caught up, a denial would be wrong and final, while NOT_CONTROLLER is retried.
+        if !self.is_caught_up() {
+            return response.with_error_code(ErrorCode::NotController.code()).into();
+        }
         if !self.authorization(context).cluster(AclOperation::ClusterAction) {
             return response.with_error_code(ErrorCode::ClusterAuthorizationFailed.code()).into();
         }
