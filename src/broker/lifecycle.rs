@@ -6,6 +6,7 @@
 //! 3. [`BrokerLifecycle::unfence`] is called when all logs are loaded, and returns once the broker is unfenced.
 //! 4. [`BrokerLifecycle::shut_down`] moves partition leadership to other brokers.
 
+mod checks;
 #[cfg(test)]
 mod tests;
 
@@ -22,6 +23,7 @@ use kafka_protocol::messages::{AllocateProducerIdsRequest, BrokerId, BrokerRegis
 use metadata::MetadataVersion;
 use metadata::records::BrokerEndpoint;
 use model::{BrokerEpoch, ErrorCode, Offset, Uuid};
+use quorum::LastingWait;
 use tokio::sync::{Notify, watch};
 use tracing::{info, warn};
 use wire::broker_heartbeat::BrokerHeartbeatRequest;
@@ -33,7 +35,7 @@ use crate::text::{text, text_or_null};
 /// or to shut down.
 const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 /// How long to wait for the controller. The broker abandons a controlled shutdown if it gets no response for this long.
-/// It also logs a warning if its registration takes this long.
+/// It also logs a warning if being unfenced takes this long.
 const UNRESPONSIVE_AFTER: Duration = Duration::from_secs(3);
 /// Time limit of a controlled shutdown.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(60);
@@ -105,7 +107,11 @@ impl BrokerLifecycle {
         self.ready.store(true, Ordering::Release);
         self.wake();
         let mut response = self.response.subscribe();
-        let _ = response.wait_for(|response| response.is_some_and(|response| !response.fenced)).await;
+        let is_unfenced = |response: &Option<HeartbeatResponse>| response.is_some_and(|response| !response.fenced);
+        if host::task::timeout(UNRESPONSIVE_AFTER, response.wait_for(is_unfenced)).await.is_err() {
+            warn!("the logs are loaded; waiting for the controller to unfence this broker");
+            let _ = response.wait_for(is_unfenced).await;
+        }
     }
 
     /// Requests a controlled shutdown, and returns when partition leadership has moved to other brokers. Gives up after
@@ -172,7 +178,7 @@ impl HeartbeatSender {
         // Detect new failures by counting the offline directories: a failed directory stays offline until a restart.
         let mut reported_offline = node.logs.offline_dirs().len();
         let task = node.tasks.spawn("heartbeats", async move {
-            let mut has_warned = false;
+            let mut failures = LastingWait::default();
             let mut unreported_since: Option<Instant> = None;
             while let Some(node) = weak.upgrade() {
                 let (offline, sent_at) = (node.logs.offline_dirs().len(), host::clock::monotonic());
@@ -182,18 +188,16 @@ impl HeartbeatSender {
                 let result = result.unwrap_or_else(|_| Err(anyhow::anyhow!("the controller did not respond in time")));
                 let delay = match result {
                     Ok(delay) => {
-                        if has_warned {
+                        if failures.end() {
                             info!("the controller accepts heartbeats from this broker again");
                         }
-                        has_warned = false;
                         (reported_offline, unreported_since) = (offline, None);
                         delay
                     }
                     Err(error) => {
-                        if !has_warned {
+                        if failures.should_report_at_once(&error.to_string()) {
                             warn!(%error, "a heartbeat to the controller failed; retrying");
                         }
-                        has_warned = true;
                         let timeout_ms = node.config().logs.dir_failure_timeout_ms.unsigned_abs();
                         if offline > reported_offline
                             && unreported_since.get_or_insert(sent_at).elapsed_ms() >= timeout_ms
@@ -263,30 +267,19 @@ impl Node {
     /// therefore all earlier metadata changes.
     ///
     /// # Errors
-    /// The controller rejects the broker, or no controller has registered it within
+    /// The controller rejects the broker or has forgotten its topics, or no controller has registered it within
     /// `initial.broker.registration.timeout.ms`.
     pub async fn register(&self, registration: BrokerRegistration) -> anyhow::Result<()> {
         let request = self.registration_request(self.cluster_id(), registration);
         let timeout_ms = self.config().kraft.initial_broker_registration_timeout_ms.max(1);
         let deadline = host::clock::monotonic().plus_ms(timeout_ms.unsigned_abs().into());
-        let (started, mut has_warned) = (host::clock::monotonic(), false);
+        let mut wait = LastingWait::default();
         let epoch = loop {
-            let reason = match self.controllers.call(request.clone()).await {
-                Ok(response) => {
-                    match ErrorCode::from_code(response.error_code).unwrap_or(ErrorCode::UnknownServerError) {
-                        ErrorCode::None => break BrokerEpoch(response.broker_epoch),
-                        // Retry, because both errors are temporary. A duplicate registration ends when this broker's
-                        // previous incarnation is fenced. NOT_CONTROLLER ends when another controller takes over.
-                        error @ (ErrorCode::DuplicateBrokerRegistration | ErrorCode::NotController) => {
-                            error.name().to_owned()
-                        }
-                        error => bail!("the controller rejected the registration of this broker: {}", error.name()),
-                    }
-                }
-                Err(error) => error.to_string(),
+            let reason = match self.try_to_register(&request).await? {
+                Ok(epoch) => break epoch,
+                Err(reason) => reason,
             };
-            if !has_warned && started.elapsed_ms() >= UNRESPONSIVE_AFTER.as_millis() as u64 {
-                has_warned = true;
+            if wait.should_report(&reason) {
                 warn!(reason, "this broker is not registered with the controller yet; retrying");
             }
             if host::clock::monotonic() >= deadline {
@@ -308,6 +301,32 @@ impl Node {
         self.quotas.update(&applied.image);
         info!(epoch = epoch.0, "registered with the controller");
         Ok(())
+    }
+
+    /// Makes one attempt to register. The inner error is the reason to try again.
+    async fn try_to_register(
+        &self,
+        request: &BrokerRegistrationRequest,
+    ) -> anyhow::Result<Result<BrokerEpoch, String>> {
+        let image = match self.controllers.current_image() {
+            Ok(image) => image,
+            Err(error) => return Ok(Err(error.to_string())),
+        };
+        let (current, id, logs) = (image.clone(), self.id(), self.logs.clone());
+        host::task::blocking(move || checks::require_remembered(&current, id, &logs)).await??;
+        let response = match self.controllers.call(request.clone()).await {
+            Ok(response) => response,
+            Err(error) => return Ok(Err(error.to_string())),
+        };
+        match ErrorCode::from_code(response.error_code).unwrap_or(ErrorCode::UnknownServerError) {
+            ErrorCode::None => Ok(Ok(BrokerEpoch(response.broker_epoch))),
+            // Both errors are temporary. A duplicate registration ends when this broker's previous incarnation is
+            // fenced. NOT_CONTROLLER ends when another controller takes over.
+            error @ (ErrorCode::DuplicateBrokerRegistration | ErrorCode::NotController) => {
+                Ok(Err(error.name().to_owned()))
+            }
+            error => bail!(checks::rejection(error, &image)),
+        }
     }
 
     /// Builds a heartbeat that describes this broker. The caller sets `want_fence` and `want_shut_down`.

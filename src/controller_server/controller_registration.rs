@@ -9,9 +9,10 @@ use kafka_protocol::messages::controller_registration_request::{Feature, Listene
 use metadata::records::ControllerEndpoint;
 use metadata::{Image, MetadataVersion};
 use model::{ErrorCode, NodeId, Uuid};
+use quorum::LastingWait;
 use requests::text::text;
 
-use crate::controllers::Controllers;
+use crate::controllers::{ControllerError, Controllers};
 
 /// The registration task. Start it once the controller's listener accepts requests. The task exits when the
 /// registration appears in the metadata.
@@ -51,11 +52,18 @@ async fn register(
     let is_registered = |image: &Image| {
         image.controllers.get(&node_id).is_some_and(|registered| registered.incarnation_id == incarnation)
     };
+    let mut wait = LastingWait::default();
     loop {
         controllers.until_applied(may_register).await;
-        match controllers.call(request.clone()).await.map(|response| ErrorCode::from_code(response.error_code)) {
+        let reason = match controllers.call(request.clone()).await.map(|it| ErrorCode::from_code(it.error_code)) {
             Ok(Some(ErrorCode::None)) => break,
-            failed => tracing::debug!(response = ?failed, "ControllerRegistration failed; retrying"),
+            Ok(code) => Some(code.map_or("an unknown error", ErrorCode::name).to_owned()),
+            // The quorum reports a missing leader.
+            Err(ControllerError::Unknown) => None,
+            Err(error) => Some(error.to_string()),
+        };
+        if let Some(reason) = reason.filter(|reason| wait.should_report(reason)) {
+            tracing::warn!(reason, "this controller is not registered with the active controller yet; retrying");
         }
         controllers.pause().await;
     }
@@ -65,8 +73,8 @@ async fn register(
 /// Returns true if the metadata version supports controller registration, or is not known yet.
 ///
 /// An unknown version does not block the registration, because a controller that has lost its log might never learn the
-/// version. The leader notices the lost log only when it replicates a new record. In an idle cluster, the only new
-/// record is this controller's registration.
+/// version. A leader of an earlier release notices the lost log only when it replicates a new record. In an idle
+/// cluster, the only new record is this controller's registration.
 fn may_register(image: &Image) -> bool {
     image.metadata_version().is_none_or(MetadataVersion::has_controller_registration)
 }

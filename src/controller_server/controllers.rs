@@ -66,6 +66,9 @@ pub enum ControllerError {
     /// No controller is known to be active, or another one became active during the request.
     #[error("no active controller is known")]
     Unknown,
+    /// This node has not applied the controller's metadata since it started.
+    #[error("this node has not caught up with the active controller's metadata log")]
+    Behind,
     /// The active controller cannot be reached, or did not respond in time.
     #[error("the active controller does not respond: {0}")]
     Unreachable(#[from] io::Error),
@@ -179,6 +182,19 @@ impl Controllers {
             Ok(applied) => applied,
             // The quorum has shut down, so the condition can no longer become true: wait forever.
             Err(_) => std::future::pending().await,
+        }
+    }
+
+    /// Returns the metadata applied on this node, which includes every change made before the node started.
+    ///
+    /// # Errors
+    /// The node has not caught up with the quorum yet.
+    pub fn current_image(&self) -> Result<Arc<Image>, ControllerError> {
+        let Status { caught_up, leader, .. } = *self.status.borrow();
+        match (caught_up, leader) {
+            (true, _) => Ok(self.images.borrow().image.clone()),
+            (false, Some(_)) => Err(ControllerError::Behind),
+            (false, None) => Err(ControllerError::Unknown),
         }
     }
 

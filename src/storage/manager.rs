@@ -13,6 +13,7 @@ mod lifecycle;
 mod load;
 pub(crate) mod names;
 mod open;
+mod survey;
 #[cfg(test)]
 mod tests;
 

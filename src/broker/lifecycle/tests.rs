@@ -68,3 +68,16 @@ async fn a_rejected_heartbeat_does_not_change_the_state() {
     assert!(lifecycle.heartbeat(&controller, INTERVAL, report).await.is_err());
     assert_eq!(*lifecycle.response.borrow(), None);
 }
+
+#[test]
+fn a_registration_rejected_with_unsupported_version_names_the_features() {
+    let mut image = metadata::Image::default();
+    for (name, feature_level) in [("group.version", 1), ("transaction.version", 99), ("future.version", 1)] {
+        let record = metadata::records::FeatureLevelRecord { name: name.into(), feature_level, ..Default::default() };
+        image.replay(&record.into());
+    }
+    let reason = checks::rejection(ErrorCode::UnsupportedVersion, &image);
+    assert!(reason.contains("transaction.version is at level 99"), "{reason}");
+    assert!(reason.contains("future.version is at level 1") && !reason.contains("group.version"), "{reason}");
+    assert!(!checks::rejection(ErrorCode::InvalidRegistration, &image).contains("level"));
+}

@@ -1,0 +1,42 @@
+//! Compares this broker with the cluster's current metadata when it registers.
+
+use anyhow::bail;
+use metadata::Image;
+use model::{ErrorCode, NodeId};
+use storage::manager::LogManager;
+
+/// Fails if the controllers seem to have lost their metadata: they know neither this broker's directories nor the topic
+/// of one of its logs. Loading the logs would set all of those aside as stray.
+///
+/// Call it before the broker registers. Nothing has changed then, so the next start fails in the same way. Blocks on
+/// the disk.
+pub(super) fn require_remembered(image: &Image, broker: NodeId, logs: &LogManager) -> anyhow::Result<()> {
+    let own = logs.online_ids();
+    // Registrations list directories only since metadata.version 3.7-IV2.
+    let registered = image.brokers.get(&broker).map(|registration| &registration.log_dirs);
+    if registered.is_some_and(|dirs| dirs.is_empty() || dirs.iter().any(|dir| own.contains(dir))) {
+        return Ok(());
+    }
+    let mut unknown = logs.logs_on_disk();
+    unknown.retain(|(_, id)| id.is_some_and(|id| image.topic_by_id(id).is_none()));
+    let Some((example, _)) = unknown.iter().min() else { return Ok(()) };
+    bail!(
+        "the controllers have no record of this broker, nor of the topics of {} of its logs, such as {}: they may have \
+         lost their metadata log, or founded a second cluster with the same id. Restore their metadata log, or move \
+         these logs away to give them up",
+        unknown.len(),
+        example.display()
+    )
+}
+
+/// Describes a rejected registration. The response has no message, so the unsupported features come from `image`.
+pub(super) fn rejection(error: ErrorCode, image: &Image) -> String {
+    let mut reasons = vec![format!("the controller rejected the registration of this broker: {}", error.name())];
+    for (name, level) in image.features.iter().filter(|_| error == ErrorCode::UnsupportedVersion) {
+        let (min, max) = quorum::Feature::named(name).map_or((0, 0), |feature| (feature.min, feature.max));
+        if !(min..=max).contains(level) {
+            reasons.push(format!("{name} is at level {level}, and this version of Ottla supports {min} to {max}"));
+        }
+    }
+    reasons.join("; ")
+}
