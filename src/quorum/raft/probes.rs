@@ -59,8 +59,9 @@ pub(crate) struct Probes {
     peers: Arc<Peers>,
     history: History,
     admitted: Mutex<BTreeMap<NodeId, Admitted>>,
-    /// Held during a voter's admission, so that its concurrent requests share one comparison.
-    admitting: BTreeMap<NodeId, AsyncMutex<()>>,
+    /// Held during a voter's admission, so that its concurrent requests share one comparison. Holds the time at which
+    /// the latest admission failed.
+    admitting: BTreeMap<NodeId, AsyncMutex<Option<clock::Instant>>>,
     /// Held while a leader's vote is checked and stored.
     accepting: AsyncMutex<()>,
     /// The reason why this voter must stop.
@@ -69,7 +70,7 @@ pub(crate) struct Probes {
 
 impl Probes {
     pub(crate) fn new(peers: Arc<Peers>, history: History) -> Self {
-        let admitting = peers.others().map(|node| (node, AsyncMutex::new(()))).collect();
+        let admitting = peers.others().map(|node| (node, AsyncMutex::new(None))).collect();
         let (admitted, accepting) = Default::default();
         Self { peers, history, admitted, admitting, accepting, diverged: watch::Sender::new(None) }
     }
@@ -144,10 +145,19 @@ impl Probes {
         if is_admitted() {
             return Ok(());
         }
-        let _admitting = self.admitting.get(&from).ok_or(MessageError::NotAVoter)?.lock().await;
+        let arrived_at = clock::monotonic();
+        let mut failed_at = self.admitting.get(&from).ok_or(MessageError::NotAVoter)?.lock().await;
         if is_admitted() {
             return Ok(());
         }
+        // Share a failure too. A waiting request postpones the election, so they must not time out one after another.
+        if failed_at.is_some_and(|at| at > arrived_at) {
+            return Err(MessageError::Refused);
+        }
+        self.compare_and_accept(from, vote).await.inspect_err(|_| *failed_at = Some(clock::monotonic()))
+    }
+
+    async fn compare_and_accept(&self, from: NodeId, vote: Vote) -> Result<(), MessageError> {
         let compared = self.require_same_history(from, vote).await?;
         self.accept(vote).await?;
         // The previous leader may have changed the journal during the comparison. It cannot any more.
