@@ -141,6 +141,17 @@ impl Message {
         }
     }
 
+    /// Returns the responder's vote, if the message is a response that has one.
+    pub(crate) fn responder_vote(&mut self) -> Option<&mut Vote> {
+        match self {
+            Self::VoteResponse(VoteResponse { vote, .. })
+            | Self::AppendResponse(AppendEntriesResponse::HigherVote(vote))
+            | Self::SnapshotResponse { vote, .. }
+            | Self::PartResponse { vote, .. } => Some(vote),
+            _ => None,
+        }
+    }
+
     /// Returns the channel that the message is sent on.
     pub(crate) fn channel(&self) -> Channel {
         match self {

@@ -39,6 +39,8 @@ pub(crate) struct PeerClient {
     target: NodeId,
     /// The task, if any, that is sending a snapshot to this voter because the voter's log diverges.
     log_transfer: JoinSet<()>,
+    /// True unless the latest entries or snapshot were accepted: openraft has more to send.
+    is_behind: bool,
 }
 
 impl Network {
@@ -55,7 +57,7 @@ impl RaftNetworkFactory<Types> for Network {
     type Network = PeerClient;
 
     async fn new_client(&mut self, target: u64, _: &EmptyNode) -> PeerClient {
-        PeerClient { network: self.clone(), target: node_id(target), log_transfer: JoinSet::new() }
+        PeerClient { network: self.clone(), target: node_id(target), log_transfer: JoinSet::new(), is_behind: true }
     }
 }
 
@@ -67,7 +69,8 @@ impl PeerClient {
         if !self.log_transfer.is_empty() {
             return;
         }
-        let client = Self { network: self.network.clone(), target: self.target, log_transfer: JoinSet::new() };
+        let client =
+            Self { network: self.network.clone(), target: self.target, log_transfer: JoinSet::new(), is_behind: true };
         let snapshot = self.network.state_machine.lock().to_snapshot();
         self.log_transfer.spawn(async move {
             let target = client.target.0;
@@ -178,7 +181,15 @@ impl RaftNetwork<Types> for PeerClient {
             true => peers.request(target, &message, peers.timeout_ms(target)).await,
             false => peers.send_entries(target, vote, &message).await,
         };
+        if !is_empty {
+            self.is_behind = !matches!(response, Ok(Message::AppendResponse(AppendEntriesResponse::Success)));
+        }
         match response.map_err(|error| rpc_error(&error))? {
+            // A higher vote ends openraft's replication task, and openraft fails if it hands a snapshot to a task that
+            // has ended. So leave it to the entries or the snapshot that follow to find the higher vote.
+            Message::AppendResponse(AppendEntriesResponse::HigherVote(_)) if is_empty && self.is_behind => {
+                Err(RPCError::Network(NetworkError::new(&io::Error::other("the voter knows a newer term"))))
+            }
             Message::AppendResponse(response) => {
                 let matched = match &response {
                     AppendEntriesResponse::Success => last_sent,
@@ -226,12 +237,14 @@ impl RaftNetwork<Types> for PeerClient {
         _: RPCOption,
     ) -> Result<SnapshotResponse<u64>, StreamingError<Types, Fatal<u64>>> {
         let matched = snapshot.meta.last_log_id;
+        self.is_behind = true;
         tokio::select! {
             biased;
             closed = cancel => Err(closed.into()),
             sent = self.send(vote, *snapshot.snapshot) => match sent {
                 Ok(theirs) => {
                     if theirs <= vote {
+                        self.is_behind = false;
                         self.network.peers.note_response(
                             self.target,
                             clock::monotonic(),

@@ -97,7 +97,15 @@ impl Peers {
     pub(crate) async fn request(&self, target: NodeId, message: &Message, timeout: u64) -> io::Result<Message> {
         let channel = message.channel();
         let sent_at = clock::monotonic();
-        let response = self.exchange(target, channel, self.encode(target, message), timeout).await;
+        let mut response = self.exchange(target, channel, self.encode(target, message), timeout).await;
+        // A vote for this node in a later term may date from before this node lost its disk. openraft would take it for
+        // its own candidacy or leadership, so pass on only the term.
+        if let Some(vote) = response.as_mut().ok().and_then(Message::responder_vote)
+            && vote.leader_id.voted_for == Some(super::raft_id(self.me))
+            && Some(vote.leader_id.term) > message.term()
+        {
+            (vote.leader_id.voted_for, vote.committed) = (None, false);
+        }
         if channel == Channel::Control {
             let mut state = self.state.lock();
             let link = state.links.entry(target).or_default();
