@@ -12,7 +12,7 @@ use replication::validate::BatchInfo;
 
 use super::error::is_corruption;
 use super::files::LOG;
-use super::recovery::LogLoader;
+use super::recovery::{LogLoader, Unsound};
 use super::segment::Segment;
 use super::{AbortedTxn, OpenError, scan};
 
@@ -24,8 +24,7 @@ impl LogLoader<'_> {
         segment: &Arc<Segment>,
         before: &[Arc<Segment>],
     ) -> Result<bool, OpenError> {
-        let (base, size) = (segment.base, segment.size());
-        tracing::debug!(dir = %self.options.dir.display(), %base, bytes = size, "recovering a segment");
+        let base = segment.base;
         let start = self.options.log_start;
         let mut producers = match self.producers.take() {
             Some(producers) if producers.end_offset() == base => producers,
@@ -36,8 +35,43 @@ impl LogLoader<'_> {
                 producers
             }
         };
+        let has_invalid_tail = self.reindex(segment, Some(&mut producers))?;
+        self.snapshots.take(self.partition_dir, &producers)?;
+        self.producers = Some(producers);
+        Ok(has_invalid_tail)
+    }
+
+    /// As [`LogLoader::recover_segment`], for a flushed segment. Its snapshots and a valid `.txnindex` are kept: they
+    /// know of batches that compaction and retention have removed since.
+    pub(super) fn repair_segment(
+        &mut self,
+        segment: &Segment,
+        before: &[Arc<Segment>],
+        unsound: Unsound,
+    ) -> Result<bool, OpenError> {
+        if unsound != Unsound::All {
+            return self.reindex(segment, None);
+        }
+        let stored = self.load_producers(self.options.log_start, segment.base)?;
+        let replayed = self.replayed.take().filter(|replayed| replayed.end_offset() > stored.end_offset());
+        let mut producers = replayed.unwrap_or(stored);
+        advance(&mut producers, before, segment.base, |_| Ok(()))?;
+        let has_invalid_tail = self.reindex(segment, Some(&mut producers))?;
+        self.replayed = Some(producers);
+        Ok(has_invalid_tail)
+    }
+
+    /// Writes a segment's offset and time indexes anew, and with `producers` also its `.txnindex`. Returns true if
+    /// invalid bytes follow the last valid batch.
+    fn reindex(&mut self, segment: &Segment, mut producers: Option<&mut Producers>) -> Result<bool, OpenError> {
+        let (base, size) = (segment.base, segment.size());
+        tracing::debug!(dir = %self.options.dir.display(), %base, bytes = size, "recovering a segment");
         segment.reset_indexes()?;
-        let (end, problem) = self.rebuild(segment, &mut producers)?;
+        if let Some(producers) = &mut producers {
+            segment.reset_aborted()?;
+            producers.set_end_offset(producers.end_offset().max(base));
+        }
+        let (end, problem) = self.rebuild(segment, producers)?;
         if let (0, Some(BatchError::Magic(magic @ 0..=1))) = (end, problem) {
             return Err(OpenError::Format(segment.path(LOG), magic));
         }
@@ -52,17 +86,18 @@ impl LogLoader<'_> {
         segment.set_size(end);
         segment.complete_indexes()?;
         segment.close_file();
-        self.snapshots.take(self.partition_dir, &producers)?;
-        self.producers = Some(producers);
         Ok(has_invalid_tail)
     }
 
     /// Rebuilds the indexes of a segment, up to the first invalid batch. Returns the end position of the valid batches,
     /// and the parse or checksum error that stopped the scan, if any.
-    fn rebuild(&mut self, segment: &Segment, producers: &mut Producers) -> io::Result<(u64, Option<BatchError>)> {
+    fn rebuild(
+        &mut self,
+        segment: &Segment,
+        mut producers: Option<&mut Producers>,
+    ) -> io::Result<(u64, Option<BatchError>)> {
         let file = segment.file()?;
         let (mut last, mut indexed_at, mut problem, mut is_dense) = (segment.base.plus(-1), 0, None, true);
-        producers.set_end_offset(producers.end_offset().max(segment.base));
         let (end, scan_error) = scan::batches(&file, 0, segment.size(), |position, batch| {
             let offset = batch.last_offset();
             if let Err(error) = batch.check_crc() {
@@ -80,7 +115,9 @@ impl LogLoader<'_> {
                 indexed_at = position;
             }
             self.note_epoch(batch.leader_epoch(), batch.base_offset(), offset);
-            update_producers(producers, segment, &batch)?;
+            if let Some(producers) = &mut producers {
+                update_producers(producers, segment, &batch)?;
+            }
             Ok(ControlFlow::Continue(()))
         })?;
         self.dense_end = is_dense.then(|| last.plus(1));

@@ -56,6 +56,15 @@ impl LoadedLog {
     }
 }
 
+/// The index files of a segment that must be rebuilt.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Unsound {
+    Nothing,
+    OffsetsAndTimes,
+    /// Also the `.txnindex`.
+    All,
+}
+
 /// Loads one log: create it with [`LogLoader::new`], then call [`LogLoader::load`].
 pub(super) struct LogLoader<'a> {
     pub(super) options: &'a OpenOptions,
@@ -65,6 +74,8 @@ pub(super) struct LogLoader<'a> {
     pub(super) epochs: EpochCache,
     /// The producer state at the end of the most recently recovered segment.
     pub(super) producers: Option<Producers>,
+    /// The producer state at the end of the most recent flushed segment whose `.txnindex` was rebuilt.
+    pub(super) replayed: Option<Producers>,
     deleted_files: DeletedFiles,
     /// The end offset of the most recently recovered segment; `None` if that segment has offset gaps.
     pub(super) dense_end: Option<Offset>,
@@ -73,6 +84,8 @@ pub(super) struct LogLoader<'a> {
     /// True if recovery may skip the flushed segments. False if `leader-epoch-checkpoint` is corrupt or may be
     /// incomplete: rebuilding that file needs all segments.
     trust_flushed: bool,
+    /// True if some index had to be rebuilt. Missing snapshots may then have been lost along with it.
+    has_repaired: bool,
 }
 
 impl<'a> LogLoader<'a> {
@@ -84,10 +97,12 @@ impl<'a> LogLoader<'a> {
             snapshots: Snapshots::default(),
             epochs: EpochCache::default(),
             producers: None,
+            replayed: None,
             deleted_files: DeletedFiles::default(),
             dense_end: None,
             recovery_point: if options.clean { Offset(i64::MAX) } else { options.recovery_point },
             trust_flushed: true,
+            has_repaired: false,
         }
     }
 
@@ -100,6 +115,7 @@ impl<'a> LogLoader<'a> {
         self.snapshots = Snapshots::new(offsets_of(SNAPSHOT));
         let stored_epochs = self.read_epochs()?;
         let candidates = self.segments(&found)?;
+        let flushed = self.recovery_point;
         let mut segments = self.recover(candidates)?;
         let end = self.end(&mut segments)?;
         let first = segments.first().map_or(end, |segment| segment.base);
@@ -110,6 +126,9 @@ impl<'a> LogLoader<'a> {
         if epochs_changed && !self.trust_flushed {
             host::fs::replace(self.partition_dir.path(files::EPOCHS), self.epochs.to_checkpoint().as_bytes())?;
             epochs_changed = false;
+        }
+        if self.recovery_point < flushed {
+            self.restore_recovery_point(&segments, flushed, end)?;
         }
         let producers = self.producers_at(&segments, start, end)?;
         for segment in &segments {
@@ -153,8 +172,8 @@ impl<'a> LogLoader<'a> {
         Ok(self.epochs.clone())
     }
 
-    /// Returns all segments, each with a flag that is true if its indexes are valid.
-    fn segments(&self, found: &[DirEntryInfo]) -> io::Result<Vec<(Arc<Segment>, bool)>> {
+    /// Returns all segments, each with the indexes that are invalid.
+    fn segments(&self, found: &[DirEntryInfo]) -> io::Result<Vec<(Arc<Segment>, Unsound)>> {
         let logs = found.iter().filter_map(|entry| match files::parse(&entry.name) {
             Some((base, LOG)) => Some((base, entry.len)),
             _ => None,
@@ -173,7 +192,7 @@ impl<'a> LogLoader<'a> {
         logs.map(|(base, size)| self.segment(base, size)).collect()
     }
 
-    fn segment(&self, base: Offset, size: u64) -> io::Result<(Arc<Segment>, bool)> {
+    fn segment(&self, base: Offset, size: u64) -> io::Result<(Arc<Segment>, Unsound)> {
         let offsets = load_index::<OffsetEntry>(self.partition_dir, base, INDEX)?;
         let times = load_index::<TimeEntry>(self.partition_dir, base, TIME_INDEX)?;
         let last_fits = |entry: OffsetEntry| entry.last_offset >= base && (1..size).contains(&entry.position);
@@ -197,12 +216,19 @@ impl<'a> LogLoader<'a> {
         };
         let offsets = offsets.unwrap_or_else(|| Index::empty(base));
         let times = times.unwrap_or_else(|| Index::empty(base));
-        Ok((Arc::new(Segment::existing(self.partition_dir, base, size, offsets, times, self.now)), is_sound))
+        // A segment without aborted transactions has no `.txnindex`. But if other indexes are lost, so may that one be.
+        let has_txns = || host::fs::exists(self.partition_dir.file(base, files::TXN_INDEX));
+        let unsound = match (is_sound, !is_sound && txns_are_sound && has_txns()) {
+            (true, _) => Unsound::Nothing,
+            (false, true) => Unsound::OffsetsAndTimes,
+            (false, false) => Unsound::All,
+        };
+        Ok((Arc::new(Segment::existing(self.partition_dir, base, size, offsets, times, self.now)), unsound))
     }
 
-    /// Recovers the segment that contains the recovery point, all later segments, and any segment with invalid indexes.
+    /// Recovers the segment that contains the recovery point and all later ones, and repairs invalid indexes.
     /// If an unflushed segment is truncated, all later segments are deleted.
-    fn recover(&mut self, candidates: Vec<(Arc<Segment>, bool)>) -> Result<Vec<Arc<Segment>>, OpenError> {
+    fn recover(&mut self, candidates: Vec<(Arc<Segment>, Unsound)>) -> Result<Vec<Arc<Segment>>, OpenError> {
         let point = if self.options.clean { Offset(i64::MAX) } else { self.options.recovery_point };
         let first_unflushed = candidates.partition_point(|(segment, _)| segment.base <= point).saturating_sub(1);
         let recover_from = match (self.trust_flushed, self.options.clean) {
@@ -210,9 +236,10 @@ impl<'a> LogLoader<'a> {
             (true, true) => usize::MAX,
             (true, false) => first_unflushed,
         };
-        let mut segments = Vec::with_capacity(candidates.len());
+        let count = candidates.len();
+        let mut segments = Vec::with_capacity(count);
         let (mut truncated, mut lost) = (false, Vec::new());
-        for (index, (segment, is_sound)) in candidates.into_iter().enumerate() {
+        for (index, (segment, unsound)) in candidates.into_iter().enumerate() {
             if index > recover_from && self.is_after_lost_records(segment.base) {
                 tracing::warn!(
                     dir = %self.options.dir.display(), base = %segment.base,
@@ -224,11 +251,17 @@ impl<'a> LogLoader<'a> {
                 lost.push(segment);
                 continue;
             }
-            if !is_sound || index >= recover_from {
+            if unsound != Unsound::Nothing || index >= recover_from {
                 if index < first_unflushed {
                     self.lower_recovery_point(segment.base)?;
                 }
-                let was_truncated = self.recover_segment(&segment, &segments)?;
+                let is_flushed = self.options.clean || index < first_unflushed;
+                self.has_repaired |= is_flushed;
+                let mut was_truncated = is_flushed && self.repair_segment(&segment, &segments, unsound)?;
+                // If the log will end in this segment, the stored producer state may describe records that are gone.
+                if !is_flushed || was_truncated && (index >= recover_from || index + 1 == count) {
+                    was_truncated |= self.recover_segment(&segment, &segments)?;
+                }
                 truncated = was_truncated && index >= recover_from;
                 if was_truncated && !truncated {
                     segment.truncate_file()?;
@@ -254,6 +287,16 @@ impl<'a> LogLoader<'a> {
         let Some((checkpoints, partition)) = &self.options.checkpoints else { return Ok(()) };
         checkpoints.limit(partition, Limit { recovery_point: to, end: Offset(i64::MAX) });
         checkpoints.apply_limits().map_err(io::Error::other)
+    }
+
+    /// Syncs the rebuilt indexes, and undoes [`Self::lower_recovery_point`]. Otherwise a crash would make the next
+    /// startup replay compacted segments and drop their snapshots.
+    fn restore_recovery_point(&mut self, segments: &[Arc<Segment>], to: Offset, end: Offset) -> io::Result<()> {
+        segments.iter().filter(|segment| segment.base < to).try_for_each(|segment| segment.sync())?;
+        host::fs::sync_dir(&self.options.dir)?;
+        self.recovery_point = to;
+        let Some((checkpoints, partition)) = &self.options.checkpoints else { return Ok(()) };
+        checkpoints.set_recovery_point(partition, || self.options.recovery_point.min(end))
     }
 
     /// Returns true if the segment before `base` lost its tail in a power cut. If only whole batches were lost, that
@@ -312,7 +355,7 @@ impl<'a> LogLoader<'a> {
         self.snapshots.remove(self.partition_dir, |offset| offset > end || offset <= start)?;
         let mut producers = match self.producers.take() {
             Some(producers) if producers.end_offset() == end => producers,
-            _ if had_no_snapshots && self.options.clean && self.trust_flushed => {
+            _ if had_no_snapshots && self.options.clean && self.trust_flushed && !self.has_repaired => {
                 // The shutdown was clean, but there are no snapshots. Either no batch ever had a producer id, or the
                 // snapshots were removed on purpose. So do not rebuild the state from the log.
                 let mut producers = Producers::starting_at(start);

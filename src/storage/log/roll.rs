@@ -59,7 +59,13 @@ impl Log {
         self.begin_segment(writer, &active, offset, now).map_err(|error| self.fail(error))
     }
 
-    fn begin_segment(&self, writer: &mut Writer, old: &Arc<Segment>, base: Offset, now: Timestamp) -> io::Result<()> {
+    pub(super) fn begin_segment(
+        &self,
+        writer: &mut Writer,
+        old: &Arc<Segment>,
+        base: Offset,
+        now: Timestamp,
+    ) -> io::Result<()> {
         // If the recovery point was lowered only in memory (`has_pending_limit`), checkpoint it now. The segment `old`
         // is about to be sealed, but its indexes are not synced yet. Recovery could trust those indexes if the
         // checkpoint still held the higher recovery point.

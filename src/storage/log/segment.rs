@@ -290,12 +290,17 @@ impl Segment {
         Ok(())
     }
 
-    /// Empties the indexes, to rebuild them.
+    /// Removes the `.txnindex`, to rebuild it.
+    pub(super) fn reset_aborted(&self) -> io::Result<()> {
+        files::remove_if_there(&self.path(TXN_INDEX))?;
+        self.has_txns.store(false, Ordering::Release);
+        Ok(())
+    }
+
+    /// Empties the offset and time indexes, to rebuild them.
     pub(super) fn reset_indexes(&self) -> io::Result<()> {
         self.offsets.write().reset(&self.path(INDEX))?;
         self.times.write().reset(&self.path(TIME_INDEX))?;
-        files::remove_if_there(&self.path(TXN_INDEX))?;
-        self.has_txns.store(false, Ordering::Release);
         *self.max_timestamp_so_far.lock() = TimeEntry { timestamp: Timestamp::NONE, offset: self.base };
         self.first_timestamp.store(UNKNOWN, Ordering::Relaxed);
         self.set_dirty();

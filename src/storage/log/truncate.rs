@@ -59,6 +59,7 @@ impl Log {
         let Some(active) = self.active() else { return Ok(()) };
         // Lower the cleaner checkpoint, so that records appended to the new active segment get compacted
         // (`maybeTruncateCheckpoint`).
+        let was_compacted = self.cleaner_checkpoint().is_some_and(|checkpoint| checkpoint > active.base);
         self.lower_cleaner_checkpoint(active.base);
         // Lower the high watermark before removing records, so that consumers stop at the new end.
         self.high_watermark.fetch_min(end.0, Ordering::AcqRel);
@@ -72,7 +73,10 @@ impl Log {
         if self.epochs.write().truncate_from_end(end) {
             self.write_epochs(writer)?;
         }
-        self.reload_producers(writer, end, now)
+        self.reload_producers(writer, end, now)?;
+        // Append nothing to a segment with offset gaps: recovery could not tell if a power cut took its last records.
+        let next = writer.next_offset;
+        if was_compacted && next > active.base { self.begin_segment(writer, &active, next, now) } else { Ok(()) }
     }
 
     fn truncate_fully(&self, writer: &mut Writer, offset: Offset, now: Timestamp) -> io::Result<()> {

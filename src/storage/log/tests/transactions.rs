@@ -107,3 +107,59 @@ fn looking_up_aborted_transactions_fails_once_retention_has_deleted_the_segment(
     assert_eq!(log.enforce_retention(NOW).unwrap(), 1);
     assert_eq!(log.aborted_in(&slice).unwrap_err().code(), model::ErrorCode::OffsetOutOfRange);
 }
+
+#[test]
+fn losing_an_index_of_a_compacted_segment_keeps_open_transactions() {
+    use super::keyed;
+    for suffix in ["index", "timeindex"] {
+        let dir = tempfile::tempdir().unwrap();
+        let log = keyed::fresh(&dir);
+        for key in ["a", "k"] {
+            keyed::put(&log, &[(key, "old")]);
+        }
+        log.roll(NOW).unwrap();
+        keyed::put(&log, &[("k", &"new".repeat(630))]);
+        log.roll(NOW).unwrap();
+        keyed::finish(keyed::begin(&log, keyed::SETTINGS, NOW).unwrap()).unwrap();
+        keyed::put_as(&log, &[("open", "x")], keyed::in_transaction(1, 0));
+        assert_eq!(log.segment_count(), 3);
+        log.close().unwrap();
+        host::fs::remove_file(dir.path().join(format!("{:020}.{suffix}", 0))).unwrap();
+        let log = keyed::reopen(dir.path(), true, &log);
+        assert_eq!(log.last_stable_offset(), Offset(3), "{suffix}");
+        end(&log, 1, false);
+        assert_eq!(aborted(&log, 0, 5), [(1, 3, 4, 5)], "{suffix}");
+    }
+}
+
+#[test]
+fn losing_an_offset_index_keeps_aborted_transactions_that_began_in_a_deleted_segment() {
+    let dir = tempfile::tempdir().unwrap();
+    let log = unclean(&dir, small());
+    write(&log, 1, 0);
+    log.roll(NOW).unwrap();
+    write(&log, 1, 1);
+    end(&log, 1, false);
+    log.roll(NOW).unwrap();
+    log.set_high_watermark(Offset(3));
+    log.increment_log_start_offset(Offset(1)).unwrap();
+    log.enforce_retention(NOW).unwrap();
+    log.close().unwrap();
+    host::fs::remove_file(dir.path().join(format!("{:020}.index", 1))).unwrap();
+    assert_eq!(aborted(&super::keyed::reopen(dir.path(), true, &log), 1, 3), [(1, 0, 2, 3)]);
+}
+
+#[test]
+fn aborted_transactions_are_found_after_all_indexes_were_removed() {
+    for suffixes in [&["index"][..], &["index", "snapshot"]] {
+        let (dir, config) = (tempfile::tempdir().unwrap(), LogConfig { segment_bytes: 90, ..LogConfig::default() });
+        let log = unclean(&dir, config.clone());
+        append_transactions(&log);
+        log.close().unwrap();
+        let files = host::fs::list_dir(dir.path()).unwrap();
+        for file in files.iter().filter(|file| suffixes.iter().any(|suffix| file.name.ends_with(suffix))) {
+            host::fs::remove_file(&file.path).unwrap();
+        }
+        assert_eq!(aborted(&clean(&dir, config), 0, 8), [(1, 0, 3, 1), (3, 4, 6, 7)], "{suffixes:?}");
+    }
+}

@@ -57,6 +57,20 @@ fn recreating_many_partitions_writes_each_checkpoint_only_once() {
 }
 
 #[test]
+fn the_recovery_point_is_back_on_disk_once_an_index_is_repaired() {
+    let root = tempfile::tempdir().unwrap();
+    let (logs, at) = (open(root.path(), 1), at("t", 0));
+    let (log, id) = make(&logs, &at);
+    (0..10).for_each(|_| append(&log));
+    log.roll(now()).unwrap();
+    logs.flush_sealed();
+    logs.tick(now().plus_ms(31_000));
+    std::fs::remove_file(root.path().join("0/t-0/00000000000000000000.index")).unwrap();
+    let _logs = kill(root.path(), logs, &[(at.clone(), id)]);
+    assert_eq!(on_disk(root.path(), checkpoints::RECOVERY_POINT, &at), Some(10));
+}
+
+#[test]
 fn a_truncation_lowers_the_checkpoints() {
     let root = tempfile::tempdir().unwrap();
     let (logs, at) = (open(root.path(), 1), at("t", 0));
