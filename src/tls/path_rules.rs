@@ -5,11 +5,15 @@
 
 use std::net::IpAddr;
 
+use x509_cert::Version;
+use x509_cert::certificate::{CertificateInner, Raw};
 use x509_cert::der::Decode;
 use x509_cert::der::asn1::{AnyRef, BitStringRef, ObjectIdentifier};
 use x509_cert::ext::pkix::name::GeneralName;
 use x509_cert::ext::pkix::{NameConstraints, PolicyConstraints, SubjectAltName};
-use x509_cert::{Certificate, Version};
+
+/// A certificate, parsed as leniently as Java does: for example, its serial number may exceed 20 bytes.
+pub(crate) type Certificate = CertificateInner<Raw>;
 
 use crate::distinguished_name::common_name;
 

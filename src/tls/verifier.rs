@@ -12,12 +12,12 @@ use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
 use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, RootCertStore, SignatureScheme};
+use x509_cert::Version;
 use x509_cert::der::{Decode, Encode};
 use x509_cert::ext::pkix::NameConstraints;
-use x509_cert::{Certificate, Version};
 
 use crate::distinguished_name::{distinguished_name, fallback_host_name};
-use crate::path_rules::{self, Role};
+use crate::path_rules::{self, Certificate, Role};
 
 /// The certificates of a trust store.
 #[derive(Debug)]

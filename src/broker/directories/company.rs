@@ -9,7 +9,6 @@ use config::{NodeConfig, preset};
 use host::net::{self, Listener, SocketOptions};
 
 const BOOTSTRAP: &str = "controller.quorum.bootstrap.servers";
-const AUTO_JOIN: &str = "controller.quorum.auto.join.enable";
 
 /// Returns the sign in the configuration that other controllers exist, if there is one.
 pub(super) async fn sign_of_company(config: &NodeConfig) -> Option<String> {
@@ -22,11 +21,15 @@ pub(super) async fn sign_of_company(config: &NodeConfig) -> Option<String> {
                 .to_owned(),
         );
     }
-    if config.settings().get(AUTO_JOIN).is_some_and(|value| value.trim().eq_ignore_ascii_case("true")) {
-        return Some(format!("{AUTO_JOIN} says that this node joins a quorum"));
+    // Static voters override the bootstrap servers.
+    if !config.voters.is_empty() {
+        return None;
     }
-    // The default of a single node stays in place when only `listeners` is overridden.
-    if config.settings().get(BOOTSTRAP) == preset::single_node().get(BOOTSTRAP) {
+    // The defaults of a single node stay in place when only `listeners` is overridden. Several nodes that name the same
+    // address have other ids, and replicate their offsets.
+    let preset = preset::single_node();
+    let is_preset = |key: &str| config.settings().get(key) == preset.get(key);
+    if is_preset(BOOTSTRAP) && (is_preset("node.id") || is_preset("offsets.topic.replication.factor")) {
         return None;
     }
     for server in &config.bootstrap_servers {

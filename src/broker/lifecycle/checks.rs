@@ -6,7 +6,7 @@ use model::{ErrorCode, NodeId};
 use storage::manager::LogManager;
 
 /// Fails if the controllers seem to have lost their metadata: they know neither this broker's directories nor the topic
-/// of one of its logs. Loading the logs would set all of those aside as stray.
+/// of any of its logs. Loading the logs would set all of those aside as stray.
 ///
 /// Call it before the broker registers. Nothing has changed then, so the next start fails in the same way. Blocks on
 /// the disk.
@@ -18,12 +18,16 @@ pub(super) fn require_remembered(image: &Image, broker: NodeId, logs: &LogManage
         return Ok(());
     }
     let mut unknown = logs.logs_on_disk();
-    unknown.retain(|(_, id)| id.is_some_and(|id| image.topic_by_id(id).is_none()));
+    // A topic id is random, so one that the controllers know proves that they only unregistered this broker.
+    if unknown.iter().any(|(_, id)| id.is_some_and(|id| image.topic_by_id(id).is_some())) {
+        return Ok(());
+    }
+    unknown.retain(|(_, id)| id.is_some());
     let Some((example, _)) = unknown.iter().min() else { return Ok(()) };
     bail!(
         "the controllers have no record of this broker, nor of the topics of {} of its logs, such as {}: they may have \
          lost their metadata log, or founded a second cluster with the same id. Restore their metadata log, or move \
-         these logs away to give them up",
+         these logs away if this broker was unregistered or to give them up",
         unknown.len(),
         example.display()
     )

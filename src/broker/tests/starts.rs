@@ -42,7 +42,6 @@ async fn a_node_formats_itself_only_if_nothing_says_that_it_has_company() {
         bootstrap(&format!("127.0.0.1:{own},127.0.0.1:{other}")),
         bootstrap(&format!("127.0.0.1:{other}")),
         bootstrap(&format!("127.0.0.2:{own}")),
-        bootstrap(&listener) + "\ncontroller.quorum.auto.join.enable=true",
     ] {
         let dir = tempfile::tempdir().unwrap();
         let reason = refusal(combined(dir.path(), &listener, &company)).await;

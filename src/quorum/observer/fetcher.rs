@@ -7,7 +7,7 @@ use host::clock::{self, Instant};
 use host::{random, task};
 use tokio::sync::{oneshot, watch};
 
-use super::replica::{ApplyError, LogReplica};
+use super::replica::{ApplyError, BatchIdentity, LogReplica};
 use super::{MetadataFetchResponse, MetadataSource, ObserverConfig};
 use crate::cleaner::{self, HOUSEKEEPING_MS};
 use crate::handle::Status;
@@ -34,6 +34,8 @@ pub(super) struct Fetcher {
     /// The backoff before the next request, in milliseconds. Set only if the previous request failed.
     wait: Option<u64>,
     failures: LastingWait,
+    /// The batch to fetch again, after a start or a lost connection: the controllers may have another log by now.
+    unconfirmed: Option<BatchIdentity>,
     next_housekeeping: Instant,
 }
 
@@ -76,12 +78,14 @@ impl Fetcher {
             failing: None,
             wait: None,
             failures: LastingWait::default(),
+            unconfirmed: None,
             next_housekeeping: clock::monotonic().plus_ms(HOUSEKEEPING_MS),
         }
     }
 
     /// Runs until it is stopped. An error is fatal: the observer cannot continue.
     pub(super) async fn run(&mut self, mut stopped: oneshot::Receiver<()>) -> Result<(), String> {
+        self.doubt_last_batch().await;
         loop {
             let source = self.source.clone();
             let mut request = std::pin::pin!(send(&*source, self.next(), self.wait.take(), self.limits()));
@@ -95,9 +99,15 @@ impl Fetcher {
                 }
             };
             let applied = match response {
-                Ok(Response::Fetch(response, requested)) => self.on_fetch_response(response, requested).await,
+                Ok(Response::Fetch(response, requested)) => match self.unconfirmed.take() {
+                    Some(own) => self.replica.compare(own, &response),
+                    None => self.on_fetch_response(response, requested).await,
+                },
                 Ok(Response::FetchSnapshot(chunk)) => self.on_snapshot_chunk(chunk).await,
-                Err(error) => Err(ApplyError::BadResponse(error.to_string())),
+                Err(error) => {
+                    self.doubt_last_batch().await;
+                    Err(ApplyError::BadResponse(error.to_string()))
+                }
             };
             match applied {
                 Ok(()) if self.incoming.is_none() => self.recovered(),
@@ -119,10 +129,15 @@ impl Fetcher {
         }
     }
 
+    async fn doubt_last_batch(&mut self) {
+        let replica = self.replica.clone();
+        self.unconfirmed = task::blocking(move || replica.last_batch()).await.ok().flatten();
+    }
+
     fn next(&self) -> Request {
         match &self.incoming {
             Some(incoming) if incoming.wanted => Request::FetchSnapshot(incoming.id, incoming.download.received()),
-            _ => Request::Fetch(self.replica.log_end()),
+            _ => Request::Fetch(self.unconfirmed.map_or_else(|| self.replica.log_end(), |own| own.start)),
         }
     }
 

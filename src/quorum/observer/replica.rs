@@ -5,7 +5,8 @@ use std::io;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use model::{DirectoryId, LeaderEpoch, NodeId, Offset};
+use model::batch::Batch;
+use model::{DirectoryId, LeaderEpoch, NodeId, Offset, Timestamp};
 use parking_lot::Mutex;
 
 use super::{MetadataFetchResponse, committed};
@@ -30,6 +31,22 @@ pub(super) enum ApplyError {
 impl From<StateMachineError> for ApplyError {
     fn from(error: StateMachineError) -> Self {
         Self::Fatal(error.to_string())
+    }
+}
+
+/// What identifies a batch: controllers that have lost their log use the same offsets and epochs again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct BatchIdentity {
+    /// The base offset and the epoch.
+    pub(super) start: OffsetAndEpoch,
+    timestamp: Timestamp,
+}
+
+impl BatchIdentity {
+    fn of_first(bytes: &[u8]) -> Option<Self> {
+        let batch = Batch::first(bytes).ok()?;
+        let start = OffsetAndEpoch { end: batch.base_offset(), epoch: batch.leader_epoch() };
+        Some(Self { start, timestamp: batch.max_timestamp() })
     }
 }
 
@@ -61,6 +78,24 @@ impl LogReplica {
     /// Returns the log end offset and epoch, including uncommitted records.
     pub(super) fn log_end(&self) -> OffsetAndEpoch {
         self.state_machine.lock().log_end()
+    }
+
+    /// Returns the last batch of the log, if it has one that can be read.
+    pub(super) fn last_batch(&self) -> Option<BatchIdentity> {
+        let state_machine = self.state_machine.lock();
+        let log = Some(state_machine.log()).filter(|log| log.end() > log.start())?;
+        BatchIdentity::of_first(&log.reader().read(log.end().plus(-1), 1, log.end(), true).ok()?.read_all().ok()?)
+    }
+
+    /// Fails if the leader, asked for the batch `own` again, has another batch of the same epoch in its place. Any other
+    /// difference shows in the next fetch.
+    pub(super) fn compare(&self, own: BatchIdentity, response: &MetadataFetchResponse) -> Result<(), ApplyError> {
+        let Fetched::Batches(bytes) = &response.fetch.fetched else { return Ok(()) };
+        if BatchIdentity::of_first(bytes).is_none_or(|theirs| theirs == own || theirs.start.epoch != own.start.epoch) {
+            return Ok(());
+        }
+        let state_machine = self.state_machine.lock();
+        Err(ApplyError::Fatal(diverged(&state_machine, self.committed(&state_machine), own.start.end)))
     }
 
     /// Applies a fetch response. `requested` holds the request's fetch offset and last fetched epoch. Returns the id of

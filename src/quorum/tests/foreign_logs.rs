@@ -45,10 +45,12 @@ impl ForeignLogs {
                 remove_own_files(&dir);
             }
             append_records(&dir, &logs[index]);
+            // An epoch that has records had its election, so the vote in it is spent.
+            let has_records = |at: &usize| logs[*at].iter().any(|record| record.0 == epochs[index]);
             let state = QuorumState {
                 leader: NodeId::NONE,
                 epoch: LeaderEpoch(epochs[index]),
-                voted: NodeId::NONE,
+                voted: (0..3).find(has_records).map_or(NodeId::NONE, |at| ALL[at]),
                 voted_directory: model::DirectoryId::ZERO,
                 static_voters: Some(ALL.to_vec()),
             };

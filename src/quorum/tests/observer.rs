@@ -480,6 +480,18 @@ async fn an_observer_fails_instead_of_truncating_committed_records_or_skipping_u
 }
 
 #[tokio::test(start_paused = true)]
+async fn an_observer_notices_another_history_with_the_same_offsets_and_epochs() {
+    let (first, own, other) = (batch(0, 1, &["a"]), batch(1, 1, &["b"]), batch(0, 1, &["x", "y", "z"]));
+    let lost_connection = Err(io::ErrorKind::ConnectionReset.into());
+    let script = vec![batches(1, 2, &[&first, &own]), lost_connection, batches(1, 3, &[&other])];
+    let broker = ObserverNode::formatted(|_| {});
+    let (observer, ..) = broker.start(ScriptedSource::new(script)).await;
+    let reason = reason(&observer).await;
+    assert!(reason.contains("diverges at offset 1"), "{reason}");
+    observer.shutdown().await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn invalid_responses_are_rejected_with_backoff() {
     let (first, next) = (batch(0, 2, &["a"]), batch(1, 2, &["b"]));
     let corrupt = |at: usize| {
@@ -490,7 +502,7 @@ async fn invalid_responses_are_rejected_with_backoff() {
     let batch_len = next.len();
     let script = ScriptedSource::new(vec![
         batches(2, 1, &[&first]),
-        Err(io::ErrorKind::ConnectionReset.into()),
+        batches(2, 9, &[&corrupt(batch_len - 2)]),
         batches(2, 9, &[&corrupt(batch_len - 1)]),
         batches(2, 9, &[&corrupt(16)]),
         batches(2, 9, &[&next.slice(..batch_len - 1)]),
@@ -555,7 +567,8 @@ async fn an_incomplete_or_corrupt_snapshot_is_rejected() {
         chunks: Mutex::new(chunks.into()),
         ..ScriptedSource::new(vec![batches(1, 1, &[&batch(0, 1, &["old"])])])
     };
-    script.responses.lock().extend((0..8).map(|_| snapshot_response()));
+    // After each of the two failed requests, the observer also asks for its last batch.
+    script.responses.lock().extend((0..8 + 2).map(|_| snapshot_response()));
     let unsent = script.responses.clone();
     let broker = ObserverNode::formatted(|_| {});
     let (observer, _, applied) = broker.start(script).await;

@@ -160,3 +160,9 @@ async fn a_key_store_as_a_trust_store_does_not_trust_the_issuers_of_its_key() {
     assert_eq!(accepted_with(&trust, &own).await, [true; 2]);
     assert_eq!(accepted_with(&trust, &leaf("admin", &root)).await, [false; 2]);
 }
+
+#[tokio::test]
+async fn a_ca_may_have_a_long_serial_number() {
+    let root = ca("root", None, |params| params.serial_number = Some(vec![0x11; 32].into()));
+    assert_eq!(accepted(&root, &leaf("alice", &root)).await, [true; 2]);
+}
