@@ -41,11 +41,18 @@ impl Listeners {
         self.all.iter().filter(|l| self.controller_names.contains(&l.name))
     }
 
-    /// Returns the security protocol of a listener.
+    /// Returns the security protocol of a listener. A name that is not configured gets the strictest protocol.
     pub fn protocol(&self, name: &str) -> SecurityProtocol {
-        // `Listeners::new` rejects a listener that has no protocol, so the PLAINTEXT fallback applies only to names
-        // that are not configured.
-        self.protocols.get(name).copied().unwrap_or(SecurityProtocol::Plaintext)
+        self.protocols.get(name).copied().unwrap_or(SecurityProtocol::SaslSsl)
+    }
+
+    /// Returns true if both have the same sockets, and every listener in use has the same protocol. A running node
+    /// cannot change either.
+    pub(crate) fn is_same_as(&self, other: &Self) -> bool {
+        let mut in_use = self.controller_names.iter().chain([&self.inter_broker]);
+        self.all.len() == other.all.len()
+            && self.all.iter().all(|listener| other.all.contains(listener))
+            && in_use.all(|name| self.protocols.get(name) == other.protocols.get(name))
     }
 
     pub(crate) fn new(r: &Resolved) -> Result<Self, ConfigError> {

@@ -128,8 +128,8 @@ impl NodeConfig {
     }
 
     /// Returns a copy of this configuration with new dynamic configs: `cluster` holds the cluster-wide defaults, and
-    /// `broker` holds this node's own configs. A config is ignored if it is read-only, invalid, or in conflict with
-    /// other configs. The names of the ignored configs are returned too.
+    /// `broker` holds this node's own configs. A config is ignored if it is read-only, invalid, in conflict with other
+    /// configs, or would change a listener. The names of the ignored configs are returned too.
     ///
     /// # Errors
     /// [`ConfigError`] if the static configuration is invalid by itself.
@@ -141,9 +141,9 @@ impl NodeConfig {
         let defaults = cluster.iter().map(|(name, value)| Dynamic { name, value, per_broker: false });
         let own = broker.iter().map(|(name, value)| Dynamic { name, value, per_broker: true });
         let all: Vec<_> = defaults.chain(own).collect();
-        let rejected = add_consistent(&mut layers, &all);
+        let rejected = add_consistent(&self.listeners, &mut layers, &all);
         // Retry the rejected configs once. A config may be valid only together with another one that was added later.
-        ignored.extend(add_consistent(&mut layers, &rejected).iter().map(|it| it.name.to_owned()));
+        ignored.extend(add_consistent(&self.listeners, &mut layers, &rejected).iter().map(|it| it.name.to_owned()));
         Ok((Self::from_layers(layers, true)?, ignored))
     }
 
@@ -259,22 +259,24 @@ struct Dynamic<'a> {
     per_broker: bool,
 }
 
-/// Adds `configs` to `layers`, except those that make the configuration invalid. Finds the offending configs by
-/// bisection, and returns them.
-fn add_consistent<'a>(layers: &mut Layers, configs: &[Dynamic<'a>]) -> Vec<Dynamic<'a>> {
+/// Adds `configs` to `layers`, except those that make the configuration invalid or change the `bound` listeners. Finds
+/// the offending configs by bisection, and returns them.
+fn add_consistent<'a>(bound: &Listeners, layers: &mut Layers, configs: &[Dynamic<'a>]) -> Vec<Dynamic<'a>> {
     let mut proposed = layers.clone();
     for config in configs {
         let layer = if config.per_broker { &mut proposed.broker } else { &mut proposed.cluster };
         Arc::make_mut(layer).insert(config.name.to_owned(), config.value.to_owned());
     }
-    if configs.is_empty() || NodeConfig::from_layers(proposed.clone(), true).is_ok() {
+    let is_consistent =
+        || NodeConfig::from_layers(proposed.clone(), true).is_ok_and(|it| bound.is_same_as(&it.listeners));
+    if configs.is_empty() || is_consistent() {
         *layers = proposed;
         return Vec::new();
     }
     if configs.len() == 1 {
         return configs.to_vec();
     }
-    configs.chunks(configs.len().div_ceil(2)).flat_map(|half| add_consistent(layers, half)).collect()
+    configs.chunks(configs.len().div_ceil(2)).flat_map(|half| add_consistent(bound, layers, half)).collect()
 }
 
 /// Returns the address of the metrics listener. If the console is enabled without an address, uses the default port.

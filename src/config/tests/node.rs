@@ -69,6 +69,27 @@ fn unusable_dynamic_configs_are_ignored() {
 }
 
 #[test]
+fn no_dynamic_config_changes_a_listener() {
+    let node = node(
+        "listeners=PLAINTEXT://:1,CONTROLLER://:2,OLD://:3 advertised.listeners=PLAINTEXT://h:1 \
+         listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,OLD:SASL_PLAINTEXT",
+    )
+    .expect("the config should be valid");
+    let removal = pairs(
+        "listeners=PLAINTEXT://:1,CONTROLLER://:2 listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT",
+    );
+    let refusal = config::validate_broker_configs(&node, &removal, true).expect_err("the removal should be refused");
+    assert!(format!("{refusal:?}").contains("cannot add, remove or change a listener"), "{refusal:?}");
+    // Apache Kafka may have stored such configs.
+    let opening = pairs("listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,OLD:PLAINTEXT");
+    for stored in [removal, opening] {
+        let (changed, ignored) = node.with_dynamic(&Settings::new(), &stored).expect("the config should be valid");
+        assert_eq!((changed.listeners.protocol("OLD").has_sasl(), ignored.len()), (true, stored.len()));
+    }
+    assert!(node.listeners.protocol("UNKNOWN").has_sasl());
+}
+
+#[test]
 fn unknown_keys_are_reported_with_a_suggestion() {
     let node = node("log.retention.hour=5 my.plugin=1 listener.name.x.ssl.keystore.type=PEM")
         .expect("the config should be valid");

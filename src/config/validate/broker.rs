@@ -136,5 +136,10 @@ fn check_listeners(old: &NodeConfig, new: &NodeConfig) -> Result<(), String> {
             return Err(format!("Security protocol cannot be updated for existing listener ListenerName({name})"));
         }
     }
+    if !old.listeners.is_same_as(&new.listeners) {
+        return Err("Ottla cannot add, remove or change a listener while it runs: change `listeners` in the node's \
+                    configuration file and restart the node"
+            .to_owned());
+    }
     Ok(())
 }
