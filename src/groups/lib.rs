@@ -38,6 +38,7 @@ mod state;
 #[cfg(test)]
 mod tests;
 mod timers;
+mod unsupported;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -50,7 +51,7 @@ pub use event::*;
 pub use history::GroupEvent;
 use history::{Histories, NOT_REJOINED, NOT_SYNCED, SESSION_EXPIRED};
 pub use offsets::{CommittedOffset, Offsets};
-pub use record::{BatchKind, Record, RecordError};
+pub use record::{BatchKind, Record, RecordError, UnsupportedKind};
 pub use request::*;
 pub use response::*;
 pub use settings::{ConsumerSettings, MigrationPolicy, Settings};
@@ -255,6 +256,9 @@ fn scope_of_offsets(group: &str) -> Scope {
 
 impl Groups {
     fn on_request(&mut self, state: &State, now: Timestamp, to: Token, request: Request, out: &mut Decision) {
+        if let Some(refusal) = unsupported::refusal(state, &request) {
+            return out.respond(to, refusal);
+        }
         match request {
             Request::JoinGroup(request) => self.join_group(state, now, to, request, out),
             Request::SyncGroup(request) => self.sync_group(state, now, to, request, out),

@@ -53,11 +53,20 @@ pub enum BatchKind {
     },
 }
 
+/// A kind of group that Ottla does not coordinate, with the type of its main record.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum UnsupportedKind {
+    /// A share group (KIP-932).
+    Share = 11,
+    /// A streams group (KIP-1071).
+    Streams = 17,
+}
+
 macro_rules! records {
     ($( $(#[$doc:meta])* $name:ident($key:ident, $value:ident); )*) => {
         /// One record: a key and its value. The value is `None` for a tombstone.
         ///
-        /// Records of share and streams groups have no variant; they stay in the log unread.
+        /// Other records of share and streams groups than `Unsupported` have no variant; they stay in the log unread.
         #[derive(Clone, PartialEq)]
         pub enum Record {
             $( $(#[$doc])* $name($key, Option<$value>), )*
@@ -66,6 +75,8 @@ macro_rules! records {
             /// The end of a producer's transaction. The fields are the producer, the result (true to commit, false to
             /// abort) and the transaction coordinator's epoch.
             EndTransaction(ProducerIdAndEpoch, bool, i32),
+            /// The main record of a share or streams group, which Apache Kafka wrote: the group and the undecoded value.
+            Unsupported(UnsupportedKind, GroupMetadataKey, Option<Bytes>),
         }
 
         impl Record {
@@ -101,6 +112,13 @@ macro_rules! records {
                         out.put_i32(*coordinator_epoch);
                         (end, true)
                     }
+                    Self::Unsupported(kind, key, value) => {
+                        out.put_i16(*kind as i16);
+                        key.encode_body(out, 0)?;
+                        let end = out.len();
+                        out.extend_from_slice(value.as_deref().unwrap_or_default());
+                        (end, value.is_some())
+                    }
                 };
                 let (key, value) = out.split_at(key_len);
                 Ok((key, has_value.then_some(value)))
@@ -131,7 +149,10 @@ macro_rules! records {
                     $( kind if kind == <$key as Message>::LAYOUT.key => {
                         Ok(Some(Self::$name(read_key(&mut key)?, value.map(read_value).transpose()?)))
                     } )*
-                    _ => Ok(None),
+                    kind => match [UnsupportedKind::Share, UnsupportedKind::Streams].iter().find(|it| **it as i16 == kind) {
+                        Some(kind) => Ok(Some(Self::Unsupported(*kind, read_key(&mut key)?, value))),
+                        None => Ok(None),
+                    },
                 }
             }
         }
@@ -144,6 +165,8 @@ macro_rules! records {
                     Self::TxnOffsetCommit(producer, key, value) => write!(f, "{producer:?}: {key:?} = {value:?}"),
                     Self::EndTransaction(producer, true, _) => write!(f, "{producer:?}: commit"),
                     Self::EndTransaction(producer, false, _) => write!(f, "{producer:?}: abort"),
+                    Self::Unsupported(kind, key, Some(_)) => write!(f, "{key:?} = {kind:?} group"),
+                    Self::Unsupported(kind, key, None) => write!(f, "{key:?} = tombstone of a {kind:?} group"),
                 }
             }
         }

@@ -14,6 +14,8 @@ pub struct State {
     pub groups: Map<GroupId, Group>,
     /// Committed offsets, and the pending offsets of open transactions.
     pub offsets: Offsets,
+    /// Groups that Apache Kafka left behind. Their ids cannot be joined or deleted, and their offsets do not expire.
+    pub unsupported: Map<GroupId, crate::record::UnsupportedKind>,
 }
 
 /// A classic group or a consumer group.
@@ -51,6 +53,10 @@ impl State {
             }
             Record::GroupMetadata(key, None) => {
                 self.groups.remove_mut(key.group.as_str());
+            }
+            Record::Unsupported(kind, key, Some(_)) => self.unsupported.insert_mut(key.group.as_str().into(), *kind),
+            Record::Unsupported(_, key, None) => {
+                self.unsupported.remove_mut(key.group.as_str());
             }
             record => self.replay_consumer(record),
         }

@@ -101,6 +101,20 @@ impl CoordinatorShard for Groups {
         }
         let decoded =
             Record::decode(record.key.unwrap_or_default(), record.value).map_err(|error| error.to_string())?;
+        if let Some(Record::Unsupported(kind, key, Some(_))) = &decoded {
+            warn_once(*kind, &key.group);
+        }
         Ok(decoded.map(|decoded| if batch.is_transactional() { decoded.in_transaction(producer) } else { decoded }))
     }
+}
+
+/// Names the first share or streams group that this process loads.
+fn warn_once(kind: groups::UnsupportedKind, group: &str) {
+    static WARNED: std::sync::Once = std::sync::Once::new();
+    WARNED.call_once(|| {
+        tracing::warn!(
+            ?kind, ?group,
+            "share and streams groups are not supported: their records and offsets are kept, and their ids cannot be joined"
+        );
+    });
 }

@@ -23,7 +23,7 @@ impl Groups {
     /// Deletes expired offsets, and groups with neither members nor offsets
     /// (`GroupCoordinatorShard.cleanupGroupMetadata`).
     pub(crate) fn expire(&mut self, state: &State, now: Timestamp, out: &mut Decision) {
-        for (id, group) in &state.groups {
+        for (id, group) in state.groups.iter().filter(|(id, _)| !state.unsupported.contains_key(*id)) {
             if self.expire_offsets(state, now, id, group, out) && self.is_empty(id, group) {
                 self.delete_group(id, group, out);
             }

@@ -193,3 +193,22 @@ fn offsets_of_a_deleted_topic_are_deleted() {
     "#]]
     .assert_eq(&transcript(&mut script));
 }
+
+#[test]
+fn a_streams_group_keeps_its_offsets_and_its_id() {
+    let mut script = script();
+    commit(&mut script, committing("t", 5));
+    let mut state = script.shard.latest().clone();
+    state.replay(&Record::decode(b"\0\x11\0\x01g", Some(b"\0\0")).unwrap().unwrap());
+    let mut shard = machine::Shard::resume(Groups::new(Settings::default()), state, model::Offset(2));
+    let years_later = model::Timestamp(4_000_000_000_000);
+    shard.on_event(years_later, Event::Loaded);
+    assert!(shard.on_event(years_later, Event::Expire).append.is_none(), "nothing should expire");
+    for (request, error) in [
+        (Request::JoinGroup(joining("a")), "INCONSISTENT_GROUP_PROTOCOL"),
+        (Request::DeleteGroup("g".into()), "UNSUPPORTED_VERSION"),
+    ] {
+        let output = shard.on_event(years_later, Event::Request { to: Token(0), request });
+        assert!(output.append.is_none() && format!("{:?}", output.effects).contains(error), "{:?}", output.effects);
+    }
+}
