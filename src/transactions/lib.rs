@@ -43,6 +43,7 @@ use model::{ErrorCode, ProducerId, Timestamp};
 use twox_hash::XxHash3_64;
 
 pub use event::*;
+pub use markers::is_final;
 pub use record::{Record, RecordError};
 pub use transaction::{Transaction, TransactionState, TransactionVersion};
 
@@ -201,10 +202,12 @@ impl Machine for Transactions {
     }
 
     fn on_append_rejected(&mut self, state: &State, at: EventContext, rejected: &[Record]) -> Vec<Effect> {
-        for Record { id, .. } in rejected {
+        for Record { id, transaction, .. } in rejected {
             let latest = state.get(id).map(|transaction| transaction.state);
             if !latest.is_some_and(TransactionState::is_prepared) {
                 self.markers.remove(id);
+            } else if transaction.as_ref().is_some_and(|rejected| !rejected.state.is_open()) {
+                self.markers.set_written(id);
             }
             match latest {
                 Some(latest) if latest.is_open() => self.timers.set(id, at.now.plus_ms(RETRY_MS)),

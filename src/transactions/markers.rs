@@ -20,6 +20,11 @@ impl Markers {
     pub(crate) fn remove(&mut self, id: &TransactionalId) {
         self.missing.remove(id);
     }
+
+    /// Records that all markers of a prepared transaction are written, so that only its completion is retried.
+    pub(crate) fn set_written(&mut self, id: &TransactionalId) {
+        self.missing.insert(id.clone(), BTreeSet::new());
+    }
 }
 
 impl Transactions {
@@ -65,6 +70,6 @@ impl Transactions {
 /// Returns true if a marker write with this result needs no retry. INVALID_PRODUCER_EPOCH means that the partition has
 /// seen a newer epoch than the marker's. The coordinator issues such an epoch only after all markers are written, so
 /// the partition already has the marker.
-fn is_final(error: ErrorCode) -> bool {
+pub fn is_final(error: ErrorCode) -> bool {
     matches!(error, ErrorCode::None | ErrorCode::InvalidProducerEpoch)
 }

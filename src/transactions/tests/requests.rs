@@ -213,6 +213,21 @@ fn a_waiting_end_txn_gets_coordinator_not_available_when_an_append_is_rejected()
 }
 
 #[test]
+fn markers_are_not_written_again_when_the_completion_is_rejected() {
+    let (mut coordinator, _) = in_state(PrepareCommit, V2);
+    let MarkerRequest { id, producer, partitions, .. } = coordinator.markers.remove(0);
+    let results = partitions.into_iter().map(|partition| (partition, ErrorCode::None)).collect();
+    let written = Event::MarkersWritten(MarkerResults { id, producer, results });
+    let completion = coordinator.shard.on_event(coordinator.now, written).append.unwrap();
+    coordinator.shard.on_append_rejected(coordinator.now, &completion);
+    assert_eq!(coordinator.state(), PrepareCommit);
+    coordinator.pass(1000);
+    assert!(coordinator.markers.iter().all(|markers| markers.partitions.is_empty()), "{:?}", coordinator.markers);
+    coordinator.write_markers();
+    assert_eq!(coordinator.state(), CompleteCommit);
+}
+
+#[test]
 fn inactive_transactional_ids_expire() {
     for (state, expires) in [(Empty, true), (Ongoing, false), (PrepareCommit, false), (CompleteAbort, true)] {
         let (mut coordinator, _) = in_state(state, V2);
