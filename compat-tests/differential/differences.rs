@@ -20,12 +20,6 @@ pub const LISTED: &[Difference] = &[
                  Kafka returns COORDINATOR_NOT_AVAILABLE.",
     },
     Difference {
-        step: r"^lifecycle: (Produce v9 the producer of the old topic (continues|starts at sequence 0)|Fetch v12 recreated and written, .*|DescribeProducers v0 life .*)$",
-        line: r"error_code|base_offset|sequence",
-        reason: "Ottla requires a producer to start at sequence 0 if the partition has never had a record; Apache \
-                 Kafka still accepts any sequence (KAFKA-15591).",
-    },
-    Difference {
         step: r"^headers: Metadata 1 with a list of length -2$",
         line: r"",
         reason: "Ottla closes the connection if an array length is below -1; Apache Kafka reads the array as null.",

@@ -223,9 +223,6 @@ fn run_both(sides: &mut (Client, Client), topic: &str, compacted: bool, actions:
 fn run_actions(client: &mut Client, topic: &str, compacted: bool, actions: &[Action]) -> Result<Vec<Step>> {
     let policy = if compacted { "compact" } else { "delete" };
     client.create(&[topic_with(topic, 1, &[("cleanup.policy", policy)])])?;
-    // Write one record first: on an empty partition Ottla requires a producer to start at sequence 0, whereas Apache
-    // Kafka accepts any sequence (KAFKA-15591).
-    client.send("first record", 9, &produce(topic, 0, draft(&[0]).bytes()?)).map(drop)?;
     let mut session = (0, 0);
     for action in actions {
         let label = format!("{action:?}");

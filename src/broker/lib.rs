@@ -43,6 +43,7 @@ mod test_client;
 #[cfg(test)]
 mod test_port;
 mod throttles;
+mod tiered_storage;
 mod topic_settings;
 mod transactions;
 mod txn_verification;
@@ -196,7 +197,7 @@ impl Running {
             Metadata::Voter(quorum) => {
                 // Serve the controller listener now, so that the other voters can reach this node: the steps below need
                 // a working quorum.
-                let server = ControllerService::serve(local_node.clone(), bound_controller);
+                let server = ControllerService::serve(local_node.clone(), bound_controller.listen()?);
                 let liveness_monitor = BrokerLivenessMonitor::start(quorum.clone(), config.node_id, &tasks);
                 let registration = ControllerRegistration::start(controllers(), config.node_id, endpoints);
                 let config_publisher = (!config.is_broker).then(|| {
@@ -417,8 +418,10 @@ impl RunningBroker {
         let housekeeping = Housekeeping::start(&node, limits);
         let cleaner = Cleaner::start(&node);
         let isr_manager = IsrManager::start(&node);
+        // Refuse connections until now, so that a TCP probe does not take the broker for ready (KAFKA-14658).
+        let listening = bound.listen()?;
         node.lifecycle.unfence().await;
-        let server = bound.serve(Arc::new(Service(node.clone())));
+        let server = listening.serve(Arc::new(Service(node.clone())));
         Ok(Self { node, server, heartbeats, publisher, housekeeping, cleaner, isr_manager })
     }
 
@@ -462,6 +465,7 @@ fn load(node: &Node) -> anyhow::Result<()> {
     let published = node.published();
     let image = &published.image;
     let config = node.config();
+    tiered_storage::refuse(&config, image)?;
     let config_of = |topic: &model::TopicName| TopicSettings::of(&config, image, topic).log;
     let is_stray = |at: &TopicPartition, id: Option<TopicId>| {
         let is_assigned = image.topic(&at.topic).is_some_and(|topic| {

@@ -16,7 +16,7 @@ use tls::{ServerTls, SharedConfig};
 /// The error message for an advertised listener whose host name cannot be determined.
 pub const NO_NAME: &str = "an advertised listener has no host, and the lookup of this machine's name failed";
 
-/// Binds the broker's listeners. Clients can connect from now on; their requests are served once the node has started.
+/// Binds the broker's listeners.
 pub async fn bind(config: &SharedConfig, limits: SharedLimits) -> anyhow::Result<BoundListeners> {
     bind_all(config, config.load().listeners.broker().collect(), limits).await
 }

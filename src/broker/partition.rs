@@ -54,6 +54,10 @@ pub struct Partition {
     pub metrics: Arc<TopicMetrics>,
     /// Validation rules for record batches, from the topic's configuration.
     pub rules: ArcSwap<Rules>,
+    /// True if no other replica has led the partition since this one did.
+    pub was_last_leader: AtomicBool,
+    /// True once the leader has reported that records this follower needs are in tiered storage.
+    pub is_behind_tiered_storage: AtomicBool,
     /// Appends hold the read lock, so that no append is in progress when the role changes or the log is replaced.
     role: RwLock<Role>,
     log: ArcSwap<Log>,
@@ -114,6 +118,8 @@ impl Partition {
             delayed_deletes: Watchers::default(),
             metrics: Arc::default(),
             rules: ArcSwap::from_pointee(rules),
+            was_last_leader: AtomicBool::new(false),
+            is_behind_tiered_storage: AtomicBool::new(false),
             role: RwLock::new(Role::Follower { last_term: 0 }),
             brokers,
             leader_epoch: AtomicI32::new(LeaderEpoch::NONE.0),

@@ -21,8 +21,8 @@ const PARTITION_BYTES: usize = 60;
 pub struct FetchPartition {
     /// The topic id; zero if the request has an unknown topic name.
     pub topic: TopicId,
-    /// False if the client is not authorized to read the topic.
-    pub is_authorized: bool,
+    /// The error to return if the client's right to read the topic could not be established.
+    pub denial: Option<ErrorCode>,
     pub index: PartitionIndex,
     /// The first offset to read.
     pub fetch_offset: Offset,
@@ -186,8 +186,8 @@ impl Node {
     }
 
     fn find_replica(&self, requested: &FetchPartition, params: &FetchParams) -> Result<Arc<Partition>, ErrorCode> {
-        if !requested.is_authorized {
-            return Err(ErrorCode::TopicAuthorizationFailed);
+        if let Some(error) = requested.denial {
+            return Err(error);
         }
         match self.replica(requested.topic, requested.index) {
             Err(ErrorCode::UnknownTopicOrPartition)

@@ -12,9 +12,12 @@ mod from_controller;
 mod housekeeping;
 mod isr;
 mod list_offsets;
+mod markers;
 mod new_partitions;
+mod pipelining;
 mod producer_ids;
 mod reassignments;
+mod startup;
 mod throttles;
 
 use std::net::SocketAddr;

@@ -49,11 +49,14 @@ impl net::Service for Service {
         }
         let Some(context) = connection.decode_header(APIS, &mut bytes) else { return net::RequestOutcome::Close };
         connection.metrics_slot = crate::metrics::request_slot(&context);
+        let key = context.key();
+        connection.writes.wait_for_turn(key).await;
         let mut timer = RequestTimer::start(&self.0.quotas, &context);
         let mut dispatched = pin!(dispatch(&self.0, context, bytes));
         let outcome = poll_fn(|cx| RequestTimer::poll(&mut timer, || dispatched.as_mut().poll(cx))).await;
         drop(permit);
-        connection.finish(RequestTimer::finish(timer, outcome))
+        let outcome = connection.finish(RequestTimer::finish(timer, outcome));
+        connection.writes.track(key, outcome)
     }
 }
 

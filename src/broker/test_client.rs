@@ -9,7 +9,7 @@ use kafka_protocol::protocol::{Decodable, HeaderVersion, Request};
 
 const CORRELATION_ID: i32 = 7;
 
-/// A connection that sends one request at a time.
+/// A connection to a node.
 pub struct TestClient {
     requests: RequestSender,
     responses: ResponseReceiver,
@@ -33,10 +33,20 @@ impl TestClient {
     /// Sends a request with `version` in its header, and returns the response. `layout` is the version used to encode
     /// the request and decode the response. Panics if the response has bytes left over.
     pub async fn send<R: Request>(&mut self, version: i16, layout: i16, request: &R) -> R::Response {
-        let name = format!("API {} version {version}", R::KEY);
+        self.write(version, layout, request).await;
+        self.read::<R>(version, layout).await
+    }
+
+    /// Sends a request without waiting for its response.
+    pub async fn write<R: Request>(&mut self, version: i16, layout: i16, request: &R) {
         let mut frame = BytesMut::from(wire::client::encode_request(request, layout, CORRELATION_ID, "test").unwrap());
         frame[6..8].copy_from_slice(&version.to_be_bytes());
         self.requests.send(&frame).await.unwrap();
+    }
+
+    /// Returns the next response.
+    pub async fn read<R: Request>(&mut self, version: i16, layout: i16) -> R::Response {
+        let name = format!("API {} version {version}", R::KEY);
         let mut frame = self.responses.next().await.unwrap_or_else(|error| panic!("{name}: {error}"));
         let header = ResponseHeader::decode(&mut frame, R::Response::header_version(layout)).unwrap();
         assert_eq!(header.correlation_id, CORRELATION_ID, "{name}");

@@ -1,7 +1,7 @@
 //! Transaction coordinators on this broker: one state machine for each partition of `__transaction_state` that it leads
 //! (`TransactionCoordinator`).
 
-mod markers;
+pub(crate) mod markers;
 mod shard;
 
 use std::sync::{Arc, Weak};

@@ -8,7 +8,6 @@ use crate::args::Format;
 use crate::{Failure, serve};
 
 /// Formats all log directories in the configuration.
-#[allow(clippy::print_stdout, reason = "the output of the command")]
 pub fn format(args: Format) -> Result<(), Failure> {
     let config = serve::read(Some(&args.config), &[])?;
     let cluster_id = match args.cluster_id.as_str() {
@@ -32,7 +31,7 @@ pub fn format(args: Format) -> Result<(), Failure> {
     let options = FormatOptions { standalone, ignore_formatted, features, users };
     let messages = broker::format(&config, &cluster_id, options).context("formatting failed")?;
     for line in messages {
-        println!("{line}");
+        serve::print_ready(&line);
     }
     Ok(())
 }

@@ -13,10 +13,10 @@
 //! refuses connections. In that case the broker is fenced once, and its next heartbeat unfences it. From then on,
 //! evidence against it is ignored and only the session timeout applies.
 //!
-//! A broker that restarts within milliseconds may be listening again before any connection is refused. Until it has
-//! registered, it accepts connections but does not respond ([`Evidence::NotServing`]). A slow broker looks the same, so
-//! the controller does not fence on this evidence. The controller does, however, let a new incarnation on the same disk
-//! register at once ([`Suspicion::proves_restart`]).
+//! A broker that restarts within milliseconds may be listening again before any connection is refused, if it is of a
+//! release that listens before it has registered, or behind a proxy. It does not respond ([`Evidence::NotServing`]).
+//! A slow broker looks the same, so the controller does not fence on this evidence. The controller does, however, let a
+//! new incarnation on the same disk register at once ([`Suspicion::proves_restart`]).
 
 use machine::EventContext;
 use metadata::Image;

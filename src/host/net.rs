@@ -3,7 +3,7 @@
 mod listener;
 mod stream;
 
-pub use listener::Listener;
+pub use listener::{BoundSocket, Listener};
 pub use std::net::Shutdown;
 pub use stream::{ReadHalf, Stream, WriteHalf};
 

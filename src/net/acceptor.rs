@@ -7,12 +7,12 @@ mod tests;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
-use std::net::{IpAddr, SocketAddr};
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use host::clock::{Instant, monotonic};
-use host::net::{Listener, SocketOptions, Stream};
+use host::net::{Listener, Stream};
 use host::task::JoinSet;
 
 use crate::connection::{self, Shared};
@@ -56,24 +56,17 @@ pub(crate) struct Acceptor {
 }
 
 impl Acceptor {
-    /// Binds the listener. Clients may connect, but are not served until [`Self::run`] is called.
-    ///
-    /// # Errors
-    /// The address cannot be bound.
-    pub(crate) fn bind(spec: &ListenerSpec, options: SocketOptions) -> io::Result<Self> {
-        Ok(Self {
+    /// Clients of `listener` are not served until [`Self::run`] is called.
+    pub(crate) fn new(spec: &ListenerSpec, listener: Listener) -> Self {
+        Self {
             name: Arc::from(spec.name.as_str()),
             is_evictable: !spec.is_protected,
             channel_builder: spec.tls.clone().map_or(ChannelBuilder::Plaintext, ChannelBuilder::Tls),
-            listener: Listener::bind(spec.address, options)?,
+            listener,
             handshakes: JoinSet::new(),
             pending: BTreeMap::new(),
             paused_until: None,
-        })
-    }
-
-    pub(crate) fn local_addr(&self) -> io::Result<SocketAddr> {
-        self.listener.local_addr()
+        }
     }
 
     /// Accepts connections and starts their tasks. Dropping the future closes connections that are still in the
@@ -194,10 +187,17 @@ impl Acceptor {
         let is_busy = self.handshakes.len() > limits.max_handshakes / 2;
         let time_limit = Duration::from_millis(if is_busy { limits.handshake_ms / 10 } else { limits.handshake_ms });
         let (listener, peer) = (Arc::clone(&self.name), stream.peer_addr());
-        let handshake = self.channel_builder.clone().handshake(stream);
+        let (channel_builder, deadline) = (self.channel_builder.clone(), monotonic().plus(time_limit));
         self.handshakes.spawn(async move {
+            let ip = peer.ip().to_canonical();
+            // A connection that sends nothing is a liveness probe, not a client that has failed.
+            if !host::task::timeout_at(deadline, stream.has_first_byte()).await.unwrap_or(false) {
+                tracing::debug!(%listener, %peer, "connection closed: the client has sent nothing");
+                return Some((ip, None));
+            }
             // Catch panics: the task must return the client's address, or the handshake slot would never be freed.
-            let result = match host::task::timeout(time_limit, host::task::catch_future_panic(handshake)).await {
+            let handshake = host::task::catch_future_panic(channel_builder.handshake(stream));
+            let result = match host::task::timeout_at(deadline, handshake).await {
                 Ok(Ok(result)) => result,
                 Ok(Err(_)) => Err(io::Error::other("the handshake panicked")),
                 Err(_) => Err(io::ErrorKind::TimedOut.into()),
@@ -205,7 +205,7 @@ impl Acceptor {
             if let Err(error) = &result {
                 tracing::info!(%listener, %peer, %error, "connection closed: the handshake failed");
             }
-            Some((peer.ip().to_canonical(), result.ok()))
+            Some((ip, result.ok()))
         });
     }
 

@@ -3,9 +3,9 @@
 //!
 //! Usage:
 //!
-//! 1. [`BoundListeners::bind`] binds all listeners. Their ports are known from then on, and clients may connect, but
-//!    are not served yet.
-//! 2. [`BoundListeners::serve`] accepts connections and passes each request to the [`Service`], which returns a
+//! 1. [`BoundListeners::bind`] binds all listeners. Their ports are known from then on. Clients can connect after
+//!    [`BoundListeners::listen`].
+//! 2. [`Listening::serve`] accepts connections and passes each request to the [`Service`], which returns a
 //!    [`RequestOutcome`]: the [`Response`], or a future that produces it while later requests are handled.
 //! 3. [`Server::failed`] completes if a listener fails for good; [`Server::stop`] sends pending responses, then
 //!    closes all connections.
@@ -36,5 +36,5 @@ pub use frame::Frame;
 pub use limits::{Limits, SharedLimits};
 pub use memory_pool::Permit;
 pub use registry::{ConnectionCounts, Stats};
-pub use server::{BoundListeners, ListenerSpec, Server};
+pub use server::{BoundListeners, ListenerSpec, Listening, Server};
 pub use service::{Chunk, PeerInfo, RequestOutcome, Response, Service};

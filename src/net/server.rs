@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use host::clock::monotonic;
-use host::net::SocketOptions;
+use host::net::{BoundSocket, SocketOptions};
 use host::task::{Essential, JoinSet};
 use tls::ServerTls;
 
@@ -30,12 +30,17 @@ pub struct ListenerSpec {
     pub is_protected: bool,
 }
 
-/// Bound listeners that do not accept connections yet: their ports are known, and connecting clients wait in the
-/// backlog.
+/// Listeners whose ports are known, but that refuse connections.
 pub struct BoundListeners {
-    acceptors: Vec<Acceptor>,
+    sockets: Vec<(ListenerSpec, BoundSocket)>,
     addresses: Vec<SocketAddr>,
     tls: Vec<ServerTls>,
+    limits: SharedLimits,
+}
+
+/// Listeners that clients can connect to. The connections wait in the backlog.
+pub struct Listening {
+    acceptors: Vec<Acceptor>,
     limits: SharedLimits,
 }
 
@@ -53,16 +58,13 @@ impl BoundListeners {
     /// # Errors
     /// A listener cannot be bound; the message names the listener.
     pub fn bind(specs: &[ListenerSpec], options: SocketOptions, limits: SharedLimits) -> io::Result<Self> {
-        let mut acceptors = Vec::with_capacity(specs.len());
-        let mut addresses = Vec::with_capacity(specs.len());
-        for spec in specs {
-            let add_listener_name = |e: io::Error| io::Error::new(e.kind(), format!("listener {}: {e}", spec.name));
-            let acceptor = Acceptor::bind(spec, options).map_err(add_listener_name)?;
-            addresses.push(acceptor.local_addr().map_err(add_listener_name)?);
-            acceptors.push(acceptor);
-        }
+        let bind = |spec: &ListenerSpec| {
+            Ok((spec.clone(), BoundSocket::bind(spec.address, options).map_err(|error| with_name(spec, &error))?))
+        };
+        let sockets: Vec<_> = specs.iter().map(bind).collect::<io::Result<_>>()?;
+        let addresses = sockets.iter().map(|(_, socket)| socket.local_addr()).collect();
         let tls = specs.iter().filter_map(|spec| spec.tls.clone()).collect();
-        Ok(Self { acceptors, addresses, tls, limits })
+        Ok(Self { sockets, addresses, tls, limits })
     }
 
     /// Returns the TLS configurations of the listeners that have one.
@@ -75,6 +77,26 @@ impl BoundListeners {
         &self.addresses
     }
 
+    /// Lets clients connect.
+    ///
+    /// # Errors
+    /// Another socket has started to listen on the same address; the message names the listener.
+    pub fn listen(self) -> io::Result<Listening> {
+        let listen = |(spec, socket): (ListenerSpec, BoundSocket)| {
+            Ok(Acceptor::new(&spec, socket.listen().map_err(|error| with_name(&spec, &error))?))
+        };
+        Ok(Listening {
+            acceptors: self.sockets.into_iter().map(listen).collect::<io::Result<_>>()?,
+            limits: self.limits,
+        })
+    }
+}
+
+fn with_name(spec: &ListenerSpec, error: &io::Error) -> io::Error {
+    io::Error::new(error.kind(), format!("listener {}: {error}", spec.name))
+}
+
+impl Listening {
     /// Starts to accept connections and passes their requests to `service`.
     pub fn serve<S: Service>(self, service: Arc<S>) -> Server {
         let registry = Registry::new(self.limits);

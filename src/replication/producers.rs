@@ -159,17 +159,6 @@ impl Producers {
         }
         match entry {
             Some(entry) => entry.check(batch, origin)?,
-            // An unknown producer may normally start at any sequence, because its entry may have expired. But if the
-            // partition never had a record, no entry can have expired, so require sequence 0. A higher sequence means
-            // that this batch overtook an earlier batch. Accepting this batch would make every retry of the earlier
-            // batch fail (KAFKA-15591).
-            None if origin == AppendOrigin::Client
-                && self.end_offset == Offset(0)
-                && batch.base_sequence != Sequence(0) =>
-            {
-                let (id, sequence) = (batch.producer_id, batch.base_sequence);
-                return Err(ProducerError::Sequence { id, sequence, last: Sequence::NONE });
-            }
             // For an unknown producer, check the batch against a default entry, so that a producer epoch below -1 is
             // still rejected (`ProducerAppendInfo.checkProducerEpoch`).
             None => ProducerStateEntry::default().check(batch, origin)?,

@@ -10,7 +10,8 @@ use std::sync::Arc;
 use bytes::{BufMut, Bytes, BytesMut};
 use host::clock::{Instant, monotonic};
 use kafka_protocol::messages::{
-    ApiKey, SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest, SaslHandshakeResponse,
+    ApiKey, ApiVersionsRequest, ApiVersionsResponse, SaslAuthenticateRequest, SaslAuthenticateResponse,
+    SaslHandshakeRequest, SaslHandshakeResponse,
 };
 use model::{ErrorCode, KafkaPrincipal};
 use net::RequestOutcome;
@@ -63,7 +64,9 @@ enum Received {
     RawToken,
     /// Any other request that the client may send now.
     OtherRequest,
-    /// A request that the client may not send now.
+    /// ApiVersions in the middle of the exchange.
+    LateApiVersions,
+    /// Any other request that the client may not send now.
     Unexpected,
 }
 
@@ -77,6 +80,7 @@ struct Authenticated {
 }
 
 wire::apis!(Authenticator {
+    ApiVersions(ApiVersionsRequest) 0..=4, throttle time |_, _| {};
     SaslHandshake(SaslHandshakeRequest) 0..=1, throttle time |_, _| {};
     SaslAuthenticate(SaslAuthenticateRequest) 0..=2, throttle time |_, _| {};
 });
@@ -109,7 +113,7 @@ impl Authenticator {
         match received {
             Received::OtherRequest => None,
             Received::RawToken => Some(self.handle_raw_token(frame, session).await),
-            Received::Authentication => Some(self.handle_request(frame, session).await),
+            Received::Authentication | Received::LateApiVersions => Some(self.handle_request(frame, session).await),
             Received::Unexpected => {
                 debug!(peer = %session.peer, ?api, "closing a connection: not authenticated, or the session expired");
                 Some(RequestOutcome::Close)
@@ -199,6 +203,10 @@ impl State {
             (Step::Handshake, Some(ApiKey::ApiVersions)) => Received::OtherRequest,
             (Step::Handshake, Some(ApiKey::SaslHandshake)) => Received::Authentication,
             (Step::Tokens { in_requests: true, .. }, Some(ApiKey::SaslAuthenticate)) => Received::Authentication,
+            (Step::Tokens { in_requests: true, .. }, Some(ApiKey::ApiVersions)) => {
+                self.step = Step::Failed;
+                Received::LateApiVersions
+            }
             (Step::Tokens { in_requests: false, .. }, _) => Received::RawToken,
             _ => Received::Unexpected,
         }
@@ -245,6 +253,12 @@ impl ApiRequestHandler for Authenticator {
 
     async fn run(&self, _: ApiKey, _: usize, work: Work<'_, FileSlice>) -> ServeResult<FileSlice> {
         work.await
+    }
+}
+
+impl Handle<ApiVersionsRequest> for Authenticator {
+    async fn handle(&self, _: &Context, _: ApiVersionsRequest) -> HandlerResponse<ApiVersionsResponse, FileSlice> {
+        ApiVersionsResponse::default().with_error_code(ErrorCode::IllegalSaslState.code()).into()
     }
 }
 

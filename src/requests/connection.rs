@@ -12,6 +12,7 @@ use wire::{Api, Chunk, Context, Header, InvalidRequest, Session};
 
 use crate::authentication::Authenticator;
 use crate::principal::principal_of_certificate;
+use crate::write_order::WriteOrder;
 use crate::{CredentialStore, FileSlice, LoginSettings};
 
 /// State of one connection.
@@ -23,6 +24,8 @@ pub struct Connection {
     /// Identifies the type of the most recent request in the latency metrics. The value is usually the API key; `None`
     /// if that request is not measured.
     pub metrics_slot: Option<usize>,
+    /// The writes that later requests must wait for.
+    pub writes: WriteOrder,
     /// The state of the client's SASL authentication; `None` on listeners without SASL.
     authenticator: Option<Box<Authenticator>>,
     /// True if the client's certificate cannot be mapped to a principal.
@@ -52,7 +55,14 @@ impl Connection {
         }
         let sasl = protocol.has_sasl().then(|| logins.sasl(config, &peer.listener));
         let authenticator = sasl.map(|sasl| Box::new(Authenticator::new(sasl, credential_store())));
-        Self { session: Arc::new(session), peer, metrics_slot: None, authenticator, is_rejected }
+        Self {
+            session: Arc::new(session),
+            peer,
+            metrics_slot: None,
+            writes: WriteOrder::default(),
+            authenticator,
+            is_rejected,
+        }
     }
 
     /// Handles authentication requests, and rejects requests that are not allowed before authentication. Returns `None`

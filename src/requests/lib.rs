@@ -33,6 +33,7 @@ mod sasl_listener;
 mod scram_credentials;
 pub mod text;
 mod token_login;
+mod write_order;
 
 pub use admission::Admission;
 pub use authorization::{Authorization, authorizer};

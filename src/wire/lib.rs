@@ -23,6 +23,7 @@ pub mod guard;
 mod listing;
 pub mod log_dirs;
 pub mod own_fields;
+mod rejected_batches;
 pub mod request_shapes;
 pub mod response_shapes;
 pub mod schema;
@@ -38,6 +39,7 @@ pub mod voter_rpc;
 pub use context::{Context, MetadataNull};
 pub use guard::Malformed;
 pub use listing::Listing;
+pub use rejected_batches::{RejectedBatches, SequenceRange};
 pub use serve::{
     ApiRequestHandler, Chunk, EncodedResponse, Handle, HandlerResponse, InvalidRequest, ServeResult, Slice, Work, serve,
 };

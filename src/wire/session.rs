@@ -45,6 +45,8 @@ pub struct Session {
     pub software: Arc<OnceLock<(String, String)>>,
     /// True if the connection's last request was a follower fetch, which is exempt from client quotas.
     pub is_follower: Arc<AtomicBool>,
+    /// The batches that the client has yet to retry.
+    pub rejected_batches: Arc<crate::RejectedBatches>,
 }
 
 impl Session {
@@ -64,6 +66,7 @@ impl Session {
             port: 0,
             software: Arc::default(),
             is_follower: Arc::default(),
+            rejected_batches: Arc::default(),
         }
     }
 

@@ -64,10 +64,15 @@ pub fn run(kind: Kind, dir: &Path) -> Result<String> {
     until_served(&nodes, AHEAD)?;
     let after_truncation = values(&nodes, AHEAD)?;
     ensure!(after_truncation == kept, "node {AHEAD} has {after_truncation:?}, but {kept:?} is committed");
+    // The last leader is elected again after its crash. That election counts as unclean, but loses nothing.
+    nodes.kill(AHEAD)?;
+    nodes.start(&[AHEAD])?;
+    until_served(&nodes, AHEAD)?;
     nodes.check_health()?;
     if kind == Kind::Ottla {
         check_logged(&nodes, BEHIND, "unclean leader election")?;
         check_logged(&nodes, AHEAD, "log truncated")?;
+        ensure!(check_logged(&nodes, AHEAD, "are lost").is_err(), "node {AHEAD} logged that records are lost");
     }
     Ok("no leader before the unclean election; then 3 of 5 records were kept, and the loss of 2 was logged".to_owned())
 }

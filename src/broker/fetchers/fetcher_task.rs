@@ -2,6 +2,7 @@
 
 use std::io;
 use std::pin::pin;
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -176,6 +177,13 @@ impl LeaderFetcher {
         };
         if let PartitionResponse::Failed(error) = response {
             tracing::debug!(partition = %partition.id, leader = %self.node, error = error.name(), "the fetch failed");
+            if error == ErrorCode::OffsetMovedToTieredStorage && !partition.is_behind_tiered_storage.swap(true, Relaxed)
+            {
+                tracing::error!(
+                    partition = %partition.id, leader = %self.node,
+                    "this replica cannot catch up: the records are in tiered storage, which Ottla does not support"
+                );
+            }
         }
         match step {
             FollowerStep::Append => {

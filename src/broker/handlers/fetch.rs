@@ -157,7 +157,7 @@ impl Node {
         };
         FetchPartition {
             topic,
-            is_authorized: true,
+            denial: None,
             index: key.partition,
             fetch_offset: requested.fetch_offset,
             max_bytes: requested.max_bytes,
@@ -175,31 +175,30 @@ impl Node {
         partitions: &mut [FetchPartition],
         from_follower: bool,
     ) {
+        // Take the topics before the rights, so that the rights are not the older of the two.
+        let published = self.published();
         let rights = self.authorization(context);
         if !rights.is_restricted() {
             return;
         }
+        let unless = |is_authorized: bool| (!is_authorized).then_some(ErrorCode::TopicAuthorizationFailed);
         if from_follower {
-            let is_authorized = rights.cluster(AclOperation::ClusterAction);
-            partitions.iter_mut().for_each(|partition| partition.is_authorized = is_authorized);
+            let denial = unless(rights.cluster(AclOperation::ClusterAction));
+            partitions.iter_mut().for_each(|partition| partition.denial = denial);
             return;
         }
-        let published = self.published();
-        let mut last: Option<(&TopicKey, bool)> = None;
+        let mut last: Option<(&TopicKey, Option<ErrorCode>)> = None;
         for (partition, (key, _)) in partitions.iter_mut().zip(session.partitions()) {
-            let is_authorized = match last {
-                Some((topic, is_authorized)) if *topic == key.topic => is_authorized,
-                _ => match &key.topic {
-                    TopicKey::Name(name) => rights.topic(AclOperation::Read, name),
-                    // Treat an unknown topic id as authorized, so that the read fails with UNKNOWN_TOPIC_ID.
-                    TopicKey::Id(id) => {
-                        let topic = published.image.topic_by_id(*id);
-                        topic.is_none_or(|topic| rights.topic(AclOperation::Read, &topic.name))
-                    }
+            partition.denial = match (last, &key.topic) {
+                (Some((topic, denial)), _) if *topic == key.topic => denial,
+                (_, TopicKey::Name(name)) => unless(rights.topic(AclOperation::Read, name)),
+                // A new partition can be read before its topic is published, so an unknown id must not pass.
+                (_, TopicKey::Id(id)) => match published.image.topic_by_id(*id) {
+                    Some(topic) => unless(rights.topic(AclOperation::Read, &topic.name)),
+                    None => Some(ErrorCode::UnknownTopicId),
                 },
             };
-            partition.is_authorized = is_authorized;
-            last = Some((&key.topic, is_authorized));
+            last = Some((&key.topic, partition.denial));
         }
     }
 

@@ -5,6 +5,7 @@ mod traffic;
 mod transaction;
 
 use std::collections::BTreeSet;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -23,7 +24,7 @@ use requests::Authorization;
 use storage::log::{AppendError, LogAppendInfo};
 use traffic::RequestTraffic;
 use transaction::VerifiedPartitions;
-use wire::{Context, Handle, HandlerResponse};
+use wire::{Context, Handle, HandlerResponse, SequenceRange};
 
 use crate::delayed_produce::{DelayedProduce, wait_for_isr};
 use crate::node::{FileSlice, Node};
@@ -53,6 +54,11 @@ impl Handle<ProduceRequest> for Node {
         let acks = request.acks;
         let transactional = has_transactional(&request);
         let is_transactional = matches!(transactional, Ok(true));
+        let topics = deduplicate(request.topic_data);
+        if context.topics_by_id() {
+            self.wait_for_topics(&topics).await;
+        }
+        // Take the rights after the wait: they must not be older than the topics.
         let rights = self.authorization(context);
         let transactional_id = request.transactional_id.as_ref();
         let is_authorized = || transactional_id.is_some_and(|id| rights.transactional_id(AclOperation::Write, id));
@@ -64,10 +70,6 @@ impl Handle<ProduceRequest> for Node {
         };
         let mut failed = false;
         let mut delayed = Vec::new();
-        let topics = deduplicate(request.topic_data);
-        if context.topics_by_id() {
-            self.wait_for_topics(&topics).await;
-        }
         let mut verified = VerifiedPartitions::default();
         if let Some(id) = &request.transactional_id
             && is_transactional
@@ -92,11 +94,15 @@ impl Handle<ProduceRequest> for Node {
             for partition in topic.partition_data {
                 let (index, bytes) = (partition.index, partition.records.as_ref().map_or(0, Bytes::len));
                 let at = (responses.len(), topic_response.partition_responses.len());
-                let result = match (&resolved, &rejection) {
-                    (_, Some((error, message))) => Err(ProduceError { message: message.clone(), ..(*error).into() }),
-                    (Err(error), None) => Err((*error).into()),
-                    (Ok((name, id)), None) => {
-                        verified.take(at).and_then(|check| self.append(context, name, *id, acks, partition, check))
+                let result = match &rejection {
+                    Some((error, message)) => Err(ProduceError { message: message.clone(), ..(*error).into() }),
+                    None => {
+                        let range = partition.records.as_deref().and_then(SequenceRange::of);
+                        let key = (&topic.name, topic.topic_id, index);
+                        in_sequence(context, key, range, || {
+                            let (name, id) = resolved.as_ref().map_err(|error| *error)?;
+                            self.append(context, name, *id, acks, partition, verified.take(at)?)
+                        })
                     }
                 };
                 let response = match result {
@@ -146,6 +152,20 @@ impl Handle<ProduceRequest> for Node {
     }
 }
 
+/// Calls `append`, unless the batch follows one that was just rejected (see [`wire::RejectedBatches`]).
+fn in_sequence<T>(
+    context: &Context,
+    partition: impl Hash,
+    batch: Option<SequenceRange>,
+    append: impl FnOnce() -> Result<T, ProduceError>,
+) -> Result<T, ProduceError> {
+    let Some(batch) = batch else { return append() };
+    let rejected = &context.session().rejected_batches;
+    let key = || BuildHasherDefault::<DefaultHasher>::default().hash_one(&partition);
+    let result = rejected.take(key, batch).map_or_else(append, |error| Err(error.into()));
+    result.inspect_err(|failed| rejected.add(key(), batch, failed.error))
+}
+
 fn append_response(appended: &LogAppendInfo) -> PartitionProduceResponse {
     PartitionProduceResponse::default()
         .with_base_offset(appended.first_offset.0)
@@ -155,8 +175,7 @@ fn append_response(appended: &LogAppendInfo) -> PartitionProduceResponse {
 
 impl Node {
     /// Waits briefly for topic ids that are not in the metadata yet. A client may have learned of a new topic from
-    /// another broker. Without the wait, the client's first batch could fail with UNKNOWN_TOPIC_ID and be overtaken by
-    /// a later batch.
+    /// another broker, and the wait saves it a retry.
     async fn wait_for_topics(&self, topics: &[TopicProduceData]) {
         let is_known = || {
             let published = self.published();

@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 
 use metadata::{Delta, Image, Partition as PartitionRegistration, Topic};
 use model::{BrokerEpoch, DirectoryId, PartitionIndex, TopicId, TopicPartition};
@@ -142,6 +143,8 @@ impl Node {
     /// to its previous incarnation.
     fn apply_role(&self, partition: &Arc<Partition>, registered: &PartitionRegistration) -> Option<FollowerPartition> {
         let (leader, epoch) = (registered.leader, registered.leader_epoch);
+        let is_last_leader = leader == self.id() || registered.last_known_elr == [self.id()];
+        let was_last_leader = partition.was_last_leader.swap(is_last_leader, Relaxed);
         if leader != self.id() || self.epoch() == BrokerEpoch(-1) {
             partition.become_follower(epoch);
             return (leader != self.id()).then(|| FollowerPartition { partition: partition.clone(), leader, epoch });
@@ -156,10 +159,17 @@ impl Node {
         let has_other_replicas = registered.replicas.len() > 1;
         if has_other_replicas && registered.recovering && epoch > partition.leader_epoch() {
             let from = partition.log().end_offset();
-            warn!(
-                partition = %partition.id, %from, %epoch,
-                "unclean leader election: any records from this offset on are lost"
-            );
+            if was_last_leader {
+                info!(
+                    partition = %partition.id, end = %from, %epoch,
+                    "the last leader leads again after an unclean shutdown, with all records that reached its disk"
+                );
+            } else {
+                warn!(
+                    partition = %partition.id, %from, %epoch,
+                    "unclean leader election: any records from this offset on are lost"
+                );
+            }
         }
         if let Err(error) = partition.become_leader(self.id(), leadership, self.lag_max_ms()) {
             self.storage_failed(&partition.id, &error);

@@ -57,3 +57,36 @@ async fn a_new_partition_is_fetched_without_reconnecting_or_waiting_for_the_pend
     assert_eq!(pair.produce(-1, 20_000).await, (ErrorCode::None, 1), "the original partition should still be fetched");
     pair.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_topic_that_is_not_published_yet_cannot_be_fetched_without_permission() {
+    use kafka_protocol::messages::FetchRequest;
+    use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
+    use requests::own_requests::own_session;
+    use wire::{Context, Handle, HandlerResponse, Session};
+    let guarded: &[_] = &[
+        ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
+        ("super.users", "User:ANONYMOUS"),
+    ];
+    let pair = Pair::with(&[], [guarded, guarded]).await;
+    pair.publish_to_follower().await;
+    assert_eq!(pair.produce(-1, 20_000).await, (ErrorCode::None, 0));
+    let leader = node(&pair.leader);
+    let published = leader.published();
+    let mut image = published.image.clone();
+    image.replay(&Record::from(metadata::records::RemoveTopicRecord { topic_id: pair.topic, ..Default::default() }));
+    leader.publish(crate::node::Published { image, offset: published.offset });
+    let own = own_session(&leader.config().listeners, "PLAINTEXT");
+    let alice = Session { principal: model::KafkaPrincipal::user("alice"), is_own: false, ..Session::clone(&own) };
+    let context = Context::own(requests::own_requests::api_of::<FetchRequest>().unwrap(), Arc::new(alice));
+    let partition = FetchPartition::default().with_partition_max_bytes(1000);
+    let topic = FetchTopic::default().with_topic_id(pair.topic.0).with_partitions(vec![partition]);
+    let request = FetchRequest::default().with_topics(vec![topic]);
+    let HandlerResponse::Chunks(chunks) = Handle::handle(&**leader, &context, request).await else { panic!() };
+    let has_records = |chunk: &wire::Chunk<_>| match chunk {
+        wire::Chunk::Bytes(bytes) => bytes.windows(5).any(|window| window == b"value"),
+        wire::Chunk::Slice(_) => true,
+    };
+    assert!(!chunks.iter().any(has_records));
+    pair.stop().await;
+}

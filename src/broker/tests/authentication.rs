@@ -122,6 +122,23 @@ async fn sasl_tokens_have_no_headers_after_a_v0_handshake() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn api_versions_after_the_handshake_gets_illegal_sasl_state() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = node(&dir, &[]).await;
+    let deadline = host::clock::monotonic().plus_ms(30_000);
+    let connection =
+        client::connect("127.0.0.1", node.addresses()[0].port(), &ChannelBuilder::default(), -1, deadline).await;
+    let (requests, mut responses) = connection.unwrap();
+    exchange(&requests, &mut responses, &frame(1, &SaslHandshakeRequest::default().with_mechanism("PLAIN".into())))
+        .await;
+    let mut response = exchange(&requests, &mut responses, &frame(0, &ApiVersionsRequest::default())).await.slice(4..);
+    let error = ApiVersionsResponse::decode(&mut response, 0).unwrap().error_code;
+    assert_eq!(error, model::ErrorCode::IllegalSaslState.code());
+    assert!(responses.next().await.is_err(), "the connection should be closed");
+    node.stop().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_session_expires_unless_the_client_reauthenticates() {
     let dir = tempfile::tempdir().unwrap();
     let node = node(&dir, &[("connections.max.reauth.ms", "1500")]).await;

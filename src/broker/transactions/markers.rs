@@ -2,18 +2,21 @@
 //!
 //! Markers for partitions that this broker leads are written at once. Markers for another broker are sent in
 //! WriteTxnMarkers requests, one request at a time: markers that arrive meanwhile are batched into the next request.
+//!
+//! Before transaction version 2, a partition cannot tell a late copy of a marker from the marker of the producer's next
+//! transaction. So such a transaction is not reported as complete while any request with its marker may still arrive.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
 use client::{Address, Pool};
 use host::task::JoinSet;
 use metadata::{Image, MetadataVersion};
-use model::{ErrorCode, LeaderEpoch, NodeId, PartitionIndex, ProducerId, TopicName, TopicPartition};
+use model::{ErrorCode, LeaderEpoch, NodeId, ProducerId, TopicPartition};
 use parking_lot::Mutex;
-use tokio::sync::oneshot;
-use transactions::{MarkerRequest, MarkerResults};
+use tokio::sync::{oneshot, watch};
+use transactions::{MarkerRequest, MarkerResults, is_final};
 use wire::txn_markers::{WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest, WriteTxnMarkersResponse};
 
 use crate::node::Node;
@@ -22,8 +25,26 @@ use crate::node::Node;
 /// partitions are never split across requests.
 const MAX_PARTITIONS: usize = 10_000;
 
+/// The backoff before retrying failed partitions while others are still being written.
+const BACKOFF: Duration = Duration::from_millis(100);
+
 /// Results by partition. A partition without an entry needs a retry.
 type Results = BTreeMap<TopicPartition, ErrorCode>;
+
+/// The outcome of sending a marker to one leader.
+#[derive(Default)]
+struct Attempt {
+    results: Results,
+    /// Set if the leader was fenced before it responded. The channel closes when the response arrives or times out.
+    unanswered: Option<watch::Receiver<()>>,
+}
+
+/// What a task of [`MarkerSender::write`] has finished.
+enum Step {
+    Attempt { partitions: Vec<TopicPartition>, attempt: Attempt, is_first: bool },
+    Unanswered,
+    Backoff,
+}
 
 /// Sends transaction markers to partition leaders, with one `Channel` for each remote broker.
 #[derive(Default)]
@@ -36,56 +57,103 @@ struct Channel {
     /// Markers that wait for the next request. Bounded by the number of transactions being completed.
     queue: Mutex<VecDeque<QueuedMarker>>,
     /// The connections to the broker. Locked while a request is in flight.
-    pool: tokio::sync::Mutex<Pool>,
+    pool: tokio::sync::Mutex<Arc<Pool>>,
 }
 
 struct QueuedMarker {
     marker: WritableTxnMarker,
-    results: oneshot::Sender<Results>,
+    results: oneshot::Sender<Attempt>,
 }
 
 impl MarkerSender {
-    /// Makes one attempt to write a transaction's markers. The caller must retry partitions missing from the results.
+    /// Writes a transaction's markers. While a slow leader has yet to respond, partitions that have failed are retried.
+    /// After that, the caller must retry the partitions that have no final result.
     pub async fn write(
         &self,
         node: &Arc<Node>,
         request: MarkerRequest,
         coordinator_epoch: LeaderEpoch,
     ) -> MarkerResults {
-        let MarkerRequest { id, producer, commit, partitions, version } = request;
-        let published = node.published();
-        let (by_leader, mut results) = destinations(&published.image, partitions);
-        let has_marker_versions = published.image.metadata_version().is_some_and(MetadataVersion::has_marker_versions);
-        let mut writes = JoinSet::new();
-        for (leader, topics) in by_leader {
-            let marker = WritableTxnMarker {
-                producer_id: producer.id,
-                producer_epoch: producer.epoch,
-                transaction_result: commit,
-                topics,
-                coordinator_epoch: coordinator_epoch.0,
-                transaction_version: if has_marker_versions { version as i8 } else { 0 },
-                ..Default::default()
-            };
-            if leader == node.id() {
-                writes.spawn(write_here(node.clone(), marker));
-            } else {
-                writes.spawn(self.channel(node, leader).send(node.clone(), leader, marker));
+        let MarkerRequest { id, producer, commit, partitions: mut due, version } = request;
+        let has_marker_versions =
+            node.published().image.metadata_version().is_some_and(MetadataVersion::has_marker_versions);
+        let marker = WritableTxnMarker {
+            producer_id: producer.id,
+            producer_epoch: producer.epoch,
+            transaction_result: commit,
+            coordinator_epoch: coordinator_epoch.0,
+            transaction_version: if has_marker_versions { version as i8 } else { 0 },
+            ..Default::default()
+        };
+        let (mut results, mut tasks) = (Results::new(), JoinSet::new());
+        results.extend(self.start(node, &marker, &mut due, true, &mut tasks));
+        // The first attempts and the unanswered requests. Retries do not count, so the loop ends.
+        let (mut slow, mut is_backing_off) = (tasks.len(), false);
+        loop {
+            if slow > 0 && !due.is_empty() && !std::mem::replace(&mut is_backing_off, true) {
+                tasks.spawn(async {
+                    host::task::sleep(BACKOFF).await;
+                    Step::Backoff
+                });
+            }
+            match tasks.join_next().await {
+                None => return MarkerResults { id, producer, results },
+                Some(Ok(Step::Attempt { partitions, attempt, is_first })) => {
+                    slow = slow.saturating_sub(is_first.into());
+                    let is_written = |at: &TopicPartition| attempt.results.get(at).is_some_and(|it| is_final(*it));
+                    due.extend(partitions.into_iter().filter(|at| !is_written(at)));
+                    results.extend(attempt.results);
+                    if let Some(mut unanswered) = attempt.unanswered.filter(|_| marker.transaction_version < 2) {
+                        slow += 1;
+                        tasks.spawn(async move {
+                            while unanswered.changed().await.is_ok() {}
+                            Step::Unanswered
+                        });
+                    }
+                }
+                Some(Ok(Step::Unanswered)) => slow = slow.saturating_sub(1),
+                Some(Ok(Step::Backoff)) => {
+                    is_backing_off = false;
+                    results.extend(self.start(node, &marker, &mut due, false, &mut tasks));
+                }
+                Some(Err(error)) => {
+                    tracing::error!(%error, "a task that writes transaction markers failed");
+                    slow = 0;
+                }
             }
         }
-        while let Some(written) = writes.join_next().await {
-            match written {
-                Ok(written) => results.extend(written),
-                Err(error) => tracing::error!(%error, "a task that writes transaction markers failed"),
-            }
+    }
+
+    /// Starts a task for each leader of the partitions in `due`, and leaves only those without a leader in the set.
+    /// Returns the results for deleted partitions.
+    fn start(
+        &self,
+        node: &Arc<Node>,
+        marker: &WritableTxnMarker,
+        due: &mut BTreeSet<TopicPartition>,
+        is_first: bool,
+        tasks: &mut JoinSet<Step>,
+    ) -> Results {
+        let (mut by_leader, deleted) = destinations(&node.published().image, std::mem::take(due));
+        due.extend(by_leader.remove(&NodeId::NONE).into_iter().flatten());
+        for (leader, partitions) in by_leader {
+            let (node, marker) = (node.clone(), WritableTxnMarker { topics: by_topic(&partitions), ..marker.clone() });
+            let channel = (leader != node.id()).then(|| self.channel(&node, leader));
+            tasks.spawn(async move {
+                let attempt = match channel {
+                    Some(channel) => channel.send(&node, leader, marker).await,
+                    None => Attempt { results: write_here(&node, marker).await, unanswered: None },
+                };
+                Step::Attempt { partitions, attempt, is_first }
+            });
         }
-        MarkerResults { id, producer, results }
+        deleted
     }
 
     fn channel(&self, node: &Node, to: NodeId) -> Arc<Channel> {
         let new = || {
             let pool = node.new_pool("txn-marker-sender");
-            Arc::new(Channel { queue: Mutex::default(), pool: pool.into() })
+            Arc::new(Channel { queue: Mutex::default(), pool: Arc::new(pool).into() })
         };
         self.channels.lock().entry(to).or_insert_with(new).clone()
     }
@@ -93,7 +161,7 @@ impl MarkerSender {
 
 impl Channel {
     /// Sends a marker in the next request, and returns the results for the marker's partitions.
-    async fn send(self: Arc<Self>, node: Arc<Node>, to: NodeId, marker: WritableTxnMarker) -> Results {
+    async fn send(&self, node: &Node, to: NodeId, marker: WritableTxnMarker) -> Attempt {
         let (sender, mut receiver) = oneshot::channel();
         self.queue.lock().push_back(QueuedMarker { marker, results: sender });
         loop {
@@ -101,21 +169,23 @@ impl Channel {
             // Check for results first: another task may have sent this marker while this task waited for the lock.
             match receiver.try_recv() {
                 Ok(results) => return results,
-                Err(oneshot::error::TryRecvError::Closed) => return Results::new(),
+                Err(oneshot::error::TryRecvError::Closed) => return Attempt::default(),
                 Err(oneshot::error::TryRecvError::Empty) => {}
             }
             let (markers, senders) = self.next_request();
-            let response = call(&node, &pool, to, WriteTxnMarkersRequest { markers, ..Default::default() }).await;
+            let request = WriteTxnMarkersRequest { markers, ..Default::default() };
+            let (response, unanswered) = call(node, pool.clone(), to, request).await;
             let mut by_producer = response.map(by_producer).unwrap_or_default();
             for (producer, sender) in senders {
+                let results = by_producer.remove(&producer).unwrap_or_default();
                 // Ignore a send error: the receiver is gone only if the node is stopping.
-                let _ = sender.send(by_producer.remove(&producer).unwrap_or_default());
+                let _ = sender.send(Attempt { results, unanswered: unanswered.clone() });
             }
         }
     }
 
     /// Dequeues the markers for one request. Also returns each marker's producer id and result sender.
-    fn next_request(&self) -> (Vec<WritableTxnMarker>, Vec<(ProducerId, oneshot::Sender<Results>)>) {
+    fn next_request(&self) -> (Vec<WritableTxnMarker>, Vec<(ProducerId, oneshot::Sender<Attempt>)>) {
         let (mut markers, mut senders, mut partitions) = (Vec::new(), Vec::new(), 0);
         let mut queue = self.queue.lock();
         while partitions < MAX_PARTITIONS
@@ -130,55 +200,73 @@ impl Channel {
 }
 
 /// Writes a marker to partitions that this broker leads.
-async fn write_here(node: Arc<Node>, marker: WritableTxnMarker) -> Results {
+async fn write_here(node: &Node, marker: WritableTxnMarker) -> Results {
     let producer = marker.producer_id;
     let request = WriteTxnMarkersRequest { markers: vec![marker], ..Default::default() };
     let response = node.handle_own(request).await;
     response.and_then(|response| by_producer(response).remove(&producer)).unwrap_or_default()
 }
 
-/// Sends a request to another broker. Returns `None` if there is no response. Stops waiting as soon as that broker is
-/// fenced, because a fenced broker's partitions get new leaders.
+/// Sends a request to another broker, and returns the response if there is one. Stops waiting as soon as that broker is
+/// fenced, because its partitions get new leaders; the second result is then [`Attempt::unanswered`].
 async fn call(
     node: &Node,
-    pool: &Pool,
+    pool: Arc<Pool>,
     to: NodeId,
     request: WriteTxnMarkersRequest,
-) -> Option<WriteTxnMarkersResponse> {
+) -> (Option<WriteTxnMarkersResponse>, Option<watch::Receiver<()>>) {
     let config = node.config();
-    let (host, port) = node.address_of(to, &config.listeners.inter_broker)?;
-    let address = Address { node: to, host, port };
-    let timeout = Duration::from_millis(config.server.request_timeout_ms.max(1).unsigned_abs().into());
     let is_fenced = |image: &Image| image.brokers.get(&to).is_none_or(|broker| broker.fenced);
+    let address = node.address_of(to, &config.listeners.inter_broker).filter(|_| !is_fenced(&node.published().image));
+    let Some((host, port)) = address else { return (None, None) };
+    let timeout = Duration::from_millis(config.server.request_timeout_ms.max(1).unsigned_abs().into());
+    let mut calling = Box::pin(async move {
+        let response = pool.call(&Address { node: to, host, port }, &request, timeout).await;
+        response
+            .inspect_err(|error| tracing::debug!(broker = %to, %error, "transaction markers could not be sent"))
+            .ok()
+    });
     tokio::select! {
         biased;
-        response = pool.call(&address, &request, timeout) => response
-            .inspect_err(|error| tracing::debug!(broker = %to, %error, "transaction markers could not be sent"))
-            .ok(),
-        _ = node.controllers.until_applied(is_fenced) => None,
+        response = &mut calling => return (response, None),
+        _ = node.controllers.until_applied(is_fenced) => {}
     }
+    let (in_flight, unanswered) = watch::channel(());
+    host::task::spawn(async move {
+        calling.await;
+        drop(in_flight);
+    });
+    (None, Some(unanswered))
 }
 
-/// Groups partitions by leader and topic. Deleted partitions need no marker, so they are returned separately as
-/// successes. Partitions without a leader are left out, which makes the coordinator retry them.
+/// Groups partitions by leader, which may be [`NodeId::NONE`]. Deleted partitions need no marker, so they are returned
+/// separately as successes.
 fn destinations(
     image: &Image,
-    partitions: impl IntoIterator<Item = TopicPartition>,
-) -> (BTreeMap<NodeId, Vec<WritableTxnMarkerTopic>>, Results) {
-    let mut by_leader: BTreeMap<NodeId, BTreeMap<TopicName, Vec<PartitionIndex>>> = BTreeMap::new();
+    partitions: BTreeSet<TopicPartition>,
+) -> (BTreeMap<NodeId, Vec<TopicPartition>>, Results) {
+    let mut by_leader: BTreeMap<NodeId, Vec<TopicPartition>> = BTreeMap::new();
     let mut deleted = Results::new();
     for at in partitions {
         match image.topic(&at.topic).and_then(|topic| topic.partitions.get(&at.partition)) {
             None => drop(deleted.insert(at, ErrorCode::None)),
-            Some(partition) if partition.leader == NodeId::NONE => {}
-            Some(partition) => {
-                by_leader.entry(partition.leader).or_default().entry(at.topic).or_default().push(at.partition);
-            }
+            Some(partition) => by_leader.entry(partition.leader).or_default().push(at),
         }
     }
-    let topic = |(name, partition_indexes)| WritableTxnMarkerTopic { name, partition_indexes, ..Default::default() };
-    let by_leader = by_leader.into_iter().map(|(leader, topics)| (leader, topics.into_iter().map(topic).collect()));
-    (by_leader.collect(), deleted)
+    (by_leader, deleted)
+}
+
+/// Groups sorted partitions by topic.
+fn by_topic(partitions: &[TopicPartition]) -> Vec<WritableTxnMarkerTopic> {
+    let topic = |partitions: &[TopicPartition]| {
+        let partition_indexes = partitions.iter().map(|at| at.partition).collect();
+        Some(WritableTxnMarkerTopic {
+            name: partitions.first()?.topic.clone(),
+            partition_indexes,
+            ..Default::default()
+        })
+    };
+    partitions.chunk_by(|a, b| a.topic == b.topic).filter_map(topic).collect()
 }
 
 fn by_producer(response: WriteTxnMarkersResponse) -> BTreeMap<ProducerId, Results> {

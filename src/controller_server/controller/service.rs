@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use metadata::Image;
-use net::{BoundListeners, Frame, PeerInfo, Server};
+use net::{Frame, Listening, PeerInfo, Server};
 use requests::Connection;
 use requests::CredentialStore;
 use requests::{DelegationTokens, JsonWebKeys};
@@ -18,7 +18,7 @@ pub struct ControllerService(Arc<ControllerNode>);
 
 impl ControllerService {
     /// Starts to accept connections on the controller's listeners.
-    pub fn serve(controller: Arc<ControllerNode>, listeners: BoundListeners) -> Server {
+    pub fn serve(controller: Arc<ControllerNode>, listeners: Listening) -> Server {
         listeners.serve(Arc::new(Self(controller)))
     }
 }

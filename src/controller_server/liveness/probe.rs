@@ -11,7 +11,7 @@ use std::time::Duration;
 use controller::{BrokerUnreachable, Event, Evidence};
 use metadata::records::RegisterBrokerRecord;
 use model::LeaderEpoch;
-use quorum::{Quorum, Status};
+use quorum::{AppliedImage, Quorum, Status};
 
 use super::connection::{self, ConnectResult, ConnectionEnd};
 
@@ -61,7 +61,8 @@ impl RetryDelay {
 
 /// Watches the broker until the task is aborted.
 pub async fn watch(quorum: Arc<Quorum>, broker: Arc<RegisterBrokerRecord>) {
-    let mut status = quorum.watch_status();
+    let (mut status, mut images) = (quorum.watch_status(), quorum.watch());
+    let is_fenced = |applied: &AppliedImage| applied.image.brokers.get(&broker.broker_id).is_none_or(|it| it.fenced);
     let report = async |evidence| {
         // Skip the report unless this node is the active controller. If this node becomes active later, the loop below
         // reports the evidence that still holds.
@@ -158,10 +159,13 @@ pub async fn watch(quorum: Arc<Quorum>, broker: Arc<RegisterBrokerRecord>) {
             }
         };
         let epoch = status.borrow_and_update().epoch;
+        let was_fenced = is_fenced(&images.borrow_and_update());
         tokio::select! {
             biased;
             () = host::task::sleep(next_delay) => {}
             _ = status.wait_for(|status| status.active && status.epoch != epoch) => {}
+            // A broker starts to listen just before it is unfenced.
+            _ = images.wait_for(|applied| !is_fenced(applied)), if was_fenced => {}
         }
     }
 }

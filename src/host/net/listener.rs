@@ -14,16 +14,23 @@ pub struct Listener {
     options: SocketOptions,
 }
 
-impl Listener {
-    /// Binds and listens. The IPv6 wildcard address accepts IPv4 connections too, as in Java. Must be called inside
-    /// the Tokio runtime. Error messages include the address.
+/// A socket that has its port, but refuses connections until [`BoundSocket::listen`] is called.
+#[derive(Debug)]
+pub struct BoundSocket {
+    socket: Socket,
+    address: SocketAddr,
+    options: SocketOptions,
+}
+
+impl BoundSocket {
+    /// Binds the address. The IPv6 wildcard address accepts IPv4 connections too, as in Java. Error messages include
+    /// the address.
     pub fn bind(address: SocketAddr, options: SocketOptions) -> io::Result<Self> {
-        let with_address = |e: io::Error| io::Error::new(e.kind(), format!("{address}: {e}"));
-        let inner = Self::open(address, options).map_err(with_address)?;
-        Ok(Self { inner, options })
+        let socket = Self::open(address, options).map_err(|error| with_address(address, &error))?;
+        Ok(Self { address: socket.local_addr()?.as_socket().unwrap_or(address), socket, options })
     }
 
-    fn open(address: SocketAddr, options: SocketOptions) -> io::Result<tokio::net::TcpListener> {
+    fn open(address: SocketAddr, options: SocketOptions) -> io::Result<Socket> {
         let socket = Socket::new(Domain::for_address(address), Type::STREAM, Some(Protocol::TCP))?;
         if address.ip() == Ipv6Addr::UNSPECIFIED {
             socket.set_only_v6(false)?;
@@ -37,8 +44,29 @@ impl Listener {
         }
         socket.set_nonblocking(true)?;
         socket.bind(&address.into())?;
-        socket.listen(options.listen_backlog.max(1))?;
-        tokio::net::TcpListener::from_std(socket.into())
+        Ok(socket)
+    }
+
+    /// Returns the bound address, with the real port if 0 was requested.
+    pub fn local_addr(&self) -> SocketAddr {
+        self.address
+    }
+
+    /// Lets clients connect. Must be called inside the Tokio runtime. Fails if another socket listens on the address.
+    pub fn listen(self) -> io::Result<Listener> {
+        self.socket.listen(self.options.listen_backlog.max(1)).map_err(|error| with_address(self.address, &error))?;
+        Ok(Listener { inner: tokio::net::TcpListener::from_std(self.socket.into())?, options: self.options })
+    }
+}
+
+fn with_address(address: SocketAddr, error: &io::Error) -> io::Error {
+    io::Error::new(error.kind(), format!("{address}: {error}"))
+}
+
+impl Listener {
+    /// Binds and listens: see [`BoundSocket`].
+    pub fn bind(address: SocketAddr, options: SocketOptions) -> io::Result<Self> {
+        BoundSocket::bind(address, options)?.listen()
     }
 
     /// Waits for the next connection. An error means that one connection failed or that file descriptors ran out. The

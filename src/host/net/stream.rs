@@ -64,6 +64,11 @@ impl Stream {
         matches!(SockRef::from(&self.inner).peek(&mut [std::mem::MaybeUninit::uninit()]), Ok(1..))
     }
 
+    /// Waits for the peer's first byte, without reading it. Returns false if the connection ends first.
+    pub async fn has_first_byte(&self) -> bool {
+        matches!(self.inner.peek(&mut [0]).await, Ok(1..))
+    }
+
     /// Converts the stream to tokio's I/O traits, for use by a protocol library such as an HTTP server.
     pub fn into_io(self) -> impl AsyncRead + AsyncWrite + Send + Unpin + 'static {
         self.inner

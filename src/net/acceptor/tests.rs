@@ -1,6 +1,6 @@
 //! Handshakes and transports, on a listener that uses the `Scrambled` test transport in place of TLS.
 
-use std::net::Ipv4Addr;
+use std::net::{Ipv4Addr, SocketAddr};
 
 use bytes::{BufMut, Bytes};
 use host::clock::monotonic;
@@ -45,9 +45,9 @@ fn serve(limits: Limits, chunks: Vec<Chunk>) -> Server {
         tls: None,
         is_protected: false,
     };
-    let acceptor = Acceptor::bind(&spec, SocketOptions::default()).unwrap();
-    let acceptor = Acceptor { channel_builder: ChannelBuilder::Scrambled, ..acceptor };
-    let address = acceptor.local_addr().unwrap();
+    let listener = Listener::bind(spec.address, host::net::SocketOptions::default()).unwrap();
+    let address = listener.local_addr().unwrap();
+    let acceptor = Acceptor { channel_builder: ChannelBuilder::Scrambled, ..Acceptor::new(&spec, listener) };
     let registry = Registry::new(limits.shared());
     let mut accepting = JoinSet::new();
     accepting.spawn(acceptor.run(Arc::clone(&registry), Arc::new(Files(chunks))));

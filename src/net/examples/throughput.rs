@@ -29,7 +29,7 @@ async fn main() -> std::io::Result<()> {
     let spec = ListenerSpec { name: "PLAINTEXT".to_owned(), address, tls: None, is_protected: false };
     let bound = BoundListeners::bind(&[spec], host::net::SocketOptions::default(), Limits::default().shared())?;
     let address = bound.addresses().first().copied().unwrap_or(address);
-    let _server = bound.serve(Arc::new(Sink));
+    let _server = bound.listen()?.serve(Arc::new(Sink));
     println!("{:>10} {:>9} {:>11} {:>10} {:>10}", "bytes", "in flight", "requests/s", "MB/s", "us CPU/req");
     for (size, in_flight, requests) in [
         (100, 1, 50_000),

@@ -9,7 +9,7 @@ use crate::AppendOrigin;
 use crate::validate::BatchInfo;
 
 /// How many batches are remembered to detect retries. An idempotent producer has at most this many in flight.
-const RETAINED_BATCHES: usize = 5;
+pub(super) const RETAINED_BATCHES: usize = 5;
 
 /// An appended batch (`BatchMetadata`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,11 +1,15 @@
-//! The producer snapshot file (`.snapshot`, `ProducerSnapshot.json` version 1): version, CRC-32C, and one row for each
-//! producer.
+//! The producer snapshot file (`.snapshot`, `ProducerSnapshot.json` version 1): version, CRC-32C, and rows.
+//!
+//! Apache Kafka writes one row for each producer, with its last batch. That is enough for a broker that handles one
+//! request of a connection at a time. Ottla appends up to five batches before it acknowledges the first, and must
+//! recognize a retry of each, so it writes a row for each retained batch, oldest first. Kafka reads such a file
+//! correctly, because it keeps the last row of each producer.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use model::{Offset, ProducerEpoch, ProducerId, Sequence, Timestamp};
 
 use super::Producers;
-use super::entry::{BatchMetadata, ProducerStateEntry};
+use super::entry::{BatchMetadata, ProducerStateEntry, RETAINED_BATCHES};
 
 const VERSION: i16 = 1;
 /// Size of the header in bytes: version, CRC and number of rows.
@@ -34,22 +38,18 @@ pub enum SnapshotError {
 }
 
 impl Producers {
-    /// Encodes a snapshot: all producers, each with its last batch.
+    /// Encodes a snapshot: all producers, each with its retained batches.
     pub fn to_snapshot(&self) -> Bytes {
-        let mut out = BytesMut::with_capacity(HEADER + ROW * self.producers.len());
+        let rows: usize = self.producers.values().map(|entry| entry.batches.len().max(1)).sum();
+        let mut out = BytesMut::with_capacity(HEADER + ROW * rows);
         out.put_i16(VERSION);
         out.put_u32(0);
-        out.put_i32(self.producers.len() as i32);
+        out.put_i32(rows as i32);
         for (id, entry) in &self.producers {
-            let last = entry.last();
-            out.put_i64(id.0);
-            out.put_i16(entry.epoch.0);
-            out.put_i32(entry.last_sequence().0);
-            out.put_i64(last.map_or(-1, |last| last.last_offset.0));
-            out.put_i32(last.map_or(0, |last| last.offset_delta));
-            out.put_i64(entry.last_timestamp.0);
-            out.put_i32(entry.coordinator_epoch);
-            out.put_i64(entry.transaction.map_or(-1, |first| first.0));
+            if entry.batches.is_empty() {
+                put_row(&mut out, *id, entry, None);
+            }
+            entry.batches.iter().for_each(|batch| put_row(&mut out, *id, entry, Some(batch)));
         }
         let crc = model::batch::crc32c(&out[CRC_COVERS_FROM..]);
         out[2..CRC_COVERS_FROM].copy_from_slice(&crc.to_be_bytes());
@@ -81,17 +81,33 @@ impl Producers {
         }
         let mut state = Self::starting_at(end_offset);
         while rest.has_remaining() {
-            let (id, entry) = row(&mut rest);
+            let (id, mut entry) = row(&mut rest);
             if entry.is_expired(now, expiration_ms) {
                 continue;
             }
             if let Some(first) = entry.transaction {
                 state.ongoing.insert(first, id);
             }
+            if let Some(earlier) = state.producers.remove(&id) {
+                entry.batches.splice(..0, earlier.batches);
+                entry.batches.drain(..entry.batches.len().saturating_sub(RETAINED_BATCHES));
+            }
             state.producers.insert(id, entry);
         }
         Ok(state)
     }
+}
+
+/// Encodes one row. All rows of a producer have the same timestamp, so that they expire together.
+fn put_row(out: &mut BytesMut, id: ProducerId, entry: &ProducerStateEntry, batch: Option<&BatchMetadata>) {
+    out.put_i64(id.0);
+    out.put_i16(entry.epoch.0);
+    out.put_i32(batch.map_or(Sequence::NONE, |batch| batch.last_sequence).0);
+    out.put_i64(batch.map_or(-1, |batch| batch.last_offset.0));
+    out.put_i32(batch.map_or(0, |batch| batch.offset_delta));
+    out.put_i64(entry.last_timestamp.0);
+    out.put_i32(entry.coordinator_epoch);
+    out.put_i64(entry.transaction.map_or(-1, |first| first.0));
 }
 
 /// Decodes one row. The caller has checked that `rest` holds a complete row.

@@ -112,10 +112,9 @@ fn sequence_numbers_wrap() {
 }
 
 #[test]
-fn a_partition_that_never_had_records_requires_sequence_0() {
+fn a_producer_may_continue_its_sequence_on_an_empty_partition() {
     let mut state = Producers::default();
-    assert_eq!(send(&mut state, &batch(0, 1, 1)), OUT_OF_ORDER, "a first batch with sequence 1 should be rejected");
-    assert_eq!([send(&mut state, &batch(0, 0, 1)), send(&mut state, &batch(0, 1, 1))], [Ok(0), Ok(1)]);
+    assert_eq!([send(&mut state, &batch(0, 6, 1)), send(&mut state, &batch(0, 7, 1))], [Ok(0), Ok(1)]);
 }
 
 #[test]
@@ -251,6 +250,15 @@ fn snapshots_have_kafkas_format() {
         (1, Some(Offset(100))),
         "a producer with an open transaction should not expire"
     );
+}
+
+#[test]
+fn a_retry_of_each_batch_in_flight_is_recognized_after_loading_a_snapshot() {
+    let mut state = Producers::default();
+    (0..7).for_each(|sequence| assert_eq!(send(&mut state, &batch(0, sequence, 1)), Ok(sequence.into())));
+    let mut loaded = Producers::from_snapshot(&state.to_snapshot(), Offset(7), Timestamp(50), 1000).unwrap();
+    let retries = [1, 2, 3, 4, 5, 6].map(|sequence| send(&mut loaded, &batch(0, sequence, 1)));
+    assert_eq!(retries, [OUT_OF_ORDER, Ok(2), Ok(3), Ok(4), Ok(5), Ok(6)]);
 }
 
 #[test]

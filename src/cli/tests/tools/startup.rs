@@ -214,3 +214,25 @@ fn commands_keep_their_exit_codes_if_their_output_is_unwritable() {
     assert_eq!(code(&["log", "verify", "absent"]).code(), Some(2));
     assert_eq!(code(&["container", "--print"]).code(), Some(1));
 }
+
+#[test]
+fn a_connection_that_sends_nothing_is_not_logged_as_a_failed_handshake() {
+    use std::io::{Read, Write};
+    let stores = concat!(env!("CARGO_MANIFEST_DIR"), "/../tls/testdata");
+    let setup = Setup::new(&format!(
+        "listeners=SSL://127.0.0.1:0,PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:0\n\
+         listener.security.protocol.map=SSL:SSL,PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT\n\
+         ssl.keystore.location={stores}/broker.p12\nssl.keystore.password=changeit\n"
+    ));
+    let node = setup.start().unwrap();
+    for bytes in [&b""[..], b"not a TLS record"] {
+        let mut client = std::net::TcpStream::connect(&node.address).unwrap();
+        client.write_all(bytes).unwrap();
+        client.shutdown(std::net::Shutdown::Write).unwrap();
+        drop(client.read_to_end(&mut Vec::new()));
+        if !bytes.is_empty() {
+            setup.wait_for_log(&format!("peer={}", client.local_addr().unwrap()));
+        }
+    }
+    assert_eq!(setup.log().matches("the handshake failed").count(), 1, "{}", setup.log());
+}

@@ -172,7 +172,7 @@ pub fn serve_with(limits: Limits, listeners: &[(&str, bool)], options: host::net
     let bound = BoundListeners::bind(&specs, options, Arc::clone(&limits)).unwrap();
     let addresses = bound.addresses().to_vec();
     let service = Arc::new(Tester::default());
-    Setup { server: bound.serve(Arc::clone(&service)), service, limits, addresses }
+    Setup { server: bound.listen().unwrap().serve(Arc::clone(&service)), service, limits, addresses }
 }
 
 impl Setup {

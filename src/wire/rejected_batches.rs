@@ -1,0 +1,71 @@
+//! Keeps the pipelined batches of an idempotent producer in order after one of them was rejected (KAFKA-15591).
+//!
+//! A partition accepts any sequence number from a producer that it does not know. So if the first batch fails with a
+//! retriable error, for example because the broker does not lead a new partition yet, the batch behind it may be
+//! appended, and every retry of the first is then out of order. To prevent that, the batches that follow a rejected one
+//! on its connection get the same error, until the client starts to retry.
+
+use std::collections::BTreeMap;
+
+use model::batch::Batch;
+use model::{ErrorCode, ProducerEpoch, ProducerId, Sequence};
+use parking_lot::Mutex;
+
+/// The limit on remembered partitions. Entries remain if the client retries on another connection, so all are dropped
+/// when the limit is reached.
+const MAX_PARTITIONS: usize = 16_384;
+
+/// For each partition whose last batch on a connection was rejected: the batch that would follow it, and the error.
+/// The caller identifies a partition by any number, such as a hash.
+#[derive(Debug, Default)]
+pub struct RejectedBatches(Mutex<BTreeMap<u64, (Position, ErrorCode)>>);
+
+/// A place in the sequence of a producer.
+type Position = (ProducerId, ProducerEpoch, Sequence);
+
+/// The sequence numbers of a batch from an idempotent producer.
+#[derive(Clone, Copy, Debug)]
+pub struct SequenceRange {
+    first: Position,
+    next: Position,
+}
+
+impl SequenceRange {
+    /// Returns the range of the first batch in `records`, if it is well-formed and has a producer id.
+    pub fn of(records: &[u8]) -> Option<Self> {
+        let batch = Batch::first(records).ok().filter(|batch| batch.producer_id().0 >= 0)?;
+        let at = |sequence| (batch.producer_id(), batch.producer_epoch(), sequence);
+        Some(Self { first: at(batch.base_sequence()), next: at(batch.last_sequence().plus(1)) })
+    }
+}
+
+impl RejectedBatches {
+    /// Forgets the partition's rejected batch. Returns its error if `batch` directly follows it.
+    pub fn take(&self, partition: impl FnOnce() -> u64, batch: SequenceRange) -> Option<ErrorCode> {
+        let mut rejected = self.0.lock();
+        if rejected.is_empty() {
+            return None;
+        }
+        let (next, error) = rejected.remove(&partition())?;
+        (next == batch.first).then_some(error)
+    }
+
+    /// Remembers that `batch` was not appended, if clients retry after this `error`.
+    pub fn add(&self, partition: u64, batch: SequenceRange, error: ErrorCode) {
+        use ErrorCode as E;
+        let retried = [
+            E::UnknownTopicId,
+            E::UnknownTopicOrPartition,
+            E::NotLeaderOrFollower,
+            E::NotEnoughReplicas,
+            E::KafkaStorageError,
+        ];
+        if retried.contains(&error) {
+            let mut rejected = self.0.lock();
+            if rejected.len() >= MAX_PARTITIONS {
+                rejected.clear();
+            }
+            rejected.insert(partition, (batch.next, error));
+        }
+    }
+}
