@@ -47,7 +47,7 @@ fn run(harness: &Harness, name: &str) -> Result<String> {
     let brokers = cluster.addresses();
     prepare(&brokers, &folder)?;
     let console = metrics::addresses(&cluster)?.into_iter().next().context("no node has a console")?;
-    let timings = browse(&console, "work")?;
+    let timings = browse(harness, &console, "work")?;
     // Split the 10,000 partitions over two topics. A single topic would need 10,001 metadata records, and the
     // controller writes at most 10,000 per request.
     for topic in ["wide-0", "wide-1"] {
@@ -55,7 +55,7 @@ fn run(harness: &Harness, name: &str) -> Result<String> {
         programs::ottla(&[&create[..], &["--bootstrap-server", &brokers]].concat(), b"")?.ok()?;
     }
     create_groups(&brokers, "wide-0")?;
-    Ok(format!("{timings}; {}", browse(&console, "wide")?))
+    Ok(format!("{timings}; {}", browse(harness, &console, "wide")?))
 }
 
 /// Creates groups that each have committed offsets for five partitions.
@@ -73,9 +73,10 @@ fn create_groups(brokers: &str, topic: &str) -> Result<()> {
 }
 
 /// Runs a part of the browser script, and returns the timings that it prints.
-fn browse(console: &str, part: &str) -> Result<String> {
+fn browse(harness: &Harness, console: &str, part: &str) -> Result<String> {
     let mut browser = Installed::Node("console").command()?;
-    browser.arg(format!("http://{console}")).arg(part).args(std::env::var_os("OTTLA_SCREENSHOTS"));
+    let limit = harness.allow(std::time::Duration::from_secs(5)).as_millis().to_string();
+    browser.arg(format!("http://{console}")).arg(part).arg(limit).args(std::env::var_os("OTTLA_SCREENSHOTS"));
     let output = browser.output()?;
     let (stdout, stderr) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
     ensure!(output.status.success(), "the browser script failed: {stderr}\nits output until then: {stdout}");

@@ -42,7 +42,11 @@ pub fn entries() -> Vec<Entry> {
     let slow =
         |name: &str, run, need| Entry::isolated(name, run).tier(Tier::All).needs(&[Need::Podman, Need::Kcat, need]);
     vec![
-        Entry::isolated("start in a container", start).needs(&[Need::Podman]).in_phase(Phase::Alone).bounding_time(),
+        Entry::isolated("start in a container", start)
+            .tier(Tier::All)
+            .needs(&[Need::Podman])
+            .in_phase(Phase::Alone)
+            .bounding_time(),
         slow("container for Testcontainers in Java", java, Need::Java),
         slow("container for Testcontainers in Node", node, Need::Node),
         slow("container for Testcontainers in Python", python, Need::Python),

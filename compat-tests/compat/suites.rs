@@ -99,18 +99,20 @@ struct CheckRun<'a> {
 
 pub fn entries() -> Result<Vec<Entry>> {
     let mut entries = Vec::new();
-    for suite in SUITES {
+    for (number, suite) in (0..).zip(SUITES) {
+        // Fetching and building a suite takes minutes, so each seed's slice has checks of only one.
+        let sliced = if seed::get() % SUITES.len() as u64 == number { Tier::Slice } else { Tier::All };
         let entry = |name: &str, run| Entry::shared(format!("suite {} {name}", suite.name()), run).needs(suite.needs());
-        entries.push(entry("has a complete list", list_is_complete));
+        entries.push(entry("has a complete list", list_is_complete).tier(sliced));
         let mut checks: BTreeMap<String, Tier> = BTreeMap::new();
         for row in rows(*suite)?.iter().filter(|row| can_run(row)) {
             // A test that is known to fail may hang until its time limit, and a racy one may fail by bad luck.
-            let tier = checks.entry(suite.check(row.test)).or_insert(Tier::Slice);
+            let tier = checks.entry(suite.check(row.test)).or_insert(sliced);
             *tier = if row.verdict == Verdict::Pass { *tier } else { Tier::All };
         }
         entries.extend(checks.iter().map(|(check, tier)| entry(check, run).tier(*tier).in_phase(suite.phase())));
     }
-    entries.push(librdkafka::certificates::entry().needs(LIBRDKAFKA));
+    entries.push(librdkafka::certificates::entry().tier(Tier::All).needs(LIBRDKAFKA));
     entries.extend(librdkafka::logins::entries().map(|entry| entry.tier(Tier::All).needs(LIBRDKAFKA)));
     for check in UNDER_KILLS {
         let name = format!("suite {check}{KILLS_SUFFIX}");

@@ -46,6 +46,13 @@ impl Producer {
     /// # Errors
     /// A record is lost, duplicated, out of order, or not at its acknowledged offset.
     pub fn finish(self, connection: &mut Connection) -> Result<String> {
+        // On a busy machine, the rounds may be over before the JVM has started.
+        let since = crate::kit::Stopwatch::start();
+        while !std::fs::read_to_string(&self.output)?.contains("producer_send_success")
+            && since.left_of(TIMEOUT).is_some()
+        {
+            crate::pause::short();
+        }
         self.process.terminate(TIMEOUT)?;
         let output = std::fs::read_to_string(&self.output)?;
         let (mut acknowledged, mut errors) = (BTreeMap::new(), 0);

@@ -1,6 +1,7 @@
 // Drives the console of a broker in Chromium, as a user would, and prints a line for each thing that it did.
 //
-// Arguments: the address of the console, `work` or `wide`, and a folder for screenshots or nothing. `compat/console.rs` prepares the cluster:
+// Arguments: the address of the console, `work` or `wide`, a page's time limit in ms, and a folder for screenshots or nothing.
+// `compat/console.rs` prepares the cluster:
 // a topic `orders` with a million records, a hanging transaction on `payments`, and a group `billing` that lost a member.
 
 import { existsSync } from 'node:fs'
@@ -8,7 +9,7 @@ import { createRequire } from 'node:module'
 import { modules, TIMEOUT } from './contract.mjs'
 
 const { chromium } = createRequire(modules)('playwright-core')
-const [, , address, part, pictures] = process.argv
+const [, , address, part, limit, pictures] = process.argv
 
 const DESKTOP = { width: 1100, height: 760 }
 const PHONE = { width: 390, height: 760 }
@@ -65,7 +66,7 @@ async function findRecord () {
   await picture('records')
   console.log(`found a record among a million in ${time} ms`)
   // On an idle machine about half a second.
-  if (time >= 5_000) throw new Error(`the search took ${time} ms`)
+  if (time >= Number(limit)) throw new Error(`the search took ${time} ms`)
 }
 
 async function seeWhyTheGroupRebalanced () {
@@ -135,7 +136,7 @@ async function openWidePages () {
   const [path, time] = Object.entries(times).reduce((a, b) => a[1] > b[1] ? a : b)
   console.log(`with 10,000 partitions and 2,000 groups the slowest page, ${path}, took ${time} ms: ${JSON.stringify(times)}`)
   // On an idle machine none takes 200 ms.
-  if (time >= 5_000) throw new Error(`${path} took ${time} ms`)
+  if (time >= Number(limit)) throw new Error(`${path} took ${time} ms`)
 }
 
 try {
