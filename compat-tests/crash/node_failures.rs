@@ -251,15 +251,20 @@ impl Cluster<'_> {
         Ok(())
     }
 
-    /// Connects to any running node except `excluded_id`. Pass 0 to allow all nodes.
+    /// Connects to any running node except `excluded_id`. Pass 0 to allow all nodes. A node that is starting refuses
+    /// connections, so this waits until one accepts.
     fn connect_except(&self, excluded_id: i32) -> Result<Connection> {
         let ids: Vec<i32> = self.nodes.ids().into_iter().filter(|id| *id != excluded_id).collect();
-        for id in ids {
+        let since = Stopwatch::start();
+        for &id in ids.iter().cycle().take_while(|_| since.left_of(TIMEOUT).is_some()) {
             let server = self.nodes.server(id)?;
             if self.nodes.process(id).is_ok()
                 && let Ok(connection) = Connection::open_with_timeout(&server.node.address(), Duration::from_secs(5))
             {
                 return Ok(connection);
+            }
+            if ids.last() == Some(&id) {
+                pause::short();
             }
         }
         anyhow::bail!("no node other than node {excluded_id} accepts a connection")
