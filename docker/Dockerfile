@@ -6,7 +6,7 @@ RUN apt-get update && apt-get install -y --no-install-recommends musl-tools && r
 RUN rustup target add x86_64-unknown-linux-musl
 WORKDIR /build
 COPY . .
-RUN cargo build --profile dist --locked --target x86_64-unknown-linux-musl --package cli \
+RUN cargo build --profile dist --locked --target x86_64-unknown-linux-musl --package ottla \
     && mkdir -p /image/data /image/tmp \
     && cp target/x86_64-unknown-linux-musl/dist/ottla /image/ottla
 

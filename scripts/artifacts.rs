@@ -32,7 +32,7 @@ impl Build {
     /// Builds the release binary of `ottla`, as `cargo build --release` does.
     pub fn release(with_kerberos: bool) -> Result<Self> {
         let features: &[&str] = if with_kerberos { &["--features", "gssapi"] } else { &[] };
-        Self::default().and(&[&["--release", "--package", "cli"], features].concat())
+        Self::default().and(&[&["--release", "--package", "ottla"], features].concat())
     }
 
     /// Runs `cargo build` with these arguments, and adds its results.

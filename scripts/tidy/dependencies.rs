@@ -58,7 +58,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ),
     ("console", &["host", "metadata", "model", "requests", "telemetry", "tls", "tools", "web"]),
     (
-        "cli",
+        "ottla",
         &[
             "broker", "client", "config", "console", "host", "metadata", "model", "quorum", "security", "storage",
             "tools", "wire",
@@ -76,7 +76,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
 
 /// Dependencies that are permitted only in tests and examples. The tests of any crate may also use `seed`.
 const ALLOWED_IN_TESTS: &[(&str, &[&str])] = &[
-    ("cli", &["telemetry"]),
+    ("ottla", &["telemetry"]),
     ("console", &["broker", "config"]),
     ("quorum", &["config"]),
     ("transactions", &["replication"]),
