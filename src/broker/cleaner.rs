@@ -10,6 +10,7 @@ use parking_lot::Mutex;
 use storage::log::CleanerConfig;
 use tracing::warn;
 
+use crate::memory::Pools;
 use crate::node::Node;
 
 /// Interval between checks for a changed configuration.
@@ -37,7 +38,7 @@ impl Settings {
             backoff_ms: u64::try_from(logs.cleaner_backoff_ms).unwrap_or(0),
             each: CleanerConfig {
                 // Cap the offset map at 2 GiB, like Kafka, which keeps it in a Java byte array.
-                map_bytes: per_thread(logs.cleaner_dedupe_buffer_size).min(i32::MAX as u64),
+                map_bytes: (Pools::of(config).cleaner / threads).min(i32::MAX as u64),
                 load_factor: replace_nan(logs.cleaner_io_buffer_load_factor, 1.0),
                 // Halve the I/O buffer: one half is for reading, the other for writing.
                 buffer_bytes: usize::try_from(per_thread(i64::from(logs.cleaner_io_buffer_size)) / 2).unwrap_or(0),

@@ -27,6 +27,7 @@ mod housekeeping;
 mod isr;
 mod lifecycle;
 mod listeners;
+mod memory;
 mod metrics;
 mod node;
 mod partition;
@@ -158,6 +159,7 @@ impl Running {
         // Reject invalid settings before opening any socket or directory.
         check_config(&config).await?;
         host::limits::raise_open_files();
+        memory::Pools::log(&config);
         listeners::resolve_host_name(&config).await?;
         let config = Arc::new(config);
         // The current configuration, swapped at each dynamic change.

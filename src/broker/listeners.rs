@@ -13,6 +13,8 @@ use net::{BoundListeners, Limits, ListenerSpec, SharedLimits};
 use quotas::{EntityPart, Window};
 use tls::{ServerTls, SharedConfig};
 
+use crate::memory::Pools;
+
 /// The error message for an advertised listener whose host name cannot be determined.
 pub const NO_NAME: &str = "an advertised listener has no host, and the lookup of this machine's name failed";
 
@@ -78,9 +80,11 @@ pub async fn limits(config: &NodeConfig, image: &Image) -> Limits {
             }
         }
     }
+    let pools = Pools::of(config);
     Limits {
         socket_request_max_bytes: socket.request_max_bytes,
-        queued_max_request_bytes: socket.queued_max_request_bytes,
+        queued_max_request_bytes: i64::try_from(pools.requests).unwrap_or(i64::MAX),
+        response_bytes: pools.responses,
         max_connections: socket.max_connections.max(0) as u32,
         max_connections_per_listener: by_listener(config, "max.connections"),
         max_connection_creation_rate: to_rate(socket.max_connection_creation_rate),

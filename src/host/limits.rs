@@ -1,16 +1,23 @@
 //! Resource limits of this process.
 
+mod cgroup;
+
+use std::sync::LazyLock;
+
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 /// Raises the soft limit on open files to the hard limit, and returns the resulting soft limit. Every partition needs
 /// several files and every client needs a socket, so the usual 1,024 is soon used up.
 pub fn raise_open_files() -> u64 {
     let limit = getrlimit(Resource::Nofile);
-    let raised = Rlimit { current: limit.maximum, maximum: limit.maximum };
-    if limit.current != limit.maximum {
-        // Ignore a failure: the caller gets the unchanged limit, and can warn if it is too low.
-        let _ = setrlimit(Resource::Nofile, raised);
-    }
+    // macOS reports an unlimited hard limit, but refuses a soft limit above `kern.maxfilesperproc`, so try lower ones.
+    // If all fail, the caller gets the unchanged limit, and can warn if it is too low.
+    let lower =
+        std::iter::successors(Some(1 << 20), |count: &u64| Some(count - count.div_ceil(4)).filter(|it| *it > 0));
+    let _ = std::iter::once(limit.maximum.unwrap_or(u64::MAX))
+        .chain(lower)
+        .take_while(|count| *count > limit.current.unwrap_or(u64::MAX))
+        .find(|count| setrlimit(Resource::Nofile, Rlimit { current: Some(*count), ..limit }).is_ok());
     getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX)
 }
 
@@ -19,9 +26,16 @@ pub fn processors() -> usize {
     std::thread::available_parallelism().map_or(1, usize::from)
 }
 
+/// Returns the memory limit of this process's control group in bytes, as it was at the first call.
+pub fn memory() -> Option<u64> {
+    static LIMIT: LazyLock<Option<u64>> = LazyLock::new(|| cgroup::memory_limit("/".as_ref()));
+    *LIMIT
+}
+
 #[cfg(test)]
 mod tests {
     #[test]
+    #[cfg(target_os = "linux")]
     fn the_soft_limit_is_raised_to_the_hard_limit() {
         let hard = rustix::process::getrlimit(rustix::process::Resource::Nofile).maximum.unwrap_or(u64::MAX);
         assert_eq!(super::raise_open_files(), hard);

@@ -1,9 +1,11 @@
 //! Sockets: listeners, and streams that split into a read half and a write half for use by separate tasks.
 
 mod listener;
+mod reserved_port;
 mod stream;
 
 pub use listener::{BoundSocket, Listener};
+pub use reserved_port::ReservedPort;
 pub use std::net::Shutdown;
 pub use stream::{ReadHalf, Stream, WriteHalf};
 

@@ -2,6 +2,7 @@
 
 use std::io;
 
+pub use rustix::process::Signal as Kind;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 /// A listener that catches SIGTERM and SIGINT (Ctrl-C) from the moment it is created.
@@ -24,6 +25,15 @@ impl Stop {
             _ = self.term.recv() => "SIGTERM",
             _ = self.int.recv() => "SIGINT",
         }
+    }
+}
+
+/// Sends a signal to a process. Returns false if there is no such process. Without a signal, only checks for it.
+pub fn send(pid: u32, signal: Option<Kind>) -> bool {
+    let Some(pid) = i32::try_from(pid).ok().and_then(rustix::process::Pid::from_raw) else { return false };
+    match signal {
+        Some(signal) => rustix::process::kill_process(pid, signal).is_ok(),
+        None => rustix::process::test_kill_process(pid).is_ok(),
     }
 }
 

@@ -1,8 +1,14 @@
-//! Hides terminal input while the user types a secret.
+//! The terminal: who gets its signals, and hidden input while the user types a secret.
 
 use std::io::{self, IsTerminal as _};
 
 use rustix::termios::{LocalModes, OptionalActions, Termios, tcgetattr, tcsetattr};
+
+/// Returns true if this process is in the foreground of a terminal. Ctrl-C then reaches its children too.
+pub fn is_foreground() -> bool {
+    let group = std::fs::File::open("/dev/tty").ok().and_then(|terminal| rustix::termios::tcgetpgrp(terminal).ok());
+    group == Some(rustix::process::getpgrp())
+}
 
 /// Disables terminal echo on standard input until dropped. If a signal kills the process, echo stays off. To prevent
 /// that, catch signals with [`Stop`](crate::signals::Stop).

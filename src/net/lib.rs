@@ -33,7 +33,7 @@ mod transport;
 mod writer;
 
 pub use frame::Frame;
-pub use limits::{Limits, SharedLimits};
+pub use limits::{DEFAULT_POOL_BYTES, Limits, SharedLimits};
 pub use memory_pool::Permit;
 pub use registry::{ConnectionCounts, Stats};
 pub use server::{BoundListeners, ListenerSpec, Listening, Server};

@@ -25,8 +25,8 @@ pub(crate) const INLINE_FILE: u32 = 16 << 10;
 pub(crate) const COPIED_FILE: u32 = 64 << 10;
 /// Interval between checks for idle and stalled connections, and thus the maximum delay in closing them.
 pub(crate) const TICK_MS: u64 = 500;
-/// Memory for requests if `queued.max.request.bytes` is not set (Kafka has no limit then).
-const DEFAULT_REQUEST_BYTES: u64 = 256 << 20;
+/// Memory for unsent responses, and for requests if `queued.max.request.bytes` is not set (Kafka has no limit then).
+pub const DEFAULT_POOL_BYTES: u64 = 256 << 20;
 
 /// Limits on connections, requests and responses.
 #[derive(Clone, Debug, PartialEq)]
@@ -107,7 +107,7 @@ impl Default for Limits {
             requests_in_flight: 64,
             request_bytes_in_flight: 8 << 20,
             response_bytes_per_connection: 1 << 20,
-            response_bytes: 256 << 20,
+            response_bytes: DEFAULT_POOL_BYTES,
             write_stall_ms: 5_000,
             frame_grace_ms: 2_000,
             frame_bytes_per_second: 64 << 10,
@@ -140,7 +140,7 @@ impl Limits {
 
     /// Returns the sizes in bytes of the memory pools for large frames and for small frames.
     pub(crate) fn request_memory(&self) -> (u64, u64) {
-        let all = u64::try_from(self.queued_max_request_bytes).ok().filter(|n| *n > 0).unwrap_or(DEFAULT_REQUEST_BYTES);
+        let all = u64::try_from(self.queued_max_request_bytes).ok().filter(|n| *n > 0).unwrap_or(DEFAULT_POOL_BYTES);
         (all - all / 4, all / 4)
     }
 }

@@ -15,13 +15,19 @@ pub fn write(page: &mut Page, rates: &Rates, logs: &LogManager) {
     let idle = (1.0 - busy_rate / busy_times.len().max(1) as f64).clamp(0.0, 1.0);
     page.family(&metrics::BUILD_INFO).add(&[("version", env!("CARGO_PKG_VERSION"))], 1.0);
     page.value(&metrics::PROCESS_CPU_SECONDS, usage.cpu.as_secs_f64());
-    page.value(&metrics::PROCESS_RESIDENT_MEMORY, usage.resident_bytes as f64);
-    page.value(&metrics::PROCESS_VIRTUAL_MEMORY, usage.virtual_bytes as f64);
-    page.value(&metrics::PROCESS_OPEN_FDS, usage.open_files as f64);
     page.value(&metrics::PROCESS_MAX_FDS, usage.max_open_files as f64);
     page.value(&metrics::PROCESS_START_TIME, usage.started.0 as f64 / 1_000.0);
-    page.value(&metrics::DISK_READ_BYTES, usage.disk_read_bytes as f64);
-    page.value(&metrics::DISK_WRITE_BYTES, usage.disk_write_bytes as f64);
+    for (metric, value) in [
+        (&metrics::PROCESS_RESIDENT_MEMORY, usage.resident_bytes),
+        (&metrics::PROCESS_VIRTUAL_MEMORY, usage.virtual_bytes),
+        (&metrics::PROCESS_OPEN_FDS, usage.open_files),
+        (&metrics::DISK_READ_BYTES, usage.disk_read_bytes),
+        (&metrics::DISK_WRITE_BYTES, usage.disk_write_bytes),
+    ] {
+        if let Some(value) = value {
+            page.value(metric, value as f64);
+        }
+    }
     page.value(&metrics::REQUEST_HANDLER_IDLE, idle);
     page.value(&metrics::NETWORK_PROCESSOR_IDLE, idle);
 

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use super::{Change, record, with_path};
+use crate::os::{self, Durable};
 
 /// One entry of a directory.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -93,7 +94,7 @@ fn write(path: &Path, bytes: &[u8], sync: bool) -> io::Result<()> {
         io::Write::write_all(&mut file, bytes)?;
         record(|| Change::Write(&file, 0, bytes.to_vec()));
         if sync {
-            file.sync_all()?;
+            os::sync(&file, Durable::All)?;
             record(|| Change::Sync(&file));
         }
         Ok(())
@@ -152,7 +153,7 @@ pub fn list_dir(path: impl AsRef<Path>) -> io::Result<Vec<DirEntryInfo>> {
 /// Makes creations, renames and removals in a directory durable.
 pub fn sync_dir(path: impl AsRef<Path>) -> io::Result<()> {
     let path = path.as_ref();
-    std::fs::File::open(path).and_then(|dir| dir.sync_all()).map_err(|e| with_path(path, e))?;
+    std::fs::File::open(path).and_then(|dir| os::sync(&dir, Durable::All)).map_err(|e| with_path(path, e))?;
     record(|| Change::SyncDirectory(path));
     Ok(())
 }

@@ -1,23 +1,24 @@
 //! An open file with positional reads and writes, so that many threads can share one handle.
 
-use std::io::{self, ErrorKind, IoSlice, IoSliceMut};
+use std::io::{self, ErrorKind, IoSlice};
 use std::os::fd::{AsFd, BorrowedFd};
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
-use rustix::fs::{Advice, FlockOperation};
-use rustix::io::{Errno, ReadWriteFlags};
+use rustix::fs::FlockOperation;
+use rustix::io::Errno;
 
 use model::Timestamp;
 
 use super::{Change, record, since_epoch, with_path};
+use crate::os::{self, Durable};
 
 /// Maximum number of buffers per system call (`IOV_MAX`).
 const MAX_SLICES: usize = 1024;
 
 /// An open file. Reads and writes take a position and `&self`, and may block on the disk.
 #[derive(Debug)]
-pub struct File(std::fs::File);
+pub struct File(pub(crate) std::fs::File);
 
 impl File {
     /// Opens an existing file for reading.
@@ -99,14 +100,14 @@ impl File {
 
     /// Makes the content durable, along with the metadata needed to read it (fdatasync).
     pub fn sync_data(&self) -> io::Result<()> {
-        self.0.sync_data()?;
+        os::sync(&self.0, Durable::Data)?;
         record(|| Change::Sync(&self.0));
         Ok(())
     }
 
     /// Makes the content and all its metadata durable (fsync).
     pub fn sync_all(&self) -> io::Result<()> {
-        self.0.sync_all()?;
+        os::sync(&self.0, Durable::All)?;
         record(|| Change::Sync(&self.0));
         Ok(())
     }
@@ -148,6 +149,8 @@ impl File {
     /// *any* handle of the file, so open a lock file only once.
     pub fn try_lock_exclusive(&self) -> io::Result<bool> {
         match rustix::fs::flock(&self.0, FlockOperation::NonBlockingLockExclusive) {
+            // On macOS and the BSDs the two kinds exclude each other, so the first suffices and the second would fail.
+            Ok(()) if !cfg!(target_os = "linux") => return Ok(true),
             Ok(()) => {}
             Err(Errno::WOULDBLOCK) => return Ok(false),
             Err(error) => return Err(error.into()),
@@ -165,16 +168,7 @@ impl File {
     /// Reads from the page cache at a position. Returns the number of bytes read, or `None` if the read would block on
     /// the disk. Where the file system does not support non-blocking reads, falls back to [`File::read_at`].
     pub fn read_cached_at(&self, buffer: &mut [u8], position: u64) -> io::Result<Option<usize>> {
-        loop {
-            let mut slices = [IoSliceMut::new(buffer)];
-            match rustix::io::preadv2(&self.0, &mut slices, position, ReadWriteFlags::NOWAIT) {
-                Ok(read) => return Ok(Some(read)),
-                Err(Errno::INTR) => {}
-                Err(Errno::AGAIN) => return Ok(None),
-                Err(Errno::OPNOTSUPP | Errno::NOSYS | Errno::INVAL) => return self.read_at(buffer, position).map(Some),
-                Err(error) => return Err(error.into()),
-            }
-        }
+        os::read_cached_at(&self.0, buffer, position)
     }
 
     /// Returns whether a range seems to be in the page cache. It checks only the first and the last byte: good enough
@@ -195,11 +189,6 @@ impl File {
                 _ => return,
             }
         }
-    }
-
-    /// Advises the system to load a range into the page cache; only a hint.
-    pub fn will_need(&self, position: u64, len: u64) {
-        let _ = rustix::fs::fadvise(&self.0, position, std::num::NonZeroU64::new(len), Advice::WillNeed);
     }
 }
 
@@ -257,7 +246,8 @@ mod tests {
         assert_eq!(file.read_cached_at(&mut buffer, 9_998).unwrap(), Some(2));
         assert_eq!(buffer, [7, 7, 0, 0]);
         file.sync_all().unwrap();
-        rustix::fs::fadvise(&file, 0, None, Advice::DontNeed).unwrap();
+        #[cfg(target_os = "linux")]
+        rustix::fs::fadvise(&file, 0, None, rustix::fs::Advice::DontNeed).unwrap();
         file.load(0, 10_000);
         assert!(file.is_cached(0, 10_000));
     }

@@ -4,8 +4,6 @@ use std::io::{self, IoSlice};
 use std::net::{Shutdown, SocketAddr};
 
 use bytes::BufMut;
-use rustix::io::Errno;
-use rustix::net::{SendAncillaryBuffer, SendFlags, sendmsg};
 use socket2::SockRef;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, Interest};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
@@ -14,6 +12,7 @@ use tokio::net::{TcpSocket, TcpStream};
 use super::SocketOptions;
 use super::listener::canonical;
 use crate::fs::File;
+use crate::os;
 
 /// Maximum bytes per `sendfile` call, so that one connection does not block a thread of the runtime for long.
 const MAX_SENDFILE: u64 = 512 << 10;
@@ -95,14 +94,9 @@ impl ReadHalf {
         self.inner.readable().await
     }
 
-    /// Waits until the peer has closed the connection or its sending half, even if unread bytes remain. Never completes
-    /// on systems other than Linux. Cancel-safe.
+    /// Waits until the peer has closed the connection or its sending half, even if unread bytes remain. Cancel-safe.
     pub async fn closed(&self) {
-        #[cfg(target_os = "linux")]
-        // Wait with PRIORITY interest: tokio then wakes the task at the end of the stream, but not when data arrives.
-        let _ = self.inner.ready(Interest::PRIORITY).await;
-        #[cfg(not(target_os = "linux"))]
-        std::future::pending::<()>().await;
+        os::closed_by_peer(self.inner.as_ref()).await;
     }
 
     /// Waits for bytes and reads as many as fit into the buffer's free space (use `BufMut::limit` to read fewer).
@@ -128,15 +122,8 @@ impl WriteHalf {
     /// Set `more` if another write follows immediately (`MSG_MORE`), so that a small write is not sent as a packet of
     /// its own. Cancel-safe: a cancelled call has written nothing.
     pub async fn write_vectored(&self, slices: &[IoSlice<'_>], more: bool) -> io::Result<usize> {
-        let flags = if more { SendFlags::NOSIGNAL | SendFlags::MORE } else { SendFlags::NOSIGNAL };
         let socket: &TcpStream = self.inner.as_ref();
-        let send = || loop {
-            match sendmsg(socket, slices, &mut SendAncillaryBuffer::default(), flags) {
-                Err(Errno::INTR) => {}
-                result => return result.map_err(io::Error::from),
-            }
-        };
-        socket.async_io(Interest::WRITABLE, send).await
+        socket.async_io(Interest::WRITABLE, || os::send(socket, slices, more)).await
     }
 
     /// Sends up to `len` bytes of a file from `offset`, without a copy in user space. Returns the number of bytes sent,
@@ -147,17 +134,8 @@ impl WriteHalf {
             return Ok(Some(0));
         }
         let socket: &TcpStream = self.inner.as_ref();
-        let send = || loop {
-            let mut position = offset;
-            match rustix::fs::sendfile(socket, file, Some(&mut position), len.min(MAX_SENDFILE) as usize) {
-                Err(Errno::INTR) => {}
-                result => return result.map_err(io::Error::from),
-            }
-        };
-        match socket.async_io(Interest::WRITABLE, send).await {
-            Err(error) if is_unsupported(&error) => Ok(None),
-            sent => Ok(Some(sent? as u64)),
-        }
+        let send = || os::send_file(socket, &file.0, offset, len.min(MAX_SENDFILE) as usize);
+        Ok(socket.async_io(Interest::WRITABLE, send).await?.map(|sent| sent as u64))
     }
 
     /// Writes as many bytes as the socket accepts without waiting; `WouldBlock` if it accepts none.
@@ -171,12 +149,6 @@ impl WriteHalf {
         let socket: &TcpStream = self.inner.as_ref();
         let _ = SockRef::from(socket).shutdown(how);
     }
-}
-
-/// Returns true if the error means that `sendfile` does not support this file or socket. Any other error is a real
-/// failure to send.
-fn is_unsupported(error: &io::Error) -> bool {
-    [Errno::INVAL, Errno::NOSYS, Errno::OPNOTSUPP].iter().any(|e| error.raw_os_error() == Some(e.raw_os_error()))
 }
 
 #[cfg(test)]
@@ -214,6 +186,9 @@ mod tests {
         let (mut from_server, _to_server) = client.split();
         let (_from_client, to_client) = server.split();
         let file = File::open_read(&path).unwrap();
+        if os::is_portable() {
+            return assert_eq!(to_client.send_file(&file, 0, 10).await.unwrap(), None);
+        }
         let sending = crate::task::spawn(async move {
             let mut at = 10;
             loop {
@@ -227,6 +202,18 @@ mod tests {
         while from_server.read(&mut got).await.unwrap() > 0 {}
         assert_eq!(sending.await.unwrap(), 3_000_000, "`send_file` should return 0 only at the end of the file");
         assert!(got[..] == content[10..]);
+    }
+
+    #[tokio::test]
+    async fn a_write_to_a_closed_connection_fails_without_a_signal() {
+        let (client, server) = pair().await;
+        drop(client);
+        let (_from_client, to_client) = server.split();
+        let mut errors = Vec::new();
+        while !errors.contains(&io::ErrorKind::BrokenPipe) {
+            errors.extend(to_client.write_vectored(&[IoSlice::new(b"abc")], false).await.err().map(|it| it.kind()));
+            assert!(errors.len() < 100, "{errors:?}");
+        }
     }
 
     #[tokio::test]

@@ -6,7 +6,7 @@ use tokio::runtime::{Builder, Handle, Runtime, RuntimeFlavor};
 use tokio::task::JoinError;
 
 use super::blocking;
-use crate::system;
+use crate::{os, system};
 
 /// The threads' nice value. A background thread still gets about 25% of a CPU that it shares with a normal thread.
 const NICE: i32 = 5;
@@ -17,9 +17,7 @@ const MAX_THREADS: usize = 64;
 static POOL: LazyLock<Option<Runtime>> = LazyLock::new(|| {
     let mut builder = Builder::new_multi_thread();
     builder.worker_threads(1).max_blocking_threads(MAX_THREADS).thread_name("background");
-    // On Linux, `nice` affects only the calling thread, so each thread calls it. A failure is ignored: the thread keeps
-    // the normal priority.
-    builder.on_thread_start(|| _ = rustix::process::nice(NICE)).build().ok()
+    builder.on_thread_start(|| os::lower_thread_priority(NICE)).build().ok()
 });
 
 /// Runs a CPU-heavy or blocking call and awaits its result. The call may start tasks on the caller's runtime. An error
@@ -55,7 +53,7 @@ mod tests {
         let nice = || rustix::process::nice(0).unwrap();
         let normal = nice();
         let (lower, task) = background(move || (nice(), super::super::spawn(async move { nice() }))).await.unwrap();
-        assert_eq!(lower, (normal + NICE).min(19));
+        assert_eq!(lower, if os::is_portable() { normal } else { (normal + NICE).min(19) });
         assert_eq!(task.await.unwrap(), normal);
     }
 }

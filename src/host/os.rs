@@ -1,0 +1,77 @@
+//! The calls that differ between operating systems. Each has a version for Linux, and a portable one for macOS and
+//! other Unix systems.
+//!
+//! `OTTLA_PORTABLE=1` selects the portable versions on Linux too, so that the tests can run them.
+
+#[cfg(target_os = "linux")]
+mod linux;
+mod portable;
+
+use std::fs::File;
+use std::io::{self, IoSlice};
+
+use tokio::net::TcpStream;
+
+use crate::process::Usage;
+
+/// Returns true if the portable versions are in use.
+pub(crate) fn is_portable() -> bool {
+    static IS_PORTABLE: std::sync::LazyLock<bool> =
+        std::sync::LazyLock::new(|| std::env::var_os("OTTLA_PORTABLE").is_some_and(|value| value == "1"));
+    !cfg!(target_os = "linux") || *IS_PORTABLE
+}
+
+/// Returns the result of the version of a function that is in use.
+macro_rules! either {
+    ($($call:tt)*) => {{
+        #[cfg(target_os = "linux")]
+        if !is_portable() {
+            return linux::$($call)*;
+        }
+        portable::$($call)*
+    }};
+}
+
+/// What a sync makes durable besides a file's content.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Durable {
+    /// The metadata that is needed to read the content (fdatasync).
+    Data,
+    /// All metadata (fsync).
+    All,
+}
+
+/// Writes a file or directory to the storage medium.
+pub(crate) fn sync(file: &File, durable: Durable) -> io::Result<()> {
+    either!(sync(file, durable))
+}
+
+/// Reads from the page cache. Returns `None` if the read would block. Where the system cannot tell, it blocks.
+pub(crate) fn read_cached_at(file: &File, buffer: &mut [u8], position: u64) -> io::Result<Option<usize>> {
+    either!(read_cached_at(file, buffer, position))
+}
+
+/// Writes to a socket without waiting. `more` says that another write follows at once.
+pub(crate) fn send(socket: &TcpStream, slices: &[IoSlice<'_>], more: bool) -> io::Result<usize> {
+    either!(send(socket, slices, more))
+}
+
+/// Sends a range of a file without a copy, and without waiting. Returns `None` if that is not supported.
+pub(crate) fn send_file(socket: &TcpStream, file: &File, offset: u64, len: usize) -> io::Result<Option<usize>> {
+    either!(send_file(socket, file, offset, len))
+}
+
+/// Waits until the peer has closed its sending half, even if unread bytes remain.
+pub(crate) async fn closed_by_peer(socket: &TcpStream) {
+    either!(closed_by_peer(socket).await)
+}
+
+/// Lowers the priority of the calling thread, if the system can do that for one thread.
+pub(crate) fn lower_thread_priority(nice: i32) {
+    either!(lower_thread_priority(nice))
+}
+
+/// Returns the resources that this process uses.
+pub(crate) fn usage() -> Usage {
+    either!(usage())
+}

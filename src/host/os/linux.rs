@@ -1,0 +1,85 @@
+//! Linux's versions of the calls in [`super`].
+
+use std::fs::File;
+use std::io::{self, IoSlice, IoSliceMut};
+use std::time::Duration;
+
+use model::Timestamp;
+use rustix::io::{Errno, ReadWriteFlags, retry_on_intr};
+use rustix::net::{SendAncillaryBuffer, SendFlags, sendmsg};
+use rustix::param::{clock_ticks_per_second, page_size};
+use tokio::io::Interest;
+use tokio::net::TcpStream;
+
+use super::{Durable, portable};
+use crate::process::Usage;
+
+pub(super) fn sync(file: &File, durable: Durable) -> io::Result<()> {
+    match durable {
+        Durable::Data => file.sync_data(),
+        Durable::All => file.sync_all(),
+    }
+}
+
+pub(super) fn read_cached_at(file: &File, buffer: &mut [u8], position: u64) -> io::Result<Option<usize>> {
+    let read = || rustix::io::preadv2(file, &mut [IoSliceMut::new(buffer)], position, ReadWriteFlags::NOWAIT);
+    match retry_on_intr(read) {
+        Ok(read) => Ok(Some(read)),
+        Err(Errno::AGAIN) => Ok(None),
+        Err(error) if is_unsupported(error) => portable::read_cached_at(file, buffer, position),
+        Err(error) => Err(error.into()),
+    }
+}
+
+pub(super) fn send(socket: &TcpStream, slices: &[IoSlice<'_>], more: bool) -> io::Result<usize> {
+    let flags = if more { SendFlags::NOSIGNAL | SendFlags::MORE } else { SendFlags::NOSIGNAL };
+    Ok(retry_on_intr(|| sendmsg(socket, slices, &mut SendAncillaryBuffer::default(), flags))?)
+}
+
+pub(super) fn send_file(socket: &TcpStream, file: &File, offset: u64, len: usize) -> io::Result<Option<usize>> {
+    match retry_on_intr(|| rustix::fs::sendfile(socket, file, Some(&mut { offset }), len)) {
+        Err(error) if is_unsupported(error) => Ok(None),
+        sent => Ok(Some(sent?)),
+    }
+}
+
+/// Returns true if the error means that the kernel or the file system lacks the call.
+fn is_unsupported(error: Errno) -> bool {
+    [Errno::INVAL, Errno::NOSYS, Errno::OPNOTSUPP].contains(&error)
+}
+
+pub(super) async fn closed_by_peer(socket: &TcpStream) {
+    // Wait with PRIORITY interest: tokio then wakes the task at the end of the stream, but not when data arrives.
+    let _ = socket.ready(Interest::PRIORITY).await;
+}
+
+pub(super) fn lower_thread_priority(nice: i32) {
+    // Ignore a failure: the thread keeps the normal priority.
+    let _ = rustix::process::nice(nice);
+}
+
+pub(super) fn usage() -> Usage {
+    let read = |name: &str| std::fs::read_to_string(format!("/proc/self/{name}")).unwrap_or_default();
+    let stat = read("stat");
+    // Split after the parenthesized program name, which may contain spaces.
+    let fields: Vec<&str> = stat.rsplit_once(") ").map_or("", |(_, rest)| rest).split(' ').collect();
+    // Subtract 3: `proc(5)` numbers the fields from 1, and the first two (pid and name) were stripped above.
+    let field = |number: usize| fields.get(number - 3).and_then(|text| text.parse::<u64>().ok());
+    let from_ticks = |ticks: u64| Duration::from_millis(ticks * 1_000 / clock_ticks_per_second().max(1));
+    let io = read("io");
+    let bytes = |name: &str| io.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(": "))?.parse().ok();
+    let started = || {
+        let system_stat = std::fs::read_to_string("/proc/stat").ok()?;
+        let boot = system_stat.lines().find_map(|line| line.strip_prefix("btime ")?.parse::<i64>().ok())?;
+        Some(Timestamp(boot * 1_000).plus_ms(i64::try_from(from_ticks(field(22)?).as_millis()).ok()?))
+    };
+    let portable = portable::usage_with_descriptors_in("/proc/self/fd");
+    Usage {
+        resident_bytes: field(24).map(|pages| pages * page_size() as u64),
+        virtual_bytes: field(23),
+        started: started().unwrap_or(portable.started),
+        disk_read_bytes: bytes("read_bytes"),
+        disk_write_bytes: bytes("write_bytes"),
+        ..portable
+    }
+}
