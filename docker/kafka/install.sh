@@ -1,6 +1,6 @@
 #!/bin/sh
-# Lays out the files by which scripts know the images apache/kafka and confluentinc/cp-kafka: install.sh ROOT.
-# ROOT has a shell, and ottla in its PATH.
+# Lays out the files by which scripts know the images apache/kafka, confluentinc/cp-kafka and bitnami/kafka:
+# install.sh ROOT. ROOT has a shell, and ottla in its PATH.
 set -eu
 here=$(dirname "$0")
 root=${1%/}
@@ -29,10 +29,13 @@ for name in kafka-broker-api-versions kafka-cluster kafka-configs kafka-console-
     kafka-storage kafka-topics zookeeper-server-start; do
     ln -s tool "$root/opt/kafka/bin/$name.sh"
     ln -s /opt/kafka/bin/tool "$root/usr/bin/$name"
+    ln -s /opt/kafka/bin/tool "$root/usr/bin/$name.sh"
 done
 
-for directory in /home/appuser /opt/kafka/config /etc/kafka/secrets /var/lib/kafka/data /mnt/shared/config; do
+for directory in /home/appuser /opt/kafka/config /etc/kafka/secrets /var/lib/kafka/data /mnt/shared/config \
+    /bitnami/kafka /opt/bitnami; do
     mkdir -p "$root$directory"
 done
+ln -s /opt/kafka "$root/opt/bitnami/kafka"
 chown -R 1000:1000 "$root/home/appuser" "$root/opt/kafka" "$root/etc/kafka" "$root/etc/confluent" \
-    "$root/var/lib/kafka" "$root/mnt/shared"
+    "$root/var/lib/kafka" "$root/mnt/shared" "$root/bitnami"

@@ -3,12 +3,17 @@
 use std::path::PathBuf;
 
 use clap::{Parser, Subcommand, ValueEnum};
+use metadata::MetadataVersion;
+
+use crate::run;
+
+const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " (", env!("OTTLA_COMMIT"), ")");
 
 /// A broker that speaks Apache Kafka's protocol.
 ///
 /// Without a command it runs a single-node cluster on 127.0.0.1:9092 with its data in ./ottla-data.
 #[derive(Debug, Parser)]
-#[command(name = "ottla", version, args_conflicts_with_subcommands = false)]
+#[command(name = "ottla", version = VERSION, args_conflicts_with_subcommands = false)]
 pub struct Args {
     /// The command to run. The default is to run a single-node cluster.
     #[command(subcommand)]
@@ -42,18 +47,26 @@ pub enum LogFormat {
 pub enum Command {
     /// Runs a node.
     Serve(Serve),
+    /// Runs a throw-away broker or cluster on free ports, for a command such as a test suite.
+    Run(run::Run),
     /// Formats the log directories of a node, as `kafka-storage format` does.
     Format(Format),
     /// Runs a node configured by KAFKA_* variables, as the image `apache/kafka` does.
     Container(Container),
     #[command(flatten)]
     Tool(Box<tools::Tool>),
-    /// Stands in for `kafka-topics` in scripts: lists, creates, describes and deletes topics.
+    /// Stands in for `kafka-topics` in scripts: lists, creates, describes, alters and deletes topics.
     #[command(hide = true)]
     KafkaTopics(Topics),
     /// Stands in for `kafka-broker-api-versions` in scripts: lists the APIs of each broker with their versions.
     #[command(hide = true)]
     KafkaBrokerApiVersions(Bootstrap),
+    /// Internal: a node of `ottla run`.
+    #[command(hide = true)]
+    RunNode(run::node::Args),
+    /// Internal: cleans up after `ottla run`.
+    #[command(hide = true)]
+    RunJanitor { directory: PathBuf },
 }
 
 /// Runs a node.
@@ -77,7 +90,7 @@ pub struct Serve {
 #[derive(Debug, clap::Args)]
 pub struct Format {
     /// The cluster id; `random` generates one.
-    #[arg(long, short = 't', value_name = "ID")]
+    #[arg(long, short = 't', value_name = "ID", allow_hyphen_values = true)]
     pub cluster_id: String,
     /// The configuration file, in Apache Kafka's `server.properties` format.
     #[arg(long, short, value_name = "FILE")]
@@ -85,6 +98,12 @@ pub struct Format {
     /// Makes this node the only initial voter of a dynamic quorum.
     #[arg(long, short)]
     pub standalone: bool,
+    /// Formats a node that joins a quorum which exists, or which controller.quorum.voters names. This is the default.
+    #[arg(long, short = 'N', conflicts_with = "standalone")]
+    pub no_initial_controllers: bool,
+    /// Sets all features to their levels in a release of Apache Kafka, such as `4.1` or `4.1-IV1`.
+    #[arg(long, short = 'r', value_name = "VERSION")]
+    pub release_version: Option<MetadataVersion>,
     /// Skips directories that are already formatted.
     #[arg(long, short = 'g')]
     pub ignore_formatted: bool,
@@ -121,9 +140,9 @@ pub struct Bootstrap {
     pub command_config: Option<PathBuf>,
 }
 
-/// Lists, creates, describes and deletes topics.
+/// Lists, creates, describes, alters and deletes topics.
 #[derive(Debug, clap::Args)]
-#[command(group = clap::ArgGroup::new("action").required(true).args(["list", "create", "describe", "delete"]))]
+#[command(group = clap::ArgGroup::new("action").required(true).args(["list", "create", "describe", "alter", "delete"]))]
 pub struct Topics {
     #[command(flatten)]
     pub bootstrap: Bootstrap,
@@ -136,21 +155,27 @@ pub struct Topics {
     /// Describes one topic, or all topics.
     #[arg(long)]
     pub describe: bool,
+    /// Adds partitions to a topic.
+    #[arg(long, requires_all = ["topic", "partitions"], conflicts_with_all = ["config", "replication_factor"])]
+    pub alter: bool,
     /// Deletes a topic.
     #[arg(long, requires = "topic")]
     pub delete: bool,
     /// The topic.
     #[arg(long)]
     pub topic: Option<String>,
-    /// The number of partitions of a new topic; defaults to the broker's setting.
-    #[arg(long, default_value_t = -1, hide_default_value = true)]
-    pub partitions: i32,
+    /// The number of partitions; for a new topic, it defaults to the broker's setting.
+    #[arg(long)]
+    pub partitions: Option<i32>,
     /// The replication factor of a new topic; defaults to the broker's setting.
     #[arg(long, default_value_t = -1, hide_default_value = true)]
     pub replication_factor: i16,
     /// Sets a config on the new topic; may be repeated.
     #[arg(long, value_name = "KEY=VALUE")]
     pub config: Vec<String>,
+    /// Omits internal topics from lists and descriptions.
+    #[arg(long)]
+    pub exclude_internal: bool,
     /// Does not fail if the topic to create already exists.
     #[arg(long)]
     pub if_not_exists: bool,

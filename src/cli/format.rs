@@ -2,6 +2,7 @@
 
 use anyhow::{Context, anyhow};
 use broker::FormatOptions;
+use metadata::MetadataVersion;
 use security::add_scram;
 
 use crate::args::Format;
@@ -20,6 +21,14 @@ pub fn format(args: Format) -> Result<(), Failure> {
         features.push(parsed.ok_or_else(|| {
             Failure::InvalidUsage(anyhow!("invalid feature {feature:?}: expected NAME=LEVEL, such as kraft.version=1"))
         })?);
+    }
+    if let Some(version) = args.release_version {
+        if features.iter().any(|(name, _)| name == MetadataVersion::FEATURE) {
+            return Err(Failure::InvalidUsage(anyhow!(
+                "use --release-version or --feature metadata.version, not both"
+            )));
+        }
+        features.push((MetadataVersion::FEATURE.to_owned(), version.0));
     }
     let mut users = Vec::new();
     for argument in &args.add_scram {

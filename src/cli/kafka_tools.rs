@@ -6,6 +6,7 @@ mod topics;
 use std::fmt::Write as _;
 
 use anyhow::{Context, Result};
+use model::ErrorCode;
 use tools::queries::{Cluster, Options, ToolError};
 
 use crate::Failure;
@@ -37,6 +38,12 @@ fn run(command: impl Future<Output = Result<String>>) -> Result<(), Failure> {
 fn print(text: &str) {
     use std::io::Write as _;
     let _ = std::io::stdout().write_all(text.as_bytes());
+}
+
+/// Returns the text of a broker's error.
+pub fn failure(code: i16, message: Option<&str>) -> String {
+    let name = ErrorCode::from_code(code).map_or_else(|| code.to_string(), |code| code.to_string());
+    message.map_or(name.clone(), |message| format!("{message} ({name})"))
 }
 
 /// Appends a line to the output of a command.

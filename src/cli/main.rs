@@ -1,5 +1,7 @@
 //! The `ottla` program. Exit codes: 0 success, 1 failure, 2 invalid arguments or configuration.
 
+#[cfg(target_os = "linux")]
+mod allocator;
 mod args;
 mod container;
 mod format;
@@ -7,7 +9,10 @@ mod jaas_file;
 mod kafka_tools;
 mod logging;
 #[cfg(test)]
+mod reference;
+#[cfg(test)]
 mod released;
+mod run;
 mod serve;
 mod system_properties;
 
@@ -16,12 +21,6 @@ use std::process::ExitCode;
 use clap::{CommandFactory, Parser};
 
 use args::{Args, Command};
-
-/// Ottla uses jemalloc, which returns memory to the system after one idle second (see `.cargo/config.toml`). The C
-/// library's allocator, by contrast, may hold on to memory after a burst of large requests.
-#[cfg(unix)]
-#[global_allocator]
-static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 /// The exit code after a failure.
 const FAILED: u8 = 1;
@@ -64,6 +63,15 @@ fn main() -> ExitCode {
             let (metrics, console) = (serve.metrics.or(args.metrics), serve.console || args.console);
             serve::serve(serve.config.as_deref(), &with_pages(overrides, metrics, console))
         }
+        Some(Command::Run(mut run)) => {
+            run.overrides.splice(0..0, with_pages(args.overrides, args.metrics, args.console));
+            match run::run(&run) {
+                Ok(code) => return code,
+                Err(failure) => Err(failure),
+            }
+        }
+        Some(Command::RunNode(node)) => run::node::main(&node),
+        Some(Command::RunJanitor { directory }) => run::janitor::main(&directory),
         Some(Command::Format(format)) => format::format(format),
         Some(Command::Container(container)) => {
             container::container(&container, &with_pages(args.overrides, args.metrics, args.console))

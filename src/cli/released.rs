@@ -30,8 +30,7 @@ fn no_released_name_disappears() {
     for scope in [Scope::Broker, Scope::Topic, Scope::Group, Scope::ClientMetrics] {
         names.extend(config::keys(scope).map(|key| format!("setting {scope:?} {}", key.name)));
     }
-    let own_keys = [config::CONSOLE_ENABLE, config::METRICS_LISTENER, config::METRICS_NAMING];
-    names.extend(own_keys.map(|key| format!("setting Broker {key}")));
+    names.extend(config::own_keys().map(|key| format!("setting Broker {}", key.name)));
     for naming in [Naming::Strimzi, Naming::Confluent, Naming::Bitnami, Naming::Reporter] {
         names.extend(telemetry::metrics::ALL.iter().map(|metric| format!("metric {naming:?} {}", metric.name(naming))));
     }
@@ -65,7 +64,8 @@ fn commands(command: &clap::Command, path: &str, names: &mut BTreeSet<String>) {
             names.extend(arg.get_possible_values().iter().map(|it| format!("flag {path} {flag}{}", it.get_name())));
         }
     }
-    for subcommand in command.get_subcommands() {
+    // `ottla run` starts its own program with these commands, so they are no promise.
+    for subcommand in command.get_subcommands().filter(|it| !["run-node", "run-janitor"].contains(&it.get_name())) {
         names.extend(subcommand.get_all_aliases().map(|alias| format!("command {path} {alias}")));
         commands(subcommand, &format!("{path} {}", subcommand.get_name()), names);
     }

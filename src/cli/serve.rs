@@ -57,11 +57,13 @@ pub fn run(config: NodeConfig, on_ready: impl FnOnce()) -> Result<(), Failure> {
         }
         announce(&node, started.elapsed_ms());
         on_ready();
+        host::service::notify("READY=1");
         let failure = tokio::select! {
             biased;
             reason = node.failed() => Some(reason),
             signal = stop.requested() => {
                 tracing::info!("{signal}: stopping");
+                host::service::notify("STOPPING=1");
                 None
             }
         };

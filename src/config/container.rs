@@ -1,6 +1,10 @@
 //! The settings of a node in a container, from variables such as `KAFKA_LOG_DIRS` (`KafkaDockerWrapper`, and the
 //! scripts of the images `apache/kafka` and `confluentinc/cp-kafka`).
 
+mod bitnami;
+
+use std::collections::BTreeMap;
+
 use crate::{ConfigError, Settings, parse_properties, preset};
 
 /// Environment variables that configure Kafka's startup scripts rather than the node.
@@ -23,15 +27,24 @@ const NOT_SETTINGS: &[&str] = &[
 /// this function ignores `log_dir` and returns the single-node defaults of the `apache/kafka` image.
 ///
 /// # Errors
-/// A value has an invalid escape, or `zookeeper.connect` points to another machine.
+/// A value has an invalid escape, `zookeeper.connect` points to another machine, or a variable of `bitnami/kafka` is not
+/// supported.
 pub fn container_settings(
     variables: impl IntoIterator<Item = (String, String)>,
     mounted: &str,
     log_dir: &str,
 ) -> Result<Settings, ConfigError> {
     let mut settings: Settings = parse_properties(mounted)?.into_iter().collect();
-    for (name, value) in variables {
-        if let Some(key) = key_of(&name) {
+    let variables: BTreeMap<String, String> = variables.into_iter().collect();
+    let is_bitnami = bitnami::is_meant(&variables, &settings);
+    // Bitnami's variables come last, so that they win.
+    let (prefixed, others): (Vec<_>, Vec<_>) =
+        variables.iter().partition(|(name, _)| is_bitnami && bitnami::key_of(name).is_some());
+    for (name, value) in others.into_iter().chain(prefixed) {
+        if is_bitnami && (value.is_empty() || bitnami::is_for_scripts(name)?) {
+            continue;
+        }
+        if let Some(key) = bitnami::key_of(name).filter(|_| is_bitnami).or_else(|| key_of(name)) {
             // Kafka's image writes the variables to a properties file. Parse each variable in that format too, so that
             // escapes and line breaks have the same meaning.
             settings.extend(parse_properties(&format!("{key}={value}"))?);
@@ -39,6 +52,9 @@ pub fn container_settings(
     }
     if settings.is_empty() {
         return Ok(preset::container());
+    }
+    if is_bitnami {
+        bitnami::add_defaults(&mut settings);
     }
     if !settings.contains_key("log.dirs") && !settings.contains_key("log.dir") {
         settings.insert("log.dirs".to_owned(), log_dir.to_owned());
@@ -55,6 +71,13 @@ pub fn container_settings(
         replace_zookeeper(&mut settings)?;
     }
     Ok(settings)
+}
+
+/// Returns the cluster id that the variables name, if any.
+pub fn container_cluster_id(variables: impl IntoIterator<Item = (String, String)>) -> Option<String> {
+    let variables: BTreeMap<String, String> = variables.into_iter().filter(|(_, value)| !value.is_empty()).collect();
+    let of_bitnami = bitnami::CLUSTER_ID.into_iter().filter(|_| bitnami::is_meant(&variables, &Settings::new()));
+    ["CLUSTER_ID"].into_iter().chain(of_bitnami).find_map(|name| variables.get(name).cloned())
 }
 
 /// Returns the key that a variable sets: `_` stands for a dot, `__` for an underscore, `___` for a dash.

@@ -39,7 +39,7 @@ mod validator;
 mod value;
 
 pub use address::{HostPort, Listener, Voter};
-pub use container::container_settings;
+pub use container::{container_cluster_id, container_settings};
 pub use describe::{ConfigSource, DescribedConfig, Resource, Synonym, describe, describe_new_topic, is_list};
 pub use effect::{Effect, without_effect};
 pub use error::{AlterConfigError, ConfigError};
@@ -56,7 +56,7 @@ pub use sections::{
     ServerConfig, ServerLogsConfig, SocketConfig, TopicValues, TopicsConfig, TransactionsConfig,
 };
 pub use synonyms::{group_synonym, topic_synonyms};
-pub use table::{dynamic_only, key, keys};
+pub use table::{dynamic_only, key, keys, own_keys};
 pub use topic::TopicConfig;
 pub use validate::{
     bounded_group_value, valid_overrides, validate_broker_configs, validate_broker_dynamic, validate_client_metrics,

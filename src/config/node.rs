@@ -30,10 +30,6 @@ pub const CONSOLE_ENABLE: &str = "ottla.console.enable";
 pub const SCHEMA_REGISTRY_URL: &str = "ottla.schema.registry.url";
 const MAX_DECOMPRESSED_MESSAGE_BYTES: &str = "max.decompressed.message.bytes";
 
-/// The keys that Ottla supports in addition to those of Apache Kafka 4.3.1.
-const OWN_KEYS: [&str; 5] =
-    [METRICS_LISTENER, METRICS_NAMING, CONSOLE_ENABLE, SCHEMA_REGISTRY_URL, MAX_DECOMPRESSED_MESSAGE_BYTES];
-
 /// The configuration of a node (`KafkaConfig`). Use [`Self::value`] for keys that have no field in this struct.
 #[derive(Clone, Debug)]
 pub struct NodeConfig {
@@ -246,7 +242,7 @@ impl NodeConfig {
             "rlmm.config.",
         ];
         crate::key(Scope::Broker, name).is_none()
-            && !OWN_KEYS.contains(&name)
+            && !crate::own_keys().any(|key| key.name == name)
             && !FREE.iter().any(|prefix| name.starts_with(prefix))
     }
 }

@@ -17,6 +17,7 @@ mod log;
 mod metadata_log;
 mod metrics;
 mod oauth;
+mod own;
 mod quorum;
 mod quotas;
 mod remote_storage;
@@ -74,6 +75,11 @@ pub fn keys(scope: Scope) -> impl Iterator<Item = &'static Key> {
 /// Returns the broker keys that can only be set dynamically: replication throttles (KIP-73).
 pub fn dynamic_only() -> impl Iterator<Item = &'static Key> {
     quotas::BROKER_DYNAMIC.iter()
+}
+
+/// Returns the broker keys that Apache Kafka 4.3 lacks. [`key`] does not find them.
+pub fn own_keys() -> impl Iterator<Item = &'static Key> {
+    own::ROWS.iter()
 }
 
 /// Returns the key with this name. For [`Scope::Broker`], the [`dynamic_only`] keys are searched too.

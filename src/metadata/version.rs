@@ -89,6 +89,20 @@ impl MetadataVersion {
     }
 }
 
+/// Parses a name such as `4.1-IV0`. A release such as `4.1` or `4.1.2` means its latest metadata version
+/// (`MetadataVersion.fromVersionString`).
+impl std::str::FromStr for MetadataVersion {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let text = text.match_indices('.').nth(1).map_or(text, |(at, _)| &text[..at]);
+        let matches_text =
+            |name: &str| name == text || name.split_once("-IV").is_some_and(|(release, _)| release == text);
+        let found = (Self::MINIMUM.0..=Self::LATEST.0).rev().map(Self).find(|it| it.name().is_some_and(matches_text));
+        found.ok_or_else(|| format!("it must be a version from {} to {}", Self::MINIMUM, Self::LATEST))
+    }
+}
+
 impl fmt::Display for MetadataVersion {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.name() {
@@ -101,6 +115,15 @@ impl fmt::Display for MetadataVersion {
 #[cfg(test)]
 mod tests {
     use super::MetadataVersion;
+
+    #[test]
+    fn a_release_resolves_to_its_latest_metadata_version() {
+        let parsed = |text: &str| text.parse::<MetadataVersion>().map(|version| version.to_string());
+        for (text, name) in [("4.1", "4.1-IV1"), ("4.1.2", "4.1-IV1"), ("4.1-IV0", "4.1-IV0")] {
+            assert_eq!(parsed(text).unwrap(), name);
+        }
+        assert!(parsed("9.9").unwrap_err().contains("from 3.3-IV3 to 4.3-IV0"));
+    }
 
     #[test]
     fn metadata_versions_have_kafkas_names() {

@@ -1,17 +1,20 @@
-//! `ottla kafka-topics` (`TopicCommand`): lists, creates, describes and deletes topics. The output is a subset of what
-//! Kafka's tool prints.
+//! `ottla kafka-topics` (`TopicCommand`): lists, creates, describes, alters and deletes topics. The output is a subset of
+//! what Kafka's tool prints.
 
 use anyhow::{Context, Result, bail};
+use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
 use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use kafka_protocol::messages::delete_topics_request::DeleteTopicState;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
-use kafka_protocol::messages::{BrokerId, CreateTopicsRequest, DeleteTopicsRequest, MetadataRequest, TopicName};
+use kafka_protocol::messages::{
+    BrokerId, CreatePartitionsRequest, CreateTopicsRequest, DeleteTopicsRequest, MetadataRequest, TopicName,
+};
 use kafka_protocol::protocol::StrBytes;
 use model::ErrorCode;
 use tools::queries::Cluster;
 
-use super::{connect, line};
+use super::{connect, failure, line};
 use crate::args::Topics;
 
 /// The timeout sent in admin requests, in milliseconds.
@@ -23,9 +26,11 @@ pub async fn run(args: &Topics) -> Result<String> {
     let topic = args.topic.as_deref();
     match topic {
         Some(topic) if args.create => create(&mut cluster, topic, args).await,
+        Some(topic) if args.alter => alter(&mut cluster, topic, args).await,
         Some(topic) if args.delete => delete(&mut cluster, topic, args).await,
         _ => {
-            let topics = metadata(&mut cluster, topic).await?;
+            let mut topics = metadata(&mut cluster, topic).await?;
+            topics.retain(|topic| !(args.exclude_internal && topic.is_internal));
             let error = topics.iter().map(|it| it.error_code).find(|code| *code != 0);
             match topic.zip(error) {
                 // With `--if-exists`, treat every topic error as a missing topic. This matches Kafka's tool, which
@@ -51,7 +56,7 @@ async fn create(cluster: &mut Cluster, topic: &str, args: &Topics) -> Result<Str
     }
     let new = CreatableTopic::default()
         .with_name(TopicName(string(topic)))
-        .with_num_partitions(args.partitions)
+        .with_num_partitions(args.partitions.unwrap_or(-1))
         .with_replication_factor(args.replication_factor)
         .with_configs(configs);
     let request = CreateTopicsRequest::default().with_topics(vec![new]).with_timeout_ms(TIMEOUT_MS);
@@ -61,6 +66,20 @@ async fn create(cluster: &mut Cluster, topic: &str, args: &Topics) -> Result<Str
         0 => Ok(format!("Created topic {topic}.\n")),
         code if code == ErrorCode::TopicAlreadyExists.code() && args.if_not_exists => Ok(String::new()),
         code => bail!(failure(code, created.error_message.as_deref())),
+    }
+}
+
+async fn alter(cluster: &mut Cluster, topic: &str, args: &Topics) -> Result<String> {
+    let count = args.partitions.context("--alter needs --partitions")?;
+    let grown =
+        CreatePartitionsTopic::default().with_name(TopicName(string(topic))).with_count(count).with_assignments(None);
+    let request = CreatePartitionsRequest::default().with_topics(vec![grown]).with_timeout_ms(TIMEOUT_MS);
+    let response = cluster.call(&request).await?;
+    let altered = response.results.first().context("the broker returned no result for the topic")?;
+    match altered.error_code {
+        0 => Ok(String::new()),
+        code if code == ErrorCode::UnknownTopicOrPartition.code() && args.if_exists => Ok(String::new()),
+        code => bail!(failure(code, altered.error_message.as_deref())),
     }
 }
 
@@ -116,11 +135,6 @@ fn ids(brokers: &[BrokerId]) -> String {
 
 fn name(topic: &MetadataResponseTopic) -> &str {
     topic.name.as_ref().map_or("", |name| name.0.as_str())
-}
-
-fn failure(code: i16, message: Option<&str>) -> String {
-    let name = ErrorCode::from_code(code).map_or_else(|| code.to_string(), |code| code.to_string());
-    message.map_or(name.clone(), |message| format!("{message} ({name})"))
 }
 
 fn string(text: &str) -> StrBytes {

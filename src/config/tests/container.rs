@@ -90,3 +90,45 @@ fn empty_listeners_are_derived_from_advertised_ones() {
     let variables = [("KAFKA_LISTENERS", ""), ("KAFKA_ADVERTISED_LISTENERS", "PLAINTEXT://localhost:9092")];
     assert_eq!(settings(&variables, "").unwrap()["listeners"], "PLAINTEXT://0.0.0.0:9092");
 }
+
+const BITNAMI: [(&str, &str); 7] = [
+    ("KAFKA_CFG_NODE_ID", "0"),
+    ("KAFKA_CFG_PROCESS_ROLES", "controller,broker"),
+    ("KAFKA_CFG_LISTENERS", "PLAINTEXT://:9092,CONTROLLER://:9093"),
+    ("KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP", "CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT"),
+    ("KAFKA_CFG_CONTROLLER_QUORUM_VOTERS", "0@kafka:9093"),
+    ("KAFKA_CFG_CONTROLLER_LISTENER_NAMES", "CONTROLLER"),
+    ("KAFKA_KRAFT_CLUSTER_ID", "abcdefghijklmnopqrstuv"),
+];
+
+#[test]
+fn bitnamis_variables_configure_a_node() {
+    let with = |more: &[(&'static str, &'static str)]| settings(&[&BITNAMI, more].concat(), "");
+    let one = with(&[("KAFKA_ENABLE_KRAFT", "yes"), ("KAFKA_CFG_NUM_PARTITIONS", ""), ("KAFKA_NODE_ID", "7")]).unwrap();
+    assert_eq!((&*one["log.dirs"], &*one["offsets.topic.replication.factor"]), ("/bitnami/kafka/data", "1"));
+    let config = NodeConfig::from_settings(one).unwrap();
+    assert_eq!((config.node_id.0, config.unknown_keys().len()), (0, 0));
+
+    let three = with(&[
+        ("KAFKA_CFG_CONTROLLER_QUORUM_VOTERS", "0@a:9093,1@b:9093,2@c:9093"),
+        ("KAFKA_CFG_LISTENER_NAME_SASL_SSL_SSL_CLIENT_AUTH", "required"),
+    ]);
+    let three = three.unwrap();
+    assert_eq!(three["offsets.topic.replication.factor"], "3");
+    assert_eq!(three["listener.name.sasl_ssl.ssl.client.auth"], "required");
+
+    let error = with(&[("KAFKA_TLS_CLIENT_AUTH", "required")]).unwrap_err().to_string();
+    assert!(error.contains("KAFKA_TLS_CLIENT_AUTH is not supported"), "{error}");
+}
+
+#[test]
+fn bitnamis_variables_do_not_change_a_container_that_runs_without_them() {
+    let variables = [&BITNAMI[..], &[("KAFKA_PROCESS_ROLES", "broker"), ("KAFKA_NODE_ID", "7")]].concat();
+    let settings = settings(&variables, "").unwrap();
+    assert_eq!((&*settings["log.dirs"], &*settings["node.id"]), ("/var/data", "7"));
+    let cluster_id = |variables: &[(&str, &str)]| {
+        config::container_cluster_id(variables.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())))
+    };
+    assert_eq!(cluster_id(&variables), None);
+    assert_eq!(cluster_id(&BITNAMI).unwrap(), "abcdefghijklmnopqrstuv");
+}

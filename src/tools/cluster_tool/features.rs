@@ -2,8 +2,8 @@
 
 use kafka_protocol::messages::update_features_request::FeatureUpdateKey;
 use kafka_protocol::messages::{ApiVersionsRequest, UpdateFeaturesRequest};
+use metadata::MetadataVersion;
 use metadata::features::{KRAFT_VERSION, SUPPORTED};
-use metadata::{Feature, MetadataVersion};
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -36,13 +36,13 @@ pub enum Command {
 #[group(id = "levels", required = true, multiple = true, args = ["metadata", "feature", "release_version"])]
 pub struct ChangeArgs {
     /// The metadata version, such as 4.1 or 4.1-IV0.
-    #[arg(long, value_name = "VERSION", value_parser = metadata_version)]
+    #[arg(long, value_name = "VERSION")]
     metadata: Option<MetadataVersion>,
     /// The level of a feature other than the metadata version; 0 disables it. May be repeated.
     #[arg(long, short, value_name = "NAME=LEVEL", value_parser = options::key_value)]
     feature: Vec<(String, String)>,
     /// Sets all features to their default levels in the given Apache Kafka release, such as 4.1.
-    #[arg(long, value_name = "VERSION", value_parser = metadata_version, conflicts_with_all = ["metadata", "feature"])]
+    #[arg(long, value_name = "VERSION", conflicts_with_all = ["metadata", "feature"])]
     release_version: Option<MetadataVersion>,
     /// Only checks whether the levels could be changed.
     #[arg(long)]
@@ -166,35 +166,13 @@ fn level_name(feature: &str, level: i16) -> String {
     }
 }
 
-/// Parses a metadata version such as `4.1-IV0`. A release such as `4.1` means its latest metadata version
-/// (`MetadataVersion.fromVersionString`).
-fn metadata_version(text: &str) -> Result<MetadataVersion, String> {
-    let supported = Feature::named(MetadataVersion::FEATURE).ok_or("metadata.version is not supported")?;
-    let matches_text = |version: &MetadataVersion| {
-        let name = version.name().unwrap_or_default();
-        name == text || name.split_once("-IV").is_some_and(|(release, _)| release == text)
-    };
-    let found = (supported.min..=supported.max).rev().map(MetadataVersion).find(matches_text);
-    found.ok_or_else(|| {
-        let (min, max) = (MetadataVersion(supported.min), MetadataVersion(supported.max));
-        format!("it must be a version from {min} to {max}")
-    })
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn a_release_resolves_to_its_latest_metadata_version() {
-        assert_eq!(metadata_version("4.1").unwrap().to_string(), "4.1-IV1");
-        assert_eq!(metadata_version("4.1-IV0").unwrap().to_string(), "4.1-IV0");
-        assert!(metadata_version("9.9").unwrap_err().contains("from 3.3-IV3 to 4.3-IV0"));
-    }
-
-    #[test]
     fn a_release_selects_its_default_feature_levels() {
-        let release_version = metadata_version("4.1").ok();
+        let release_version = "4.1".parse().ok();
         let args = ChangeArgs { metadata: None, feature: Vec::new(), release_version, dry_run: false };
         let levels = levels(&args).unwrap();
         let text: Vec<String> = levels.iter().map(|(name, level)| format!("{name}={level}")).collect();

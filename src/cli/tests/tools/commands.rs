@@ -136,3 +136,13 @@ async fn sigterm_stops_a_broker_that_is_still_waiting_for_its_controller() {
     let log = String::from_utf8(process.wait_with_output().unwrap().stderr).unwrap();
     assert!(has_connected && log.contains("stopped by SIGTERM during startup"), "{log}");
 }
+
+#[test]
+#[cfg(target_os = "linux")]
+fn the_program_carries_the_options_of_its_allocator() {
+    let printed = ottla("--no-such-option", &[("_RJEM_MALLOC_CONF", "stats_print:true")]).unwrap_err();
+    assert!(
+        printed.contains("opt.dirty_decay_ms: 1000 ") && printed.contains("opt.background_thread: true"),
+        "{printed}"
+    );
+}

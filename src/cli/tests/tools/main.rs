@@ -6,6 +6,8 @@ mod json;
 mod names;
 mod password;
 mod routes;
+mod run;
+mod stand_ins;
 mod startup;
 
 use std::path::Path;

@@ -236,3 +236,21 @@ fn a_connection_that_sends_nothing_is_not_logged_as_a_failed_handshake() {
     }
     assert_eq!(setup.log().matches("the handshake failed").count(), 1, "{}", setup.log());
 }
+
+#[test]
+fn systemd_learns_when_the_node_is_ready_and_when_it_stops() {
+    let setup = Setup::new("");
+    let path = setup.dir.path().join("notify");
+    let systemd = std::os::unix::net::UnixDatagram::bind(&path).unwrap();
+    systemd.set_read_timeout(Some(std::time::Duration::from_secs(60))).unwrap();
+    let next = || {
+        let mut message = [0; 64];
+        let length = systemd.recv(&mut message).unwrap();
+        String::from_utf8_lossy(&message[..length]).into_owned()
+    };
+    let process = setup.command(&["serve", "-c", "server.properties"]).env("NOTIFY_SOCKET", &path).spawn().unwrap();
+    let node = Node { process, address: String::new() };
+    assert_eq!(next(), "READY=1");
+    kill_process(Pid::from_child(&node.process), Signal::TERM).unwrap();
+    assert_eq!(next(), "STOPPING=1");
+}

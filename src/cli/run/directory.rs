@@ -1,0 +1,78 @@
+//! The temporary directory of `ottla run`. Each process that uses it holds the lock of a file at its top, so it can be
+//! removed when all those locks are free.
+
+use std::fs::{DirBuilder, File};
+use std::io::{self, Write as _};
+use std::os::unix::fs::DirBuilderExt;
+use std::path::{Path, PathBuf};
+
+const PREFIX: &str = "ottla-run-";
+/// The file that `ottla run` itself locks. It has content only after it was locked.
+const OWNER: &str = "owner";
+
+/// Returns a path that does not exist.
+pub(super) fn new_path() -> io::Result<PathBuf> {
+    host::fs::absolute(std::env::temp_dir().join(format!("{PREFIX}{:016x}", u64::from_le_bytes(host::random::bytes()))))
+}
+
+/// Creates the directory, for this user only. It is in use until the returned file is closed.
+pub(super) fn create(path: &Path) -> io::Result<File> {
+    DirBuilder::new().mode(0o700).create(path)?;
+    let mut owner = locked(&path.join(OWNER))?;
+    writeln!(owner, "{}", std::process::id())?;
+    Ok(owner)
+}
+
+/// Opens a file at the top of the directory for appending, and locks it. A process that inherits the file holds the
+/// lock too.
+pub(super) fn locked(path: &Path) -> io::Result<File> {
+    let file = File::options().create(true).append(true).open(path)?;
+    file.lock_shared()?;
+    Ok(file)
+}
+
+/// Waits until no process uses the directory, and removes it.
+pub(super) fn remove(path: &Path) -> io::Result<()> {
+    if !has_prefix(path) {
+        return Err(io::Error::other(format!("{} is no directory of `ottla run`", path.display())));
+    }
+    if !host::fs::exists(path) {
+        return Ok(());
+    }
+    let _locks = lock_all(path, File::lock)?;
+    host::fs::remove_dir_all(path)
+}
+
+/// Removes this user's directories that nobody uses. One stays when all processes are killed at once.
+pub(super) fn remove_abandoned() {
+    let entries = std::fs::read_dir(std::env::temp_dir()).into_iter().flatten().flatten();
+    for entry in entries.filter(|entry| has_prefix(&entry.path())) {
+        let path = entry.path();
+        let is_directory = entry.file_type().is_ok_and(|kind| kind.is_dir());
+        let was_locked = host::fs::metadata_len(path.join(OWNER)).is_ok_and(|len| len > 0);
+        if is_directory
+            && was_locked
+            && let Ok(_locks) = lock_all(&path, |file| Ok(file.try_lock()?))
+        {
+            // Ignore a failure: the next run tries again.
+            let _ = host::fs::remove_dir_all(&path);
+        }
+    }
+}
+
+fn has_prefix(path: &Path) -> bool {
+    path.file_name().is_some_and(|name| name.to_string_lossy().starts_with(PREFIX))
+}
+
+fn lock_all(path: &Path, lock: impl Fn(&File) -> io::Result<()>) -> io::Result<Vec<File>> {
+    let mut locks = Vec::new();
+    for entry in std::fs::read_dir(path)? {
+        let entry = entry?;
+        if entry.file_type()?.is_file() {
+            let file = File::open(entry.path())?;
+            lock(&file)?;
+            locks.push(file);
+        }
+    }
+    Ok(locks)
+}

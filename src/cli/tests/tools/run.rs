@@ -1,0 +1,187 @@
+//! `ottla run`: what its command gets, and that nothing stays behind.
+
+use std::io::{BufRead, BufReader, Write};
+use std::os::unix::process::CommandExt;
+use std::process::{Child, Command, Output, Stdio};
+
+use rustix::process::{Pid, Signal, kill_process, kill_process_group};
+use serde_json::Value;
+
+const OTTLA: &str = env!("CARGO_BIN_EXE_ottla");
+/// Writes a record to the topic `t`, and prints all its records.
+const ROUND_TRIP: &str = r#"echo "$$" | "$0" produce t -b "$KAFKA_BOOTSTRAP_SERVERS" >/dev/null &&
+    "$0" consume t -b "$KAFKA_BOOTSTRAP_SERVERS" --from beginning --until end"#;
+
+/// The temporary directory of some runs. Its path is in the environment of all their processes.
+struct Place(tempfile::TempDir);
+
+impl Place {
+    fn new() -> Self {
+        Self(tempfile::tempdir().unwrap())
+    }
+
+    fn spawn(&self, options: &str, script: Option<&str>) -> Child {
+        let mut command = Command::new(OTTLA);
+        command.arg("run").args(options.split_whitespace()).env("TMPDIR", self.0.path()).process_group(0);
+        command.args(script.into_iter().flat_map(|script| ["--", "sh", "-c", script, OTTLA]));
+        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap()
+    }
+
+    fn output(&self, options: &str, script: Option<&str>) -> (Option<i32>, String) {
+        let Output { status, stdout, stderr } = self.spawn(options, script).wait_with_output().unwrap();
+        assert_eq!((self.processes(), self.files()), (Vec::new(), 0));
+        (status.code(), String::from_utf8([stdout, stderr].concat()).unwrap())
+    }
+
+    fn files(&self) -> usize {
+        std::fs::read_dir(&self.0).unwrap().count()
+    }
+
+    fn processes(&self) -> Vec<Pid> {
+        let variable = format!("TMPDIR={}\0", self.0.path().display());
+        let has_variable = |dir: &std::fs::DirEntry| {
+            std::fs::read(dir.path().join("environ")).is_ok_and(|it| String::from_utf8_lossy(&it).contains(&variable))
+        };
+        let found = std::fs::read_dir("/proc").into_iter().flatten().flatten().filter(has_variable);
+        found.filter_map(|dir| Pid::from_raw(dir.file_name().to_str()?.parse().ok()?)).collect()
+    }
+
+    async fn wait_until(&self, is_done: impl Fn(&Self) -> bool) {
+        let started = host::clock::monotonic();
+        while !is_done(self) {
+            assert!(started.elapsed_ms() < 60_000, "{:?}, {} files", self.processes(), self.files());
+            host::task::sleep(std::time::Duration::from_millis(10)).await;
+        }
+    }
+}
+
+fn line(run: &mut Child) -> String {
+    BufReader::new(run.stdout.as_mut().unwrap()).lines().next().unwrap().unwrap()
+}
+
+#[test]
+fn twenty_runs_at_once_have_a_cluster_each_and_leave_nothing() {
+    let place = Place::new();
+    let options = |n: usize| format!("--nodes {} --topic t:2", [3, 1, 1, 1, 1][n % 5]);
+    let runs: Vec<Child> = (0..20).map(|n| place.spawn(&options(n), Some(ROUND_TRIP))).collect();
+    for run in runs {
+        let output = run.wait_with_output().unwrap();
+        assert!(output.status.success(), "{output:?}");
+        assert_eq!(output.stdout.lines().count(), 1, "{output:?}");
+    }
+    assert_eq!((place.processes(), place.files()), (Vec::new(), 0));
+}
+
+#[test]
+fn the_exit_code_is_that_of_a_shell() {
+    let place = Place::new();
+    assert_eq!(place.output("", Some("exit 7")), (Some(7), String::new()));
+    assert_eq!(place.output("", Some("kill -9 $$")).0, Some(137));
+    assert_eq!(place.output("-- no-such-program", None).0, Some(127));
+    assert_eq!(place.output("-- /dev/null", None).0, Some(126));
+}
+
+#[test]
+fn a_cluster_that_cannot_start_names_the_cause_and_runs_no_command() {
+    for (options, code, cause) in [
+        ("--topic a/b", 1, "--topic a/b"),
+        ("--topic t:0", 2, "PARTITIONS"),
+        ("--override log.dirs=data", 2, "log.dirs"),
+        ("--override num.partitions=many", 2, "num.partitions"),
+        ("--nodes 3 --override authorizer.class.name=com.example.Own", 1, "com.example.Own"),
+    ] {
+        let (status, output) = Place::new().output(options, Some("exit 9"));
+        assert!(status == Some(code) && output.contains(cause), "{options}: {status:?}, {output}");
+    }
+}
+
+#[test]
+fn a_signal_reaches_the_command_while_its_brokers_still_run() {
+    for signal in [Signal::TERM, Signal::INT] {
+        let place = Place::new();
+        let script =
+            format!("bye() {{ {ROUND_TRIP} && exit 5; }}; trap bye TERM INT; echo up; while sleep 0.05; do :; done");
+        let mut run = place.spawn("--topic t", Some(&script));
+        assert_eq!(line(&mut run), "up");
+        kill_process(Pid::from_child(&run), signal).unwrap();
+        assert_eq!(run.wait_with_output().unwrap().status.code(), Some(5));
+        assert_eq!((place.processes(), place.files()), (Vec::new(), 0));
+    }
+}
+
+#[test]
+fn without_a_command_the_cluster_stays_until_ctrl_c() {
+    let place = Place::new();
+    let mut run = place.spawn("--nodes 4 --topic t", None);
+    drop(run.stdin.take());
+    let addresses = line(&mut run).strip_prefix("KAFKA_BOOTSTRAP_SERVERS=").unwrap().to_owned();
+    assert_eq!(addresses.split(',').count(), 4);
+    let mut client = Command::new("sh");
+    assert!(
+        client.args(["-c", ROUND_TRIP, OTTLA]).env("KAFKA_BOOTSTRAP_SERVERS", addresses).status().unwrap().success()
+    );
+    kill_process_group(Pid::from_child(&run), Signal::INT).unwrap();
+    assert!(run.wait().unwrap().success());
+    assert_eq!((place.processes(), place.files()), (Vec::new(), 0));
+}
+
+#[tokio::test]
+async fn nothing_stays_after_sigkill() {
+    for kill in [kill_process, kill_process_group] {
+        let place = Place::new();
+        let mut run = place.spawn("--nodes 3", Some("trap '' TERM; echo up; exec sleep 600"));
+        assert_eq!(line(&mut run), "up");
+        kill(Pid::from_child(&run), Signal::KILL).unwrap();
+        run.wait().unwrap();
+        place.wait_until(|place| place.processes().is_empty() && place.files() == 0).await;
+    }
+}
+
+#[tokio::test]
+#[cfg(target_os = "linux")]
+async fn the_next_run_removes_a_directory_whose_processes_were_all_killed() {
+    let place = Place::new();
+    let mut run = place.spawn("", None);
+    line(&mut run);
+    let processes = place.processes();
+    // The janitor is frozen first. `ottla run` comes last, as its end would wake frozen processes.
+    for signal in [Signal::STOP, Signal::KILL] {
+        let others = processes.iter().filter(|pid| **pid != Pid::from_child(&run));
+        others.chain([&Pid::from_child(&run)]).for_each(|pid| kill_process(*pid, signal).unwrap());
+    }
+    run.wait().unwrap();
+    assert_eq!(place.files(), 1);
+    place.wait_until(|place| place.processes().is_empty()).await;
+    // A killed process gives up its environment a moment before its locks.
+    place.wait_until(|place| place.spawn("", Some("true")).wait().unwrap().success() && place.files() == 0).await;
+}
+
+#[test]
+fn a_test_kills_and_starts_nodes_and_keeps_their_records() {
+    let place = Place::new();
+    let mut run = place.spawn("--nodes 3 --topic t --control", None);
+    let first: Value = serde_json::from_str(&line(&mut run)).unwrap();
+    let mut ask = |request: &str| -> Value {
+        writeln!(run.stdin.as_mut().unwrap(), "{request}").unwrap();
+        serde_json::from_str(&line(&mut run)).unwrap()
+    };
+    let records = || {
+        let mut client = Command::new("sh");
+        client
+            .args(["-c", ROUND_TRIP, OTTLA])
+            .env("KAFKA_BOOTSTRAP_SERVERS", first["bootstrap_servers"].as_str().unwrap());
+        client.output().unwrap().stdout.lines().count()
+    };
+    assert_eq!(records(), 1);
+    assert_eq!(ask("kill 2")["nodes"][1]["pid"], Value::Null);
+    assert_eq!(records(), 2);
+    for wrong in ["kill 2", "start 1", "start 4", "pause 1"] {
+        assert!(ask(wrong)["error"].is_string(), "{wrong}");
+    }
+    for request in ["start 2", "stop 1", "kill 2", "kill 3", "start 3", "start 1", "start 2"] {
+        assert_eq!(ask(request)["error"], Value::Null, "{request}");
+    }
+    assert_eq!(records(), 3);
+    assert!(run.wait().unwrap().success());
+    assert_eq!((place.processes(), place.files()), (Vec::new(), 0));
+}
