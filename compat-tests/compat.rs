@@ -13,9 +13,11 @@ mod entry;
 mod faults;
 mod groups;
 mod harness;
+mod installation;
 mod kcat;
 mod kerberos;
 mod kills;
+mod manual;
 mod metrics;
 mod node_logins;
 mod page;
@@ -85,7 +87,8 @@ pub fn compat(options: &Options) -> Result<bool> {
 }
 
 fn selected(options: &Options) -> Result<Vec<Entry>> {
-    let only_for_ottla = [faults::entries(), releases::entries(), containers::entries()];
+    let only_for_ottla =
+        [faults::entries(), releases::entries(), containers::entries(), installation::entries(), manual::entries()];
     let all = [
         differential::entries(),
         directory::entries(options),

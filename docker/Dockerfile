@@ -1,21 +1,34 @@
-# Two images with the same static binary.
-#   docker build -f docker/Dockerfile -t ottla .                         nothing but the binary
+# Two images with the same static program, for the architecture that they are built on or for (--platform).
+#   docker build -f docker/Dockerfile -t ottla .                         the program and CA certificates
 #   docker build -f docker/Dockerfile --target kafka -t ottla-kafka .    takes the place of apache/kafka
-FROM rust:1.95.0-bookworm AS build
+FROM docker.io/library/rust:1.95.0-bookworm AS build
 RUN apt-get update && apt-get install -y --no-install-recommends musl-tools && rm -rf /var/lib/apt/lists/*
-RUN rustup target add x86_64-unknown-linux-musl
 WORKDIR /build
 COPY . .
-RUN cargo build --profile dist --locked --target x86_64-unknown-linux-musl --package ottla \
-    && mkdir -p /image/data /image/tmp \
-    && cp target/x86_64-unknown-linux-musl/dist/ottla /image/ottla
+# The context has no git objects. With an empty directory for them, git still reads the commit's id.
+RUN mkdir -p /program/licenses && { [ ! -d .git ] || mkdir -p .git/objects; } \
+    && target=$(uname -m)-unknown-linux-musl \
+    && rustup target add "$target" \
+    && cargo build --profile dist --locked --target "$target" \
+    && cp "target/$target/dist/ottla" /program/ \
+    && cp LICENSE /program/licenses/ \
+    && cargo x licences > /program/licenses/THIRD-PARTY-LICENSES.txt
+
+# `cargo x dist` replaces this stage by the program that it has built (--build-context program=DIRECTORY).
+FROM scratch AS program
+COPY --from=build /program/ /
+
+FROM docker.io/library/debian:bookworm-slim AS roots
+RUN apt-get update && apt-get install -y --no-install-recommends bash-static busybox-static ca-certificates
+COPY docker/roots.sh docker/server.properties /docker/
+COPY docker/kafka /docker/kafka
+COPY --from=program / /program/
+RUN sh /docker/roots.sh /program /roots
 
 # Takes KAFKA_* variables, has Kafka's paths, and runs as the same user.
-FROM alpine:3.22 AS kafka
-RUN apk add --no-cache bash
-COPY --from=build /image/ottla /usr/local/bin/ottla
-COPY docker/kafka /tmp/kafka
-RUN sh /tmp/kafka/install.sh / && rm -r /tmp/kafka
+FROM scratch AS kafka
+COPY --from=roots /roots/kafka/ /
+ENV PATH=/usr/local/bin:/usr/bin:/bin
 USER appuser
 WORKDIR /home/appuser
 VOLUME ["/etc/kafka/secrets", "/var/lib/kafka/data", "/mnt/shared/config"]
@@ -23,7 +36,7 @@ EXPOSE 9092
 CMD ["/etc/kafka/docker/run"]
 
 FROM scratch
-COPY --from=build /image/ /
+COPY --from=roots /roots/ottla/ /
 VOLUME /data
 EXPOSE 9092
 # SIGTERM, which is what `docker stop` sends, stops it cleanly.

@@ -1,9 +1,18 @@
-//! Formatting, clippy, licences and security advisories.
+//! Checks that run no code: formatting, linters, licences, security advisories, and compiling for macOS.
 
 use std::process::Command;
 
 use anyhow::Result;
-use checks::{Need, Tally, need, shell};
+use checks::need::environment::{LINTERS, PYTHON_LINTERS, RUST_FOR_MACOS};
+use checks::{Need, Tally, need, paths, shell};
+
+/// The Python programs that are linted and type-checked, and the tests that are only linted.
+const PYTHON: [&str; 2] = ["scripts/dist/python/ottla", "compat-tests/chart"];
+const PYTHON_TESTS: [&str; 1] = ["compat-tests/install"];
+/// The shell scripts that are linted, as git's patterns.
+const SHELL: [&str; 4] =
+    ["compat-tests/install/*.sh", "docker/roots.sh", "scripts/dist/debian/DEBIAN/p*", "scripts/dist/*/completions/*"];
+const MACOS: &str = "aarch64-apple-darwin";
 
 pub fn format() -> Result<Tally> {
     check(shell::cargo(&["fmt", "--all", "--check"])?)
@@ -11,6 +20,43 @@ pub fn format() -> Result<Tally> {
 
 pub fn clippy() -> Result<Tally> {
     check(clippy_with(&["--", "--deny", "warnings"])?)
+}
+
+/// Lints the files that are not Rust.
+pub fn scripts() -> Result<Tally> {
+    need::install(&[Need::Linters].into())?;
+    let python = [&PYTHON[..], &PYTHON_TESTS].concat();
+    let mypy_cache = format!("--cache-dir={}", paths::target()?.join("mypy").display());
+    let shell_scripts = shell::output(shell::program("git", &[&["ls-files", "--"], &SHELL[..]].concat())?)?;
+    let commands = [
+        PYTHON_LINTERS.command("ruff", &[&["check", "--quiet", "--no-cache"], &python[..]].concat())?,
+        PYTHON_LINTERS.command("ruff", &[&["format", "--check", "--quiet", "--no-cache"], &python[..]].concat())?,
+        PYTHON_LINTERS.command("mypy", &[&["--strict", "--no-error-summary", &mypy_cache], &PYTHON[..]].concat())?,
+        LINTERS.command("shellcheck", &shell_scripts.lines().collect::<Vec<_>>())?,
+        LINTERS.command("helm", &["lint", "--strict", "--quiet", "docker/chart"])?,
+        LINTERS.command("actionlint", &[])?,
+    ];
+    let mut tally = Tally::default();
+    for command in commands {
+        tally += check(command)?;
+    }
+    Ok(tally)
+}
+
+/// Type-checks the program for macOS. Nothing is linked, so the C libraries are not compiled.
+pub fn macos() -> Result<Tally> {
+    let args = ["check", "--quiet", "--locked", "--target", MACOS];
+    let mut cargo = shell::cargo(&args)?;
+    if !shell::program("rustup", &["target", "add", MACOS])?.output().is_ok_and(|it| it.status.success()) {
+        RUST_FOR_MACOS.install()?;
+        cargo = RUST_FOR_MACOS.command("cargo", &args)?;
+    }
+    cargo.env("CC_aarch64_apple_darwin", "true").env("AR_aarch64_apple_darwin", "true");
+    cargo.env("CARGO_TARGET_DIR", paths::target()?.join("macos"));
+    cargo.env("CARGO_TARGET_AARCH64_APPLE_DARWIN_RUSTFLAGS", "--deny warnings");
+    // Build scripts and macros run once, so do not optimize them.
+    cargo.args(["--config", "profile.dev.package.'*'.opt-level=0"]);
+    check(cargo)
 }
 
 /// Applies clippy's fixes, and formats the code. Returns true if both succeed.

@@ -3,6 +3,7 @@
 
 mod artifacts;
 mod cluster;
+mod dist;
 mod fuzz;
 mod judge;
 mod lints;
@@ -42,11 +43,22 @@ enum Command {
     Fix,
     /// Checks project rules, such as permitted crate dependencies and maximum file length
     Tidy,
+    /// Lints the Python code, the shell scripts, the chart and the workflow
+    Lint,
+    /// Checks that the program compiles for macOS
+    Macos,
+    /// Builds the tarball, the Debian package, the Python wheel and the images in target/packages
+    Dist(dist::Options),
+    /// Prints the licences of the libraries in the program
+    Licences {
+        #[arg(default_value = std::env::consts::ARCH)]
+        arch: dist::Arch,
+    },
     /// Installs what the checks need
     Setup {
-        /// Only these [default: all but kerberos]
+        /// Only these [default: all but kerberos, linters, packaging, debootstrap and kubernetes]
         needs: Vec<Need>,
-        /// Installs Kerberos too
+        /// Installs those too
         #[arg(long, conflicts_with = "needs")]
         all: bool,
     },
@@ -78,8 +90,13 @@ fn run(command: Command) -> Result<bool> {
         Command::Unit { names } => rust_tests::run(&Build::dev()?, &names)?.is_green(),
         Command::Fix => lints::fix()?,
         Command::Tidy => tidy::tidy()?.is_green(),
+        Command::Lint => lints::scripts()?.is_green(),
+        Command::Macos => lints::macos()?.is_green(),
+        Command::Dist(options) => dist::dist(&options).map(|()| true)?,
+        Command::Licences { arch } => dist::licences::text(arch).map(|text| print!("{text}")).map(|()| true)?,
         Command::Setup { needs, all } => {
-            let by_default = Need::value_variants().iter().copied().filter(|need| all || *need != Need::Kerberos);
+            let rare = [Need::Kerberos, Need::Linters, Need::Packaging, Need::Debootstrap, Need::Kubernetes];
+            let by_default = Need::value_variants().iter().copied().filter(|need| all || !rare.contains(need));
             need::install(&if needs.is_empty() { by_default.collect() } else { needs.into_iter().collect() })?;
             true
         }

@@ -10,6 +10,8 @@ use crate::artifacts::{Build, TestBinary};
 
 /// The time limit of one test.
 const LIMIT_SECONDS: u64 = 300;
+/// The tests that run a second time, as `portable::NAME`, with the calls that macOS uses (`host/os.rs`).
+const PORTABLE: [&str; 3] = ["host::", "net::", "cli::run::a_test_kills"];
 
 /// Runs the tests that `names` select, or all. A test's name is its crate and its path: `storage::log::tests::NAME`.
 pub fn run(build: &Build, names: &[String]) -> Result<Tally> {
@@ -17,7 +19,12 @@ pub fn run(build: &Build, names: &[String]) -> Result<Tally> {
     for binary in &build.test_binaries {
         let list = shell::output(shell::program(&binary.path, &["--list", "--format", "terse"])?)?;
         for test in list.lines().filter_map(|line| line.strip_suffix(": test")).map(str::to_owned) {
-            checks.push(Check::new(format!("{}::{test}", binary.crate_name), move || run_one(binary, &test)));
+            let name = format!("{}::{test}", binary.crate_name);
+            if PORTABLE.iter().any(|start| name.starts_with(start)) {
+                let test = test.clone();
+                checks.push(Check::new(format!("portable::{name}"), move || run_one(binary, &test, true)));
+            }
+            checks.push(Check::new(name, move || run_one(binary, &test, false)));
         }
     }
     checks.sort_by(|one, other| one.name.cmp(&other.name));
@@ -28,12 +35,13 @@ pub fn run(build: &Build, names: &[String]) -> Result<Tally> {
     Ok(report.conclude())
 }
 
-fn run_one(binary: &TestBinary, test: &str) -> Result<String> {
+fn run_one(binary: &TestBinary, test: &str, is_portable: bool) -> Result<String> {
     let (mut reader, writer) = std::io::pipe()?;
     // `timeout` kills the whole process group, so also the brokers that a test has started.
     let mut command = shell::program("timeout", &["--signal=KILL", &LIMIT_SECONDS.to_string()])?;
     command.arg(&binary.path).args(["--exact", test, "--nocapture"]).current_dir(&binary.crate_dir);
     command.env("CARGO_MANIFEST_DIR", &binary.crate_dir).env(seed::VARIABLE, seed::get().to_string());
+    command.envs(is_portable.then_some(("OTTLA_PORTABLE", "1")));
     let mut child = command.stdout(writer.try_clone()?).stderr(writer).spawn()?;
     drop(command);
     let mut output = Vec::new();

@@ -1,6 +1,7 @@
 //! `cargo x tidy`: project rules that no compiler checks, such as the permitted dependencies between crates.
 
 mod dependencies;
+mod links;
 mod sources;
 
 use anyhow::Result;
@@ -18,6 +19,7 @@ pub fn tidy() -> Result<Tally> {
         ("effects in pure crates", sources::effects_in_pure_crates()?),
         ("tasks and clocks outside of `host`", sources::tasks_outside_of_host()?),
         ("order of `select!`", sources::unordered_selects()?),
+        ("dead links", links::dead()?),
     ];
     let mut tally = Tally::default();
     for (rule, violations) in rules {

@@ -45,6 +45,7 @@ pub fn ci() -> bool {
     let dev = Built::default();
     run(&[
         ("licences", "cargo deny check bans licenses sources", &lints::licences),
+        ("other linters", "cargo x lint", &lints::scripts),
         ("clippy", "cargo clippy --workspace --all-targets", &lints::clippy),
         ("build", "cargo build --workspace --all-targets", &|| Ok(dev.set(Build::dev()?))),
         ("system checks", "cargo x compat --tier ci", &|| judge::run(dev.get()?, &["compat", "--tier", "ci"])),
@@ -67,7 +68,9 @@ pub fn all() -> Result<bool> {
         ("tidy", "cargo x tidy", &tidy::tidy),
         ("licences", "cargo deny check bans licenses sources", &lints::licences),
         ("advisories", "cargo deny check advisories", &lints::advisories),
+        ("other linters", "cargo x lint", &lints::scripts),
         ("clippy", "cargo clippy --workspace --all-targets", &lints::clippy),
+        ("macOS", "cargo x macos", &lints::macos),
         ("Rust tests", "cargo x unit", &|| rust_tests::run(&Build::dev()?, &[])),
         ("fuzz", "cargo x fuzz", &fuzz),
         ("release build", "cargo build --release", &|| Ok(release.set(judge::release_with_kerberos()?))),

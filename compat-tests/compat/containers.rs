@@ -15,7 +15,7 @@ use super::harness::Harness;
 use super::{Entry, Phase, Tier};
 use crate::kit::cache::{cached, run};
 use crate::kit::{Stopwatch, programs};
-use podman::Podman;
+pub use podman::Podman;
 
 /// How long to wait for a container, or for a compose file's cluster, to become ready.
 const LIMIT: Duration = Duration::from_secs(60);

@@ -29,6 +29,9 @@ const fn run(name: &'static str, tier: Tier, needs: &'static [Need], args: &'sta
 const JAVA: &[Need] = &[Need::Java];
 const POWER: &[Need] = &[Need::Java, Need::FileSystems];
 
+/// The run whose nodes use the calls that macOS uses.
+const PORTABLE: &str = "crash with portable system calls";
+
 const RUNS: &[Run] = &[
     run("crash of one node", Tier::Test, &[], "crash --no-java", "--quick --rounds 5"),
     run("crash in compactions", Tier::Test, &[], "crash --compaction --no-java", "--rounds 3"),
@@ -36,6 +39,7 @@ const RUNS: &[Run] = &[
     run("crash with transactions", Tier::Test, &[], "crash --cluster --transactions --act kill", "--rounds 2"),
     run("crash of the leader and its disk", Tier::Test, &[], "crash --cluster --act torn", "--rounds 2"),
     run("crash: time of a failover", Tier::Test, &[], "crash --cluster --act kill --rounds 5", ""),
+    run(PORTABLE, Tier::Ci, &[], "crash --cluster --transactions --act kill", "--rounds 2"),
     run("crash with Kafka's producer", Tier::Ci, JAVA, "crash", "--quick --rounds 3"),
     run("crash in compactions, read by Kafka", Tier::Slice, JAVA, "crash --compaction", "--quick"),
     run("crash in moves, read by Kafka", Tier::Slice, JAVA, "crash --moves", "--quick"),
@@ -77,6 +81,7 @@ fn check(harness: &Harness, name: &str) -> Result<String> {
     }
     let mut command = Command::new(std::env::current_exe()?);
     command.args(args.split_whitespace()).env(seed::VARIABLE, seed::get().to_string());
+    command.envs((name == PORTABLE).then_some(("OTTLA_PORTABLE", "1")));
     let log = harness.folder(name)?.join("output");
     let status = Process::start(command, &log)?.wait(Duration::from_hours(24));
     let output = String::from_utf8_lossy(&std::fs::read(&log)?).into_owned();

@@ -50,7 +50,7 @@ const HOST_ONLY: &[&str] = &[
     "getrandom",
 ];
 
-const TEXTS: &[&str] = &["rs", "toml", "md", "yaml", "yml", "java", "sh", "Dockerfile", "run"];
+const TEXTS: &[&str] = &["rs", "toml", "md", "yaml", "yml", "java", "sh", "py", "Dockerfile", "run"];
 
 /// Returns the Rust files that are too long.
 pub fn long_files() -> Result<Vec<String>> {
@@ -112,7 +112,7 @@ fn matches(files: Vec<(String, String)>, words: &[&str]) -> Vec<String> {
 }
 
 /// Returns the path and text of all matching files that git tracks or would track.
-fn files(wanted: impl Fn(&str) -> bool) -> Result<Vec<(String, String)>> {
+pub(super) fn files(wanted: impl Fn(&str) -> bool) -> Result<Vec<(String, String)>> {
     let list =
         shell::output(shell::program("git", &["ls-files", "-z", "--cached", "--others", "--exclude-standard"])?)?;
     let mut files = Vec::new();

@@ -1,5 +1,6 @@
 //! The programs that checks need besides Rust and a C compiler, and their installation.
 
+pub mod environment;
 mod go;
 
 use std::collections::BTreeSet;
@@ -8,6 +9,7 @@ use std::path::Path;
 use anyhow::{Result, ensure};
 
 use crate::{Skipped, paths, shell};
+use environment::Environment;
 
 /// The pinned version of cargo-deny. It is installed in the cache, not in the user's cargo folder.
 const CARGO_DENY: &str = "0.20.2";
@@ -32,6 +34,16 @@ pub enum Need {
     /// A KDC, and what the feature `gssapi` is built with
     Kerberos,
     CargoDeny,
+    /// The linters for Python, shell scripts, the chart and the workflow; needs micromamba
+    Linters,
+    /// What `cargo x dist` builds with
+    Packaging,
+    /// Makes the Debian systems in which packages and images are tried
+    Debootstrap,
+    /// Helm and a Kubernetes API server; needs micromamba
+    Kubernetes,
+    /// What the manual's commands use, and a network namespace for them
+    Manual,
 }
 
 impl Need {
@@ -78,6 +90,20 @@ impl Need {
                 ("/usr/sbin/krb5kdc", "krb5-kdc"),
             ],
             Self::CargoDeny => &[],
+            Self::Linters => &[("python3", "python3-venv")],
+            Self::Packaging => &[("dpkg-deb", "dpkg"), ("musl-gcc", "musl-tools"), ("python3", "python3-venv")],
+            Self::Debootstrap => &[("/usr/sbin/debootstrap", "debootstrap")],
+            Self::Kubernetes => &[("ip", "iproute2"), ("openssl", "openssl"), ("python3", "python3"), ("unshare", "util-linux")],
+            Self::Manual => &[("curl", "curl"), ("ip", "iproute2"), ("unshare", "util-linux")],
+        }
+    }
+
+    fn environments(self) -> &'static [Environment] {
+        match self {
+            Self::Linters => &[environment::LINTERS, environment::PYTHON_LINTERS],
+            Self::Packaging => &[environment::MATURIN],
+            Self::Kubernetes => &[environment::KUBERNETES],
+            _ => &[],
         }
     }
 
@@ -89,6 +115,7 @@ impl Need {
 
     fn is_met(self) -> bool {
         self.missing_packages().next().is_none()
+            && self.environments().iter().all(|environment| environment.is_installed())
             && match self {
                 Self::Go => go::is_usable(),
                 Self::CargoDeny => cargo_deny().is_ok_and(|program| shell::is_executable(&program)),
@@ -126,6 +153,7 @@ pub fn install(needs: &BTreeSet<Need>) -> Result<()> {
     }
     let packages = Vec::from_iter(missing());
     ensure!(packages.is_empty(), "these Debian packages, or their equivalents, are missing: {}", packages.join(" "));
+    needs.iter().flat_map(|need| need.environments()).try_for_each(|environment| environment.install())?;
     if needs.contains(&Need::Go) && !Need::Go.is_met() {
         ensure!(go::download()?, "Go 1.26 or newer is missing, and cannot be downloaded from the Go module proxy");
     }

@@ -19,7 +19,7 @@ pub fn cache() -> Result<PathBuf> {
     Ok(base.context("neither OTTLA_CACHE, XDG_CACHE_HOME nor HOME is set")?.join("ottla"))
 }
 
-/// Returns the folder for tools that `cargo install` builds.
+/// Returns the folder for installed tools.
 pub fn tools() -> Result<PathBuf> {
     Ok(cache()?.join("tools"))
 }

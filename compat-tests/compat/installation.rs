@@ -1,0 +1,45 @@
+//! Installs Ottla as its users do: with cargo, from the packages, from the Dockerfile, and with the Helm chart.
+
+use std::process::Command;
+
+use anyhow::{Result, ensure};
+use checks::need::environment::KUBERNETES;
+use checks::{Need, Skipped};
+
+use super::containers::Podman;
+use super::harness::Harness;
+use super::{Entry, Phase, Tier};
+use crate::kit::cache::run;
+use crate::kit::paths;
+
+/// The checks that `install/check.sh` runs, each with its ways to install.
+const WAYS: [(&str, &[&str]); 2] = [
+    ("installation with cargo", &["cargo"]),
+    ("installation from packages", &["dist", "tarball", "wheel", "deb", "images", "dockerfile"]),
+];
+
+pub fn entries() -> Vec<Entry> {
+    let needs = [Need::Kcat, Need::Podman, Need::Packaging, Need::Debootstrap];
+    let ways = WAYS.map(|(name, _)| Entry::isolated(name, install).needs(&needs));
+    let chart = Entry::isolated("installation with the chart", chart).needs(&[Need::Kcat, Need::Kubernetes]);
+    ways.into_iter().chain([chart]).map(|entry| entry.tier(Tier::All).in_phase(Phase::Alone)).collect()
+}
+
+fn install(harness: &Harness, name: &str) -> Result<String> {
+    ensure!(rustix::process::geteuid().is_root(), Skipped("the Debian systems need root".to_owned()));
+    let podman = Podman::new(&harness.folder(name)?)?;
+    podman.try_container().map_err(|error| Skipped(format!("this machine cannot run containers: {error:#}")))?;
+    let mut script = podman.environment(Command::new(paths::checkout()?.join("compat-tests/install/check.sh")));
+    script.arg(paths::cache()?).args(WAYS.iter().filter(|(it, _)| *it == name).flat_map(|(_, ways)| *ways));
+    Ok(last_line(&run(script, podman.folder())?))
+}
+
+fn chart(_: &Harness, _: &str) -> Result<String> {
+    let mut python = KUBERNETES.command("python3", &["-B", "compat-tests/chart/check.py"])?;
+    python.env("OTTLA", paths::ottla()?);
+    Ok(last_line(&run(python, paths::checkout()?)?))
+}
+
+fn last_line(output: &str) -> String {
+    output.lines().last().unwrap_or_default().to_owned()
+}

@@ -1,0 +1,108 @@
+//! Pinned programs from PyPI and conda-forge. Each set has a folder of its own in the cache.
+
+use std::path::PathBuf;
+use std::process::Command;
+
+use anyhow::{Result, ensure};
+
+use crate::{paths, shell};
+
+/// The file that marks a complete installation. It lists the packages.
+const INSTALLED: &str = "installed";
+
+/// A set of programs.
+#[derive(Clone, Copy, Debug)]
+pub struct Environment {
+    name: &'static str,
+    registry: Registry,
+    packages: &'static [&'static str],
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Registry {
+    Pypi,
+    /// Needs micromamba.
+    CondaForge,
+}
+
+const fn environment(name: &'static str, registry: Registry, packages: &'static [&'static str]) -> Environment {
+    Environment { name, registry, packages }
+}
+
+/// Builds the wheel.
+pub const MATURIN: Environment = environment("maturin", Registry::Pypi, &["maturin==1.17.0"]);
+/// Compiles and links C for another architecture.
+pub const ZIG: Environment = environment("zig", Registry::Pypi, &["ziglang==0.15.2"]);
+/// The linter and the type checker for Python, and what the checked code imports.
+pub const PYTHON_LINTERS: Environment =
+    environment("python-linters", Registry::Pypi, &["ruff==0.17.8", "mypy==2.5.0", "pytest==9.0.2"]);
+/// The linters for the chart, the workflow and shell scripts.
+pub const LINTERS: Environment =
+    environment("linters", Registry::CondaForge, &["actionlint=1.7.12", "kubernetes-helm=4.2.0", "shellcheck=0.11.0"]);
+/// Kubernetes without a kubelet, and a librdkafka with which kcat can log in by SCRAM.
+pub const KUBERNETES: Environment = environment(
+    "kubernetes",
+    Registry::CondaForge,
+    &["etcd=3.4.16", "kubernetes-client=1.34.3", "kubernetes-helm=4.2.0", "kubernetes-server=1.34.3", "librdkafka=2.14.1"],
+);
+/// A compiler with the standard library for macOS, where rustup cannot add that target.
+pub const RUST_FOR_MACOS: Environment = environment(
+    "rust-for-macos",
+    Registry::CondaForge,
+    &["--no-deps", "rust=1.96.0", "rust-std-aarch64-apple-darwin=1.96.0", "rust-std-x86_64-unknown-linux-gnu=1.96.0"],
+);
+
+impl Environment {
+    fn folder(self) -> Result<PathBuf> {
+        Ok(paths::tools()?.join(self.name))
+    }
+
+    /// Returns the folder with the programs.
+    pub fn bin(self) -> Result<PathBuf> {
+        Ok(self.folder()?.join("bin"))
+    }
+
+    pub(super) fn is_installed(self) -> bool {
+        let installed = self.folder().and_then(|folder| Ok(std::fs::read_to_string(folder.join(INSTALLED))?));
+        installed.is_ok_and(|packages| packages == self.packages.join("\n"))
+    }
+
+    /// Installs the programs, unless they are installed.
+    pub fn install(self) -> Result<()> {
+        if self.is_installed() {
+            return Ok(());
+        }
+        let (folder, packages) = (self.folder()?, self.packages.join(" "));
+        println!("installing {packages}");
+        if folder.exists() {
+            std::fs::remove_dir_all(&folder)?;
+        }
+        let mut install = match self.registry {
+            Registry::Pypi => {
+                let mut venv = shell::program("python3", &["-m", "venv"])?;
+                venv.arg(&folder);
+                ensure!(shell::succeeds(venv)?, "Python's module venv is missing (Debian's python3-venv)");
+                shell::program(self.bin()?.join("pip"), &["install", "--quiet", "--disable-pip-version-check"])?
+            }
+            Registry::CondaForge => {
+                ensure!(shell::is_installed("micromamba"), "installing {packages} from conda-forge needs micromamba");
+                let create = ["create", "--yes", "--quiet", "--override-channels", "--channel", "conda-forge"];
+                let mut micromamba = shell::program("micromamba", &create)?;
+                micromamba.arg("--prefix").arg(&folder);
+                micromamba
+            }
+        };
+        install.args(self.packages);
+        ensure!(shell::succeeds(install)?, "{packages} cannot be installed");
+        Ok(std::fs::write(folder.join(INSTALLED), self.packages.join("\n"))?)
+    }
+
+    /// Returns a command, as [`shell::program`] does, that has these programs first in its PATH.
+    pub fn command(self, program: &str, args: &[&str]) -> Result<Command> {
+        let path = std::env::var_os("PATH").unwrap_or_default();
+        let path = std::env::join_paths([self.bin()?].into_iter().chain(std::env::split_paths(&path)))?;
+        let mut command = shell::program(program, args)?;
+        command.env("PATH", path);
+        Ok(command)
+    }
+}
