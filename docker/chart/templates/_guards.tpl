@@ -1,0 +1,57 @@
+{{/* Refusals that values.schema.json cannot express. */}}
+
+{{- define "ottla.checkValues" -}}
+{{- if not .Values.image }}
+{{- fail "image is required: build docker/Dockerfile, push it to your registry, and pass --set image=NAME:TAG" }}
+{{- end }}
+{{- /* A StatefulSet with a name of more than 52 characters cannot create pods. */}}
+{{- if not (regexMatch "^[a-z]([a-z0-9-]{0,39}[a-z0-9])?$" (include "ottla.name" .)) }}
+{{- fail "the release name or fullnameOverride must be a DNS label of up to 41 characters that starts with a letter" }}
+{{- end }}
+{{- $brokers := int .Values.brokers.replicas }}
+{{- if and (not .Values.controllers.dedicated) (lt $brokers (int .Values.controllers.replicas)) }}
+{{- fail "brokers.replicas must be at least controllers.replicas, unless controllers.dedicated is set" }}
+{{- end }}
+{{- if and (not .Values.tls.secret) (or .Values.scram.enabled .Values.tls.subject .Values.tls.combinedPem) }}
+{{- fail "scram.enabled, tls.subject and tls.combinedPem need tls.secret" }}
+{{- end }}
+{{- if and (not .Values.scram.enabled) (or .Values.scram.users .Values.acls.enabled) }}
+{{- fail "scram.users and acls.enabled need scram.enabled" }}
+{{- end }}
+{{- if and (not .Values.acls.enabled) .Values.acls.superUsers }}
+{{- fail "acls.superUsers needs acls.enabled" }}
+{{- end }}
+{{- $wiring := include "ottla.wiring" (dict "root" . "pool" (dict "isBroker" true) "isVoter" true) | fromYaml }}
+{{- $alternatives := list "broker.id" "log.dir" "metadata.log.dir" "controller.quorum.bootstrap.servers" }}
+{{- range $key, $value := .Values.config }}
+{{- if or (hasKey $wiring $key) (has $key $alternatives) }}
+{{- fail (printf "config cannot set %s: the chart decides it" $key) }}
+{{- end }}
+{{- if and (regexMatch "(replication\\.factor|min\\.isr|min\\.insync\\.replicas)$" $key) (gt (int $value) $brokers) }}
+{{- fail (printf "config sets %s to %v, but the number of brokers is %d" $key $value $brokers) }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/* Compares the values with the installed release. Without access to the cluster, `lookup` finds nothing. */}}
+{{- define "ottla.checkUpgrade" -}}
+{{- $name := include "ottla.name" . }}
+{{- $identity := include "ottla.identity" . | fromYaml }}
+{{- range (lookup "v1" "ConfigMap" .Release.Namespace "").items }}
+{{- $labels := .metadata.labels | default dict }}
+{{- if and (eq (get $labels "ottla/identity") "true") (eq (get $labels "app.kubernetes.io/instance") $.Release.Name) }}
+{{- range $key, $installed := .data }}
+{{- if ne $installed (get $identity $key) }}
+{{- fail (printf "%s cannot change from %s to %s; see docs/kubernetes.md" $key $installed (get $identity $key)) }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace (printf "%s-broker" $name) }}
+{{- range untilStep (int $.Values.brokers.replicas) (int .spec.replicas) 1 }}
+{{- if not (has (toString .) (toStrings $.Values.brokers.drained)) }}
+{{- fail (printf "broker %d would be removed: run `ottla broker drain %d`, then list it in brokers.drained" . .) }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end }}

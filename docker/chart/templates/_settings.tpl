@@ -1,0 +1,121 @@
+{{/* The properties files of nodes and tools. Settings pass between these templates as YAML. */}}
+
+{{/* Writes a dict in the properties format. */}}
+{{- define "ottla.properties" -}}
+{{- range $key, $value := . }}
+{{- /* Helm reads numbers as floats, and would print 1073741824 as 1.073741824e+09. JSON has all the digits. */}}
+{{- $text := kindIs "string" $value | ternary $value (toJson $value) }}
+{{ $key }}={{ $text | replace "\\" "\\\\" | replace "\n" "\\n" | replace "\r" "\\r" }}
+{{- end }}
+{{- end }}
+
+{{- define "ottla.providers" -}}
+config.providers: env,dir
+config.providers.env.class: org.apache.kafka.common.config.provider.EnvVarConfigProvider
+config.providers.env.param.allowlist.pattern: NODE_ID|POD_NAME|VOTERS|ZONE
+config.providers.dir.class: org.apache.kafka.common.config.provider.DirectoryConfigProvider
+config.providers.dir.param.allowed.paths: /etc/tls
+{{- end }}
+
+{{- define "ottla.stores" -}}
+ssl.truststore.type: PEM
+ssl.truststore.location: /etc/tls/ca.crt
+ssl.keystore.type: PEM
+{{- if .Values.tls.combinedPem }}
+ssl.keystore.location: /etc/tls/{{ .Values.tls.combinedPem }}
+{{- else }}
+ssl.keystore.key: ${dir:/etc/tls:tls.key}
+ssl.keystore.certificate.chain: ${dir:/etc/tls:tls.crt}
+{{- end }}
+{{- end }}
+
+{{/* The settings that `config` may override. */}}
+{{- define "ottla.defaults" -}}
+{{- $factor := min 3 .Values.brokers.replicas }}
+{{- $minIsr := eq $factor 3 | ternary 2 1 -}}
+default.replication.factor: {{ $factor }}
+offsets.topic.replication.factor: {{ $factor }}
+transaction.state.log.replication.factor: {{ $factor }}
+share.coordinator.state.topic.replication.factor: {{ $factor }}
+min.insync.replicas: {{ $minIsr }}
+transaction.state.log.min.isr: {{ $minIsr }}
+share.coordinator.state.topic.min.isr: {{ $minIsr }}
+# The other voters may still wait for a volume or the image. A broker that gave up would sit out a restart's back-off.
+initial.broker.registration.timeout.ms: 900000
+{{- if .Values.racks.enabled }}
+replica.selector.class: org.apache.kafka.common.replica.RackAwareReplicaSelector
+{{- end }}
+{{- end }}
+
+{{/*
+The settings that must agree with the pods and Services.
+Takes a dict with `root`, `pool` and `isVoter`.
+*/}}
+{{- define "ottla.wiring" -}}
+{{- $values := .root.Values }}
+{{- $host := printf "${env:POD_NAME}.%s" (include "ottla.domain" .root) }}
+{{- $roles := list }}
+{{- $listeners := list }}
+{{- if .pool.isBroker }}
+{{- $roles = list "broker" }}
+{{- $listeners = list "CLIENT://:9092" "INTERNAL://:9094" }}
+{{- end }}
+{{- if .isVoter }}
+{{- $roles = append $roles "controller" }}
+{{- $listeners = append $listeners "CONTROLLER://:9093" }}
+{{- end }}
+{{- $internal := empty $values.tls.secret | ternary "PLAINTEXT" "SSL" }}
+{{- $client := $values.scram.enabled | ternary "SASL_SSL" $internal -}}
+{{ include "ottla.providers" . }}
+process.roles: {{ join "," $roles }}
+node.id: ${env:NODE_ID}
+controller.quorum.voters: ${env:VOTERS}
+controller.listener.names: CONTROLLER
+inter.broker.listener.name: INTERNAL
+listeners: {{ join "," $listeners }}
+advertised.listeners: {{ join "," $listeners | replace "://" (printf "://%s" $host) }}
+listener.security.protocol.map: CLIENT:{{ $client }},INTERNAL:{{ $internal }},CONTROLLER:{{ $internal }}
+# Not the volume's root, which belongs to root and may hold lost+found.
+log.dirs: /data/logs
+ottla.metrics.listener: ":9404"
+{{- if and $values.racks.enabled .pool.isBroker }}
+broker.rack: ${env:ZONE}
+{{- end }}
+{{- if $values.tls.secret }}
+{{ include "ottla.stores" .root }}
+listener.name.internal.ssl.client.auth: required
+listener.name.controller.ssl.client.auth: required
+# The CA may issue certificates to others too. Without a DEFAULT rule, any other subject fails to authenticate.
+{{- $rule := printf "RULE:^(%s)$/$1/" (include "ottla.subject" .root | regexQuoteMeta) }}
+listener.name.internal.ssl.principal.mapping.rules: {{ quote $rule }}
+listener.name.controller.ssl.principal.mapping.rules: {{ quote $rule }}
+{{- end }}
+{{- if $values.scram.enabled }}
+sasl.enabled.mechanisms: SCRAM-SHA-512
+listener.name.client.scram-sha-512.sasl.jaas.config: org.apache.kafka.common.security.scram.ScramLoginModule required;
+{{- end }}
+{{- if $values.acls.enabled }}
+authorizer.class.name: org.apache.kafka.metadata.authorizer.StandardAuthorizer
+super.users: "User:{{ prepend $values.acls.superUsers (include "ottla.subject" .root) | join ";User:" }}"
+{{- end }}
+{{- end }}
+
+{{/* Takes a dict with `root`, `pool` and `isVoter`. */}}
+{{- define "ottla.serverProperties" -}}
+{{- $settings := include "ottla.defaults" .root | fromYaml }}
+{{- range $key, $value := .root.Values.config }}
+{{- $_ := set $settings $key $value }}
+{{- end }}
+{{- include "ottla.properties" (include "ottla.wiring" . | fromYaml) | trim }}
+{{ include "ottla.properties" $settings }}
+{{- end }}
+
+{{/* For tools in the pods. They connect to the internal listener, as a node. */}}
+{{- define "ottla.adminProperties" -}}
+{{- if .Values.tls.secret -}}
+security.protocol=SSL
+{{- include "ottla.properties" (printf "%s\n%s" (include "ottla.providers" .) (include "ottla.stores" .) | fromYaml) }}
+{{- else -}}
+security.protocol=PLAINTEXT
+{{- end }}
+{{- end }}

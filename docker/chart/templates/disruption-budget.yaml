@@ -1,0 +1,13 @@
+# Covers brokers and dedicated controllers together.
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: {{ include "ottla.name" . }}
+  namespace: {{ quote .Release.Namespace }}
+  labels:
+    {{- include "ottla.labels" . | nindent 4 }}
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels:
+      {{- include "ottla.selector" . | nindent 6 }}

@@ -1,0 +1,130 @@
+{{- $name := include "ottla.name" . }}
+{{- $config := "--config=/etc/ottla/node-$(NODE_ID).properties" }}
+{{- range $pool := include "ottla.pools" . | fromJsonArray }}
+{{- $context := dict "root" $ "pool" $pool "isVoter" true }}
+{{- $selector := include "ottla.selector" $ | fromYaml | merge (dict "app.kubernetes.io/component" $pool.name) }}
+---
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: {{ $name }}-{{ $pool.name }}
+  namespace: {{ quote $.Release.Namespace }}
+  labels:
+    {{- include "ottla.labels" $ | nindent 4 }}
+spec:
+  serviceName: {{ $name }}-nodes
+  replicas: {{ $pool.values.replicas }}
+  ordinals: { start: {{ $pool.firstId }} }
+  # No voter is ready before a majority runs, so an ordered start would never get past the first pod. Updates still
+  # replace one pod at a time.
+  podManagementPolicy: Parallel
+  updateStrategy: { type: RollingUpdate }
+  selector:
+    matchLabels: {{ toJson $selector }}
+  template:
+    metadata:
+      labels:
+        {{- toYaml $selector | nindent 8 }}
+      annotations:
+        kubectl.kubernetes.io/default-container: ottla
+        checksum/config: {{ include "ottla.serverProperties" $context | sha256sum | quote }}
+        {{- if and $.Values.tls.secret (not $.Values.tls.combinedPem) }}
+        {{- $secret := lookup "v1" "Secret" $.Release.Namespace $.Values.tls.secret }}
+        checksum/certificate: {{ dig "data" "tls.crt" "" $secret | sha256sum | quote }}
+        {{- end }}
+        {{- with $.Values.podAnnotations }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
+    spec:
+      {{- include "ottla.pod" $ | nindent 6 }}
+      terminationGracePeriodSeconds: {{ int64 $.Values.terminationGracePeriodSeconds }}
+      nodeSelector: {{ toJson $pool.values.nodeSelector }}
+      tolerations: {{ toJson $pool.values.tolerations }}
+      {{- $sameHost := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" (dict "matchLabels" $selector) }}
+      affinity:
+        podAntiAffinity:
+          {{- if $.Values.requireSeparateHosts }}
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - {{ toJson $sameHost }}
+          {{- else }}
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              podAffinityTerm: {{ toJson $sameHost }}
+          {{- end }}
+      {{- if $.Values.racks.enabled }}
+      topologySpreadConstraints:
+        - topologyKey: topology.kubernetes.io/zone
+          maxSkew: 1
+          whenUnsatisfiable: DoNotSchedule
+          labelSelector:
+            matchLabels: {{ toJson $selector }}
+      {{- end }}
+      initContainers:
+        {{- if and $.Values.racks.enabled $pool.isBroker }}
+        - name: require-zone
+          args: [check-config, /etc/ottla/zone.properties]
+          {{- include "ottla.nodeContainer" $context | nindent 10 }}
+        {{- end }}
+        # Fails if the volume belongs to another cluster or node.
+        - name: format
+          args: [format, {{ $config }}, --cluster-id=$(CLUSTER_ID), --ignore-formatted]
+          {{- include "ottla.nodeContainer" $context | nindent 10 }}
+      containers:
+        - name: ottla
+          args: [serve, {{ $config }}, --log-format={{ $.Values.logFormat }}]
+          {{- include "ottla.nodeContainer" $context | nindent 10 }}
+          ports:
+            {{- if $pool.isBroker }}
+            - { name: client, containerPort: 9092 }
+            - { name: internal, containerPort: 9094 }
+            {{- end }}
+            {{- if $pool.voters }}
+            - { name: controller, containerPort: 9093 }
+            {{- end }}
+            - { name: metrics, containerPort: 9404 }
+          # A broker answers only once it has recovered its logs and joined the cluster. A restart would speed up
+          # neither, so this probe holds off the liveness probe for a week.
+          startupProbe:
+            httpGet: { path: /healthy, port: metrics }
+            periodSeconds: 2
+            timeoutSeconds: 2
+            failureThreshold: 302400
+          livenessProbe:
+            httpGet: { path: /healthy, port: metrics }
+            periodSeconds: 10
+            timeoutSeconds: 10
+            failureThreshold: 6
+          # A broker is ready when it is back in its ISRs. Rolling updates and evictions wait for that.
+          readinessProbe:
+            httpGet: { path: /ready, port: metrics }
+            periodSeconds: 2
+            timeoutSeconds: 2
+            failureThreshold: 3
+      volumes:
+        - name: config
+          configMap: { name: {{ $name }}-{{ $pool.name }} }
+        {{- if $.Values.tls.secret }}
+        - {{ include "ottla.tlsVolume" $ | indent 10 | trim }}
+        {{- end }}
+        {{- if and $.Values.racks.enabled $pool.isBroker }}
+        - name: pod
+          downwardAPI:
+            items:
+              - { path: labels, fieldRef: { fieldPath: metadata.labels } }
+        {{- end }}
+  volumeClaimTemplates:
+    - apiVersion: v1
+      kind: PersistentVolumeClaim
+      metadata:
+        name: data
+        # Claim templates are immutable, so the API server refuses an update that changes the cluster's identity.
+        annotations:
+          ottla/identity: {{ include "ottla.identity" $ | fromYaml | toJson | sha256sum | quote }}
+      spec:
+        accessModes: [ReadWriteOnce]
+        {{- if kindIs "string" $pool.values.storage.className }}
+        storageClassName: {{ quote $pool.values.storage.className }}
+        {{- end }}
+        resources:
+          requests: { storage: {{ quote $pool.values.storage.size }} }
+{{- end }}

@@ -1,0 +1,87 @@
+# docs/kubernetes.md explains these values. Those marked "Fixed" cannot change after the installation.
+
+# Required: the image built from docker/Dockerfile, with its tag or digest, such as registry.example.com/ottla:0.1.0.
+image: ""
+imagePullPolicy: IfNotPresent
+# Names of Secrets.
+imagePullSecrets: []
+
+# Fixed. The prefix of all names. Default: the release's name.
+fullnameOverride: ""
+# Fixed. Default: derived from the namespace and the prefix of the names.
+clusterId: ""
+# Fixed.
+clusterDomain: cluster.local
+
+# Their node ids start at 0.
+brokers:
+  replicas: 3
+  # The node ids of brokers that hold no replicas. An upgrade removes no other brokers.
+  drained: []
+  # Fixed. A null className selects the default StorageClass.
+  storage: { size: 20Gi, className: null }
+  resources:
+    requests: { cpu: 250m, memory: 1Gi }
+    limits: { memory: 2Gi }
+  nodeSelector: {}
+  tolerations: []
+
+# The voters of the metadata quorum.
+controllers:
+  # Fixed. 1, 3, 5 or 7.
+  replicas: 3
+  # Fixed. If false, the first brokers are the controllers. If true, controllers have pods of their own, with node ids
+  # from 1000. The values below apply only to those pods.
+  dedicated: false
+  # Fixed.
+  storage: { size: 5Gi, className: null }
+  resources:
+    requests: { cpu: 100m, memory: 512Mi }
+    limits: { memory: 1Gi }
+  nodeSelector: {}
+  tolerations: []
+
+# More settings for every node's server.properties, such as `log.retention.hours: 72`.
+config: {}
+
+racks:
+  # Sets broker.rack to the pod's label topology.kubernetes.io/zone, and spreads the pods evenly over the zones.
+  enabled: false
+
+tls:
+  # Fixed: whether it is set. The name of a Secret with tls.crt, tls.key (PKCS #8) and ca.crt.
+  secret: ""
+  # The certificate's subject, in RFC 2253 form. Nodes admit no other subject as a node. Default: CN=<prefix of names>.
+  subject: ""
+  # The Secret's key that holds both the private key and the chain, such as tls-combined.pem. If set, it replaces
+  # tls.crt and tls.key, and nodes load a renewed certificate without a restart.
+  combinedPem: ""
+
+scram:
+  # Clients must log in with SCRAM-SHA-512. Needs tls.secret.
+  enabled: false
+  # Users that a Job creates or updates at each upgrade, such as { name: alice, secret: alice, key: password }.
+  users: []
+
+acls:
+  # Clients may do only what ACLs allow. Needs scram.enabled.
+  enabled: false
+  # Names of SCRAM users that may do everything.
+  superUsers: []
+
+serviceMonitor:
+  # Needs the Prometheus Operator.
+  enabled: false
+  interval: 30s
+  labels: {}
+
+# If true, two pods of one StatefulSet never share a Kubernetes node. If false, the scheduler only avoids it.
+requireSeparateHosts: false
+# A controlled shutdown takes up to 60 seconds. The node then flushes its logs.
+terminationGracePeriodSeconds: 120
+priorityClassName: ""
+podAnnotations: {}
+# Any non-root ids work. Set them to null where the platform assigns them.
+podSecurityContext: { runAsUser: 10001, runAsGroup: 10001, fsGroup: 10001 }
+# text or json.
+logFormat: text
