@@ -12,6 +12,8 @@ fullnameOverride: ""
 clusterId: ""
 # Fixed.
 clusterDomain: cluster.local
+# Set this if the pods have IPv6 addresses: probes and metrics then listen on IPv6 too.
+ipv6: false
 
 # Their node ids start at 0.
 brokers:

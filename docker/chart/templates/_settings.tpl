@@ -36,10 +36,8 @@ ssl.keystore.certificate.chain: ${dir:/etc/tls:tls.crt}
 default.replication.factor: {{ $factor }}
 offsets.topic.replication.factor: {{ $factor }}
 transaction.state.log.replication.factor: {{ $factor }}
-share.coordinator.state.topic.replication.factor: {{ $factor }}
 min.insync.replicas: {{ $minIsr }}
 transaction.state.log.min.isr: {{ $minIsr }}
-share.coordinator.state.topic.min.isr: {{ $minIsr }}
 # The other voters may still wait for a volume or the image. A broker that gave up would sit out a restart's back-off.
 initial.broker.registration.timeout.ms: 900000
 {{- if .Values.racks.enabled }}
@@ -77,7 +75,7 @@ advertised.listeners: {{ join "," $listeners | replace "://" (printf "://%s" $ho
 listener.security.protocol.map: CLIENT:{{ $client }},INTERNAL:{{ $internal }},CONTROLLER:{{ $internal }}
 # Not the volume's root, which belongs to root and may hold lost+found.
 log.dirs: /data/logs
-ottla.metrics.listener: ":9404"
+ottla.metrics.listener: "{{ if $values.ipv6 }}[::]{{ end }}:9404"
 {{- if and $values.racks.enabled .pool.isBroker }}
 broker.rack: ${env:ZONE}
 {{- end }}

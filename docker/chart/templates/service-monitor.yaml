@@ -5,7 +5,8 @@ metadata:
   name: {{ include "ottla.name" . }}
   namespace: {{ quote .Release.Namespace }}
   labels:
-    {{- merge (include "ottla.labels" . | fromYaml) (.Values.serviceMonitor.labels | default dict) | toYaml | nindent 4 }}
+    {{- $more := .Values.serviceMonitor.labels | default dict }}
+    {{- merge (include "ottla.labels" . | fromYaml) $more | toYaml | nindent 4 }}
 spec:
   # The alerts in docs/monitoring expect job="ottla".
   jobLabel: app.kubernetes.io/name

@@ -1,0 +1,77 @@
+"""The variables, arguments and volumes of a pod. Whatever is not implemented here is an error."""
+
+import base64
+import json
+import re
+from pathlib import Path
+
+from control_plane import Api
+from sandbox import HOME
+from support import Failure, Json
+
+
+class PodInputs:
+    def __init__(self, api: Api, pod: Json) -> None:
+        self.api = api
+        self.metadata: Json = pod["metadata"]
+        self.volumes: dict[str, Json] = {volume["name"]: volume for volume in pod["spec"]["volumes"]}
+
+    def environment(self, container: Json) -> dict[str, str]:
+        return {variable["name"]: self._value(variable["valueFrom"]) for variable in container["env"]}
+
+    def arguments(self, container: Json) -> list[str]:
+        variables = self.environment(container)
+        return [re.sub(r"\$\((\w+)\)", lambda found: variables[found[1]], text) for text in container["args"]]
+
+    def mounts(self, container: Json) -> list[tuple[Path, str, bool]]:
+        mounts = container["volumeMounts"]
+        return [(self._directory(it["name"]), it["mountPath"], it.get("readOnly", False)) for it in mounts]
+
+    def write_volumes(self) -> None:
+        """Creates the volumes, or brings their files up to date."""
+        for name, volume in self.volumes.items():
+            directory = self._directory(name)
+            directory.mkdir(parents=True, exist_ok=True)
+            if "persistentVolumeClaim" in volume:
+                (directory / "lost+found").mkdir(mode=0, exist_ok=True)
+                continue
+            mode, files = self._files(volume)
+            for file, text in files.items():
+                if not (directory / file).exists() or (directory / file).read_text() != text:
+                    (directory / "..new").write_text(text)
+                    (directory / "..new").chmod(mode)
+                    (directory / "..new").replace(directory / file)
+
+    def _directory(self, volume: str) -> Path:
+        if claim := self.volumes[volume].get("persistentVolumeClaim"):
+            return Path(HOME, "claims", self.metadata["namespace"], claim["claimName"])
+        return Path(HOME, "volumes", self.metadata["uid"], volume)
+
+    def _files(self, volume: Json) -> tuple[int, dict[str, str]]:
+        if source := volume.get("configMap"):
+            return source["defaultMode"], self._data("configmaps", source["name"])
+        if source := volume.get("secret"):
+            return source["defaultMode"], self._data("secrets", source["secretName"])
+        source = volume["downwardAPI"]
+        return source["defaultMode"], {item["path"]: self._field(item["fieldRef"]) for item in source["items"]}
+
+    def _value(self, source: Json) -> str:
+        if reference := source.get("configMapKeyRef"):
+            return self._data("configmaps", reference["name"])[reference["key"]]
+        if reference := source.get("secretKeyRef"):
+            return self._data("secrets", reference["name"])[reference["key"]]
+        return self._field(source["fieldRef"])
+
+    def _field(self, reference: Json) -> str:
+        path, labels = reference["fieldPath"], self.metadata["labels"]
+        if path == "metadata.name":
+            return str(self.metadata["name"])
+        if path == "metadata.labels":
+            return "\n".join(f"{key}={json.dumps(value)}" for key, value in sorted(labels.items()))
+        if label := re.fullmatch(r"metadata\.labels\['(.+)'\]", path):
+            return str(labels.get(label[1], ""))
+        raise Failure(f"the field {path} is not implemented")
+
+    def _data(self, kind: str, name: str) -> dict[str, str]:
+        data = self.api.call("GET", f"/api/v1/namespaces/{self.metadata['namespace']}/{kind}/{name}")["data"]
+        return {key: base64.b64decode(value).decode() if kind == "secrets" else value for key, value in data.items()}
