@@ -18,17 +18,18 @@ RUN mkdir -p /program/licenses && { [ ! -d .git ] || mkdir -p .git/objects; } \
 FROM scratch AS program
 COPY --from=build /program/ /
 
-FROM docker.io/library/debian:bookworm-slim AS roots
-RUN apt-get update && apt-get install -y --no-install-recommends bash-static busybox-static ca-certificates
-COPY docker/roots.sh docker/server.properties /docker/
-COPY docker/kafka /docker/kafka
-COPY --from=program / /program/
-RUN sh /docker/roots.sh /program /roots
+FROM docker.io/library/debian:bookworm-slim AS base
+RUN apt-get update \
+    && apt-get install -y --no-install-recommends ca-certificates netcat-openbsd procps wget \
+    && rm -rf /var/lib/apt/lists/* \
+    && mkdir -p /empty/data && mkdir -m 1777 /empty/tmp
 
 # Takes KAFKA_* variables, has Kafka's paths, and runs as the same user.
-FROM scratch AS kafka
-COPY --from=roots /roots/kafka/ /
-ENV PATH=/usr/local/bin:/usr/bin:/bin
+FROM base AS kafka
+COPY docker/kafka /tmp/kafka
+RUN sh /tmp/kafka/install.sh / && rm -r /tmp/kafka /empty
+COPY --from=program /ottla /usr/local/bin/ottla
+COPY --from=program /licenses /licenses
 USER appuser
 WORKDIR /home/appuser
 VOLUME ["/etc/kafka/secrets", "/var/lib/kafka/data", "/mnt/shared/config"]
@@ -36,7 +37,11 @@ EXPOSE 9092
 CMD ["/etc/kafka/docker/run"]
 
 FROM scratch
-COPY --from=roots /roots/ottla/ /
+COPY --from=base /empty/ /
+COPY --from=base /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
+COPY --from=program / /
+COPY --from=base /usr/share/doc/ca-certificates/copyright /licenses/ca-certificates.txt
+COPY docker/server.properties /
 VOLUME /data
 EXPOSE 9092
 # SIGTERM, which is what `docker stop` sends, stops it cleanly.

@@ -10,8 +10,7 @@ use checks::{Need, Tally, need, paths, shell};
 const PYTHON: [&str; 2] = ["scripts/dist/python/ottla", "compat-tests/chart"];
 const PYTHON_TESTS: [&str; 1] = ["compat-tests/install"];
 /// The shell scripts that are linted, as git's patterns.
-const SHELL: [&str; 4] =
-    ["compat-tests/install/*.sh", "docker/roots.sh", "scripts/dist/debian/DEBIAN/p*", "scripts/dist/*/completions/*"];
+const SHELL: [&str; 3] = ["compat-tests/install/*.sh", "scripts/dist/debian/DEBIAN/p*", "scripts/dist/*/completions/*"];
 const MACOS: &str = "aarch64-apple-darwin";
 
 pub fn format() -> Result<Tally> {
@@ -33,7 +32,7 @@ pub fn scripts() -> Result<Tally> {
         PYTHON_LINTERS.command("ruff", &[&["format", "--check", "--quiet", "--no-cache"], &python[..]].concat())?,
         PYTHON_LINTERS.command("mypy", &[&["--strict", "--no-error-summary", &mypy_cache], &PYTHON[..]].concat())?,
         LINTERS.command("shellcheck", &shell_scripts.lines().collect::<Vec<_>>())?,
-        LINTERS.command("helm", &["lint", "--strict", "--quiet", "docker/chart"])?,
+        LINTERS.command("helm", &["lint", "--strict", "--quiet", "--set", "image=ottla", "docker/chart"])?,
         LINTERS.command("actionlint", &[])?,
     ];
     let mut tally = Tally::default();

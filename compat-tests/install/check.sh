@@ -41,6 +41,11 @@ images_serve() { # TAG
         podman cp "$id:/licenses/THIRD-PARTY-LICENSES.txt" - | grep -a 'jemalloc' > /dev/null
     done
     podman exec "$id" bash -c 'nc -z 127.0.0.1 9092 && kafka-topics.sh --bootstrap-server PLAINTEXT://127.0.0.1:9092 --list'
+    podman exec "$id" bash -ec 'ottla container --print | sed "s/909/809/g; s/combined/second/" > second.properties
+        kafka-storage format -t "$(kafka-storage random-uuid)" -c second.properties -r 4.0
+        kafka-server-start -daemon second.properties
+        zookeeper-server-start > /dev/null 2>&1 &
+        timeout 60 sh -c "until nc -z 127.0.0.1 8092 && nc -z 127.0.0.1 2181; do sleep 0.1; done"'
     podman run --rm --network none "ottla:$1" --version | grep -E '\([0-9a-f]{8}\)$'
     id=$(podman run --detach --network none --env KAFKA_CFG_NODE_ID=0 --env KAFKA_CFG_PROCESS_ROLES=controller,broker \
         --env KAFKA_CFG_LISTENERS=PLAINTEXT://127.0.0.1:9092,CONTROLLER://:9093 \

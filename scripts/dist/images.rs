@@ -18,7 +18,8 @@ pub(super) fn engine() -> Result<&'static str> {
 pub(super) fn build(dist: &Dist, engine: &str) -> Result<()> {
     let platform = format!("linux/{}", dist.arch.debian_name());
     for (name, stage) in [("ottla", None), ("ottla-kafka", Some("kafka"))] {
-        let tag = format!("{name}:{VERSION}");
+        // This is what Docker takes the short name for. Podman would put `localhost/` before it.
+        let tag = format!("docker.io/library/{name}:{VERSION}");
         let mut build = shell::program(engine, &["build", "--file", "docker/Dockerfile", "--tag", &tag])?;
         build.args(dist.arch.is_foreign().then_some(["--platform", &platform]).into_iter().flatten());
         build.args(stage.into_iter().flat_map(|stage| ["--target", stage]));

@@ -1,5 +1,5 @@
-//! The sizes of a node's memory pools. Under a cgroup's memory limit they shrink, so that clients have to wait before
-//! the kernel kills the node.
+//! The sizes of a node's memory pools. Under a cgroup's memory limit they shrink, so that a burst of requests does
+//! not make the kernel kill the node.
 
 use config::NodeConfig;
 

@@ -20,6 +20,7 @@ use host::signals::Stop;
 
 use crate::{Failure, serve};
 use cluster::Cluster;
+use command::End;
 use janitor::Janitor;
 use topics::Topic;
 
@@ -62,16 +63,16 @@ pub fn run(args: &Run) -> Result<ExitCode, Failure> {
         let mut cluster = Cluster::prepare(janitor.directory(), args.nodes, args.console, &overrides)?;
         tokio::select! {
             biased;
-            signal = stop.requested() => return Ok(command::exit_code_after(signal)),
+            signal = stop.requested() => return Ok(End::after(signal)),
             started = cluster.start(&args.topics) => started?,
         }
         for (id, url) in cluster.nodes().filter_map(|node| Some((node.id, node.console_url()?))) {
             tracing::info!("the console of node {id} is at {url}");
         }
         if !args.command.is_empty() {
-            let code = command::run(&args.command, &cluster.bootstrap_servers(), &mut janitor, &mut stop).await?;
+            let end = command::run(&args.command, &cluster.bootstrap_servers(), &mut janitor, &mut stop).await?;
             cluster.report_exits();
-            return Ok(code);
+            return Ok(end);
         }
         let staying = async {
             if args.control {
@@ -90,9 +91,9 @@ pub fn run(args: &Run) -> Result<ExitCode, Failure> {
             _ = stop.requested() => {}
             outcome = staying => outcome?,
         }
-        Ok(ExitCode::SUCCESS)
+        Ok(End::Code(ExitCode::SUCCESS))
     });
     // Do not wait for a thread that reads stdin.
     runtime.shutdown_background();
-    outcome
+    outcome.map(End::exit)
 }

@@ -41,7 +41,7 @@ pub fn container_settings(
     let (prefixed, others): (Vec<_>, Vec<_>) =
         variables.iter().partition(|(name, _)| is_bitnami && bitnami::key_of(name).is_some());
     for (name, value) in others.into_iter().chain(prefixed) {
-        if is_bitnami && (value.is_empty() || bitnami::is_for_scripts(name)?) {
+        if is_bitnami && (bitnami::is_unset(name, value) || bitnami::is_for_scripts(name)?) {
             continue;
         }
         if let Some(key) = bitnami::key_of(name).filter(|_| is_bitnami).or_else(|| key_of(name)) {
@@ -54,7 +54,7 @@ pub fn container_settings(
         return Ok(preset::container());
     }
     if is_bitnami {
-        bitnami::add_defaults(&mut settings);
+        bitnami::add_defaults(&mut settings, &variables)?;
     }
     if !settings.contains_key("log.dirs") && !settings.contains_key("log.dir") {
         settings.insert("log.dirs".to_owned(), log_dir.to_owned());

@@ -4,10 +4,11 @@ use std::io::{self, IsTerminal as _};
 
 use rustix::termios::{LocalModes, OptionalActions, Termios, tcgetattr, tcsetattr};
 
-/// Returns true if this process is in the foreground of a terminal. Ctrl-C then reaches its children too.
-pub fn is_foreground() -> bool {
+/// Returns true if a process is in the foreground of this process's terminal, where Ctrl-C reaches it.
+pub fn is_foreground(pid: u32) -> bool {
+    let pid = i32::try_from(pid).ok().and_then(rustix::process::Pid::from_raw);
     let group = std::fs::File::open("/dev/tty").ok().and_then(|terminal| rustix::termios::tcgetpgrp(terminal).ok());
-    group == Some(rustix::process::getpgrp())
+    group.is_some() && group == rustix::process::getpgid(pid).ok()
 }
 
 /// Disables terminal echo on standard input until dropped. If a signal kills the process, echo stays off. To prevent

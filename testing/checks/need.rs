@@ -93,7 +93,9 @@ impl Need {
             Self::Linters => &[("python3", "python3-venv")],
             Self::Packaging => &[("dpkg-deb", "dpkg"), ("musl-gcc", "musl-tools"), ("python3", "python3-venv")],
             Self::Debootstrap => &[("/usr/sbin/debootstrap", "debootstrap")],
-            Self::Kubernetes => &[("ip", "iproute2"), ("openssl", "openssl"), ("python3", "python3"), ("unshare", "util-linux")],
+            Self::Kubernetes => {
+                &[("ip", "iproute2"), ("openssl", "openssl"), ("python3", "python3"), ("unshare", "util-linux")]
+            }
             Self::Manual => &[("curl", "curl"), ("ip", "iproute2"), ("unshare", "util-linux")],
         }
     }

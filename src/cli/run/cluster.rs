@@ -32,7 +32,8 @@ impl Cluster {
         has_console: bool,
         overrides: &Settings,
     ) -> Result<Self, Failure> {
-        let has_console = has_console || overrides.get(config::CONSOLE_ENABLE).is_some_and(|value| value != "false");
+        let has_console = has_console
+            || overrides.get(config::CONSOLE_ENABLE).is_some_and(|value| !value.eq_ignore_ascii_case("false"));
         let nodes = (1..=count).map(|id| Node::new(directory, id, has_console)).collect::<Result<Vec<_>, _>>();
         let nodes = nodes.context("there is no free port")?;
         let voters: Vec<SocketAddr> = nodes.iter().filter_map(Node::controller_address).collect();

@@ -2,7 +2,7 @@
 
 use std::ffi::OsString;
 use std::io::ErrorKind;
-use std::os::unix::process::ExitStatusExt;
+use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::process::{Command, ExitCode};
 
 use anyhow::Context;
@@ -17,43 +17,73 @@ const NOT_FOUND: u8 = 127;
 /// A shell adds this to the number of the signal that ended a command.
 const SIGNALLED: i32 = 128;
 
-/// Runs the command to its end, and returns the exit code that a shell would report. Passes SIGTERM and SIGINT on.
+/// How `ottla run` ends, after it has cleaned up.
+pub(super) enum End {
+    Code(ExitCode),
+    /// By Ctrl-C. A shell abandons its script only if the program has died of the signal.
+    Interrupted,
+}
+
+impl End {
+    /// Returns the end of a run that a signal stopped before its command.
+    pub(super) fn after(signal: &str) -> Self {
+        if kind(signal) == Kind::INT {
+            Self::Interrupted
+        } else {
+            Self::Code(exit_code(SIGNALLED + Kind::TERM.as_raw()))
+        }
+    }
+
+    pub(super) fn exit(self) -> ExitCode {
+        match self {
+            Self::Code(code) => code,
+            Self::Interrupted => {
+                // This process catches SIGINT, and a new program does not. If there is no shell, the code has to do.
+                let _ = Command::new("/bin/sh").args(["-c", "kill -INT $$"]).exec();
+                exit_code(SIGNALLED + Kind::INT.as_raw())
+            }
+        }
+    }
+}
+
+/// Runs the command to its end, which is reported as a shell would. Passes SIGTERM and SIGINT on.
 pub(super) async fn run(
     words: &[OsString],
     bootstrap_servers: &str,
     janitor: &mut Janitor,
     stop: &mut Stop,
-) -> anyhow::Result<ExitCode> {
+) -> anyhow::Result<End> {
     let (program, args) = words.split_first().context("there is no command")?;
     let mut process = match Command::new(program).args(args).env(BOOTSTRAP_SERVERS, bootstrap_servers).spawn() {
         Ok(process) => process,
         Err(error) => {
             tracing::error!("{} cannot be run: {error}", program.display());
-            return Ok(if error.kind() == ErrorKind::NotFound { NOT_FOUND } else { NOT_EXECUTABLE }.into());
+            return Ok(End::Code(if error.kind() == ErrorKind::NotFound { NOT_FOUND } else { NOT_EXECUTABLE }.into()));
         }
     };
     let pid = process.id();
     janitor.watch(Some(pid));
     let mut exited = std::pin::pin!(host::task::blocking(move || process.wait()));
+    let mut interrupts = 0;
     let status = loop {
         tokio::select! {
             biased;
             status = &mut exited => break status??,
             signal = stop.requested() => {
-                // The terminal has sent Ctrl-C to the command too, and many programs take a second one for "abort".
-                if kind(signal) != Kind::INT || !host::terminal::is_foreground() {
+                interrupts += u32::from(kind(signal) == Kind::INT);
+                // The terminal has sent Ctrl-C to the command too, and many programs take a second one for "abort". A
+                // repeated signal is passed on, because it may not have come from the terminal.
+                if kind(signal) != Kind::INT || interrupts > 1 || !host::terminal::is_foreground(pid) {
                     signals::send(pid, Some(kind(signal)));
                 }
             }
         }
     };
     janitor.watch(None);
-    Ok(exit_code(status.code().unwrap_or_else(|| SIGNALLED + status.signal().unwrap_or(0))))
-}
-
-/// Returns the exit code of a run that a signal ended before its command.
-pub(super) fn exit_code_after(signal: &str) -> ExitCode {
-    exit_code(SIGNALLED + kind(signal).as_raw())
+    Ok(match status.signal() {
+        Some(signal) if signal == Kind::INT.as_raw() => End::Interrupted,
+        signal => End::Code(exit_code(status.code().unwrap_or_else(|| SIGNALLED + signal.unwrap_or(0)))),
+    })
 }
 
 fn kind(signal: &str) -> Kind {

@@ -12,7 +12,12 @@ const OWNER: &str = "owner";
 
 /// Returns a path that does not exist.
 pub(super) fn new_path() -> io::Result<PathBuf> {
-    host::fs::absolute(std::env::temp_dir().join(format!("{PREFIX}{:016x}", u64::from_le_bytes(host::random::bytes()))))
+    let parent = host::fs::absolute(std::env::temp_dir())?;
+    // `log.dirs` is text, and a list with commas.
+    if parent.to_str().is_none_or(|text| text.contains(',')) {
+        return Err(io::Error::other(format!("TMPDIR must be UTF-8 without a comma: {}", parent.display())));
+    }
+    Ok(parent.join(format!("{PREFIX}{:016x}", u64::from_le_bytes(host::random::bytes()))))
 }
 
 /// Creates the directory, for this user only. It is in use until the returned file is closed.

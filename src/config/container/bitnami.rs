@@ -5,6 +5,9 @@ use std::collections::BTreeMap;
 use crate::{ConfigError, Settings};
 
 const PREFIX: &str = "KAFKA_CFG_";
+/// The first voters of a dynamic quorum, each as `ID@HOST:PORT:DIRECTORY`.
+const INITIAL_CONTROLLERS: &str = "KAFKA_INITIAL_CONTROLLERS";
+const VOTERS: &str = "controller.quorum.voters";
 
 /// The variables that name the cluster id, besides CLUSTER_ID.
 pub const CLUSTER_ID: [&str; 2] = ["KAFKA_KRAFT_CLUSTER_ID", "KAFKA_CLUSTER_ID"];
@@ -34,6 +37,11 @@ pub(super) fn key_of(variable: &str) -> Option<String> {
     Some(key.replace("name.sasl.ssl.", "name.sasl_ssl.").replace("name.sasl.plaintext.", "name.sasl_plaintext."))
 }
 
+/// Returns true if a variable counts as not set. An empty algorithm turns off the check of host names.
+pub(super) fn is_unset(variable: &str, value: &str) -> bool {
+    value.is_empty() && !variable.ends_with("SSL_ENDPOINT_IDENTIFICATION_ALGORITHM")
+}
+
 /// Returns true if a variable configures Bitnami's scripts, and a node needs nothing of it.
 ///
 /// # Errors
@@ -45,20 +53,51 @@ pub(super) fn is_for_scripts(variable: &str) -> Result<bool, ConfigError> {
              {PREFIX}LISTENER_NAME_CLIENT_PLAIN_SASL_JAAS_CONFIG"
         )));
     }
-    Ok(variable == "KAFKA_ENABLE_KRAFT" || CLUSTER_ID.contains(&variable))
+    Ok(["KAFKA_ENABLE_KRAFT", INITIAL_CONTROLLERS].contains(&variable) || CLUSTER_ID.contains(&variable))
 }
 
 /// Adds the defaults of Bitnami's `server.properties`. That file gives the internal topics one replica in every
-/// cluster; here they get one for each voter, up to Kafka's default.
-pub(super) fn add_defaults(settings: &mut Settings) {
-    let voters = settings.get("controller.quorum.voters").map_or(1, |voters| voters.split(',').count());
-    let replicas = voters.min(3);
-    for (key, value) in [
+/// cluster. If the voters are brokers too, they get one for each voter here, up to Kafka's default.
+///
+/// # Errors
+/// A controller has other controllers, but no list of voters.
+pub(super) fn add_defaults(settings: &mut Settings, variables: &BTreeMap<String, String>) -> Result<(), ConfigError> {
+    let roles = settings.get("process.roles").cloned().unwrap_or_default();
+    let is_combined = roles.contains("controller") && roles.contains("broker");
+    if roles.contains("controller") && !settings.contains_key(VOTERS) {
+        settings.insert(VOTERS.to_owned(), voters(settings, variables)?);
+    }
+    let replicas = settings.get(VOTERS).filter(|_| is_combined).map_or(1, |voters| voters.split(',').count().min(3));
+    let defaults = [
+        ("controller.listener.names", "CONTROLLER".to_owned()),
         ("log.dirs", settings.get("log.dir").cloned().unwrap_or_else(|| "/bitnami/kafka/data".to_owned())),
         ("offsets.topic.replication.factor", replicas.to_string()),
         ("transaction.state.log.replication.factor", replicas.to_string()),
         ("transaction.state.log.min.isr", (replicas - 1).max(1).to_string()),
-    ] {
+    ];
+    let listeners = is_combined.then(|| ("listeners", "PLAINTEXT://:9092,CONTROLLER://:9093".to_owned()));
+    for (key, value) in defaults.into_iter().chain(listeners) {
         settings.entry(key.to_owned()).or_insert(value);
+    }
+    Ok(())
+}
+
+/// Returns the static voters that stand for a dynamic quorum: its initial controllers, or this node if it is alone.
+fn voters(settings: &Settings, variables: &BTreeMap<String, String>) -> Result<String, ConfigError> {
+    if let Some(initial) = variables.get(INITIAL_CONTROLLERS).filter(|list| !list.is_empty()) {
+        let voters = initial.split(',').map(|voter| voter.rsplit_once(':').map_or(voter, |(voter, _)| voter).trim());
+        return Ok(voters.collect::<Vec<_>>().join(","));
+    }
+    let server = settings.get("controller.quorum.bootstrap.servers").map_or("localhost:9093", String::as_str);
+    let host = server.rsplit_once(':').map_or(server, |(host, _)| host);
+    let is_own = ["localhost", "127.0.0.1"].contains(&host)
+        || variables.get("HOSTNAME").is_some_and(|own| own == host)
+        || settings.get("advertised.listeners").is_some_and(|own| own.contains(&format!("://{host}:")));
+    match settings.get("node.id").or(settings.get("broker.id")) {
+        Some(id) if is_own => Ok(format!("{id}@{server}")),
+        _ => Err(ConfigError::Rule(format!(
+            "a controller needs {PREFIX}NODE_ID, and {PREFIX}CONTROLLER_QUORUM_VOTERS or {INITIAL_CONTROLLERS} \
+             unless it is the only one"
+        ))),
     }
 }

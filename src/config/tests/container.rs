@@ -132,3 +132,27 @@ fn bitnamis_variables_do_not_change_a_container_that_runs_without_them() {
     assert_eq!(cluster_id(&variables), None);
     assert_eq!(cluster_id(&BITNAMI).unwrap(), "abcdefghijklmnopqrstuv");
 }
+
+#[test]
+fn bitnamis_dynamic_quorum_becomes_a_static_one() {
+    let node = [("KAFKA_CFG_NODE_ID", "1"), ("KAFKA_CFG_PROCESS_ROLES", "controller,broker")];
+    let with = |more: &[(&'static str, &'static str)]| settings(&[&node, more].concat(), "");
+    let voters = |more: &[_]| with(more).map(|settings| settings["controller.quorum.voters"].clone());
+    let bootstrap = |servers| ("KAFKA_CFG_CONTROLLER_QUORUM_BOOTSTRAP_SERVERS", servers);
+    NodeConfig::from_settings(with(&[]).unwrap()).unwrap();
+    assert_eq!(voters(&[]).unwrap(), "1@localhost:9093");
+    assert_eq!(voters(&[bootstrap("kafka:9093"), ("HOSTNAME", "kafka")]).unwrap(), "1@kafka:9093");
+    assert!(voters(&[bootstrap("other:9093"), ("HOSTNAME", "kafka")]).is_err());
+    assert!(voters(&[bootstrap("localhost:9093,b:9093")]).is_err());
+    let initial = ("KAFKA_INITIAL_CONTROLLERS", "1@a:9093:x,2@b:9093:y");
+    assert_eq!(voters(&[bootstrap("a:9093,b:9093"), initial]).unwrap(), "1@a:9093,2@b:9093");
+
+    let broker = with(&[
+        ("KAFKA_CFG_PROCESS_ROLES", "broker"),
+        ("KAFKA_CFG_CONTROLLER_QUORUM_VOTERS", "2@a:9093,3@b:9093,4@c:9093"),
+        ("KAFKA_CFG_SSL_ENDPOINT_IDENTIFICATION_ALGORITHM", ""),
+    ]);
+    let broker = broker.unwrap();
+    assert_eq!(broker["offsets.topic.replication.factor"], "1");
+    assert_eq!(broker["ssl.endpoint.identification.algorithm"], "");
+}

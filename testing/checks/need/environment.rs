@@ -43,7 +43,13 @@ pub const LINTERS: Environment =
 pub const KUBERNETES: Environment = environment(
     "kubernetes",
     Registry::CondaForge,
-    &["etcd=3.4.16", "kubernetes-client=1.34.3", "kubernetes-helm=4.2.0", "kubernetes-server=1.34.3", "librdkafka=2.14.1"],
+    &[
+        "etcd=3.4.16",
+        "kubernetes-client=1.34.3",
+        "kubernetes-helm=4.2.0",
+        "kubernetes-server=1.34.3",
+        "librdkafka=2.14.1",
+    ],
 );
 /// A compiler with the standard library for macOS, where rustup cannot add that target.
 pub const RUST_FOR_MACOS: Environment = environment(

@@ -1,5 +1,7 @@
 """The fixtures `ottla_broker` and `ottla_cluster`. Each test gets brokers of its own."""
 
+from __future__ import annotations
+
 from collections.abc import Iterator
 
 import pytest

@@ -1,7 +1,7 @@
 //! `ottla run`: what its command gets, and that nothing stays behind.
 
 use std::io::{BufRead, BufReader, Write};
-use std::os::unix::process::CommandExt;
+use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::process::{Child, Command, Output, Stdio};
 
 use rustix::process::{Pid, Signal, kill_process, kill_process_group};
@@ -79,6 +79,7 @@ fn the_exit_code_is_that_of_a_shell() {
     assert_eq!(place.output("", Some("kill -9 $$")).0, Some(137));
     assert_eq!(place.output("-- no-such-program", None).0, Some(127));
     assert_eq!(place.output("-- /dev/null", None).0, Some(126));
+    assert_eq!(place.spawn("", Some("kill -INT $$")).wait().unwrap().signal(), Some(Signal::INT.as_raw()));
 }
 
 #[test]
@@ -93,6 +94,12 @@ fn a_cluster_that_cannot_start_names_the_cause_and_runs_no_command() {
         let (status, output) = Place::new().output(options, Some("exit 9"));
         assert!(status == Some(code) && output.contains(cause), "{options}: {status:?}, {output}");
     }
+}
+
+#[test]
+fn a_temporary_directory_that_log_dirs_cannot_name_is_refused() {
+    let (status, output) = Place(tempfile::Builder::new().suffix(",b").tempdir().unwrap()).output("", Some("true"));
+    assert!(status == Some(1) && output.contains("without a comma"), "{output}");
 }
 
 #[test]
