@@ -22,6 +22,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("transactions", &["model", "machine", "wire"]),
     ("host", &["model"]),
     ("tls", &["config", "host"]),
+    ("decoding", &["host", "tls"]),
     ("storage", &["model", "replication", "host"]),
     ("quorum", &["model", "machine", "metadata", "config", "controller", "storage", "host", "telemetry"]),
     ("telemetry", &["model"]),
@@ -54,9 +55,10 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "tls",
             "client",
             "requests",
+            "decoding",
         ],
     ),
-    ("console", &["host", "metadata", "model", "requests", "telemetry", "tls", "tools", "web"]),
+    ("console", &["decoding", "host", "metadata", "model", "requests", "telemetry", "tls", "tools", "web"]),
     (
         "ottla",
         &[

@@ -12,8 +12,9 @@ use tracing_subscriber::{Layer, fmt};
 use crate::args::LogFormat;
 
 /// The log levels used if RUST_LOG is unset, empty or invalid. Logging is off for the `openraft` crate, which logs
-/// every Raft message that fails to reach a voter. The `quorum` crate logs the relevant events instead.
-const LEVELS: &str = "info,openraft=off";
+/// every Raft message that fails to reach a voter. The `quorum` crate logs the relevant events instead. It is also off
+/// for `apache_avro`, which criticizes the schemas that producers registered.
+const LEVELS: &str = "info,openraft=off,apache_avro=off";
 
 /// Installs the logger. RUST_LOG sets one level, or levels by crate such as `info,storage=debug`.
 pub fn start(format: LogFormat) {

@@ -8,7 +8,6 @@
 mod access;
 mod actions;
 mod activity;
-mod avro;
 mod changes;
 mod clients;
 mod configs;
@@ -16,10 +15,8 @@ mod controllers;
 mod groups;
 mod layout;
 mod overview;
-mod protobuf;
 mod records;
 mod replication;
-mod schemas;
 #[cfg(test)]
 mod tests;
 mod topics;
@@ -31,9 +28,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use decoding::SchemaRegistry;
 use maud::Markup;
 use requests::UserListener;
-use schemas::SchemaRegistry;
 use telemetry::clients::ClientReport;
 use tokio::sync::Semaphore;
 use tools::queries::{Cluster, ToolError};

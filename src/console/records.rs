@@ -3,21 +3,21 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use decoding::SchemaRegistry;
 use maud::{Markup, html};
 use tools::queries::{self, Cluster, FoundHeader, FoundRecord, Position, Search, SearchResult, ToolError};
 use web::Request;
 
 use crate::layout::{self, Column, link};
-use crate::schemas::SchemaRegistry;
 use crate::values::{self, Schemas};
 use crate::{Failure, required};
 
 /// The maximum number of records on a page.
 const LIMIT: usize = 50;
 /// The maximum number of bytes kept per key or value in the record list.
-const READ_BYTES: usize = 4 << 10;
+const READ_BYTES: usize = decoding::SHORT_BYTES;
 /// The maximum number of bytes shown per key or value on a record's own page.
-const MAX_VALUE_BYTES: usize = 256 << 10;
+const MAX_VALUE_BYTES: usize = decoding::LONG_BYTES;
 /// The maximum number of headers shown on a record's own page.
 const MAX_HEADERS: usize = 100;
 /// The time limit of a search.

@@ -1,8 +1,11 @@
-//! A blocking HTTP(S) client, used to fetch OAUTHBEARER tokens and the keys that verify them (JWKS).
+//! A blocking HTTP(S) client, used to fetch OAUTHBEARER tokens, the keys that verify them (JWKS), and schemas.
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use percent_encoding::percent_decode_str;
 use ureq::Agent;
 use ureq::tls::{RootCerts, TlsConfig};
 
@@ -21,8 +24,36 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 /// # Errors
 /// The request fails, or the document is larger than 1 MiB.
 pub fn fetch(url: &str) -> Result<String, String> {
-    let mut response = agent().get(url).call().map_err(|error| error.to_string())?;
-    response.body_mut().with_config().limit(MAX_BYTES).read_to_string().map_err(|error| error.to_string())
+    get(url).map_err(|error| error.to_string())
+}
+
+/// Like [`fetch`], but returns `None` for the status 404.
+///
+/// # Errors
+/// As for [`fetch`].
+pub fn fetch_if_exists(url: &str) -> Result<Option<String>, String> {
+    match get(url) {
+        Err(ureq::Error::StatusCode(404)) => Ok(None),
+        other => other.map(Some).map_err(|error| error.to_string()),
+    }
+}
+
+fn get(url: &str) -> Result<String, ureq::Error> {
+    let request = match split_login(url) {
+        Some((url, authorization)) => agent().get(url).header("Authorization", authorization),
+        None => agent().get(url),
+    };
+    request.call()?.body_mut().with_config().limit(MAX_BYTES).read_to_string()
+}
+
+/// Splits a URL with `user:password@` into the rest of it and the header for basic authentication. ureq would send the
+/// password without decoding its percent signs.
+fn split_login(url: &str) -> Option<(String, String)> {
+    let (scheme, rest) = url.split_once("://")?;
+    let (login, _) = rest.split(['/', '?', '#']).next()?.rsplit_once('@')?;
+    let mut credentials: Vec<u8> = percent_decode_str(login).collect();
+    credentials.extend((!login.contains(':')).then_some(b':'));
+    Some((format!("{scheme}://{}", &rest[login.len() + 1..]), format!("Basic {}", STANDARD.encode(credentials))))
 }
 
 /// Sends a form with POST, and returns the response body. This blocks for up to ten seconds.
@@ -65,6 +96,13 @@ mod tests {
     use std::net::TcpListener;
 
     use super::*;
+
+    #[test]
+    fn a_login_in_a_url_is_percent_decoded() {
+        let expected = ("https://host:1/a@b".to_owned(), format!("Basic {}", STANDARD.encode("me:p@ss/+")));
+        assert_eq!(split_login("https://me:p%40ss%2F+@host:1/a@b"), Some(expected));
+        assert_eq!(split_login("https://host/a@b"), None);
+    }
 
     #[test]
     fn documents_are_fetched_unless_they_are_too_large() {

@@ -1,0 +1,69 @@
+//! Changes the white space in JSON text, and nothing else. Parsing it into values would round long numbers, sort keys
+//! and drop duplicates.
+
+use serde::de::IgnoredAny;
+
+use crate::output::{DecodeError, Output, Written, utf8};
+
+/// Returns the text if it is JSON; unless `is_whole`, the start of JSON is enough.
+pub fn checked(bytes: &[u8], is_whole: bool) -> Option<&str> {
+    let text = utf8(bytes, is_whole)?;
+    // Ignoring a value needs no recursion, however deep the value is.
+    match serde_json::from_str::<IgnoredAny>(text) {
+        Ok(_) => Some(text),
+        Err(error) => (!is_whole && error.is_eof()).then_some(text),
+    }
+}
+
+/// Writes JSON on one line.
+pub fn compact(bytes: &[u8], is_whole: bool, out: &mut Output) -> Written {
+    let text = checked(bytes, is_whole).ok_or(DecodeError::Mismatch("it is not JSON"))?;
+    tokens(text).try_for_each(|token| out.raw(token))?;
+    if is_whole { Ok(()) } else { Err(DecodeError::Truncated) }
+}
+
+/// Returns JSON, or its start, with a line for each item. Returns `None` if that takes more than `max_bytes`: the
+/// indentation grows with the square of the depth.
+pub fn indented(text: &str, max_bytes: usize) -> Option<String> {
+    let (mut out, mut depth, mut previous) = (String::new(), 0usize, "");
+    for token in tokens(text) {
+        let (has_opened, closes) = (matches!(previous, "{" | "["), matches!(token, "}" | "]"));
+        depth = (depth + usize::from(has_opened)).saturating_sub(usize::from(closes));
+        if has_opened != closes || previous == "," {
+            out.push('\n');
+            out.extend(std::iter::repeat_n("  ", depth));
+        } else if previous == ":" {
+            out.push(' ');
+        }
+        out.push_str(token);
+        if out.len() > max_bytes {
+            return None;
+        }
+        previous = token;
+    }
+    Some(out)
+}
+
+/// Splits JSON into punctuation, strings, numbers and words.
+fn tokens(mut text: &str) -> impl Iterator<Item = &str> {
+    let is_punctuation = |byte: u8| b"{}[],:".contains(&byte);
+    std::iter::from_fn(move || {
+        text = text.trim_ascii_start();
+        let length = match text.bytes().next()? {
+            b'"' => {
+                let mut is_escaped = false;
+                let end = text.bytes().skip(1).position(|byte| {
+                    let ends = byte == b'"' && !is_escaped;
+                    is_escaped = byte == b'\\' && !is_escaped;
+                    ends
+                });
+                end.map(|end| end + 2)
+            }
+            first if is_punctuation(first) => Some(1),
+            _ => text.bytes().position(|byte| is_punctuation(byte) || byte.is_ascii_whitespace()),
+        };
+        let token;
+        (token, text) = text.split_at(length.unwrap_or(text.len()));
+        Some(token)
+    })
+}

@@ -1,0 +1,94 @@
+//! Keys and values as text for a page: decoded with their schema if possible, otherwise as text or hexadecimal.
+
+use crate::output::{DecodeError, Output, is_printable, utf8};
+use crate::registry::Schemas;
+use crate::{json, schema_id};
+
+/// [`short`] reads this many bytes, so its callers need not keep more of a key or value.
+pub const SHORT_BYTES: usize = 4 << 10;
+/// [`long`] reads this many bytes.
+pub const LONG_BYTES: usize = 256 << 10;
+
+/// The maximum length of the text in a list.
+const SHORT_TEXT_BYTES: usize = 400;
+/// The maximum number of bytes shown in hexadecimal in a list.
+const SHORT_BINARY_BYTES: usize = 32;
+/// The maximum length of decoded or indented JSON on a record's own page.
+const LONG_TEXT_BYTES: usize = 1 << 20;
+
+/// A key or value as text.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Shown {
+    /// The schema that the value names.
+    pub schema_id: Option<i32>,
+    /// The text, which ends with `…` if there is more.
+    pub text: String,
+    /// Why the value was not decoded with that schema, or not completely.
+    pub problem: Option<String>,
+}
+
+/// Returns the start of a key or value, for a list.
+pub fn short(bytes: &[u8], schemas: &Schemas) -> Shown {
+    let (bytes, is_whole) = start(bytes, SHORT_BYTES);
+    let undecoded = match decode(bytes, is_whole, schemas, SHORT_TEXT_BYTES) {
+        Ok((shown, is_all)) => return marked(shown, is_all),
+        Err(undecoded) => undecoded,
+    };
+    if let Some(text) = utf8(bytes, is_whole).filter(|text| is_printable(text)) {
+        let shown = &text[..text.floor_char_boundary(SHORT_TEXT_BYTES)];
+        return marked(Shown { text: shown.to_owned(), ..undecoded }, shown.len() == bytes.len());
+    }
+    let payload = schema_id(bytes).filter(|_| undecoded.schema_id.is_some()).map_or(bytes, |(_, payload)| payload);
+    let text = hexadecimal(&payload[..payload.len().min(SHORT_BINARY_BYTES)]);
+    marked(Shown { text, ..undecoded }, payload.len() <= SHORT_BINARY_BYTES)
+}
+
+/// Returns a key or value for a record's own page: as indented JSON, as text, or as lines of hexadecimal.
+pub fn long(bytes: &[u8], schemas: &Schemas) -> Shown {
+    let (bytes, is_whole) = start(bytes, LONG_BYTES);
+    let indented = |text: &str| json::indented(text, LONG_TEXT_BYTES).unwrap_or_else(|| text.to_owned());
+    let undecoded = match decode(bytes, is_whole, schemas, LONG_TEXT_BYTES) {
+        Ok((shown, is_all)) => return marked(Shown { text: indented(&shown.text), ..shown }, is_all),
+        Err(undecoded) => undecoded,
+    };
+    let json = json::checked(bytes, is_whole).filter(|text| text.trim_ascii_start().starts_with(['{', '[']));
+    let text = match (json, utf8(bytes, is_whole).filter(|text| is_printable(text))) {
+        (Some(json), _) => indented(json),
+        (None, Some(text)) => text.to_owned(),
+        (None, None) => bytes.chunks(16).map(hexadecimal).collect::<Vec<_>>().join("\n"),
+    };
+    marked(Shown { text, ..undecoded }, is_whole)
+}
+
+/// Returns the first `length` bytes, and whether they are certainly all: the caller may have cut them at that length.
+fn start(bytes: &[u8], length: usize) -> (&[u8], bool) {
+    (&bytes[..bytes.len().min(length)], bytes.len() < length)
+}
+
+/// Decodes a value with the schema that it names, and says whether the text is all of it. The error has no text.
+fn decode(bytes: &[u8], is_whole: bool, schemas: &Schemas, max_bytes: usize) -> Result<(Shown, bool), Shown> {
+    let (id, payload) = schema_id(bytes).ok_or_else(Shown::default)?;
+    let shown = |text, problem| Shown { schema_id: Some(id), text, problem };
+    let schema = match schemas.get(&id) {
+        Some(Ok(schema)) => schema,
+        Some(Err(error)) => return Err(shown(String::new(), Some(format!("schema {id} cannot be used: {error}")))),
+        None => return Err(shown(String::new(), None)),
+    };
+    let mut out = Output::new(max_bytes);
+    let is_all = match schema.write(payload, is_whole, &mut out) {
+        Ok(()) => true,
+        Err(DecodeError::TooLarge) => false,
+        Err(DecodeError::Truncated) if !is_whole => false,
+        Err(error) => return Err(shown(String::new(), Some(format!("not decoded, because {error}")))),
+    };
+    Ok((shown(out.into_text(), schema.warning()), is_all))
+}
+
+fn marked(mut shown: Shown, is_all: bool) -> Shown {
+    shown.text.extend((!is_all).then_some('…'));
+    shown
+}
+
+fn hexadecimal(bytes: &[u8]) -> String {
+    bytes.iter().map(|byte| format!("{byte:02x}")).collect::<Vec<_>>().join(" ")
+}

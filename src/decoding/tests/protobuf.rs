@@ -1,0 +1,149 @@
+use proptest::prelude::*;
+use prost_reflect::DynamicMessage;
+use prost_reflect::prost::Message as _;
+use prost_reflect::prost::encoding::encode_varint;
+
+use super::{framed, references};
+use crate::schema::SchemaBudget;
+use crate::{DecodeError, SHORT_BYTES, Schema, protobuf, short};
+
+const ORDER: &str = r#"
+    syntax = "proto3";
+    package shop;
+    import "address.proto";
+    import "confluent/meta.proto";
+    import "google/protobuf/timestamp.proto";
+    import "google/type/money.proto";
+    message Order {
+        fixed64 id = 1 [(confluent.field_meta) = { doc: "built into the registry" }];
+        sfixed32 change = 2;
+        sint64 delta = 3;
+        int32 negative = 4;
+        uint64 large = 5;
+        float ratio = 6;
+        repeated double readings = 7;
+        map<int32, string> names = 8;
+        State state = 9;
+        bytes raw = 10;
+        geo.Address address = 11;
+        google.protobuf.Timestamp created = 12;
+        repeated Line lines = 13;
+        oneof payment { string card = 14; bool cash = 15; }
+        google.type.Money total = 16;
+        Order next = 17;
+        message Line { string item_name = 1; }
+    }
+    enum State { option allow_alias = true; NEW = 0; FRESH = 0; PAID = 1; }"#;
+const IMPORTS: [(&str, &str); 1] = [("address.proto", "package geo; message Address { optional string city = 1; }")];
+
+fn order() -> Schema {
+    let schema = Schema::parse("PROTOBUF", ORDER, &references(&IMPORTS)).unwrap();
+    assert_eq!(schema.warning(), None);
+    schema
+}
+
+/// Encodes an order that is given in Protobuf's text format, after the index of the first message.
+fn encoded(text: &str) -> Vec<u8> {
+    let schema = protobuf::Schema::parse(ORDER, &references(&IMPORTS), &mut SchemaBudget::default()).unwrap();
+    [vec![0], DynamicMessage::parse_text_format(schema.message(&[0]).unwrap(), text).unwrap().encode_to_vec()].concat()
+}
+
+#[test]
+fn fields_have_their_names_and_types() {
+    let bytes = encoded(
+        r#"id: 1700000000123 change: -5 delta: -7 negative: -1 large: 18446744073709551615 ratio: 0.1
+        readings: [1.5, nan] names { key: 0 value: "zero" } state: PAID raw: "\xff" address { city: "Oslo" }
+        created { seconds: 1700000000 nanos: 5000000 } lines { item_name: "a" } lines { } cash: false"#,
+    );
+    let expected = concat!(
+        r#"{"id":1700000000123,"change":-5,"delta":-7,"negative":-1,"large":18446744073709551615,"ratio":0.1,"#,
+        r#""readings":[1.5,"NaN"],"names":{"0":"zero"},"state":"PAID","raw":"/w==","address":{"city":"Oslo"},"#,
+        r#""created":"2023-11-14T22:13:20.005Z","lines":[{"item_name":"a"},{}],"cash":false}"#,
+    );
+    assert_eq!(order().decode(&bytes).unwrap(), expected);
+}
+
+#[test]
+fn message_indexes_select_a_nested_message_and_skip_map_entries() {
+    assert_eq!(order().decode(&[4, 0, 0, 0x0a, 1, b'a']).unwrap(), r#"{"item_name":"a"}"#);
+}
+
+#[test]
+fn unknown_fields_and_built_in_types_are_shown_by_number() {
+    let bytes = [0, 0x82, 0x01, 5, 0x0a, 3, b'E', b'U', b'R', 0xa0, 0x06, 7];
+    assert_eq!(order().decode(&bytes).unwrap(), r#"{"total":{"1":"EUR"},"100":7}"#);
+}
+
+#[test]
+fn without_a_valid_schema_fields_are_shown_by_number() {
+    let schema = Schema::parse("PROTOBUF", "message {", &[]).unwrap();
+    assert!(schema.warning().unwrap().starts_with("fields are shown by number, because it is invalid"));
+    let bytes =
+        [0, 0x08, 0xac, 0x02, 0x12, 2, b'o', b'k', 0x1a, 2, 0x08, 1, 0x1a, 2, 0x08, 2, 0x25, 0xfb, 0xff, 0xff, 0xff];
+    assert_eq!(schema.decode(&bytes).unwrap(), r#"{"1":300,"2":"ok","3":[{"1":1},{"1":2}],"4":"0xfffffffb"}"#);
+    assert_eq!(schema.decode(&bytes[..7]), Err(DecodeError::Truncated));
+}
+
+#[test]
+fn groups_are_messages() {
+    let schema = Schema::parse("PROTOBUF", "message M { repeated group Item = 1 { optional int32 n = 2; } }", &[]);
+    assert_eq!(schema.unwrap().decode(&[0, 0x0b, 0x10, 5, 0x0c]).unwrap(), r#"{"item":[{"n":5}]}"#);
+}
+
+#[test]
+fn the_start_of_a_long_message_is_decoded() {
+    let (value, schemas) = framed(order(), &encoded(&format!(r#"address {{ city: "{}" }}"#, "y".repeat(5_000))));
+    let text = short(&value[..SHORT_BYTES], &schemas).text;
+    assert!(text.starts_with(r#"{"address":{"city":"yyy"#) && text.ends_with("y…"), "{text}");
+}
+
+#[test]
+fn depth_is_bounded() {
+    let wrap = |tag: &'static [u8]| {
+        let wrapped = (0..2_000).fold(Vec::new(), |inner: Vec<u8>, _| {
+            let mut outer = tag.to_vec();
+            encode_varint(inner.len() as u64, &mut outer);
+            [outer, inner].concat()
+        });
+        [vec![0], wrapped].concat()
+    };
+    assert_eq!(order().decode(&wrap(&[0x8a, 0x01])), Err(DecodeError::TooDeep));
+    assert_eq!(order().decode(&wrap(&[0xa2, 0x06])).unwrap().matches('{').count(), 17);
+    assert!(order().decode(&[vec![0], vec![0x0b; 100_000]].concat()).is_err());
+}
+
+#[test]
+fn a_schema_cannot_make_the_compiler_copy_or_recurse_without_bound() {
+    let warning = |text: &str| Schema::parse("PROTOBUF", text, &[]).unwrap().warning();
+    let nested = |levels| "message M {".repeat(levels) + &"}".repeat(levels);
+    assert_eq!(warning(&nested(30)), None);
+    assert!(warning(&nested(20_000)).is_some());
+    let groups = "message M {".to_owned() + &"oneof o { group G = 1 {".repeat(10_000);
+    assert!(warning(&groups).is_some());
+    assert_eq!(warning(&format!("option (a) = {{ {}{} }};", "a {".repeat(20_000), "}".repeat(20_000))), None);
+    let fields: String = (1..1_000).map(|number| format!("optional int32 f{number} = {number};")).collect();
+    assert!(warning(&format!("message {} {{ {fields} }}", "M".repeat(50_000))).unwrap().contains("too large"));
+}
+
+#[test]
+fn the_longest_chain_of_imports_compiles_and_files_on_the_disk_are_not_read() {
+    let file = |index: usize| (format!("{index}"), format!("import public \"{}\";", index + 1));
+    let files: Vec<(String, String)> = (0..100).map(file).collect();
+    let files: Vec<(&str, &str)> = files.iter().map(|(name, text)| (name.as_str(), text.as_str())).collect();
+    let schema = Schema::parse("PROTOBUF", r#"import "0"; import "Cargo.toml";"#, &references(&files)).unwrap();
+    assert_eq!(schema.warning(), None);
+}
+
+proptest! {
+    #![proptest_config(seed::cases(128))]
+
+    #[test]
+    fn a_damaged_message_gives_json_or_an_error(changes in prop::collection::vec((1..30usize, any::<u8>()), 1..4)) {
+        static SCHEMA: std::sync::LazyLock<Schema> = std::sync::LazyLock::new(order);
+        let mut bytes = b"\0\x3a\x08readings\x42\x05\x08\x01\x12\x01a\x5a\x03\x0a\x01b\x62\x02\x08\x01\x6a\0\x48\x01".to_vec();
+        changes.into_iter().for_each(|(index, byte)| bytes[index] = byte);
+        if let Ok(text) = SCHEMA.decode(&bytes) {
+            prop_assert!(serde_json::from_str::<serde_json::Value>(&text).is_ok(), "{text}");
+        }
+    }
+}
