@@ -102,6 +102,8 @@ pub struct Running {
     /// Serves metrics, if `ottla.metrics.listener` is set.
     metrics: Option<Worker>,
     console: metrics::Console,
+    /// Samples the cluster for the charts of the console.
+    activity: Option<Worker>,
 }
 
 /// Watch channels for the newest metadata image and the quorum's status.
@@ -220,6 +222,7 @@ impl Running {
             broker: None,
             metrics: None,
             console: metrics::Console::default(),
+            activity: None,
             metadata,
             raft_channel: controller_addresses.raft_metrics().clone(),
         };
@@ -279,7 +282,18 @@ impl Running {
     /// The node is not a broker, or none of its listeners accepts users with a password.
     pub fn user_listener(&self) -> Result<UserListener, String> {
         let node = &self.broker.as_ref().ok_or("the node has no broker role")?.node;
-        UserListener::new(node.shared_config(), |listener| node.address_of(node.id(), listener))
+        let bound = |name: &str| {
+            let mut listeners = self.config.listeners.broker().zip(&self.addresses);
+            listeners.find(|(listener, _)| listener.name == name).map(|(_, address)| *address)
+        };
+        UserListener::new(node.shared_config(), |name| node.address_of(node.id(), name).zip(bound(name)))
+    }
+
+    /// Starts to sample the traffic of the cluster, and returns the history that the samples go to.
+    pub fn record_activity(&mut self) -> Arc<parking_lot::Mutex<telemetry::activity::Activity>> {
+        let activity = Arc::default();
+        self.activity = self.broker.as_ref().map(|it| metrics::activity::start(it.node.clone(), Arc::clone(&activity)));
+        activity
     }
 
     /// Returns the recent leader, ISR and broker changes in the cluster.
@@ -358,8 +372,8 @@ impl Running {
 
     async fn stop_node(self) -> anyhow::Result<()> {
         let mut epoch = BrokerEpoch(-1);
-        if let Some(metrics) = self.metrics {
-            metrics.cancel().await;
+        for worker in [self.metrics, self.activity].into_iter().flatten() {
+            worker.cancel().await;
         }
         if let Some(broker) = self.broker {
             epoch = broker.node.epoch();

@@ -4,6 +4,7 @@
 //! time, so they cost nothing between scrapes. Partition metrics are reported by the leader and group metrics by the
 //! coordinator, so sums over all brokers count nothing twice.
 
+pub mod activity;
 mod groups;
 mod metadata;
 mod process;
@@ -142,7 +143,7 @@ impl web::Pages for NodePages {
             match request.path.as_str() {
                 "/metrics" => {
                     let content_type = "text/plain; version=0.0.4; charset=utf-8";
-                    Some(web::Page { status: StatusCode::OK, content_type, body: self.collect().await.into() })
+                    Some(web::Page::new(StatusCode::OK, content_type, self.collect().await))
                 }
                 // Always report healthy: after a fatal error the process would have exited.
                 "/healthy" => Some(web::Page::text(StatusCode::OK, "healthy")),

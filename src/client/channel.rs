@@ -1,6 +1,7 @@
 //! Encryption and authentication of connections to other nodes (`ChannelBuilder`).
 
 use std::io::{self, IoSlice};
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use bytes::{BufMut, BytesMut};
@@ -20,6 +21,19 @@ pub struct ChannelBuilder {
     pub login: Option<Login>,
     /// Counts the traffic on the connections.
     pub metrics: Option<Arc<ChannelMetrics>>,
+    /// Diverts the connections to one advertised address.
+    pub shortcut: Option<Shortcut>,
+}
+
+/// The address at which a node reaches its own listener. TLS still verifies the advertised host name.
+#[derive(Clone, Debug)]
+pub struct Shortcut {
+    /// The advertised host.
+    pub host: String,
+    /// The advertised port.
+    pub port: u16,
+    /// The address to connect to instead.
+    pub bound: SocketAddr,
 }
 
 /// The receiving direction of a connection.

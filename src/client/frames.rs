@@ -66,7 +66,10 @@ pub async fn open(
 ) -> io::Result<(RequestSender, ResponseReceiver, Option<Instant>)> {
     let options = SocketOptions { receive_buffer_bytes, send_buffer_bytes: -1, ..SocketOptions::default() };
     let connect = async {
-        let addresses = host::net::resolve(host, port).await?;
+        let addresses = match &channel.shortcut {
+            Some(shortcut) if shortcut.host == host && shortcut.port == port => vec![shortcut.bound],
+            _ => host::net::resolve(host, port).await?,
+        };
         let stream = connect_to_any(addresses, deadline, move |address| Stream::connect(address, options)).await?;
         channel.build(stream, host).await
     };

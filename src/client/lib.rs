@@ -17,7 +17,7 @@ mod tests;
 mod token_login;
 
 pub use authentication::Login;
-pub use channel::ChannelBuilder;
+pub use channel::{ChannelBuilder, Shortcut};
 pub use connection::Connection;
 pub use frames::{RequestSender, ResponseReceiver, connect, open};
 pub use pool::{Address, Pool};

@@ -116,7 +116,7 @@ impl Console {
 
     async fn respond(&self, request: &Request) -> Option<Page> {
         if request.path == "/style.css" {
-            return Some(Page { status: StatusCode::OK, content_type: "text/css", body: STYLE.into() });
+            return Some(Page::new(StatusCode::OK, "text/css", STYLE));
         }
         if !self.listener.needs_login() && !self.is_called_by_own_name(&request.host) {
             let message = "open this console by its IP address, or as localhost";
@@ -169,11 +169,11 @@ impl Console {
 
 /// Returns a file to download.
 fn file(body: Bytes) -> Page {
-    Page { status: StatusCode::OK, content_type: "application/octet-stream", body }
+    Page::new(StatusCode::OK, "application/octet-stream", body)
 }
 
 fn html(status: StatusCode, markup: Markup) -> Page {
-    Page { status, content_type: "text/html; charset=utf-8", body: markup.into_string().into() }
+    Page::new(status, "text/html; charset=utf-8", markup.into_string())
 }
 
 /// Returns a required request parameter.

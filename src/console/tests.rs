@@ -41,7 +41,7 @@ fn request(path: &str, parameters: &[(&str, &str)], password: Option<&str>) -> R
         parameters: parameters.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect(),
         credentials: password.map(|it| Credentials { user: "alice".to_owned(), password: it.to_owned() }),
         host: "localhost".to_owned(),
-        is_form: false,
+        ..Request::default()
     }
 }
 

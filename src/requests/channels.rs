@@ -1,8 +1,9 @@
 //! TLS and SASL settings for connections to other nodes (`ChannelBuilders.clientChannelBuilder`).
 
+use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
-use client::{ChannelBuilder, Login};
+use client::{ChannelBuilder, Login, Shortcut};
 use config::{NodeConfig, Value};
 use security::Mechanism;
 use tls::{ClientTls, SharedConfig};
@@ -35,6 +36,8 @@ pub fn controller_channel(config: &SharedConfig) -> Result<ChannelBuilder, Strin
 pub struct UserListener {
     /// The listener's advertised address, as `HOST:PORT`.
     pub address: String,
+    /// The way to the listener from this node: a mapped port is reachable only from outside its container.
+    shortcut: Shortcut,
     tls: Option<ClientTls>,
     /// The mechanisms that take a password; empty if the listener needs no login.
     mechanisms: Vec<Mechanism>,
@@ -42,18 +45,26 @@ pub struct UserListener {
 
 impl UserListener {
     /// Chooses the first listener that accepts passwords (SASL PLAIN or SCRAM). If no listener authenticates its
-    /// clients, chooses the first listener instead. `address` maps a listener's name to its advertised host and port.
+    /// clients, chooses the inter-broker listener, on which this node can reach the others. `address` maps a listener's
+    /// name to its advertised host and port, and to the address that it is bound to.
     ///
     /// # Errors
     /// Fails if at least one listener authenticates its clients, but no listener accepts passwords. Also fails if the
     /// TLS or SASL configuration is invalid.
-    pub fn new(config: &SharedConfig, address: impl Fn(&str) -> Option<(String, u16)>) -> Result<Self, String> {
+    pub fn new(
+        config: &SharedConfig,
+        address: impl Fn(&str) -> Option<((String, u16), SocketAddr)>,
+    ) -> Result<Self, String> {
         let current = config.load_full();
         let listeners = &current.listeners;
-        let (mut first_open, mut all_are_open) = (None, true);
+        let (mut open, mut all_are_open) = (None, true);
         for name in listeners.advertised.iter().map(|listener| listener.name.as_str()) {
             let protocol = listeners.protocol(name);
-            let Some((host, port)) = address(name) else { continue };
+            let Some(((host, port), mut bound)) = address(name) else { continue };
+            if bound.ip().is_unspecified() {
+                bound.set_ip(Ipv4Addr::LOCALHOST.into());
+            }
+            let shortcut = Shortcut { host: host.clone(), port, bound };
             let address = if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") };
             let tls = || match protocol.has_tls() {
                 true => ClientTls::new(config, name).map(Some).map_err(|error| error.to_string()),
@@ -65,17 +76,22 @@ impl UserListener {
                 let mut mechanisms = SaslListener::new(&current, name)?.mechanisms;
                 mechanisms.retain(takes_password);
                 if !mechanisms.is_empty() {
-                    return Ok(Self { address, tls: tls()?, mechanisms });
+                    return Ok(Self { address, shortcut, tls: tls()?, mechanisms });
                 }
             } else if protocol.has_tls() && !is_without_client_certificates(&current, name) {
                 // Skip this listener: the console would connect with this node's certificate, giving users the node's
                 // permissions.
                 all_are_open = false;
-            } else if first_open.is_none() {
-                first_open = Some(Self { address, tls: tls()?, mechanisms: Vec::new() });
+            } else if open.is_none() || name == listeners.inter_broker {
+                open = Some(Self { address, shortcut, tls: tls()?, mechanisms: Vec::new() });
             }
         }
-        first_open.filter(|_| all_are_open).ok_or_else(|| "no listener has SASL PLAIN or SCRAM enabled".to_owned())
+        open.filter(|_| all_are_open).ok_or_else(|| "no listener has SASL PLAIN or SCRAM enabled".to_owned())
+    }
+
+    /// Returns the names of the SASL mechanisms with which users can log in.
+    pub fn mechanisms(&self) -> Vec<&'static str> {
+        self.mechanisms.iter().map(|mechanism| mechanism.name()).collect()
     }
 
     /// Returns true if users must log in.
@@ -91,14 +107,15 @@ impl UserListener {
             user: user.to_owned(),
             password: password.to_owned(),
         };
+        let channel = |login| ChannelBuilder {
+            tls: self.tls.clone(),
+            login,
+            metrics: None,
+            shortcut: Some(self.shortcut.clone()),
+        };
         match self.needs_login() {
-            false => vec![ChannelBuilder { tls: self.tls.clone(), ..ChannelBuilder::default() }],
-            true => {
-                let logins = self.mechanisms.iter().map(login);
-                logins
-                    .map(|login| ChannelBuilder { tls: self.tls.clone(), login: Some(login), metrics: None })
-                    .collect()
-            }
+            false => vec![channel(None)],
+            true => self.mechanisms.iter().map(login).map(Some).map(channel).collect(),
         }
     }
 }
@@ -114,7 +131,7 @@ fn channel(shared_config: &SharedConfig, listener: &str, mechanism_key: &str) ->
         true => Some(ClientTls::new(shared_config, listener).map_err(|error| error.to_string())?),
         false => None,
     };
-    Ok(ChannelBuilder { tls, login: login(config, listener, mechanism_key)?, metrics: None })
+    Ok(ChannelBuilder { tls, login: login(config, listener, mechanism_key)?, ..ChannelBuilder::default() })
 }
 
 fn login(config: &NodeConfig, listener: &str, key: &str) -> Result<Option<Login>, String> {

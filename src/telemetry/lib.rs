@@ -4,8 +4,10 @@
 //! - Requests update [`RequestMetrics`], [`TopicMetrics`], [`ChannelMetrics`] or a [`Counter`], at the cost of a few
 //!   atomic operations. Everything else is read from the node's state at scrape time.
 //! - [`clients`] stores the metrics that clients push.
+//! - [`activity`] keeps the last hour of the cluster's traffic, for the console.
 //! - [`Page`] writes the collected values in the text format of Prometheus.
 
+pub mod activity;
 mod channel;
 pub mod clients;
 mod counter;

@@ -1,6 +1,7 @@
 //! The HTTP server of a node, for metrics, health checks and the console. Implement [`Pages`], bind a
 //! [`host::net::Listener`], and pass both to [`serve`].
 
+mod forms;
 #[cfg(test)]
 mod tests;
 
@@ -19,11 +20,12 @@ use bytes::Bytes;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use host::net::{Listener, Stream};
-use http_body_util::{BodyExt as _, Full, Limited};
+use http_body_util::Full;
 use hyper::body::Incoming;
 use hyper::header::{
-    ACCEPT_ENCODING, ALLOW, AUTHORIZATION, CACHE_CONTROL, CONTENT_ENCODING, CONTENT_SECURITY_POLICY, CONTENT_TYPE,
-    HOST, HeaderName, HeaderValue, ORIGIN, REFERRER_POLICY, WWW_AUTHENTICATE, X_CONTENT_TYPE_OPTIONS,
+    ACCEPT, ACCEPT_ENCODING, ALLOW, AUTHORIZATION, CACHE_CONTROL, CONTENT_ENCODING, CONTENT_SECURITY_POLICY,
+    CONTENT_TYPE, COOKIE, HOST, HeaderName, HeaderValue, ORIGIN, REFERRER_POLICY, WWW_AUTHENTICATE,
+    X_CONTENT_TYPE_OPTIONS,
 };
 use hyper::http::uri::Authority;
 use hyper::server::conn::http1;
@@ -41,19 +43,18 @@ const MAX_CONNECTIONS: usize = 256;
 const MAX_CONNECTIONS_PER_ADDRESS: usize = 32;
 /// The timeout for receiving a request's headers, and for receiving a form's body.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(10);
-/// The maximum size of a form's body.
-const MAX_FORM_BYTES: usize = 64 << 10;
 /// Time limit for a connection, so that slow clients do not hold all connection slots forever.
 const CONNECTION_TIMEOUT: Duration = Duration::from_secs(300);
 /// Backoff after a failed accept, as when the process is out of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// Pages of at least this size are compressed, if the client accepts gzip.
 const COMPRESSED_BYTES: usize = 16 << 10;
-/// Security headers for HTML pages: no external resources, no scripts, no framing, and no caching.
+/// Security headers for HTML pages: no external resources, no inline scripts or styles, no framing, and no caching.
 const HTML_HEADERS: [(HeaderName, &str); 3] = [
     (
         CONTENT_SECURITY_POLICY,
-        "default-src 'none'; style-src 'self'; form-action 'self'; frame-ancestors 'none'; base-uri 'none'",
+        "default-src 'none'; style-src 'self'; script-src 'self'; img-src 'self'; connect-src 'self'; \
+         form-action 'self'; frame-ancestors 'none'; base-uri 'none'",
     ),
     // Do not use `no-referrer`: it makes browsers hide a form's `Origin`, which the CSRF check needs.
     (REFERRER_POLICY, "same-origin"),
@@ -73,6 +74,27 @@ pub struct Request {
     pub host: String,
     /// True if the request is a same-origin form submission (POST). The form fields are in `parameters`.
     pub is_form: bool,
+    /// True if the form was sent from an HTTPS page, and thus through a proxy.
+    pub is_https: bool,
+    /// The client's cookies.
+    pub cookies: Cookies,
+}
+
+/// The `Cookie` header of a request.
+#[derive(Clone, Default)]
+pub struct Cookies(pub String);
+
+impl Cookies {
+    /// Returns the value of a cookie.
+    pub fn get(&self, name: &str) -> Option<&str> {
+        self.0.split(';').find_map(|cookie| cookie.trim().strip_prefix(name)?.strip_prefix('='))
+    }
+}
+
+impl fmt::Debug for Cookies {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("[hidden]")
+    }
 }
 
 /// A user with a password.
@@ -107,24 +129,45 @@ pub trait Pages: Send + Sync + 'static {
 /// The status and content of an HTTP response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Page {
-    /// The status. [`StatusCode::UNAUTHORIZED`] asks the client for a user and a password.
+    /// The status. [`StatusCode::UNAUTHORIZED`] asks for a user and a password, unless the client is a browser,
+    /// which shows the page instead.
     pub status: StatusCode,
     /// The value of the `Content-Type` header.
     pub content_type: &'static str,
     /// The content.
     pub body: Bytes,
+    /// Further headers, with names in lower case.
+    pub headers: Vec<(&'static str, String)>,
 }
 
 impl Page {
+    /// Returns a page without further headers.
+    pub fn new(status: StatusCode, content_type: &'static str, body: impl Into<Bytes>) -> Self {
+        Self { status, content_type, body: body.into(), headers: Vec::new() }
+    }
+
+    /// Returns a page that sends the browser on to `location`.
+    pub fn redirect(location: &str) -> Self {
+        Self::text(StatusCode::SEE_OTHER, location).with_header("location", location.to_owned())
+    }
+
+    /// Adds a header. The name must be in lower case.
+    pub fn with_header(mut self, name: &'static str, value: String) -> Self {
+        self.headers.push((name, value));
+        self
+    }
+
     /// Returns a page that consists of one line of plain text.
     pub fn text(status: StatusCode, text: &str) -> Self {
-        Self { status, content_type: "text/plain; charset=utf-8", body: format!("{text}\n").into() }
+        Self::new(status, "text/plain; charset=utf-8", format!("{text}\n"))
     }
 }
 
 impl Request {
     fn new(request: &hyper::Request<Incoming>) -> Self {
         let header = |name| request.headers().get(name).and_then(|value| value.to_str().ok());
+        // Other programs on this host may have set cookies that are not ASCII.
+        let cookies = request.headers().get_all(COOKIE).iter().map(|it| String::from_utf8_lossy(it.as_bytes()));
         let query = request.uri().query().unwrap_or_default();
         Self {
             path: request.uri().path().to_owned(),
@@ -134,26 +177,9 @@ impl Request {
                 .and_then(|host| Some(host.parse::<Authority>().ok()?.host().to_owned()))
                 .unwrap_or_default(),
             is_form: false,
+            is_https: header(ORIGIN).is_some_and(|origin| origin.starts_with("https://")),
+            cookies: Cookies(cookies.collect::<Vec<_>>().join(";")),
         }
-    }
-
-    /// Reads the fields of a form. Only same-origin forms are accepted, to prevent cross-site request forgery: browsers
-    /// attach the user's credentials to forms submitted from any website.
-    ///
-    /// # Errors
-    /// The form is cross-origin, is too large, or does not arrive in time.
-    async fn read_form(&mut self, request: hyper::Request<Incoming>) -> Result<(), StatusCode> {
-        let header = |name| request.headers().get(name).and_then(|value| value.to_str().ok());
-        let origin = header(ORIGIN).and_then(|origin| origin.split_once("://")).map(|(_, authority)| authority);
-        if origin.is_none() || origin != header(HOST) {
-            return Err(StatusCode::FORBIDDEN);
-        }
-        let body = Limited::new(request.into_body(), MAX_FORM_BYTES).collect();
-        let body = host::task::timeout(HEAD_TIMEOUT, body).await.map_err(|_| StatusCode::REQUEST_TIMEOUT)?;
-        let body = body.map_err(|_| StatusCode::PAYLOAD_TOO_LARGE)?.to_bytes();
-        self.parameters.extend(form_urlencoded::parse(&body).into_owned());
-        self.is_form = true;
-        Ok(())
     }
 
     /// Returns the value of a parameter; `None` if it is missing or empty.
@@ -219,6 +245,7 @@ async fn respond(
 ) -> Result<Response<Full<Bytes>>, Infallible> {
     let accepted = request.headers().get(ACCEPT_ENCODING).and_then(|value| value.to_str().ok()).unwrap_or_default();
     let accepts_gzip = accepted.contains("gzip");
+    let is_browser = request.headers().get(ACCEPT).is_some_and(|it| it.as_bytes().starts_with(b"text/html"));
     let is_form = *request.method() == Method::POST && pages.takes_forms(request.uri().path());
     if !is_form && ![Method::GET, Method::HEAD].contains(request.method()) {
         let mut response = Response::new(Full::default());
@@ -227,9 +254,12 @@ async fn respond(
         return Ok(response);
     }
     let mut page_request = Request::new(&request);
-    let page = match if is_form { page_request.read_form(request).await } else { Ok(()) } {
-        Ok(()) => pages.page(page_request).await,
-        Err(status) => Some(Page::text(status, "the form is not from this site, is too large, or arrived too slowly")),
+    let page = match if is_form { forms::read(request).await } else { Ok(Vec::new()) } {
+        Ok(fields) => {
+            page_request.parameters.extend(fields);
+            pages.page(Request { is_form, ..page_request }).await
+        }
+        Err(page) => Some(page),
     };
     let page = page.unwrap_or_else(|| Page::text(StatusCode::NOT_FOUND, "there is no such page"));
     let is_compressed = accepts_gzip && page.body.len() >= COMPRESSED_BYTES;
@@ -245,7 +275,12 @@ async fn respond(
     if is_compressed {
         headers.insert(CONTENT_ENCODING, HeaderValue::from_static("gzip"));
     }
-    if page.status == StatusCode::UNAUTHORIZED {
+    for (name, value) in page.headers {
+        if let Ok(value) = HeaderValue::try_from(value) {
+            headers.append(name, value);
+        }
+    }
+    if page.status == StatusCode::UNAUTHORIZED && !is_browser {
         headers.insert(WWW_AUTHENTICATE, HeaderValue::from_static("Basic realm=\"Kafka\", charset=\"UTF-8\""));
     }
     Ok(response)

@@ -72,8 +72,11 @@ async fn the_parameters_and_credentials_of_a_request_are_decoded() {
     let (head, body) = request(&listener, text).await;
     assert!(head.starts_with("HTTP/1.1 401 ") && head.contains("www-authenticate: Basic "), "{head}");
     let expected = "Request { path: \"/request\", parameters: [(\"group\", \"a&b c\"), (\"x\", \"\")], \
-                    credentials: Some(Credentials(alice, password [hidden])), host: \"[::1]\", is_form: false }\n";
+                    credentials: Some(Credentials(alice, password [hidden])), host: \"[::1]\", is_form: false, \
+                    is_https: false, cookies: [hidden] }\n";
     assert_eq!(String::from_utf8(body).unwrap(), expected);
+    let (head, _) = request(&listener, "GET /request HTTP/1.1\r\nAccept: text/html,*/*").await;
+    assert!(head.starts_with("HTTP/1.1 401 ") && !head.contains("www-authenticate"), "{head}");
 }
 
 #[tokio::test]
@@ -92,11 +95,28 @@ async fn cross_origin_and_oversized_forms_are_rejected() {
     let body = String::from_utf8(body).unwrap();
     assert!(head.starts_with("HTTP/1.1 401 ") && body.contains("is_form: true"), "{head}{body}");
     assert!(body.contains("[(\"group\", \"a\"), (\"to\", \"@b\")]"), "{body}");
-    for origin in ["", "Origin: null\r\n", "Origin: http://elsewhere\r\n", "Origin: http://node\r\n"] {
+    let behind_proxies = [
+        "Origin: https://kafka.example\r\nSec-Fetch-Site: same-origin\r\n",
+        "Origin: http://kafka.example\r\nX-Forwarded-Host: kafka.example, inner\r\n",
+    ];
+    for origin in behind_proxies {
+        let (head, _) = exchange(&listener, &form("/request", origin, "to=b")).await;
+        assert!(head.starts_with("HTTP/1.1 401 "), "{origin}: {head}");
+    }
+    let foreign = [
+        "",
+        "Origin: null\r\n",
+        "Origin: http://elsewhere\r\n",
+        "Origin: http://node\r\n",
+        "Origin: http://elsewhere\r\nX-Forwarded-Host: kafka.example\r\n",
+        "Origin: http://node:9404\r\nSec-Fetch-Site: cross-site\r\n",
+        "Origin: http://node:8080\r\nSec-Fetch-Site: same-site\r\n",
+    ];
+    for origin in foreign {
         let (head, _) = exchange(&listener, &form("/request", origin, "to=b")).await;
         assert!(head.starts_with("HTTP/1.1 403 "), "{origin}: {head}");
     }
-    let (head, _) = exchange(&listener, &form("/request", own, &"x".repeat(crate::MAX_FORM_BYTES + 1))).await;
+    let (head, _) = exchange(&listener, &form("/request", own, &"x".repeat(crate::forms::MAX_FORM_BYTES + 1))).await;
     assert!(head.starts_with("HTTP/1.1 413 "), "{head}");
     assert!(exchange(&listener, &form("/ready", own, "")).await.0.starts_with("HTTP/1.1 405 "));
 }

@@ -3,9 +3,11 @@
 use kafka_protocol::messages::describe_cluster_response::DescribeClusterBroker;
 use kafka_protocol::messages::{BrokerId, DescribeClusterRequest, DescribeClusterResponse};
 use model::ErrorCode;
+use model::acl::AclOperation;
 use requests::{BROKERS, CONTROLLERS};
-use wire::{Context, Handle, HandlerResponse};
+use wire::{Context, Handle, HandlerResponse, own_fields};
 
+use crate::metrics::activity::BrokerReport;
 use crate::node::{FileSlice, Node};
 use crate::text::{text, text_or_null};
 
@@ -50,6 +52,12 @@ impl Handle<DescribeClusterRequest> for Node {
             .with_brokers(brokers.collect());
         if request.include_cluster_authorized_operations {
             response.cluster_authorized_operations = self.authorization(context).cluster_operations();
+        }
+        // The report names all topics and groups, so only brokers get it.
+        if own_fields::is_requested::<BrokerReport>(&request.unknown_tagged_fields)
+            && self.authorization(context).cluster(AclOperation::ClusterAction)
+        {
+            own_fields::insert(&mut response.unknown_tagged_fields, &Box::pin(BrokerReport::of(self)).await);
         }
         response.into()
     }

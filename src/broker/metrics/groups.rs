@@ -37,18 +37,18 @@ pub struct Groups {
 }
 
 /// A group with its committed offsets.
-struct Group {
-    name: String,
+pub(super) struct Group {
+    pub name: String,
     members: usize,
-    topics: Vec<TopicOffsets>,
+    pub topics: Vec<TopicOffsets>,
 }
 
 /// The committed offsets of a group in a topic.
-struct TopicOffsets {
-    name: TopicName,
+pub(super) struct TopicOffsets {
+    pub name: TopicName,
     /// The number of partitions of the topic.
     partitions: usize,
-    committed: BTreeMap<PartitionIndex, Offset>,
+    pub committed: BTreeMap<PartitionIndex, Offset>,
 }
 
 impl Groups {
@@ -121,7 +121,7 @@ impl Group {
 }
 
 /// Returns the groups, with their committed offsets in existing topics.
-async fn groups(node: &Node) -> Vec<Group> {
+pub(super) async fn groups(node: &Node) -> Vec<Group> {
     let mut found = Vec::new();
     for pending in node.send_to_all_groups(&Request::ListGroups(ListGroups::default())) {
         // Skip coordinators that are still loading or have moved to another broker.
@@ -164,7 +164,7 @@ async fn groups(node: &Node) -> Vec<Group> {
 
 /// Returns the high watermarks of partitions, including those led by other brokers. Omits partitions whose leader does
 /// not respond.
-async fn end_offsets(
+pub(super) async fn end_offsets(
     node: &Node,
     pool: &Arc<Pool>,
     partitions: BTreeSet<(TopicName, PartitionIndex)>,

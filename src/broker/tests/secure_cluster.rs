@@ -90,7 +90,8 @@ impl Cluster {
         let config = Arc::new(ArcSwap::from_pointee(config(1, &self.ports, &self.dirs[0])));
         let mechanism = Mechanism::Scram(ScramMechanism::Sha512);
         let login = Some(Login::Password { mechanism, user: user.into(), password: "n".into() });
-        let channel = ChannelBuilder { tls: Some(ClientTls::new(&config, "SECURE").unwrap()), login, metrics: None };
+        let channel =
+            ChannelBuilder { tls: Some(ClientTls::new(&config, "SECURE").unwrap()), login, ..Default::default() };
         let port = self.nodes[index].addresses()[0].port();
         Connection::connect("localhost", port, &channel, -1, "test".into(), deadline()).await.unwrap()
     }
