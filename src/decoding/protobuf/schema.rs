@@ -15,8 +15,8 @@ use crate::schema::{Reference, SchemaBudget, SchemaError};
 const ROOT: &str = "<schema>";
 /// A message without fields, and its file.
 const EMPTY: (&str, &str) = (".google.protobuf.Empty", "google/protobuf/empty.proto");
-/// The maximum number of imports in a file.
-const MAX_IMPORTS: usize = 200;
+/// An import counts as much as this many fields, which leaves room for about a thousand imports in all files.
+const IMPORT_WEIGHT: usize = 32;
 
 /// A compiled file.
 #[derive(Debug)]
@@ -73,10 +73,7 @@ struct Reducer<'a> {
 
 impl Reducer<'_> {
     fn file(&mut self, file: &mut FileDescriptorProto) -> Result<(), SchemaError> {
-        if file.dependency.len() > MAX_IMPORTS {
-            return Err(SchemaError::TooLarge("it has too many imports"));
-        }
-        file.dependency.iter().try_for_each(|name| self.budget.charge(1, name.len()))?;
+        file.dependency.iter().try_for_each(|name| self.budget.charge(IMPORT_WEIGHT, name.len()))?;
         if file.name() != EMPTY.1 && !file.dependency.iter().any(|it| it == EMPTY.1) {
             file.dependency.push(EMPTY.1.to_owned());
         }
