@@ -81,9 +81,9 @@ pub const LISTED: &[Difference] = &[
                  the whole request.",
     },
     Difference {
-        step: r"Configs v[0-9]+ ( |changed |after all changes |validate only )?8 |AlterConfigs v. (validate only )?logger$",
-        line: r"",
-        reason: "Ottla's log levels cannot change at run time: RUST_LOG sets them at startup.",
+        step: r"DescribeConfigs v[0-9]+ ( |changed |after all changes )?8 7 ",
+        line: r"^results\[0\]\.configs\[",
+        reason: "Ottla's loggers are its crates; Apache Kafka's are Java classes.",
     },
     Difference {
         step: r"DescribeConfigs v[0-9]+ (.* (0|1|3|99|-1) x |one of each|two of each|invalid UTF-8|Resources.ConfigurationKeys null)",

@@ -63,7 +63,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
         "ottla",
         &[
             "broker", "client", "config", "console", "host", "metadata", "model", "quorum", "security", "storage",
-            "tools", "wire",
+            "requests", "tools", "wire",
         ],
     ),
     (

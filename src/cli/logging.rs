@@ -1,13 +1,15 @@
-//! Logging to stderr as text or JSON, with the levels that RUST_LOG sets.
+//! Logging to stderr as text or JSON, with the levels that RUST_LOG sets, until an administrator changes them.
 
 use std::io::IsTerminal;
 
+use requests::loggers::{self, ROOT};
+use tracing::level_filters::LevelFilter;
 use tracing_subscriber::field::RecordFields;
 use tracing_subscriber::filter::Targets;
 use tracing_subscriber::fmt::format::{DefaultFields, FormatFields, Writer};
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
-use tracing_subscriber::{Layer, fmt};
+use tracing_subscriber::{Layer, fmt, reload};
 
 use crate::args::LogFormat;
 
@@ -28,7 +30,19 @@ pub fn start(format: LogFormat) {
         LogFormat::Text => layer.with_target(false).with_ansi(has_colours).fmt_fields(PrintableFields).boxed(),
         LogFormat::Json => layer.json().flatten_event(true).boxed(),
     };
+    let named = levels.iter().map(|(name, level)| (name.to_owned(), level));
+    let initial: Vec<_> = named.chain(levels.default_level().map(|level| (ROOT.to_owned(), level))).collect();
+    let (levels, handle) = reload::Layer::new(levels);
     tracing_subscriber::registry().with(layer).with(levels).init();
+    // Reloading fails only if the subscriber is gone, and this one lasts as long as the process.
+    loggers::install(initial, Box::new(move |levels| _ = handle.reload(targets(levels))));
+}
+
+fn targets(levels: Vec<(String, LevelFilter)>) -> Targets {
+    levels.into_iter().fold(Targets::new(), |targets, (name, level)| match name.as_str() {
+        ROOT => targets.with_default(level),
+        _ => targets.with_target(name, level),
+    })
 }
 
 /// Escapes the control characters in messages and fields, so that a name that a client chose cannot start a line.

@@ -205,7 +205,7 @@ impl Rights {
     /// Writes the decision to the audit log.
     fn log(&self, operation: AclOperation, resource: (ResourceType, &str), rule: &Rule, audit: Audit) {
         let line = || rule.audit(&self.client, operation, resource, &format!("{:?}", self.request));
-        const TARGET: &str = "kafka.authorizer.logger";
+        const TARGET: &str = crate::loggers::AUTHORIZER;
         match (rule.is_allowed(), audit) {
             (false, Audit::Attempt) => info!(target: TARGET, "{}", line()),
             (true, Audit::Attempt | Audit::Alternative) => {

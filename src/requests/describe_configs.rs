@@ -99,9 +99,7 @@ pub fn configs_of(
             }
             config::describe(node, Resource::Broker)
         }
-        ResourceType::BROKER_LOGGER => {
-            return Err(ConfigError::invalid("Loggers cannot be described: RUST_LOG sets them at the start"));
-        }
+        ResourceType::BROKER_LOGGER => return crate::loggers::describe(node.node_id, name),
         ResourceType::CLIENT_METRICS if name.is_empty() => {
             return Err(ConfigError::invalid("Client metrics subscription name must not be empty"));
         }

@@ -10,6 +10,7 @@
 //!   configures the connections that the web console opens on behalf of its users.
 //! - [`FileSlice`] is a response part that is sent from a file; [`ListResponse`] is a response with one long list.
 //! - [`own_requests`] handles the requests that a node sends to itself.
+//! - [`loggers`] describes and changes the log levels.
 //! - [`api_versions`] and [`describe_configs`] build the responses common to brokers and controllers.
 
 pub mod admission;
@@ -26,6 +27,7 @@ mod environment;
 mod file_slice;
 mod json_web_keys;
 pub mod list_response;
+pub mod loggers;
 mod login_settings;
 pub mod own_requests;
 mod principal;

@@ -29,6 +29,8 @@ impl Handle<IncrementalAlterConfigsRequest> for Node {
         context: &Context,
         mut request: IncrementalAlterConfigsRequest,
     ) -> HandlerResponse<IncrementalAlterConfigsResponse, FileSlice> {
+        let is_authorized = || self.authorization(context).cluster(AclOperation::AlterConfigs);
+        let loggers = requests::loggers::take(self.id(), &mut request, is_authorized);
         let key = |resource: &AlterConfigsResource| (resource.resource_type, resource.resource_name.clone());
         let checked = self.take_rejected(context, &mut request.resources, key, |resource, broker| {
             let changes =
@@ -46,7 +48,7 @@ impl Handle<IncrementalAlterConfigsRequest> for Node {
                 .with_error_code(error.code())
                 .with_error_message(text_or_null(message))
         });
-        IncrementalAlterConfigsResponse::default().with_responses(responses).into()
+        loggers.merge(responses).into()
     }
 }
 
@@ -178,9 +180,8 @@ impl Node {
                 ))),
                 Ok(_) => None,
             },
-            ResourceType::BROKER_LOGGER => {
-                Some(ConfigError::invalid("Loggers cannot be altered: RUST_LOG sets them at the start"))
-            }
+            // Only AlterConfigs gets here with a logger.
+            ResourceType::BROKER_LOGGER => Some(ConfigError::invalid(format!("Unknown resource type {}", kind.0))),
             _ => None,
         }
     }

@@ -21,8 +21,11 @@ impl Handle<IncrementalAlterConfigsRequest> for ControllerNode {
     async fn handle(
         &self,
         context: &Context,
-        request: IncrementalAlterConfigsRequest,
+        mut request: IncrementalAlterConfigsRequest,
     ) -> HandlerResponse<IncrementalAlterConfigsResponse, FileSlice> {
+        // As in Apache Kafka, a controller asks for another permission than a broker does.
+        let is_authorized = || self.authorization(context).cluster(AclOperation::ClusterAction);
+        let loggers = requests::loggers::take(self.id(), &mut request, is_authorized);
         let resources: Vec<_> = request
             .resources
             .into_iter()
@@ -49,7 +52,7 @@ impl Handle<IncrementalAlterConfigsRequest> for ControllerNode {
                 .with_resource_type(resource.kind.0)
                 .with_resource_name(text(resource.name))
         });
-        IncrementalAlterConfigsResponse::default().with_responses(responses.collect()).into()
+        loggers.merge(responses).into()
     }
 }
 
