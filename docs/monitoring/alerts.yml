@@ -56,6 +56,15 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} partitions led by {{ $labels.instance }} have replicas that are not in sync"
+      - alert: InternalTopicLacksReplicas
+        expr: max by (topic) (ottla_internal_topic_missing_replicas) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.topic }} lacks {{ $value }} replicas"
+          description: >
+            The failure of a broker can stop consumer groups or transactions. `ottla cluster health` prints the command
+            that adds the replicas.
       - alert: HangingTransaction
         expr: kafka_server_replicamanager_partitionswithlatetransactionscount > 0
         for: 5m

@@ -1,5 +1,5 @@
-//! Periodic tasks: retention, checkpoints, flushes, delayed deletions, expiry of offsets and transactional ids, and
-//! updates of the connection limits.
+//! Periodic tasks: retention, checkpoints, flushes, delayed deletions, expiry of offsets and transactional ids,
+//! updates of the connection limits, and warnings about internal topics.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,8 +8,8 @@ use host::task::{StopSignal, Worker};
 use net::SharedLimits;
 use tracing::warn;
 
-use crate::listeners;
 use crate::node::Node;
+use crate::{internal_topics, listeners};
 
 /// How often to check whether a task is due. Each task has its own interval between runs.
 const TICK: Duration = Duration::from_millis(500);
@@ -34,6 +34,7 @@ impl Housekeeping {
                 // Start with `None`, so that the first tick updates the connection limits: the initial limits lack the
                 // per-IP quotas from the metadata.
                 let mut applied = None;
+                let mut warnings = internal_topics::Warnings::default();
                 let mut offline = node.logs.offline_dirs();
                 let (mut last_offset_expiry, mut last_id_expiry) = (host::clock::monotonic(), host::clock::monotonic());
                 loop {
@@ -63,6 +64,7 @@ impl Housekeeping {
                         last_id_expiry = host::clock::monotonic();
                         node.transactions.expire();
                     }
+                    warnings.update(&node.published().image);
                     let failed = node.logs.offline_dirs();
                     if failed != offline {
                         node.lifecycle.wake();

@@ -24,6 +24,7 @@ mod fetchers;
 mod groups;
 mod handlers;
 mod housekeeping;
+mod internal_topics;
 mod isr;
 mod lifecycle;
 mod listeners;

@@ -191,6 +191,7 @@ impl NodePages {
         let applied = images.borrow().clone();
         let status = status.borrow().clone();
         metadata::write_quorum(&mut page, (*node_id, quorum.as_deref()), &status, &applied, &self.rates);
+        metadata::write_internal_topics(&mut page, &applied.image);
         metadata::write_raft_channel(&mut page, raft_channel);
         if let Some(unclean_elections) = &self.unclean_elections {
             metadata::write_cluster(&mut page, &applied.image, status.active, unclean_elections);

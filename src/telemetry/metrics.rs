@@ -277,6 +277,8 @@ metrics! {
     Gauge PROCESS_MAX_FDS "process_max_fds" "Limit for open file descriptors.";
     Gauge PROCESS_START_TIME "process_start_time_seconds" "Start of the process, in seconds since 1970.";
     Gauge BUILD_INFO "ottla_build_info" "Always 1. The label gives the version of this node.";
+    Gauge INTERNAL_TOPIC_MISSING_REPLICAS "ottla_internal_topic_missing_replicas"
+        "Replicas that an internal topic lacks to have three, or one on each broker of a smaller cluster.";
     Gauge DIRECTORY_CAPACITY "ottla_log_directory_capacity_bytes" "Size of the file system of a log directory, in bytes.";
     Gauge DIRECTORY_AVAILABLE "ottla_log_directory_available_bytes"
         "Free space in the file system of a log directory, in bytes.";

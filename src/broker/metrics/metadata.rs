@@ -10,6 +10,7 @@ use telemetry::{ChannelMetrics, Counter, Page, metrics};
 use tokio::sync::watch;
 
 use super::rates::Rates;
+use crate::internal_topics::Replicas;
 
 /// Counts the unclean elections while this node is the active controller. Stops counting when dropped.
 pub struct UncleanElections {
@@ -102,6 +103,14 @@ pub fn write_raft_channel(page: &mut Page, channel: &ChannelMetrics) {
     page.value(&metrics::RAFT_RESPONSES, channel.responses.get() as f64);
     page.value(&metrics::RAFT_OUTGOING_BYTES, channel.outgoing_bytes.get() as f64);
     page.value(&metrics::RAFT_INCOMING_BYTES, channel.incoming_bytes.get() as f64);
+}
+
+/// Writes how many replicas each internal topic lacks.
+pub fn write_internal_topics(page: &mut Page, image: &Image) {
+    let mut family = page.family(&metrics::INTERNAL_TOPIC_MISSING_REPLICAS);
+    for replicas in Replicas::of_all(image) {
+        family.add(&[("topic", replicas.topic)], replicas.missing() as f64);
+    }
 }
 
 /// Writes the controller's cluster-wide metrics. Dashboards sum some of these gauges over all nodes, so standby

@@ -1,0 +1,64 @@
+//! Finds internal topics with too few replicas for the cluster.
+//!
+//! These topics are created once, on first use. A cluster that began as one broker, or with the settings of one, keeps
+//! a single replica of them however it grows, and nothing shows it until that broker fails and its groups stand still.
+
+use host::clock::{Instant, monotonic};
+use metadata::Image;
+use tracing::{info, warn};
+
+const TOPICS: [&str; 3] = ["__consumer_offsets", "__transaction_state", "__share_group_state"];
+/// The replication factor that internal topics should have, given enough brokers. It is Kafka's default for them.
+const REPLICAS: usize = 3;
+/// The time after which a warning is repeated.
+const REPEAT_MS: u64 = 3_600_000;
+
+/// The replicas of an internal topic.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Replicas {
+    pub topic: &'static str,
+    /// The fewest that a partition has, without those that a reassignment is still adding.
+    pub present: usize,
+    pub expected: usize,
+}
+
+impl Replicas {
+    /// Returns the replicas of each internal topic. One that does not exist lacks none.
+    pub fn of_all(image: &Image) -> [Self; 3] {
+        // Fenced brokers count, so that the failure of a broker does not end the warning.
+        let expected = REPLICAS.min(image.brokers.size());
+        TOPICS.map(|topic| {
+            let partitions = image.topic(topic).into_iter().flat_map(|it| it.partitions.values());
+            let present = partitions.map(|it| it.replicas.len().saturating_sub(it.adding_replicas.len())).min();
+            Self { topic, present: present.unwrap_or(expected), expected }
+        })
+    }
+
+    pub fn missing(&self) -> usize {
+        self.expected.saturating_sub(self.present)
+    }
+}
+
+/// Logs a lack of replicas when it begins or changes, every hour while it lasts, and when it ends.
+#[derive(Debug, Default)]
+pub struct Warnings([Option<(Replicas, Instant)>; 3]);
+
+impl Warnings {
+    pub fn update(&mut self, image: &Image) {
+        for (now, last) in Replicas::of_all(image).into_iter().zip(&mut self.0) {
+            let Replicas { topic, present, expected } = now;
+            if now.missing() == 0 {
+                if last.take().is_some() {
+                    info!("the internal topic {topic} has enough replicas");
+                }
+            } else if last.is_none_or(|(warned, time)| warned != now || time.elapsed_ms() >= REPEAT_MS) {
+                warn!(
+                    "the internal topic {topic} has {present} of the {expected} replicas that this cluster should keep, \
+                     so the failure of a broker can stop consumer groups or transactions: run `ottla partition move \
+                     --topic {topic} --replication-factor {expected}`"
+                );
+                *last = Some((now, monotonic()));
+            }
+        }
+    }
+}
