@@ -4,6 +4,7 @@
 //! [`Format`] writes the records of each response. Partitions are read in parallel, so records are ordered only within
 //! a partition.
 
+mod decoder;
 mod fetched;
 pub mod fetcher;
 pub mod format;
@@ -53,6 +54,10 @@ pub struct ConsumeArgs {
     /// escapes such as `\n`. On a terminal, control characters in records are escaped.
     #[arg(long, short, default_value = "%v\\n", conflicts_with = "json")]
     format: Format,
+    /// Prints Avro, Protobuf and JSON Schema keys and values as JSON, with the schemas of this registry. With `--json`,
+    /// they are added as `decoded_key` and `decoded_value`.
+    #[arg(long, value_name = "URL", value_parser = decoder::url)]
+    schema_registry: Option<String>,
     /// `read_committed` leaves out the records of transactions that are open or aborted.
     #[arg(long, value_enum, default_value_t)]
     isolation_level: IsolationLevel,
@@ -78,6 +83,7 @@ impl Run for ConsumeArgs {
             Format::Text(parts) if io::stdout().is_terminal() => Format::Terminal(parts),
             format => format,
         };
+        let format = format.decoding(self.schema_registry);
         let mut left = self.max_messages.unwrap_or(u64::MAX);
         if let Some(group) = self.group {
             let topics = leaders::whole_topics(&self.partitions).ok_or_else(|| {
@@ -109,7 +115,7 @@ impl Run for ConsumeArgs {
             }
             out.clear();
         }
-        Ok(Report::printed())
+        Ok(format.report())
     }
 }
 

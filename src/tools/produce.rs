@@ -5,6 +5,7 @@
 //! line goes out immediately and bulk input forms large batches.
 
 mod accumulator;
+mod json;
 mod lines;
 mod partitioner;
 mod sender;
@@ -37,6 +38,12 @@ pub struct ProduceArgs {
     /// The file with the records, one per line; stdin by default.
     #[arg(long, short, value_name = "FILE")]
     file: Option<PathBuf>,
+    /// Reads the lines of `ottla consume --json`, and keeps their keys, values, headers, timestamps and partitions.
+    #[arg(long, conflicts_with_all = ["key_separator", "headers_separator", "null_marker"])]
+    from_json: bool,
+    /// With --from-json, chooses partitions by key instead of keeping them.
+    #[arg(long, requires = "from_json", conflicts_with = "partition")]
+    repartition: bool,
     /// Text between key and value, such as `\t`. Without it, records have no key.
     #[arg(long, short, value_name = "TEXT", value_parser = unescape)]
     key_separator: Option<Bytes>,

@@ -1,5 +1,7 @@
 //! Writes records as text or JSON lines.
 
+use std::sync::Arc;
+
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
@@ -7,8 +9,10 @@ use model::batch::Record;
 use schemars::JsonSchema;
 use serde::Serialize;
 
+use super::decoder::Decoder;
 use crate::escapes::unescape;
 use crate::printable::printable_lines;
+use crate::report::Report;
 
 /// A record with its topic, partition and offset.
 #[derive(Clone, Copy, Debug)]
@@ -22,13 +26,15 @@ pub struct ConsumedRecord<'a> {
 }
 
 /// How to print a record.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub enum Format {
     Text(Vec<Part>),
     /// Like `Text`, but what producers wrote cannot control the terminal.
     Terminal(Vec<Part>),
     /// One JSON object per line.
     Json,
+    /// Another format, with the keys and values that name a schema as JSON.
+    Decoded(Box<Self>, Arc<Decoder>),
 }
 
 /// A literal or placeholder in a format string.
@@ -54,12 +60,22 @@ pub struct JsonRecord<'a> {
     key: Option<JsonBytes>,
     value: Option<JsonBytes>,
     headers: Vec<JsonHeader>,
+    // These two only describe the output. `Format::write` inserts them as text, to keep their digits and their order.
+    /// The key as its schema describes it, with `--schema-registry`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    decoded_key: Option<serde_json::Value>,
+    /// The value as its schema describes it, with `--schema-registry`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    decoded_value: Option<serde_json::Value>,
 }
 
 /// A header in JSON.
 #[derive(Debug, Serialize, JsonSchema)]
 struct JsonHeader {
     name: String,
+    /// The bytes of the name, if they are not UTF-8.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    raw_name: Option<JsonBytes>,
     value: Option<JsonBytes>,
 }
 
@@ -122,14 +138,37 @@ impl std::str::FromStr for Format {
 }
 
 impl Format {
+    /// Makes the format decode records with the schema registry at this URL, if there is one.
+    pub fn decoding(self, url: Option<String>) -> Self {
+        match url {
+            Some(url) => Self::Decoded(Box::new(self), Arc::new(Decoder::new(url))),
+            None => self,
+        }
+    }
+
+    /// Returns the report of a command that has printed its records. It has failed if some could not be decoded.
+    pub fn report(&self) -> Report {
+        Report::printed().failed_if(matches!(self, Self::Decoded(_, decoder) if decoder.has_failed()))
+    }
+
     /// Appends a record to `out`. A null key or value is written as `null`, as in Kafka's console consumer.
     pub fn write(&self, record: ConsumedRecord<'_>, out: &mut Vec<u8>) {
+        self.write_decoded(record, &[None, None], out);
+    }
+
+    fn write_decoded(&self, record: ConsumedRecord<'_>, decoded: &[Option<String>; 2], out: &mut Vec<u8>) {
+        let [key, value] = decoded.each_ref().map(|json| json.as_deref().map(str::as_bytes));
         let parts = match self {
+            Self::Decoded(format, decoder) => return format.write_decoded(record, &decoder.decode(&record), out),
             Self::Text(parts) | Self::Terminal(parts) => parts,
             Self::Json => {
                 // Ignore the error case: serialization cannot fail, because all map keys are strings.
                 out.extend(serde_json::to_vec(&json(&record)).unwrap_or_default());
-                return out.push(b'\n');
+                out.pop();
+                for (name, json) in [(&br#","decoded_key":"#[..], key), (br#","decoded_value":"#, value)] {
+                    json.into_iter().for_each(|json| out.extend([name, json].concat()));
+                }
+                return out.extend(b"}\n");
             }
         };
         for part in parts {
@@ -140,8 +179,8 @@ impl Format {
                 Part::Partition => out.extend(record.partition.to_string().into_bytes()),
                 Part::Offset => out.extend(record.offset.to_string().into_bytes()),
                 Part::Timestamp => out.extend(record.timestamp.to_string().into_bytes()),
-                Part::Key => out.extend_from_slice(record.record.key.unwrap_or(b"null")),
-                Part::Value => out.extend_from_slice(record.record.value.unwrap_or(b"null")),
+                Part::Key => out.extend_from_slice(key.or(record.record.key).unwrap_or(b"null")),
+                Part::Value => out.extend_from_slice(value.or(record.record.value).unwrap_or(b"null")),
                 Part::Headers => {
                     for (index, header) in record.record.headers.iter().enumerate() {
                         let comma: &[u8] = if index == 0 { b"" } else { b"," };
@@ -160,6 +199,7 @@ impl Format {
 fn json<'a>(record: &ConsumedRecord<'a>) -> JsonRecord<'a> {
     let headers = record.record.headers.iter().map(|header| JsonHeader {
         name: String::from_utf8_lossy(header.key).into_owned(),
+        raw_name: std::str::from_utf8(header.key).is_err().then(|| header.key.into()),
         value: header.value.map(JsonBytes::from),
     });
     JsonRecord {
@@ -170,6 +210,8 @@ fn json<'a>(record: &ConsumedRecord<'a>) -> JsonRecord<'a> {
         key: record.record.key.map(JsonBytes::from),
         value: record.record.value.map(JsonBytes::from),
         headers: headers.collect(),
+        decoded_key: None,
+        decoded_value: None,
     }
 }
 

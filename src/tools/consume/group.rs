@@ -81,7 +81,7 @@ impl GroupConsumer {
             _ = stop.requested() => Err(ToolError::Connection("interrupted before the offsets were committed".to_owned())),
             left = self.leave() => left,
         };
-        consumed.and(left).map(|()| Report::printed())
+        consumed.and(left).map(|()| format.report())
     }
 
     /// Prints records. Cancel safe: a record counts as read only after it was printed.

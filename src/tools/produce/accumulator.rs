@@ -77,7 +77,7 @@ impl Accumulator {
         let size =
             record.key.map_or(0, <[u8]>::len) + record.value.map_or(0, <[u8]>::len) + header_sizes.sum::<usize>();
         let max_open_len = self.batch_size.saturating_sub(size + RECORD_OVERHEAD);
-        let at = match (self.fixed, record.key) {
+        let at = match (self.fixed.or(record.partition.and_then(|it| usize::try_from(it).ok())), record.key) {
             (Some(fixed), _) => fixed,
             (None, Some(key)) => partition_for_key(key, self.partitions.len()),
             (None, None) => {
@@ -93,7 +93,7 @@ impl Accumulator {
         }
         let settings = BatchSettings { base_sequence: partition.sequence(self.settings), ..self.settings };
         let open = partition.open.get_or_insert_with(|| BatchBuilder::new(settings));
-        open.append(record.key, record.value, &record.headers, timestamp);
+        open.append(record.key, record.value, &record.headers, record.timestamp.unwrap_or(timestamp));
         Ok(())
     }
 
@@ -181,7 +181,7 @@ mod tests {
     }
 
     fn append(accumulator: &mut Accumulator, value: &[u8]) {
-        let record = NewRecord { key: None, value: Some(value), headers: Vec::new() };
+        let record = NewRecord { key: None, value: Some(value), headers: Vec::new(), partition: None, timestamp: None };
         accumulator.append(&record, Timestamp(5)).unwrap();
     }
 

@@ -1,9 +1,11 @@
 //! Parses lines into records (Kafka's `LineMessageReader`).
 
 use bytes::Bytes;
+use model::Timestamp;
 use model::batch::Header;
 
 use super::ProduceArgs;
+use super::json::JsonLine;
 
 /// Splits the input into lines, and lines into headers, key and value.
 #[derive(Debug)]
@@ -12,6 +14,11 @@ pub struct LineReader {
     key_separator: Option<Bytes>,
     null_marker: Option<Vec<u8>>,
     headers: Vec<(String, String)>,
+    is_json: bool,
+    /// True if a record goes to the partition that its JSON names.
+    keeps_partitions: bool,
+    /// The number of partitions of the topic.
+    pub partition_count: usize,
     /// The start of a line whose end has not been read yet.
     partial: Vec<u8>,
     /// The number of complete lines read so far.
@@ -24,6 +31,9 @@ pub struct NewRecord<'a> {
     pub key: Option<&'a [u8]>,
     pub value: Option<&'a [u8]>,
     pub headers: Vec<Header<'a>>,
+    /// The partition and the timestamp of a record that is copied.
+    pub partition: Option<i32>,
+    pub timestamp: Option<Timestamp>,
 }
 
 impl LineReader {
@@ -33,6 +43,9 @@ impl LineReader {
             key_separator: args.key_separator.clone(),
             null_marker: args.null_marker.clone().map(String::into_bytes),
             headers: args.header.clone(),
+            is_json: args.from_json,
+            keeps_partitions: !args.repartition && args.partition.is_none(),
+            partition_count: 0,
             partial: Vec::new(),
             line: 0,
         }
@@ -50,27 +63,51 @@ impl LineReader {
             rest = after.get(1..).unwrap_or_default();
             self.line += 1;
             if self.partial.is_empty() {
-                visit(self.parse(line)?);
+                self.parse_into(line, &mut visit)?;
             } else {
                 let mut whole = std::mem::take(&mut self.partial);
                 whole.extend_from_slice(line);
-                visit(self.parse(&whole)?);
+                self.parse_into(&whole, &mut visit)?;
             }
         }
         self.partial.extend_from_slice(rest);
         if input.is_empty() && !self.partial.is_empty() {
             self.line += 1;
             let line = std::mem::take(&mut self.partial);
-            visit(self.parse(&line)?);
+            self.parse_into(&line, &mut visit)?;
         }
         Ok(())
     }
 
+    fn parse_into(&self, line: &[u8], visit: &mut impl FnMut(NewRecord<'_>)) -> Result<(), String> {
+        if !self.is_json {
+            visit(self.parse(line)?);
+        } else if !line.trim_ascii().is_empty() {
+            let mut json = JsonLine::parse(line).map_err(|error| format!("line {}: {error}", self.line))?;
+            json.partition = json.partition.filter(|_| self.keeps_partitions);
+            if let Some(id) =
+                json.partition.filter(|id| !usize::try_from(*id).is_ok_and(|id| id < self.partition_count))
+            {
+                return Err(format!(
+                    "line {}: the topic has no partition {id}: add it, or use --repartition",
+                    self.line
+                ));
+            }
+            visit(json.record(self.fixed_headers()));
+        }
+        Ok(())
+    }
+
+    fn fixed_headers(&self) -> Vec<Header<'_>> {
+        self.headers
+            .iter()
+            .map(|(name, value)| Header { key: name.as_bytes(), value: Some(value.as_bytes()) })
+            .collect()
+    }
+
     fn parse<'a>(&'a self, line: &'a [u8]) -> Result<NewRecord<'a>, String> {
         let mut rest = line.strip_suffix(b"\r").unwrap_or(line);
-        let fixed_headers = self.headers.iter();
-        let mut headers: Vec<Header<'_>> =
-            fixed_headers.map(|(name, value)| Header { key: name.as_bytes(), value: Some(value.as_bytes()) }).collect();
+        let mut headers = self.fixed_headers();
         if let Some(separator) = &self.headers_separator {
             let (header_text, after) = split(rest, separator).ok_or_else(|| self.missing("headers separator"))?;
             rest = after;
@@ -87,7 +124,7 @@ impl LineReader {
                 self.nullable(key)
             }
         };
-        Ok(NewRecord { key, value: self.nullable(rest), headers })
+        Ok(NewRecord { key, value: self.nullable(rest), headers, partition: None, timestamp: None })
     }
 
     fn nullable<'a>(&self, text: &'a [u8]) -> Option<&'a [u8]> {
@@ -115,6 +152,9 @@ mod tests {
             key_separator: Some(Bytes::from_static(b"::")),
             null_marker: Some(b"NULL".to_vec()),
             headers: Vec::new(),
+            is_json: false,
+            keeps_partitions: false,
+            partition_count: 1,
             partial: Vec::new(),
             line: 0,
         }

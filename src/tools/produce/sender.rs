@@ -100,6 +100,7 @@ impl Sender {
     /// # Errors
     /// A line is invalid (the records before it are still sent), a broker rejects a batch, or delivery times out.
     pub async fn run(mut self, source: Source, mut lines: LineReader) -> Result<Vec<ProducedPartition>, ToolError> {
+        lines.partition_count = self.leaders.len();
         let mut source = Some(source);
         let mut is_reading = false;
         let mut line_error = None;

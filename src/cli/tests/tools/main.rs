@@ -3,8 +3,10 @@
 mod commands;
 mod groups;
 mod json;
+mod logs;
 mod names;
 mod password;
+mod records;
 mod routes;
 mod startup;
 

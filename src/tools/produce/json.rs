@@ -1,0 +1,112 @@
+//! Parses the lines that `ottla consume --json` writes.
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use model::Timestamp;
+use model::batch::Header;
+use serde::Deserialize;
+use serde::de::IgnoredAny;
+
+use super::lines::NewRecord;
+
+/// A record as a line of JSON. Only `value` is required, so that a misspelled field cannot make a tombstone.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct JsonLine {
+    pub partition: Option<i32>,
+    timestamp_ms: Option<i64>,
+    key: Option<Field>,
+    #[serde(deserialize_with = "Option::deserialize")]
+    value: Option<Field>,
+    #[serde(default)]
+    headers: Vec<JsonHeader>,
+    #[serde(rename = "topic")]
+    _topic: Option<IgnoredAny>,
+    #[serde(rename = "offset")]
+    _offset: Option<IgnoredAny>,
+    #[serde(rename = "decoded_key")]
+    _decoded_key: Option<IgnoredAny>,
+    #[serde(rename = "decoded_value")]
+    _decoded_value: Option<IgnoredAny>,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct JsonHeader {
+    name: String,
+    /// The name, if it is not UTF-8.
+    raw_name: Option<Field>,
+    value: Option<Field>,
+}
+
+/// The bytes of a key or value.
+#[derive(Debug, Deserialize)]
+#[serde(try_from = "Encoded")]
+struct Field(Vec<u8>);
+
+#[derive(Deserialize)]
+#[serde(untagged, deny_unknown_fields, expecting = r#"a key or value must be a string, null, or {"base64": "..."}"#)]
+enum Encoded {
+    Text(String),
+    Binary { base64: String },
+}
+
+impl TryFrom<Encoded> for Field {
+    type Error = String;
+
+    fn try_from(encoded: Encoded) -> Result<Self, String> {
+        match encoded {
+            Encoded::Text(text) => Ok(Self(text.into_bytes())),
+            Encoded::Binary { base64 } => {
+                STANDARD.decode(base64).map(Self).map_err(|it| format!("invalid base64: {it}"))
+            }
+        }
+    }
+}
+
+impl JsonLine {
+    /// # Errors
+    /// The line is not a record. The message does not say which line.
+    pub fn parse(line: &[u8]) -> Result<Self, String> {
+        // Serde would also read the fields from an array, by position.
+        if !line.trim_ascii_start().starts_with(b"{") {
+            return Err("it is not a JSON object".to_owned());
+        }
+        serde_json::from_slice(line).map_err(|error| error.to_string().replace(" at line 1 column ", " at column "))
+    }
+
+    /// Returns the record, with `headers` before its own.
+    pub fn record<'a>(&'a self, mut headers: Vec<Header<'a>>) -> NewRecord<'a> {
+        let bytes = |field: &'a Option<Field>| field.as_ref().map(|field| field.0.as_slice());
+        let header = |it: &'a JsonHeader| Header {
+            key: bytes(&it.raw_name).unwrap_or(it.name.as_bytes()),
+            value: bytes(&it.value),
+        };
+        headers.extend(self.headers.iter().map(header));
+        let (partition, timestamp) = (self.partition, self.timestamp_ms.map(Timestamp));
+        NewRecord { key: bytes(&self.key), value: bytes(&self.value), headers, partition, timestamp }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_is_not_a_record_is_refused_with_its_cause() {
+        let cases = [
+            (r#"{"key": "k"}"#, "missing field `value`"),
+            (r#"{"value": "v", "timestamp": 5}"#, "unknown field `timestamp`"),
+            (r#"{"error": {"code": "CONNECTION_FAILED"}}"#, "unknown field `error`"),
+            (r#"{"value": {"amount": 5}}"#, "must be a string, null, or"),
+            (r#"{"value": {"base64": "AA==", "amount": 5}}"#, "must be a string, null, or"),
+            (r#"{"value": {"base64": "!"}}"#, "invalid base64"),
+            (r#"{"value": "cut"#, "EOF while parsing a string at column"),
+            (r#"[0, 0, "k", "v"]"#, "not a JSON object"),
+        ];
+        for (line, cause) in cases {
+            let error = JsonLine::parse(line.as_bytes()).unwrap_err();
+            assert!(error.contains(cause), "{line}: {error}");
+        }
+    }
+}
