@@ -18,12 +18,12 @@ use kafka_protocol::messages::{AlterPartitionReassignmentsRequest, BrokerId, Fin
 use super::harness::Harness;
 use super::{Entry, Tier};
 use crate::crash::node_failures::member::{Member, partition_of};
-use crate::crash::node_failures::mixed;
 use crate::crash::node_failures::nodes::Nodes;
 use crate::crash::node_failures::replicas;
 use crate::crash::node_failures::state::{self, Partitions};
 use crate::crash::node_failures::test_run::TestRun;
 use crate::crash::node_failures::timeline::{RequestKind, Timeline};
+use crate::crash::node_failures::{balance, mixed};
 use crate::kit::Stopwatch;
 use crate::kit::broker::Kind;
 use crate::kit::jars::Release;
@@ -60,6 +60,10 @@ pub fn entries() -> Vec<Entry> {
             let runs = if harness.options.all { 6 } else { 1 };
             new_topics::acknowledged(harness.options.against, &harness.folder(name)?, runs)
         }),
+        Entry::isolated("cluster balance", |harness, name| {
+            balance::add_a_broker(&harness.folder(name)?, &mut Rng::seeded())
+        })
+        .needs(&[]),
         Entry::isolated("cluster mixed under ottla", mixed).tier(Tier::Ci),
         Entry::isolated("cluster mixed under kafka", mixed).tier(Tier::Ci),
         Entry::isolated(format!("cluster mixed under ottla, {SECURE}"), mixed),

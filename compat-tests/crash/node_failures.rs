@@ -1,6 +1,7 @@
 //! `cargo x crash --cluster`: injects node failures into a three-node cluster under load. No acknowledged record may be
 //! lost, duplicated or moved to a different offset. The output shows how long each partition was unavailable.
 
+pub mod balance;
 mod choice;
 mod consumer;
 mod cut;
@@ -345,7 +346,8 @@ impl Cluster<'_> {
                 load.unacknowledged()
             );
         }
-        self.wait_until("all replicas are in sync", 0, |all| all.values().all(|it| it.in_sync.len() == 3))?;
+        let placed =
+            self.wait_until("all replicas are in sync", 0, |all| all.values().all(|it| it.in_sync.len() == 3))?;
         let mut total = 0;
         for (load, consumed) in loads.iter().zip(consumed) {
             let leader = MetadataClient::new(self.run, 0).leader(TOPIC, load.partition)?;
@@ -381,7 +383,10 @@ impl Cluster<'_> {
         for id in self.nodes.ids() {
             self.nodes.kill(id)?;
         }
-        let batches = replicas::compare(&self.nodes, &self.topics)?;
+        let has_replica = |id, topic: &str, index| {
+            placed.get(&(topic.to_owned(), index)).is_none_or(|partition| partition.replicas.contains(&id))
+        };
+        let batches = replicas::compare_where(&self.nodes, &self.topics, has_replica)?;
         Ok(format!(
             "{total} records acknowledged, none lost, duplicated or moved; {} members committed {commits} times \
              and joined {joins} times; {batches} batches are the same on all nodes",

@@ -12,6 +12,7 @@ use crate::changes::Changes;
 use crate::cluster::Cluster;
 use crate::error::{self, ToolError};
 use crate::options::ClusterCommand;
+use crate::partition::balance;
 use crate::report::Report;
 
 /// The commands of `ottla cluster`.
@@ -19,6 +20,8 @@ use crate::report::Report;
 pub enum Command {
     /// Lists problems in the cluster and suggests a fix for each. Exits with code 1 if it finds a problem.
     Health(health::HealthArgs),
+    /// Evens out replicas, disk use and leaders between the brokers, for example after one was added.
+    Balance(balance::BalanceArgs),
     /// Describes the metadata quorum: the active controller, the voters, and the replication lag of each node.
     Quorum,
     /// Lists, upgrades and downgrades the features of the cluster, such as the metadata version.
@@ -37,6 +40,7 @@ impl ClusterCommand for Command {
     async fn run_on(self, cluster: &mut Cluster) -> Result<Report, ToolError> {
         match self {
             Self::Health(args) => health::health(cluster, &args).await,
+            Self::Balance(args) => balance::run(cluster, &args).await,
             Self::Quorum => quorum::describe(cluster).await,
             Self::Features(command) => command.run(cluster).await,
             Self::Unregister { broker } => unregister(cluster, broker).await,

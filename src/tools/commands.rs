@@ -26,6 +26,8 @@ enum Command {
     Broker(broker::Command),
     #[command(subcommand)]
     Acl(acl::Command),
+    #[command(subcommand)]
+    Cluster(crate::cluster_tool::Command),
 }
 
 /// Runs a command, such as `group seek billing --to-earliest`, with the credentials of `cluster`. The command runs to
@@ -56,6 +58,7 @@ impl ClusterCommand for Command {
             Self::Config(command) => command.run_on(cluster).await,
             Self::Partition(command) => command.run_on(cluster).await,
             Self::Broker(command) => command.run_on(cluster).await,
+            Self::Cluster(command) => command.run_on(cluster).await,
             Self::Acl(command) => command.run_on(cluster).await,
         }
     }

@@ -1,5 +1,6 @@
 //! `ottla partition`: leaders, replicas, and their reassignment (`ReassignPartitionsCommand`, `LeaderElectionCommand`).
 
+pub mod balance;
 mod elect;
 mod execute;
 mod log_dirs;
@@ -20,7 +21,7 @@ use crate::options::ClusterCommand;
 use crate::protocol::joined;
 use crate::report::{Report, Table, note};
 pub use execute::{ExecuteArgs, execute};
-pub use plan::relocate;
+pub use plan::{Move, relocate};
 pub use reassign::brokers;
 use state::PartitionState;
 

@@ -16,6 +16,8 @@ pub use crate::group::events::{GroupEvent, events as group_events};
 pub use crate::group::lag::{first_unread_timestamps, lags};
 pub use crate::group::list::{ListedGroup, groups};
 pub use crate::options::Options;
+pub use crate::partition::Move;
+pub use crate::partition::balance::{BalancePlan, BalancedBroker, BrokerLoad, balance_plan};
 pub use crate::partition::progress::percent_copied;
 pub use crate::partition::state::{PartitionState, read_for_display as partitions, reassignments};
 pub use crate::report::Report;

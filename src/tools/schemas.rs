@@ -45,6 +45,7 @@ const COMMANDS: &[(&str, Generate)] = &[
     ("broker drain", schema::<partition::outcome::Moves>),
     ("broker list", schema::<broker::BrokerList>),
     ("check-config", schema::<check_config::ConfigCheck>),
+    ("cluster balance", schema::<partition::balance::Balanced>),
     ("cluster features downgrade", schema::<Changes>),
     ("cluster features list", schema::<cluster_tool::features::FeatureList>),
     ("cluster features upgrade", schema::<Changes>),

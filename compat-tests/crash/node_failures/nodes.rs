@@ -49,6 +49,23 @@ impl Nodes {
         Self::with_network(kind, dir, keys, (None, false))
     }
 
+    /// Does the same as [`Nodes::new`], and adds node 4, which is only a broker.
+    ///
+    /// # Errors
+    /// The same as for [`Nodes::new`].
+    pub fn with_a_spare_broker(kind: Kind, dir: &Path, keys: &[(&str, &str)]) -> Result<Self> {
+        let mut nodes = Self::new(kind, dir, keys)?;
+        let (id, port) = (4, port::free()?);
+        let listener = format!("PLAINTEXT://127.0.0.1:{port}");
+        let layout = Layout { node_id: id, ..nodes.server(1)?.node.layout().clone() }
+            .with("process.roles", "broker")
+            .with("listeners", &listener)
+            .with("advertised.listeners", &listener);
+        let node = Node::at(&dir.join(format!("node-{id}")), layout, port, port)?;
+        nodes.servers.push(Server { id, kind, node, process: None });
+        Ok(nodes)
+    }
+
     /// Does the same as [`Nodes::new`], with slow links between the controllers.
     ///
     /// # Errors

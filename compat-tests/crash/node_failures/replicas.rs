@@ -14,11 +14,25 @@ use crate::raw::split_batches;
 /// # Errors
 /// Two replicas differ. The error describes the first difference.
 pub fn compare(nodes: &Nodes, topics: &[(&str, i32)]) -> Result<u64> {
+    compare_where(nodes, topics, |_, _, _| true)
+}
+
+/// Like [`compare`], for a cluster in which not every node has a replica of every topic and partition.
+///
+/// # Errors
+/// As for [`compare`].
+pub fn compare_where(
+    nodes: &Nodes,
+    topics: &[(&str, i32)],
+    has_replica: impl Fn(i32, &str, i32) -> bool,
+) -> Result<u64> {
     let dirs = nodes.ids().into_iter().map(|id| Ok((id, nodes.log_dir(id)?))).collect::<Result<Vec<_>>>()?;
-    let (first, others) = dirs.split_first().context("no nodes")?;
     let mut batches = 0;
     for (topic, partitions) in topics {
-        for partition in (0..*partitions).map(|index| format!("{topic}-{index}")) {
+        for index in 0..*partitions {
+            let partition = format!("{topic}-{index}");
+            let mut others = dirs.iter().filter(|(id, _)| has_replica(*id, topic, index));
+            let first = others.next().context("no nodes")?;
             let bytes = log(&first.1.join(&partition))?;
             for (id, dir) in others {
                 compare_logs(&bytes, &log(&dir.join(&partition))?)

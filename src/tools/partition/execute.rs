@@ -29,15 +29,15 @@ pub struct ExecuteArgs {
     pub dry_run: bool,
     /// Returns once the moves have started. Run `ottla partition move --wait` later to remove the throttle.
     #[arg(long, conflicts_with = "dry_run")]
-    no_wait: bool,
+    pub no_wait: bool,
 }
 
 /// The polling interval for reassignments in progress.
-const POLL_INTERVAL: Duration = Duration::from_millis(500);
+pub const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// How long the command retries failed polls before it gives up. Giving up does not stop the moves.
 const RETRY_TIMEOUT_MS: u64 = 120_000;
 /// The time allowed for a metadata change to reach every broker.
-const METADATA_DELAY: Duration = Duration::from_secs(5);
+pub const METADATA_DELAY: Duration = Duration::from_secs(5);
 
 /// Executes a reassignment plan and any log directory moves.
 ///

@@ -10,10 +10,13 @@ pub type Brokers = BTreeMap<i32, Option<String>>;
 /// The planned replicas of a partition.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Move {
+    /// The topic.
     pub topic: String,
+    /// The partition number.
     pub partition: i32,
     /// The current replicas, excluding any that a reassignment in progress is adding.
     pub from: Vec<i32>,
+    /// The new replicas, the preferred leader first.
     pub to: Vec<i32>,
     /// True if an earlier reassignment of the partition is still in progress.
     pub is_reassigning: bool,

@@ -32,8 +32,8 @@ impl<'a> Progress<'a> {
     pub async fn show(&self, cluster: &mut Cluster, left: usize) {
         if self.is_shown {
             let (copied, total) = copied(self.plan, &sizes(cluster, self.plan).await);
-            let percent = if total > 0 { format!(", {} % copied", copied * 100 / total) } else { String::new() };
-            report::progress(&format!("{left} partitions left{percent}"));
+            let bar = if total > 0 { bar(copied * 100 / total) } else { String::new() };
+            report::progress(&format!("{bar}{left} partitions left"));
         }
     }
 
@@ -43,6 +43,10 @@ impl<'a> Progress<'a> {
             report::progress("");
         }
     }
+}
+
+fn bar(percent: i64) -> String {
+    format!("[{:-<25}] {percent} % copied, ", "#".repeat(usize::try_from(percent / 4).unwrap_or_default()))
 }
 
 /// Returns the percentage of each partition's data that has been copied to its new replicas. An entry is `None` if

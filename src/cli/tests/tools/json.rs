@@ -48,6 +48,7 @@ partition move --topic orders --replication-factor 1
 partition elect --topic orders
 broker list
 broker drain 7
+cluster balance
 cluster id
 cluster quorum
 cluster health

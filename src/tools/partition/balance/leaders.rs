@@ -1,0 +1,74 @@
+//! Chooses the preferred leaders among the replicas, which copies nothing.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use super::planner::{CANDIDATES, Partition, TopicCounts, shuffled};
+
+/// Reorders replicas until no broker can pass a leadership, directly or through others, to one that has at least two
+/// fewer. No choice of leaders is more even than that.
+pub fn even_out(partitions: &[Partition<'_>], replicas: &mut [Vec<i32>], brokers: &[i32]) {
+    let counts = brokers.iter().map(|id| (*id, 0)).collect();
+    let mut leaders = Leaders { partitions, replicas, counts, offers: BTreeMap::new(), topics: TopicCounts::default() };
+    (0..partitions.len()).for_each(|index| leaders.count(index, 1));
+    loop {
+        let mut order = brokers.to_vec();
+        order.sort_by_key(|id| Reverse(leaders.counts[id]));
+        let Some(path) = order.into_iter().find_map(|from| leaders.path(from)) else { return };
+        path.into_iter().for_each(|(from, to)| leaders.pass(from, to));
+    }
+}
+
+struct Leaders<'a> {
+    partitions: &'a [Partition<'a>],
+    replicas: &'a mut [Vec<i32>],
+    /// The number of partitions that each broker leads. Only these brokers take part.
+    counts: BTreeMap<i32, i64>,
+    /// For each leader and each of its followers, the rank and index of their partitions.
+    offers: BTreeMap<(i32, i32), BTreeSet<(u32, usize)>>,
+    topics: TopicCounts<'a>,
+}
+
+impl Leaders<'_> {
+    /// Returns the shortest chain of handovers from `start` to the broker with the fewest leaders that it can reach,
+    /// if that has at least two fewer. The last handover comes first.
+    fn path(&self, start: i32) -> Option<Vec<(i32, i32)>> {
+        let (mut reached_from, mut queue) = (BTreeMap::new(), VecDeque::from([start]));
+        let mut end = start;
+        while let Some(from) = queue.pop_front() {
+            if self.counts[&from] < self.counts[&end] {
+                end = from;
+            }
+            for ((_, to), offered) in self.offers.range((from, i32::MIN)..=(from, i32::MAX)) {
+                if !offered.is_empty() && *to != start && !reached_from.contains_key(to) {
+                    reached_from.insert(*to, from);
+                    queue.push_back(*to);
+                }
+            }
+        }
+        let step = |to: i32| reached_from.get(&to).map(|from| (*from, to));
+        let path = std::iter::successors(step(end), |(from, _)| step(*from));
+        (self.counts[&start] > self.counts[&end] + 1).then(|| path.collect())
+    }
+
+    fn pass(&mut self, from: i32, to: i32) {
+        let offered = self.offers[&(from, to)].iter().take(CANDIDATES).map(|(_, index)| *index);
+        let best = offered.max_by_key(|index| self.topics.surplus(self.partitions[*index].topic, from, to));
+        let Some(index) = best else { return };
+        self.count(index, -1);
+        self.replicas[index].sort_by_key(|id| *id != to);
+        self.count(index, 1);
+    }
+
+    /// Counts a partition for its leader, or stops counting it if `sign` is -1.
+    fn count(&mut self, index: usize, sign: i64) {
+        let Some((leader, followers)) = self.replicas[index].split_first() else { return };
+        let Some(count) = self.counts.get_mut(leader) else { return };
+        *count += sign;
+        self.topics.add(*leader, self.partitions[index].topic, sign);
+        for follower in followers.iter().filter(|id| self.counts.contains_key(id)) {
+            let (offered, entry) = (self.offers.entry((*leader, *follower)).or_default(), (shuffled(index), index));
+            _ = if sign > 0 { offered.insert(entry) } else { offered.remove(&entry) };
+        }
+    }
+}

@@ -1,0 +1,82 @@
+//! Plans a balanced cluster from the replicas and sizes of its partitions.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::leaders;
+use super::replicas::Placement;
+use crate::partition::plan::Brokers;
+
+/// Of the partitions that suit a move equally well, this many are compared by their topics.
+pub const CANDIDATES: usize = 16;
+
+/// A partition, as far as balancing needs it.
+#[derive(Clone, Debug)]
+pub struct Partition<'a> {
+    pub topic: &'a str,
+    /// The brokers with a replica, the preferred leader first.
+    pub replicas: Vec<i32>,
+    /// The size of one replica.
+    pub bytes: i64,
+}
+
+/// How far a broker's disk use may be from the average: the larger of the two.
+#[derive(Clone, Copy, Debug)]
+pub struct Tolerance {
+    pub percent: u16,
+    pub bytes: i64,
+}
+
+impl Tolerance {
+    pub const DEFAULT: Self = Self { percent: 10, bytes: 256 << 20 };
+}
+
+/// Returns the new replicas of each partition, the preferred leader first.
+///
+/// 1. Replicas go from the brokers with the most to those with the fewest, until they differ by at most one. Those are
+///    chosen whose size also brings both brokers to the average disk use.
+/// 2. If a broker's disk use is still outside the tolerance, large replicas are exchanged for small ones.
+/// 3. Replicas are reordered, so that the preferred leaders are as even as the replicas allow.
+///
+/// No step leaves a partition in fewer racks, or touches a broker in `excluded`. Planning again changes nothing.
+pub fn plan(
+    partitions: &[Partition<'_>],
+    racks: &Brokers,
+    excluded: &BTreeSet<i32>,
+    tolerance: Tolerance,
+) -> Vec<Vec<i32>> {
+    let brokers: Vec<i32> = racks.keys().copied().filter(|id| !excluded.contains(id)).collect();
+    let mut placement = Placement::new(partitions, racks, &brokers);
+    loop {
+        placement.even_out_counts();
+        // Where racks kept the counts apart, an exchange may have made another move possible.
+        match placement.with_even_disks(tolerance) {
+            Some(better) => placement = better,
+            None => break,
+        }
+    }
+    let mut replicas = placement.into_replicas();
+    leaders::even_out(partitions, &mut replicas, &brokers);
+    replicas
+}
+
+/// How many replicas, or leaders, each broker has of each topic. The partitions of a topic tend to have the same
+/// traffic, so a move should come from a topic that is itself uneven.
+#[derive(Clone, Debug, Default)]
+pub struct TopicCounts<'a>(BTreeMap<(i32, &'a str), i64>);
+
+impl<'a> TopicCounts<'a> {
+    pub fn add(&mut self, broker: i32, topic: &'a str, count: i64) {
+        *self.0.entry((broker, topic)).or_default() += count;
+    }
+
+    /// Returns how many more `from` has than `to`.
+    pub fn surplus(&self, topic: &'a str, from: i32, to: i32) -> i64 {
+        let count = |broker| self.0.get(&(broker, topic)).copied().unwrap_or_default();
+        count(from) - count(to)
+    }
+}
+
+/// Returns a rank for a partition that mixes the topics, which are adjacent in the list of partitions.
+pub fn shuffled(index: usize) -> u32 {
+    (index as u32).wrapping_mul(0x9e37_79b9)
+}

@@ -1,0 +1,200 @@
+//! Chooses the replicas that move to other brokers.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::planner::{CANDIDATES, Partition, Tolerance, TopicCounts, shuffled};
+use crate::partition::plan::Brokers;
+
+/// An exchange must bring two brokers closer by at least this fraction of the bytes that it copies.
+const MIN_GAIN_DIVISOR: i64 = 4;
+/// Sizes that differ by less than this count as equal.
+const SMALL_BYTES: i64 = 1 << 20;
+
+/// Where the replicas are, while the plan takes shape.
+#[derive(Clone, Debug)]
+pub struct Placement<'a> {
+    partitions: &'a [Partition<'a>],
+    racks: &'a Brokers,
+    /// The replicas of each of `partitions`.
+    replicas: Vec<Vec<i32>>,
+    /// The brokers that take part.
+    brokers: BTreeMap<i32, Held>,
+    topics: TopicCounts<'a>,
+}
+
+/// The replicas on a broker.
+#[derive(Clone, Debug, Default)]
+struct Held {
+    /// The size, the rank and the index of each partition.
+    partitions: BTreeSet<(i64, u32, usize)>,
+    bytes: i64,
+}
+
+impl<'a> Placement<'a> {
+    pub fn new(partitions: &'a [Partition<'a>], racks: &'a Brokers, brokers: &[i32]) -> Self {
+        let replicas = partitions.iter().map(|it| it.replicas.clone()).collect();
+        let brokers = brokers.iter().map(|id| (*id, Held::default())).collect();
+        let mut placement = Self { partitions, racks, replicas, brokers, topics: TopicCounts::default() };
+        for (index, partition) in partitions.iter().enumerate() {
+            partition.replicas.iter().for_each(|id| placement.count(index, *id, 1));
+        }
+        placement
+    }
+
+    pub fn into_replicas(self) -> Vec<Vec<i32>> {
+        self.replicas
+    }
+
+    /// Moves replicas until no broker can give one to a broker that has at least two fewer.
+    pub fn even_out_counts(&mut self) {
+        // Looking for a replica that racks allow to move takes longest when there is none, so remember such pairs, and
+        // try them again only at the end.
+        let mut blocked = BTreeSet::new();
+        let mut has_moved = false;
+        loop {
+            let order = self.sorted_by(|held| (held.partitions.len(), held.bytes));
+            let differ =
+                |(from, to): &(i32, i32)| self.held(*from).partitions.len() > self.held(*to).partitions.len() + 1;
+            let next = pairs(&order).filter(differ).find(|pair| !blocked.contains(pair));
+            match next {
+                Some((from, to)) => match self.nearest(from, to, self.ideal_size(from, to)) {
+                    Some(index) => {
+                        self.transfer(index, from, to);
+                        has_moved = true;
+                    }
+                    None => _ = blocked.insert((from, to)),
+                },
+                None if std::mem::take(&mut has_moved) => blocked.clear(),
+                None => return,
+            }
+        }
+    }
+
+    /// Returns the size that replicas must have, so that `from` and `to` reach the average disk use just when they
+    /// reach the average count. If the two disagree, the smaller size copies less.
+    fn ideal_size(&self, from: i32, to: i32) -> i64 {
+        let replicas: usize = self.brokers.values().map(|held| held.partitions.len()).sum();
+        let (count, bytes) = ((replicas / self.brokers.len()) as i64, self.average_bytes());
+        let size = |id: i32, sign: i64| {
+            let held = self.held(id);
+            sign * (held.bytes - bytes) / (sign * (held.partitions.len() as i64 - count)).max(1)
+        };
+        size(from, 1).min(size(to, -1)).max(0)
+    }
+
+    /// Returns a placement with the same counts and more even disk use, if that is needed and worth its moves.
+    ///
+    /// It aims for half the tolerance, and must gain as much, so that partitions that go on growing do not cause new
+    /// moves at once.
+    pub fn with_even_disks(&self, tolerance: Tolerance) -> Option<Self> {
+        let average = self.average_bytes();
+        let allowed = (average / 100).saturating_mul(tolerance.percent.into()).max(tolerance.bytes);
+        let distances = |it: &Self| it.brokers.values().map(|held| (held.bytes - average).abs()).collect::<Vec<_>>();
+        if distances(self).iter().all(|distance| *distance <= allowed) {
+            return None;
+        }
+        let mut better = self.clone();
+        loop {
+            let order = better.sorted_by(|held| held.bytes);
+            let is_far = |id: i32| (better.held(id).bytes - average).abs() > allowed / 2;
+            let mut far = pairs(&order).filter(|(from, to)| is_far(*from) || is_far(*to));
+            let Some((from, to, (large, small))) =
+                far.find_map(|(from, to)| Some((from, to, better.exchange(from, to)?)))
+            else {
+                break;
+            };
+            better.transfer(large, from, to);
+            small.into_iter().for_each(|small| better.transfer(small, to, from));
+        }
+        let gain = distances(self).iter().sum::<i64>() - distances(&better).iter().sum::<i64>();
+        (gain > 0 && gain >= allowed / 2).then_some(better)
+    }
+
+    /// Returns a partition that `from` gives to the emptier `to`, and the one that it gets back, if the counts need it.
+    fn exchange(&self, from: i32, to: i32) -> Option<(usize, Option<usize>)> {
+        let (giver, taker, average) = (self.held(from), self.held(to), self.average_bytes());
+        let gap = giver.bytes - taker.bytes;
+        if giver.bytes <= average || taker.bytes >= average {
+            return None;
+        }
+        let small = match giver.partitions.len() > taker.partitions.len() {
+            true => None,
+            false => Some(taker.partitions.iter().find(|(.., index)| self.may_move(*index, to, from))?.2),
+        };
+        let returned = small.map_or(0, |index| self.partitions[index].bytes);
+        let wanted = (giver.bytes - average).min(average - taker.bytes) + returned;
+        let is_worthwhile = |size: i64| {
+            let gain = (size - returned).min(gap - (size - returned));
+            gain > 0 && gain >= (size + returned) / MIN_GAIN_DIVISOR
+        };
+        let sizes = self.around(from, to, wanted, 1).filter(|(size, _)| is_worthwhile(*size));
+        sizes.min_by_key(|(size, _)| (size - wanted).abs()).map(|(_, large)| (large, small))
+    }
+
+    /// Returns a partition of about this size that may go from one broker to the other.
+    fn nearest(&self, from: i32, to: i32, ideal: i64) -> Option<usize> {
+        let step = (ideal / 4).max(SMALL_BYTES);
+        let rank = |(size, index): &(i64, usize)| {
+            let distance = (size - ideal).abs();
+            (distance / step, Reverse(self.topics.surplus(self.partitions[*index].topic, from, to)), distance)
+        };
+        self.around(from, to, ideal, CANDIDATES).min_by_key(rank).map(|(_, index)| index)
+    }
+
+    /// Returns the size and index of up to `count` partitions on either side of `size` that may move.
+    fn around(&self, from: i32, to: i32, size: i64, count: usize) -> impl Iterator<Item = (i64, usize)> {
+        let held = &self.held(from).partitions;
+        // Among equal sizes, start at another rank each time, and not behind all that `to` has got already.
+        let start = (size, shuffled(self.held(to).partitions.len()), 0);
+        let may_move =
+            move |(size, _, index): &(i64, u32, usize)| self.may_move(*index, from, to).then_some((*size, *index));
+        let smaller = held.range(..start).rev().filter_map(may_move).take(count);
+        smaller.chain(held.range(start..).filter_map(may_move).take(count))
+    }
+
+    /// Returns true if `to` has no replica of the partition, and the partition stays in at least as many racks.
+    fn may_move(&self, index: usize, from: i32, to: i32) -> bool {
+        let replicas = &self.replicas[index];
+        let rack = |id: &i32| self.racks.get(id).and_then(Option::as_deref);
+        let adds_rack =
+            |id: i32| rack(&id).is_some() && !replicas.iter().any(|it| *it != from && rack(it) == rack(&id));
+        !replicas.contains(&to) && (adds_rack(to) || !adds_rack(from))
+    }
+
+    fn transfer(&mut self, index: usize, from: i32, to: i32) {
+        self.replicas[index].iter_mut().filter(|id| **id == from).for_each(|id| *id = to);
+        self.count(index, from, -1);
+        self.count(index, to, 1);
+    }
+
+    /// Adds a replica to what a broker holds, or removes it if `sign` is -1.
+    fn count(&mut self, index: usize, broker: i32, sign: i64) {
+        let Some(held) = self.brokers.get_mut(&broker) else { return };
+        let partition = &self.partitions[index];
+        let entry = (partition.bytes, shuffled(index), index);
+        let is_changed = if sign > 0 { held.partitions.insert(entry) } else { held.partitions.remove(&entry) };
+        debug_assert!(is_changed, "a broker has at most one replica of a partition");
+        held.bytes += sign * partition.bytes;
+        self.topics.add(broker, partition.topic, sign);
+    }
+
+    fn held(&self, broker: i32) -> &Held {
+        &self.brokers[&broker]
+    }
+
+    fn average_bytes(&self) -> i64 {
+        self.brokers.values().map(|held| held.bytes).sum::<i64>() / self.brokers.len().max(1) as i64
+    }
+
+    fn sorted_by<K: Ord>(&self, key: impl Fn(&Held) -> K) -> Vec<i32> {
+        let mut ids: Vec<i32> = self.brokers.keys().copied().collect();
+        ids.sort_by_key(|id| key(self.held(*id)));
+        ids
+    }
+}
+
+/// Returns each pair of a later and an earlier broker, starting with the last and the first.
+fn pairs(order: &[i32]) -> impl Iterator<Item = (i32, i32)> {
+    order.iter().enumerate().rev().flat_map(|(at, from)| order[..at].iter().map(|to| (*from, *to)))
+}
