@@ -7,22 +7,14 @@ use anyhow::{Context, ensure};
 use config::Settings;
 use security::Mechanism;
 use security::jaas::{self, LoginModule};
-
-use crate::system_properties::SystemProperties;
-
-/// The system property that names the JAAS file.
-const PROPERTY: &str = "java.security.auth.login.config";
+use tools::SystemProperties;
 
 /// If `KAFKA_OPTS` names a JAAS file, adds the file's login modules to `settings`.
 ///
 /// # Errors
 /// The file cannot be read, or is invalid.
 pub fn apply(settings: &mut Settings, properties: &SystemProperties) -> anyhow::Result<()> {
-    let Some(location) = properties.get(PROPERTY) else { return Ok(()) };
-    // A leading `=` tells Java to read no other JAAS files. The location may be a URL.
-    let location = properties.expand(location.strip_prefix('=').unwrap_or(location)).context(PROPERTY)?;
-    let path = location.strip_prefix("file:").map_or(&*location, |path| path.strip_prefix("//").unwrap_or(path));
-    let text = host::fs::read_to_string(path).with_context(|| format!("KAFKA_OPTS: {path}"))?;
+    let Some((path, text)) = properties.jaas_file()? else { return Ok(()) };
     for class in add(settings, &text, properties).with_context(|| path.to_owned())? {
         tracing::warn!("{path}: a login module {class} has no effect");
     }

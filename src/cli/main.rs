@@ -9,7 +9,6 @@ mod logging;
 #[cfg(test)]
 mod released;
 mod serve;
-mod system_properties;
 
 use std::process::ExitCode;
 

@@ -11,8 +11,8 @@ use console::Console;
 use host::signals::Stop;
 use tools::ProcessEnvironment;
 
-use crate::system_properties::SystemProperties;
 use crate::{Failure, jaas_file};
+use tools::SystemProperties;
 
 /// How long startup may continue after SIGTERM or Ctrl-C. If startup finishes within this time, the node then shuts
 /// down cleanly. The wait must be limited, because startup never finishes while the controllers are down.

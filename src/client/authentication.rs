@@ -30,6 +30,15 @@ pub enum Login {
         /// The password.
         password: String,
     },
+    /// SCRAM with a delegation token (`tokenauth=true`).
+    DelegationToken {
+        /// The SASL mechanism.
+        mechanism: Mechanism,
+        /// The id of the token.
+        id: String,
+        /// The HMAC of the token, in Base64.
+        hmac: String,
+    },
     /// OAUTHBEARER.
     Token(Arc<TokenLogin>),
     /// GSSAPI.
@@ -66,6 +75,9 @@ impl Login {
         let mechanism = self.mechanism().name();
         let handshake = SaslHandshakeRequest::default().with_mechanism(StrBytes::from_static_str(mechanism));
         let response = call(requests, responses, &handshake).await?;
+        if response.error_code == ErrorCode::IllegalSaslState.code() {
+            return Err(rejected("its listener does not use SASL: check security.protocol".to_owned()));
+        }
         if response.error_code != 0 {
             let enabled: Vec<&str> = response.mechanisms.iter().map(|name| name.as_str()).collect();
             return Err(rejected(format!("{mechanism} is not among its SASL mechanisms ({})", enabled.join(", "))));
@@ -97,6 +109,7 @@ impl Login {
     async fn start(&self, host: &str) -> io::Result<(Exchange, Vec<u8>)> {
         let (mechanism, user, password) = match self {
             Self::Password { mechanism, user, password } => (*mechanism, user.clone(), password.clone()),
+            Self::DelegationToken { mechanism, id, hmac } => (*mechanism, id.clone(), hmac.clone()),
             Self::Token(login) => (Mechanism::OAuthBearer, String::new(), login.token().await?),
             Self::Kerberos(login) => {
                 let started = kerberos::SaslClient::new(login, host).await;
@@ -107,13 +120,14 @@ impl Login {
             }
         };
         let client = SaslClient::new(mechanism, user, password, host::random::uuid().to_string());
+        let client = if matches!(self, Self::DelegationToken { .. }) { client.with_delegation_token() } else { client };
         let token = client.first_token();
         Ok((Exchange::Pure(client), token))
     }
 
     fn mechanism(&self) -> Mechanism {
         match self {
-            Self::Password { mechanism, .. } => *mechanism,
+            Self::Password { mechanism, .. } | Self::DelegationToken { mechanism, .. } => *mechanism,
             Self::Token(_) => Mechanism::OAuthBearer,
             Self::Kerberos(_) => Mechanism::Gssapi,
         }
@@ -122,7 +136,7 @@ impl Login {
     /// Returns this node's user name, for error messages.
     fn user(&self) -> &str {
         match self {
-            Self::Password { user, .. } => user,
+            Self::Password { user, .. } | Self::DelegationToken { id: user, .. } => user,
             Self::Token(_) => "the user of the token",
             Self::Kerberos(login) => &login.principal,
         }

@@ -102,6 +102,11 @@ impl Connection {
         self.call_within(request, Limit::Idle(idle_timeout)).await
     }
 
+    /// Returns true if the peer is known to serve this version of an API.
+    pub fn serves(&self, key: i16, version: i16) -> bool {
+        self.peer_versions.as_ref().is_some_and(|versions| versions.serves(key, version))
+    }
+
     /// Returns true if the connection cannot be used any more.
     pub fn is_broken(&self) -> bool {
         self.is_broken
@@ -118,10 +123,13 @@ impl Connection {
         let version = version.map_err(|error| io::Error::new(io::ErrorKind::Unsupported, error))?;
         let id = self.next_correlation_id();
         let downgraded = request.downgraded(version);
-        let request = downgraded.as_ref().unwrap_or(request);
-        let frame = client::encode_request(request, version, id, &self.client_id).map_err(invalid_request)?;
+        let sent = downgraded.as_ref().unwrap_or(request);
+        let frame = client::encode_request(sent, version, id, &self.client_id).map_err(|error| {
+            if version < request.version() { too_old(version, &error) } else { invalid_request(error) }
+        })?;
         let response = self.exchange_within(&frame, limit).await?;
-        client::decode_response::<R>(response, version, id).map_err(|error| self.invalid_response(error))
+        let response = client::decode_response::<R>(response, version, id);
+        Ok(request.upgraded(response.map_err(|error| self.invalid_response(error))?, version))
     }
 
     /// Returns the versions that the peer supports, and asks for them once.
@@ -197,4 +205,8 @@ impl Connection {
 
 fn invalid_request(error: String) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidInput, error)
+}
+
+fn too_old(version: i16, error: &str) -> io::Error {
+    io::Error::new(io::ErrorKind::Unsupported, format!("the peer supports only version {version}: {error}"))
 }

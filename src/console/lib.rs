@@ -143,7 +143,7 @@ impl Console {
     /// Renders the requested page; `None` if the path is unknown.
     async fn make(&self, request: &Request, mut cluster: Cluster) -> Option<Result<Page, Failure>> {
         if !request.is_form {
-            cluster.shorten_leader_timeout();
+            cluster.accept_partial_results();
         }
         let markup = match request.path.as_str() {
             "/" => overview::page(cluster).await,

@@ -150,5 +150,10 @@ fn login(config: &NodeConfig, listener: &str, key: &str) -> Result<Option<Login>
         let value = module.options.get(name).cloned();
         value.ok_or_else(|| format!("listener {listener}: sasl.jaas.config for {} has no {name}", mechanism.name()))
     };
-    Ok(Some(Login::Password { mechanism, user: option("username")?, password: option("password")? }))
+    let (user, password) = (option("username")?, option("password")?);
+    let is_token = module.options.get("tokenauth").is_some_and(|value| value.eq_ignore_ascii_case("true"));
+    Ok(Some(match mechanism {
+        Mechanism::Scram(_) if is_token => Login::DelegationToken { mechanism, id: user, hmac: password },
+        _ => Login::Password { mechanism, user, password },
+    }))
 }

@@ -1,9 +1,10 @@
 //! `ottla broker`.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use kafka_protocol::messages::describe_cluster_response::DescribeClusterBroker;
 use kafka_protocol::messages::{DescribeClusterRequest, DescribeLogDirsRequest, DescribeLogDirsResponse};
+use kafka_protocol::protocol::Request as _;
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -77,12 +78,12 @@ impl ListedBroker {
         let id = broker.broker_id.0;
         Self {
             id,
-            address: format!("{}:{}", &*broker.host, broker.port),
+            address: if broker.host.is_empty() { String::new() } else { format!("{}:{}", &*broker.host, broker.port) },
             rack: broker.rack.as_ref().map(|rack| rack.to_string()),
             is_fenced: broker.is_fenced,
             leaders: partitions.iter().filter(|partition| partition.leader == Some(id)).count(),
             replicas: partitions.iter().filter(|partition| partition.replicas.contains(&id)).count(),
-            log_bytes: dirs.filter(|dirs| dirs.error_code == 0).map(log_bytes),
+            log_bytes: dirs.map(log_bytes),
         }
     }
 }
@@ -92,20 +93,40 @@ impl ListedBroker {
 /// # Errors
 /// The cluster does not respond, or the client may not describe the cluster.
 pub async fn brokers(cluster: &mut Cluster) -> Result<Vec<ListedBroker>, ToolError> {
+    let partitions = state::read_metadata(cluster, None).await?;
+    let registered = registered(cluster, &partitions).await?;
+    let dirs = log_dirs(cluster, &registered).await;
+    for (id, error) in dirs.iter().filter_map(|(id, dirs)| Some((id, dirs.as_ref().err()?))) {
+        cluster.missing().add_detail(format!("the log size of broker {id}"), error);
+    }
+    let dirs_of = |broker: &DescribeClusterBroker| dirs.get(&broker.broker_id.0)?.as_ref().ok();
+    Ok(registered.iter().map(|broker| ListedBroker::new(broker, &partitions, dirs_of(broker))).collect())
+}
+
+/// Returns the registered brokers, sorted by their ids. Before Kafka 4.0, a cluster lists only the running ones, so a
+/// broker that has replicas among `partitions` and is not listed counts as fenced.
+///
+/// # Errors
+/// The cluster does not respond.
+pub async fn registered(
+    cluster: &mut Cluster,
+    partitions: &[state::PartitionState],
+) -> Result<Vec<DescribeClusterBroker>, ToolError> {
     let request = DescribeClusterRequest::default().with_endpoint_type(1).with_include_fenced_brokers(true);
     let response = cluster.call(&request).await?;
     error::check(response.error_code, response.error_message.as_deref())?;
-    let partitions = state::read_metadata(cluster, None).await?;
-    let mut brokers = Vec::new();
-    for broker in response.brokers {
-        let dirs = if broker.is_fenced { None } else { log_dirs(cluster, broker.broker_id.0).await.ok() };
-        brokers.push(ListedBroker::new(&broker, &partitions, dirs.as_ref()));
+    let mut brokers: BTreeMap<i32, _> = response.brokers.into_iter().map(|it| (it.broker_id.0, it)).collect();
+    if !cluster.supports(DescribeClusterRequest::KEY, 2) {
+        for id in partitions.iter().flat_map(|partition| &partition.replicas) {
+            let unlisted = || DescribeClusterBroker::default().with_broker_id((*id).into()).with_is_fenced(true);
+            brokers.entry(*id).or_insert_with(unlisted);
+        }
     }
-    brokers.sort_by_key(|broker| broker.id);
-    Ok(brokers)
+    Ok(brokers.into_values().collect())
 }
 
 async fn list(cluster: &mut Cluster) -> Result<Report, ToolError> {
+    cluster.accept_partial_results();
     let brokers = brokers(cluster).await?;
     let mut table = Table::new(["BROKER", "ADDRESS", "RACK", "STATE", "LEADERS", "REPLICAS", "LOG-BYTES"]);
     for broker in &brokers {
@@ -122,12 +143,14 @@ async fn list(cluster: &mut Cluster) -> Result<Report, ToolError> {
     Ok(Report::new(table.to_string(), &BrokerList { brokers }))
 }
 
-/// Returns the log directories of a broker, with all their replicas.
-///
-/// # Errors
-/// The broker does not respond.
-pub async fn log_dirs(cluster: &mut Cluster, id: i32) -> Result<DescribeLogDirsResponse, ToolError> {
-    cluster.call_broker(id, &DescribeLogDirsRequest::default().with_topics(None)).await
+/// Returns the log directories of the brokers that are not fenced, with all their replicas, by node id.
+pub async fn log_dirs(
+    cluster: &mut Cluster,
+    brokers: &[DescribeClusterBroker],
+) -> BTreeMap<i32, Result<DescribeLogDirsResponse, ToolError>> {
+    let ids = brokers.iter().filter(|broker| !broker.is_fenced).map(|broker| broker.broker_id.0).collect();
+    let request = DescribeLogDirsRequest::default().with_topics(None);
+    cluster.call_each(ids, &request, |response| response.error_code).await.into_iter().collect()
 }
 
 fn log_bytes(response: &DescribeLogDirsResponse) -> i64 {
@@ -137,6 +160,12 @@ fn log_bytes(response: &DescribeLogDirsResponse) -> i64 {
 
 async fn drain(cluster: &mut Cluster, drained: &[i32], cordon: bool, args: &ExecuteArgs) -> Result<Report, ToolError> {
     let drained: BTreeSet<i32> = drained.iter().copied().collect();
+    let partitions = state::read_metadata(cluster, None).await?;
+    let known = registered(cluster, &partitions).await?.into_iter().map(|broker| broker.broker_id.0);
+    let known: BTreeSet<i32> = known.chain(partitions.into_iter().flat_map(|partition| partition.replicas)).collect();
+    if let Some(id) = drained.difference(&known).next() {
+        return Err(ToolError::Usage(format!("there is no broker {id}")));
+    }
     // Cordon first, so that no new topic places a replica on these brokers during the drain.
     if cordon && !args.dry_run {
         for id in &drained {

@@ -8,7 +8,6 @@ use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::error::ToolError;
-use crate::options;
 use crate::report::{Report, lines};
 
 /// The arguments of `ottla check-config`.
@@ -42,7 +41,7 @@ pub type StartupCheck = fn(Settings) -> Result<(), String>;
 impl CheckConfigArgs {
     /// Checks each line of the file. If none is invalid, checks the whole as a starting node does.
     pub fn run(self, startup_check: StartupCheck) -> Result<Report, ToolError> {
-        let pairs = options::properties(&self.file)?;
+        let pairs = properties(&self.file)?;
         let mut findings = config::lint(&pairs, &ProcessEnvironment);
         let mut is_valid = findings.iter().all(|finding| finding.kind != FindingKind::Invalid);
         if is_valid && let Err(message) = startup_check(pairs.into_iter().collect()) {
@@ -70,4 +69,10 @@ fn report(finding: Finding) -> FindingReport {
         FindingKind::NoEffect => "no effect",
     };
     FindingReport { kind, key: finding.key, message: finding.message }
+}
+
+/// Reads the file exactly as a node does, which does not skip a byte-order mark.
+fn properties(file: &std::path::Path) -> Result<Vec<(String, String)>, ToolError> {
+    let bytes = host::fs::read(file).map_err(|error| ToolError::file(file, error))?;
+    config::parse_properties(&config::decode_properties(&bytes)).map_err(|error| ToolError::file(file, error))
 }

@@ -1,148 +1,208 @@
 //! The broker connections that a command uses.
+//!
+//! A [`Cluster`] starts out strict: a query fails if a node that it needs does not respond, so that no change is based
+//! on half of the facts. After [`Cluster::accept_partial_results`], queries return what can be known within the
+//! timeout, and record the rest in [`Cluster::missing`].
 
+mod address;
+mod brokers;
 mod channel;
+mod coordinator;
+mod dialer;
 mod leader_cache;
+mod missing;
+mod patience;
+mod settings;
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::io::ErrorKind;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use client::{ChannelBuilder, Connection};
-use host::clock::{Instant, monotonic};
-use kafka_protocol::messages::{FindCoordinatorRequest, MetadataRequest, MetadataResponse};
-use kafka_protocol::protocol::StrBytes;
-use model::ErrorCode;
+use host::clock::monotonic;
+use kafka_protocol::messages::{MetadataRequest, MetadataResponse};
 use wire::client::ClientRequest;
 
-use crate::error::{self, ToolError};
+use crate::error::ToolError;
 use crate::options::Options;
+pub use address::Address;
+pub use coordinator::CoordinatorType;
+use dialer::Dialer;
+pub use dialer::call;
 use leader_cache::LeaderCache;
+pub use missing::{Missing, MissingList};
+use patience::Patience;
 
-/// Timeout for connecting, and for each response. Longer than the timeout sent in admin requests, so that the broker
-/// times out first.
-const TIMEOUT: Duration = Duration::from_secs(35);
-/// The `leader_timeout` after a call to [`Cluster::shorten_leader_timeout`].
-const SHORT_LEADER_TIMEOUT: Duration = Duration::from_secs(2);
-/// The timeout sent in admin requests, in milliseconds.
-pub const TIMEOUT_MS: i32 = 30_000;
+/// The default of `--timeout`.
+pub const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 /// The retry backoff while the cluster elects a leader or a coordinator.
 pub const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A client for a cluster. Requests are sent in the newest version that both sides support.
 #[derive(Debug)]
 pub struct Cluster {
-    channel: ChannelBuilder,
+    dialer: Dialer,
     /// The addresses of `--bootstrap-server`.
-    addresses: Vec<String>,
-    bootstrap: Connection,
+    addresses: Vec<Address>,
+    /// The options that make another command use the same security settings, such as `--profile prod`.
+    security_options: Vec<String>,
+    /// The broker that gets the requests that any broker can serve.
+    bootstrap: (Address, Connection),
     /// The addresses of the brokers, by node id.
-    brokers: BTreeMap<i32, (String, u16)>,
+    brokers: BTreeMap<i32, Address>,
     connections: BTreeMap<i32, Connection>,
     /// The cached partition leaders, updated by [`Cluster::metadata`].
     pub(crate) leaders: LeaderCache,
-    /// How long requests to an unreachable leader or coordinator are retried.
-    pub(crate) leader_timeout: Duration,
-    /// The leaders that stayed unreachable until `leader_timeout` expired. A later request to such a leader gets one
-    /// attempt and no retries.
-    pub(crate) dead_leaders: BTreeSet<i32>,
-}
-
-/// A kind of coordinator (`FindCoordinatorRequest.CoordinatorType`).
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum CoordinatorType {
-    /// The coordinator of a group.
-    Group = 0,
-    /// The coordinator of a transactional id.
-    Transaction = 1,
+    pub(crate) patience: Patience,
+    missing: MissingList,
 }
 
 impl Cluster {
-    /// Connects to the first reachable bootstrap broker.
+    /// Connects to the cluster that the options, the profile or the environment name.
     ///
     /// # Errors
-    /// No broker is reachable, or an address or the `--command-config` file is invalid.
+    /// No broker is reachable, or an address or a setting is invalid.
     pub async fn connect(options: &Options) -> Result<Self, ToolError> {
-        let channel = channel::read(options.command_config.as_deref()).map_err(ToolError::Usage)?;
-        Self::open(options.bootstrap_server.clone(), channel).await
+        let target = settings::read(options, &|name| std::env::var(name).ok())?;
+        let cluster = Self::start(target.addresses, target.dialer, options.timeout.unwrap_or(DEFAULT_TIMEOUT)).await?;
+        Ok(Self { security_options: target.security_options, ..cluster })
     }
 
-    /// Connects to the first reachable `HOST:PORT` in `addresses`.
+    /// Connects to the first `HOST:PORT` in `addresses` that responds.
     ///
     /// # Errors
     /// No broker is reachable, or the login is rejected.
     pub async fn open(addresses: Vec<String>, channel: ChannelBuilder) -> Result<Self, ToolError> {
-        let bootstrap = connect_to_first(&addresses, &channel).await?;
+        Self::open_within(addresses, channel, DEFAULT_TIMEOUT).await
+    }
+
+    /// Connects as [`Cluster::open`] does, with a `--timeout`.
+    ///
+    /// # Errors
+    /// As for [`Cluster::open`].
+    pub async fn open_within(
+        addresses: Vec<String>,
+        channel: ChannelBuilder,
+        timeout: Duration,
+    ) -> Result<Self, ToolError> {
+        let addresses = Address::parse_list(&addresses.join(",")).map_err(ToolError::Usage)?;
+        Self::start(addresses, Dialer::new(channel), timeout).await
+    }
+
+    async fn start(addresses: Vec<Address>, dialer: Dialer, timeout: Duration) -> Result<Self, ToolError> {
+        let bootstrap = dialer.connect_to_any(&addresses, timeout).await?;
         Ok(Self {
-            channel,
+            dialer,
             addresses,
+            security_options: Vec::new(),
             bootstrap,
             brokers: BTreeMap::new(),
             connections: BTreeMap::new(),
             leaders: LeaderCache::default(),
-            leader_timeout: TIMEOUT,
-            dead_leaders: BTreeSet::new(),
+            patience: Patience::new(timeout),
+            missing: MissingList::default(),
         })
     }
 
-    /// Makes requests give up on an unreachable leader sooner. Use it when returning a partial result is better than
-    /// waiting for a leader election.
-    pub fn shorten_leader_timeout(&mut self) {
-        self.leader_timeout = SHORT_LEADER_TIMEOUT;
+    /// Makes queries leave out what cannot be known within the timeout, instead of failing. All their waits for nodes
+    /// in trouble share one timeout, which each call of this method renews.
+    pub fn accept_partial_results(&mut self) {
+        self.patience = Patience::partial(self.patience.timeout());
     }
 
-    /// Sends a request to the bootstrap broker. If the connection is broken, reconnects to the first reachable broker
-    /// and retries once, as Kafka's admin client does.
+    /// Makes queries fail if they cannot be answered in full. Each request may take the whole timeout.
+    pub fn require_complete_results(&mut self) {
+        self.patience = Patience::new(self.patience.timeout());
+    }
+
+    /// Returns the list of what queries have left out. The list stays shared with this cluster.
+    pub fn missing(&self) -> MissingList {
+        self.missing.clone()
+    }
+
+    /// Returns the value of `result`. If partial results are accepted and a node is in trouble, records that the
+    /// entries described by `what` are missing, and returns `None`.
+    ///
+    /// # Errors
+    /// Any other error in `result`.
+    pub fn tolerate<T>(&self, what: impl Into<String>, result: Result<T, ToolError>) -> Result<Option<T>, ToolError> {
+        match result {
+            Err(error) if self.patience.is_partial() && error.is_transient() => {
+                self.missing.add_entries(what, &error);
+                Ok(None)
+            }
+            result => result.map(Some),
+        }
+    }
+
+    /// Returns the timeout to send in admin requests, in milliseconds. The broker times out before the client does.
+    pub fn timeout_ms(&self) -> i32 {
+        i32::try_from(self.patience.for_response().as_millis() * 6 / 7).unwrap_or(i32::MAX)
+    }
+
+    /// Returns true if the bootstrap broker serves this version of an API.
+    pub(crate) fn supports(&self, key: i16, version: i16) -> bool {
+        self.bootstrap.1.serves(key, version)
+    }
+
+    /// Returns the shell command that runs `ottla ARGUMENTS` against this cluster. `arguments` is not quoted.
+    pub fn command_line(&self, arguments: &str) -> String {
+        let addresses = ["-b".to_owned(), crate::protocol::joined(&self.addresses)];
+        let options = addresses.iter().chain(&self.security_options).map(|word| crate::escapes::shell_word(word));
+        format!("ottla {arguments} {}", options.collect::<Vec<_>>().join(" "))
+    }
+
+    /// Sends a request to the bootstrap broker, or to the controller if that broker does not forward it.
     ///
     /// # Errors
     /// No broker is reachable, the request times out, or the client and the broker share no version of the API.
     pub async fn call<R: ClientRequest>(&mut self, request: &R) -> Result<R::Response, ToolError> {
-        match call(&mut self.bootstrap, request).await {
-            Err(error @ ToolError::Connection(_)) => {
-                // The connection broke or the request timed out. Reconnect in both cases, so that later requests do not
-                // queue behind an unanswered one. Resend the request only if the connection broke.
-                let is_broken = self.bootstrap.is_broken();
-                let brokers = self.brokers.values().map(|(host, port)| format!("{host}:{port}"));
-                let addresses: Vec<String> = self.addresses.iter().cloned().chain(brokers).collect();
-                self.bootstrap = connect_to_first(&addresses, &self.channel).await?;
-                if is_broken { call(&mut self.bootstrap, request).await } else { Err(error) }
+        let mut response = self.call_bootstrap(request).await?;
+        let retries = self.patience.start_retries();
+        while R::needs_controller(&response) && self.patience.backs_off(retries).await {
+            let controller = self.metadata(&without_topics()).await?.controller_id.0;
+            if controller >= 0 {
+                response = self.call_broker(controller, request).await?;
             }
-            response => response,
+        }
+        Ok(response)
+    }
+
+    /// If the connection fails, reconnects to any broker. A request that timed out is sent again only if partial
+    /// results are accepted, because a change may have been applied.
+    async fn call_bootstrap<R: ClientRequest>(&mut self, request: &R) -> Result<R::Response, ToolError> {
+        let mut is_first = true;
+        loop {
+            let (started, timeout) = (monotonic(), self.patience.for_response());
+            let reason = match call(&mut self.bootstrap.1, request, timeout).await {
+                Err(ToolError::Connection(reason)) => format!("{}: {reason}", self.bootstrap.0),
+                response => return response,
+            };
+            let has_timed_out = monotonic() >= started.plus(timeout);
+            if has_timed_out {
+                self.patience.spend(started);
+            }
+            // Reconnect even if the request is not sent again, so that later ones do not queue behind it.
+            self.reconnect().await?;
+            if is_first && (!has_timed_out || self.patience.is_partial()) {
+                is_first = false;
+                continue;
+            }
+            let hint = if has_timed_out { None } else { self.dialer.login_hint(&self.bootstrap.0, timeout).await };
+            return Err(ToolError::Connection(hint.unwrap_or(reason)));
         }
     }
 
-    /// Sends a request to a broker. If the cached connection is broken, reconnects and retries once.
-    ///
-    /// # Errors
-    /// The cluster has no such broker, or the request fails for a reason listed in [`Cluster::call`].
-    pub async fn call_broker<R: ClientRequest>(&mut self, id: i32, request: &R) -> Result<R::Response, ToolError> {
-        let mut response = None;
-        if let Some(mut connection) = self.connections.remove(&id) {
-            let result = call(&mut connection, request).await;
-            if !connection.is_broken() {
-                self.connections.insert(id, connection);
-                response = Some(result);
+    async fn reconnect(&mut self) -> Result<(), ToolError> {
+        let failed = &self.bootstrap.0;
+        let mut addresses: Vec<Address> = Vec::new();
+        for address in self.addresses.iter().chain(self.brokers.values()) {
+            if address != failed && !addresses.contains(address) {
+                addresses.push(address.clone());
             }
         }
-        match response {
-            Some(response) => response,
-            None => {
-                let mut connection = self.connect_to(id).await?;
-                let response = call(&mut connection, request).await?;
-                self.connections.insert(id, connection);
-                Ok(response)
-            }
-        }
-    }
-
-    /// Opens a new, uncached connection to a broker.
-    ///
-    /// # Errors
-    /// The cluster has no such broker, or it cannot be reached.
-    pub async fn connect_to(&mut self, id: i32) -> Result<Connection, ToolError> {
-        let (host, port) = self.address(id).await?;
-        let connection = connect(&host, port, &self.channel).await;
-        // Drop the cached address on failure: the broker may restart with a different one.
-        connection.inspect_err(|_| drop(self.brokers.remove(&id)))
+        addresses.push(failed.clone());
+        self.bootstrap = self.dialer.connect_to_any(&addresses, self.patience.for_response()).await?;
+        Ok(())
     }
 
     /// Sends a Metadata request, and caches the broker addresses and partition leaders from the response.
@@ -150,9 +210,9 @@ impl Cluster {
     /// # Errors
     /// As for [`Cluster::call`].
     pub async fn metadata(&mut self, request: &MetadataRequest) -> Result<MetadataResponse, ToolError> {
-        let response = self.call(request).await?;
+        let response = self.call_bootstrap(request).await?;
         for broker in &response.brokers {
-            self.brokers.insert(broker.node_id.0, (broker.host.to_string(), port(broker.port)?));
+            self.brokers.insert(broker.node_id.0, Address::advertised(&broker.host, broker.port)?);
         }
         self.leaders.update(&response, monotonic());
         Ok(response)
@@ -163,143 +223,10 @@ impl Cluster {
     /// # Errors
     /// No broker can be reached.
     pub async fn broker_ids(&mut self) -> Result<Vec<i32>, ToolError> {
-        let metadata = self.metadata(&MetadataRequest::default().with_topics(Some(Vec::new()))).await?;
-        Ok(metadata.brokers.iter().map(|broker| broker.node_id.0).collect())
-    }
-
-    /// Sends a request to a broker, and retries on retriable errors, for example while a coordinator is loading. `code`
-    /// extracts the error code from a response.
-    ///
-    /// # Errors
-    /// As for [`Cluster::call_broker`].
-    pub async fn call_until_loaded<R: ClientRequest>(
-        &mut self,
-        id: i32,
-        request: &R,
-        code: impl Fn(&R::Response) -> i16,
-    ) -> Result<R::Response, ToolError> {
-        let deadline = deadline();
-        loop {
-            let response = self.call_broker(id, request).await?;
-            if !error::is_transient(code(&response)) || monotonic() >= deadline {
-                return Ok(response);
-            }
-            host::task::sleep(RETRY_INTERVAL).await;
-        }
-    }
-
-    /// Sends a request to the coordinator of a group or a transactional id, and retries while the coordinator is
-    /// loading, has moved or is unreachable. `code` extracts the error code from a response.
-    ///
-    /// # Errors
-    /// As for [`Cluster::coordinator`] and [`Cluster::call_broker`].
-    pub async fn call_coordinator<R: ClientRequest>(
-        &mut self,
-        kind: CoordinatorType,
-        key: &str,
-        request: &R,
-        code: impl Fn(&R::Response) -> i16,
-    ) -> Result<R::Response, ToolError> {
-        let timeout = self.leader_timeout;
-        self.call_coordinator_within(timeout, kind, key, request, code).await
-    }
-
-    /// Sends a request as [`Cluster::call_coordinator`] does, but retries an unreachable coordinator for `timeout`.
-    pub(crate) async fn call_coordinator_within<R: ClientRequest>(
-        &mut self,
-        timeout: Duration,
-        kind: CoordinatorType,
-        key: &str,
-        request: &R,
-        code: impl Fn(&R::Response) -> i16,
-    ) -> Result<R::Response, ToolError> {
-        let (deadline, connection_deadline) = (deadline(), monotonic().plus(timeout));
-        loop {
-            let coordinator = self.coordinator(kind, key).await?;
-            match self.call_broker(coordinator, request).await {
-                Ok(response) if error::is_transient(code(&response)) && monotonic() < deadline => {}
-                Err(ToolError::Connection(_)) if monotonic() < connection_deadline => {}
-                result => return result,
-            }
-            host::task::sleep(RETRY_INTERVAL).await;
-        }
-    }
-
-    /// Returns the broker that coordinates a group or a transactional id. Waits while there is none yet.
-    ///
-    /// # Errors
-    /// No coordinator is available before the timeout, or the client is not authorized.
-    pub async fn coordinator(&mut self, kind: CoordinatorType, key: &str) -> Result<i32, ToolError> {
-        let key = StrBytes::from_string(key.to_owned());
-        let request =
-            FindCoordinatorRequest::default().with_key_type(kind as i8).with_coordinator_keys(vec![key.clone()]);
-        let deadline = deadline();
-        loop {
-            let response = self.call(&request).await?;
-            let found = response.coordinators.first();
-            let found = found.ok_or_else(|| ToolError::Connection("the response has no coordinator".into()))?;
-            if found.error_code != ErrorCode::CoordinatorNotAvailable.code() || monotonic() >= deadline {
-                error::check(found.error_code, found.error_message.as_deref())?;
-                self.brokers.insert(found.node_id.0, (found.host.to_string(), port(found.port)?));
-                return Ok(found.node_id.0);
-            }
-            host::task::sleep(RETRY_INTERVAL).await;
-        }
-    }
-
-    async fn address(&mut self, id: i32) -> Result<(String, u16), ToolError> {
-        if !self.brokers.contains_key(&id) {
-            self.broker_ids().await?;
-        }
-        self.brokers.get(&id).cloned().ok_or_else(|| ToolError::Connection(format!("broker {id} is not available")))
+        Ok(self.metadata(&without_topics()).await?.brokers.iter().map(|broker| broker.node_id.0).collect())
     }
 }
 
-async fn connect_to_first(addresses: &[String], channel: &ChannelBuilder) -> Result<Connection, ToolError> {
-    let mut failures = Vec::new();
-    for address in addresses {
-        let invalid = || ToolError::Usage(format!("--bootstrap-server {address} is not HOST:PORT"));
-        let (host, port) = address.rsplit_once(':').ok_or_else(invalid)?;
-        let port = port.parse().map_err(|_| invalid())?;
-        match connect(host.trim_start_matches('[').trim_end_matches(']'), port, channel).await {
-            Ok(connection) => return Ok(connection),
-            Err(error @ ToolError::Login(_)) => return Err(error),
-            Err(error) => failures.push(error.to_string()),
-        }
-    }
-    Err(ToolError::Connection(failures.join("; ")))
-}
-
-async fn connect(host: &str, port: u16, channel: &ChannelBuilder) -> Result<Connection, ToolError> {
-    let deadline = deadline();
-    let connection = Connection::connect(host, port, channel, -1, "ottla".to_owned(), deadline).await;
-    let mut connection = connection.map_err(|error| match error.kind() {
-        ErrorKind::PermissionDenied => ToolError::Login(error.to_string()),
-        _ => ToolError::Connection(error.to_string()),
-    })?;
-    let negotiated = connection.negotiate(deadline).await;
-    negotiated.map_err(|error| {
-        ToolError::Connection(format!("{host}:{port} did not respond like a Kafka broker: {error}"))
-    })?;
-    Ok(connection)
-}
-
-/// Sends a request and returns its response.
-///
-/// # Errors
-/// The broker does not respond in time, or shares no version of the API with the client.
-pub async fn call<R: ClientRequest>(connection: &mut Connection, request: &R) -> Result<R::Response, ToolError> {
-    connection.call(request, deadline()).await.map_err(|error| match error.kind() {
-        ErrorKind::Unsupported => ToolError::kafka(ErrorCode::UnsupportedVersion, error.to_string()),
-        _ => ToolError::Connection(error.to_string()),
-    })
-}
-
-fn port(port: i32) -> Result<u16, ToolError> {
-    u16::try_from(port).map_err(|_| ToolError::Connection(format!("a broker advertises the invalid port {port}")))
-}
-
-/// Returns the deadline for a request, or a series of retries, that starts now.
-pub fn deadline() -> Instant {
-    monotonic().plus(TIMEOUT)
+fn without_topics() -> MetadataRequest {
+    MetadataRequest::default().with_topics(Some(Vec::new()))
 }

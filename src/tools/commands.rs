@@ -45,7 +45,12 @@ pub async fn run(mut cluster: Cluster, args: &[String]) -> Result<Report, ToolEr
         let message = message.split("\n\n").next().unwrap_or_default();
         ToolError::Usage(message.trim_start_matches("error: ").to_owned())
     })?;
-    let result = host::task::detached(move || async move { command.run_on(&mut cluster).await }).await;
+    // Commands that only read accept partial results by themselves.
+    cluster.require_complete_results();
+    let result = host::task::detached(move || async move {
+        Ok(command.run_on(&mut cluster).await?.with_missing(cluster.missing().take()))
+    });
+    let result = result.await;
     result.unwrap_or_else(|_| Err(ToolError::Connection("the node is stopping".to_owned())))
 }
 

@@ -67,18 +67,17 @@ pub fn groups() -> ArgValueCandidates {
 fn names(list: impl AsyncFnOnce(&mut Cluster) -> Result<Vec<String>, ToolError>) -> Vec<CompletionCandidate> {
     let words: Vec<String> = std::env::args().collect();
     let options = Options {
-        bootstrap_server: option(&words, &["--bootstrap-server", "-b"])
-            .unwrap_or_else(|| "127.0.0.1:9092".to_owned())
-            .split(',')
-            .map(str::to_owned)
-            .collect(),
+        bootstrap_server: option(&words, &["--bootstrap-server", "-b"]).into_iter().collect(),
         command_config: option(&words, &["--command-config"]).map(Into::into),
-        json: false,
+        profile: option(&words, &["--profile"]),
+        timeout: Some(TIMEOUT),
+        ..Options::default()
     };
     let Ok(runtime) = host::task::runtime() else { return Vec::new() };
     let names = runtime.block_on(async {
         let names = async {
             let mut cluster = Cluster::connect(&options).await?;
+            cluster.accept_partial_results();
             list(&mut cluster).await
         };
         host::task::timeout(TIMEOUT, names).await

@@ -3,18 +3,19 @@
 pub mod diff;
 mod resource;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use kafka_protocol::messages::describe_configs_response::DescribeConfigsResourceResult;
 use kafka_protocol::messages::{ListConfigResourcesRequest, MetadataRequest};
+use model::ErrorCode;
 use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::changes::Changes;
 use crate::cluster::Cluster;
 use crate::error::{self, ToolError};
-use crate::options::{self, ClusterCommand};
+use crate::options::ClusterCommand;
 use crate::report::{Report, Table};
 pub use diff::{ComparedConfig, compared};
 pub use resource::{Configs, Resource, ResourceType, alter, describe, describe_all, describe_visible, values};
@@ -40,7 +41,7 @@ pub enum Command {
         #[command(flatten)]
         resources: ResourceArgs,
         /// The configurations.
-        #[arg(value_name = "KEY=VALUE", value_parser = options::key_value, required_unless_present = "file")]
+        #[arg(value_name = "KEY=VALUE", value_parser = crate::units::config_entry, required_unless_present = "file")]
         configs: Vec<(String, String)>,
         /// A properties file with configurations; values on the command line take precedence.
         #[arg(long, value_name = "FILE")]
@@ -112,7 +113,7 @@ impl ClusterCommand for Command {
             Self::List => list(cluster).await,
             Self::Get { resources, keys, all } => get(cluster, &resources.resources(), &keys, all).await,
             Self::Set { resources, configs, file, dry_run } => {
-                let file = file.as_deref().map(options::properties).transpose()?.unwrap_or_default();
+                let file = file.as_deref().map(crate::input::properties).transpose()?.unwrap_or_default();
                 let merged: BTreeMap<String, String> = file.into_iter().chain(configs).collect();
                 let changes: Vec<_> = merged.into_iter().map(|(key, value)| (key, Some(value))).collect();
                 change(cluster, &resources.resources(), &changes, dry_run).await
@@ -165,38 +166,63 @@ fn source(number: i8) -> &'static str {
 
 async fn get(cluster: &mut Cluster, resources: &[Resource], keys: &[String], all: bool) -> Result<Report, ToolError> {
     let keys: Vec<&str> = keys.iter().map(String::as_str).collect();
-    let described = describe_all(cluster, resources, (!keys.is_empty()).then_some(&keys)).await?;
-    for (resource, configs) in resources.iter().zip(&described) {
-        if let Some(unknown) = keys.iter().find(|key| !configs.iter().any(|config| *config.name == ***key)) {
+    cluster.accept_partial_results();
+    let results = resource::describe_each(cluster, resources, (!keys.is_empty()).then_some(&keys)).await?;
+    let (is_nothing_known, mut described) = (results.iter().all(Result::is_err), Vec::new());
+    for (resource, result) in resources.iter().zip(results) {
+        let configs = if is_nothing_known { Some(result?) } else { tolerate(cluster, resource, result)? };
+        let lacks = |key: &&&str| configs.as_ref().is_some_and(|all| !all.iter().any(|config| *config.name == ***key));
+        if let Some(unknown) = keys.iter().find(lacks) {
             return Err(ToolError::Usage(format!("{resource} has no configuration {unknown}")));
         }
+        described.push(configs.unwrap_or_default());
     }
     let is_shown =
         |config: &DescribeConfigsResourceResult| all || !keys.is_empty() || config.config_source != DEFAULT_CONFIG;
     Ok(report(resources, described, is_shown))
 }
 
-/// Lists dynamic configurations only, not values from `server.properties`. Apache Kafka 4.0 cannot list group
-/// configurations, so they are omitted for such a cluster.
+/// Tolerates a broker that does not respond. A topic that does not exist remains an error.
+fn tolerate<T>(cluster: &Cluster, resource: &Resource, result: Result<T, ToolError>) -> Result<Option<T>, ToolError> {
+    match result {
+        Err(ToolError::Connection(_)) => cluster.tolerate(format!("the configuration of {resource}"), result),
+        result => result.map(Some),
+    }
+}
+
+/// Lists dynamic configurations only, not values from `server.properties`. Before 4.1, Apache Kafka cannot list
+/// group configurations, so they are omitted for such a cluster.
 async fn list(cluster: &mut Cluster) -> Result<Report, ToolError> {
-    let metadata = cluster.call(&MetadataRequest::default().with_topics(None)).await?;
+    cluster.accept_partial_results();
+    let metadata = cluster.metadata(&MetadataRequest::default().with_topics(None)).await?;
     let topics = metadata.topics.iter().filter_map(|topic| topic.name.as_ref());
     let mut resources: Vec<Resource> = topics.map(|name| Resource::topic(name)).collect();
     resources.sort_by(|a, b| a.name.cmp(&b.name));
     resources.push(Resource { kind: ResourceType::Broker, name: String::new() });
     resources.extend(metadata.brokers.iter().map(|broker| Resource::broker(broker.node_id.0)));
-    let response = cluster.call(&ListConfigResourcesRequest::default()).await?;
+    let replicas = metadata.topics.iter().flat_map(|topic| &topic.partitions).flat_map(|it| &it.replica_nodes);
+    let is_down = |id: &i32| !metadata.brokers.iter().any(|broker| broker.node_id.0 == *id);
+    for id in replicas.map(|id| id.0).filter(is_down).collect::<BTreeSet<i32>>() {
+        cluster.missing().add_detail(format!("the configuration of broker {id}"), &"the broker is down");
+    }
+    let response = match cluster.call(&ListConfigResourcesRequest::default()).await {
+        Err(error) if error.is(ErrorCode::UnsupportedVersion) => Default::default(),
+        response => response?,
+    };
     error::check(response.error_code, None)?;
     for kind in [ResourceType::Group, ResourceType::ClientMetrics] {
         let of_kind = response.config_resources.iter().filter(|it| it.resource_type == kind as i8);
         resources.extend(of_kind.map(|it| Resource { kind, name: it.resource_name.to_string() }));
     }
-    let described = describe_visible(cluster, &resources, None).await?;
-    let own_configs = resources.iter().zip(described).map(|(resource, mut configs)| {
+    let mut described = Vec::new();
+    for (resource, result) in resources.iter().zip(resource::describe_each(cluster, &resources, None).await?) {
+        let mut configs = match result {
+            Err(error) if resource::is_invisible(&error) => Vec::new(),
+            result => tolerate(cluster, resource, result)?.unwrap_or_default(),
+        };
         configs.retain(|config| is_set_on(resource, config));
-        configs
-    });
-    let described = own_configs.collect();
+        described.push(configs);
+    }
     Ok(report(&resources, described, |_| true))
 }
 

@@ -9,7 +9,7 @@ use serde::Serialize;
 use crate::report;
 
 /// An error that ends a command.
-#[derive(Debug, thiserror::Error)]
+#[derive(Clone, Debug, thiserror::Error)]
 pub enum ToolError {
     /// The arguments contradict each other, or a file that they name is invalid.
     #[error("{0}")]
@@ -28,12 +28,15 @@ pub enum ToolError {
     /// A broker rejects the login.
     #[error("{0}")]
     Login(String),
+    /// The output cannot be written.
+    #[error("{0}")]
+    Output(String),
 }
 
 /// The JSON form of an error.
 #[derive(Debug, Serialize, JsonSchema)]
 pub struct ErrorReport {
-    /// Kafka's name for the error, or one of `INVALID_USAGE`, `CONNECTION_FAILED` and `LOGIN_FAILED`.
+    /// Kafka's name for the error, or one of `INVALID_USAGE`, `CONNECTION_FAILED`, `LOGIN_FAILED` and `OUTPUT_FAILED`.
     pub code: String,
     /// The explanation.
     pub message: String,
@@ -54,7 +57,7 @@ impl ToolError {
     /// Returns true if a retry may succeed: for connection errors, and for codes that [`is_transient`] accepts.
     pub fn is_transient(&self) -> bool {
         match self {
-            Self::Usage(_) | Self::Login(_) => false,
+            Self::Usage(_) | Self::Login(_) | Self::Output(_) => false,
             Self::Kafka { code, .. } => is_transient(*code),
             Self::Connection(_) => true,
         }
@@ -66,19 +69,29 @@ impl ToolError {
         Self::Usage(if error.starts_with(&path) { error } else { format!("{path}: {error}") })
     }
 
+    /// Returns true if this is the Kafka error `expected`.
+    pub fn is(&self, expected: ErrorCode) -> bool {
+        matches!(self, Self::Kafka { code, .. } if *code == expected.code())
+    }
+
+    /// Creates the error for output that cannot be written, for example to a full disk.
+    pub fn output(error: &std::io::Error) -> Self {
+        Self::Output(format!("the output cannot be written: {error}"))
+    }
+
     /// Returns the exit code of the program.
     pub fn exit_code(&self) -> u8 {
         match self {
             Self::Usage(_) => 2,
-            Self::Kafka { .. } | Self::Connection(_) | Self::Login(_) => 1,
+            Self::Kafka { .. } | Self::Connection(_) | Self::Login(_) | Self::Output(_) => 1,
         }
     }
 
     /// Prints the error: to stderr, or as JSON to stdout.
     pub fn print(&self, as_json: bool) {
-        match as_json {
-            true => report::print_json(&FailedCommand { error: self.into() }),
-            false => report::note(format!("error: {self}")),
+        let is_stdout_usable = as_json && !matches!(self, Self::Output(_));
+        if !is_stdout_usable || report::print_json(&FailedCommand { error: self.into() }).is_err() {
+            report::note(format!("error: {self}"));
         }
     }
 }
@@ -90,6 +103,7 @@ impl From<&ToolError> for ErrorReport {
             ToolError::Kafka { code, .. } => name(*code),
             ToolError::Connection(_) => "CONNECTION_FAILED".to_owned(),
             ToolError::Login(_) => "LOGIN_FAILED".to_owned(),
+            ToolError::Output(_) => "OUTPUT_FAILED".to_owned(),
         };
         Self { code, message: error.to_string() }
     }

@@ -33,6 +33,12 @@ pub fn unescape(text: &str) -> Result<Bytes, String> {
     Ok(out.into())
 }
 
+/// Quotes a word for a POSIX shell, if it needs quotes.
+pub fn shell_word(word: &str) -> String {
+    let is_plain = !word.is_empty() && word.chars().all(|c| c.is_ascii_alphanumeric() || "-_.,:/=@+".contains(c));
+    if is_plain { word.to_owned() } else { format!("'{}'", word.replace('\'', r"'\''")) }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -10,7 +10,7 @@ use kafka_protocol::messages::{ListOffsetsRequest, ListOffsetsResponse, Metadata
 use model::{ErrorCode, TopicName, TopicPartition};
 use wire::client::ClientRequest;
 
-use crate::cluster::{Cluster, RETRY_INTERVAL, deadline};
+use crate::cluster::Cluster;
 use crate::error::{self, ToolError};
 use crate::protocol::topic_name;
 
@@ -126,62 +126,97 @@ pub async fn call_leaders<R: ClientRequest, T>(
     results: impl Fn(R::Response) -> Vec<(TopicPartition, i16, T)>,
 ) -> Result<Results<T>, ToolError> {
     let mut pending: BTreeSet<TopicPartition> = partitions.into_iter().collect();
-    let mut done = Vec::with_capacity(pending.len());
-    let (now, deadline) = (monotonic(), deadline());
-    let leader_deadline = now.plus(cluster.leader_timeout);
+    let (now, retries) = (monotonic(), cluster.patience.start_retries());
     if !pending.iter().all(|partition| cluster.leaders.is_fresh(partition, now)) {
         refresh_leaders(cluster, &pending).await?;
     }
+    let (mut done, mut is_last_round) = (Results::new(), false);
     while !pending.is_empty() {
         let mut by_leader = BTreeMap::<i32, Vec<TopicPartition>>::new();
         for partition in std::mem::take(&mut pending) {
             match cluster.leaders.leader(&partition) {
                 Some(leader) if leader >= 0 => by_leader.entry(leader).or_default().push(partition),
-                leader => {
-                    let code = leader.map_or(ErrorCode::UnknownTopicOrPartition, |_| ErrorCode::LeaderNotAvailable);
-                    done.push((partition, Err(ToolError::Kafka { code: code.code(), message: None })));
+                Some(_) => drop(done.insert(partition, Err(no_leader()))),
+                None => {
+                    let error = ToolError::kafka(ErrorCode::UnknownTopicOrPartition, "no such partition");
+                    done.insert(partition, Err(error));
                 }
             }
         }
-        for (leader, partitions) in by_leader {
-            let was_dead = cluster.dead_leaders.remove(&leader);
-            let response = match cluster.call_broker(leader, &request(by_topic(&partitions))).await {
-                Ok(response) => response,
-                // The leader is unreachable. Retry its partitions, because a new leader may be elected soon.
-                Err(ToolError::Connection(_)) if !was_dead && monotonic() < leader_deadline => {
-                    pending.extend(partitions);
-                    continue;
-                }
-                Err(error) => {
-                    if matches!(error, ToolError::Connection(_)) {
-                        cluster.dead_leaders.insert(leader);
-                    }
-                    let failed = |partition| (partition, Err(ToolError::Connection(error.to_string())));
-                    done.extend(partitions.into_iter().map(failed));
-                    continue;
-                }
-            };
-            let mut found: BTreeMap<_, _> =
-                results(response).into_iter().map(|(partition, code, result)| (partition, (code, result))).collect();
+        let requests: Vec<R> = by_leader.values().map(|partitions| request(by_topic(partitions))).collect();
+        let responses = cluster.call_brokers(by_leader.keys().copied().zip(&requests).collect()).await;
+        // The partitions that a retry may help, each with the leader that was asked.
+        let (mut failed, mut unreachable) = (Vec::new(), Vec::new());
+        for ((leader, response), partitions) in responses.into_iter().zip(by_leader.into_values()) {
+            if let Err(error @ ToolError::Connection(_)) = &response {
+                unreachable.push((leader, error.clone()));
+            }
+            let entry = |(partition, code, result)| (partition, (code, result));
+            let mut found = response.map(|it| results(it).into_iter().map(entry).collect::<BTreeMap<_, _>>());
             for partition in partitions {
-                match found.remove(&partition) {
-                    Some((code, _)) if error::is_transient(code) && monotonic() < deadline => {
-                        pending.insert(partition);
-                    }
-                    Some((code, result)) => done.push((partition, error::check(code, None).map(|()| result))),
-                    None => {
-                        let error = ToolError::Connection(format!("broker {leader} sent no result for {partition}"));
-                        done.push((partition, Err(error)));
-                    }
-                }
+                let (may_retry, result) = match found.as_mut().map(|found| found.remove(&partition)) {
+                    Ok(Some((code, result))) => (error::is_transient(code), error::check(code, None).map(|()| result)),
+                    Ok(None) => (false, Err(ToolError::Connection(format!("broker {leader} sent no result")))),
+                    Err(error) => (error.is_transient(), Err(error.clone())),
+                };
+                failed.extend(may_retry.then(|| (partition.clone(), leader)));
+                done.insert(partition, result);
             }
         }
-        if !pending.is_empty() {
-            host::task::sleep(RETRY_INTERVAL).await;
-            refresh_leaders(cluster, &pending).await?;
+        if failed.is_empty() || is_last_round {
+            break;
+        }
+        let is_worth_waiting = failed.iter().any(|(_, leader)| cluster.patience.given_up(*leader).is_none());
+        is_last_round = !(is_worth_waiting && cluster.patience.backs_off(retries).await);
+        pending = failed.iter().map(|(partition, _)| partition.clone()).collect();
+        refresh_leaders(cluster, &pending).await?;
+        if is_last_round {
+            unreachable.iter().for_each(|(leader, error)| cluster.patience.give_up_on(*leader, error));
+            // The time is up, but a leader that was elected during the wait can still be asked.
+            failed.retain(|(partition, asked)| cluster.leaders.leader(partition) != Some(*asked));
+            pending = failed.into_iter().map(|(partition, _)| partition).collect();
         }
     }
-    Ok(done.into_iter().collect())
+    Ok(done)
+}
+
+/// Returns the error of a partition that is offline.
+pub fn no_leader() -> ToolError {
+    ToolError::kafka(ErrorCode::LeaderNotAvailable, "no leader")
+}
+
+/// Returns the partitions that failed, with their errors. Partitions of deleted topics are not among them.
+pub fn failures<T>(results: &Results<T>) -> Vec<(&TopicPartition, &ToolError)> {
+    let failures = results.iter().filter_map(|(partition, result)| Some((partition, result.as_ref().err()?)));
+    failures.filter(|(_, error)| !error.is(ErrorCode::UnknownTopicOrPartition)).collect()
+}
+
+/// Returns the values of the partitions that succeeded. If partial results are accepted, records that `what` is missing
+/// for the partitions in trouble.
+///
+/// # Errors
+/// Any other partition has an error. The message names it.
+pub fn tolerate<T>(
+    cluster: &Cluster,
+    what: &str,
+    results: Results<T>,
+) -> Result<BTreeMap<TopicPartition, T>, ToolError> {
+    let (mut values, mut missing) = (BTreeMap::new(), BTreeMap::new());
+    for (partition, result) in results {
+        match result {
+            Ok(value) => drop(values.insert(partition, value)),
+            Err(error) if cluster.patience.is_partial() && error.is_transient() => {
+                missing.insert(partition, error);
+            }
+            Err(ToolError::Kafka { code, message }) => {
+                let cause = message.map(|message| format!(": {message}")).unwrap_or_default();
+                return Err(ToolError::Kafka { code, message: Some(format!("partition {partition}{cause}")) });
+            }
+            Err(error) => return Err(error),
+        }
+    }
+    cluster.missing().add_partitions(what, false, &missing);
+    Ok(values)
 }
 
 async fn refresh_leaders(cluster: &mut Cluster, partitions: &BTreeSet<TopicPartition>) -> Result<(), ToolError> {

@@ -21,6 +21,7 @@ mod consume;
 mod error;
 mod escapes;
 mod group;
+mod input;
 mod leaders;
 mod log;
 mod options;
@@ -34,12 +35,14 @@ mod quota;
 mod report;
 #[cfg(test)]
 mod schemas;
+mod system_properties;
 #[cfg(test)]
 mod tests;
 mod time;
 mod token;
 mod topic;
 mod txn;
+mod units;
 mod user;
 
 use std::process::ExitCode;
@@ -51,6 +54,7 @@ pub use completion::complete;
 pub use error::print_usage_error;
 pub use printable::printable;
 pub use requests::ProcessEnvironment;
+pub use system_properties::SystemProperties;
 
 /// The tools.
 #[derive(Debug, clap::Subcommand)]

@@ -1,29 +1,34 @@
 //! The common command line options, and the traits that run commands.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::pin::{Pin, pin};
 use std::process::ExitCode;
+use std::time::Duration;
 
 use crate::cluster::Cluster;
 use crate::error::ToolError;
 use crate::report::Report;
 
 /// The options of all commands that connect to a cluster.
-#[derive(Clone, Debug, clap::Args)]
+#[derive(Clone, Debug, Default, clap::Args)]
 pub struct Options {
-    /// Addresses of brokers; the first reachable one is used.
-    #[arg(
-        long,
-        short,
-        global = true,
-        value_name = "HOST:PORT,...",
-        value_delimiter = ',',
-        default_value = "127.0.0.1:9092"
-    )]
+    /// Addresses of brokers; the first that responds is used. The default is `bootstrap.servers` of the settings, then
+    /// KAFKA_BOOTSTRAP_SERVERS, then 127.0.0.1:9092.
+    #[arg(long, short, global = true, value_name = "HOST:PORT,...", value_delimiter = ',')]
     pub bootstrap_server: Vec<String>,
-    /// A Kafka client properties file, with `security.protocol`, `sasl.*` and `ssl.*`.
+    /// A Kafka client properties file, with `bootstrap.servers`, `security.protocol`, `sasl.*` and `ssl.*`.
     #[arg(long, global = true, value_name = "FILE")]
     pub command_config: Option<PathBuf>,
+    /// Uses the client properties file ~/.config/ottla/NAME.properties. The default is OTTLA_PROFILE.
+    #[arg(long, global = true, value_name = "NAME", conflicts_with = "command_config")]
+    pub profile: Option<String>,
+    /// A client property, which overrides the file or profile; may be repeated.
+    #[arg(long = "command-property", short = 'X', global = true, value_name = "KEY=VALUE", value_parser = key_value)]
+    pub settings: Vec<(String, String)>,
+    /// How long to wait for nodes that do not respond, such as 5s; 30s by default. A command that only reads then
+    /// prints what it knows, and says what is missing.
+    #[arg(long, global = true, value_name = "DURATION", value_parser = timeout)]
+    pub timeout: Option<Duration>,
     /// Prints the result, or the error, as one JSON object.
     #[arg(long, global = true)]
     pub json: bool,
@@ -45,7 +50,8 @@ pub trait ClusterCommand {
 
 impl<C: ClusterCommand> Run for C {
     async fn run(self, options: &Options) -> Result<Report, ToolError> {
-        self.run_on(&mut Cluster::connect(options).await?).await
+        let mut cluster = Cluster::connect(options).await?;
+        Ok(self.run_on(&mut cluster).await?.with_missing(cluster.missing().take()))
     }
 }
 
@@ -90,18 +96,14 @@ pub fn key_value(text: &str) -> Result<(String, String), String> {
     Ok((key.to_owned(), value.to_owned()))
 }
 
+fn timeout(text: &str) -> Result<Duration, String> {
+    let ms = u64::try_from(crate::time::parse_duration(text)?).ok().filter(|ms| (1..=i32::MAX as u64).contains(ms));
+    ms.map(Duration::from_millis).ok_or_else(|| "it must be between 1ms and 24d".to_owned())
+}
+
 /// Returns true if `filter` is empty or contains `value`, ignoring case.
 pub fn is_selected(value: &str, filter: &[String]) -> bool {
     filter.is_empty() || filter.iter().any(|selected| selected.eq_ignore_ascii_case(value))
-}
-
-/// Reads a properties file.
-///
-/// # Errors
-/// The file cannot be read, or has an invalid escape.
-pub fn properties(file: &Path) -> Result<Vec<(String, String)>, ToolError> {
-    let bytes = host::fs::read(file).map_err(|error| ToolError::file(file, error))?;
-    config::parse_properties(&config::decode_properties(&bytes)).map_err(|error| ToolError::file(file, error))
 }
 
 /// The arguments of a command that needs no cluster.
@@ -142,11 +144,8 @@ fn block_on(command: Pin<&mut dyn Future<Output = Result<Report, ToolError>>>, a
 }
 
 fn finish(outcome: Result<Report, ToolError>, as_json: bool) -> ExitCode {
-    match outcome {
-        Ok(report) => {
-            report.print(as_json);
-            ExitCode::from(u8::from(report.has_failures()))
-        }
+    match outcome.and_then(|report| report.print(as_json).map(|()| report)) {
+        Ok(report) => ExitCode::from(u8::from(report.has_failures())),
         Err(error) => {
             error.print(as_json);
             ExitCode::from(error.exit_code())

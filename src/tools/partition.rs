@@ -19,7 +19,7 @@ use crate::cluster::Cluster;
 use crate::error::ToolError;
 use crate::options::ClusterCommand;
 use crate::protocol::joined;
-use crate::report::{Report, Table, note};
+use crate::report::{Report, Table};
 pub use execute::{ExecuteArgs, execute};
 pub use plan::{Move, relocate};
 pub use reassign::brokers;
@@ -108,12 +108,11 @@ pub struct PartitionList {
 }
 
 async fn list(cluster: &mut Cluster, args: &ListArgs) -> Result<Report, ToolError> {
+    cluster.accept_partial_results();
     let mut partitions = args.selection.read_metadata(cluster).await?;
-    match state::add_reassignments(cluster, &mut partitions).await {
-        Err(error) if error.is_transient() && !args.reassigning => {
-            note(format!("reassignments are not shown, because no active controller responds: {error}"));
-        }
-        result => result?,
+    match args.reassigning {
+        true => state::add_reassignments(cluster, &mut partitions).await?,
+        false => state::add_known_reassignments(cluster, &mut partitions).await?,
     }
     partitions.retain(|partition| {
         args.broker.is_none_or(|id| partition.replicas.contains(&id))

@@ -66,7 +66,7 @@ pub struct ProduceArgs {
     #[arg(long, short, value_parser = clap::value_parser!(i32).range(0..))]
     partition: Option<i32>,
     /// The maximum batch size in bytes, before compression. It must not exceed the topic's `max.message.bytes`.
-    #[arg(long, value_name = "BYTES", default_value_t = 512 << 10)]
+    #[arg(long, value_name = "BYTES", default_value = "512KiB", value_parser = crate::units::parse_size::<usize>)]
     batch_size: usize,
 }
 

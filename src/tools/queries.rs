@@ -1,10 +1,11 @@
 //! The cluster queries behind the command-line tools, exported for the web console and other programs that display the
-//! results themselves. Connect with [`Cluster::open`] or [`Cluster::connect`].
+//! results themselves. Connect with [`Cluster::open`] or [`Cluster::connect`]. To get what can be known while nodes
+//! are in trouble, call [`Cluster::accept_partial_results`], and show what [`Cluster::missing`] has afterwards.
 
 pub use crate::acl::{ListedAcl, acls};
 pub use crate::broker::{ListedBroker, brokers};
-pub use crate::cluster::{Cluster, CoordinatorType};
-pub use crate::cluster_tool::health::{Health, Problem, check as health};
+pub use crate::cluster::{Address, Cluster, CoordinatorType, Missing, MissingList};
+pub use crate::cluster_tool::health::{Health, Problem, Severity, check as health};
 pub use crate::cluster_tool::quorum::{Quorum, QuorumNode, Role, read as quorum};
 pub use crate::commands::run;
 pub use crate::configs::{ComparedConfig, Resource, ResourceType as ConfigResourceType, compared as compared_configs};
@@ -20,7 +21,7 @@ pub use crate::partition::Move;
 pub use crate::partition::balance::{BalancePlan, BalancedBroker, BrokerLoad, balance_plan};
 pub use crate::partition::progress::percent_copied;
 pub use crate::partition::state::{PartitionState, read_for_display as partitions, reassignments};
-pub use crate::report::Report;
+pub use crate::report::{Report, write_stdout};
 pub use crate::time::format_datetime;
 pub use crate::topic::describe::{DescribedPartition, DescribedTopic, topic};
 pub use crate::topic::producers::{TopicProducer, producers as topic_producers};
@@ -28,3 +29,4 @@ pub use crate::topic::{ListedTopic, topics};
 pub use crate::txn::blocking::{BlockingTransaction, BlockingTransactions, blocking};
 pub use crate::txn::list::{ListedTransaction, all as transactions};
 pub use crate::txn::producers::Producer;
+pub use crate::units::{config_value, parse_size};

@@ -1,12 +1,14 @@
 //! The output of a command: human-readable text, and the same information in JSON.
 
 use std::fmt::Display;
-use std::io::Write as _;
+use std::io::{ErrorKind, Write as _};
 
 use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::Value;
 
+use crate::cluster::Missing;
+use crate::error::ToolError;
 use crate::printable::{printable, printable_lines};
 
 /// The output of a command.
@@ -15,6 +17,7 @@ pub struct Report {
     text: String,
     json: Value,
     has_failures: bool,
+    missing: Vec<Missing>,
 }
 
 impl Report {
@@ -25,18 +28,32 @@ impl Report {
     pub fn new<T: Serialize + JsonSchema>(text: impl Into<String>, json: &T) -> Self {
         // Ignore the error: serialization fails only for maps with non-string keys.
         let json = serde_json::to_value(json).unwrap_or_default();
-        Self { text: printable_lines(text.into().as_bytes()), json, has_failures: false }
+        Self { text: printable_lines(text.into().as_bytes()), json, has_failures: false, missing: Vec::new() }
     }
 
     /// Returns an empty report, for a command that has already printed its output.
     pub fn printed() -> Self {
-        Self { text: String::new(), json: Value::Null, has_failures: false }
+        Self { text: String::new(), json: Value::Null, has_failures: false, missing: Vec::new() }
     }
 
     /// Records whether any part of the command failed. If so, the exit code is 1.
     pub fn failed_if(mut self, has_failures: bool) -> Self {
         self.has_failures = has_failures;
         self
+    }
+
+    /// Marks the output as partial, unless `missing` is empty. A result that may lack entries counts as a failure.
+    pub fn with_missing(mut self, missing: Vec<Missing>) -> Self {
+        self.has_failures |= missing.iter().any(|missing| !missing.is_detail);
+        if let Some(object) = self.json.as_object_mut().filter(|_| !missing.is_empty()) {
+            object.insert("missing".to_owned(), serde_json::to_value(&missing).unwrap_or_default());
+        }
+        Self { missing, ..self }
+    }
+
+    /// Returns what the output lacks.
+    pub fn missing(&self) -> &[Missing] {
+        &self.missing
     }
 
     /// Returns true if the command failed, or failed in part.
@@ -54,27 +71,50 @@ impl Report {
         &self.json
     }
 
-    /// Prints the output to stdout.
-    pub fn print(&self, as_json: bool) {
-        match as_json {
-            true if self.json.is_null() => {}
-            true => print_json(&self.json),
-            false => print(&self.text),
+    /// Prints the output to stdout. What is missing goes to stderr, unless it is part of a JSON object.
+    ///
+    /// # Errors
+    /// As for [`write_stdout`].
+    pub fn print(&self, as_json: bool) -> Result<(), ToolError> {
+        if as_json && !self.json.is_null() {
+            return print_json(&self.json);
         }
+        print(&self.text)?;
+        note_missing(&self.missing);
+        Ok(())
     }
 }
 
-/// Prints a JSON object to stdout, on one line.
-pub fn print_json(value: &impl Serialize) {
-    print(&serde_json::to_string(value).unwrap_or_default());
+/// Tells the user what the output lacks.
+pub fn note_missing(missing: &[Missing]) {
+    missing.iter().for_each(|missing| note(format!("missing: {missing}")));
 }
 
-/// Prints lines to stdout, with a final line break. It is not an error if the reader, such as `head`, closes the pipe
-/// early.
-fn print(text: &str) {
-    let mut out = std::io::stdout().lock();
+/// Prints a JSON object to stdout, on one line.
+///
+/// # Errors
+/// As for [`write_stdout`].
+pub fn print_json(value: &impl Serialize) -> Result<(), ToolError> {
+    print(&serde_json::to_string(value).unwrap_or_default())
+}
+
+/// Prints lines to stdout, with a final line break.
+fn print(text: &str) -> Result<(), ToolError> {
     let end = if text.is_empty() || text.ends_with('\n') { "" } else { "\n" };
-    let _ = out.write_all(text.as_bytes()).and_then(|()| out.write_all(end.as_bytes()));
+    write_stdout([text, end].concat().as_bytes()).map(drop)
+}
+
+/// Writes to stdout. Returns false if the reader, such as `head`, has closed the pipe, which is no error.
+///
+/// # Errors
+/// The bytes cannot be written, for example because the disk is full.
+pub fn write_stdout(bytes: &[u8]) -> Result<bool, ToolError> {
+    let mut out = std::io::stdout().lock();
+    match out.write_all(bytes).and_then(|()| out.flush()) {
+        Ok(()) => Ok(true),
+        Err(error) if error.kind() == ErrorKind::BrokenPipe => Ok(false),
+        Err(error) => Err(ToolError::output(&error)),
+    }
 }
 
 /// Writes a line to stderr, with its control characters escaped.

@@ -95,15 +95,39 @@ const COMMANDS: &[(&str, Generate)] = &[
     ("user set", schema::<Changes>),
 ];
 
+/// The outputs that may be partial.
+const PARTIAL: &[&str] = &[
+    "BlockingTransactions",
+    "BrokerList",
+    "ConfigList",
+    "DescribedGroups",
+    "DescribedTopics",
+    "DescribedTransactions",
+    "GroupList",
+    "Health",
+    "PartitionList",
+    "ProducerList",
+    "TransactionList",
+];
+
 #[test]
 fn the_documented_schemas_are_up_to_date() {
     let mut generator = SchemaSettings::draft2020_12().for_serialize().into_generator();
+    let commands = COMMANDS.iter().map(|(command, schema)| (*command, schema(&mut generator))).collect();
+    let error = schema::<error::FailedCommand>(&mut generator);
+    let mut missing = schema::<Vec<crate::cluster::Missing>>(&mut generator).to_value();
+    missing["description"] = "What could not be found out; absent if the result is complete.".into();
+    let mut definitions: BTreeMap<_, _> = generator.take_definitions(true).into_iter().collect();
+    // `Report::with_missing` adds this field to the output of commands that accept partial results.
+    for name in PARTIAL {
+        definitions.get_mut(*name).unwrap()["properties"]["missing"] = missing.clone();
+    }
     let document = Document {
         draft: "https://json-schema.org/draft/2020-12/schema",
         comment: "What `ottla COMMAND --json` prints. Generated: see src/tools/schemas.rs.",
-        commands: COMMANDS.iter().map(|(command, schema)| (*command, schema(&mut generator))).collect(),
-        error: schema::<error::FailedCommand>(&mut generator),
-        definitions: generator.take_definitions(true).into_iter().collect(),
+        commands,
+        error,
+        definitions,
     };
     let text = serde_json::to_string_pretty(&document).unwrap() + "\n";
     expect_file!["../../docs/json-schemas.json"].assert_eq(&text);

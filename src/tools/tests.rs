@@ -138,13 +138,12 @@ async fn the_health_check_does_not_wait_for_a_dead_leader() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_second_query_does_not_wait_for_a_leader_known_to_be_dead() {
     let mut cluster = mock(&[2], with_dead_broker).await;
-    // The first query gives up at once and marks the leader as dead, so the second must not wait 60 seconds for it.
-    for leader_timeout in [Duration::ZERO, Duration::from_secs(60)] {
-        cluster.leader_timeout = leader_timeout;
-        let topic = host::task::timeout(Duration::from_secs(10), queries::topic(&mut cluster, "orders", 0..1)).await;
-        let partitions = topic.expect("the dead leader should not be retried").unwrap().partitions;
-        assert_eq!((partitions[0].leader, partitions[0].end_offset), (Some(2), None));
-    }
+    cluster.accept_partial_results();
+    cluster.patience.give_up_on(2, &crate::error::ToolError::Connection("frozen".to_owned()));
+    let topic = host::task::timeout(Duration::from_secs(9), queries::topic(&mut cluster, "orders", 0..1)).await;
+    let partitions = topic.expect("the dead leader should not be retried").unwrap().partitions;
+    assert_eq!((partitions[0].leader, partitions[0].end_offset), (Some(2), None));
+    assert_eq!(cluster.missing().take()[0].to_string(), "the offsets of orders-0: frozen");
 }
 
 #[tokio::test]

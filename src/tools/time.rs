@@ -14,35 +14,44 @@ pub fn parse_datetime(text: &str) -> Result<i64, String> {
     time.map(|time| time.timestamp_millis()).map_err(|_| format!("{text} is not a time such as 2026-01-31T12:00:00"))
 }
 
-/// Parses a duration: `P1DT2H` as in Kafka's tools, or the short form `1d2h`. The units are d, h, m and s. Returns
-/// milliseconds.
+/// Parses a duration: `P1DT2H` as in Kafka's tools, or the short form `1d2h`. The short units are w, d, h, m, s and ms.
+/// Returns milliseconds.
 ///
 /// # Errors
-/// The format is invalid.
+/// The format is invalid. Months and years are, because they have no fixed length.
 pub fn parse_duration(text: &str) -> Result<i64, String> {
-    let invalid = || format!("{text} is not a duration such as 2h30m or PT2H30M");
-    let mut total = 0_i64;
-    let mut number = String::new();
-    let mut is_complete = false;
-    for character in text.trim_start_matches(['P', 'p']).chars() {
-        is_complete = false;
-        let unit = match character.to_ascii_lowercase() {
-            '0'..='9' => {
-                number.push(character);
-                continue;
+    let ms = match text.to_ascii_lowercase().strip_prefix('p') {
+        // A capital M is more likely meant as a month than as a minute.
+        None if text.contains('M') && !text.contains(['H', 'S']) => None,
+        None => sum(&text.to_ascii_lowercase(), &UNITS),
+        Some(iso) => match iso.split_once('t') {
+            None => sum(iso, &UNITS[..2]),
+            Some(("", time)) => sum(time, &UNITS[2..5]),
+            Some((days, time)) => {
+                sum(days, &UNITS[..2]).zip(sum(time, &UNITS[2..5])).and_then(|(a, b)| a.checked_add(b))
             }
-            't' if number.is_empty() => continue,
-            'd' => 86_400_000,
-            'h' => 3_600_000,
-            'm' => 60_000,
-            's' => 1_000,
-            _ => return Err(invalid()),
-        };
-        let count: i64 = std::mem::take(&mut number).parse().map_err(|_| invalid())?;
-        total = count.checked_mul(unit).and_then(|ms| total.checked_add(ms)).ok_or_else(invalid)?;
-        is_complete = true;
+        },
+    };
+    ms.ok_or_else(|| format!("{text} is not a duration such as 30d, 2h30m or PT2H30M; there are no months or years"))
+}
+
+/// The units of a duration, in milliseconds.
+const UNITS: [(&str, i64); 6] =
+    [("w", 604_800_000), ("d", 86_400_000), ("h", 3_600_000), ("m", 60_000), ("s", 1_000), ("ms", 1)];
+
+/// Adds up numbers with units, such as `2h30m`. There must be at least one.
+fn sum(mut text: &str, units: &[(&str, i64)]) -> Option<i64> {
+    let mut total = 0_i64;
+    loop {
+        let (number, rest) = text.split_at(text.find(|c: char| c.is_ascii_alphabetic())?);
+        let (unit, rest) = rest.split_at(rest.find(|c: char| !c.is_ascii_alphabetic()).unwrap_or(rest.len()));
+        let (_, factor) = units.iter().find(|(name, _)| *name == unit)?;
+        total = total.checked_add(crate::units::scaled(number, *factor)?)?;
+        if rest.is_empty() {
+            return Some(total);
+        }
+        text = rest;
     }
-    if is_complete { Ok(total) } else { Err(invalid()) }
 }
 
 /// Formats milliseconds since the Unix epoch as a UTC time. Returns an empty string if `ms` is out of range.
@@ -70,7 +79,14 @@ mod tests {
         assert_eq!(parse_duration("P1DT2H3M4S"), Ok(93_784_000));
         assert_eq!(parse_duration("90m"), Ok(5_400_000));
         assert_eq!(parse_duration("PT0S"), Ok(0));
-        for invalid in ["", "P", "PT", "5", "h", "soon", "99999999999999999d"] {
+        assert_eq!(
+            ["PT1M", "PT0.5S", "1w", "250ms", "1.5h"].map(|it| parse_duration(it).unwrap()),
+            [60_000, 500, 604_800_000, 250, 5_400_000]
+        );
+        let months = ["P1M", "p1m", "P1Y", "P1M1D", "1M", "1mo", "P1H", "PT1D"];
+        for invalid in
+            ["", "P", "PT", "P1DT", "5", "h", "-1h", "1h5", "soon", "99999999999999999d"].iter().chain(&months)
+        {
             assert!(parse_duration(invalid).is_err(), "{invalid}");
         }
     }

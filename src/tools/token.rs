@@ -17,6 +17,7 @@ use crate::error::{self, ToolError};
 use crate::options::ClusterCommand;
 use crate::protocol::{joined, string};
 use crate::report::{Report, Table};
+use crate::units::parse_ms;
 
 /// The commands of `ottla token`.
 #[derive(Debug, clap::Subcommand)]
@@ -30,7 +31,7 @@ pub enum Command {
         #[arg(long, value_name = "PRINCIPAL", value_parser = principal)]
         renewer_principal: Vec<KafkaPrincipal>,
         /// The maximum lifetime of the token, including renewals, in milliseconds; -1 uses the broker's maximum.
-        #[arg(long, value_name = "MS", default_value_t = -1, allow_negative_numbers = true)]
+        #[arg(long, value_name = "MS", default_value_t = -1, value_parser = parse_ms, allow_negative_numbers = true)]
         max_life_time_period: i64,
     },
     /// Lists tokens.
@@ -44,7 +45,7 @@ pub enum Command {
         /// The HMAC of the token.
         hmac: String,
         /// The token's new expiry time, in milliseconds from now; -1 uses the broker's default.
-        #[arg(long, value_name = "MS", default_value_t = -1, allow_negative_numbers = true)]
+        #[arg(long, value_name = "MS", default_value_t = -1, value_parser = parse_ms, allow_negative_numbers = true)]
         renew_time_period: i64,
     },
     /// Expires a token.
@@ -52,7 +53,7 @@ pub enum Command {
         /// The HMAC of the token.
         hmac: String,
         /// The token's new expiry time, in milliseconds from now; -1 deletes it at once.
-        #[arg(long, value_name = "MS", default_value_t = -1, allow_negative_numbers = true)]
+        #[arg(long, value_name = "MS", default_value_t = -1, value_parser = parse_ms, allow_negative_numbers = true)]
         expiry_time_period: i64,
     },
 }

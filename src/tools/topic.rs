@@ -11,9 +11,9 @@ use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::changes::Changes;
-use crate::cluster::{Cluster, TIMEOUT_MS};
+use crate::cluster::Cluster;
 use crate::error::{self, ToolError};
-use crate::options::{self, ClusterCommand};
+use crate::options::ClusterCommand;
 use crate::protocol::{string, topic_name};
 use crate::report::{Report, Table};
 
@@ -55,7 +55,7 @@ pub struct CreateArgs {
     #[arg(long, short, default_value_t = -1, allow_negative_numbers = true)]
     replication_factor: i16,
     /// A topic configuration to set; may be repeated.
-    #[arg(long, value_name = "KEY=VALUE", value_parser = options::key_value)]
+    #[arg(long, value_name = "KEY=VALUE", value_parser = crate::units::config_entry)]
     config: Vec<(String, String)>,
     /// Only checks whether the topics could be created.
     #[arg(long)]
@@ -135,7 +135,7 @@ async fn create(cluster: &mut Cluster, args: &CreateArgs) -> Result<Report, Tool
     };
     let request = CreateTopicsRequest::default()
         .with_topics(args.topics.iter().map(topic).collect())
-        .with_timeout_ms(TIMEOUT_MS)
+        .with_timeout_ms(cluster.timeout_ms())
         .with_validate_only(args.dry_run);
     let response = cluster.call(&request).await?;
     let mut changes = Changes::new(args.dry_run);

@@ -4,6 +4,7 @@
 //! version that [`PeerVersions::choose`] returns. Requests that are forwarded to the active controller (KIP-590) keep
 //! the client's version: see [`encode_forwarded_request`] and [`decode_forwarded_response`].
 
+mod older_peers;
 mod peer_versions;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
@@ -33,6 +34,17 @@ pub trait ClientRequest: Request {
     /// Returns the request without the optional fields that `version` lacks; `None` if it can be sent as it is.
     fn downgraded(&self, _version: i16) -> Option<Self> {
         None
+    }
+
+    /// Returns a response of `version` with its values in the fields of the newest version.
+    fn upgraded(&self, response: Self::Response, _version: i16) -> Self::Response {
+        response
+    }
+
+    /// Returns true if the peer refused the whole request with NOT_CONTROLLER. Brokers of a cluster with ZooKeeper do
+    /// not forward requests to the controller.
+    fn needs_controller(_response: &Self::Response) -> bool {
+        false
     }
 }
 
@@ -71,10 +83,28 @@ impl ClientRequest for ListConfigResourcesRequest {
 }
 
 macro_rules! client_requests {
-    ($shapes:ident: $( $api:ident($request:ident) $version:literal; )*) => {
+    ($shapes:ident: $(
+        $api:ident($request:ident) $version:literal
+        $(, downgraded: $downgraded:ident)? $(, upgraded: $upgraded:ident)?
+        $(, controller_errors: $($entries:ident)? ($field:ident))?;
+    )*) => {
         $( impl ClientRequest for kafka_protocol::messages::$request {
             const VERSION: i16 = $version;
             const RESPONSE_SHAPE: &'static Shape = &$shapes::$api;
+
+            $( fn downgraded(&self, version: i16) -> Option<Self> {
+                older_peers::$downgraded(self, version)
+            } )?
+
+            $( fn upgraded(&self, response: Self::Response, version: i16) -> Self::Response {
+                older_peers::$upgraded(self, response, version)
+            } )?
+
+            $( fn needs_controller(response: &Self::Response) -> bool {
+                let entries = std::slice::from_ref(response);
+                $( let entries = &entries[0].$entries; )?
+                !entries.is_empty() && entries.iter().all(|it| it.$field == model::ErrorCode::NotController.code())
+            } )?
         } )*
     };
 }
@@ -85,8 +115,8 @@ client_requests! {
     ListOffsets(ListOffsetsRequest) 10;
     Metadata(MetadataRequest) 12;
     ApiVersions(ApiVersionsRequest) 4;
-    CreateTopics(CreateTopicsRequest) 7;
-    DeleteTopics(DeleteTopicsRequest) 6;
+    CreateTopics(CreateTopicsRequest) 7, controller_errors: topics(error_code);
+    DeleteTopics(DeleteTopicsRequest) 6, downgraded: delete_topics, controller_errors: responses(error_code);
     AlterConfigs(AlterConfigsRequest) 2;
     IncrementalAlterConfigs(IncrementalAlterConfigsRequest) 1;
     AlterPartition(AlterPartitionRequest) 3;
@@ -106,8 +136,8 @@ client_requests! {
     tool_response_shapes:
     Produce(ProduceRequest) 12;
     OffsetCommit(OffsetCommitRequest) 9;
-    OffsetFetch(OffsetFetchRequest) 9;
-    FindCoordinator(FindCoordinatorRequest) 6;
+    OffsetFetch(OffsetFetchRequest) 9, downgraded: offset_fetch, upgraded: fetched_offsets;
+    FindCoordinator(FindCoordinatorRequest) 6, downgraded: find_coordinator, upgraded: found_coordinator;
     LeaveGroup(LeaveGroupRequest) 5;
     DescribeGroups(DescribeGroupsRequest) 6;
     ListGroups(ListGroupsRequest) 5;
@@ -119,22 +149,22 @@ client_requests! {
     DescribeConfigs(DescribeConfigsRequest) 4;
     AlterReplicaLogDirs(AlterReplicaLogDirsRequest) 2;
     DescribeLogDirs(DescribeLogDirsRequest) 4;
-    CreatePartitions(CreatePartitionsRequest) 3;
-    CreateDelegationToken(CreateDelegationTokenRequest) 3;
+    CreatePartitions(CreatePartitionsRequest) 3, controller_errors: results(error_code);
+    CreateDelegationToken(CreateDelegationTokenRequest) 3, downgraded: create_delegation_token;
     RenewDelegationToken(RenewDelegationTokenRequest) 2;
     ExpireDelegationToken(ExpireDelegationTokenRequest) 2;
     DescribeDelegationToken(DescribeDelegationTokenRequest) 3;
     DeleteGroups(DeleteGroupsRequest) 2;
-    ElectLeaders(ElectLeadersRequest) 2;
-    AlterPartitionReassignments(AlterPartitionReassignmentsRequest) 0;
-    ListPartitionReassignments(ListPartitionReassignmentsRequest) 0;
+    ElectLeaders(ElectLeadersRequest) 2, controller_errors: (error_code);
+    AlterPartitionReassignments(AlterPartitionReassignmentsRequest) 0, controller_errors: (error_code);
+    ListPartitionReassignments(ListPartitionReassignmentsRequest) 0, controller_errors: (error_code);
     OffsetDelete(OffsetDeleteRequest) 0;
     DescribeClientQuotas(DescribeClientQuotasRequest) 1;
     AlterClientQuotas(AlterClientQuotasRequest) 1;
     DescribeUserScramCredentials(DescribeUserScramCredentialsRequest) 0;
-    AlterUserScramCredentials(AlterUserScramCredentialsRequest) 0;
-    UpdateFeatures(UpdateFeaturesRequest) 2;
-    DescribeCluster(DescribeClusterRequest) 2;
+    AlterUserScramCredentials(AlterUserScramCredentialsRequest) 0, controller_errors: results(error_code);
+    UpdateFeatures(UpdateFeaturesRequest) 2, controller_errors: (error_code);
+    DescribeCluster(DescribeClusterRequest) 2, downgraded: describe_cluster;
     DescribeProducers(DescribeProducersRequest) 0;
     UnregisterBroker(UnregisterBrokerRequest) 0;
     DescribeTransactions(DescribeTransactionsRequest) 0;

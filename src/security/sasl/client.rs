@@ -14,6 +14,8 @@ pub struct SaslClient {
     user: String,
     password: String,
     nonce: String,
+    /// True if `user` and `password` are the id and the HMAC of a delegation token.
+    is_token: bool,
     /// The expected SCRAM server-final message, which proves that the server has the credential.
     expected: Option<Vec<u8>>,
 }
@@ -22,7 +24,12 @@ impl SaslClient {
     /// Starts an authentication. `nonce` must be random and unique. For OAUTHBEARER, `password` is the bearer token.
     /// The GSSAPI client is in the `kerberos` crate.
     pub fn new(mechanism: Mechanism, user: String, password: String, nonce: String) -> Self {
-        Self { mechanism, user, password, nonce, expected: None }
+        Self { mechanism, user, password, nonce, is_token: false, expected: None }
+    }
+
+    /// Makes a SCRAM login use a delegation token: the user is its id, and the password its HMAC (KIP-48).
+    pub fn with_delegation_token(self) -> Self {
+        Self { is_token: true, ..self }
     }
 
     /// Returns the first token.
@@ -56,7 +63,8 @@ impl SaslClient {
     }
 
     fn first_message(&self) -> String {
-        format!("n={},r={}", escape(&self.user), self.nonce)
+        let extensions = if self.is_token { ",tokenauth=true" } else { "" };
+        format!("n={},r={}{extensions}", escape(&self.user), self.nonce)
     }
 
     fn prove(&mut self, mechanism: ScramMechanism, challenge: &[u8]) -> Option<Vec<u8>> {

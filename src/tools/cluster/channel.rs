@@ -1,49 +1,70 @@
 //! The security settings of a command, from a Kafka client properties file.
 
-use std::path::Path;
 use std::sync::Arc;
 
+use anyhow::Context as _;
 use arc_swap::ArcSwap;
 use client::ChannelBuilder;
 use config::{NodeConfig, Settings, preset};
+use security::jaas;
+
+use crate::system_properties::SystemProperties;
 
 /// The placeholder listener name used to translate client settings into node settings.
 const LISTENER: &str = "CLIENT";
+const JAAS_CONFIG: &str = "sasl.jaas.config";
 
-/// Reads `security.protocol`, `sasl.*` and `ssl.*`. Without a file, connections are neither encrypted nor
-/// authenticated.
+/// Applies `security.protocol`, `sasl.*` and `ssl.*`. `java_options` is the value of `KAFKA_OPTS`.
 ///
 /// # Errors
-/// The file cannot be read, or a value is invalid.
-pub fn read(file: Option<&Path>) -> Result<ChannelBuilder, String> {
-    let Some(file) = file else {
-        return Ok(ChannelBuilder::default());
-    };
-    let context = |reason: String| format!("{}: {reason}", file.display());
-    let bytes = host::fs::read(file).map_err(|error| context(error.to_string()))?;
-    let text = config::decode_properties(&bytes);
-    let settings = config::parse_properties(&text).map_err(|error| context(error.to_string()))?;
-    channel(settings.into_iter().collect()).map_err(context)
+/// A value is invalid. The message has the keys of a client.
+pub fn build(mut client: Settings, java_options: &str) -> Result<ChannelBuilder, String> {
+    let Some(protocol) = client.get("security.protocol") else { return Ok(ChannelBuilder::default()) };
+    if protocol.to_uppercase().starts_with("SASL_") && !client.contains_key(JAAS_CONFIG) {
+        let module = client_section(&SystemProperties::new(java_options)).map_err(|error| format!("{error:#}"))?;
+        client.extend(module.map(|module| (JAAS_CONFIG.to_owned(), module)));
+    }
+    let prefix = listener_prefix(&client);
+    let node = NodeConfig::from_settings(node_settings(client)?).map_err(|error| error.to_string());
+    let channel = node.and_then(|node| requests::inter_broker_channel(&Arc::new(ArcSwap::from_pointee(node))));
+    channel.map_err(|message| {
+        let own_names = [format!("{prefix}."), "listener.name.client.".to_owned(), format!("listener {LISTENER}: ")];
+        let message = own_names.iter().fold(message, |message, name| message.replace(name, ""));
+        let message = message.replace("sasl.mechanism.inter.broker.protocol", "sasl.mechanism");
+        message.replace("sasl.enabled.mechanisms", "sasl.mechanism")
+    })
 }
 
-fn channel(mut client: Settings) -> Result<ChannelBuilder, String> {
-    if client.contains_key("config.providers") {
-        // Only the security settings are used, so the variables of the others need not resolve.
-        client.retain(|key, _| ["config.providers", "security.", "ssl.", "sasl."].iter().any(|it| key.starts_with(it)));
-        config::resolve_providers(&mut client, &requests::ProcessEnvironment).map_err(|error| error.to_string())?;
+/// Returns the login module of the section `KafkaClient` in the JAAS file, if there is such a file
+/// (`JaasContext.loadClientContext`).
+fn client_section(properties: &SystemProperties) -> anyhow::Result<Option<String>> {
+    let Some((path, text)) = properties.jaas_file()? else { return Ok(None) };
+    let mut sections = jaas::parse_file(&text).with_context(|| path.clone())?;
+    let module = sections.remove("KafkaClient").and_then(|modules| modules.into_iter().next());
+    let mut module = module.with_context(|| format!("{JAAS_CONFIG} is not set, and {path} has no KafkaClient"))?;
+    for (key, value) in &mut module.options {
+        *value = properties.expand(value).with_context(|| format!("{path}: {key}"))?;
     }
-    let node = NodeConfig::from_settings(node_settings(client)?).map_err(|error| error.to_string())?;
-    requests::inter_broker_channel(&Arc::new(ArcSwap::from_pointee(node)))
+    Ok(Some(module.to_string()))
+}
+
+fn mechanism(client: &Settings) -> String {
+    client.get("sasl.mechanism").map_or("GSSAPI", String::as_str).to_owned()
+}
+
+fn listener_prefix(client: &Settings) -> String {
+    format!("listener.name.{LISTENER}.{}", mechanism(client)).to_lowercase()
 }
 
 /// Translates client settings into a node's inter-broker settings, so that commands can reuse the broker's code for TLS
 /// and SASL connections.
 fn node_settings(client: Settings) -> Result<Settings, String> {
-    let protocol = client.get("security.protocol").map_or("PLAINTEXT", String::as_str).to_uppercase();
+    let written = client.get("security.protocol").map_or("PLAINTEXT", String::as_str);
+    let protocol = written.to_uppercase();
     if !["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"].contains(&protocol.as_str()) {
-        return Err(format!("security.protocol: {protocol} is unknown"));
+        return Err(format!("security.protocol: {written} is unknown: use PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL"));
     }
-    let mechanism = client.get("sasl.mechanism").map_or("GSSAPI", String::as_str).to_owned();
+    let mechanism = mechanism(&client);
     let mut node = preset::single_node();
     let overrides = [
         ("listeners", format!("{LISTENER}://127.0.0.1:0,CONTROLLER://127.0.0.1:0")),
@@ -53,7 +74,7 @@ fn node_settings(client: Settings) -> Result<Settings, String> {
         ("sasl.enabled.mechanisms", mechanism.clone()),
     ];
     node.extend(overrides.map(|(key, value)| (key.to_owned(), value)));
-    let prefix = format!("listener.name.{}.{}", LISTENER.to_lowercase(), mechanism.to_lowercase());
+    let prefix = listener_prefix(&client);
     for (key, value) in client {
         match key.as_str() {
             "sasl.jaas.config" | "sasl.login.callback.handler.class" => node.insert(format!("{prefix}.{key}"), value),
@@ -72,7 +93,7 @@ mod tests {
     use super::*;
 
     fn read(text: &str) -> Result<ChannelBuilder, String> {
-        channel(config::parse_properties(text).unwrap().into_iter().collect())
+        build(config::parse_properties(text).unwrap().into_iter().collect(), "")
     }
 
     #[test]
@@ -87,5 +108,22 @@ mod tests {
             read("security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN").unwrap_err().contains("sasl.jaas.config")
         );
         assert!(read("security.protocol=TLS").unwrap_err().contains("unknown"));
+    }
+
+    #[test]
+    fn errors_have_no_keys_of_a_broker() {
+        for settings in [
+            "SASL_PLAINTEXT\nsasl.mechanism=PLAIN",
+            "SASL_PLAINTEXT\nsasl.mechanism=PLAN",
+            "SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.jaas.config=x.PlainLoginModule required;",
+            "SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.jaas.config=x.PlainLoginModule",
+            "SASL_PLAINTEXT\nsasl.mechanism=OAUTHBEARER",
+            "SASL_PLAINTEXT",
+            "SSL\nssl.truststore.location=/absent",
+            "SSL\nssl.keystore.type=PEM\nssl.keystore.key=x",
+        ] {
+            let error = read(&format!("security.protocol={settings}")).unwrap_err();
+            assert!(!["listener", LISTENER, "inter.broker", "enabled"].iter().any(|it| error.contains(it)), "{error}");
+        }
     }
 }

@@ -8,7 +8,7 @@ use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::changes::Changes;
-use crate::cluster::{Cluster, TIMEOUT_MS};
+use crate::cluster::Cluster;
 use crate::error::{self, ToolError};
 use crate::options;
 use crate::protocol::string;
@@ -127,7 +127,7 @@ async fn change(cluster: &mut Cluster, args: &ChangeArgs, kind: UpgradeType) -> 
             .with_upgrade_type(kind as i8)
     };
     let request = UpdateFeaturesRequest::default()
-        .with_timeout_ms(TIMEOUT_MS)
+        .with_timeout_ms(cluster.timeout_ms())
         .with_feature_updates(levels.iter().map(update).collect())
         .with_validate_only(args.dry_run);
     let response = cluster.call(&request).await?;

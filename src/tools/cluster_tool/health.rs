@@ -5,19 +5,19 @@ mod problem;
 mod topics;
 mod transactions;
 
-use kafka_protocol::messages::DescribeClusterRequest;
+use model::ErrorCode;
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use crate::broker::{ListedBroker, log_dirs};
+use crate::broker::{ListedBroker, log_dirs, registered};
 use crate::cluster::Cluster;
 use crate::cluster_tool::quorum::{self, Role};
 use crate::configs::{self, Resource};
-use crate::error::{self, ToolError};
+use crate::error::ToolError;
 use crate::partition::state::{self, PartitionState};
 use crate::report::{Report, lines};
-pub use problem::Problem;
 use problem::problem;
+pub use problem::{Problem, Severity};
 
 /// The options of `ottla cluster health`.
 #[derive(Debug, clap::Args)]
@@ -36,7 +36,7 @@ pub struct Health {
     pub brokers: usize,
     /// The number of partitions that the client may see.
     pub partitions: usize,
-    /// The problems.
+    /// The problems, the worst first. Among equally bad ones, causes come before their effects.
     pub problems: Vec<Problem>,
     /// The registered brokers, sorted by their ids.
     #[serde(skip)]
@@ -47,10 +47,11 @@ pub struct Health {
 const MAX_VOTER_LAG_MS: i64 = 10_000;
 
 pub async fn health(cluster: &mut Cluster, args: &HealthArgs) -> Result<Report, ToolError> {
+    cluster.accept_partial_results();
     let health = check(cluster, args.max_disk_usage).await?;
     let text: String = match health.problems.as_slice() {
         [] => format!("healthy: {} brokers, {} partitions\n", health.brokers, health.partitions),
-        problems => lines(problems),
+        problems => lines(problems.iter().filter(|problem| !problem.is_summed_up())),
     };
     Ok(Report::new(text, &health).failed_if(!health.is_healthy))
 }
@@ -64,56 +65,75 @@ pub async fn check(cluster: &mut Cluster, max_disk_usage: u8) -> Result<Health, 
     let is_quorum_down = quorum.as_ref().is_err_and(|error| error.is_transient());
     let mut problems = match quorum {
         Ok(quorum) => quorum_problems(&quorum),
-        Err(error) => vec![problem("quorum", format!("no active controller responds: {error}"), START_VOTERS)],
+        // A cluster with ZooKeeper has no quorum to describe.
+        Err(error) if error.is(ErrorCode::UnsupportedVersion) => Vec::new(),
+        Err(error) if is_quorum_down => {
+            vec![problem(Severity::Outage, "quorum", format!("no active controller responds: {error}"), START_VOTERS)]
+        }
+        Err(error) => return Err(error),
     };
-    let request = DescribeClusterRequest::default().with_endpoint_type(1).with_include_fenced_brokers(true);
-    let response = cluster.call(&request).await?;
-    error::check(response.error_code, response.error_message.as_deref())?;
-    problems.extend(response.brokers.iter().filter(|it| it.is_fenced).map(|it| brokers::fenced(it.broker_id.0)));
-
+    // Ask the brokers first: one that is frozen may be fenced by the time that the wait for it ends.
+    let before = registered(cluster, &[]).await?;
+    let dirs = log_dirs(cluster, &before).await;
     let partitions = match is_quorum_down {
         // DescribeQuorum has just failed, so skip the reassignments: listing them also needs the controller.
         true => state::read_metadata(cluster, None).await?,
         false => state::read_for_display(cluster, None).await?,
     };
-    let topics: Vec<&[PartitionState]> = partitions.chunk_by(|a, b| a.topic == b.topic).collect();
-    let resources = topics.iter().filter_map(|topic| topic.first()).map(|first| Resource::topic(&first.topic));
-    let described = configs::describe_visible(cluster, &resources.collect::<Vec<_>>(), Some(&topics::CONFIGS)).await?;
-    for (topic, entries) in topics.iter().zip(described) {
-        problems.extend(topics::problems(topic, &configs::values(entries), response.brokers.len()));
-    }
-    let mut listed_brokers: Vec<ListedBroker> = Vec::new();
-    let mut reachable = Vec::new();
-    for broker in &response.brokers {
-        if broker.is_fenced {
-            listed_brokers.push(ListedBroker::new(broker, &partitions, None));
-            continue;
-        }
-        let id = broker.broker_id.0;
-        let dirs = log_dirs(cluster, id).await;
-        problems.extend(brokers::log_dirs(id, &dirs, max_disk_usage));
-        listed_brokers.push(ListedBroker::new(broker, &partitions, dirs.as_ref().ok()));
-        if dirs.is_ok() {
-            reachable.push(id);
-        }
-    }
-    listed_brokers.sort_by_key(|broker| broker.id);
-    problems.extend(transactions::hanging(cluster, &partitions, &reachable).await);
+    let registered = registered(cluster, &partitions).await?;
+    let down: Vec<i32> = registered.iter().filter(|it| it.is_fenced).map(|it| it.broker_id.0).collect();
+    let topic_problems = topic_problems(cluster, &partitions, registered.len(), &down).await?;
 
-    Ok(Health {
-        is_healthy: problems.is_empty(),
-        brokers: response.brokers.len(),
-        partitions: partitions.len(),
-        problems,
-        listed_brokers,
-    })
+    let (mut listed_brokers, mut reachable) = (Vec::new(), Vec::new());
+    for broker in &registered {
+        let id = broker.broker_id.0;
+        let dirs = dirs.get(&id).filter(|_| !broker.is_fenced);
+        match dirs {
+            None if broker.is_fenced => {
+                let unregister = cluster.command_line(&format!("cluster unregister {id}"));
+                problems.push(brokers::down(id, &partitions, &topic_problems, &unregister));
+            }
+            None => {}
+            Some(Ok(dirs)) => {
+                problems.extend(brokers::log_dirs(id, dirs, max_disk_usage));
+                reachable.push(id);
+            }
+            Some(Err(error)) => {
+                cluster.missing().add_detail(format!("the disks and transactions of broker {id}"), error);
+                problems.extend(error.is_transient().then(|| brokers::silent(id, error, &partitions)));
+            }
+        }
+        listed_brokers.push(ListedBroker::new(broker, &partitions, dirs.and_then(|dirs| dirs.as_ref().ok())));
+    }
+    problems.extend(topic_problems);
+    problems.extend(transactions::hanging(cluster, &partitions, &reachable).await);
+    // The sort is stable, so the quorum and the brokers stay ahead of the topics. Offline partitions come first there.
+    problems.sort_by_key(|it| (it.severity, it.subject.starts_with("topic ") && !it.message.ends_with("no leader")));
+
+    let (is_healthy, brokers) = (problems.is_empty(), registered.len());
+    Ok(Health { is_healthy, brokers, partitions: partitions.len(), problems, listed_brokers })
+}
+
+async fn topic_problems(
+    cluster: &mut Cluster,
+    partitions: &[PartitionState],
+    brokers: usize,
+    down: &[i32],
+) -> Result<Vec<Problem>, ToolError> {
+    let topics: Vec<&[PartitionState]> = partitions.chunk_by(|a, b| a.topic == b.topic).collect();
+    let resources: Vec<Resource> =
+        topics.iter().flat_map(|it| it.first()).map(|it| Resource::topic(&it.topic)).collect();
+    let described = configs::describe_visible(cluster, &resources, Some(&topics::CONFIGS)).await?;
+    let context = topics::Context { brokers, down, command: &|arguments| cluster.command_line(arguments) };
+    let problems = |(topic, entries)| topics::problems(topic, &configs::values(entries), &context);
+    Ok(topics.into_iter().zip(described).flat_map(problems).collect())
 }
 
 const START_VOTERS: &str = "start the controllers that are down: a majority is needed";
 
 fn quorum_problems(quorum: &quorum::Quorum) -> Vec<Problem> {
     if quorum.leader < 0 {
-        return vec![problem("quorum", "no controller is active", START_VOTERS)];
+        return vec![problem(Severity::Outage, "quorum", "no controller is active", START_VOTERS)];
     }
     let voters = quorum.nodes.iter().filter(|node| node.role == Role::Follower);
     let lagging = voters.filter(|voter| voter.lag_ms.is_none_or(|lag| lag > MAX_VOTER_LAG_MS));
@@ -122,7 +142,12 @@ fn quorum_problems(quorum: &quorum::Quorum) -> Vec<Problem> {
             Some(lag_ms) => format!("is {} records behind, and was last caught up {} s ago", voter.lag, lag_ms / 1000),
             None => "has not caught up since the active controller was elected".to_owned(),
         };
-        problem(format!("controller {}", voter.id), message, "start it, or check its log and its connection")
+        problem(
+            Severity::Degraded,
+            format!("controller {}", voter.id),
+            message,
+            "start it, or check its log and its connection",
+        )
     };
     lagging.map(problem).collect()
 }

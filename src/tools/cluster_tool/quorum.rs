@@ -53,6 +53,7 @@ pub enum Role {
 }
 
 pub async fn describe(cluster: &mut Cluster) -> Result<Report, ToolError> {
+    cluster.accept_partial_results();
     let quorum = read(cluster).await?;
     let mut table = Table::new(["NODE", "ROLE", "LOG-END-OFFSET", "LAG", "LAG-MS"]);
     for node in &quorum.nodes {

@@ -70,6 +70,7 @@ pub async fn compared(cluster: &mut Cluster, resource: &Resource) -> Result<Vec<
 type Values = BTreeMap<String, Option<String>>;
 
 pub async fn diff(cluster: &mut Cluster, resources: &[Resource]) -> Result<Report, ToolError> {
+    cluster.accept_partial_results();
     let (names, left, right) = match resources {
         [resource] => {
             let described = describe_all(cluster, resources, None).await?;

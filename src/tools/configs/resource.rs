@@ -89,7 +89,7 @@ pub async fn describe_all(
     resources: &[Resource],
     keys: Option<&[&str]>,
 ) -> Result<Vec<Vec<DescribeConfigsResourceResult>>, ToolError> {
-    read(cluster, resources, keys, &[]).await
+    describe_each(cluster, resources, keys).await?.into_iter().collect()
 }
 
 /// Works like [`describe_all`], but returns an empty list instead of an error for a deleted or unauthorized topic. Use
@@ -102,47 +102,55 @@ pub async fn describe_visible(
     resources: &[Resource],
     keys: Option<&[&str]>,
 ) -> Result<Vec<Vec<DescribeConfigsResourceResult>>, ToolError> {
-    let ignored = [ErrorCode::UnknownTopicOrPartition.code(), ErrorCode::TopicAuthorizationFailed.code()];
-    read(cluster, resources, keys, &ignored).await
+    let described = describe_each(cluster, resources, keys).await?.into_iter();
+    described.map(|configs| if configs.as_ref().is_err_and(is_invisible) { Ok(Vec::new()) } else { configs }).collect()
 }
 
-async fn read(
+/// Returns true if a topic was deleted, or the client may not describe its configuration.
+pub fn is_invisible(error: &ToolError) -> bool {
+    error.is(ErrorCode::UnknownTopicOrPartition) || error.is(ErrorCode::TopicAuthorizationFailed)
+}
+
+/// Returns the configurations of each resource, or its error. Brokers are asked side by side.
+///
+/// # Errors
+/// The bootstrap broker does not respond.
+pub async fn describe_each(
     cluster: &mut Cluster,
     resources: &[Resource],
     keys: Option<&[&str]>,
-    ignored_errors: &[i16],
-) -> Result<Vec<Vec<DescribeConfigsResourceResult>>, ToolError> {
-    let mut described = Vec::with_capacity(resources.len());
-    let can_share_request =
-        |a: &Resource, b: &Resource| a.broker_id().ok() == Some(None) && b.broker_id().ok() == Some(None);
-    for batch in resources.chunk_by(can_share_request).flat_map(|batch| batch.chunks(RESOURCES_PER_REQUEST)) {
-        let resource = |resource: &Resource| {
-            DescribeConfigsResource::default()
-                .with_resource_type(resource.kind as i8)
-                .with_resource_name(string(&resource.name))
-                .with_configuration_keys(keys.map(|keys| keys.iter().map(|key| string(key)).collect()))
-        };
-        let request = DescribeConfigsRequest::default()
-            .with_resources(batch.iter().map(resource).collect())
-            .with_include_synonyms(true);
-        let broker = batch.first().map(Resource::broker_id).transpose()?.flatten();
-        let response = match broker {
-            Some(id) => cluster.call_broker(id, &request).await?,
-            None => cluster.call(&request).await?,
-        };
-        for resource in batch {
-            let is_for_resource = |result: &&DescribeConfigsResult| {
-                result.resource_type == resource.kind as i8 && *result.resource_name == *resource.name
-            };
-            let result = response.results.iter().find(is_for_resource);
-            let result = result.ok_or_else(|| ToolError::Connection(format!("the response lacks {resource}")))?;
-            if !ignored_errors.contains(&result.error_code) {
-                error::check(result.error_code, result.error_message.as_deref())?;
-            }
-            described.push(result.configs.clone());
+) -> Result<Vec<Result<Vec<DescribeConfigsResourceResult>, ToolError>>, ToolError> {
+    let mut by_broker = BTreeMap::<Option<i32>, Vec<DescribeConfigsResource>>::new();
+    for resource in resources {
+        let requested = DescribeConfigsResource::default()
+            .with_resource_type(resource.kind as i8)
+            .with_resource_name(string(&resource.name))
+            .with_configuration_keys(keys.map(|keys| keys.iter().map(|key| string(key)).collect()));
+        by_broker.entry(resource.broker_id()?).or_default().push(requested);
+    }
+    let request = |resources| DescribeConfigsRequest::default().with_resources(resources).with_include_synonyms(true);
+    let (mut results, mut errors) = (Vec::new(), BTreeMap::new());
+    for batch in by_broker.remove(&None).unwrap_or_default().chunks(RESOURCES_PER_REQUEST) {
+        results.extend(cluster.call(&request(batch.to_vec())).await?.results);
+    }
+    let requests: Vec<_> = by_broker.into_iter().filter_map(|(id, it)| Some((id?, request(it)))).collect();
+    for (id, response) in cluster.call_brokers(requests.iter().map(|(id, it)| (*id, it)).collect()).await {
+        match response {
+            Ok(response) => results.extend(response.results),
+            Err(error) => drop(errors.insert(id, error)),
         }
     }
-    Ok(described)
+    let results: BTreeMap<(i8, &str), &DescribeConfigsResult> =
+        results.iter().map(|result| ((result.resource_type, &*result.resource_name), result)).collect();
+    let configs = |resource: &Resource| {
+        if let Some(error) = resource.broker_id()?.and_then(|id| errors.get(&id)) {
+            return Err(error.clone());
+        }
+        let result = results.get(&(resource.kind as i8, resource.name.as_str()));
+        let result = result.ok_or_else(|| ToolError::Connection(format!("the response lacks {resource}")))?;
+        error::check(result.error_code, result.error_message.as_deref()).map(|()| result.configs.clone())
+    };
+    Ok(resources.iter().map(configs).collect())
 }
 
 /// Returns the configuration values of each resource, omitting null and secret values.

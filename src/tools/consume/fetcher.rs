@@ -1,11 +1,12 @@
 //! Fetches from the leaders of all partitions in parallel (`Fetcher`).
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use bytes::Bytes;
 use client::Connection;
 use host::clock::{Instant, monotonic};
-use host::task::JoinSet;
+use host::task::{BoxFuture, JoinSet};
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::fetch_response::{FetchableTopicResponse, PartitionData};
 use kafka_protocol::messages::{FetchRequest, FetchResponse};
@@ -66,8 +67,8 @@ pub enum Progress {
     Ended,
 }
 
-/// A completed fetch: the leader's node id, the connection, and the response or error.
-struct Event(i32, Connection, Result<FetchResponse, ToolError>);
+/// A completed fetch: the leader's node id, and the connection with the response, or the error.
+struct Event(i32, Result<(Connection, FetchResponse), ToolError>);
 
 impl Fetcher {
     /// Creates a fetcher that reads from the offsets in `starts` up to those in `ends`.
@@ -143,15 +144,18 @@ impl Fetcher {
             return Ok(Progress::Ended);
         }
         self.send().await?;
+        if self.partitions.is_empty() {
+            return Ok(Progress::Ended);
+        }
         let Some(event) = self.tasks.join_next().await else {
-            // No request could be sent, because no partition has a leader or no leader accepts connections. Back off.
+            // No request could be sent, because no partition has a leader. Back off.
             host::task::sleep(RETRY_INTERVAL).await;
             return Ok(Progress::Continues);
         };
-        let Event(leader, connection, response) = event.map_err(|error| ToolError::Connection(error.to_string()))?;
+        let Event(leader, response) = event.map_err(|error| ToolError::Connection(error.to_string()))?;
         self.busy.remove(&leader);
         let fetched = match response {
-            Ok(response) => {
+            Ok((connection, response)) => {
                 self.idle.insert(leader, connection);
                 self.accept(leader, response).await?
             }
@@ -186,29 +190,28 @@ impl Fetcher {
             .map(|(leader, partitions)| (leader, self.request(&partitions)))
             .collect();
         for (leader, request) in requests {
-            let connection = match self.idle.remove(&leader) {
-                Some(connection) => Ok(connection),
-                None if leader < 0 => Err(ToolError::kafka(ErrorCode::LeaderNotAvailable, "a partition has no leader")),
-                None => self.cluster.connect_to(leader).await,
-            };
-            match connection {
-                Ok(mut connection) => {
-                    self.busy.insert(leader);
-                    let is_retry = self
-                        .partitions
-                        .iter()
-                        .any(|(key, it)| it.failing_since.is_some() && self.leader(key) == leader);
-                    self.tasks.spawn(async move {
-                        // Back off inside the task, so that fetches from other leaders are not delayed.
-                        if is_retry {
-                            host::task::sleep(RETRY_INTERVAL).await;
-                        }
-                        let response = cluster::call(&mut connection, &request).await;
-                        Event(leader, connection, response)
-                    });
+            let connection: BoxFuture<'static, _> = match self.idle.remove(&leader) {
+                Some(connection) => Box::pin(std::future::ready(Ok(connection))),
+                None if leader < 0 => {
+                    self.retry(self.led_by(leader), leaders::no_leader())?;
+                    continue;
                 }
-                Err(error) => self.retry(self.led_by(leader), error)?,
-            }
+                None => Box::pin(self.cluster.start_connecting(leader).await),
+            };
+            self.busy.insert(leader);
+            let is_retry =
+                self.partitions.iter().any(|(key, it)| it.failing_since.is_some() && self.leader(key) == leader);
+            let timeout = self.cluster.patience.for_response() + Duration::from_millis(MAX_WAIT_MS as u64);
+            // Back off and connect inside the task, so that fetches from other leaders are not delayed.
+            let fetch = async move {
+                if is_retry {
+                    host::task::sleep(RETRY_INTERVAL).await;
+                }
+                let mut connection: Connection = connection.await?;
+                let response = cluster::call(&mut connection, &request, timeout).await?;
+                Ok((connection, response))
+            };
+            self.tasks.spawn(async move { Event(leader, fetch.await) });
         }
         Ok(())
     }
@@ -350,6 +353,7 @@ impl Fetcher {
     }
 
     /// Schedules a retry of the `failed` partitions, with a backoff and a metadata refresh before the next request.
+    /// If the cluster accepts partial results, drops the partitions that have failed for half of its timeout.
     ///
     /// # Errors
     /// Returns `error` if it is not retriable or the retry timeout of a partition has expired.
@@ -357,12 +361,18 @@ impl Fetcher {
         if !error.is_transient() {
             return Err(error);
         }
+        let (patience, mut lost) = (&self.cluster.patience, Vec::new());
         for key in failed {
             let Some(partition) = self.partitions.get_mut(&key) else { continue };
-            if partition.failing_since.get_or_insert_with(monotonic).elapsed_ms() > RETRY_TIMEOUT_MS {
+            let since = *partition.failing_since.get_or_insert_with(monotonic);
+            if patience.is_partial() && monotonic() >= since.plus(patience.timeout() / 2) {
+                self.partitions.remove(&key);
+                lost.push(key);
+            } else if since.elapsed_ms() > RETRY_TIMEOUT_MS {
                 return Err(error);
             }
         }
+        self.cluster.missing().add_partitions("the remaining records", false, lost.iter().map(|key| (key, &error)));
         self.is_stale = true;
         Ok(())
     }

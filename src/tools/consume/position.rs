@@ -54,7 +54,8 @@ impl Position {
     /// Resolves the position to an offset in each partition, clamped to the partition's start and end offsets.
     ///
     /// # Errors
-    /// A partition has no leader, or the client may not read it.
+    /// The client may not read a partition, or it has no leader. If the cluster accepts partial results, a partition
+    /// without a leader is left out instead.
     pub async fn resolve(
         self,
         cluster: &mut Cluster,
@@ -64,15 +65,17 @@ impl Position {
         let mut list = async |timestamp| {
             let timestamps = leaders::at(partitions, timestamp);
             let offsets: Results<i64> = leaders::list_offsets(cluster, &timestamps, is_read_committed).await?;
-            offsets.into_iter().map(|(partition, offset)| Ok((partition, offset?))).collect::<Result<_, ToolError>>()
+            leaders::tolerate(cluster, "the records", offsets)
         };
         let starts: BTreeMap<TopicPartition, i64> = list(EARLIEST).await?;
         let mut offsets: BTreeMap<TopicPartition, i64> = list(LATEST).await?;
         let offsets_for_time: BTreeMap<TopicPartition, i64> = match self {
             Self::Time(time) => list(time).await?,
-            Self::Ago(ms) => list(now().0 - ms).await?,
+            Self::Ago(ms) => list((now().0 - ms).max(0)).await?,
             _ => BTreeMap::new(),
         };
+        let is_time = matches!(self, Self::Time(_) | Self::Ago(_));
+        offsets.retain(|it, _| starts.contains_key(it) && (!is_time || offsets_for_time.contains_key(it)));
         for (partition, offset) in &mut offsets {
             let (start, end) = (starts.get(partition).copied().unwrap_or_default(), *offset);
             *offset = match self {

@@ -4,7 +4,7 @@ use kafka_protocol::messages::offset_delete_request::{OffsetDeleteRequestPartiti
 use kafka_protocol::messages::{DeleteGroupsRequest, GroupId, OffsetDeleteRequest};
 use model::{ErrorCode, TopicPartition};
 
-use super::list;
+use super::list::{self, ListedGroup};
 use crate::changes::Changes;
 use crate::cluster::{Cluster, CoordinatorType};
 use crate::completion;
@@ -40,23 +40,22 @@ pub struct DeleteOffsetsArgs {
 
 pub async fn delete(cluster: &mut Cluster, args: &DeleteArgs) -> Result<Report, ToolError> {
     let mut changes = Changes::new(args.dry_run);
-    let existing = if args.dry_run { list::groups(cluster).await? } else { Vec::new() };
     for group in &args.groups {
         if args.dry_run {
-            let code = match existing.iter().find(|existing| existing.name == *group) {
+            let code = |found: Option<ListedGroup>| match found {
                 None => ErrorCode::GroupIdNotFound,
                 Some(group) if group.state == "Empty" || group.state == "Dead" => ErrorCode::None,
                 Some(_) => ErrorCode::NonEmptyGroup,
             };
-            changes.add(group, error::check(code.code(), None));
+            changes.add(group, list::find(cluster, group).await.and_then(|it| error::check(code(it).code(), None)));
             continue;
         }
         let request = DeleteGroupsRequest::default().with_groups_names(vec![GroupId(string(group))]);
         let code = |response: &kafka_protocol::messages::DeleteGroupsResponse| {
             response.results.first().map_or(0, |result| result.error_code)
         };
-        let response = cluster.call_coordinator(CoordinatorType::Group, group, &request, code).await?;
-        changes.add(group, error::check(code(&response), None));
+        let response = cluster.call_coordinator(CoordinatorType::Group, group, &request, code).await;
+        changes.add(group, response.and_then(|response| error::check(code(&response), None)));
     }
     Ok(changes.report("deleted"))
 }

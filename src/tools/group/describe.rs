@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use groups::protocol::ConsumerProtocolAssignment;
-use kafka_protocol::messages::{ConsumerGroupDescribeRequest, DescribeGroupsRequest, GroupId};
+use kafka_protocol::messages::{
+    ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse, DescribeGroupsRequest, DescribeGroupsResponse, GroupId,
+};
 use model::{ErrorCode, TopicPartition};
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -49,6 +51,8 @@ pub struct DescribedGroup {
     pub members: Vec<Member>,
     /// The group's progress on each partition that has a committed offset or is assigned to a member.
     pub offsets: Vec<PartitionOffset>,
+    /// The sum of the lags; null if the group has no committed offsets, or a part of the sum is unknown.
+    pub total_lag: Option<i64>,
     /// The group's recent rebalance events, oldest first; only with `--events`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub events: Vec<GroupEvent>,
@@ -89,9 +93,12 @@ pub struct PartitionOffset {
 }
 
 pub async fn describe(cluster: &mut Cluster, args: &DescribeArgs) -> Result<Report, ToolError> {
+    cluster.accept_partial_results();
     let mut groups = groups(cluster, &args.groups).await?;
     for group in groups.iter_mut().filter(|_| args.events) {
-        group.events = events::events(cluster, group).await?;
+        let events = events::events(cluster, group).await;
+        group.events =
+            cluster.tolerate(format!("the events of group {}", group.group.name), events)?.unwrap_or_default();
     }
     let text = groups.iter().map(text).collect::<Vec<_>>().join("\n");
     Ok(Report::new(text, &DescribedGroups { groups }))
@@ -100,29 +107,40 @@ pub async fn describe(cluster: &mut Cluster, args: &DescribeArgs) -> Result<Repo
 /// Describes the named groups, or all groups if `names` is empty.
 ///
 /// # Errors
-/// A group does not exist, or the client is not authorized to describe it.
+/// A group does not exist, or the client is not authorized to describe it. Even if partial results are accepted,
+/// fails if none of the named groups has a coordinator.
 pub async fn groups(cluster: &mut Cluster, names: &[String]) -> Result<Vec<DescribedGroup>, ToolError> {
-    let listed = list::groups(cluster).await?;
-    let find = |name: &String| {
-        let found = listed.iter().find(|group| group.name == *name).cloned();
-        found.ok_or_else(|| ToolError::kafka(ErrorCode::GroupIdNotFound, format!("group {name} does not exist")))
-    };
-    let requested: Vec<ListedGroup> = match names {
-        [] => listed,
-        names => names.iter().map(find).collect::<Result<_, _>>()?,
-    };
+    let mut results = Vec::new();
+    if names.is_empty() {
+        for group in list::groups(cluster).await? {
+            match (group.name.clone(), describe_group(cluster, group).await) {
+                // The group was deleted after it was listed.
+                (_, Err(error)) if error.is(ErrorCode::GroupIdNotFound) => {}
+                result => results.push(result),
+            }
+        }
+    }
+    for name in names {
+        let described = match list::find(cluster, name).await {
+            Ok(Some(group)) => describe_group(cluster, group).await,
+            Ok(None) => Err(ToolError::kafka(ErrorCode::GroupIdNotFound, format!("group {name} does not exist"))),
+            Err(error) => Err(error),
+        };
+        results.push((name.clone(), described));
+    }
+    let is_nothing_known = !names.is_empty() && results.iter().all(|(_, result)| result.is_err());
     let mut groups = Vec::new();
-    for group in requested {
-        groups.push(describe_group(cluster, group).await?);
+    for (name, result) in results {
+        let group = if is_nothing_known { Some(result?) } else { cluster.tolerate(format!("group {name}"), result)? };
+        groups.extend(group);
     }
     Ok(groups)
 }
 
 async fn describe_group(cluster: &mut Cluster, group: ListedGroup) -> Result<DescribedGroup, ToolError> {
-    let coordinator = cluster.coordinator(CoordinatorType::Group, &group.name).await?;
     let (assignor, members) = match group.r#type.as_str() {
-        "classic" => classic_members(cluster, coordinator, &group.name).await?,
-        "consumer" => consumer_members(cluster, coordinator, &group.name).await?,
+        "classic" => classic_members(cluster, &group.name).await?,
+        "consumer" => consumer_members(cluster, &group.name).await?,
         // List no members for share and streams groups: this command does not call their describe APIs.
         _ => (String::new(), Vec::new()),
     };
@@ -131,6 +149,9 @@ async fn describe_group(cluster: &mut Cluster, group: ListedGroup) -> Result<Des
         members.iter().flat_map(|(member, partitions)| partitions.iter().map(|it| (it, member.id.as_str()))).collect();
     let partitions: BTreeSet<&TopicPartition> = committed.keys().chain(assigned.keys().copied()).collect();
     let mut ends = leaders::list_offsets(cluster, &leaders::at(partitions.clone(), LATEST), false).await?;
+    let failures = leaders::failures(&ends);
+    let is_lag_known = !committed.is_empty() && !failures.iter().any(|(key, _)| committed.contains_key(key));
+    cluster.missing().add_partitions("the lag and end offsets", true, failures);
     let offset = |partition: &TopicPartition| {
         let committed_offset = committed.get(partition).copied();
         let end_offset = ends.remove(partition).and_then(Result::ok);
@@ -143,9 +164,15 @@ async fn describe_group(cluster: &mut Cluster, group: ListedGroup) -> Result<Des
             member: assigned.get(partition).map(|member| (*member).to_owned()),
         }
     };
-    let offsets = partitions.into_iter().map(offset).collect();
+    let offsets: Vec<PartitionOffset> = partitions.into_iter().map(offset).collect();
+    let total_lag = is_lag_known.then(|| known_lag(&offsets));
+    let coordinator = cluster.coordinator(CoordinatorType::Group, &group.name).await?;
     let members = members.into_iter().map(|(member, _)| member).collect();
-    Ok(DescribedGroup { group, coordinator, assignor, members, offsets, events: Vec::new() })
+    Ok(DescribedGroup { group, coordinator, assignor, members, offsets, total_lag, events: Vec::new() })
+}
+
+fn known_lag(offsets: &[PartitionOffset]) -> i64 {
+    offsets.iter().filter_map(|offset| offset.lag).map(|lag| lag.max(0)).sum()
 }
 
 type Members = Vec<(Member, BTreeSet<TopicPartition>)>;
@@ -154,9 +181,10 @@ fn member(member: Member, partitions: BTreeSet<TopicPartition>) -> (Member, BTre
     (Member { partitions: partitions.iter().map(TopicPartition::to_string).collect(), ..member }, partitions)
 }
 
-async fn classic_members(cluster: &mut Cluster, coordinator: i32, name: &str) -> Result<(String, Members), ToolError> {
+async fn classic_members(cluster: &mut Cluster, name: &str) -> Result<(String, Members), ToolError> {
     let request = DescribeGroupsRequest::default().with_groups(vec![GroupId(string(name))]);
-    let response = cluster.call_broker(coordinator, &request).await?;
+    let code = |response: &DescribeGroupsResponse| response.groups.first().map_or(0, |group| group.error_code);
+    let response = cluster.call_coordinator(CoordinatorType::Group, name, &request, code).await?;
     let group = response.groups.into_iter().next().unwrap_or_default();
     error::check(group.error_code, group.error_message.as_deref())?;
     let members = group.members.into_iter().map(|found| {
@@ -177,9 +205,10 @@ async fn classic_members(cluster: &mut Cluster, coordinator: i32, name: &str) ->
     Ok((group.protocol_data.to_string(), members.collect()))
 }
 
-async fn consumer_members(cluster: &mut Cluster, coordinator: i32, name: &str) -> Result<(String, Members), ToolError> {
+async fn consumer_members(cluster: &mut Cluster, name: &str) -> Result<(String, Members), ToolError> {
     let request = ConsumerGroupDescribeRequest::default().with_group_ids(vec![GroupId(string(name))]);
-    let response = cluster.call_broker(coordinator, &request).await?;
+    let code = |response: &ConsumerGroupDescribeResponse| response.groups.first().map_or(0, |group| group.error_code);
+    let response = cluster.call_coordinator(CoordinatorType::Group, name, &request, code).await?;
     let group = response.groups.into_iter().next().unwrap_or_default();
     error::check(group.error_code, group.error_message.as_deref())?;
     let members = group.members.into_iter().map(|found| {
@@ -216,6 +245,12 @@ fn text(group: &DescribedGroup) -> String {
             ]);
         }
         text += &table.to_string();
+    }
+    if group.offsets.iter().any(|offset| offset.committed_offset.is_some()) {
+        text += &match group.total_lag {
+            Some(lag) => format!("total lag: {lag}\n"),
+            None => format!("total lag: unknown, at least {}\n", known_lag(&group.offsets)),
+        };
     }
     if !group.members.is_empty() {
         let mut table = Table::new(["MEMBER", "INSTANCE", "CLIENT", "HOST", "PARTITIONS"]);

@@ -4,12 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use kafka_protocol::messages::offset_fetch_request::OffsetFetchRequestGroup;
+use kafka_protocol::messages::offset_fetch_response::OffsetFetchResponseGroup;
 use kafka_protocol::messages::{GroupId, OffsetFetchRequest};
-use model::TopicPartition;
+use model::{ErrorCode, TopicPartition};
 
 use super::describe::PartitionOffset;
 use super::list::ListedGroup;
-use super::offsets::offsets_of;
+use super::offsets::{committed, offsets_of};
 use crate::cluster::Cluster;
 use crate::consume::fetcher::{Fetcher, Progress};
 use crate::consume::format::ConsumedRecord;
@@ -21,7 +22,8 @@ use crate::protocol::string;
 const FIRST_RECORD_BYTES: i32 = 16 << 10;
 
 /// Returns each group's total lag in records, on `topic` or on all topics. A group is omitted if it has no committed
-/// offsets or the client may not describe it. The lag is `None` if none of the group's partitions has a leader.
+/// offsets or the client may not describe it. The lag is `None` if any part of it is unknown, because a
+/// partial sum would look like a group that is catching up.
 ///
 /// # Errors
 /// A broker cannot be reached.
@@ -30,30 +32,62 @@ pub async fn lags(
     groups: &[ListedGroup],
     topic: Option<&str>,
 ) -> Result<BTreeMap<String, Option<i64>>, ToolError> {
-    let mut by_coordinator = BTreeMap::<i32, Vec<OffsetFetchRequestGroup>>::new();
-    for group in groups.iter().filter(|group| group.r#type != "share") {
-        let requested =
-            OffsetFetchRequestGroup::default().with_group_id(GroupId(string(&group.name))).with_topics(None);
-        by_coordinator.entry(group.coordinator).or_default().push(requested);
-    }
-    let mut committed = BTreeMap::<String, BTreeMap<TopicPartition, i64>>::new();
-    for (coordinator, groups) in by_coordinator {
-        let request = OffsetFetchRequest::default().with_groups(groups);
-        for group in cluster.call_broker(coordinator, &request).await?.groups {
-            let name = group.group_id.to_string();
-            if let Ok(mut offsets) = offsets_of(group) {
+    let groups: Vec<&ListedGroup> = groups.iter().filter(|group| group.r#type != "share").collect();
+    let (mut lags, mut committed) = (BTreeMap::new(), BTreeMap::new());
+    for (group, offsets) in committed_offsets(cluster, &groups).await {
+        match offsets {
+            Ok(mut offsets) => {
                 offsets.retain(|partition, _| topic.is_none_or(|topic| *partition.topic == *topic));
-                committed.insert(name, offsets);
+                committed.extend((!offsets.is_empty()).then_some((group.name.clone(), offsets)));
             }
+            Err(error) if error.is_transient() => {
+                let what = format!("the lag of the groups of broker {}", group.coordinator);
+                cluster.tolerate::<()>(what, Err(error))?;
+                // Whether the group reads `topic` is unknown too.
+                lags.extend(topic.is_none().then(|| (group.name.clone(), None)));
+            }
+            Err(_) => {}
         }
     }
     let partitions: BTreeSet<&TopicPartition> = committed.values().flat_map(BTreeMap::keys).collect();
     let ends = leaders::list_offsets(cluster, &leaders::at(partitions, LATEST), false).await?;
-    let lag =
-        |(partition, offset): (&TopicPartition, &i64)| Some((ends.get(partition)?.as_ref().ok()? - offset).max(0));
-    let sum = |offsets: &BTreeMap<TopicPartition, i64>| offsets.iter().filter_map(lag).reduce(|sum, lag| sum + lag);
-    let with_offsets = committed.iter().filter(|(_, offsets)| !offsets.is_empty());
-    Ok(with_offsets.map(|(name, offsets)| (name.clone(), sum(offsets))).collect())
+    cluster.missing().add_partitions("the lag and end offsets", true, leaders::failures(&ends));
+    let lag = |(partition, offset): (&TopicPartition, &i64)| match ends.get(partition)? {
+        Ok(end) => Some((end - offset).max(0)),
+        Err(error) => error.is(ErrorCode::UnknownTopicOrPartition).then_some(0),
+    };
+    lags.extend(committed.iter().map(|(name, offsets)| (name.clone(), offsets.iter().map(lag).sum())));
+    Ok(lags)
+}
+
+/// Returns the committed offsets of each group, with one request to each coordinator.
+async fn committed_offsets<'a>(
+    cluster: &mut Cluster,
+    groups: &[&'a ListedGroup],
+) -> Vec<(&'a ListedGroup, Result<BTreeMap<TopicPartition, i64>, ToolError>)> {
+    let mut requests = BTreeMap::<i32, OffsetFetchRequest>::new();
+    for group in groups {
+        let requested =
+            OffsetFetchRequestGroup::default().with_group_id(GroupId(string(&group.name))).with_topics(None);
+        requests.entry(group.coordinator).or_default().groups.push(requested);
+    }
+    let mut found = BTreeMap::new();
+    for (id, response) in cluster.call_brokers(requests.iter().map(|(id, it)| (*id, it)).collect()).await {
+        let entry = |group: OffsetFetchResponseGroup| (group.group_id.to_string(), offsets_of(group));
+        found.insert(id, response.map(|response| response.groups.into_iter().map(entry).collect::<BTreeMap<_, _>>()));
+    }
+    let mut all = Vec::new();
+    for group in groups {
+        let offsets = match found.get_mut(&group.coordinator) {
+            // Before Kafka 3.0, a request has only one group.
+            Some(Err(error)) if error.is(ErrorCode::UnsupportedVersion) => committed(cluster, &group.name).await,
+            Some(Err(error)) => Err(error.clone()),
+            Some(Ok(offsets)) => offsets.remove(&group.name).unwrap_or_else(|| Ok(BTreeMap::new())),
+            None => Ok(BTreeMap::new()),
+        };
+        all.push((*group, offsets));
+    }
+    all
 }
 
 /// Returns the timestamp of each partition's first record at or after the committed offset, in milliseconds

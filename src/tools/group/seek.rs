@@ -60,7 +60,7 @@ struct NewOffset {
 
 pub async fn seek(cluster: &mut Cluster, args: &SeekArgs) -> Result<Report, ToolError> {
     let is_dry_run = args.dry_run || args.export;
-    let state = list::groups(cluster).await?.into_iter().find(|group| group.name == args.group).map(|it| it.state);
+    let state = list::find(cluster, &args.group).await?.map(|group| group.state);
     if let Some(state) = state.filter(|state| state != "Empty" && state != "Dead") {
         let message = format!("group {} is {state}: stop its members first", args.group);
         return Err(ToolError::kafka(ErrorCode::NonEmptyGroup, message));

@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use host::clock::monotonic;
 use kafka_protocol::messages::elect_leaders_request::TopicPartitions;
-use kafka_protocol::messages::{DescribeLogDirsResponse, ElectLeadersRequest};
+use kafka_protocol::messages::{DescribeLogDirsRequest, DescribeLogDirsResponse, ElectLeadersRequest};
 use model::ErrorCode;
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -21,8 +21,7 @@ use super::execute::{ExecuteArgs, METADATA_DELAY, POLL_INTERVAL, execute};
 use super::outcome::{Key, Moves};
 use super::plan::Move;
 use super::state::{self, PartitionState};
-use crate::broker::log_dirs;
-use crate::cluster::{Cluster, TIMEOUT_MS};
+use crate::cluster::Cluster;
 use crate::configs::{self, Resource};
 use crate::error::{self, ToolError};
 use crate::protocol::{joined, topic_name};
@@ -158,9 +157,9 @@ async fn read_plan(cluster: &mut Cluster, exclude: &[i32], tolerance: Tolerance)
         return Err(ToolError::kafka(ErrorCode::BrokerNotAvailable, reason));
     }
     let (mut sizes, mut excluded) = (BTreeMap::<Key, i64>::new(), BTreeSet::from_iter(exclude.iter().copied()));
-    for id in racks.keys().copied() {
-        let dirs = log_dirs(cluster, id).await?;
-        error::check(dirs.error_code, None)?;
+    let request = DescribeLogDirsRequest::default().with_topics(None);
+    for (id, dirs) in cluster.call_each(racks.keys().copied().collect(), &request, |it| it.error_code).await {
+        let dirs = dirs?;
         for topic in dirs.results.iter().flat_map(|dir| &dir.topics) {
             for replica in &topic.partitions {
                 let size = sizes.entry((topic.name.to_string(), replica.partition_index)).or_default();
@@ -228,7 +227,7 @@ async fn elect(cluster: &mut Cluster, mut wanted: BTreeMap<Key, i32>) -> Result<
         |(name, partitions)| TopicPartitions::default().with_topic(topic_name(name)).with_partitions(partitions);
     let request = ElectLeadersRequest::default()
         .with_topic_partitions(Some(topics.into_iter().map(topic).collect()))
-        .with_timeout_ms(TIMEOUT_MS);
+        .with_timeout_ms(cluster.timeout_ms());
     let response = cluster.call(&request).await?;
     error::check(response.error_code, None)?;
     let mut failed = Vec::new();

@@ -8,7 +8,7 @@ use model::ErrorCode;
 
 use super::Selection;
 use crate::changes::Changes;
-use crate::cluster::{Cluster, TIMEOUT_MS};
+use crate::cluster::Cluster;
 use crate::error::{self, ToolError};
 use crate::protocol::topic_name;
 use crate::report::Report;
@@ -34,7 +34,7 @@ pub async fn elect(cluster: &mut Cluster, args: &ElectArgs) -> Result<Report, To
     let request = ElectLeadersRequest::default()
         .with_election_type(i8::from(args.unclean))
         .with_topic_partitions(Some(topics.into_iter().map(topic).collect()))
-        .with_timeout_ms(TIMEOUT_MS);
+        .with_timeout_ms(cluster.timeout_ms());
     let response = cluster.call(&request).await?;
     error::check(response.error_code, None)?;
     let mut changes = Changes::new(false);

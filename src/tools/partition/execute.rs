@@ -13,7 +13,7 @@ use super::outcome::{Errors, Key, MoveState, key, report};
 use super::plan::{Move, Plan};
 use super::progress::Progress;
 use super::{state, throttle};
-use crate::cluster::{Cluster, TIMEOUT_MS};
+use crate::cluster::Cluster;
 use crate::error::{self, ToolError};
 use crate::protocol::{joined, topic_name};
 use crate::report::Report;
@@ -21,8 +21,8 @@ use crate::report::Report;
 /// The options of commands that move replicas. The move continues if the command is interrupted.
 #[derive(Debug, clap::Args)]
 pub struct ExecuteArgs {
-    /// Throttles the move to this many bytes per second on each broker. The throttle is removed after the move.
-    #[arg(long, value_name = "BYTES")]
+    /// Throttles the move to this many bytes per second on each broker, such as 50MiB, until the move ends.
+    #[arg(long, value_name = "BYTES", value_parser = crate::units::parse_size::<u64>)]
     throttle: Option<u64>,
     /// Only shows the plan.
     #[arg(long)]
@@ -108,7 +108,7 @@ pub async fn alter(
     let topic =
         |(name, partitions)| ReassignableTopic::default().with_name(topic_name(name)).with_partitions(partitions);
     let request = AlterPartitionReassignmentsRequest::default()
-        .with_timeout_ms(TIMEOUT_MS)
+        .with_timeout_ms(cluster.timeout_ms())
         .with_topics(topics.into_iter().map(topic).collect());
     let response = cluster.call(&request).await?;
     error::check(response.error_code, response.error_message.as_deref())?;

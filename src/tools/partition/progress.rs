@@ -74,8 +74,8 @@ async fn sizes(cluster: &mut Cluster, plan: &[Move]) -> Sizes {
     let brokers: BTreeSet<i32> =
         plan.iter().flat_map(|planned| planned.from.iter().chain(&planned.to)).copied().collect();
     let mut sizes = Sizes::new();
-    for id in brokers {
-        let Ok(response) = cluster.call_broker(id, &request).await else { continue };
+    for (id, response) in cluster.call_brokers(brokers.into_iter().map(|id| (id, &request)).collect()).await {
+        let Ok(response) = response else { continue };
         for topic in response.results.iter().flat_map(|dir| &dir.topics) {
             for partition in topic.partitions.iter().filter(|partition| !partition.is_future_key) {
                 sizes.insert((id, topic.name.to_string(), partition.partition_index), partition.partition_size);

@@ -7,7 +7,7 @@ use kafka_protocol::messages::{ListPartitionReassignmentsRequest, MetadataReques
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use crate::cluster::{Cluster, TIMEOUT_MS};
+use crate::cluster::Cluster;
 use crate::error::{self, ToolError};
 use crate::protocol::{node_ids, topic_name};
 
@@ -81,9 +81,24 @@ pub async fn read_for_display(
     topics: Option<&[String]>,
 ) -> Result<Vec<PartitionState>, ToolError> {
     let mut partitions = read_metadata(cluster, topics).await?;
-    match add_reassignments(cluster, &mut partitions).await {
-        Err(error) if !error.is_transient() => Err(error),
-        _ => Ok(partitions),
+    add_known_reassignments(cluster, &mut partitions).await?;
+    Ok(partitions)
+}
+
+/// Works like [`add_reassignments`], but only records that they are missing if the controller cannot list them.
+///
+/// # Errors
+/// The client is not authorized to describe the cluster.
+pub async fn add_known_reassignments(
+    cluster: &mut Cluster,
+    partitions: &mut [PartitionState],
+) -> Result<(), ToolError> {
+    match add_reassignments(cluster, partitions).await {
+        Err(error) if error.is_transient() || error.is(model::ErrorCode::UnsupportedVersion) => {
+            cluster.missing().add_detail("the reassignments, which the active controller lists", &error);
+            Ok(())
+        }
+        result => result,
     }
 }
 
@@ -142,7 +157,7 @@ pub async fn add_reassignments(cluster: &mut Cluster, partitions: &mut [Partitio
 /// # Errors
 /// No controller is active, or the client is not authorized to describe the cluster.
 pub async fn reassignments(cluster: &mut Cluster) -> Result<BTreeMap<(String, i32), [Vec<i32>; 2]>, ToolError> {
-    let request = ListPartitionReassignmentsRequest::default().with_timeout_ms(TIMEOUT_MS).with_topics(None);
+    let request = ListPartitionReassignmentsRequest::default().with_timeout_ms(cluster.timeout_ms()).with_topics(None);
     let response = cluster.call(&request).await?;
     error::check(response.error_code, response.error_message.as_deref())?;
     let mut reassignments = BTreeMap::new();

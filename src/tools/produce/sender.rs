@@ -16,7 +16,7 @@ use super::ProducedPartition;
 use super::accumulator::{Accumulator, ReadyBatch};
 use super::lines::LineReader;
 use super::source::Source;
-use crate::cluster::{self, Cluster, RETRY_INTERVAL, TIMEOUT_MS};
+use crate::cluster::{self, Cluster, RETRY_INTERVAL};
 use crate::error::{self, ToolError};
 use crate::protocol::topic_name;
 
@@ -196,7 +196,13 @@ impl Sender {
                 }
             }
             self.busy.insert(leader);
-            self.tasks.spawn(produce(leader, connection, self.request(&batches), batches));
+            self.tasks.spawn(produce(
+                leader,
+                connection,
+                self.request(&batches),
+                batches,
+                self.cluster.patience.timeout(),
+            ));
         }
         Ok(())
     }
@@ -207,7 +213,10 @@ impl Sender {
         };
         let partitions = batches.iter().map(partition).collect();
         let topic = TopicProduceData::default().with_name(topic_name(&self.topic)).with_partition_data(partitions);
-        ProduceRequest::default().with_acks(self.acks).with_timeout_ms(TIMEOUT_MS).with_topic_data(vec![topic])
+        ProduceRequest::default()
+            .with_acks(self.acks)
+            .with_timeout_ms(self.cluster.timeout_ms())
+            .with_topic_data(vec![topic])
     }
 
     /// Counts the acknowledged batches of a request, and re-enqueues the others for a retry.
@@ -278,8 +287,9 @@ async fn produce(
     mut connection: Connection,
     request: ProduceRequest,
     batches: BTreeMap<i32, ReadyBatch>,
+    timeout: std::time::Duration,
 ) -> Event {
-    let response = cluster::call(&mut connection, &request).await;
+    let response = cluster::call(&mut connection, &request, timeout).await;
     Event::Responded(leader, Box::new(connection), batches, response)
 }
 
@@ -305,11 +315,15 @@ async fn find_topic(cluster: &mut Cluster, name: &str) -> Result<MetadataRespons
 async fn producer_id(cluster: &mut Cluster) -> Result<(ProducerId, ProducerEpoch), ToolError> {
     let request = InitProducerIdRequest::default()
         .with_transactional_id(None)
-        .with_transaction_timeout_ms(TIMEOUT_MS)
+        .with_transaction_timeout_ms(i32::MAX)
         .with_producer_id((-1).into())
         .with_producer_epoch(-1);
-    let broker = cluster.broker_ids().await?.first().copied().unwrap_or(-1);
-    let response = cluster.call_until_loaded(broker, &request, |response| response.error_code).await?;
+    // Ask the bootstrap broker, which is known to respond.
+    let retries = cluster.patience.start_retries();
+    let mut response = cluster.call(&request).await?;
+    while error::is_transient(response.error_code) && cluster.patience.backs_off(retries).await {
+        response = cluster.call(&request).await?;
+    }
     error::check(response.error_code, None)?;
     Ok((ProducerId(response.producer_id.0), ProducerEpoch(response.producer_epoch)))
 }

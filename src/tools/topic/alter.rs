@@ -9,11 +9,10 @@ use kafka_protocol::messages::{CreatePartitionsRequest, DeleteTopicsRequest, Inc
 
 use super::describe::TOPIC_RESOURCE;
 use crate::changes::Changes;
-use crate::cluster::{Cluster, TIMEOUT_MS};
+use crate::cluster::Cluster;
 use crate::completion;
 use crate::error::{self, ToolError};
 use crate::leaders;
-use crate::options;
 use crate::protocol::{string, topic_name};
 use crate::report::Report;
 
@@ -33,7 +32,7 @@ pub struct AlterArgs {
     #[arg(long, short)]
     partitions: Option<i32>,
     /// A configuration to set; may be repeated.
-    #[arg(long, value_name = "KEY=VALUE", value_parser = options::key_value)]
+    #[arg(long, value_name = "KEY=VALUE", value_parser = crate::units::config_entry)]
     config: Vec<(String, String)>,
     /// A configuration to reset to its default; may be repeated.
     #[arg(long, value_name = "KEY")]
@@ -72,7 +71,7 @@ pub async fn alter(cluster: &mut Cluster, args: &AlterArgs) -> Result<Report, To
         };
         let request = CreatePartitionsRequest::default()
             .with_topics(altered.map(|(name, _)| topic(name)).collect())
-            .with_timeout_ms(TIMEOUT_MS)
+            .with_timeout_ms(cluster.timeout_ms())
             .with_validate_only(args.dry_run);
         for topic in cluster.call(&request).await?.results {
             outcomes.insert(topic.name.to_string(), error::check(topic.error_code, topic.error_message.as_deref()));
@@ -115,7 +114,7 @@ pub async fn delete(cluster: &mut Cluster, args: &DeleteArgs) -> Result<Report, 
     let request = DeleteTopicsRequest::default()
         .with_topics(args.topics.iter().map(topic).collect())
         .with_topic_names(args.topics.iter().map(|name| topic_name(name)).collect())
-        .with_timeout_ms(TIMEOUT_MS);
+        .with_timeout_ms(cluster.timeout_ms());
     let mut results = cluster.call(&request).await?.responses;
     results.sort_by(|a, b| a.name.cmp(&b.name));
     for topic in results {

@@ -80,7 +80,7 @@ pub struct DescribedPartition {
 }
 
 pub async fn describe(cluster: &mut Cluster, args: &DescribeArgs) -> Result<Report, ToolError> {
-    cluster.shorten_leader_timeout();
+    cluster.accept_partial_results();
     let mut topics = leaders::topics(cluster, &args.topics).await?;
     // Internal topics are hidden unless they are named or `--problems` is given.
     topics.retain(|topic| args.problems || !args.topics.is_empty() || !topic.is_internal);
@@ -114,11 +114,16 @@ async fn describe_all(
     detailed: Range<i32>,
 ) -> Result<Vec<DescribedTopic>, ToolError> {
     let mut configs = configs(cluster, &topics).await?;
-    let mut to_look_up: Vec<TopicPartition> = topics.iter().flat_map(with_leader).collect();
+    let mut to_look_up: Vec<TopicPartition> = topics.iter().flat_map(leaders::partitions_of).collect();
     to_look_up.retain(|partition| detailed.contains(&partition.partition.0));
     let mut starts = leaders::list_offsets(cluster, &leaders::at(&to_look_up, EARLIEST), false).await?;
     let mut ends = leaders::list_offsets(cluster, &leaders::at(&to_look_up, LATEST), false).await?;
     let mut sizes = sizes(cluster, to_look_up).await?;
+    let failures: BTreeMap<_, _> = leaders::failures(&starts).into_iter().chain(leaders::failures(&ends)).collect();
+    let mut without_size = leaders::failures(&sizes);
+    without_size.retain(|(partition, _)| !failures.contains_key(partition));
+    cluster.missing().add_partitions("the offsets", true, failures);
+    cluster.missing().add_partitions("the size", true, without_size);
     let take = |values: &mut Results<i64>, partition: &TopicPartition| values.remove(partition)?.ok();
     let mut described = Vec::new();
     for mut topic in topics {
@@ -151,12 +156,6 @@ fn has_problem(partition: &MetadataResponsePartition) -> bool {
     partition.leader_id.0 < 0 || partition.isr_nodes.len() < partition.replica_nodes.len()
 }
 
-fn with_leader(topic: &MetadataResponseTopic) -> impl Iterator<Item = TopicPartition> {
-    let name = leaders::name(topic);
-    let with_leader = topic.partitions.iter().filter(|partition| partition.leader_id.0 >= 0);
-    with_leader.map(move |partition| TopicPartition::new(name.clone(), partition.partition_index))
-}
-
 fn ids(nodes: &[BrokerId]) -> Vec<i32> {
     nodes.iter().map(|node| node.0).collect()
 }
@@ -185,6 +184,7 @@ async fn configs(
 
 /// Returns the sizes of the leaders' logs, in bytes.
 async fn sizes(cluster: &mut Cluster, partitions: Vec<TopicPartition>) -> Result<Results<i64>, ToolError> {
+    let all = partitions.clone();
     let request = |topics: BTreeMap<TopicName, Vec<i32>>| {
         let topics = topics.into_iter().map(|(topic, partitions)| {
             DescribableLogDirTopic::default().with_topic(topic_name(&topic)).with_partitions(partitions)
@@ -192,6 +192,9 @@ async fn sizes(cluster: &mut Cluster, partitions: Vec<TopicPartition>) -> Result
         DescribeLogDirsRequest::default().with_topics(Some(topics.collect()))
     };
     let results = |response: DescribeLogDirsResponse| {
+        if response.error_code != 0 {
+            return all.iter().map(|partition| (partition.clone(), response.error_code, 0)).collect();
+        }
         let topics = response.results.into_iter().flat_map(|directory| directory.topics);
         let results = topics.flat_map(|topic| {
             let name = TopicName::from(topic.name.as_str());

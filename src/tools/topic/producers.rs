@@ -51,6 +51,9 @@ pub async fn producers(cluster: &mut Cluster, topic: &DescribedTopic) -> Result<
         request.with_unknown_tagged_fields(own_fields::request::<TopicProducers>())
     };
     let results = leaders::call_leaders(cluster, partitions, request, results).await?;
+    let mut failures = leaders::failures(&results);
+    failures.retain(|(_, error)| error.is_transient());
+    cluster.missing().add_partitions("the clients that write to the leader", true, failures);
     let mut clients = BTreeMap::<[String; 3], TopicProducer>::new();
     for result in results.into_values() {
         match result {

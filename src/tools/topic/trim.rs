@@ -9,7 +9,7 @@ use model::{ErrorCode, TopicName, TopicPartition};
 use serde::Deserialize;
 
 use crate::changes::Changes;
-use crate::cluster::{Cluster, TIMEOUT_MS};
+use crate::cluster::Cluster;
 use crate::completion;
 use crate::error::{self, ToolError};
 use crate::leaders::{self, TopicPartitions};
@@ -71,6 +71,7 @@ pub async fn trim(cluster: &mut Cluster, args: &TrimArgs) -> Result<Report, Tool
         }
         return Ok(changes.report("trimmed"));
     }
+    let timeout_ms = cluster.timeout_ms();
     let build_request = |topics: BTreeMap<TopicName, Vec<i32>>| {
         let topic = |(topic, partitions): (TopicName, Vec<i32>)| {
             let partition = |partition: i32| {
@@ -81,7 +82,7 @@ pub async fn trim(cluster: &mut Cluster, args: &TrimArgs) -> Result<Report, Tool
             DeleteRecordsTopic::default().with_name(topic_name(&topic)).with_partitions(partitions)
         };
         let topics = topics.into_iter().map(topic).collect();
-        DeleteRecordsRequest::default().with_topics(topics).with_timeout_ms(TIMEOUT_MS)
+        DeleteRecordsRequest::default().with_topics(topics).with_timeout_ms(timeout_ms)
     };
     let parse_response = |response: DeleteRecordsResponse| {
         let results = response.topics.into_iter().flat_map(|topic| {

@@ -9,11 +9,14 @@ use wire::txn_markers::{WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarke
 use super::list;
 use super::producers;
 use crate::changes::Changes;
-use crate::cluster::{Cluster, CoordinatorType, TIMEOUT_MS};
+use crate::cluster::{Cluster, CoordinatorType};
 use crate::error::{self, ToolError};
 use crate::leaders;
 use crate::protocol::string;
 use crate::report::Report;
+
+/// InitProducerId needs a valid `transaction.timeout.ms`, although no transaction follows.
+const TRANSACTION_TIMEOUT_MS: i32 = 30_000;
 
 /// The options of `ottla txn abort`.
 #[derive(Debug, clap::Args)]
@@ -95,7 +98,7 @@ pub async fn terminate(cluster: &mut Cluster, args: &TerminateArgs) -> Result<Re
     if !args.dry_run {
         let request = InitProducerIdRequest::default()
             .with_transactional_id(Some(TransactionalId(string(id))))
-            .with_transaction_timeout_ms(TIMEOUT_MS)
+            .with_transaction_timeout_ms(TRANSACTION_TIMEOUT_MS)
             .with_producer_id((-1).into())
             .with_producer_epoch(-1);
         let kind = CoordinatorType::Transaction;

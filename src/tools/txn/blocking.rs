@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use model::{ErrorCode, TopicPartition};
+use model::TopicPartition;
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -44,17 +44,23 @@ pub struct BlockingTransaction {
     /// The transactional id. Null if the client is not authorized to describe it. Also null if the transaction is
     /// hanging, has only just begun, or has just ended.
     pub transactional_id: Option<String>,
+    /// True if all coordinators responded.
+    #[serde(skip)]
+    are_ids_complete: bool,
 }
 
 impl BlockingTransaction {
     /// Returns true if no coordinator reports the transaction, and its last record is so old that the transaction
     /// should have timed out. A missing transactional id alone proves nothing, because ACLs may hide it.
     pub fn is_hanging(&self) -> bool {
-        self.transactional_id.is_none() && self.producer.last_timestamp_ms < host::clock::now().0 - MIN_AGE_MS
+        self.are_ids_complete
+            && self.transactional_id.is_none()
+            && self.producer.last_timestamp_ms < host::clock::now().0 - MIN_AGE_MS
     }
 }
 
 pub async fn list(cluster: &mut Cluster, args: &BlockingArgs) -> Result<Report, ToolError> {
+    cluster.accept_partial_results();
     let found = blocking(cluster, &args.partitions).await?;
     let titles = ["TOPIC", "PARTITION", "START OFFSET", "WAITING", "TRANSACTIONAL ID", "PRODUCER ID", "LAST RECORD"];
     let mut table = Table::new(titles);
@@ -70,11 +76,7 @@ pub async fn list(cluster: &mut Cluster, args: &BlockingArgs) -> Result<Report, 
             format_datetime(producer.last_timestamp_ms),
         ]);
     }
-    let text = match found.unchecked.as_slice() {
-        [] => table.to_string(),
-        unchecked => format!("{table}error: no leader reported the offsets of {}\n", unchecked.join(", ")),
-    };
-    Ok(Report::new(text, &found).failed_if(!found.unchecked.is_empty()))
+    Ok(Report::new(table.to_string(), &found).failed_if(!found.unchecked.is_empty()))
 }
 
 /// Returns the open transactions on the given partitions, or on all partitions if `arguments` is empty.
@@ -89,12 +91,10 @@ pub async fn blocking(cluster: &mut Cluster, arguments: &[TopicPartitions]) -> R
     let latest_queries = leaders::at(&selected, LATEST);
     let last_stable_offsets = leaders::list_offsets(cluster, &latest_queries, true).await?;
     let high_watermarks = leaders::list_offsets(cluster, &latest_queries, false).await?;
-    let mut unchecked = Vec::new();
-    for partition in &selected {
-        if is_unavailable(last_stable_offsets.get(partition)) || is_unavailable(high_watermarks.get(partition)) {
-            unchecked.push(partition.to_string());
-        }
-    }
+    let failures = leaders::failures(&last_stable_offsets).into_iter().chain(leaders::failures(&high_watermarks));
+    let failures: BTreeMap<&TopicPartition, &ToolError> = failures.collect();
+    let unchecked = failures.keys().map(ToString::to_string).collect();
+    cluster.missing().add_partitions("the transactions", false, failures);
     // Keep the partitions whose last stable offset is below the high watermark.
     let behind = last_stable_offsets.into_iter().filter_map(|(partition, offset)| {
         let high_watermark = *high_watermarks.get(&partition)?.as_ref().ok()?;
@@ -103,24 +103,15 @@ pub async fn blocking(cluster: &mut Cluster, arguments: &[TopicPartitions]) -> R
     let behind: BTreeMap<TopicPartition, i64> = behind.collect();
     let mut open = producers::visible_producers(cluster, behind.keys().cloned()).await?;
     open.retain(|producer| producer.start_offset.is_some());
-    let mut ids = producers::transactional_ids(cluster, &open).await?;
+    let (mut ids, are_ids_complete) = producers::transactional_ids(cluster, &open).await?;
     let transaction = |producer: Producer| {
         let partition = TopicPartition::new(producer.topic.as_str(), producer.partition);
         let high_watermark = behind.get(&partition).copied().unwrap_or_default();
         let waiting = high_watermark - producer.start_offset.unwrap_or(high_watermark);
         let transactional_id = ids.remove(&(producer.producer_id, partition.to_string()));
-        BlockingTransaction { producer, waiting, transactional_id }
+        BlockingTransaction { producer, waiting, transactional_id, are_ids_complete }
     };
     let mut transactions: Vec<BlockingTransaction> = open.into_iter().map(transaction).collect();
     transactions.sort_by_key(|transaction| -transaction.waiting);
     Ok(BlockingTransactions { transactions, unchecked })
-}
-
-/// Returns true if an offset lookup failed for any reason other than a deleted topic.
-fn is_unavailable(offset: Option<&Result<i64, ToolError>>) -> bool {
-    match offset {
-        Some(Ok(_)) => false,
-        Some(Err(ToolError::Kafka { code, .. })) => *code != ErrorCode::UnknownTopicOrPartition.code(),
-        _ => true,
-    }
 }

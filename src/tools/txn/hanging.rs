@@ -29,6 +29,7 @@ pub struct HangingArgs {
 /// Lists hanging transactions. An open transaction is hanging on a partition if its producer has not written there
 /// recently and the coordinator does not list the partition as part of the transaction.
 pub async fn list(cluster: &mut Cluster, args: &HangingArgs) -> Result<Report, ToolError> {
+    cluster.accept_partial_results();
     let selected: Vec<TopicPartition> = match args.partitions.as_slice() {
         [] => leaders::topics(cluster, &[]).await?.iter().flat_map(leaders::partitions_of).collect(),
         arguments => leaders::select(cluster, arguments).await?.into_iter().collect(),
@@ -49,10 +50,16 @@ pub async fn find(
 ) -> Result<Vec<Producer>, ToolError> {
     let mut open = producers::producers(cluster, partitions).await?;
     open.retain(|producer| producer.start_offset.is_some() && producer.last_timestamp_ms < cutoff_ms);
-    let known = producers::transactional_ids(cluster, &open).await?;
+    let (known, is_complete) = producers::transactional_ids(cluster, &open).await?;
     open.retain(|producer| {
         let partition = TopicPartition::new(producer.topic.as_str(), producer.partition).to_string();
         !known.contains_key(&(producer.producer_id, partition))
     });
+    if !is_complete && !open.is_empty() {
+        // Aborting a transaction that a silent coordinator is about to commit would break its atomicity.
+        let what = format!("whether {} old transactions are hanging", open.len());
+        cluster.missing().add_entries(what, &"not all coordinators responded");
+        open.clear();
+    }
     Ok(open)
 }

@@ -74,6 +74,7 @@ pub struct DescribedTransaction {
 }
 
 pub async fn list(cluster: &mut Cluster, args: &ListArgs) -> Result<Report, ToolError> {
+    cluster.accept_partial_results();
     let request = ListTransactionsRequest::default().with_duration_filter(args.longer_than.unwrap_or(-1));
     let mut transactions = transactions(cluster, &request).await?;
     transactions.retain(|transaction| is_selected(&transaction.state, &args.state));
@@ -101,9 +102,8 @@ pub async fn transactions(
     request: &ListTransactionsRequest,
 ) -> Result<Vec<ListedTransaction>, ToolError> {
     let mut transactions = Vec::new();
-    for broker in cluster.broker_ids().await? {
-        let response = cluster.call_until_loaded(broker, request, |response| response.error_code).await?;
-        error::check(response.error_code, Some(&format!("broker {broker}")))?;
+    let kind = CoordinatorType::Transaction;
+    for (broker, response) in cluster.call_coordinators(kind, "transactions", request, |it| it.error_code).await? {
         transactions.extend(response.transaction_states.into_iter().map(|transaction| ListedTransaction {
             transactional_id: transaction.transactional_id.to_string(),
             coordinator: broker,
@@ -116,12 +116,14 @@ pub async fn transactions(
 }
 
 pub async fn describe(cluster: &mut Cluster, args: &DescribeArgs) -> Result<Report, ToolError> {
+    cluster.accept_partial_results();
     let mut transactions = Vec::new();
     let titles =
         ["TRANSACTIONAL ID", "COORDINATOR", "PRODUCER ID", "EPOCH", "STATE", "TIMEOUT MS", "START", "PARTITIONS"];
     let mut table = Table::new(titles);
     for id in &args.ids {
-        let transaction = describe_id(cluster, id).await?;
+        let transaction = describe_id(cluster, id).await;
+        let Some(transaction) = cluster.tolerate(format!("transactional id {id}"), transaction)? else { continue };
         let listed = transaction.listed.clone();
         table.row([
             listed.transactional_id,

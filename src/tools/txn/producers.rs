@@ -53,6 +53,7 @@ pub struct Producer {
 }
 
 pub async fn list(cluster: &mut Cluster, args: &ProducersArgs) -> Result<Report, ToolError> {
+    cluster.accept_partial_results();
     let selected = leaders::select(cluster, &args.partitions).await?;
     Ok(report(producers(cluster, selected).await?))
 }
@@ -119,17 +120,14 @@ async fn read(
         results.collect()
     };
     let mut producers = Vec::new();
-    for (partition, active) in leaders::call_leaders(cluster, partitions, request, results).await? {
-        let active = match active {
-            Err(ToolError::Kafka { code, .. })
-                if !fails_if_unauthorized && code == ErrorCode::TopicAuthorizationFailed.code() =>
-            {
-                continue;
-            }
-            // The topic was deleted after it was listed.
-            Err(ToolError::Kafka { code, .. }) if code == ErrorCode::UnknownTopicOrPartition.code() => continue,
-            active => active?,
-        };
+    let mut results = leaders::call_leaders(cluster, partitions, request, results).await?;
+    // A topic may have been deleted after it was listed.
+    let is_skipped = |error: &ToolError| {
+        error.is(ErrorCode::UnknownTopicOrPartition)
+            || (!fails_if_unauthorized && error.is(ErrorCode::TopicAuthorizationFailed))
+    };
+    results.retain(|_, active| !active.as_ref().is_err_and(is_skipped));
+    for (partition, active) in leaders::tolerate(cluster, "the producers", results)? {
         producers.extend(active.into_iter().map(|producer| Producer {
             topic: partition.topic.to_string(),
             partition: partition.partition.0,
@@ -148,24 +146,29 @@ async fn read(
 /// `TOPIC-PARTITION`) to transactional id, with one entry for each partition of each open transaction. Coordinators
 /// silently omit transactional ids that the client is not authorized to describe.
 ///
+/// The flag is false if a coordinator was not heard, so that a missing entry proves nothing.
+///
 /// # Errors
 /// A coordinator cannot be reached, or has not loaded its transactions yet.
 pub async fn transactional_ids(
     cluster: &mut Cluster,
     producers: &[Producer],
-) -> Result<BTreeMap<(i64, String), String>, ToolError> {
+) -> Result<(BTreeMap<(i64, String), String>, bool), ToolError> {
     let mut ids = BTreeMap::new();
     if producers.is_empty() {
-        return Ok(ids);
+        return Ok((ids, true));
     }
+    let gaps = cluster.missing().gaps();
     let producer_ids: BTreeSet<i64> = producers.iter().map(|producer| producer.producer_id).collect();
     let request = ListTransactionsRequest::default()
         .with_producer_id_filters(producer_ids.into_iter().map(Into::into).collect())
         .with_duration_filter(-1);
     for transaction in list::transactions(cluster, &request).await? {
-        for partition in list::open_partitions(cluster, &transaction.transactional_id).await? {
-            ids.insert((transaction.producer_id, partition), transaction.transactional_id.clone());
+        let id = &transaction.transactional_id;
+        let partitions = list::open_partitions(cluster, id).await;
+        for partition in cluster.tolerate(format!("transactional id {id}"), partitions)?.unwrap_or_default() {
+            ids.insert((transaction.producer_id, partition), id.clone());
         }
     }
-    Ok(ids)
+    Ok((ids, cluster.missing().gaps() == gaps))
 }

@@ -65,7 +65,7 @@ impl PeerVersions {
     }
 
     /// Returns true if the peer serves this version of an API.
-    pub(crate) fn serves(&self, key: i16, version: i16) -> bool {
+    pub fn serves(&self, key: i16, version: i16) -> bool {
         self.ranges.get(&key).is_some_and(|(oldest, newest)| (*oldest..=*newest).contains(&version))
     }
 

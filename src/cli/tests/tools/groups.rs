@@ -65,7 +65,7 @@ impl Test {
 
     /// Waits until the members' partition counts, in ascending order, equal `expected`.
     async fn wait_for_shares(&self, expected: &[usize]) {
-        let options = Options { bootstrap_server: vec![self.address.clone()], command_config: None, json: false };
+        let options = Options { bootstrap_server: vec![self.address.clone()], ..Options::default() };
         let mut cluster = Cluster::connect(&options).await.unwrap();
         wait("the assignment", async || {
             let groups = described_groups(&mut cluster, &["readers".to_owned()]).await;

@@ -22,6 +22,7 @@ const LOGIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule req
 
 /// Commands that print a result. Some of the results include errors for individual items, such as a missing topic.
 const SUCCEEDING: &str = "
+broker drain 1 --dry-run
 topic create orders payments --partitions 2
 topic create orders other --dry-run
 topic list --internal
@@ -47,7 +48,6 @@ partition list
 partition move --topic orders --replication-factor 1
 partition elect --topic orders
 broker list
-broker drain 7
 cluster balance
 cluster id
 cluster quorum
@@ -224,7 +224,7 @@ async fn the_output_of_every_command_matches_its_schema() {
     let options = Options {
         bootstrap_server: vec![address.clone()],
         command_config: Some(dir.path().join("client.properties")),
-        json: true,
+        ..Options::default()
     };
     let mut schemas: Value = serde_json::from_str(include_str!("../../../../docs/json-schemas.json")).unwrap();
     reject_unknown_fields(&mut schemas);

@@ -2,33 +2,56 @@
 
 use kafka_protocol::messages::DescribeLogDirsResponse;
 
+use super::problem::Severity::{Degraded, Outage, Risk};
 use super::problem::{Problem, problem};
+use super::topics::{BELOW_MIN_ISR, UNDER_REPLICATED};
 use crate::error::ToolError;
+use crate::partition::state::PartitionState;
 
-/// Returns the problem to report for a fenced broker.
-pub fn fenced(id: i32) -> Problem {
-    let advice = format!("start it, or run `ottla cluster unregister {id}` if it was shut down for good");
-    problem(format!("broker {id}"), "is fenced: it is down, or still loading its logs", advice)
+/// Returns the problem of a broker that is down, with its consequences. `unregister` is the command that removes it.
+pub fn down(id: i32, partitions: &[PartitionState], topic_problems: &[Problem], unregister: &str) -> Problem {
+    let offline = partitions.iter().filter(|it| it.leader.is_none() && it.replicas.contains(&id)).count();
+    let caused = topic_problems.iter().filter(|problem| problem.caused_by.contains(&id));
+    let topics = |start: &str| caused.clone().filter(|problem| problem.message.contains(start)).count();
+    let effects = [
+        (offline, "partition has", "partitions have", "no leader"),
+        (topics(BELOW_MIN_ISR), "topic rejects", "topics reject", "acks=all"),
+        (topics(UNDER_REPLICATED), "topic is", "topics are", "under-replicated"),
+    ];
+    let effects = effects.iter().filter(|(count, ..)| *count > 0);
+    let effects =
+        effects.map(|(count, one, many, what)| format!("{count} {} {what}", if *count == 1 { one } else { many }));
+    let effects = effects.collect::<Vec<_>>().join(", ");
+    let message = format!("is down (fenced){}{effects}", if effects.is_empty() { "" } else { ": " });
+    let severity = caused.map(|problem| problem.severity).fold(Degraded, Ord::min);
+    // Unregistering the last copy of a partition would not bring it back.
+    let advice = match offline {
+        0 => format!("start it, or run `{unregister}` if it was shut down for good"),
+        _ => "start it, or wait until it has loaded its logs".to_owned(),
+    };
+    problem(severity, format!("broker {id}"), message, advice)
+}
+
+/// Returns the problem of a broker that does not respond although it is not fenced.
+pub fn silent(id: i32, error: &ToolError, partitions: &[PartitionState]) -> Problem {
+    let led = partitions.iter().filter(|partition| partition.leader == Some(id)).count();
+    let message = format!("does not respond, and leads {led} partitions ({error})");
+    let severity = if led > 0 { Outage } else { Degraded };
+    problem(severity, format!("broker {id}"), message, "check its log and its connection")
 }
 
 /// Returns the problems of a broker's log directories. A disk is reported if it is more than `max_usage` percent full.
-pub fn log_dirs(id: i32, response: &Result<DescribeLogDirsResponse, ToolError>, max_usage: u8) -> Vec<Problem> {
+pub fn log_dirs(id: i32, response: &DescribeLogDirsResponse, max_usage: u8) -> Vec<Problem> {
     let subject = format!("broker {id}");
-    let response = match response {
-        Ok(response) => response,
-        Err(error) => {
-            return vec![problem(subject, format!("does not respond: {error}"), "check its log and its connection")];
-        }
-    };
     let mut problems = Vec::new();
     for dir in &response.results {
         let path = &*dir.log_dir;
         if dir.error_code != 0 {
             let message = format!("the log directory {path} is offline");
-            problems.push(problem(&subject, message, "replace or repair the disk, then restart the broker"));
+            problems.push(problem(Degraded, &subject, message, "replace or repair the disk, then restart the broker"));
         } else if let Some(usage) = usage(dir.total_bytes, dir.usable_bytes).filter(|usage| *usage > max_usage.into()) {
             let message = format!("the disk of {path} is {usage} % full");
-            problems.push(problem(&subject, message, "move partitions away, or reduce their retention"));
+            problems.push(problem(Risk, &subject, message, "move partitions away, or reduce their retention"));
         }
     }
     problems

@@ -14,11 +14,40 @@ pub struct Problem {
     pub message: String,
     /// The remedy.
     pub advice: String,
+    /// How bad it is.
+    pub severity: Severity,
+    /// The brokers that are down and cause this problem. Their own problems sum it up.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub caused_by: Vec<i32>,
+}
+
+/// How bad a problem is, the worst first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum Severity {
+    /// Clients cannot read or write.
+    Outage,
+    /// Clients are served, but with less redundancy.
+    Degraded,
+    /// Nothing has failed yet.
+    Risk,
+}
+
+impl Problem {
+    /// Returns true if the problem of a broker that is down says all that is worth saying about this one.
+    pub fn is_summed_up(&self) -> bool {
+        !self.caused_by.is_empty() && self.severity != Severity::Outage
+    }
 }
 
 /// Creates a problem that affects `subject`.
-pub fn problem(subject: impl Into<String>, message: impl Into<String>, advice: impl Into<String>) -> Problem {
-    Problem { subject: subject.into(), message: message.into(), advice: advice.into() }
+pub fn problem(
+    severity: Severity,
+    subject: impl Into<String>,
+    message: impl Into<String>,
+    advice: impl Into<String>,
+) -> Problem {
+    Problem { subject: subject.into(), message: message.into(), advice: advice.into(), severity, caused_by: Vec::new() }
 }
 
 impl fmt::Display for Problem {

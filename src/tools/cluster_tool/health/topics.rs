@@ -1,5 +1,6 @@
 //! Problems of topics and their partitions.
 
+use super::problem::Severity::{Degraded, Outage, Risk};
 use super::problem::{Problem, problem};
 use crate::configs::Configs;
 use crate::partition::state::PartitionState;
@@ -11,17 +12,36 @@ pub const CONFIGS: [&str; 2] = ["min.insync.replicas", "unclean.leader.election.
 /// The replication factor that internal topics should have, given enough brokers.
 const INTERNAL_REPLICAS: usize = 3;
 
-/// Returns the problems of a topic. `brokers` is the number of brokers in the cluster.
-pub fn problems(partitions: &[PartitionState], configs: &Configs, brokers: usize) -> Vec<Problem> {
+/// The words that tell the two problems of lagging replicas apart.
+pub const BELOW_MIN_ISR: &str = "below min.insync.replicas";
+pub const UNDER_REPLICATED: &str = "under-replicated";
+
+/// What the checks of a topic need to know about its cluster.
+pub struct Context<'a> {
+    /// The number of brokers.
+    pub brokers: usize,
+    /// The brokers that are down.
+    pub down: &'a [i32],
+    /// Returns the command line for some arguments.
+    pub command: &'a dyn Fn(&str) -> String,
+}
+
+/// Returns the problems of a topic.
+pub fn problems(partitions: &[PartitionState], configs: &Configs, context: &Context<'_>) -> Vec<Problem> {
     let Some(first) = partitions.first() else { return Vec::new() };
-    let topic = first.topic.as_str();
+    let (topic, brokers) = (first.topic.as_str(), context.brokers);
     let subject = format!("topic {topic}");
     let mut problems = Vec::new();
-    let mut add = |affected: &[&PartitionState], message: &str, advice: String| {
+    let mut add = |severity, affected: &[&PartitionState], message: &str, absent: Vec<i32>, more_advice: &str| {
         if !affected.is_empty() {
             let ids = joined(affected.iter().map(|partition| partition.partition));
             let noun = if affected.len() == 1 { "partition" } else { "partitions" };
-            problems.push(problem(&subject, format!("{noun} {ids}: {message}"), advice));
+            let advice = format!("start brokers {}{more_advice}", joined(&absent));
+            let found = problem(severity, &subject, format!("{noun} {ids}: {message}"), advice);
+            let caused_by: Vec<i32> = absent.iter().copied().filter(|id| context.down.contains(id)).collect();
+            // A replica that lags on a running broker is a problem of its own, which no summary may hide.
+            let is_explained = severity == Outage || caused_by == absent;
+            problems.push(if is_explained { Problem { caused_by, ..found } } else { found });
         }
     };
     let select = |is_affected: &dyn Fn(&PartitionState) -> bool| -> Vec<&PartitionState> {
@@ -29,7 +49,7 @@ pub fn problems(partitions: &[PartitionState], configs: &Configs, brokers: usize
     };
 
     let offline = select(&|partition| partition.leader.is_none());
-    add(&offline, "no leader", format!("start brokers {}", brokers_of(&offline, |it| it.replicas.clone())));
+    add(Outage, &offline, "no leader", brokers_of(&offline, |it| it.replicas.clone()), "");
 
     let min_isr: usize = configs.get("min.insync.replicas").and_then(|value| value.parse().ok()).unwrap_or(1);
     let select_lagging = |is_below_min_isr: bool| {
@@ -41,33 +61,31 @@ pub fn problems(partitions: &[PartitionState], configs: &Configs, brokers: usize
                 && (partition.isr.len() < required) == is_below_min_isr
         })
     };
-    let advice = |affected: &[&PartitionState]| {
-        format!("start brokers {}, or check why they lag", brokers_of(affected, PartitionState::lagging))
-    };
-    let below = select_lagging(true);
-    add(&below, &format!("below min.insync.replicas={min_isr}, so acks=all is rejected"), advice(&below));
-    let under_replicated = select_lagging(false);
-    add(&under_replicated, "under-replicated", advice(&under_replicated));
+    let below_message = format!("{BELOW_MIN_ISR}={min_isr}, so acks=all is rejected");
+    for (severity, message) in [(Outage, below_message.as_str()), (Degraded, UNDER_REPLICATED)] {
+        let affected = select_lagging(severity == Outage);
+        add(severity, &affected, message, brokers_of(&affected, PartitionState::lagging), ", or check why they lag");
+    }
 
     if configs.get("unclean.leader.election.enable").is_some_and(|value| value == "true") {
         let advice = "set unclean.leader.election.enable=false, unless availability matters more";
-        problems.push(problem(&subject, "an unclean leader election may lose records", advice));
+        problems.push(problem(Risk, &subject, "an unclean leader election may lose records", advice));
     }
     let expected = INTERNAL_REPLICAS.min(brokers);
     if model::TopicName::from(topic).is_internal() && first.target().len() < expected {
         let message = format!("only {} replicas, although there are {brokers} brokers", first.target().len());
-        let advice = format!("run `ottla partition move --topic {topic} --replication-factor {expected}`");
-        problems.push(problem(&subject, message, advice));
+        let command = (context.command)(&format!("partition move --topic {topic} --replication-factor {expected}"));
+        problems.push(problem(Risk, &subject, message, format!("run `{command}`")));
     }
     problems
 }
 
-/// Returns a comma-separated list of distinct broker ids. The closure `of` supplies the ids for each partition.
-fn brokers_of(partitions: &[&PartitionState], of: impl Fn(&PartitionState) -> Vec<i32>) -> String {
+/// Returns distinct broker ids, sorted. The closure `of` supplies the ids for each partition.
+fn brokers_of(partitions: &[&PartitionState], of: impl Fn(&PartitionState) -> Vec<i32>) -> Vec<i32> {
     let mut ids: Vec<i32> = partitions.iter().flat_map(|partition| of(partition)).collect();
     ids.sort_unstable();
     ids.dedup();
-    joined(ids)
+    ids
 }
 
 #[cfg(test)]
@@ -81,7 +99,7 @@ mod tests {
 
     fn text(partitions: &[PartitionState], min_isr: &str) -> String {
         let configs = Configs::from([("min.insync.replicas".to_owned(), min_isr.to_owned())]);
-        let problems = problems(partitions, &configs, 3);
+        let problems = problems(partitions, &configs, &Context { brokers: 3, down: &[], command: &str::to_owned });
         problems.iter().map(|problem| format!("{problem}\n")).collect()
     }
 

@@ -2,8 +2,9 @@
 
 use model::TopicPartition;
 
-use super::problem::{Problem, problem};
+use super::problem::{Problem, Severity, problem};
 use crate::cluster::Cluster;
+use crate::escapes::shell_word;
 use crate::partition::state::PartitionState;
 use crate::txn::hanging::{self, MIN_AGE_MS};
 
@@ -15,9 +16,14 @@ pub async fn hanging(cluster: &mut Cluster, partitions: &[PartitionState], reach
     let with_leader = with_leader.map(|it| TopicPartition::new(it.topic.as_str(), it.partition)).collect();
     let found = match hanging::find(cluster, with_leader, host::clock::now().0 - MIN_AGE_MS).await {
         Ok(found) => found,
+        // Brokers before Kafka 3.0 cannot tell.
+        Err(error) if error.is(model::ErrorCode::UnsupportedVersion) => {
+            cluster.missing().add_detail("the check for hanging transactions", &error);
+            return Vec::new();
+        }
         Err(error) => {
             let message = format!("cannot check for hanging transactions: {error}");
-            return vec![problem("transactions", message, "try again when all brokers respond")];
+            return vec![problem(Severity::Risk, "transactions", message, "try again when all brokers respond")];
         }
     };
     let hanging = found.into_iter().map(|producer| {
@@ -27,7 +33,10 @@ pub async fn hanging(cluster: &mut Cluster, partitions: &[PartitionState], reach
             producer.start_offset.unwrap_or_default()
         );
         let partition = format!("partition {}-{}", producer.topic, producer.partition);
-        problem(partition, message, "abort it with `ottla txn abort`")
+        let (topic, offset) = (shell_word(&producer.topic), producer.start_offset.unwrap_or_default());
+        let command =
+            cluster.command_line(&format!("txn abort {topic} {} --start-offset {offset}", producer.partition));
+        problem(Severity::Outage, partition, message, format!("abort it with `{command}`"))
     });
     hanging.collect()
 }

@@ -10,7 +10,7 @@ use model::{ErrorCode, TopicPartition, Uuid};
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::membership::{Assignment, Membership};
-use crate::cluster::{Cluster, CoordinatorType, RETRY_INTERVAL, deadline};
+use crate::cluster::{Cluster, CoordinatorType, RETRY_INTERVAL};
 use crate::error::{self, ToolError};
 use crate::group::offsets;
 use crate::leaders;
@@ -191,11 +191,11 @@ impl Task {
     ) -> Result<ConsumerGroupHeartbeatResponse, ToolError> {
         let group = self.membership.group();
         let code = |response: &ConsumerGroupHeartbeatResponse| response.error_code;
-        // Do not retry after a connection error (`Duration::ZERO`). A response may have been lost, so the next
+        // Do not retry after a connection error. A response may have been lost, so the next
         // heartbeat must carry all fields, and this one may omit some. The caller builds the new heartbeat.
         let response =
-            self.cluster.call_coordinator_within(Duration::ZERO, CoordinatorType::Group, group, request, code).await;
-        let checked = response.and_then(|response| {
+            self.cluster.call_coordinator_resending(false, CoordinatorType::Group, group, request, code).await;
+        let checked = response.and_then(|(_, response)| {
             error::check(response.error_code, response.error_message.as_deref())?;
             Ok(response)
         });
@@ -227,7 +227,7 @@ impl Task {
     }
 
     async fn commit(&mut self, term: u32, offsets: &BTreeMap<TopicPartition, i64>) -> Result<(), ToolError> {
-        let deadline = deadline();
+        let deadline = monotonic().plus(self.cluster.patience.timeout());
         while term == self.membership.assignment().term {
             let (id, epoch) = self.membership.identity();
             let group = self.membership.group();

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use host::clock::now;
-use model::{ErrorCode, TopicPartition};
+use model::TopicPartition;
 
 use super::super::offsets;
 use super::read_file;
@@ -70,7 +70,7 @@ impl Target {
         let source = source.as_ref().unwrap_or(committed);
         let timestamp = match (self.to_datetime, self.by_duration) {
             (Some(time), _) => Some(time),
-            (_, Some(duration)) => Some(now().0 - duration),
+            (_, Some(duration)) => Some((now().0 - duration).max(0)),
             _ if self.to_earliest => Some(EARLIEST),
             _ if self.to_latest => Some(LATEST),
             _ => None,
@@ -104,7 +104,8 @@ async fn at_time(
     for timestamp in [timestamp, LATEST] {
         let missing = partitions.iter().filter(|partition| !found.contains_key(*partition));
         let missing = leaders::at(missing, timestamp);
-        let offsets = known(leaders::list_offsets(cluster, &missing, false).await?)?;
+        let offsets = leaders::list_offsets(cluster, &missing, false).await?;
+        let offsets = leaders::tolerate(cluster, "the offsets", offsets)?;
         found.extend(offsets.into_iter().filter(|(_, offset)| *offset >= 0));
     }
     Ok(found)
@@ -115,24 +116,13 @@ async fn limit(
     cluster: &mut Cluster,
     mut offsets: BTreeMap<TopicPartition, i64>,
 ) -> Result<BTreeMap<TopicPartition, i64>, ToolError> {
-    let starts = known(leaders::list_offsets(cluster, &leaders::at(offsets.keys(), EARLIEST), false).await?)?;
-    let ends = known(leaders::list_offsets(cluster, &leaders::at(offsets.keys(), LATEST), false).await?)?;
+    let starts = leaders::list_offsets(cluster, &leaders::at(offsets.keys(), EARLIEST), false).await?;
+    let starts = leaders::tolerate(cluster, "the offsets", starts)?;
+    let ends = leaders::list_offsets(cluster, &leaders::at(offsets.keys(), LATEST), false).await?;
+    let ends = leaders::tolerate(cluster, "the offsets", ends)?;
     for (partition, offset) in &mut offsets {
         let (start, end) = (starts.get(partition), ends.get(partition));
         *offset = (*offset).max(start.copied().unwrap_or_default()).min(end.copied().unwrap_or(i64::MAX));
     }
     Ok(offsets)
-}
-
-/// Returns the offset of each partition, or the first error.
-fn known(offsets: leaders::Results<i64>) -> Result<BTreeMap<TopicPartition, i64>, ToolError> {
-    let offset = |(partition, offset): (TopicPartition, Result<i64, ToolError>)| match offset {
-        Ok(offset) => Ok((partition, offset)),
-        Err(ToolError::Kafka { code, .. }) => {
-            let code = ErrorCode::from_code(code).unwrap_or(ErrorCode::UnknownServerError);
-            Err(ToolError::kafka(code, format!("partition {partition}")))
-        }
-        Err(error) => Err(error),
-    };
-    offsets.into_iter().map(offset).collect()
 }

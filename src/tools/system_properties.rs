@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use anyhow::{Context, ensure};
 use config::NodeConfig;
 
+/// Names the JAAS file.
+const JAAS_FILE: &str = "java.security.auth.login.config";
 /// Makes Java reject revoked certificates.
 const CHECK_REVOCATION: &str = "com.sun.net.ssl.checkRevocation";
 
@@ -12,9 +14,14 @@ const CHECK_REVOCATION: &str = "com.sun.net.ssl.checkRevocation";
 pub struct SystemProperties(BTreeMap<String, String>);
 
 impl SystemProperties {
-    /// Reads `KAFKA_OPTS`. Of the properties that a JVM sets itself, only `user.home` and `file.separator` exist.
+    /// Reads `KAFKA_OPTS`.
     pub fn of_process() -> Self {
-        let mut properties = Self::parse(&std::env::var("KAFKA_OPTS").unwrap_or_default());
+        Self::new(&std::env::var("KAFKA_OPTS").unwrap_or_default())
+    }
+
+    /// Of the properties that a JVM sets itself, only `user.home` and `file.separator` exist.
+    pub(crate) fn new(options: &str) -> Self {
+        let mut properties = Self::parse(options);
         if let Ok(home) = std::env::var("HOME") {
             properties.0.entry("user.home".to_owned()).or_insert(home);
         }
@@ -54,6 +61,19 @@ impl SystemProperties {
         expanded += rest;
         ensure!(text.is_empty() || !expanded.is_empty(), "{text} is empty");
         Ok(expanded)
+    }
+
+    /// Returns the path and the text of the JAAS file, if a property names one.
+    ///
+    /// # Errors
+    /// The file cannot be read.
+    pub fn jaas_file(&self) -> anyhow::Result<Option<(String, String)>> {
+        let Some(location) = self.get(JAAS_FILE) else { return Ok(None) };
+        // A leading `=` tells Java to read no other JAAS files. The location may be a URL.
+        let location = self.expand(location.strip_prefix('=').unwrap_or(location)).context(JAAS_FILE)?;
+        let path = location.strip_prefix("file:").map_or(&*location, |path| path.strip_prefix("//").unwrap_or(path));
+        let text = host::fs::read_to_string(path).with_context(|| format!("KAFKA_OPTS: {path}"))?;
+        Ok(Some((path.to_owned(), text)))
     }
 
     /// Rejects properties that would restrict the peers of this node in Apache Kafka.

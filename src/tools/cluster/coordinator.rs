@@ -1,0 +1,158 @@
+//! Requests to the coordinators of groups and transactions.
+
+use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
+use kafka_protocol::messages::{FindCoordinatorRequest, MetadataRequest, MetadataResponse};
+use model::ErrorCode;
+use wire::client::ClientRequest;
+
+use super::{Address, Cluster};
+use crate::error::{self, ToolError};
+use crate::protocol::{string, topic_name};
+
+/// A kind of coordinator (`FindCoordinatorRequest.CoordinatorType`).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CoordinatorType {
+    /// The coordinator of a group.
+    Group = 0,
+    /// The coordinator of a transactional id.
+    Transaction = 1,
+}
+
+impl CoordinatorType {
+    /// Returns the topic whose leaders are the coordinators.
+    fn topic(self) -> &'static str {
+        match self {
+            Self::Group => "__consumer_offsets",
+            Self::Transaction => "__transaction_state",
+        }
+    }
+
+    fn noun(self) -> &'static str {
+        match self {
+            Self::Group => "group",
+            Self::Transaction => "transactional id",
+        }
+    }
+}
+
+impl Cluster {
+    /// Sends a request to the coordinator of a group or a transactional id, and retries while the coordinator is
+    /// loading, has moved or is unreachable. `code` extracts the error code from a response.
+    ///
+    /// # Errors
+    /// As for [`Cluster::coordinator`] and [`Cluster::call_broker`].
+    pub async fn call_coordinator<R: ClientRequest>(
+        &mut self,
+        kind: CoordinatorType,
+        key: &str,
+        request: &R,
+        code: impl Fn(&R::Response) -> i16,
+    ) -> Result<R::Response, ToolError> {
+        self.call_coordinator_resending(true, kind, key, request, code).await.map(|(_, response)| response)
+    }
+
+    /// Works like [`Cluster::call_coordinator`], and also returns the node id of the coordinator. Sends the request
+    /// again after a connection error only if `may_resend` is true.
+    pub(crate) async fn call_coordinator_resending<R: ClientRequest>(
+        &mut self,
+        may_resend: bool,
+        kind: CoordinatorType,
+        key: &str,
+        request: &R,
+        code: impl Fn(&R::Response) -> i16,
+    ) -> Result<(i32, R::Response), ToolError> {
+        let retries = self.patience.start_retries();
+        let mut has_extra_attempt = true;
+        loop {
+            let id = self.coordinator(kind, key).await?;
+            let was_given_up = self.patience.given_up(id).is_some();
+            let response = self.call_broker(id, request).await;
+            match &response {
+                Ok(response) if error::is_transient(code(response)) => {
+                    if self.patience.backs_off(retries).await {
+                        continue;
+                    }
+                }
+                Err(error @ ToolError::Connection(_)) if may_resend && !was_given_up => {
+                    if self.patience.backs_off(retries).await {
+                        continue;
+                    }
+                    self.patience.give_up_on(id, error);
+                    // Another broker may have taken over during the wait.
+                    if self.patience.is_partial() && std::mem::take(&mut has_extra_attempt) {
+                        continue;
+                    }
+                }
+                _ => {}
+            }
+            return Ok((id, response?));
+        }
+    }
+
+    /// Returns the broker that coordinates a group or a transactional id. Waits while there is none yet.
+    ///
+    /// # Errors
+    /// No coordinator is available before the timeout, or the client is not authorized.
+    pub async fn coordinator(&mut self, kind: CoordinatorType, key: &str) -> Result<i32, ToolError> {
+        let request =
+            FindCoordinatorRequest::default().with_key_type(kind as i8).with_coordinator_keys(vec![string(key)]);
+        let retries = self.patience.start_retries();
+        loop {
+            let response = self.call(&request).await?;
+            let found = response.coordinators.first();
+            let found = found.ok_or_else(|| ToolError::Connection("the response has no coordinator".into()))?;
+            if found.error_code != ErrorCode::CoordinatorNotAvailable.code() {
+                error::check(found.error_code, found.error_message.as_deref())?;
+                self.brokers.insert(found.node_id.0, Address::advertised(&found.host, found.port)?);
+                return Ok(found.node_id.0);
+            }
+            if !self.patience.backs_off(retries).await {
+                let (noun, topic) = (kind.noun(), kind.topic());
+                let message = format!("{noun} {key} has no coordinator: its partition of {topic} has no leader");
+                return Err(ToolError::kafka(ErrorCode::CoordinatorNotAvailable, message));
+            }
+        }
+    }
+
+    /// Sends a request to all coordinators of a kind at once, and returns their node ids and responses. `what` names
+    /// the entries that a coordinator lists, in case some are missing.
+    ///
+    /// # Errors
+    /// A response has an error code. Unless partial results are accepted: a broker does not respond, or a partition of
+    /// the coordinators' topic has no leader, so that nobody lists its entries.
+    pub(crate) async fn call_coordinators<R: ClientRequest>(
+        &mut self,
+        kind: CoordinatorType,
+        what: &str,
+        request: &R,
+        code: fn(&R::Response) -> i16,
+    ) -> Result<Vec<(i32, R::Response)>, ToolError> {
+        let metadata = self.coordinator_metadata(kind).await?;
+        let ids: Vec<i32> = metadata.brokers.iter().map(|broker| broker.node_id.0).collect();
+        let partitions = metadata.topics.iter().flat_map(|topic| &topic.partitions);
+        let offline = partitions.clone().filter(|partition| !ids.contains(&partition.leader_id.0)).count();
+        if offline > 0 {
+            let message =
+                format!("no leader for {offline} of the {} partitions of {}", partitions.count(), kind.topic());
+            let error = ToolError::kafka(ErrorCode::CoordinatorNotAvailable, message);
+            self.tolerate::<()>(format!("the {what} whose coordinator is offline"), Err(error))?;
+        }
+        let mut responses = Vec::new();
+        for (id, response) in self.call_each(ids, request, code).await {
+            responses.extend(self.tolerate(format!("the {what} of broker {id}"), response)?.map(|it| (id, it)));
+        }
+        Ok(responses)
+    }
+
+    /// Returns false if the coordinators' topic does not exist yet. Unlike FindCoordinator, does not create it.
+    pub(crate) async fn has_coordinators(&mut self, kind: CoordinatorType) -> Result<bool, ToolError> {
+        let topics = self.coordinator_metadata(kind).await?.topics;
+        Ok(!topics.iter().any(|topic| topic.error_code == ErrorCode::UnknownTopicOrPartition.code()))
+    }
+
+    async fn coordinator_metadata(&mut self, kind: CoordinatorType) -> Result<MetadataResponse, ToolError> {
+        let topic = MetadataRequestTopic::default().with_name(Some(topic_name(kind.topic())));
+        self.metadata(&MetadataRequest::default().with_topics(Some(vec![topic])).with_allow_auto_topic_creation(false))
+            .await
+    }
+}

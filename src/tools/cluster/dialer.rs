@@ -1,0 +1,144 @@
+//! Opens connections to brokers, and explains why one fails.
+
+use std::io::{self, ErrorKind};
+use std::time::Duration;
+
+use client::{ChannelBuilder, Connection};
+use futures_util::stream::{FuturesUnordered, StreamExt as _};
+use host::clock::monotonic;
+use kafka_protocol::messages::{ApiKey, SaslHandshakeRequest};
+use model::ErrorCode;
+use wire::client::ClientRequest;
+
+use super::Address;
+use crate::error::ToolError;
+
+/// The head start that an address gets before the next one is tried too.
+const HEAD_START: Duration = Duration::from_millis(250);
+
+/// The settings of new connections.
+#[derive(Clone, Debug)]
+pub struct Dialer {
+    pub channel: ChannelBuilder,
+    pub client_id: String,
+}
+
+impl Dialer {
+    pub fn new(channel: ChannelBuilder) -> Self {
+        Self { channel, client_id: "ottla".to_owned() }
+    }
+
+    /// Connects to the first address that responds. A frozen broker accepts connections, so the others do not wait for
+    /// it to fail.
+    ///
+    /// # Errors
+    /// No broker responds in time, or one rejects the login.
+    pub async fn connect_to_any(
+        &self,
+        addresses: &[Address],
+        timeout: Duration,
+    ) -> Result<(Address, Connection), ToolError> {
+        let (mut attempts, mut failures) = (FuturesUnordered::new(), Vec::new());
+        let (mut untried, started) = (addresses.iter(), monotonic());
+        loop {
+            if let Some(address) = untried.next() {
+                let left = started.plus(timeout).duration_since(monotonic());
+                attempts.push(async move { (address, self.connect(address, left).await) });
+            }
+            let head_start = if untried.len() > 0 { HEAD_START.min(timeout / 10) } else { timeout };
+            match host::task::timeout(head_start, attempts.next()).await {
+                Ok(Some((address, Ok(connection)))) => return Ok((address.clone(), connection)),
+                Ok(Some((_, Err(error @ ToolError::Login(_))))) => return Err(error),
+                Ok(Some((_, Err(error)))) => failures.push(error.to_string()),
+                Ok(None) => return Err(ToolError::Connection(failures.join("; "))),
+                Err(_) => {}
+            }
+        }
+    }
+
+    /// Connects to a broker, logs in and negotiates versions.
+    ///
+    /// # Errors
+    /// The broker does not respond in time, or rejects the login.
+    pub async fn connect(&self, address: &Address, timeout: Duration) -> Result<Connection, ToolError> {
+        let (Address { host, port }, deadline) = (address, monotonic().plus(timeout));
+        let connected = async {
+            let client_id = self.client_id.clone();
+            let mut connection = Connection::connect(host, *port, &self.channel, -1, client_id, deadline).await?;
+            connection.negotiate(deadline).await.map(|()| connection)
+        };
+        connected.await.map_err(|error| self.explain(address, &error, timeout))
+    }
+
+    fn explain(&self, address: &Address, error: &io::Error, timeout: Duration) -> ToolError {
+        let hint = match self.channel.tls {
+            None => "if its listener uses TLS, set security.protocol to SSL or SASL_SSL",
+            Some(_) => "its listener may not use TLS, or may require a client certificate: check security.protocol",
+        };
+        ToolError::Connection(match error.kind() {
+            ErrorKind::PermissionDenied => return ToolError::Login(error.to_string()),
+            _ if is_closed(error) => format!("{address} closed the connection; {hint}"),
+            ErrorKind::InvalidData if self.channel.tls.is_none() => {
+                format!("{address} did not respond like a Kafka broker: {error}; {hint}")
+            }
+            _ if error.to_string().contains(&address.to_string()) && error.kind() != ErrorKind::TimedOut => {
+                error.to_string()
+            }
+            _ => format!("{address}: {}", reason(error, timeout)),
+        })
+    }
+
+    /// Returns an explanation if a broker closes connections because they have no login. Such a broker answers a
+    /// handshake for an unknown mechanism with the mechanisms that it has.
+    pub async fn login_hint(&self, address: &Address, timeout: Duration) -> Option<String> {
+        if self.channel.login.is_some() {
+            return None;
+        }
+        let mut connection = self.connect(address, timeout).await.ok()?;
+        let response = call(&mut connection, &SaslHandshakeRequest::default(), timeout).await.ok()?;
+        let protocol = if self.channel.tls.is_some() { "SASL_SSL" } else { "SASL_PLAINTEXT" };
+        let mechanisms = crate::protocol::joined(&response.mechanisms);
+        (response.error_code == ErrorCode::UnsupportedSaslMechanism.code()).then(|| {
+            format!(
+                "{address} requires a login: set security.protocol={protocol}, sasl.mechanism (it has {mechanisms}) \
+                 and sasl.jaas.config"
+            )
+        })
+    }
+}
+
+/// Sends a request and returns its response.
+///
+/// # Errors
+/// The broker does not respond in time, or is too old for the request.
+pub async fn call<R: ClientRequest>(
+    connection: &mut Connection,
+    request: &R,
+    timeout: Duration,
+) -> Result<R::Response, ToolError> {
+    connection.call(request, monotonic().plus(timeout)).await.map_err(|error| call_error(R::KEY, &error, timeout))
+}
+
+fn call_error(key: i16, error: &io::Error, timeout: Duration) -> ToolError {
+    match error.kind() {
+        ErrorKind::Unsupported => {
+            let api = ApiKey::try_from(key).map_or_else(|()| format!("API {key}"), |key| format!("{key:?}"));
+            ToolError::kafka(ErrorCode::UnsupportedVersion, format!("the broker cannot serve this {api}: {error}"))
+        }
+        // The request cannot be encoded, for example because a name is too long. A retry would not help.
+        ErrorKind::InvalidInput => ToolError::Usage(error.to_string()),
+        _ => ToolError::Connection(reason(error, timeout)),
+    }
+}
+
+fn reason(error: &io::Error, timeout: Duration) -> String {
+    match error.kind() {
+        ErrorKind::TimedOut => format!("no response within {:.1} s", timeout.as_secs_f64()),
+        _ if is_closed(error) => "the broker closed the connection".to_owned(),
+        _ => error.to_string(),
+    }
+}
+
+fn is_closed(error: &io::Error) -> bool {
+    matches!(error.kind(), ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset | ErrorKind::BrokenPipe)
+}

@@ -1,0 +1,165 @@
+//! Decides which cluster a command talks to, from its options, a profile and the environment.
+
+use std::path::PathBuf;
+
+use config::{Scope, Settings};
+
+use super::{Address, Dialer, channel};
+use crate::error::ToolError;
+use crate::input;
+use crate::options::Options;
+
+const BOOTSTRAP_SERVERS: &str = "bootstrap.servers";
+const DEFAULT_ADDRESS: &str = "127.0.0.1:9092";
+/// The environment variable with the addresses to use if nothing else names any.
+const SERVERS_VARIABLE: &str = "KAFKA_BOOTSTRAP_SERVERS";
+/// The environment variable with the profile to use if no option names a file.
+const PROFILE_VARIABLE: &str = "OTTLA_PROFILE";
+
+/// Returns the value of an environment variable.
+type Variables<'a> = &'a dyn Fn(&str) -> Option<String>;
+
+/// A cluster, and the way to connect to it.
+#[derive(Debug)]
+pub struct Target {
+    pub addresses: Vec<Address>,
+    pub dialer: Dialer,
+    /// The options that name the same file for another command.
+    pub security_options: Vec<String>,
+}
+
+/// Reads the settings. The addresses come from the first of `-b`, `-X`, the file or profile, and the environment.
+///
+/// # Errors
+/// A file cannot be read, or a setting is invalid. The message names where it came from.
+pub fn read(options: &Options, variables: Variables<'_>) -> Result<Target, ToolError> {
+    let variable = |name: &str| variables(name).filter(|value| !value.trim().is_empty());
+    let profile = options.profile.clone().or_else(|| variable(PROFILE_VARIABLE));
+    let (file, security_options) = match (&options.command_config, profile) {
+        (Some(file), _) => (Some(file.clone()), vec!["--command-config".to_owned(), file.display().to_string()]),
+        (None, Some(name)) => (Some(profile_file(&name, &variable)?), vec!["--profile".to_owned(), name]),
+        (None, None) => (None, Vec::new()),
+    };
+    if let Some((key, _)) = options.settings.iter().find(|(key, _)| !is_supported(key.trim())) {
+        return Err(ToolError::Usage(format!(
+            "-X {key} is not supported: the keys are bootstrap.servers, client.id, security.protocol, \
+             config.providers, and Kafka's ssl.* and sasl.*"
+        )));
+    }
+    let from_file = file.as_deref().map(input::properties).transpose()?.unwrap_or_default();
+    let all = from_file.iter().chain(&options.settings);
+    // Kafka's `ConfigDef` trims every value.
+    let mut settings: Settings = all.map(|(key, value)| (key.trim().to_owned(), value.trim().to_owned())).collect();
+    let has_controllers = settings.contains_key("bootstrap.controllers");
+    // The other settings of a client's file are for producers and consumers, so their variables need not resolve.
+    settings.retain(|key, _| is_used(key));
+
+    let sources = file.iter().map(|file| file.display().to_string());
+    let sources: Vec<String> = sources.chain((!options.settings.is_empty()).then(|| "-X".to_owned())).collect();
+    let source = sources.join(" with ");
+    let invalid = |reason: String| ToolError::Usage(format!("{source}: {reason}"));
+    config::resolve_providers(&mut settings, &requests::ProcessEnvironment).map_err(|it| invalid(it.to_string()))?;
+
+    let (origin, text) = match (options.bootstrap_server.as_slice(), settings.get(BOOTSTRAP_SERVERS)) {
+        ([_, ..], _) => ("--bootstrap-server".to_owned(), options.bootstrap_server.join(",")),
+        ([], Some(text)) => (format!("{source}: {BOOTSTRAP_SERVERS}"), text.clone()),
+        ([], None) if has_controllers => {
+            return Err(invalid("bootstrap.controllers is not supported: name a broker".to_owned()));
+        }
+        ([], None) => (SERVERS_VARIABLE.to_owned(), variable(SERVERS_VARIABLE).unwrap_or(DEFAULT_ADDRESS.to_owned())),
+    };
+    let addresses = Address::parse_list(&text).map_err(|reason| ToolError::Usage(format!("{origin}: {reason}")))?;
+    let client_id = settings.get("client.id").cloned();
+    let java_options = variable("KAFKA_OPTS").unwrap_or_default();
+    let mut dialer = Dialer::new(channel::build(settings, &java_options).map_err(invalid)?);
+    dialer.client_id = client_id.unwrap_or(dialer.client_id);
+    Ok(Target { addresses, dialer, security_options })
+}
+
+/// Returns the file of a profile: `NAME.properties` in `~/.config/ottla`.
+fn profile_file(name: &str, variable: Variables<'_>) -> Result<PathBuf, ToolError> {
+    if name.is_empty() || name.contains('/') {
+        return Err(ToolError::Usage(format!(
+            "{name:?} is not the name of a profile: use --command-config for a file"
+        )));
+    }
+    let home = || variable("HOME").map(|home| PathBuf::from(home).join(".config"));
+    let directory = variable("XDG_CONFIG_HOME").map(PathBuf::from).or_else(home);
+    let directory = directory.ok_or_else(|| ToolError::Usage(format!("profile {name}: HOME is not set")))?;
+    let file = directory.join("ottla").join(format!("{name}.properties"));
+    match file.exists() {
+        true => Ok(file),
+        false => Err(ToolError::Usage(format!("there is no profile {name}: {} does not exist", file.display()))),
+    }
+}
+
+fn is_used(key: &str) -> bool {
+    [BOOTSTRAP_SERVERS, "client.id", "security.protocol"].contains(&key)
+        || ["config.providers", "ssl.", "sasl."].iter().any(|prefix| key.starts_with(prefix))
+}
+
+/// Returns true if a key has an effect. Brokers have all the security settings of clients, but for one.
+fn is_supported(key: &str) -> bool {
+    let is_security = key.starts_with("ssl.") || key.starts_with("sasl.");
+    is_used(key) && (!is_security || key == "sasl.mechanism" || config::key(Scope::Broker, key).is_some())
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser as _;
+
+    use super::*;
+    use crate::protocol::joined;
+
+    #[derive(clap::Parser)]
+    struct Line {
+        #[command(flatten)]
+        options: Options,
+    }
+
+    /// Returns the addresses or the error. The profile `prod` names `prod:1`, and `DIR` stands for its directory.
+    fn addresses(line: &str, variables: &[(&str, &str)]) -> String {
+        let home = tempfile::tempdir().unwrap();
+        let dir = home.path().join(".config/ottla");
+        std::fs::create_dir_all(&dir).unwrap();
+        std::fs::write(dir.join("prod.properties"), "\u{feff}bootstrap.servers = prod:1 \r").unwrap();
+        std::fs::write(dir.join("other"), "bootstrap.servers=other:1\nacks=${absent:x}").unwrap();
+        std::fs::write(dir.join("controllers"), "bootstrap.controllers=c:1").unwrap();
+        let dir = dir.to_str().unwrap();
+        let line = Line::parse_from(format!("ottla {line}").replace("DIR", dir).split_whitespace());
+        let variables = [variables, &[("HOME", home.path().to_str().unwrap())]].concat();
+        let variable = |name: &str| variables.iter().find(|it| it.0 == name).map(|it| it.1.to_owned());
+        let target = read(&line.options, &variable);
+        target.map_or_else(|error| error.to_string().replace(dir, "DIR"), |target| joined(target.addresses))
+    }
+
+    #[test]
+    fn the_most_specific_source_names_the_cluster() {
+        let servers = (SERVERS_VARIABLE, "variable:1");
+        let both = [servers, (PROFILE_VARIABLE, "prod")];
+        assert_eq!(addresses("", &[]), DEFAULT_ADDRESS);
+        assert_eq!(addresses("", &[servers]), "variable:1");
+        assert_eq!(addresses("--profile prod", &[servers]), "prod:1");
+        assert_eq!(addresses("", &both), "prod:1");
+        assert_eq!(addresses("--command-config DIR/other", &both), "other:1");
+        assert_eq!(addresses("--command-config DIR/other -X bootstrap.servers=x:1", &both), "x:1");
+        assert_eq!(addresses("-X bootstrap.servers=x:1 -b b:1", &both), "b:1");
+    }
+
+    #[test]
+    fn errors_name_what_the_user_wrote() {
+        for (line, expected) in [
+            ("-b a", "--bootstrap-server: a is not HOST:PORT"),
+            ("-X bootstrap.servers=", "-X: bootstrap.servers: there is no address"),
+            ("--profile test", "there is no profile test: DIR/test.properties does not exist"),
+            ("--command-config DIR/controllers", "DIR/controllers: bootstrap.controllers is not supported"),
+            ("-X acks=1", "-X acks is not supported"),
+            ("-X ssl.trustore.location=a", "-X ssl.trustore.location is not supported"),
+            ("--profile prod -X security.protocol=tls", "DIR/prod.properties with -X: security.protocol: tls is"),
+        ] {
+            let error = addresses(line, &[]);
+            assert!(error.starts_with(expected), "{error}");
+        }
+        assert_eq!(addresses("", &[(SERVERS_VARIABLE, "a")]), "KAFKA_BOOTSTRAP_SERVERS: a is not HOST:PORT");
+    }
+}
