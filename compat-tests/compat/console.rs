@@ -1,6 +1,5 @@
-//! Drives the web console in a browser: finds a record among a million, shows why a group rebalanced, resets the
-//! group's offsets, aborts a hanging transaction, moves replicas, and opens every page on a cluster with 10,000
-//! partitions and 2,000 groups.
+//! Drives the web console in a browser, as an administrator and as a consumer; opens every page on a cluster with
+//! 10,000 partitions and 2,000 groups; and opens them while a node is frozen. `clients/node/console.mjs` has the tasks.
 
 use std::fmt::Write as _;
 use std::path::Path;
@@ -30,16 +29,51 @@ const GROUP: &str = "billing";
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 pub fn entries() -> Vec<Entry> {
-    vec![Entry::isolated("console", run).tier(Tier::Ci).needs(&[Need::Node, Need::Chromium, Need::Kcat])]
+    vec![
+        Entry::isolated("console", run).tier(Tier::Ci).needs(&[Need::Node, Need::Chromium, Need::Kcat]),
+        Entry::isolated("console with a frozen node", frozen).tier(Tier::Slice).needs(&[Need::Node, Need::Chromium]),
+    ]
+}
+
+/// Returns the layout of a cluster whose console needs a login. Clients of the first listener may do everything.
+fn layout() -> Layout {
+    let plain = "org.apache.kafka.common.security.plain.PlainLoginModule required user_admin=\"secret\";";
+    let scram = "org.apache.kafka.common.security.scram.ScramLoginModule required;";
+    Layout::default()
+        .with_listener("USERS", "SASL_PLAINTEXT", 0)
+        .with("sasl.enabled.mechanisms", "PLAIN,SCRAM-SHA-512")
+        .with("listener.name.users.plain.sasl.jaas.config", plain)
+        .with("listener.name.users.scram-sha-512.sasl.jaas.config", scram)
+        .with("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer")
+        .with("super.users", "User:ANONYMOUS;User:admin")
+        .with("ottla.metrics.listener", "0")
+        .with("ottla.console.enable", "true")
+}
+
+/// Freezes a broker that the controller then takes long to fence, so that each page has to give up on it.
+fn frozen(harness: &Harness, name: &str) -> Result<String> {
+    if harness.options.against == Kind::Kafka {
+        return Ok("Apache Kafka has no console".to_owned());
+    }
+    let layout = layout().with("broker.session.timeout.ms", "600000").with("offsets.topic.num.partitions", "3");
+    let cluster = Cluster::start(Kind::Ottla, &harness.folder(name)?, &layout)?;
+    let brokers = cluster.addresses();
+    let ottla = |args: &[&str]| programs::ottla(&[args, &["--bootstrap-server", &brokers]].concat(), b"")?.ok();
+    ottla(&["topic", "create", "orders", "--partitions", "3"])?;
+    ottla(&["group", "seek", GROUP, "orders", "--to-earliest"])?;
+    let console = metrics::addresses(&cluster)?.into_iter().next().context("no node has a console")?;
+    let victim = cluster.running().last().context("no node runs")?.process();
+    victim.pause();
+    let timings = browse(harness, &console, "frozen");
+    victim.resume();
+    timings
 }
 
 fn run(harness: &Harness, name: &str) -> Result<String> {
     if harness.options.against == Kind::Kafka {
         return Ok("Apache Kafka has no console".to_owned());
     }
-    let layout = Layout::default()
-        .with("ottla.metrics.listener", "0")
-        .with("ottla.console.enable", "true")
+    let layout = layout()
         .with("group.min.session.timeout.ms", "1000")
         .with("transaction.partition.verification.enable", "false");
     let folder = harness.folder(name)?;
@@ -87,6 +121,8 @@ fn prepare(brokers: &str, folder: &Path) -> Result<()> {
     let ottla = |args: &[&str]| programs::ottla(&[args, &["--bootstrap-server", brokers]].concat(), b"")?.ok();
     ottla(&["topic", "create", "orders", "--partitions", "3", "--replication-factor", "2"])?;
     ottla(&["topic", "create", "payments", "--partitions", "1", "--replication-factor", "3"])?;
+    ottla(&["topic", "create", "skewed", "--partitions", "6", "--replication-factor", "1"])?;
+    ottla(&["partition", "move", "--topic", "skewed", "--broker-list", "3"])?;
     let mut lines = String::new();
     for number in 0..RECORDS {
         writeln!(lines, "order-{number}\t{{\"order\":{number}}}")?;

@@ -58,7 +58,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "decoding",
         ],
     ),
-    ("console", &["decoding", "host", "metadata", "model", "requests", "telemetry", "tls", "tools", "web"]),
+    ("console", &["config", "decoding", "host", "metadata", "model", "requests", "telemetry", "tls", "tools", "web"]),
     (
         "ottla",
         &[
@@ -77,12 +77,8 @@ const ALLOWED: &[(&str, &[&str])] = &[
 ];
 
 /// Dependencies that are permitted only in tests and examples. The tests of any crate may also use `seed`.
-const ALLOWED_IN_TESTS: &[(&str, &[&str])] = &[
-    ("ottla", &["telemetry"]),
-    ("console", &["broker", "config"]),
-    ("quorum", &["config"]),
-    ("transactions", &["replication"]),
-];
+const ALLOWED_IN_TESTS: &[(&str, &[&str])] =
+    &[("ottla", &["telemetry"]), ("console", &["broker"]), ("quorum", &["config"]), ("transactions", &["replication"])];
 
 const ALL_BELOW_BROKER: &[&str] = &[
     "telemetry",

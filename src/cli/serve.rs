@@ -39,15 +39,17 @@ pub fn run(config: NodeConfig, on_ready: impl FnOnce()) -> Result<(), Failure> {
         tracing::info!("settings without effect: {list}");
     }
     let (has_console, schema_registry) = (config.console_enable, config.schema_registry_url.clone());
+    let node_id = config.node_id.0;
     let runtime = host::task::runtime().context("the runtime cannot be started")?;
     let outcome = runtime.block_on(async {
         let mut stop = Stop::listen().context("signal handlers cannot be installed")?;
-        let node = start(config).await?;
+        let mut node = start(config).await?;
         if has_console {
             match node.user_listener() {
                 Ok(listener) => {
                     let history = node.history();
-                    let console = Console::new(listener, schema_registry)
+                    let console = Console::new(listener, node_id, node.cluster_id(), schema_registry)
+.with_activity(node.record_activity())
                         .with_clients(node.clients())
                         .with_changes(Arc::new(move || history.latest()));
                     node.serve_console(Arc::new(console));

@@ -1,67 +1,78 @@
 //! The Access page: lists the ACLs and explains the authorizer's decisions.
 
 use maud::{Markup, html};
-use tools::queries::{self, Cluster, ListedAcl};
+use model::ErrorCode;
+use model::acl::AclOperation;
+use tools::queries::{self, ListedAcl, ToolError};
 use web::Request;
 
-use crate::Failure;
-use crate::actions::field;
-use crate::layout::{self, Column, link};
+use crate::failure::{self, Failure};
+use crate::layout::table::{self, Table};
+use crate::layout::{self, Tone, View, forms, link};
+use crate::visit::Visit;
 
 /// The ACL operations that the form offers: those that clients need, and "All".
 const OPERATIONS: [&str; 9] =
     ["Read", "Write", "Create", "Delete", "Alter", "Describe", "DescribeConfigs", "AlterConfigs", "All"];
 
-pub async fn page(request: &Request, mut cluster: Cluster) -> Result<Markup, Failure> {
-    let listed = queries::acls(&mut cluster).await?;
-    let (acls, filter) = layout::filtered(request, listed, |acl| &acl.resource_name);
-    let decision = decision(request, cluster).await?;
-    let content = html! {
-        h2 { "Why is it denied?" }
-        form {
-            (field(request, "principal", "Principal", "User:alice"))
-            label {
-                "Operation"
-                select name="operation" {
-                    @for name in OPERATIONS { option selected[request.parameter("operation") == Some(name)] { (name) } }
-                }
-            }
-            (field(request, "resource", "Resource", "topic:orders, group:billing or cluster"))
-            button { "Explain" }
+pub async fn page(visit: &mut Visit<'_>) -> Result<View, Failure> {
+    let request = visit.request;
+    let mut acls = match queries::acls(&mut visit.cluster).await {
+        Err(ToolError::Kafka { code, .. }) if code == ErrorCode::SecurityDisabled.code() => {
+            let text = html! {
+                "The cluster has no authorizer, so every client may do everything. "
+                "Set " code { "authorizer.class.name" } " to use ACLs."
+            };
+            return Ok(View::new("Access", "Access", layout::notice(Tone::Plain, text)));
         }
-        @if let Some(decision) = decision { (decision) }
-        h2 { "ACLs" }
-        (filter)
-        (table(&acls))
+        acls => acls?,
     };
-    Ok(layout::page("Access", "Access", &content))
+    let filter = table::filter(request, "name", &mut acls, |acl| format!("{}\n{}", acl.resource_name, acl.principal));
+    let may_alter = visit.may(AclOperation::Alter);
+    let (decision, status) = match decision(visit, may_alter).await {
+        Ok(decision) => (decision, web::StatusCode::OK),
+        Err(error) => (layout::notice(Tone::Bad, html! { (error) }), failure::status(&error)),
+    };
+    let content = html! {
+        (layout::card("Why is it denied?", html! { form.inline { (fields(request)) button { "Explain" } } (decision) }))
+        (layout::card_with("ACLs", filter, table(may_alter).paged(request, acls)))
+    };
+    let actions = html! { @if may_alter { a.button.primary href="/allow" { "Add an ACL" } } };
+    Ok(View { actions, status, ..View::new("Access", "Access", content) })
 }
 
-/// Explains the authorizer's decision for the operation entered in the form; `None` if the form is incomplete.
-async fn decision(request: &Request, cluster: Cluster) -> Result<Option<Markup>, Failure> {
-    let parameters = ["principal", "operation", "resource"].map(|name| Some((name, request.parameter(name)?)));
-    let [Some(principal), Some(operation), Some(resource)] = parameters else { return Ok(None) };
-    let args = ["acl", "why", "--", principal.1, operation.1, resource.1].map(str::to_owned);
-    let report = queries::run(cluster, &args).await?;
+/// Renders the fields that name an operation of a principal on a resource.
+pub fn fields(request: &Request) -> Markup {
+    html! {
+        (forms::field(request, "principal", "Principal", "User:alice"))
+        (forms::choice(request, "operation", "Operation", &OPERATIONS.map(|name| (name, name))))
+        (forms::field(request, "resource", "Resource", "topic:orders, group:billing or cluster"))
+    }
+}
+
+/// Explains the authorizer's decision for the operation entered in the form, if the form is complete.
+async fn decision(visit: &Visit<'_>, may_alter: bool) -> Result<Markup, ToolError> {
+    let parameters = ["principal", "operation", "resource"].map(|name| Some((name, visit.request.parameter(name)?)));
+    let [Some(principal), Some(operation), Some(resource)] = parameters else { return Ok(html! {}) };
+    let report = visit.query(&["acl", "why", "--", principal.1, operation.1, resource.1]).await?;
     let is_allowed = report.json()["is_allowed"] == true;
-    Ok(Some(html! {
-        p class=(if is_allowed { "good" } else { "bad" }) { (report.text()) }
-        @if !is_allowed { p { a.action href=(link("/allow", &[principal, operation, resource])) { "Allow it…" } } }
-    }))
+    let text = html! {
+        (report.text())
+        @if !is_allowed && may_alter { " " a href=(link("/allow", &[principal, operation, resource])) { "Allow it…" } }
+    };
+    Ok(layout::notice(if is_allowed { Tone::Good } else { Tone::Bad }, text))
 }
 
-fn table(acls: &[ListedAcl]) -> Markup {
-    let columns = [
-        Column::Text("Resource"),
-        Column::Text("Principal"),
-        Column::Text("Host"),
-        Column::Text("Operation"),
-        Column::Text("Permission"),
-        Column::Text(""),
-    ];
-    let row = |acl: &ListedAcl| {
-        let kind = acl.resource_type.to_lowercase().replace('_', "-");
-        let resource = if kind == "cluster" { kind.clone() } else { format!("{kind}:{}", acl.resource_name) };
+fn table(may_alter: bool) -> Table<'static, ListedAcl> {
+    let kind = |acl: &ListedAcl| acl.resource_type.to_lowercase().replace('_', "-");
+    let resource = move |acl: &ListedAcl| {
+        html! {
+            span.tag { (kind(acl)) } " " (acl.resource_name) @if acl.pattern_type == "PREFIXED" { span.quiet { "…" } }
+        }
+    };
+    let remove = move |acl: &ListedAcl| {
+        let kind = kind(acl);
+        let resource = if kind == "cluster" { kind } else { format!("{kind}:{}", acl.resource_name) };
         let parameters = [
             ("resource", resource.as_str()),
             ("pattern", acl.pattern_type),
@@ -69,14 +80,21 @@ fn table(acls: &[ListedAcl]) -> Markup {
             ("operation", acl.operation),
             ("permission", acl.permission_type),
         ];
-        [
-            html! { span.quiet { (kind) } " " (acl.resource_name) @if acl.pattern_type == "PREFIXED" { span.quiet { "…" } } },
-            html! { (acl.principal) },
-            html! { (acl.host) },
-            html! { (acl.operation) },
-            html! { @if acl.permission_type == "DENY" { span.bad { "deny" } } @else { "allow" } },
-            html! { a href=(link("/revoke", &parameters)) { "Remove…" } },
-        ]
+        html! { @if may_alter { a href=(link("/revoke", &parameters)) { "Remove…" } } }
     };
-    layout::table(columns, acls.iter().map(row))
+    let permission = |acl: &ListedAcl| {
+        let tone = if acl.permission_type == "DENY" { Tone::Bad } else { Tone::Good };
+        layout::badge(tone, format!("{} {}", acl.permission_type, acl.operation).to_lowercase().replace('_', " "))
+    };
+    Table::<ListedAcl>::new("No ACLs found.")
+        .text("Principal", |acl| html! { span.name { (acl.principal) } })
+        .by_text(|acl| &acl.principal)
+        .text("Operation", permission)
+        .by_text(|acl| acl.operation)
+        .text("Resource", resource)
+        .by_text(|acl| &acl.resource_name)
+        .text("Host", |acl| html! { (acl.host) })
+        .wide()
+        .right("", remove)
+        .stacked()
 }

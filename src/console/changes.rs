@@ -6,11 +6,12 @@ use std::sync::Arc;
 use maud::{Markup, html};
 use metadata::history::{Cause, Change, ChangedPartition, LeaderAndIsr};
 use model::NodeId;
-use tools::queries::{self, Cluster};
-use web::Request;
+use tools::queries;
 
-use crate::Failure;
-use crate::layout::{self, Column, link};
+use crate::failure::Failure;
+use crate::layout::table::{self, Table};
+use crate::layout::{self, View, format, link};
+use crate::visit::Visit;
 
 /// A callback that returns the recent changes in the cluster, newest first.
 pub type Changes = Arc<dyn Fn() -> Vec<Arc<Change>> + Send + Sync>;
@@ -27,20 +28,19 @@ pub struct VisibleChange {
     text: String,
 }
 
-pub async fn list(request: &Request, mut cluster: Cluster, changes: Option<&Changes>) -> Result<Markup, Failure> {
-    let topics = queries::topics(&mut cluster).await?;
+pub async fn list(visit: &mut Visit<'_>) -> Result<View, Failure> {
+    let topics = queries::topics(&mut visit.cluster).await?;
     let topics = topics.iter().map(|topic| topic.name.as_str()).collect();
-    let (shown, filter) = layout::filtered(request, visible(changes, &topics), |change| &change.text);
+    let mut changes = visible(visit.console.changes.as_ref(), &topics);
+    let filter = table::filter(visit.request, "name", &mut changes, |change| change.text.clone());
     let content = html! {
-        p { a href="/replication" { "← Replication" } }
-        (filter)
-        (table(&shown))
-        p.quiet {
+        (layout::card_with("Leaders, ISRs and brokers", filter, table().paged(visit.request, changes)))
+        p.caption {
             "For a large change, only the first partitions are listed. The history starts at the metadata snapshot "
             "that this broker loaded at startup, and keeps the latest 2,000 changes."
         }
     };
-    Ok(layout::page("Changes", "Replication", &content))
+    Ok(View::new("Changes", "Replication", content).under("Replication", "/replication"))
 }
 
 /// Returns the changes that concern a node or one of `topics`, the latest first.
@@ -67,16 +67,16 @@ pub fn visible(changes: Option<&Changes>, topics: &BTreeSet<&str>) -> Vec<Visibl
 }
 
 /// Returns a table of changes.
-pub fn table(changes: &[VisibleChange]) -> Markup {
-    let row = |shown: &VisibleChange| {
+pub fn table() -> Table<'static, VisibleChange> {
+    let change = |shown: &VisibleChange| {
         let is_bad = matches!(shown.change.cause, Cause::UncleanElection | Cause::LogDirFailed(_) | Cause::Fenced(_));
-        [
-            layout::time(shown.change.time.0),
-            html! { span.bad[is_bad] { (cause(shown.change.cause)) } },
-            partitions(shown),
-        ]
+        html! { span.alarm[is_bad] { (cause(shown.change.cause)) } }
     };
-    layout::table([Column::Text("Time"), Column::Text("Change"), Column::Text("Partitions")], changes.iter().map(row))
+    Table::<VisibleChange>::new("No changes found.")
+        .text("Time", |shown| format::time(shown.change.time.0))
+        .text("Change", change)
+        .text("Partitions", partitions)
+        .stacked()
 }
 
 fn partitions(shown: &VisibleChange) -> Markup {
@@ -90,9 +90,9 @@ fn partitions(shown: &VisibleChange) -> Markup {
         @for it in first { div { (partition(it)) } }
         @if !others.is_empty() {
             details {
-                summary { (layout::number((others.len() + unlisted) as i64)) " more" }
+                summary { (format::number((others.len() + unlisted) as i64)) " more" }
                 @for it in others { div { (partition(it)) } }
-                @if unlisted > 0 { div.quiet { "and " (layout::number(unlisted as i64)) " others" } }
+                @if unlisted > 0 { div.quiet { "and " (format::number(unlisted as i64)) " others" } }
             }
         }
     }
@@ -101,7 +101,7 @@ fn partitions(shown: &VisibleChange) -> Markup {
 fn partition(it: &ChangedPartition) -> Markup {
     let text = |(leader, isr): &LeaderAndIsr| {
         let isr: Vec<i32> = isr.iter().map(|id| id.0).collect();
-        (if *leader == NodeId::NONE { String::new() } else { leader.to_string() }, layout::ids(&isr))
+        (if *leader == NodeId::NONE { String::new() } else { leader.to_string() }, format::ids(&isr))
     };
     let (after_leader, after_isr) = text(&it.after);
     let (before_leader, before_isr) = it.before.as_ref().map(text).unzip();

@@ -1,53 +1,51 @@
 //! The metadata quorum: the controllers, and the brokers that replicate the metadata log as observers.
 
 use maud::{Markup, html};
-use tools::queries::{self, Cluster, QuorumNode, Role};
+use tools::queries::{self, Quorum, QuorumNode, Role};
 
-use crate::Failure;
-use crate::layout::{self, Column};
+use crate::charts;
+use crate::failure::{Failure, or_missing};
+use crate::layout::table::Table;
+use crate::layout::{self, Tone, View, format};
+use crate::visit::Visit;
 
-pub async fn page(mut cluster: Cluster) -> Result<Markup, Failure> {
-    let quorum = queries::quorum(&mut cluster).await?;
+pub async fn page(visit: &mut Visit<'_>) -> Result<View, Failure> {
+    visit.check_describe()?;
+    let content = or_missing(queries::quorum(&mut visit.cluster).await, |quorum| content(&quorum));
+    Ok(View { refresh: charts::REFRESH, ..View::new("Controllers", "Controllers", content) })
+}
+
+fn content(quorum: &Quorum) -> Markup {
     let (observers, voters): (Vec<_>, Vec<_>) = quorum.nodes.iter().partition(|node| node.role == Role::Observer);
-    let content = html! {
+    html! {
         @if quorum.leader < 0 {
-            p.bad { "No controller is active." }
+            (layout::notice(Tone::Bad, html! { h2 { "No controller is active" } }))
         } @else {
-            p {
-                "Controller " (quorum.leader) " is active, in leader epoch " (quorum.leader_epoch) ". Metadata is committed up to offset "
-                (layout::number(quorum.high_watermark)) "."
-            }
+            (layout::notice(Tone::Good, html! {
+                h2 { "Controller " (quorum.leader) " is active" }
+                p {
+                    "Leader epoch " (quorum.leader_epoch) ". Metadata is committed up to offset "
+                    (format::number(quorum.high_watermark)) "."
+                }
+            }))
         }
-        h2 { "Voters" }
-        (table(&voters))
-        h2 { "Observers" }
-        @if observers.is_empty() { p.quiet { "None." } } @else { (table(&observers)) }
-    };
-    Ok(layout::page("Controllers", "Controllers", &content))
+        (layout::card("Voters", table(&voters)))
+        (layout::card("Observers", table(&observers)))
+    }
 }
 
 fn table(nodes: &[&QuorumNode]) -> Markup {
-    let columns = [
-        Column::Text("Node"),
-        Column::Text("Role"),
-        Column::Number("End offset"),
-        Column::Number("Lag"),
-        Column::Text("Last caught up"),
-    ];
-    let row = |node: &&QuorumNode| {
-        [
-            html! { (node.id) },
-            html! { (format!("{:?}", node.role).to_lowercase()) },
-            html! { (layout::number_if_known(Some(node.log_end_offset).filter(|end| *end >= 0))) },
-            html! { (layout::number(node.lag)) },
-            html! {
-                @match node.lag_ms {
-                    Some(..1_000) => "now",
-                    Some(lag) => { (layout::number(lag / 1_000)) " s ago" }
-                    None => span.bad { "not since the controller started" }
-                }
-            },
-        ]
+    let caught_up = |node: &&QuorumNode| match node.lag_ms {
+        Some(..1_000) => html! { "now" },
+        Some(lag) => html! { (format::duration(lag)) " ago" },
+        None => layout::badge(Tone::Bad, "not in this epoch"),
     };
-    layout::table(columns, nodes.iter().map(row))
+    Table::<&QuorumNode>::new("None.")
+        .text("Node", |it| html! { span.name { "Node " (it.id) } })
+        .text("Role", |it| html! { span.tag { (format!("{:?}", it.role).to_lowercase()) } })
+        .text("Caught up", caught_up)
+        .number("End offset", |it| Some(it.log_end_offset).filter(|end| *end >= 0), format::number)
+        .wide()
+        .number("Lag", |it| Some(it.lag), format::number)
+        .all(nodes)
 }

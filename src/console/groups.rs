@@ -1,104 +1,163 @@
 //! Groups, their members and their lag.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::time::Duration;
 
 use maud::{Markup, html};
 use model::TopicPartition;
-use tools::queries::{self, Cluster, DescribedGroup, ListedGroup, Member, PartitionOffset};
-use web::Request;
+use model::acl::AclOperation;
+use tools::queries::{self, DescribedGroup, ListedGroup, Member, PartitionOffset};
+use web::{Request, StatusCode};
 
-use crate::layout::{self, Column, link};
-use crate::{Failure, activity, required};
+use crate::failure::{self, Failure, or_missing};
+use crate::layout::table::{self, Table};
+use crate::layout::{self, Tone, View, format, link};
+use crate::visit::Visit;
+use crate::{activity, charts};
 
 /// The total time allowed for fetching the first unread record of every partition. The page shows each record's age as
 /// "Lag in time".
 const LAG_TIMEOUT: Duration = Duration::from_secs(2);
 
-pub async fn list(request: &Request, mut cluster: Cluster) -> Result<Markup, Failure> {
-    let listed = queries::groups(&mut cluster).await?;
-    let (groups, filter) = layout::filtered(request, listed, |group| &group.name);
-    let mut lags = queries::lags(&mut cluster, &groups, None).await?;
-    for group in &groups {
-        lags.entry(group.name.clone()).or_insert(None);
-    }
-    Ok(layout::page("Groups", "Groups", &html! { (filter) (table(&groups, &lags)) }))
+/// A group in a list.
+pub struct Row {
+    group: ListedGroup,
+    pub has_offsets: bool,
+    pub lag: Option<i64>,
 }
 
-/// Returns a table of the groups that have an entry in `lags`.
-pub fn table(groups: &[ListedGroup], lags: &BTreeMap<String, Option<i64>>) -> Markup {
-    let columns = [Column::Text("Group"), Column::Text("State"), Column::Text("Protocol"), Column::Number("Lag")];
-    let row = |group: &ListedGroup| {
-        let lag = *lags.get(&group.name)?;
-        Some([
-            html! { a href=(link("/group", &[("name", &group.name)])) { (group.name) } },
-            html! { (group.state) },
-            html! { (group.r#type) },
-            html! { (layout::number_if_known(lag)) },
-        ])
-    };
-    layout::table(columns, groups.iter().filter_map(row))
-}
-
-pub async fn page(request: &Request, mut cluster: Cluster) -> Result<Markup, Failure> {
-    let name = required(request, "name")?.to_owned();
-    let mut groups = queries::described_groups(&mut cluster, std::slice::from_ref(&name)).await?;
-    let mut group = groups.pop().ok_or_else(|| Failure::NotFound(format!("group {name} does not exist")))?;
-    let rebalances = activity::rebalances(&mut cluster, &group).await;
-    let (shown, pages) = layout::paged(request, std::mem::take(&mut group.offsets));
-    group.offsets = shown;
-    let unread = queries::first_unread_timestamps(cluster, &group.offsets, LAG_TIMEOUT).await;
-    let content = html! {
-        p {
-            (group.group.state) " · " (group.group.r#type) " protocol · coordinator " (group.coordinator)
-            @if !group.assignor.is_empty() { " · assignor " (group.assignor) }
+pub async fn list(visit: &mut Visit<'_>) -> Result<View, Failure> {
+    let request = visit.request;
+    let content = match queries::groups(&mut visit.cluster).await {
+        Ok(mut listed) => {
+            let title = format::counted(listed.len(), "group");
+            let filter = table::filter(request, "name", &mut listed, |group| group.name.clone());
+            let needed = table::needed(request, listed.len());
+            let rows = with_lags(visit, listed, needed, None).await;
+            layout::card_with(&title, filter, table().paged(request, rows))
         }
-        h2 { "Members" }
-        @if group.members.is_empty() { p.quiet { "None." } } @else { (members(&group)) }
-        h2 { "Offsets" }
-        p { a.action href=(link("/seek", &[("group", &name)])) { "Reset the offsets…" } }
-        @if group.offsets.is_empty() { p.quiet { "None are committed." } } @else { (offsets(&group, &unread)) (pages) }
+        Err(error) => or_missing(Err(error), |()| html! {}),
+    };
+    Ok(View::new("Groups", "Groups", content))
+}
+
+/// Looks up the lag of the groups at the indexes `needed`, on one topic or on all.
+pub async fn with_lags(
+    visit: &mut Visit<'_>,
+    groups: Vec<ListedGroup>,
+    needed: Range<usize>,
+    topic: Option<&str>,
+) -> Vec<Row> {
+    let needed = &groups[needed.start..needed.end.min(groups.len())];
+    let lags = queries::lags(&mut visit.cluster, needed, topic).await.unwrap_or_else(|error| {
+        visit.cluster.missing().add_detail("the lag", &error);
+        BTreeMap::new()
+    });
+    let row = |group: ListedGroup| {
+        let lag = lags.get(&group.name);
+        Row { group, has_offsets: lag.is_some(), lag: lag.copied().flatten() }
+    };
+    groups.into_iter().map(row).collect()
+}
+
+pub fn table() -> Table<'static, Row> {
+    Table::<Row>::new("No groups found.")
+        .text("Group", |it| html! { a.name href=(link("/group", &[("name", &it.group.name)])) { (it.group.name) } })
+        .by_text(|it| &it.group.name)
+        .text("State", |it| state(&it.group.state))
+        .by_text(|it| &it.group.state)
+        .text("Protocol", |it| html! { (it.group.r#type) })
+        .by_text(|it| &it.group.r#type)
+        .wide()
+        .number("Coordinator", |it| Some(it.group.coordinator.into()), |id| id.to_string())
+        .wide()
+        .number("Lag", |it| it.lag, format::number)
+}
+
+fn state(state: &str) -> Markup {
+    let tone = match state {
+        "Stable" => Tone::Good,
+        "Empty" | "Dead" => Tone::Plain,
+        _ => Tone::Warn,
+    };
+    layout::badge(tone, state)
+}
+
+pub async fn page(visit: &mut Visit<'_>) -> Result<View, Failure> {
+    let (request, name) = (visit.request, visit.required("name")?);
+    let view =
+        |content| View { refresh: charts::REFRESH, ..View::new(name, "Groups", content).under("Groups", "/groups") };
+    let group = match queries::described_groups(&mut visit.cluster, &[name.to_owned()]).await {
+        Ok(mut groups) => groups.pop().ok_or_else(|| Failure::NotFound(format!("group {name} does not exist")))?,
+        // The page reloads itself until the group has a coordinator again.
+        Err(error) if failure::status(&error) == StatusCode::BAD_GATEWAY => {
+            return Ok(view(or_missing(Err(error), |()| html! {})));
+        }
+        Err(error) => return Err(error.into()),
+    };
+    let rebalances = activity::rebalances(queries::group_events(&mut visit.cluster, &group).await);
+    let rights = queries::group_rights(&mut visit.cluster, group.coordinator, name).await.unwrap_or_default();
+    let needed = &group.offsets[table::needed(request, group.offsets.len())];
+    let unread = queries::first_unread_timestamps(visit.connect().await?, needed, LAG_TIMEOUT).await;
+    let committed = group.offsets.iter().filter(|it| it.committed_offset.is_some()).count();
+    let figures = [
+        ("Lag in records", format::known(group.total_lag, format::number)),
+        ("Members", format::count(group.members.len())),
+        ("Partitions", format::count(group.offsets.len())),
+        ("Coordinator", format!("Broker {}", group.coordinator)),
+    ];
+    let activity = visit.console.activity.lock();
+    // The charts add up all topics of the group, so they are only for users who may see all of them.
+    let sees_all = visit.may(AclOperation::Describe) || committed >= activity.partitions_of_group(name);
+    let assignor = html! { @if !group.assignor.is_empty() { span.quiet { "Assignor " (group.assignor) } } };
+    let content = html! {
+        (layout::figures(&figures))
+        @if sees_all { (charts::of_group(&activity, name)) }
+        (layout::card_with("Members", assignor, members(&group)))
+        (layout::card("Offsets", offsets(request, &group, &unread)))
         (rebalances)
     };
-    Ok(layout::page(&name, "Groups", &content))
+    let actions = html! {
+        @if rights.allow(AclOperation::Read) {
+            (layout::button("Reset the offsets…", &link("/seek", &[("group", name)])))
+        }
+        @if rights.allow(AclOperation::Delete) {
+            (layout::button("Delete the group…", &link("/delete-group", &[("group", name)])))
+        }
+    };
+    let badges = html! { (state(&group.group.state)) span.tag { (group.group.r#type) " protocol" } };
+    Ok(View { actions, badges, ..view(content) })
 }
 
 fn members(group: &DescribedGroup) -> Markup {
-    let columns = [Column::Text("Client"), Column::Text("Host"), Column::Number("Partitions"), Column::Text("Member")];
-    let row = |member: &Member| {
-        [
-            html! { (member.client_id) },
-            html! { (member.host.trim_start_matches('/')) },
-            html! { (member.partitions.len()) },
-            html! { (member.instance_id.as_ref().unwrap_or(&member.id)) },
-        ]
-    };
-    layout::table(columns, group.members.iter().map(row))
+    Table::<Member>::new("The group has no members.")
+        .text("Client", |it| html! { (it.client_id) })
+        .text("Host", |it| html! { (it.host.trim_start_matches('/')) })
+        .text("Member", |it| html! { code { (it.instance_id.as_ref().unwrap_or(&it.id)) } })
+        .wide()
+        .number("Partitions", |it| Some(it.partitions.len() as i64), format::number)
+        .all(&group.members)
 }
 
 /// Returns the table of committed offsets. `unread` contains the timestamps of the first unread records.
-fn offsets(group: &DescribedGroup, unread: &BTreeMap<TopicPartition, i64>) -> Markup {
+fn offsets(request: &Request, group: &DescribedGroup, unread: &BTreeMap<TopicPartition, i64>) -> Markup {
     let client = |id: &String| group.members.iter().find(|member| member.id == *id).map(|member| &member.client_id);
-    let columns = [
-        Column::Text("Topic"),
-        Column::Text("Partition"),
-        Column::Number("Committed"),
-        Column::Number("End offset"),
-        Column::Number("Lag"),
-        Column::Number("Lag in time"),
-        Column::Text("Client"),
-    ];
-    let row = |offset: &PartitionOffset| {
-        let timestamp = unread.get(&TopicPartition::new(offset.topic.as_str(), offset.partition));
-        [
-            html! { a href=(link("/topic", &[("name", &offset.topic)])) { (offset.topic) } },
-            html! { (offset.partition) },
-            html! { (layout::number_if_known(offset.committed_offset)) },
-            html! { (layout::number_if_known(offset.end_offset)) },
-            html! { (layout::number_if_known(offset.lag)) },
-            html! { (timestamp.copied().and_then(layout::age).as_deref().unwrap_or("–")) },
-            html! { (offset.member.as_ref().and_then(client).map_or("–", String::as_str)) },
-        ]
-    };
-    layout::table(columns, group.offsets.iter().map(row))
+    let timestamp = |it: &PartitionOffset| unread.get(&TopicPartition::new(it.topic.as_str(), it.partition)).copied();
+    Table::<&PartitionOffset>::new("No offsets are committed.")
+        .text("Partition", |it| html! { (layout::topic_link(&it.topic)) " " span.tag { (it.partition) } })
+        .by_text(|it| &it.topic)
+        .text("Client", |it| html! { (it.member.as_ref().and_then(client).map_or(format::UNKNOWN, String::as_str)) })
+        .wide()
+        .number("Committed", |it| it.committed_offset, format::number)
+        .wide()
+        .number("End offset", |it| it.end_offset, format::number)
+        .wide()
+        .number("Lag", |it| it.lag, format::number)
+        .right(
+            "Lag in time",
+            |it| html! { (timestamp(it).and_then(format::age).as_deref().unwrap_or(format::UNKNOWN)) },
+        )
+        .by_number(|it| timestamp(it).map(i64::saturating_neg))
+        .paged(request, group.offsets.iter().collect())
 }

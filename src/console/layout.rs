@@ -1,197 +1,114 @@
-//! The shared page layout, tables, pagination and value formatting.
+//! The parts that pages are built from.
 
-use std::ops::Range;
+pub mod chart;
+pub mod format;
+pub mod forms;
+pub mod frame;
+pub mod table;
 
-use host::clock::now;
-use maud::{DOCTYPE, Markup, html};
-use web::Request;
+use maud::{Markup, Render, html};
+use web::{Request, StatusCode};
 
-/// The number of rows of a table on one page.
-const ROWS: usize = 100;
+/// A page without its frame.
+pub struct View {
+    pub status: StatusCode,
+    pub title: String,
+    /// The entry of the navigation that the page belongs to.
+    pub section: &'static str,
+    /// The title and address of the page above this one.
+    pub parent: Option<(String, String)>,
+    /// What stands beside the title, such as a state.
+    pub badges: Markup,
+    /// The buttons opposite the title.
+    pub actions: Markup,
+    /// The links to the other pages of the same resource.
+    pub tabs: Markup,
+    pub content: Markup,
+    /// The seconds after which the script reloads the content.
+    pub refresh: Option<u8>,
+}
 
-/// The sections of the console, with their URL paths.
-const SECTIONS: [(&str, &str); 8] = [
-    ("Overview", "/"),
-    ("Topics", "/topics"),
-    ("Groups", "/groups"),
-    ("Transactions", "/transactions"),
-    ("Replication", "/replication"),
-    ("Controllers", "/controllers"),
-    ("Clients", "/clients"),
-    ("Access", "/access"),
-];
+impl View {
+    pub fn new(title: impl Into<String>, section: &'static str, content: Markup) -> Self {
+        let (badges, actions, tabs) = Default::default();
+        let (status, title) = (StatusCode::OK, title.into());
+        Self { status, title, section, parent: None, badges, actions, tabs, content, refresh: None }
+    }
 
-/// Renders a full page, with `section` highlighted in the navigation.
-pub fn page(title: &str, section: &str, content: &Markup) -> Markup {
-    html! {
-        (DOCTYPE)
-        html lang="en" {
-            head {
-                meta charset="utf-8";
-                meta name="viewport" content="width=device-width, initial-scale=1";
-                title { (title) " · Ottla" }
-                link rel="stylesheet" href="/style.css";
-            }
-            body {
-                header {
-                    nav {
-                        @for (name, address) in SECTIONS {
-                            a href=(address) aria-current=[(name == section).then_some("page")] { (name) }
-                        }
-                    }
-                }
-                main { h1 { (title) } (content) }
-            }
-        }
+    /// Names the page above this one.
+    pub fn under(self, title: &str, address: impl Into<String>) -> Self {
+        Self { parent: Some((title.to_owned(), address.into())), ..self }
     }
 }
 
-/// Renders an error page.
-pub fn message(text: &str) -> Markup {
-    page("Not available", "", &html! { p { (text) } })
-}
-
-/// A column of a table.
+/// How good a state is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Column {
-    /// A text column with this title.
-    Text(&'static str),
-    /// A right-aligned numeric column with this title.
-    Number(&'static str),
+pub enum Tone {
+    Good,
+    Warn,
+    Bad,
+    Plain,
 }
 
-/// Returns a table. On a narrow screen it scrolls horizontally.
-pub fn table<const N: usize>(columns: [Column; N], rows: impl IntoIterator<Item = [Markup; N]>) -> Markup {
-    let class = |column: &Column| matches!(column, Column::Number(_)).then_some("number");
-    html! {
-        div.scroll {
-            table {
-                thead {
-                    tr {
-                        @for column in &columns {
-                            @let (Column::Text(title) | Column::Number(title)) = column;
-                            th class=[class(column)] { (title) }
-                        }
-                    }
-                }
-                tbody {
-                    @for row in rows {
-                        tr {
-                            @for (column, cell) in columns.iter().zip(row) { td class=[class(column)] { (cell) } }
-                        }
-                    }
-                }
-            }
+impl Tone {
+    fn class(self) -> &'static str {
+        match self {
+            Self::Good => "good",
+            Self::Warn => "warn",
+            Self::Bad => "bad",
+            Self::Plain => "plain",
         }
     }
 }
 
-/// Filters a list by name. Returns the entries on the requested page, and the filter form with pagination links.
-pub fn filtered<T>(request: &Request, mut entries: Vec<T>, name: impl Fn(&T) -> &str) -> (Vec<T>, Markup) {
-    let filter = request.parameter("name").unwrap_or_default();
-    entries.retain(|entry| name(entry).contains(filter));
-    let count = entries.len();
-    let (rows, links) = paged(request, entries);
-    let markup = html! {
-        form.filter {
-            input type="search" name="name" value=(filter) placeholder="Filter by name" aria-label="Filter by name";
-            button { "Filter" }
-            span.quiet { (number(count as i64)) " found" }
-            (links)
-        }
-    };
-    (rows, markup)
+/// Renders a state as a small label.
+pub fn badge(tone: Tone, text: impl Render) -> Markup {
+    html! { span class={ "badge " (tone.class()) } { (text) } }
 }
 
-/// Returns the range of row indexes on the requested page.
-pub fn shown(request: &Request) -> Range<i32> {
-    let page = request.parameter("page").and_then(|page| page.parse::<i32>().ok()).unwrap_or(1).max(1);
-    let first = (page - 1).saturating_mul(ROWS as i32);
-    first..first.saturating_add(ROWS as i32)
+/// Renders a message that must not be overlooked.
+pub fn notice(tone: Tone, content: Markup) -> Markup {
+    html! { div class={ "notice " (tone.class()) } role="status" { div { (content) } } }
 }
 
-/// Returns the entries of the requested page, and the pagination links.
-pub fn paged<T>(request: &Request, entries: Vec<T>) -> (Vec<T>, Markup) {
-    let pages = entries.len().div_ceil(ROWS);
-    let page =
-        request.parameter("page").and_then(|page| page.parse::<usize>().ok()).unwrap_or(1).clamp(1, pages.max(1));
-    let rows = entries.into_iter().skip((page - 1) * ROWS).take(ROWS).collect();
-    let page_url = |page: usize| {
-        let parameters = request.parameters.iter().map(|(name, value)| (name.as_str(), value.as_str()));
-        let mut parameters: Vec<(&str, &str)> = parameters.filter(|(name, _)| *name != "page").collect();
-        let page = page.to_string();
-        parameters.push(("page", &page));
-        link(&request.path, &parameters)
-    };
-    let markup = html! {
-        @if page > 1 { a href=(page_url(page - 1)) { "← previous" } " " }
-        @if pages > 1 { span.quiet { "page " (page) " of " (pages) } " " }
-        @if page < pages { a href=(page_url(page + 1)) { "next →" } }
-    };
-    (rows, markup)
+/// Renders the placeholder of a section without content.
+pub fn empty(text: impl Render) -> Markup {
+    html! { p.empty { (text) } }
+}
+
+/// Renders a titled section.
+pub fn card(title: &str, content: Markup) -> Markup {
+    card_with(title, html! {}, content)
+}
+
+/// Renders a titled section, with controls or a remark opposite the title.
+pub fn card_with(title: &str, aside: Markup, content: Markup) -> Markup {
+    html! { section.card { header { h2 { (title) } div.aside { (aside) } } (content) } }
+}
+
+/// Renders a row of key figures, each with its label.
+pub fn figures(figures: &[(&str, String)]) -> Markup {
+    html! { dl.figures { @for (label, value) in figures { div { dt { (label) } dd { (value) } } } } }
+}
+
+/// Renders a link that looks like a button.
+pub fn button(label: &str, address: &str) -> Markup {
+    html! { a.button href=(address) { (label) } }
 }
 
 /// Builds a URL from a path and query parameters.
 pub fn link(path: &str, parameters: &[(&str, &str)]) -> String {
     let query = form_urlencoded::Serializer::new(String::new()).extend_pairs(parameters).finish();
-    format!("{path}?{query}")
+    if query.is_empty() { path.to_owned() } else { format!("{path}?{query}") }
 }
 
-/// Formats a number with spaces between groups of three digits.
-pub fn number(number: i64) -> String {
-    let digits = number.unsigned_abs().to_string();
-    let mut text = if number < 0 { "−".to_owned() } else { String::new() };
-    for (at, digit) in digits.char_indices() {
-        if at > 0 && (digits.len() - at).is_multiple_of(3) {
-            // A narrow no-break space.
-            text.push('\u{202f}');
-        }
-        text.push(digit);
-    }
-    text
+/// Returns the parameters of a request, without those named in `except`.
+pub fn parameters<'a>(request: &'a Request, except: &[&str]) -> Vec<(&'a str, &'a str)> {
+    let all = request.parameters.iter().map(|(name, value)| (name.as_str(), value.as_str()));
+    all.filter(|(name, _)| !except.contains(name)).collect()
 }
 
-/// Formats a number, or returns a dash if it is unknown.
-pub fn number_if_known(value: Option<i64>) -> String {
-    value.map_or_else(|| "–".to_owned(), number)
-}
-
-/// Formats a byte count as a human-readable size, such as `1.5 MiB`.
-pub fn bytes(bytes: i64) -> String {
-    let mut size = bytes as f64 / 1024.0;
-    if size < 1.0 {
-        return format!("{bytes} B");
-    }
-    for unit in ["KiB", "MiB", "GiB"] {
-        if size < 1024.0 {
-            return format!("{size:.1} {unit}");
-        }
-        size /= 1024.0;
-    }
-    format!("{size:.1} TiB")
-}
-
-/// Renders a timestamp and its age.
-pub fn time(ms: i64) -> Markup {
-    html! {
-        time { (tools::queries::format_datetime(ms)) }
-        @if let Some(age) = age(ms) { " " span.quiet { (age) " ago" } }
-    }
-}
-
-/// Formats the age of a timestamp (milliseconds since the Unix epoch); `None` if it is in the future.
-pub fn age(ms: i64) -> Option<String> {
-    let seconds = now().0.saturating_sub(ms) / 1_000;
-    Some(match seconds {
-        ..0 => return None,
-        0..120 => format!("{seconds} s"),
-        120..7_200 => format!("{} min", seconds / 60),
-        7_200..172_800 => format!("{} h", seconds / 3_600),
-        _ => format!("{} days", seconds / 86_400),
-    })
-}
-
-/// Formats node ids as a comma-separated list.
-pub fn ids(ids: &[i32]) -> String {
-    ids.iter().map(i32::to_string).collect::<Vec<_>>().join(", ")
+/// Renders a link to the page of a topic.
+pub fn topic_link(name: &str) -> Markup {
+    html! { a.name href=(link("/topic", &[("name", name)])) { (name) } }
 }

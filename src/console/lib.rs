@@ -1,82 +1,110 @@
 //! The broker's web console.
 //!
 //! Each page is rendered on the server from [`tools::queries`], with the user's permissions: the console logs in to the
-//! broker with the user's name and password, like any client. Pages use no JavaScript.
+//! broker with the user's name and password, like any client. One small script keeps pages up to date; all of them work
+//! without it.
 //!
-//! [`Console`] implements [`web::Pages`]. Most other modules render one or two pages.
+//! [`Console`] implements [`web::Pages`]. It gives each page a `Visit`, and puts the `View` that it returns into the
+//! frame. `routes` lists the pages, `layout` has their parts, and `actions` has the pages that change something.
 
 mod access;
 mod actions;
 mod activity;
 mod changes;
+mod charts;
 mod clients;
 mod configs;
 mod controllers;
+mod failure;
 mod groups;
 mod layout;
+mod login;
 mod overview;
+mod quotas;
 mod records;
 mod replication;
+mod routes;
 #[cfg(test)]
 mod tests;
+mod topic;
 mod topics;
 mod transactions;
+mod users;
 mod values;
+mod visit;
 
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use decoding::SchemaRegistry;
-use maud::Markup;
+use failure::Failure;
+use layout::frame::{self, Header};
+use login::Sessions;
+use parking_lot::Mutex;
 use requests::UserListener;
+use routes::Content;
+use telemetry::activity::Activity;
 use telemetry::clients::ClientReport;
 use tokio::sync::Semaphore;
-use tools::queries::{Cluster, ToolError};
-use web::{Credentials, Page, PageFuture, Request, StatusCode};
+use tools::queries::ToolError;
+use visit::Visit;
+use web::{Page, PageFuture, Request, StatusCode};
 
 pub use changes::Changes;
 
-/// The style sheet of all pages.
-const STYLE: &str = include_str!("style.css");
-/// The maximum number of pages rendered concurrently. Further requests wait.
-const MAX_PAGES: usize = 4;
-/// The maximum time that a request waits for a rendering slot.
-const MAX_WAIT: Duration = Duration::from_secs(2);
+/// The files that pages refer to: path, content type and content.
+const ASSETS: [(&str, &str, &str); 3] = [
+    ("/style.css", "text/css", include_str!("assets/style.css")),
+    ("/console.js", "text/javascript", include_str!("assets/console.js")),
+    ("/icon.svg", "image/svg+xml", include_str!("assets/icon.svg")),
+];
+/// The maximum number of pages in progress. Most of them wait for brokers, so the limit is well above the number of
+/// processors; but it leaves most HTTP connections to health checks.
+const MAX_PAGES: usize = 32;
+/// The maximum number of concurrent searches for records, which hold fetched batches in memory.
+const MAX_SEARCHES: usize = 4;
+/// The maximum time that a request waits for one of the [`MAX_PAGES`].
+const MAX_WAIT: Duration = Duration::from_secs(10);
 
 /// The console of a broker.
 pub struct Console {
     listener: UserListener,
+    node_id: i32,
+    cluster_id: String,
     schemas: SchemaRegistry,
     clients: Option<Clients>,
     changes: Option<Changes>,
+    activity: Arc<Mutex<Activity>>,
+    sessions: Sessions,
+    balancing: actions::Balancing,
+    /// The time that the queries of a page wait for nodes in trouble, all in all. The first wait is a third of it.
+    timeout: Duration,
     pages: Semaphore,
+    searches: Semaphore,
 }
 
 /// A callback that returns a report for each client that pushes its metrics to this broker.
 pub type Clients = Arc<dyn Fn() -> Vec<ClientReport> + Send + Sync>;
 
-/// The reason a page cannot be rendered.
-enum Failure {
-    /// The request names something that does not exist, or lacks a parameter.
-    NotFound(String),
-    /// A query or the login failed, or a parameter is invalid.
-    Tool(ToolError),
-}
-
-impl From<ToolError> for Failure {
-    fn from(error: ToolError) -> Self {
-        Self::Tool(error)
-    }
-}
-
 impl Console {
-    /// Creates the console. Its users log in to `listener`. `schema_registry` is the URL of the registry used to decode
-    /// keys and values.
-    pub fn new(listener: UserListener, schema_registry: Option<String>) -> Self {
-        let pages = Semaphore::new(MAX_PAGES);
-        Self { listener, schemas: SchemaRegistry::new(schema_registry), clients: None, changes: None, pages }
+    /// Creates the console of a node. Its users log in to `listener`. `schema_registry` is the URL of the registry used
+    /// to decode keys and values.
+    pub fn new(listener: UserListener, node_id: i32, cluster_id: &str, schema_registry: Option<String>) -> Self {
+        Self {
+            listener,
+            node_id,
+            cluster_id: cluster_id.to_owned(),
+            schemas: SchemaRegistry::new(schema_registry),
+            clients: None,
+            changes: None,
+            activity: Arc::default(),
+            sessions: Sessions::new(),
+            balancing: actions::Balancing::default(),
+            timeout: Duration::from_secs(9),
+            pages: Semaphore::new(MAX_PAGES),
+            searches: Semaphore::new(MAX_SEARCHES),
+        }
     }
 
     /// Sets the source of the metrics that clients push to this broker.
@@ -89,20 +117,9 @@ impl Console {
         Self { changes: Some(changes), ..self }
     }
 
-    /// Connects to the broker as the given user, trying each supported SASL mechanism in turn.
-    async fn connect(&self, credentials: Option<&Credentials>) -> Result<Cluster, ToolError> {
-        let (user, password) = credentials.map_or(("", ""), |it| (it.user.as_str(), it.password.as_str()));
-        let mut outcome = Err(ToolError::Login("log in with your Kafka user name and password".to_owned()));
-        if credentials.is_none() && self.listener.needs_login() {
-            return outcome;
-        }
-        for channel in self.listener.channels(user, password) {
-            outcome = Cluster::open(vec![self.listener.address.clone()], channel).await;
-            if !matches!(outcome, Err(ToolError::Login(_))) {
-                break;
-            }
-        }
-        outcome
+    /// Sets the history that the charts show.
+    pub fn with_activity(self, activity: Arc<Mutex<Activity>>) -> Self {
+        Self { activity, ..self }
     }
 
     /// Returns true if `host` is an IP address, `localhost` or the listener's host name. Rejecting other names prevents
@@ -115,70 +132,38 @@ impl Console {
     }
 
     async fn respond(&self, request: &Request) -> Option<Page> {
-        if request.path == "/style.css" {
-            return Some(Page::new(StatusCode::OK, "text/css", STYLE));
+        if let Some((_, content_type, content)) = ASSETS.into_iter().find(|(path, ..)| *path == request.path) {
+            return Some(Page::new(StatusCode::OK, content_type, content));
         }
         if !self.listener.needs_login() && !self.is_called_by_own_name(&request.host) {
             let message = "open this console by its IP address, or as localhost";
             return Some(Page::text(StatusCode::FORBIDDEN, message));
         }
-        // Limit the wait for a rendering slot: waiting requests occupy HTTP connections that health checks need.
         let Ok(Ok(_slot)) = host::task::timeout(MAX_WAIT, self.pages.acquire()).await else {
             return Some(Page::text(StatusCode::SERVICE_UNAVAILABLE, "too many pages are loading: try again later"));
         };
-        let page = match self.connect(request.credentials.as_ref()).await {
-            // Render as CPU-bound work, so that other tasks are not blocked: a record search may decompress many
-            // batches.
-            Ok(cluster) => host::task::cpu_bound(self.make(request, cluster)).await?,
-            Err(error) => Err(error.into()),
-        };
-        Some(match page {
-            Ok(page) => page,
-            Err(Failure::NotFound(message)) => html(StatusCode::NOT_FOUND, layout::message(&message)),
-            Err(Failure::Tool(ToolError::Login(message))) => html(StatusCode::UNAUTHORIZED, layout::message(&message)),
-            Err(Failure::Tool(error)) => html(StatusCode::BAD_GATEWAY, layout::message(&error.to_string())),
-        })
+        match request.path.as_str() {
+            "/login" => Some(login::log_in(self, request).await),
+            "/logout" => Some(login::log_out(self, request)),
+            // Render as CPU-bound work, so that other tasks are not blocked: a search may decompress many batches.
+            _ => host::task::cpu_bound(self.visit(request)).await,
+        }
     }
 
     /// Renders the requested page; `None` if the path is unknown.
-    async fn make(&self, request: &Request, mut cluster: Cluster) -> Option<Result<Page, Failure>> {
-        if !request.is_form {
-            cluster.accept_partial_results();
-        }
-        let markup = match request.path.as_str() {
-            "/" => overview::page(cluster).await,
-            "/topics" => topics::list(request, cluster).await,
-            "/topic" => topics::page(request, cluster).await,
-            "/records" => records::list(request, cluster, &self.schemas).await,
-            "/record" => records::page(request, cluster, &self.schemas).await,
-            "/value" => return Some(records::value(request, cluster).await.map(file)),
-            "/groups" => groups::list(request, cluster).await,
-            "/group" => groups::page(request, cluster).await,
-            "/transactions" => transactions::page(request, cluster).await,
-            "/clients" => clients::page(request, cluster, self.clients.as_ref()).await,
-            "/replication" => replication::page(request, cluster, self.changes.as_ref()).await,
-            "/changes" => changes::list(request, cluster, self.changes.as_ref()).await,
-            "/controllers" => controllers::page(cluster).await,
-            "/configs" => configs::page(request, cluster).await,
-            "/access" => access::page(request, cluster).await,
-            _ => actions::page(request, cluster).await?,
+    async fn visit(&self, request: &Request) -> Option<Page> {
+        let mut visit = match Visit::open(self, request).await {
+            Ok(visit) => visit,
+            Err(ToolError::Login(_)) => return Some(login::ask(request)),
+            Err(error) => return Some(frame::page(&Header::of_nobody(self), &Failure::from(error).view())),
         };
-        Some(markup.map(|markup| html(StatusCode::OK, markup)))
+        Some(match routes::content(&mut visit).await? {
+            Ok(Content::File(body)) => Page::new(StatusCode::OK, "application/octet-stream", body),
+            Ok(Content::View(view)) => frame::page(&visit.header(), &view),
+            Err(Failure::Tool(ToolError::Login(_))) => login::ask(request),
+            Err(failure) => frame::page(&visit.header(), &failure.view()),
+        })
     }
-}
-
-/// Returns a file to download.
-fn file(body: Bytes) -> Page {
-    Page::new(StatusCode::OK, "application/octet-stream", body)
-}
-
-fn html(status: StatusCode, markup: Markup) -> Page {
-    Page::new(status, "text/html; charset=utf-8", markup.into_string())
-}
-
-/// Returns a required request parameter.
-fn required<'a>(request: &'a Request, name: &str) -> Result<&'a str, Failure> {
-    request.parameter(name).ok_or_else(|| Failure::NotFound(format!("the parameter {name} is missing")))
 }
 
 impl web::Pages for Console {
@@ -187,6 +172,6 @@ impl web::Pages for Console {
     }
 
     fn takes_forms(&self, path: &str) -> bool {
-        actions::is_at(path)
+        ["/login", "/logout", "/records", "/tail"].contains(&path) || actions::is_at(path)
     }
 }

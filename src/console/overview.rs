@@ -1,63 +1,166 @@
-//! The home page: cluster health problems and the list of brokers.
+//! The home page: whether all is well, the last hour's charts, and the brokers.
 
 use maud::{Markup, html};
-use tools::queries::{self, Cluster, Health, ListedBroker};
+use model::acl::AclOperation;
+use telemetry::activity::Activity;
+use tools::queries::{self, ListedBroker, PartitionState, Problem, Severity};
 
-use crate::Failure;
-use crate::layout::{self, Column, link};
+use crate::failure::{Failure, or_missing};
+use crate::layout::table::Table;
+use crate::layout::{self, Tone, View, format, link};
+use crate::visit::Visit;
+use crate::{charts, groups, topics};
 
 /// Disks whose usage exceeds this percentage are reported.
 const MAX_DISK_USAGE: u8 = 90;
+/// The number of problems shown before the rest are collapsed.
+const PROBLEMS: usize = 4;
+/// The number of topics in the list of the busiest.
+const BUSIEST: usize = 5;
+/// The number of topics and of groups on the page of a user who may not describe the cluster.
+const OWN: usize = 20;
 
-pub async fn page(mut cluster: Cluster) -> Result<Markup, Failure> {
-    let health = queries::health(&mut cluster, MAX_DISK_USAGE).await?;
-    let content = html! {
-        (problems(&health))
-        h2 { "Brokers" }
-        (table(&health.listed_brokers))
-        p { a href=(link("/configs", &[("type", "broker")])) { "Cluster-wide broker defaults" } }
-    };
-    Ok(layout::page("Overview", "Overview", &content))
+pub async fn page(visit: &mut Visit<'_>) -> Result<View, Failure> {
+    let content = if visit.may(AclOperation::Describe) { of_cluster(visit).await? } else { of_user(visit).await? };
+    Ok(View { refresh: charts::REFRESH, ..View::new("Overview", "Overview", content) })
 }
 
-fn problems(health: &Health) -> Markup {
-    let partitions = layout::number(health.partitions as i64);
-    html! {
-        @if health.is_healthy {
-            p.good { "No problems found in " (health.brokers) " brokers and " (partitions) " partitions." }
-        } @else {
+async fn of_cluster(visit: &mut Visit<'_>) -> Result<Markup, Failure> {
+    let topics = queries::topics(&mut visit.cluster).await?;
+    let health = queries::health(&mut visit.cluster, MAX_DISK_USAGE).await;
+    let brokers = health.as_ref().map(|health| health.listed_brokers.as_slice()).unwrap_or_default();
+    let running: Vec<_> = brokers.iter().filter(|broker| !broker.is_fenced).collect();
+    let size: Option<i64> = running.iter().map(|broker| broker.log_bytes).sum();
+    let is_known = !brokers.is_empty();
+    let figures = layout::figures(&[
+        (
+            "Brokers running",
+            format::known(is_known.then_some(brokers.len()), |all| format!("{} of {all}", running.len())),
+        ),
+        ("Topics", format::count(topics.len())),
+        ("Partitions", format::count(topics.iter().map(|topic| topic.partitions).sum())),
+        ("On disk", format::known(size.filter(|_| is_known), format::bytes)),
+    ]);
+    let defaults = html! { a href=(link("/configs", &[("type", "broker")])) { "Defaults of all brokers" } };
+    let brokers = layout::card_with("Brokers", defaults, table(brokers, visit.may(AclOperation::Alter)));
+    let activity = visit.console.activity.lock();
+    let busiest = busiest(&activity, topics.iter().map(|topic| topic.name.as_str()));
+    Ok(html! {
+        (or_missing(health, |health| verdict(&health.problems)))
+        (figures)
+        (charts::of_cluster(&activity, busiest))
+        (brokers)
+    })
+}
+
+/// Shows what a user who may not describe the cluster can see: their topics and groups.
+async fn of_user(visit: &mut Visit<'_>) -> Result<Markup, Failure> {
+    let partitions = queries::partition_states(&mut visit.cluster, None).await?;
+    let mut rows = topics::rows(&partitions);
+    let topic_count = rows.len();
+    rows.truncate(OWN);
+    topics::measure(visit, &mut rows).await;
+    let listed = queries::groups(&mut visit.cluster).await;
+    let group_count = listed.as_ref().ok().map(Vec::len);
+    let groups = match listed {
+        Ok(listed) => Ok(groups::with_lags(visit, listed.into_iter().take(OWN).collect(), 0..OWN, None).await),
+        Err(error) => Err(error),
+    };
+    let groups = or_missing(groups, |rows| groups::table().all(&rows));
+    Ok(html! {
+        (own_verdict(&partitions))
+        (layout::figures(&[
+            ("Your topics", format::count(topic_count)),
+            ("Their partitions", format::count(partitions.len())),
+            ("Your groups", format::known(group_count, format::count)),
+        ]))
+        (layout::card_with("Your topics", html! { a href="/topics" { "All topics" } }, topics::table(false).all(&rows)))
+        (layout::card_with("Your groups", html! { a href="/groups" { "All groups" } }, groups))
+    })
+}
+
+fn verdict(problems: &[Problem]) -> Markup {
+    if problems.is_empty() {
+        let text =
+            html! { h2 { "All is well" } p { "No problems found in brokers, controllers, partitions or disks." } };
+        return layout::notice(Tone::Good, text);
+    }
+    let problems: Vec<&Problem> = problems.iter().filter(|problem| !problem.is_summed_up()).collect();
+    let (tone, state) = match problems.iter().map(|problem| problem.severity).min() {
+        Some(Severity::Outage) => (Tone::Bad, "Outage"),
+        Some(Severity::Risk) => (Tone::Warn, "At risk"),
+        _ => (Tone::Warn, "Degraded"),
+    };
+    let list = |problems: &[&Problem]| {
+        html! {
             ul.problems {
-                @for problem in &health.problems {
+                @for problem in problems {
                     li { strong { (problem.subject) } ": " (problem.message) p.quiet { (problem.advice) } }
                 }
             }
         }
-    }
+    };
+    let (first, rest) = problems.split_at(problems.len().min(PROBLEMS));
+    let text = html! {
+        h2 { (state) ": " (format::counted(problems.len(), "problem")) }
+        (list(first))
+        @if !rest.is_empty() { details { summary { (format::count(rest.len())) " more" } (list(rest)) } }
+    };
+    layout::notice(tone, text)
 }
 
-fn table(brokers: &[ListedBroker]) -> Markup {
-    let columns = [
-        Column::Text("Broker"),
-        Column::Text("State"),
-        Column::Text("Address"),
-        Column::Text("Rack"),
-        Column::Number("Leader of"),
-        Column::Number("Replicas"),
-        Column::Number("Size"),
-        Column::Text(""),
-    ];
-    let row = |broker: &ListedBroker| {
-        let id = broker.id.to_string();
-        [
-            html! { a href=(link("/configs", &[("type", "broker"), ("name", &id)])) { (id) } },
-            html! { @if broker.is_fenced { span.bad { "fenced" } } @else { "running" } },
-            html! { (broker.address) },
-            html! { (broker.rack.as_deref().unwrap_or("–")) },
-            html! { (layout::number(broker.leaders as i64)) },
-            html! { (layout::number(broker.replicas as i64)) },
-            html! { (broker.log_bytes.map_or_else(|| "–".to_owned(), layout::bytes)) },
-            html! { @if broker.replicas > 0 { a href=(link("/drain", &[("broker", &id)])) { "Drain…" } } },
-        ]
+fn own_verdict(partitions: &[PartitionState]) -> Markup {
+    let offline = partitions.iter().filter(|partition| partition.leader.is_none()).count();
+    let text = html! {
+        h2 {
+            @if offline == 0 { "Your topics are available" }
+            @else { (format::counted(offline, "partition")) " without a leader" }
+        }
+        p { "The health of the whole cluster is shown to users with Describe on the cluster." }
     };
-    layout::table(columns, brokers.iter().map(row))
+    layout::notice(if offline == 0 { Tone::Good } else { Tone::Bad }, text)
+}
+
+fn busiest<'a>(activity: &Activity, topics: impl Iterator<Item = &'a str>) -> Markup {
+    let rates = topics.filter_map(|name| Some((name, activity.latest_traffic(name)?.bytes_in)));
+    let mut rates: Vec<_> = rates.filter(|(_, rate)| *rate > 0.0).collect();
+    rates.sort_by(|a, b| b.1.total_cmp(&a.1));
+    rates.truncate(BUSIEST);
+    let list = html! {
+        @if let Some((_, highest)) = rates.first() {
+            ol.ranking {
+                @for (name, rate) in &rates {
+                    li {
+                        (layout::topic_link(name)) span { (format::byte_rate((*rate).into())) }
+                        progress max=(highest) value=(rate) {}
+                    }
+                }
+            }
+        } @else { (layout::empty("Nothing is being written.")) }
+    };
+    layout::card("Busiest topics", list)
+}
+
+fn table(brokers: &[ListedBroker], may_drain: bool) -> Markup {
+    let state = |broker: &ListedBroker| match (broker.is_fenced, broker.log_bytes) {
+        (true, _) => layout::badge(Tone::Bad, "fenced"),
+        (false, None) => layout::badge(Tone::Warn, "silent"),
+        (false, Some(_)) => layout::badge(Tone::Good, "running"),
+    };
+    let configs = |id: i32| link("/configs", &[("type", "broker"), ("name", &id.to_string())]);
+    let drain = |id: i32| link("/drain", &[("broker", &id.to_string())]);
+    Table::<ListedBroker>::new("The brokers could not be listed.")
+        .text("Broker", |it| html! { a.name href=(configs(it.id)) { "Broker " (it.id) } })
+        .text("State", state)
+        .text("Address", |it| html! { (it.address) })
+        .wide()
+        .text("Rack", |it| html! { (it.rack.as_deref().unwrap_or(format::UNKNOWN)) })
+        .wide()
+        .number("Leader of", |it| Some(it.leaders as i64), format::number)
+        .wide()
+        .number("Replicas", |it| Some(it.replicas as i64), format::number)
+        .wide()
+        .number("Size", |it| it.log_bytes, format::bytes)
+        .right("", |it| html! { @if may_drain && it.replicas > 0 { a href=(drain(it.id)) { "Drain…" } } })
+        .all(brokers)
 }

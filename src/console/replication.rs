@@ -3,34 +3,58 @@
 use std::collections::BTreeSet;
 
 use maud::{Markup, html};
-use tools::queries::{self, Cluster, PartitionState};
-use web::Request;
+use model::acl::AclOperation;
+use tools::queries::{self, PartitionState};
 
-use crate::changes::{self, Changes};
-use crate::layout::{self, Column, link};
-use crate::{Failure, changes::VisibleChange};
+use crate::failure::Failure;
+use crate::layout::table::{self, Table};
+use crate::layout::{self, Tone, View, format};
+use crate::visit::Visit;
+use crate::{changes, charts};
 
 /// The maximum number of entries under "Latest changes".
 const LATEST: usize = 20;
 
-pub async fn page(request: &Request, mut cluster: Cluster, changes: Option<&Changes>) -> Result<Markup, Failure> {
-    let all = queries::partitions(&mut cluster, None).await?;
+/// A partition, with the percentage that its reassignment has copied.
+type Row = (PartitionState, Option<i64>);
+
+pub async fn page(visit: &mut Visit<'_>) -> Result<View, Failure> {
+    // Reassignments are only listed for those who may describe the cluster.
+    let all = match visit.may(AclOperation::Describe) {
+        true => queries::partitions(&mut visit.cluster, None).await?,
+        false => queries::partition_states(&mut visit.cluster, None).await?,
+    };
     let topics: BTreeSet<&str> = all.iter().map(|partition| partition.topic.as_str()).collect();
-    let mut latest = changes::visible(changes, &topics);
+    let mut latest = changes::visible(visit.console.changes.as_ref(), &topics);
     latest.truncate(LATEST);
     let summary = summary(&all);
-    let (shown, filter) = layout::filtered(request, incomplete(all), |partition| &partition.topic);
-    let reassigning: Vec<&PartitionState> = shown.iter().filter(|partition| partition.is_reassigning()).collect();
-    let copied = match reassigning.as_slice() {
-        [] => vec![],
-        partitions => queries::percent_copied(&mut cluster, partitions).await,
+    let incomplete = incomplete(all);
+    let section = if incomplete.is_empty() {
+        html! {}
+    } else {
+        section(visit, "Partitions", incomplete).await
     };
+    let latest = changes::table().all(&latest);
     let content = html! {
         (summary)
-        @if !shown.is_empty() || request.parameter("name").is_some() { (filter) (table(&shown, &copied)) }
-        (history(&latest))
+        (section)
+        (layout::card_with("Latest changes", html! { a href="/changes" { "All changes" } }, latest))
     };
-    Ok(layout::page("Replication", "Replication", &content))
+    Ok(View { refresh: charts::REFRESH, ..View::new("Replication", "Replication", content) })
+}
+
+/// Renders a table of partitions, with the progress of their reassignments.
+pub async fn section(visit: &mut Visit<'_>, title: &str, mut partitions: Vec<PartitionState>) -> Markup {
+    let filter = table::filter(visit.request, "name", &mut partitions, |partition| partition.topic.clone());
+    let mut rows: Vec<Row> = partitions.into_iter().map(|partition| (partition, None)).collect();
+    let shown = table::page(visit.request, rows.len());
+    let mut moving: Vec<&mut Row> = rows[shown].iter_mut().filter(|(it, _)| it.is_reassigning()).collect();
+    if !moving.is_empty() {
+        let partitions: Vec<&PartitionState> = moving.iter().map(|row| &row.0).collect();
+        let copied = queries::percent_copied(&mut visit.cluster, &partitions).await;
+        moving.iter_mut().zip(copied).for_each(|(row, percent)| row.1 = percent);
+    }
+    layout::card_with(title, filter, table().paged(visit.request, rows))
 }
 
 /// Returns the partitions that are offline, under-replicated or being reassigned, in that order.
@@ -42,56 +66,52 @@ fn incomplete(mut partitions: Vec<PartitionState>) -> Vec<PartitionState> {
 
 fn summary(partitions: &[PartitionState]) -> Markup {
     let count = |matches: fn(&PartitionState) -> bool| partitions.iter().filter(|it| matches(it)).count();
-    let number = |count: usize| layout::number(count as i64);
     let without_leader = count(|it| it.leader.is_none());
     let under_replicated = count(|it| !it.lagging().is_empty());
     let reassigning = count(PartitionState::is_reassigning);
-    html! {
-        @if without_leader + under_replicated == 0 {
-            p.good { "All replicas of " (number(partitions.len())) " partitions are in sync." }
-        } @else {
-            p {
-                "Of " (number(partitions.len())) " partitions, "
-                span.bad[without_leader > 0] { (number(without_leader)) " have no leader" } " and "
-                span.bad[under_replicated > 0] { (number(under_replicated)) " are under-replicated" } "."
+    let all = format::counted(partitions.len(), "partition");
+    let tone = if without_leader > 0 {
+        Tone::Bad
+    } else if under_replicated > 0 {
+        Tone::Warn
+    } else {
+        Tone::Good
+    };
+    let text = html! {
+        h2 {
+            @if tone == Tone::Good { "All replicas of " (all) " are in sync" } @else {
+                "Of " (all) ": " (format::count(without_leader)) " without a leader, "
+                (format::count(under_replicated)) " under-replicated"
             }
         }
-        @if reassigning > 0 { p { (number(reassigning)) " are being reassigned." } }
-    }
-}
-
-/// Returns a table of partitions. `copied` contains the progress of those that are being reassigned, in percent.
-fn table(partitions: &[PartitionState], copied: &[Option<i64>]) -> Markup {
-    let columns = [
-        Column::Text("Partition"),
-        Column::Text("Leader"),
-        Column::Text("Not in sync"),
-        Column::Text("Replicas"),
-        Column::Text("Reassignment"),
-    ];
-    let mut copied = copied.iter();
-    let row = |it: &PartitionState| {
-        let percent = if it.is_reassigning() { copied.next().copied().flatten() } else { None };
-        [
-            html! { a href=(link("/topic", &[("name", &it.topic)])) { (it.name()) } },
-            html! { @match it.leader { Some(id) => (id), None => span.bad { "none" } } },
-            html! { span.bad { (layout::ids(&it.lagging())) } },
-            html! { (layout::ids(&it.replicas)) },
-            html! {
-                @if !it.adding.is_empty() { "adds " (layout::ids(&it.adding)) " " }
-                @if !it.removing.is_empty() { "removes " (layout::ids(&it.removing)) " " }
-                @if let Some(percent) = percent { span.quiet { (percent) " % copied" } }
-            },
-        ]
+        @if reassigning > 0 { p { "Being reassigned: " (format::count(reassigning)) "." } }
     };
-    layout::table(columns, partitions.iter().map(row))
+    layout::notice(tone, text)
 }
 
-fn history(latest: &[VisibleChange]) -> Markup {
-    html! {
-        h2 { "Latest changes" }
-        @if latest.is_empty() { p.quiet { "None." } } @else { (changes::table(latest)) p { a href="/changes" { "All changes →" } } }
-    }
+fn table() -> Table<'static, Row> {
+    let state = |(it, _): &Row| match (it.leader, it.lagging().as_slice()) {
+        (None, _) => layout::badge(Tone::Bad, "no leader"),
+        (_, []) => layout::badge(Tone::Plain, "moving"),
+        (_, lagging) => layout::badge(Tone::Warn, format!("behind: {}", format::ids(lagging))),
+    };
+    let reassignment = |(it, percent): &Row| {
+        html! {
+            @if !it.adding.is_empty() { "adds " (format::ids(&it.adding)) " " }
+            @if !it.removing.is_empty() { "removes " (format::ids(&it.removing)) " " }
+            @if let Some(percent) = percent {
+                progress max="100" value=(percent) {} " " span.quiet { (percent) " % copied" }
+            }
+        }
+    };
+    Table::<Row>::new("No partitions found.")
+        .text("Partition", |(it, _)| html! { (layout::topic_link(&it.topic)) " " span.tag { (it.partition) } })
+        .text("State", state)
+        .text("Leader", |(it, _)| html! { (format::known(it.leader, |id| id.to_string())) })
+        .wide()
+        .text("Replicas", |(it, _)| html! { (format::ids(&it.replicas)) })
+        .wide()
+        .text("Reassignment", reassignment)
 }
 
 #[cfg(test)]
@@ -112,10 +132,10 @@ mod tests {
             partition(1, Some(1), &[1, 2]),
             partition(2, None, &[]),
         ];
-        assert_eq!(summary(&all).into_string().matches("1 have no leader").count(), 1);
+        assert_eq!(summary(&all).into_string().matches("1 without a leader").count(), 1);
         let shown = incomplete(all);
         assert_eq!(shown.iter().map(|it| it.partition).collect::<Vec<_>>(), [2, 1, 3]);
-        let page = table(&shown, &[Some(43)]).into_string();
-        assert!(page.contains("adds 4 removes 1 <span class=\"quiet\">43 % copied</span>"), "{page}");
+        let page = table().all(&[(shown[2].clone(), Some(43))]).into_string();
+        assert!(page.contains("adds 4 removes 1 ") && page.contains("43 % copied"), "{page}");
     }
 }

@@ -2,7 +2,9 @@
 
 mod activity;
 mod groups;
+mod records;
 mod replication;
+mod users;
 
 use std::io::{Read, Write};
 use std::net::TcpListener;
@@ -17,12 +19,25 @@ use kafka_protocol::protocol::StrBytes;
 use model::batch::{BatchBuilder, BatchSettings};
 use model::{ProducerEpoch, ProducerId, Sequence, Timestamp};
 use tempfile::TempDir;
-use tools::queries::CoordinatorType;
-use web::Pages;
+use tools::queries::{Cluster, CoordinatorType};
+use web::{Credentials, Pages};
 
 use super::*;
 
 const TRANSACTIONAL_ID: &str = "payments";
+/// The settings of a broker with the users root, who may do everything, and alice, who has no ACLs.
+const SECURED: [(&str, &str); 6] = [
+    ("listener.security.protocol.map", "PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT"),
+    ("sasl.enabled.mechanisms", "PLAIN"),
+    ("sasl.mechanism.inter.broker.protocol", "PLAIN"),
+    (
+        "listener.name.plaintext.plain.sasl.jaas.config",
+        "org.apache.kafka.common.security.plain.PlainLoginModule required username=\"node\" password=\"n\" \
+         user_node=\"n\" user_alice=\"secret\" user_root=\"secret\";",
+    ),
+    ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
+    ("super.users", "User:node;User:root;User:ANONYMOUS"),
+];
 
 async fn start(settings: &[(&str, &str)]) -> (TempDir, Running, Console) {
     let dir = tempfile::tempdir().unwrap();
@@ -31,8 +46,21 @@ async fn start(settings: &[(&str, &str)]) -> (TempDir, Running, Console) {
     all.insert("log.dirs".into(), dir.path().display().to_string());
     all.extend(settings.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())));
     let running = Running::start(NodeConfig::from_settings(all).unwrap()).await.unwrap();
-    let console = Console::new(running.user_listener().unwrap(), None);
-    (dir, running, console)
+    let console = Console::new(running.user_listener().unwrap(), 1, running.cluster_id(), None);
+    // A slow machine must not be taken for a broker in trouble.
+    (dir, running, Console { timeout: Duration::from_secs(90), ..console })
+}
+
+async fn connect(console: &Console) -> Cluster {
+    connect_as(console, "").await
+}
+
+async fn connect_as(console: &Console, user: &str) -> Cluster {
+    visit::log_in(console, Credentials { user: user.to_owned(), password: "secret".to_owned() }).await.unwrap().0
+}
+
+fn form(path: &str, fields: &[(&str, &str)]) -> Request {
+    Request { is_form: true, ..request(path, fields, None) }
 }
 
 fn request(path: &str, parameters: &[(&str, &str)], password: Option<&str>) -> Request {
@@ -52,7 +80,7 @@ async fn get(console: &Console, request: Request) -> (StatusCode, String) {
 
 /// Sends a form with these fields.
 async fn send(console: &Console, path: &str, fields: &[(&str, &str)]) -> String {
-    let (status, page) = get(console, Request { is_form: true, ..request(path, fields, None) }).await;
+    let (status, page) = get(console, form(path, fields)).await;
     assert_eq!(status, StatusCode::OK, "{page}");
     page
 }
@@ -65,18 +93,23 @@ async fn write(cluster: &mut Cluster, topic: &'static str, records: &[(&str, &st
 
 async fn write_batch(cluster: &mut Cluster, topic: &'static str, records: &[(&str, &str)], settings: BatchSettings) {
     let name = StrBytes::from_static_str(topic);
-    let new =
-        CreatableTopic::default().with_name(name.clone().into()).with_num_partitions(1).with_replication_factor(1);
+    let new = CreatableTopic::default().with_name(name.into()).with_num_partitions(1).with_replication_factor(1);
     let request = CreateTopicsRequest::default().with_topics(vec![new]).with_timeout_ms(10_000);
     assert_eq!(cluster.call(&request).await.unwrap().topics[0].error_code, 0);
-    let transactional_id = settings.is_transactional.then(|| StrBytes::from_static_str(TRANSACTIONAL_ID).into());
     let mut batch = BatchBuilder::new(settings);
     let now = host::clock::now().0;
     for (hours, (key, value)) in (0..records.len() as i64).rev().zip(records) {
         batch.append(Some(key.as_bytes()), Some(value.as_bytes()), &[], Timestamp(now - hours * 3_600_000));
     }
-    let partition = PartitionProduceData::default().with_records(Some(batch.build().unwrap()));
-    let data = TopicProduceData::default().with_name(name.into()).with_partition_data(vec![partition]);
+    append(cluster, topic, 0, batch.build().unwrap(), settings.is_transactional.then_some(TRANSACTIONAL_ID)).await;
+}
+
+async fn append(cluster: &mut Cluster, topic: &'static str, index: i32, batch: bytes::Bytes, id: Option<&'static str>) {
+    let transactional_id = id.map(|id| StrBytes::from_static_str(id).into());
+    let partition = PartitionProduceData::default().with_index(index).with_records(Some(batch));
+    let data = TopicProduceData::default()
+        .with_name(StrBytes::from_static_str(topic).into())
+        .with_partition_data(vec![partition]);
     let request = ProduceRequest::default()
         .with_transactional_id(transactional_id)
         .with_acks(-1)
@@ -91,30 +124,21 @@ async fn write_batch(cluster: &mut Cluster, topic: &'static str, records: &[(&st
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn users_log_in_with_their_sasl_credentials() {
-    let module = "org.apache.kafka.common.security.plain.PlainLoginModule required username=\"node\" password=\"n\" \
-                  user_node=\"n\" user_alice=\"secret\";";
-    let settings = [
-        ("listener.security.protocol.map", "PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT"),
-        ("sasl.enabled.mechanisms", "PLAIN"),
-        ("sasl.mechanism.inter.broker.protocol", "PLAIN"),
-        ("listener.name.plaintext.plain.sasl.jaas.config", module),
-        ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
-        ("super.users", "User:node;User:ANONYMOUS"),
-    ];
-    let (_dir, running, console) = start(&settings).await;
-    assert_eq!(get(&console, request("/topics", &[], None)).await.0, StatusCode::UNAUTHORIZED);
-    assert_eq!(get(&console, request("/topics", &[], Some("wrong"))).await.0, StatusCode::UNAUTHORIZED);
-    assert_eq!(get(&console, request("/topics", &[], Some("secret"))).await.0, StatusCode::OK);
-    let (status, page) = get(&console, request("/", &[], Some("secret"))).await;
-    assert!(status == StatusCode::BAD_GATEWAY && page.contains("CLUSTER_AUTHORIZATION_FAILED"), "{page}");
+async fn the_console_works_if_only_outsiders_reach_the_advertised_address() {
+    // This socket never responds, and the console must not notice.
+    let mapped = TcpListener::bind("127.0.0.1:0").unwrap();
+    let advertised = format!("PLAINTEXT://{}", mapped.local_addr().unwrap());
+    let (_dir, running, console) = start(&[("advertised.listeners", &advertised)]).await;
+    write(&mut connect(&console).await, "orders", &[("1", "first")]).await;
+    let (status, page) = get(&console, request("/records", &[("topic", "orders")], None)).await;
+    assert!(status == StatusCode::OK && page.contains("<code>first"), "{page}");
     running.stop().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn records_are_found_by_key_and_shown_as_text() {
     let (_dir, running, console) = start(&[]).await;
-    let mut cluster = console.connect(None).await.ok().unwrap();
+    let mut cluster = connect(&console).await;
     write(&mut cluster, "orders", &[("1", "first"), ("2", "<script>alert(1)</script>"), ("3", "third")]).await;
     let (status, page) = get(&console, request("/records", &[("topic", "orders"), ("key", "2")], None)).await;
     assert!(status == StatusCode::OK && page.contains("&lt;script&gt;alert(1)&lt;/script&gt;"), "{page}");
@@ -142,20 +166,18 @@ async fn unknown_host_names_are_rejected_if_no_login_is_required() {
 #[tokio::test(flavor = "multi_thread")]
 async fn offsets_are_reset_only_after_confirmation() {
     let (_dir, running, console) = start(&[]).await;
-    let mut cluster = console.connect(None).await.ok().unwrap();
+    let mut cluster = connect(&console).await;
     write(&mut cluster, "orders", &[("1", "first"), ("2", "second"), ("3", "third")]).await;
     let fields = [("group", "billing & co"), ("topic", "orders"), ("to", "offset"), ("value", "2")];
     let (_, page) = get(&console, request("/seek", &fields, None)).await;
-    assert!(page.contains("orders  0          -           2"), "{page}");
-    assert!(page.contains("ottla group seek --to-offset=2 -- 'billing &amp; co' orders"), "{page}");
+    assert!(page.contains("<strong>2</strong>"), "{page}");
+    let line = format!("ottla group seek -b {} --to-offset=2 -- 'billing &amp; co' orders", console.listener.address);
+    assert!(page.contains(&line), "{page}");
     let group = request("/group", &[("name", "billing & co")], None);
     assert_ne!(get(&console, group.clone()).await.0, StatusCode::OK, "the dry run should not create the group");
     assert!(send(&console, "/seek", &fields).await.contains("Done."));
     let (_, page) = get(&console, group).await;
-    assert!(
-        page.contains("<td class=\"number\">2</td><td class=\"number\">3</td><td class=\"number\">1</td>"),
-        "{page}"
-    );
+    assert!(page.contains(">2</td><td class=\"number wide\">3</td><td class=\"number\">1</td>"), "{page}");
     let (_, page) = get(&console, request("/seek", &[("group", "a"), ("to", "offset"), ("value", "x")], None)).await;
     assert!(page.contains("invalid value 'x'") && !page.contains("method=\"post\""), "{page}");
     running.stop().await.unwrap();
@@ -189,7 +211,7 @@ async fn a_live_transaction_with_a_hidden_id_is_not_shown_as_hanging() {
         ("transaction.state.log.num.partitions", "1"),
     ];
     let (_dir, running, console) = start(&settings).await;
-    let mut cluster = console.connect(None).await.ok().unwrap();
+    let mut cluster = connect(&console).await;
     begin_transaction(&mut cluster).await;
     // To hide the transactional id from the console, add an ACL for another user, bob. Once the id has an ACL,
     // `allow.everyone.if.no.acl.found` no longer applies to it, so only bob may describe it.
@@ -207,7 +229,7 @@ async fn a_live_transaction_with_a_hidden_id_is_not_shown_as_hanging() {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_open_transaction_is_shown_and_aborted() {
     let (_dir, running, console) = start(&[]).await;
-    let mut cluster = console.connect(None).await.ok().unwrap();
+    let mut cluster = connect(&console).await;
     begin_transaction(&mut cluster).await;
     let (_, page) = get(&console, request("/transactions", &[], None)).await;
     assert!(page.contains("/terminate?id=payments") && !page.contains("hanging"), "{page}");
@@ -238,15 +260,18 @@ async fn a_denied_operation_is_explained_and_can_then_be_allowed() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_changed_configuration_is_shown_beside_its_default() {
     let (_dir, running, console) = start(&[]).await;
-    let mut cluster = console.connect(None).await.ok().unwrap();
+    let mut cluster = connect(&console).await;
     write(&mut cluster, "orders", &[("1", "first")]).await;
     let topic = [("type", "topic"), ("name", "orders")];
     let change = |value| [&topic[..], &[("key", "retention.ms"), ("value", value)]].concat();
-    assert!(send(&console, "/configure", &change("1000")).await.contains("topic orders: changed"));
+    let (_, page) = get(&console, request("/configure", &change("2h"), None)).await;
+    let preview = page.split("What would happen").nth(1).unwrap();
+    assert!(preview.find(">7 days<").is_some_and(|old| Some(old) < preview.find(">2 h<")), "{preview}");
+    assert!(send(&console, "/configure", &change("2h")).await.contains("topic orders: changed"));
     let (_, page) = get(&console, request("/configs", &topic, None)).await;
-    assert!(page.contains("<strong>1000</strong></td><td>604800000</td>"), "{page}");
-    let page = send(&console, "/configure", &change("soon")).await;
-    assert!(page.contains("class=\"bad\"") && !page.contains("Done."), "{page}");
+    assert!([">2 h<", ">7200000<", ">604800000<", "Age at which"].iter().all(|it| page.contains(it)), "{page}");
+    let (status, page) = get(&console, form("/configure", &change("soon"))).await;
+    assert!(status == StatusCode::BAD_REQUEST && !page.contains("Done."), "{page}");
     running.stop().await.unwrap();
 }
 
@@ -264,7 +289,7 @@ async fn avro_values_are_decoded_with_a_schema_from_the_registry() {
     });
     let (_dir, running, console) = start(&[]).await;
     let console = Console { schemas: SchemaRegistry::new(Some(url)), ..console };
-    let mut cluster = console.connect(None).await.ok().unwrap();
+    let mut cluster = connect(&console).await;
     write(&mut cluster, "orders", &[("1", "\0\0\0\0\u{7}\u{2}\u{2}a\u{6}\0")]).await;
     let (_, page) = get(&console, request("/records", &[("topic", "orders")], None)).await;
     assert!(page.contains("schema 7</span> {&quot;a&quot;:3}"), "{page}");

@@ -1,107 +1,129 @@
-//! Topics and their partitions.
-
-use std::cmp::Reverse;
+//! The list of topics.
 
 use maud::{Markup, html};
-use tools::queries::{self, Cluster, DescribedPartition, DescribedTopic, ListedTopic};
-use web::Request;
+use model::TopicPartition;
+use model::acl::AclOperation;
+use telemetry::activity::Traffic;
+use tools::queries::{self, PartitionState};
 
-use crate::layout::{self, Column, link};
-use crate::{Failure, activity, groups, required};
+use crate::failure::Failure;
+use crate::layout::table::{self, Table};
+use crate::layout::{self, Tone, View, chart, format};
+use crate::visit::Visit;
 
-/// The maximum number of groups shown on a topic's page.
-const MAX_GROUPS: usize = 20;
+/// The number of samples in the trend of a topic: five minutes.
+const TREND: usize = 30;
 
-pub async fn list(request: &Request, mut cluster: Cluster) -> Result<Markup, Failure> {
-    let (topics, filter) = layout::filtered(request, queries::topics(&mut cluster).await?, |topic| &topic.name);
-    let columns = [Column::Text("Topic"), Column::Number("Partitions"), Column::Number("Replication factor")];
-    let row = |topic: &ListedTopic| {
-        [
-            html! {
-                a href=(link("/topic", &[("name", &topic.name)])) { (topic.name) }
-                @if topic.is_internal { " " span.quiet { "internal" } }
-            },
-            html! { (layout::number(topic.partitions as i64)) },
-            html! { (topic.replication_factor) },
-        ]
-    };
-    Ok(layout::page("Topics", "Topics", &html! { (filter) (layout::table(columns, topics.iter().map(row))) }))
+/// A topic in a list.
+#[derive(Default)]
+pub struct Row {
+    name: String,
+    partitions: usize,
+    replicas: usize,
+    offline: usize,
+    under_replicated: usize,
+    /// The sum of the partitions' offset ranges; `None` unless all are known.
+    records: Option<i64>,
+    /// The sum of the leaders' logs; `None` unless all are known.
+    bytes: Option<i64>,
+    traffic: Option<Traffic>,
+    /// The latest rates of incoming bytes.
+    trend: Vec<Option<f32>>,
 }
 
-pub async fn page(request: &Request, mut cluster: Cluster) -> Result<Markup, Failure> {
-    let mut topic = queries::topic(&mut cluster, required(request, "name")?, layout::shown(request)).await?;
-    let mut listed = queries::groups(&mut cluster).await?;
-    let lags = queries::lags(&mut cluster, &listed, Some(&topic.name)).await?;
-    listed.sort_by_cached_key(|group| Reverse(lags.get(&group.name)));
-    listed.truncate(MAX_GROUPS);
-    let producers = activity::producers(&mut cluster, &topic).await;
-    let (shown, pages) = layout::paged(request, std::mem::take(&mut topic.partitions));
-    topic.partitions = shown;
+pub async fn list(visit: &mut Visit<'_>) -> Result<View, Failure> {
+    let request = visit.request;
+    let mut rows = rows(&queries::partition_states(&mut visit.cluster, None).await?);
+    let title = format::counted(rows.len(), "topic");
+    let filter = table::filter(request, "name", &mut rows, |row| row.name.clone());
+    let needed = table::needed(request, rows.len());
+    measure(visit, &mut rows[needed]).await;
     let content = html! {
-        p {
-            a.action href=(link("/records", &[("topic", &topic.name)])) { "Records" }
-            " " a href=(link("/move", &[("topic", &topic.name)])) { "Move the replicas…" }
-            " " span.quiet { "id " (topic.id) }
-        }
-        h2 { "Partitions" }
-        (partitions(&topic))
-        (pages)
-        h2 { "Groups that read this topic" }
-        @if lags.is_empty() {
-            p.quiet { "No group has committed an offset for this topic." }
-        } @else {
-            (groups::table(&listed, &lags))
-        }
-        @if lags.len() > MAX_GROUPS {
-            p.quiet { "The " (MAX_GROUPS) " groups with the highest lag (" (layout::number(lags.len() as i64)) " in all)." }
-        }
-        (producers)
-        h2 { "Configurations" }
-        @if topic.configs.is_empty() {
-            p.quiet { "All configurations have their default values." }
-        } @else {
-            (configs(&topic))
-        }
-        p {
-            a href=(link("/configs", &[("type", "topic"), ("name", &topic.name), ("all", "1")])) {
-                "All configurations and their defaults"
-            }
+        (layout::card_with(&title, filter, table(visit.may(AclOperation::Describe)).paged(request, rows)))
+        p.caption {
+            "Records are counted by offsets, which include transaction markers and compacted records. "
+            "Sizes are those of one replica."
         }
     };
-    Ok(layout::page(&topic.name, "Topics", &content))
+    // Offered to all, because no API tells whether an ACL allows some name that does not exist yet.
+    let actions = html! { a.button.primary href="/create-topic" { "Create a topic" } };
+    Ok(View { actions, ..View::new("Topics", "Topics", content) })
 }
 
-fn partitions(topic: &DescribedTopic) -> Markup {
-    let columns = [
-        Column::Text("Partition"),
-        Column::Text("Leader"),
-        Column::Text("Replicas"),
-        Column::Text("ISR"),
-        Column::Number("Start offset"),
-        Column::Number("End offset"),
-        Column::Number("Size"),
-    ];
-    let row = |partition: &DescribedPartition| {
-        let number = partition.partition.to_string();
-        [
-            html! { a href=(link("/records", &[("topic", &topic.name), ("partition", &number)])) { (number) } },
-            html! { @match partition.leader { Some(id) => (id), None => span.bad { "none" } } },
-            html! { (layout::ids(&partition.replicas)) },
-            html! {
-                @if partition.isr.len() < partition.replicas.len() { span.bad { (layout::ids(&partition.isr)) } }
-                @else { "all" }
-            },
-            html! { (layout::number_if_known(partition.start_offset)) },
-            html! { (layout::number_if_known(partition.end_offset)) },
-            html! { (partition.size_bytes.map_or_else(|| "–".to_owned(), layout::bytes)) },
-        ]
+/// Sums up partitions, which are sorted by topic. Kafka's own topics come last.
+pub fn rows(partitions: &[PartitionState]) -> Vec<Row> {
+    let row = |partitions: &[PartitionState]| {
+        let first = partitions.first()?;
+        Some(Row {
+            name: first.topic.clone(),
+            partitions: partitions.len(),
+            replicas: first.replicas.len(),
+            offline: partitions.iter().filter(|it| it.leader.is_none()).count(),
+            under_replicated: partitions.iter().filter(|it| it.isr.len() < it.replicas.len()).count(),
+            ..Row::default()
+        })
     };
-    layout::table(columns, topic.partitions.iter().map(row))
+    let mut rows: Vec<Row> = partitions.chunk_by(|a, b| a.topic == b.topic).filter_map(row).collect();
+    rows.sort_by_key(|row| is_internal(&row.name));
+    rows
 }
 
-fn configs(topic: &DescribedTopic) -> Markup {
-    let row = |(key, value): (&String, &Option<String>)| {
-        [html! { (key) }, html! { (value.as_deref().unwrap_or("(secret)")) }]
+fn is_internal(name: &str) -> bool {
+    ["__consumer_offsets", "__transaction_state", "__share_group_state"].contains(&name)
+}
+
+/// Fills in the records, sizes and rates of topics.
+pub async fn measure(visit: &mut Visit<'_>, rows: &mut [Row]) {
+    let mut partitions = Vec::new();
+    for row in &*rows {
+        let name = model::TopicName::from(row.name.as_str());
+        partitions.extend((0..row.partitions as i32).map(|index| TopicPartition::new(name.clone(), index)));
+    }
+    let extents = visit.extents(&partitions).await;
+    let (mut extents, activity) = (extents.iter(), visit.console.activity.lock());
+    for row in rows {
+        let own: Vec<_> = extents.by_ref().take(row.partitions).collect();
+        row.records = own.iter().map(|extent| extent.records()).sum();
+        row.bytes = own.iter().map(|extent| extent.bytes).sum();
+        row.traffic = activity.latest_traffic(&row.name);
+        let points = activity.topic(&row.name);
+        let latest = &points[points.len().saturating_sub(TREND)..];
+        row.trend = latest.iter().map(|(_, traffic)| traffic.map(|it| it.bytes_in)).collect();
+    }
+}
+
+pub fn table(shows_sizes: bool) -> Table<'static, Row> {
+    let byte_rate = |rate| format::byte_rate(rate as f64);
+    let name = |row: &Row| {
+        html! {
+            (layout::topic_link(&row.name)) @if is_internal(&row.name) { " " span.tag { "internal" } }
+        }
     };
-    layout::table([Column::Text("Configuration"), Column::Text("Value")], topic.configs.iter().map(row))
+    let table = Table::<Row>::new("No topics found.")
+        .text("Topic", name)
+        .by_text(|row| &row.name)
+        .text("Health", |row| health(row.offline, row.under_replicated))
+        .by_number(|row| Some(-((row.offline as i64) << 32) - row.under_replicated as i64))
+        .number("Partitions", |row| Some(row.partitions as i64), format::number)
+        .wide()
+        .number("Replicas", |row| Some(row.replicas as i64), format::number)
+        .wide()
+        .number("Records", |row| row.records, format::number);
+    let table = if shows_sizes { table.wide().number("Size", |row| row.bytes, format::bytes) } else { table };
+    table
+        .right("", |row| chart::sparkline(&row.trend))
+        .wide()
+        .number("In", |row| Some(row.traffic?.bytes_in.ceil() as i64), byte_rate)
+        .wide()
+        .number("Out", |row| Some(row.traffic?.bytes_out.ceil() as i64), byte_rate)
+        .wide()
+}
+
+/// Renders the state of a topic with these numbers of partitions in trouble.
+pub fn health(offline: usize, under_replicated: usize) -> Markup {
+    match (offline, under_replicated) {
+        (0, 0) => layout::badge(Tone::Good, "healthy"),
+        (0, count) => layout::badge(Tone::Warn, format!("{} out of sync", format::count(count))),
+        (count, _) => layout::badge(Tone::Bad, format!("{} offline", format::count(count))),
+    }
 }

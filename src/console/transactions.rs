@@ -1,91 +1,86 @@
 //! Transactions, especially those that block `read_committed` consumers.
 
 use maud::{Markup, html};
-use tools::queries::{self, BlockingTransaction, Cluster, ListedTransaction};
-use web::Request;
+use tools::queries::{self, BlockingTransaction, BlockingTransactions, ListedTransaction};
 
-use crate::Failure;
-use crate::layout::{self, Column, link};
+use crate::failure::{Failure, or_missing};
+use crate::layout::table::{self, Table};
+use crate::layout::{self, Tone, View, format, link};
+use crate::visit::Visit;
 
-pub async fn page(request: &Request, mut cluster: Cluster) -> Result<Markup, Failure> {
-    let blocking = queries::blocking(&mut cluster, &[]).await?;
-    let listed = queries::transactions(&mut cluster).await?;
-    let (transactions, filter) = layout::filtered(request, listed, |transaction| &transaction.transactional_id);
+pub async fn page(visit: &mut Visit<'_>) -> Result<View, Failure> {
+    let blocking = queries::blocking(&mut visit.cluster, &[]).await;
+    let listed = queries::transactions(&mut visit.cluster).await;
+    let mut filter = html! {};
+    let listed = or_missing(listed, |mut listed| {
+        filter = table::filter(visit.request, "name", &mut listed, |it| it.transactional_id.clone());
+        ids().paged(visit.request, listed)
+    });
     let content = html! {
-        h2 { "Transactions that hold back the last stable offset" }
+        (layout::card("Transactions that hold back the last stable offset", or_missing(blocking, |it| section(&it))))
+        (layout::card_with("Transactional ids", filter, listed))
+    };
+    Ok(View::new("Transactions", "Transactions", content))
+}
+
+fn section(blocking: &BlockingTransactions) -> Markup {
+    html! {
         @if let Some(first) = blocking.unchecked.first() {
-            p.bad {
+            (layout::notice(Tone::Warn, html! {
                 "Partitions that could not be checked, because no leader reported their offsets: " (first)
                 @if blocking.unchecked.len() > 1 { " and " (blocking.unchecked.len() - 1) " more" }
-            }
+            }))
         }
-        @if !blocking.transactions.is_empty() {
-            (table(&blocking.transactions))
-        } @else if blocking.unchecked.is_empty() {
-            p.good { "No open transaction is blocking consumers with isolation.level=read_committed." }
-        }
-        h2 { "Transactional ids" }
-        (filter)
-        (ids(&transactions))
-    };
-    Ok(layout::page("Transactions", "Transactions", &content))
+        @if !blocking.transactions.is_empty() || blocking.unchecked.is_empty() { (table(&blocking.transactions)) }
+    }
 }
 
 fn table(transactions: &[BlockingTransaction]) -> Markup {
-    let columns = [
-        Column::Text("Partition"),
-        Column::Number("Start offset"),
-        Column::Number("Blocked offsets"),
-        Column::Text("Transactional id"),
-        Column::Text("Last record"),
-        Column::Text(""),
-    ];
-    let row = |transaction: &BlockingTransaction| {
-        let producer = &transaction.producer;
-        let (partition, offset) = (producer.partition.to_string(), producer.start_offset.unwrap_or_default());
-        let id = transaction.transactional_id.as_deref();
-        let is_hanging = transaction.is_hanging();
-        let abort_url = match id {
-            Some(id) => link("/terminate", &[("id", id)]),
-            None => {
-                let offset = offset.to_string();
-                link("/abort", &[("topic", &producer.topic), ("partition", &partition), ("offset", &offset)])
-            }
-        };
-        [
-            html! { a href=(link("/topic", &[("name", &producer.topic)])) { (producer.topic) } " " (partition) },
-            html! { (layout::number(offset)) },
-            html! { (layout::number(transaction.waiting)) },
-            html! {
-                @match id {
-                    Some(id) => (id),
-                    None => {
-                        @if is_hanging { span.bad { "hanging" } } @else { "unknown, or hidden by ACLs" }
-                        " " span.quiet { "producer " (producer.producer_id) }
-                    }
+    let id = |it: &BlockingTransaction| {
+        html! {
+            @match &it.transactional_id {
+                Some(id) => (id),
+                None => {
+                    @if it.is_hanging() { (layout::badge(Tone::Bad, "hanging")) } @else { "unknown, or hidden by ACLs" }
+                    " " span.quiet { "producer " (it.producer.producer_id) }
                 }
-            },
-            html! { (layout::time(producer.last_timestamp_ms)) },
-            html! { @if id.is_some() || is_hanging { a href=(abort_url) { "Abort…" } } },
-        ]
+            }
+        }
     };
-    layout::table(columns, transactions.iter().map(row))
+    let abort = |it: &BlockingTransaction| {
+        let producer = &it.producer;
+        let (partition, offset) =
+            (producer.partition.to_string(), producer.start_offset.unwrap_or_default().to_string());
+        let address = match &it.transactional_id {
+            Some(id) => link("/terminate", &[("id", id)]),
+            None => link("/abort", &[("topic", &producer.topic), ("partition", &partition), ("offset", &offset)]),
+        };
+        html! { @if it.transactional_id.is_some() || it.is_hanging() { a href=(address) { "Abort…" } } }
+    };
+    Table::<BlockingTransaction>::new("No open transaction is blocking consumers with isolation.level=read_committed.")
+        .text(
+            "Partition",
+            |it| html! { (layout::topic_link(&it.producer.topic)) " " span.tag { (it.producer.partition) } },
+        )
+        .text("Transactional id", id)
+        .text("Last record", |it| format::time(it.producer.last_timestamp_ms))
+        .wide()
+        .number("Start offset", |it| it.producer.start_offset, format::number)
+        .wide()
+        .number("Blocked offsets", |it| Some(it.waiting), format::number)
+        .wide()
+        .right("", abort)
+        .all(transactions)
 }
 
-fn ids(transactions: &[ListedTransaction]) -> Markup {
-    let columns = [
-        Column::Text("Transactional id"),
-        Column::Text("State"),
-        Column::Number("Producer id"),
-        Column::Number("Coordinator"),
-    ];
-    let row = |transaction: &ListedTransaction| {
-        [
-            html! { (transaction.transactional_id) },
-            html! { (transaction.state) },
-            html! { (transaction.producer_id) },
-            html! { (transaction.coordinator) },
-        ]
-    };
-    layout::table(columns, transactions.iter().map(row))
+fn ids() -> Table<'static, ListedTransaction> {
+    Table::<ListedTransaction>::new("No transactional ids found.")
+        .text("Transactional id", |it| html! { span.name { (it.transactional_id) } })
+        .by_text(|it| &it.transactional_id)
+        .text("State", |it| layout::badge(if it.state == "Ongoing" { Tone::Warn } else { Tone::Plain }, &it.state))
+        .by_text(|it| &it.state)
+        .number("Producer id", |it| Some(it.producer_id), |id| id.to_string())
+        .wide()
+        .number("Coordinator", |it| Some(it.coordinator.into()), |id| id.to_string())
+        .wide()
 }

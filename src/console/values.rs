@@ -2,7 +2,7 @@
 
 use maud::{Markup, html};
 
-pub use decoding::{Schemas, schema_id};
+use decoding::Schemas;
 
 /// Renders the start of a key or value for a list. It needs the first `decoding::SHORT_BYTES`.
 pub fn short(bytes: Option<&[u8]>, schemas: &Schemas) -> Markup {

@@ -1,7 +1,7 @@
 //! The last hour of a cluster's traffic, lag and disk use, for the console's charts.
 //!
-//! The caller collects a [`Sample`] of all brokers at a fixed interval, and passes it to [`Activity::record`]. Memory is
-//! bounded: a series has at most [`POINTS`] points, and at most [`MAX_SERIES`] topics and groups have one.
+//! The caller collects a [`Sample`] of all brokers at a fixed interval, and passes it to [`Activity::record`]. Memory
+//! is bounded: a series has at most [`POINTS`] points, and at most [`MAX_SERIES`] topics and groups have one.
 
 #[cfg(test)]
 mod tests;

@@ -6,7 +6,7 @@ use crate::cluster::Cluster;
 use crate::error::ToolError;
 use crate::options::ClusterCommand;
 use crate::report::Report;
-use crate::{acl, broker, configs, group, partition, topic, txn};
+use crate::{acl, broker, configs, group, partition, quota, topic, txn, user};
 
 /// A command with its arguments, excluding the program name and the options common to all commands.
 #[derive(Debug, clap::Parser)]
@@ -16,6 +16,10 @@ enum Command {
     Topic(topic::Command),
     #[command(subcommand)]
     Group(group::Command),
+    #[command(subcommand)]
+    User(user::Command),
+    #[command(subcommand)]
+    Quota(quota::Command),
     #[command(subcommand)]
     Txn(txn::Command),
     #[command(subcommand)]
@@ -38,7 +42,25 @@ enum Command {
 ///
 /// # Errors
 /// The arguments are invalid, or the command fails as a whole. Per-resource failures are in the report.
-pub async fn run(mut cluster: Cluster, args: &[String]) -> Result<Report, ToolError> {
+pub async fn run(cluster: Cluster, args: &[String]) -> Result<Report, ToolError> {
+    run_until(cluster, args, std::future::pending()).await
+}
+
+/// Runs a command as [`run`] does, but ends it if the caller stops waiting. Use it for commands that may take hours,
+/// which would otherwise keep the process from exiting.
+///
+/// # Errors
+/// As for [`run`].
+pub async fn run_while_awaited(cluster: Cluster, args: &[String]) -> Result<Report, ToolError> {
+    let (_waiting, has_left) = tokio::sync::oneshot::channel::<()>();
+    run_until(cluster, args, async { drop(has_left.await) }).await
+}
+
+async fn run_until(
+    mut cluster: Cluster,
+    args: &[String],
+    stop: impl Future<Output = ()> + Send + 'static,
+) -> Result<Report, ToolError> {
     let command = Command::try_parse_from(args).map_err(|error| {
         let message = error.to_string();
         // Drop clap's usage hints, which follow the first empty line.
@@ -48,10 +70,14 @@ pub async fn run(mut cluster: Cluster, args: &[String]) -> Result<Report, ToolEr
     // Commands that only read accept partial results by themselves.
     cluster.require_complete_results();
     let result = host::task::detached(move || async move {
-        Ok(command.run_on(&mut cluster).await?.with_missing(cluster.missing().take()))
+        let missing = cluster.missing();
+        tokio::select! {
+            biased;
+            () = stop => None,
+            report = command.run_on(&mut cluster) => Some(report.map(|report| report.with_missing(missing.take()))),
+        }
     });
-    let result = result.await;
-    result.unwrap_or_else(|_| Err(ToolError::Connection("the node is stopping".to_owned())))
+    result.await.ok().flatten().unwrap_or_else(|| Err(ToolError::Connection("the node is stopping".to_owned())))
 }
 
 impl ClusterCommand for Command {
@@ -59,6 +85,8 @@ impl ClusterCommand for Command {
         match self {
             Self::Topic(command) => command.run_on(cluster).await,
             Self::Group(command) => command.run_on(cluster).await,
+            Self::User(command) => command.run_on(cluster).await,
+            Self::Quota(command) => command.run_on(cluster).await,
             Self::Txn(command) => command.run_on(cluster).await,
             Self::Config(command) => command.run_on(cluster).await,
             Self::Partition(command) => command.run_on(cluster).await,

@@ -22,6 +22,7 @@ mod error;
 mod escapes;
 mod group;
 mod input;
+mod inventory;
 mod leaders;
 mod log;
 mod options;

@@ -7,6 +7,7 @@
 mod accumulator;
 mod json;
 mod lines;
+pub mod one;
 mod partitioner;
 mod sender;
 mod source;

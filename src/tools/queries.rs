@@ -7,20 +7,24 @@ pub use crate::broker::{ListedBroker, brokers};
 pub use crate::cluster::{Address, Cluster, CoordinatorType, Missing, MissingList};
 pub use crate::cluster_tool::health::{Health, Problem, Severity, check as health};
 pub use crate::cluster_tool::quorum::{Quorum, QuorumNode, Role, read as quorum};
-pub use crate::commands::run;
+pub use crate::commands::{run, run_while_awaited};
 pub use crate::configs::{ComparedConfig, Resource, ResourceType as ConfigResourceType, compared as compared_configs};
 pub use crate::consume::position::Position;
-pub use crate::consume::search::{FoundHeader, FoundRecord, Search, SearchResult, search};
+pub use crate::consume::search::{Cursor, FoundHeader, FoundRecord, Origin, Outcome, Search, SearchResult, search};
 pub use crate::error::ToolError;
 pub use crate::group::describe::{DescribedGroup, Member, PartitionOffset, groups as described_groups};
 pub use crate::group::events::{GroupEvent, events as group_events};
 pub use crate::group::lag::{first_unread_timestamps, lags};
 pub use crate::group::list::{ListedGroup, groups};
+pub use crate::inventory::{Extent, Rights, TopicOutline, cluster_rights, extents, group_rights, topic_outline};
 pub use crate::options::Options;
 pub use crate::partition::Move;
 pub use crate::partition::balance::{BalancePlan, BalancedBroker, BrokerLoad, balance_plan};
 pub use crate::partition::progress::percent_copied;
-pub use crate::partition::state::{PartitionState, read_for_display as partitions, reassignments};
+pub use crate::partition::state::{
+    PartitionState, read_for_display as partitions, read_metadata as partition_states, reassignments,
+};
+pub use crate::produce::one::{NewRecord, produce};
 pub use crate::report::{Report, write_stdout};
 pub use crate::time::format_datetime;
 pub use crate::topic::describe::{DescribedPartition, DescribedTopic, topic};

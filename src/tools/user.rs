@@ -14,7 +14,7 @@ use serde::Serialize;
 use crate::changes::Changes;
 use crate::cluster::Cluster;
 use crate::error::{self, ToolError};
-use crate::options::{Options, Run};
+use crate::options::ClusterCommand;
 use crate::password;
 use crate::protocol::string;
 use crate::report::{Report, Table};
@@ -63,13 +63,12 @@ fn mechanism(name: &str) -> Result<ScramMechanism, String> {
     found.ok_or_else(|| "it must be SCRAM-SHA-256 or SCRAM-SHA-512".to_owned())
 }
 
-impl Run for Command {
-    async fn run(self, options: &Options) -> Result<Report, ToolError> {
-        let mut cluster = Cluster::connect(options).await?;
+impl ClusterCommand for Command {
+    async fn run_on(self, cluster: &mut Cluster) -> Result<Report, ToolError> {
         match self {
-            Self::List { users } => list(&mut cluster, &users).await,
-            Self::Set(args) => set(&mut cluster, args).await,
-            Self::Delete { users, mechanism } => delete(&mut cluster, &users, mechanism).await,
+            Self::List { users } => list(cluster, &users).await,
+            Self::Set(args) => set(cluster, args).await,
+            Self::Delete { users, mechanism } => delete(cluster, &users, mechanism).await,
         }
     }
 }

@@ -1,7 +1,6 @@
 //! Tests of the page sections that show why a group rebalanced, and who writes to a topic.
 
 use kafka_protocol::messages::{ConsumerGroupHeartbeatRequest, FindCoordinatorRequest};
-use tools::queries::ToolError;
 
 use super::*;
 
@@ -26,15 +25,36 @@ async fn join_and_leave(cluster: &mut Cluster) -> Result<(), ToolError> {
 #[tokio::test(flavor = "multi_thread")]
 async fn pages_show_topic_producers_and_rebalance_reasons() {
     let (_dir, running, console) = start(&[]).await;
-    let mut cluster = console.connect(None).await.ok().unwrap();
+    let mut cluster = connect(&console).await;
     write(&mut cluster, "orders", &[("1", "first"), ("2", "second")]).await;
     let (_, page) = get(&console, request("/topic", &[("name", "orders")], None)).await;
     let section = page.split("Who writes").nth(1).unwrap();
-    assert!(section.contains("<td>ottla</td><td>127.0.0.1</td><td>User:ANONYMOUS</td>"), "{section}");
+    assert!(section.contains("<td>ottla</td><td class=\"wide\">127.0.0.1</td><td>User:ANONYMOUS</td>"), "{section}");
     join_and_leave(&mut cluster).await.unwrap();
     let (_, page) = get(&console, request("/group", &[("name", "billing")], None)).await;
     let section = page.split("Why it rebalanced").nth(1).unwrap();
     let (left, joined) = (section.find("<td>left</td>"), section.find("<td>joined; topics: orders</td>"));
     assert!(left.is_some() && left < joined, "the newest event should come first: {section}");
+    running.stop().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_charts_show_the_sampled_traffic_to_those_who_may_see_it() {
+    use telemetry::activity::{BrokerSample, Sample, TopicSample};
+
+    let (_dir, running, console) = start(&SECURED).await;
+    write(&mut connect_as(&console, "root").await, "orders", &[("1", "first")]).await;
+    for (time, bytes_in) in [(Timestamp(0), 0), (Timestamp(10_000), 30 << 10)] {
+        let topics = [("orders".to_owned(), TopicSample { bytes_in, ..TopicSample::default() })].into();
+        let brokers = [(1, BrokerSample { topics, ..BrokerSample::default() })].into();
+        console.activity.lock().record(Sample { time, uptime: time, brokers, silent: vec![2], ..Sample::default() });
+    }
+    for path in ["/", "/topics", "/topic"] {
+        let of_alice = request(path, &[("name", "orders")], Some("secret"));
+        assert!(!get(&console, of_alice.clone()).await.1.contains("3 KiB/s"), "{path}");
+        let credentials = Some(Credentials { user: "root".to_owned(), password: "secret".to_owned() });
+        let (_, page) = get(&console, Request { credentials, ..of_alice }).await;
+        assert!(page.contains(">3 KiB/s<") && (path == "/topics" || page.contains("do not report: 2")), "{page}");
+    }
     running.stop().await.unwrap();
 }

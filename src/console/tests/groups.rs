@@ -17,7 +17,7 @@ async fn commit(cluster: &mut Cluster, offset: i64) {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_time_lag_is_the_age_of_the_first_unread_record() {
     let (_dir, running, console) = start(&[]).await;
-    let mut cluster = console.connect(None).await.ok().unwrap();
+    let mut cluster = connect(&console).await;
     // Write a batch larger than the console's per-partition fetch size. The console should still read the timestamps.
     write(&mut cluster, "orders", &[("key", &*"x".repeat(10_000)); 6]).await;
     // The timestamps are an hour apart, and the last one is the current time.

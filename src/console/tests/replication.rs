@@ -11,10 +11,10 @@ fn with_history(console: Console, running: &Running) -> Console {
 async fn the_history_lists_broker_controller_and_partition_changes() {
     let (_dir, running, console) = start(&[]).await;
     let console = with_history(console, &running);
-    let mut cluster = console.connect(None).await.ok().unwrap();
+    let mut cluster = connect(&console).await;
     write(&mut cluster, "orders", &[("1", "first")]).await;
     let (status, page) = get(&console, request("/replication", &[], None)).await;
-    assert!(status == StatusCode::OK && page.contains("All replicas of 1 partitions are in sync."), "{page}");
+    assert!(status == StatusCode::OK && page.contains("All replicas of 1 partition are in sync"), "{page}");
     let (_, page) = get(&console, request("/changes", &[], None)).await;
     let found = ["Created", "orders-0", "Broker 1 was unfenced", "Broker 1 registered", "Controller 1 became active"]
         .map(|text| page.find(text));
@@ -28,20 +28,10 @@ async fn the_history_lists_broker_controller_and_partition_changes() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn users_see_changes_only_for_topics_that_they_may_describe() {
-    let module = "org.apache.kafka.common.security.plain.PlainLoginModule required username=\"node\" password=\"n\" \
-                  user_node=\"n\" user_alice=\"secret\" user_root=\"secret\";";
-    let settings = [
-        ("listener.security.protocol.map", "PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT"),
-        ("sasl.enabled.mechanisms", "PLAIN"),
-        ("sasl.mechanism.inter.broker.protocol", "PLAIN"),
-        ("listener.name.plaintext.plain.sasl.jaas.config", module),
-        ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
-        ("super.users", "User:node;User:root;User:ANONYMOUS"),
-    ];
-    let (_dir, running, console) = start(&settings).await;
+    let (_dir, running, console) = start(&SECURED).await;
     let console = with_history(console, &running);
     let root = Credentials { user: "root".to_owned(), password: "secret".to_owned() };
-    let mut cluster = console.connect(Some(&root)).await.ok().unwrap();
+    let mut cluster = connect_as(&console, "root").await;
     write(&mut cluster, "orders", &[("1", "first")]).await;
     let root_request = Request { credentials: Some(root), ..request("/changes", &[], None) };
     assert!(get(&console, root_request).await.1.contains("orders-0"));

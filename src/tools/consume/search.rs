@@ -1,6 +1,13 @@
-//! Searches a topic for records, starting with the newest records.
+//! Searches a topic for records, one page at a time, towards older or newer records.
+//!
+//! Pages follow offsets, because timestamps may be in any order. A page takes adjacent matches from each partition, and
+//! a [`Cursor`] says where it ends in each. Timestamps only decide how partitions are interleaved.
 
-use std::collections::BTreeMap;
+mod cursor;
+mod matches;
+mod outcomes;
+
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -8,24 +15,36 @@ use host::clock::monotonic;
 use memchr::memmem::Finder;
 use model::TopicPartition;
 
-use super::fetcher::{Fetcher, Progress};
+use super::fetcher::Fetcher;
 use super::format::ConsumedRecord;
 use super::position::Position;
 use crate::cluster::Cluster;
 use crate::error::ToolError;
-use crate::leaders::{self, TopicPartitions};
+use crate::leaders::{self, EARLIEST, LATEST, TopicPartitions};
+pub use cursor::{Cursor, Origin};
+use matches::Matches;
+pub use outcomes::Outcome;
 
-/// A search reads backwards, one window of offsets at a time. This is the size of the first window in each partition
-/// when searching by key or text.
+/// A search reads one window of offsets at a time. This is the size of the first window in each partition when
+/// searching by key or text.
 const FIRST_WINDOW: i64 = 10_000;
+/// The time for learning which of the records were aborted.
+const OUTCOMES_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// An offset for each partition.
+type Offsets = BTreeMap<TopicPartition, i64>;
 
 /// The conditions and limits of a search.
 #[derive(Clone, Debug)]
 pub struct Search {
     /// The topic, or some of its partitions.
     pub partitions: TopicPartitions,
-    /// The search covers only the records before this position in each partition.
-    pub before: Position,
+    /// Where the search starts in each partition.
+    pub origin: Origin,
+    /// True to search the records from `origin` on, and false for those before it.
+    pub is_forward: bool,
+    /// Records before this cursor are left out.
+    pub since: Cursor,
     /// Only records with exactly this key.
     pub key: Option<Vec<u8>>,
     /// Only records whose key or value contains these bytes.
@@ -43,19 +62,24 @@ pub struct Search {
 /// The result of a search.
 #[derive(Debug, Default)]
 pub struct SearchResult {
-    /// The newest matching records, the newest first.
+    /// The matches next to the origin, the newest first.
     pub records: Vec<FoundRecord>,
     /// The number of records that were read.
     pub searched: u64,
-    /// True if there are no older records that could match.
-    pub is_complete: bool,
-    /// The offset to pass as [`Search::before`] to get the next page of results. Only meaningful for a single
-    /// partition.
-    pub continues_before: Option<i64>,
+    /// The origin of the page before this one; `None` if there are no older records.
+    pub older: Option<Cursor>,
+    /// The origin of the page after this one.
+    pub newer: Cursor,
+    /// True if there are records after this page.
+    pub has_newer: bool,
+    /// True if the search ended because of its timeout.
+    pub is_timed_out: bool,
+    /// The partitions that could not be searched.
+    pub unavailable: Vec<i32>,
 }
 
 /// A record that matches a search.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FoundRecord {
     /// Its partition.
     pub partition: i32,
@@ -71,6 +95,8 @@ pub struct FoundRecord {
     pub value_bytes: usize,
     /// The headers, at most `Search::max_headers` of them.
     pub headers: Vec<FoundHeader>,
+    /// Whether `read_committed` consumers get the record.
+    pub outcome: Outcome,
 }
 
 /// A header of a record.
@@ -82,68 +108,121 @@ pub struct FoundHeader {
     pub value: Option<Bytes>,
 }
 
-/// Searches a topic backwards, in offset windows that double in size, until enough records match.
+/// The offsets of the partitions that can be searched.
+struct Bounds {
+    starts: Offsets,
+    origins: Offsets,
+    ends: Offsets,
+}
+
+/// Searches a topic in offset windows that double in size, until enough records match.
 ///
 /// # Errors
-/// The topic does not exist, a partition has no leader, or the client is not authorized to read the topic.
+/// The topic does not exist, or the client is not authorized to read it.
 pub async fn search(mut cluster: Cluster, search: &Search) -> Result<SearchResult, ToolError> {
     let selected = leaders::select(&mut cluster, std::slice::from_ref(&search.partitions)).await?;
-    let starts = Position::Earliest.resolve(&mut cluster, &selected, false).await?;
-    let mut ends = search.before.resolve(&mut cluster, &selected, false).await?;
+    let Bounds { starts, origins, ends } = bounds(&mut cluster, search, &selected).await?;
+    // A fetcher that gave up on a partition would look as if it had read it. The deadline limits the wait instead.
+    cluster.require_complete_results();
+    let limits = if search.is_forward { &ends } else { &starts };
     let finder = search.text.as_deref().map(Finder::new);
-    let has_condition = search.key.is_some() || finder.is_some();
-    let mut window = if has_condition { FIRST_WINDOW } else { search.limit as i64 };
+    let mut window = if search.key.is_some() || finder.is_some() { FIRST_WINDOW } else { search.limit as i64 };
     let deadline = monotonic().plus(search.timeout);
-    // Keyed by (timestamp, offset, partition), so that the oldest matches can be dropped.
-    let mut newest = BTreeMap::<(i64, i64, i32), FoundRecord>::new();
+    let mut matches = Matches::new(search.limit, search.is_forward);
     let mut found = SearchResult::default();
-    while newest.len() < search.limit && monotonic() < deadline {
-        ends.retain(|partition, end| starts.get(partition).is_some_and(|start| start < end));
-        if ends.is_empty() {
-            found.is_complete = true;
-            break;
-        }
-        let start = |(partition, end): (&TopicPartition, &i64)| {
-            let first = starts.get(partition).copied().unwrap_or_default();
-            (partition.clone(), end.saturating_sub(window).max(first))
+    // Each partition has been read completely from its origin to this offset.
+    let mut reached = origins.clone();
+    while !matches.is_full() && !found.is_timed_out && reached != *limits {
+        let step = |((partition, at), limit): ((&TopicPartition, &i64), &i64)| {
+            (partition.clone(), (*limit).clamp(at.saturating_sub(window), at.saturating_add(window)))
         };
-        let from: BTreeMap<TopicPartition, i64> = ends.iter().map(start).collect();
-        let mut fetcher = Fetcher::new(cluster, from.clone(), Some(ends.clone()), false);
-        // A window is read oldest first, so a partly read window may lack the newest matches. Collect its matches
-        // separately, and add them to `newest` only once the whole window has been read.
-        let mut in_window = BTreeMap::new();
+        let mut next: Offsets = reached.iter().zip(limits.values()).map(step).collect();
+        let (from, to) = if search.is_forward { (&reached, &next) } else { (&next, &reached) };
+        let mut fetcher = Fetcher::new(cluster, from.clone(), Some(to.clone()), false);
         let mut visit = |record: ConsumedRecord<'_>| {
             found.searched += 1;
-            if search.matches(&record, finder.as_ref()) {
-                in_window.insert((record.timestamp, record.offset, record.partition), search.copy(&record));
-                if in_window.len() > search.limit {
-                    in_window.pop_first();
-                }
+            if search.matches(&record, finder.as_ref()) && matches.may_take(record.partition, record.offset) {
+                matches.add(search.copy(&record));
             }
         };
-        let mut has_ended = false;
-        while !has_ended && monotonic() < deadline {
-            has_ended = fetcher.next(&mut visit).await? == Progress::Ended;
+        let mut unread = fetcher.positions();
+        while !unread.is_empty() && monotonic() < deadline {
+            let Ok(progress) = host::task::timeout_at(deadline, fetcher.next(&mut visit)).await else { break };
+            progress?;
+            unread = fetcher.positions();
         }
-        if !has_ended {
-            break;
-        }
-        cluster = fetcher.into_cluster();
-        newest.append(&mut in_window);
-        while newest.len() > search.limit {
-            newest.pop_first();
-        }
-        ends = from;
-        window = window.saturating_mul(2);
+        // A window that was read only in part would leave a gap, so it does not count.
+        found.is_timed_out = !unread.is_empty();
+        next.extend(unread.into_keys().filter_map(|partition| Some((partition.clone(), *reached.get(&partition)?))));
+        (cluster, reached, window) = (fetcher.into_cluster(), next, window.saturating_mul(2));
     }
-    let oldest = newest.values().map(|record| record.offset).min().filter(|_| newest.len() >= search.limit);
-    let unread_end = ends.values().next().copied().filter(|_| ends.len() == 1);
-    found.continues_before = oldest.or(unread_end);
-    found.records = newest.into_values().rev().collect();
+    for (partition, offset) in &mut reached {
+        *offset = matches.end_at(partition.partition.0, *offset);
+    }
+    found.records = matches.into_newest_first();
+    if let Some(first) = selected.first() {
+        cluster.accept_partial_results();
+        let marked = outcomes::mark(&mut cluster, &first.topic, &mut found.records);
+        // Ignore failures: the outcomes then stay unknown.
+        let _ = host::task::timeout(OUTCOMES_TIMEOUT, marked).await;
+    }
+
+    let (lower, upper) = if search.is_forward { (&origins, &reached) } else { (&reached, &origins) };
+    found.unavailable = selected.iter().filter(|it| !ends.contains_key(it)).map(|it| it.partition.0).collect();
+    // An unavailable partition keeps its place, so that a later page has its records once it is back.
+    let kept = || found.unavailable.iter().map(|partition| (*partition, search.place_of(*partition)));
+    let cursor =
+        |offsets: &Offsets| offsets.iter().map(|(it, offset)| (it.partition.0, *offset)).chain(kept()).collect();
+    found.older = (*lower != starts).then(|| cursor(lower));
+    found.newer = cursor(upper);
+    found.has_newer = *upper != ends;
     Ok(found)
 }
 
+/// Looks up the offsets of the partitions, and leaves out those whose leader does not respond.
+async fn bounds(
+    cluster: &mut Cluster,
+    search: &Search,
+    selected: &BTreeSet<TopicPartition>,
+) -> Result<Bounds, ToolError> {
+    let mut starts = offsets(cluster, selected, EARLIEST).await?;
+    let ends = offsets(cluster, &starts.keys().cloned().collect(), LATEST).await?;
+    starts.retain(|partition, _| ends.contains_key(partition));
+    let mut origins = match &search.origin {
+        Origin::Position(Position::Latest) => ends.clone(),
+        Origin::Position(position) => position.resolve(cluster, &ends.keys().cloned().collect(), false).await?,
+        Origin::Cursor(cursor) => ends.keys().map(|it| (it.clone(), cursor.offset(it.partition.0))).collect(),
+    };
+    for ((partition, start), end) in starts.iter_mut().zip(ends.values()) {
+        *start = search.since.offset(partition.partition.0).max(*start).min(*end);
+        let origin = origins.entry(partition.clone()).or_insert(*end);
+        *origin = (*origin).clamp(*start, *end);
+    }
+    Ok(Bounds { starts, origins, ends })
+}
+
+async fn offsets(
+    cluster: &mut Cluster,
+    partitions: &BTreeSet<TopicPartition>,
+    time: i64,
+) -> Result<Offsets, ToolError> {
+    let results = leaders::list_offsets(cluster, &leaders::at(partitions, time), false).await?;
+    let results = results.into_iter().filter(|(_, result)| !result.as_ref().is_err_and(ToolError::is_transient));
+    results.map(|(partition, offset)| Ok((partition, offset?))).collect()
+}
+
 impl Search {
+    /// Returns the origin of a partition whose offsets are unknown.
+    fn place_of(&self, partition: i32) -> i64 {
+        match &self.origin {
+            Origin::Cursor(cursor) => cursor.offset(partition),
+            Origin::Position(Position::Earliest) => 0,
+            Origin::Position(Position::Offset(offset)) => *offset,
+            Origin::Position(_) if self.since != Cursor::default() => self.since.offset(partition),
+            Origin::Position(_) => i64::MAX,
+        }
+    }
+
     fn matches(&self, record: &ConsumedRecord<'_>, text: Option<&Finder<'_>>) -> bool {
         let (key, value) = (record.record.key, record.record.value);
         let has_text = |finder: &Finder<'_>| [key, value].into_iter().flatten().any(|it| finder.find(it).is_some());
@@ -164,6 +243,7 @@ impl Search {
             value: record.record.value.map(truncate),
             value_bytes: record.record.value.map_or(0, <[u8]>::len),
             headers: headers.collect(),
+            outcome: Outcome::Unknown,
         }
     }
 }

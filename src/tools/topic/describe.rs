@@ -183,7 +183,7 @@ async fn configs(
 }
 
 /// Returns the sizes of the leaders' logs, in bytes.
-async fn sizes(cluster: &mut Cluster, partitions: Vec<TopicPartition>) -> Result<Results<i64>, ToolError> {
+pub async fn sizes(cluster: &mut Cluster, partitions: Vec<TopicPartition>) -> Result<Results<i64>, ToolError> {
     let all = partitions.clone();
     let request = |topics: BTreeMap<TopicName, Vec<i32>>| {
         let topics = topics.into_iter().map(|(topic, partitions)| {

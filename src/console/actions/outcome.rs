@@ -1,0 +1,74 @@
+//! Shows what a command would do or has done.
+
+use maud::{Markup, html};
+use serde_json::Value;
+use tools::queries::Report;
+use web::StatusCode;
+
+use crate::layout::table::Table;
+use crate::layout::{self, format};
+
+/// The maximum number of partitions that are listed.
+const MAX_ROWS: usize = 200;
+
+/// Returns the status of a report with failures.
+pub fn status(report: &Report) -> StatusCode {
+    let entries = report.json().as_object().into_iter().flat_map(|fields| fields.values()).filter_map(Value::as_array);
+    let codes: Vec<&str> = entries.flatten().filter_map(|entry| entry["error"]["code"].as_str()).collect();
+    let has = |part: &str| codes.iter().any(|code| code.contains(part));
+    if has("AUTHORIZATION_FAILED") {
+        StatusCode::FORBIDDEN
+    } else if has("CONNECTION_FAILED") || has("TIMED_OUT") || has("NOT_AVAILABLE") {
+        StatusCode::BAD_GATEWAY
+    } else {
+        StatusCode::BAD_REQUEST
+    }
+}
+
+/// Renders old and new values side by side.
+pub fn changes(changes: &[(String, Markup, Markup)]) -> Markup {
+    let table = Table::<(String, Markup, Markup)>::new("")
+        .text("", |(name, ..)| html! { span.name { (name) } })
+        .text("Old", |(_, old, _)| html! { div.setting.old { (old) } })
+        .text("New", |(.., new)| html! { div.setting.changed { (new) } });
+    html! { @if !changes.is_empty() { (table.all(changes)) } }
+}
+
+/// Renders offsets and moves as a table, and any other report as its text.
+pub fn details(report: &Report) -> Markup {
+    let offset = |value: &Value| format::known(value.as_i64(), format::number);
+    let nodes =
+        |value: &Value| value.as_array().into_iter().flatten().map(Value::to_string).collect::<Vec<_>>().join(", ");
+    match (report.json()["offsets"].as_array(), report.json()["moves"].as_array()) {
+        (Some(offsets), _) => partitions(offsets, [("Old offset", "old_offset"), ("New offset", "new_offset")], offset),
+        (_, Some(moves)) => partitions(moves, [("Old replicas", "from"), ("New replicas", "to")], nodes),
+        _ => html! { pre.output { (report.text()) } },
+    }
+}
+
+/// Renders a row for each partition. `columns` has the title and the field of the old and of the new value.
+fn partitions(entries: &[Value], columns: [(&'static str, &str); 2], text: fn(&Value) -> String) -> Markup {
+    let mut rows: Vec<&Value> = entries.iter().collect();
+    rows.sort_by_key(|row| row["error"].is_null());
+    rows.truncate(MAX_ROWS);
+    let [(old_title, old), (new_title, new)] = columns;
+    let partition = |row: &&Value| {
+        html! { (layout::topic_link(row["topic"].as_str().unwrap_or_default())) " " span.tag { (row["partition"]) } }
+    };
+    let table = Table::<&Value>::new("Nothing needs to change.")
+        .text("Partition", partition)
+        .right(old_title, |row| html! { span.quiet { (text(&row[old])) } })
+        .right(new_title, |row| {
+            html! {
+                @match row["error"]["message"].as_str() {
+                    Some(error) => span.alarm { (error) }, None => strong { (text(&row[new])) }
+                }
+            }
+        });
+    html! {
+        div.tall { (table.all(&rows)) }
+        @if entries.len() > MAX_ROWS {
+            (layout::empty(format!("And {} more.", format::count(entries.len() - MAX_ROWS))))
+        }
+    }
+}

@@ -1,0 +1,130 @@
+//! What surrounds every page: the navigation, the header and the title.
+
+use maud::{DOCTYPE, Markup, html};
+use web::{Page, StatusCode};
+
+use super::{Tone, View, notice};
+use crate::Console;
+
+/// An entry of the navigation: its name, its address, and its icon as a path on a grid of 24.
+type Section = (&'static str, &'static str, &'static str);
+
+/// The sections for all users.
+const DATA: [Section; 5] = [
+    ("Overview", "/", "M3 12h4l3-7 4 14 3-7h4"),
+    ("Topics", "/topics", "M4 5h16v5H4zM4 14h16v5H4zM9 5v5M14 5v5M9 14v5"),
+    ("Groups", "/groups", "M9 4h6v5H9zM3 15h6v5H3zM15 15h6v5h-6zM12 9v3M6 15v-3h12v3"),
+    ("Transactions", "/transactions", "M4 8h15l-4-4M20 16H5l4 4"),
+    ("Replication", "/replication", "M9 9h11v11H9zM15 5V4H4v11h1"),
+];
+/// The sections for users who may describe the cluster.
+const CLUSTER: [Section; 6] = [
+    ("Balance", "/balance", "M5 20V10M12 20V4M19 20v-7"),
+    ("Controllers", "/controllers", "M7 7h10v10H7zM10 3v4M14 3v4M10 17v4M14 17v4M3 10h4M3 14h4M17 10h4M17 14h4"),
+    ("Clients", "/clients", "M3 5h18v11H3zM8 20h8M12 16v4"),
+    ("Access", "/access", "M12 3l8 3v6c0 4-3 7.5-8 9-5-1.5-8-5-8-9V6zM9 12l2 2 4-4"),
+    ("Users", "/users", "M12 4a4 4 0 1 0 0 8 4 4 0 0 0 0-8M4 20c1-3 4-4.5 8-4.5s7 1.5 8 4.5"),
+    ("Quotas", "/quotas", "M5 19a9 9 0 1 1 14 0M12 14l4-5"),
+];
+
+/// What the frame says about the cluster and the user.
+pub struct Header<'a> {
+    pub cluster_id: &'a str,
+    pub node_id: i32,
+    /// `None` if the console needs no login.
+    pub user: Option<&'a str>,
+    /// False for Basic authentication, which has no logout.
+    pub has_session: bool,
+    pub sees_cluster: bool,
+    /// What the page lacks, because a node did not respond.
+    pub missing: Vec<String>,
+}
+
+impl<'a> Header<'a> {
+    pub fn of_nobody(console: &'a Console) -> Self {
+        let (cluster_id, node_id) = (console.cluster_id.as_str(), console.node_id);
+        Self { cluster_id, node_id, user: None, has_session: false, sees_cluster: false, missing: Vec::new() }
+    }
+}
+
+/// Returns a page with its frame.
+pub fn page(header: &Header<'_>, view: &View) -> Page {
+    let entries = |sections: &[Section]| {
+        html! {
+            @for (name, address, icon) in sections {
+                a href=(address) aria-current=[(*name == view.section).then_some("page")] {
+                    svg viewBox="0 0 24 24" aria-hidden="true" { path d=(icon) {} }
+                    (name)
+                }
+            }
+        }
+    };
+    let body = html! {
+        div.frame {
+            (brand())
+            (top(header))
+            nav aria-label="Sections" { (entries(&DATA)) @if header.sees_cluster { hr; (entries(&CLUSTER)) } }
+            main #main data-refresh=[view.refresh] {
+                div.title {
+                    div {
+                        @if let Some((title, address)) = &view.parent { a.parent href=(address) { (title) } }
+                        div.heading { h1 { (view.title) } (view.badges) }
+                    }
+                    div.actions { (view.actions) }
+                }
+                (view.tabs)
+                div #missing { (missing(&header.missing)) }
+                (view.content)
+            }
+        }
+    };
+    document(view.status, &view.title, &body)
+}
+
+fn top(header: &Header<'_>) -> Markup {
+    html! {
+        header.top {
+            dl {
+                div { dt { "Cluster" } dd { (header.cluster_id) } }
+                div { dt { "Node" } dd { (header.node_id) } }
+                div { dt { "Version" } dd { (env!("CARGO_PKG_VERSION")) } }
+                div.wide { dt { "Times" } dd { "UTC" } }
+            }
+            div.user {
+                span #stale .badge.bad hidden { "not updating" }
+                @match header.user { Some(user) => strong { (user) }, None => span.quiet { "No login" } }
+                @if header.has_session { form method="post" action="/logout" { button.small { "Log out" } } }
+            }
+        }
+    }
+}
+
+fn missing(missing: &[String]) -> Markup {
+    let list =
+        html! { strong { "This page is incomplete. It lacks:" } ul { @for reason in missing { li { (reason) } } } };
+    html! { @if !missing.is_empty() { (notice(Tone::Warn, list)) } }
+}
+
+/// Renders the product's name, as a link to the overview.
+pub fn brand() -> Markup {
+    html! { a.brand href="/" { img src="/icon.svg" alt="" width="28" height="28"; "Ottla" } }
+}
+
+/// Returns an HTML document.
+pub fn document(status: StatusCode, title: &str, body: &Markup) -> Page {
+    let document = html! {
+        (DOCTYPE)
+        html lang="en" {
+            head {
+                meta charset="utf-8";
+                meta name="viewport" content="width=device-width, initial-scale=1";
+                title { (title) " · Ottla" }
+                link rel="stylesheet" href="/style.css";
+                link rel="icon" href="/icon.svg";
+                script src="/console.js" defer {}
+            }
+            body { (body) }
+        }
+    };
+    Page::new(status, "text/html; charset=utf-8", document.into_string())
+}

@@ -1,0 +1,101 @@
+//! Paging through records, following a topic, and the marks on records of transactions.
+
+use super::*;
+
+/// Returns the query of the first link or attribute that contains `part`.
+fn query_with(page: &str, part: &str) -> Option<Vec<(String, String)>> {
+    let address = page.split('"').find(|it| it.contains(part) && !it.contains("earliest") && !it.contains("latest"))?;
+    let query = address.rsplit('?').next()?.replace("&amp;", "&");
+    Some(form_urlencoded::parse(query.as_bytes()).into_owned().collect())
+}
+
+/// Returns the values on a page that are numbers after `v`.
+fn values(page: &str) -> Vec<i64> {
+    page.split("<code>v").skip(1).map(|rest| rest.split('<').next().unwrap().parse().unwrap()).collect()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn paging_in_either_direction_shows_each_match_once_whatever_the_timestamps() {
+    let (_dir, running, console) = start(&[]).await;
+    let mut cluster = connect(&console).await;
+    send(&console, "/create-topic", &[("topic", "orders"), ("partitions", "3")]).await;
+    let now = host::clock::now().0;
+    for (partition, numbers) in [(0, 0..150), (1, 150..230), (2, 230..231)] {
+        let mut batch = BatchBuilder::new(BatchSettings::default());
+        for number in numbers {
+            let time = Timestamp(now - number * 7_919 % 1_000);
+            batch.append(None, Some(format!("v{number}").as_bytes()), &[], time);
+            batch.append(None, Some(b"other"), &[], time);
+        }
+        append(&mut cluster, "orders", partition, batch.build().unwrap(), None).await;
+    }
+    for (direction, from, text) in [("before", "latest", "v"), ("after", "earliest", "v"), ("before", "latest", "")] {
+        let first = request("/records", &[("topic", "orders"), ("text", text), (direction, from)], None);
+        let (mut next, mut seen) = (Some(first.parameters.clone()), Vec::new());
+        while let Some(parameters) = next {
+            let (_, page) = get(&console, Request { parameters, ..first.clone() }).await;
+            seen.extend(values(&page));
+            assert!(seen.len() <= 231, "{seen:?}");
+            next = query_with(&page, &format!("&amp;{direction}="));
+        }
+        seen.sort_unstable();
+        assert_eq!(seen, (0..231).collect::<Vec<_>>(), "{direction} {from}");
+    }
+    running.stop().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_tail_has_only_what_was_produced_since() {
+    let (_dir, running, console) = start(&[]).await;
+    write(&mut connect(&console).await, "orders", &[("1", "v1")]).await;
+    let first = request("/tail", &[("topic", "orders")], None);
+    let (_, page) = get(&console, first.clone()).await;
+    assert_eq!(values(&page), [1]);
+    let fields = [("topic", "orders"), ("value", "v2"), ("headers", "trace=a=b\r\n")];
+    assert!(send(&console, "/produce", &fields).await.contains("partition 0, offset 1"));
+    let (_, page) = get(&console, Request { parameters: query_with(&page, "since=").unwrap(), ..first }).await;
+    assert!(values(&page) == [2] && !page.contains("data-skipped"), "{page}");
+    let place = [("topic", "orders"), ("partition", "0"), ("offset", "1")];
+    assert!(get(&console, request("/record", &place, None)).await.1.contains("<code>a=b</code>"));
+    running.stop().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn records_of_open_and_aborted_transactions_are_marked() {
+    let (_dir, running, console) = start(&[("transaction.state.log.num.partitions", "1")]).await;
+    begin_transaction(&mut connect(&console).await).await;
+    let marks = async || {
+        let (_, page) = get(&console, request("/records", &[("topic", "orders")], None)).await;
+        [">pending<", ">aborted<", ">unchecked<", "<time>"].map(|mark| page.matches(mark).count())
+    };
+    assert_eq!(marks().await, [2, 0, 0, 2]);
+    send(&console, "/terminate", &[("id", TRANSACTIONAL_ID)]).await;
+    send(&console, "/produce", &[("topic", "orders"), ("value", "plain")]).await;
+    assert_eq!(marks().await, [0, 2, 0, 3]);
+    running.stop().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_suggested_times_are_taken_and_mistakes_are_no_server_errors() {
+    let (_dir, running, console) = start(&[]).await;
+    write(&mut connect(&console).await, "orders", &[("1", "v1")]).await;
+    let (_, page) = get(&console, request("/records", &[("topic", "orders")], None)).await;
+    let hint = page.split('"').find(|it| it.contains("@2h")).unwrap().split(',').next().unwrap();
+    let cases = [
+        ("before", hint, StatusCode::OK),
+        ("before", "@2h", StatusCode::OK),
+        ("before", "@2026-01-31T12:00", StatusCode::OK),
+        ("before", "2026-01-31 12:00:00.123", StatusCode::OK),
+        ("before", "soon", StatusCode::BAD_REQUEST),
+        ("partition", "x", StatusCode::BAD_REQUEST),
+        ("partition", "9", StatusCode::NOT_FOUND),
+    ];
+    for (name, value, expected) in cases {
+        let (status, page) = get(&console, request("/records", &[("topic", "orders"), (name, value)], None)).await;
+        assert_eq!(status, expected, "{value}: {page}");
+    }
+    for path in ["/topic", "/group"] {
+        assert_eq!(get(&console, request(path, &[("name", "absent")], None)).await.0, StatusCode::NOT_FOUND);
+    }
+    running.stop().await.unwrap();
+}

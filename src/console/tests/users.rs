@@ -1,0 +1,89 @@
+//! Logins, and what users with few permissions get.
+
+use super::*;
+
+async fn as_user(console: &Console, user: &str, request: Request) -> (StatusCode, String) {
+    let credentials = Some(Credentials { user: user.to_owned(), password: "secret".to_owned() });
+    get(console, Request { credentials, ..request }).await
+}
+
+fn header<'a>(page: &'a Page, name: &str) -> &'a str {
+    page.headers.iter().find(|(it, _)| *it == name).map_or("", |(_, value)| value)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn users_log_in_with_basic_authentication_or_with_the_form() {
+    let (_dir, running, console) = start(&SECURED).await;
+    assert_eq!(get(&console, request("/topics", &[], None)).await.0, StatusCode::UNAUTHORIZED);
+    assert_eq!(get(&console, request("/topics", &[], Some("wrong"))).await.0, StatusCode::UNAUTHORIZED);
+    assert_eq!(get(&console, request("/topics", &[], Some("secret"))).await.0, StatusCode::OK);
+
+    let log_in = async |password, next| {
+        console.page(form("/login", &[("user", "alice"), ("password", password), ("next", next)])).await.unwrap()
+    };
+    let refused = log_in("wrong", "/").await;
+    assert_eq!((refused.status, header(&refused, "set-cookie")), (StatusCode::UNAUTHORIZED, ""));
+    for foreign in ["//example.com", "/\\example.com", "/\t/example.com", "https://example.com"] {
+        assert_eq!(header(&log_in("secret", foreign).await, "location"), "/");
+    }
+    let accepted = log_in("secret", "/groups?name=a").await;
+    assert_eq!(header(&accepted, "location"), "/groups?name=a");
+    let (cookie, attributes) = header(&accepted, "set-cookie").split_once(';').unwrap();
+    assert!(attributes.contains("HttpOnly") && attributes.contains("SameSite=Lax"), "{attributes}");
+    let with_cookie = |request| Request { cookies: web::Cookies(format!("other=1; {cookie}")), ..request };
+    get(&console, with_cookie(request("/logout", &[], None))).await;
+    let (status, page) = get(&console, with_cookie(request("/topics", &[], None))).await;
+    assert!(status == StatusCode::OK && page.contains("<strong>alice</strong>"), "a link should not log out: {page}");
+    get(&console, with_cookie(form("/logout", &[]))).await;
+    assert_eq!(get(&console, with_cookie(request("/topics", &[], None))).await.0, StatusCode::UNAUTHORIZED);
+    running.stop().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_consumer_gets_its_own_pages_and_can_change_nothing_else() {
+    let (_dir, running, console) = start(&SECURED).await;
+    let mut cluster = connect_as(&console, "root").await;
+    write(&mut cluster, "orders", &[("1", "first")]).await;
+    write(&mut cluster, "payroll", &[("1", "first")]).await;
+    let acl = [("principal", "User:alice"), ("operation", "Read"), ("resource", "topic:orders")];
+    assert_eq!(as_user(&console, "root", form("/allow", &acl)).await.0, StatusCode::OK);
+
+    let topic = [("topic", "orders"), ("name", "orders"), ("type", "topic")];
+    for path in ["/", "/topics", "/topic", "/records", "/tail", "/groups", "/transactions", "/replication", "/changes"]
+    {
+        let (status, page) = as_user(&console, "alice", request(path, &topic, None)).await;
+        assert!(status == StatusCode::OK && !page.contains("payroll"), "{path}: {status} {page}");
+    }
+    let (_, page) = as_user(&console, "alice", request("/topic", &topic, None)).await;
+    assert!(
+        page.contains("/records?topic=orders") && !page.contains("/produce") && !page.contains("/delete"),
+        "{page}"
+    );
+    let reads = ["/configs", "/access", "/users", "/quotas", "/clients", "/controllers", "/balance"];
+    let changes = ["/produce", "/empty-topic", "/delete-topic", "/balance"];
+    for refused in
+        reads.map(|path| request(path, &topic, None)).into_iter().chain(changes.map(|path| form(path, &topic)))
+    {
+        let (status, page) = as_user(&console, "alice", refused.clone()).await;
+        assert_eq!(status, StatusCode::FORBIDDEN, "{}: {page}", refused.path);
+    }
+    running.stop().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn secrets_are_sent_by_post_and_are_not_shown() {
+    let (_dir, running, console) = start(&[]).await;
+    let key = "listener.name.plaintext.ssl.key.password";
+    let config = [("type", "broker"), ("name", "1"), ("key", key), ("value", "hunter2")];
+    for (path, fields) in [("/configure", &config[..]), ("/set-user", &[("user", "bob"), ("password", "hunter2")])] {
+        let (_, page) = get(&console, request(path, fields, None)).await;
+        assert!(page.contains(&format!("method=\"post\" action=\"{path}\"")) && !page.contains("hunter2"), "{page}");
+        let page = send(&console, path, &[fields, &[("preview", "on")]].concat()).await;
+        assert!(page.contains("What would happen") && page.contains("=SECRET"), "{page}");
+        assert_eq!(page.matches("hunter2").count(), 1, "only the hidden field should have it: {page}");
+    }
+    assert!(!get(&console, request("/users", &[], None)).await.1.contains("bob"), "a preview should change nothing");
+    assert!(!send(&console, "/set-user", &[("user", "bob"), ("password", "hunter2")]).await.contains("hunter2"));
+    assert!(get(&console, request("/users", &[], None)).await.1.contains("bob"));
+    running.stop().await.unwrap();
+}

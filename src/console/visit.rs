@@ -1,0 +1,133 @@
+//! One request for a page, with the user's connection to the cluster.
+
+use std::time::Duration;
+
+use model::acl::AclOperation;
+use model::{ErrorCode, TopicPartition};
+use tools::queries::{self, Cluster, Extent, Report, Rights, ToolError};
+use web::{Credentials, Request};
+
+use crate::Console;
+use crate::failure::Failure;
+use crate::layout::frame::Header;
+
+/// The time that each step of a change may take.
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Credentials that the broker has accepted.
+#[derive(Clone)]
+pub struct Login {
+    pub credentials: Credentials,
+    /// The position of the user's SASL mechanism among those of the listener.
+    mechanism: usize,
+}
+
+/// What a page is made from.
+pub struct Visit<'a> {
+    pub console: &'a Console,
+    pub request: &'a Request,
+    pub cluster: Cluster,
+    login: Login,
+    /// The user's operations on the cluster resource.
+    rights: Rights,
+}
+
+impl<'a> Visit<'a> {
+    /// Connects to the broker as the user of the request.
+    ///
+    /// # Errors
+    /// The user must log in, or the broker does not respond.
+    pub async fn open(console: &'a Console, request: &'a Request) -> Result<Self, ToolError> {
+        let (mut cluster, login) = match (console.sessions.find(request), &request.credentials) {
+            (Some(login), _) => (connect(console, &login, console.timeout).await?, login),
+            (None, Some(credentials)) => log_in(console, credentials.clone()).await?,
+            (None, None) if console.listener.needs_login() => return Err(ToolError::Login("log in".to_owned())),
+            (None, None) => log_in(console, Credentials { user: String::new(), password: String::new() }).await?,
+        };
+        cluster.accept_partial_results();
+        let rights = queries::cluster_rights(&mut cluster).await?;
+        Ok(Self { console, request, cluster, login, rights })
+    }
+
+    /// Opens another connection, for a query that consumes one.
+    pub async fn connect(&self) -> Result<Cluster, ToolError> {
+        let mut cluster = connect(self.console, &self.login, self.console.timeout).await?;
+        cluster.accept_partial_results();
+        Ok(cluster)
+    }
+
+    /// Runs an `ottla` command that changes nothing.
+    pub async fn query(&self, words: &[impl AsRef<str>]) -> Result<Report, ToolError> {
+        let words: Vec<String> = words.iter().map(|word| word.as_ref().to_owned()).collect();
+        queries::run(self.connect().await?, &words).await
+    }
+
+    /// Opens a connection for a change, which gets the time to outlast an election.
+    pub async fn connect_patiently(&self) -> Result<Cluster, ToolError> {
+        connect(self.console, &self.login, CHANGE_TIMEOUT).await
+    }
+
+    /// Returns the offsets of partitions in their order, with sizes if the user may see them.
+    pub async fn extents(&mut self, partitions: &[TopicPartition]) -> Vec<Extent> {
+        let with_sizes = self.may(AclOperation::Describe);
+        queries::extents(&mut self.cluster, partitions, with_sizes).await.unwrap_or_else(|error| {
+            self.cluster.missing().add_detail("the offsets and sizes", &error);
+            vec![Extent::default(); partitions.len()]
+        })
+    }
+
+    /// Returns true if the user may perform an operation on the cluster resource.
+    pub fn may(&self, operation: AclOperation) -> bool {
+        self.rights.allow(operation)
+    }
+
+    /// Fails unless the user may describe the cluster. For data that no Kafka API guards, because this node holds it.
+    pub fn check_describe(&self) -> Result<(), ToolError> {
+        self.check(AclOperation::Describe, "it needs Describe on the cluster")
+    }
+
+    /// Fails with `message` unless the user may perform an operation on the cluster resource.
+    pub fn check(&self, operation: AclOperation, message: &str) -> Result<(), ToolError> {
+        if self.may(operation) { Ok(()) } else { Err(ToolError::kafka(ErrorCode::ClusterAuthorizationFailed, message)) }
+    }
+
+    /// Returns the user's name; empty if the console needs no login.
+    pub fn user(&self) -> &str {
+        &self.login.credentials.user
+    }
+
+    /// Returns a parameter that the page cannot do without.
+    pub fn required(&self, name: &str) -> Result<&'a str, Failure> {
+        self.request.parameter(name).ok_or_else(|| Failure::NotFound(format!("the parameter {name} is missing")))
+    }
+
+    /// Returns what the frame says about this visit.
+    pub fn header(&self) -> Header<'_> {
+        Header {
+            user: self.console.listener.needs_login().then_some(self.user()),
+            has_session: self.console.sessions.find(self.request).is_some(),
+            sees_cluster: self.may(AclOperation::Describe),
+            missing: self.cluster.missing().take().iter().map(ToString::to_string).collect(),
+            ..Header::of_nobody(self.console)
+        }
+    }
+}
+
+/// Connects to the broker, trying each of the listener's SASL mechanisms in turn.
+pub async fn log_in(console: &Console, credentials: Credentials) -> Result<(Cluster, Login), ToolError> {
+    let mut login = Login { credentials, mechanism: 0 };
+    loop {
+        match connect(console, &login, console.timeout).await {
+            Err(ToolError::Login(_)) if login.mechanism + 1 < console.listener.mechanisms().len() => {
+                login.mechanism += 1;
+            }
+            result => return result.map(|cluster| (cluster, login)),
+        }
+    }
+}
+
+async fn connect(console: &Console, login: &Login, timeout: Duration) -> Result<Cluster, ToolError> {
+    let channels = console.listener.channels(&login.credentials.user, &login.credentials.password);
+    let channel = channels.into_iter().nth(login.mechanism).ok_or_else(|| ToolError::Login("log in".to_owned()))?;
+    Cluster::open_within(vec![console.listener.address.clone()], channel, timeout).await
+}

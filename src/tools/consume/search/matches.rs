@@ -1,0 +1,111 @@
+//! The matches that make a page: a limited number, without a gap in any partition.
+
+use std::collections::BTreeMap;
+
+use super::FoundRecord;
+
+/// Collects the matches that are nearest to the origin of a search.
+pub struct Matches {
+    limit: usize,
+    /// Turns an offset or timestamp into its distance from the origin, up to a constant: 1 forward, -1 backward.
+    sign: i64,
+    /// The matches of each partition that has any, by distance.
+    kept: BTreeMap<i32, BTreeMap<i64, FoundRecord>>,
+    count: usize,
+    /// The distance of the nearest match that was dropped from a partition. Those beyond it are for the next page.
+    dropped: BTreeMap<i32, i64>,
+}
+
+impl Matches {
+    pub fn new(limit: usize, is_forward: bool) -> Self {
+        Self { limit, sign: if is_forward { 1 } else { -1 }, kept: BTreeMap::new(), count: 0, dropped: BTreeMap::new() }
+    }
+
+    pub fn is_full(&self) -> bool {
+        self.count >= self.limit
+    }
+
+    /// Returns false if a match between this one and the origin was dropped.
+    pub fn may_take(&self, partition: i32, offset: i64) -> bool {
+        self.dropped.get(&partition).is_none_or(|dropped| offset * self.sign < *dropped)
+    }
+
+    /// Adds a match. Over the limit, drops the last match of the partition where that is furthest in time.
+    pub fn add(&mut self, record: FoundRecord) {
+        self.kept.entry(record.partition).or_default().insert(record.offset * self.sign, record);
+        self.count += 1;
+        if self.count <= self.limit {
+            return;
+        }
+        let lasts = self.kept.values().filter_map(|records| records.values().next_back());
+        let furthest = lasts.max_by_key(|it| (it.timestamp_ms.saturating_mul(self.sign), it.offset * self.sign));
+        if let Some((partition, distance)) = furthest.map(|it| (it.partition, it.offset * self.sign)) {
+            self.dropped.insert(partition, distance);
+            self.remove_from(partition, distance);
+        }
+    }
+
+    /// Ends the page in a partition that was read completely from the origin to `reached`. Returns the offset at which
+    /// the next page starts.
+    pub fn end_at(&mut self, partition: i32, reached: i64) -> i64 {
+        // A backward page starts below its origin, so the record at `reached` belongs to this page.
+        let shift = i64::from(self.sign < 0);
+        let unread = reached * self.sign + shift;
+        let end = self.dropped.get(&partition).map_or(unread, |dropped| unread.min(*dropped));
+        self.remove_from(partition, end);
+        (end - shift) * self.sign
+    }
+
+    fn remove_from(&mut self, partition: i32, distance: i64) {
+        let Some(records) = self.kept.get_mut(&partition) else { return };
+        self.count -= records.split_off(&distance).len();
+        if records.is_empty() {
+            self.kept.remove(&partition);
+        }
+    }
+
+    /// Merges the partitions by timestamp. Each stays in the order of its offsets.
+    pub fn into_newest_first(self) -> Vec<FoundRecord> {
+        let mut partitions: Vec<Vec<FoundRecord>> =
+            self.kept.into_values().map(|it| it.into_values().collect()).collect();
+        partitions.iter_mut().for_each(|records| records.sort_by_key(|record| record.offset));
+        let mut merged = Vec::with_capacity(self.count);
+        let newest = |records: &&mut Vec<FoundRecord>| records.last().map(|it| (it.timestamp_ms, it.offset));
+        while let Some(record) = partitions.iter_mut().max_by_key(newest).and_then(Vec::pop) {
+            merged.push(record);
+        }
+        merged
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn record(partition: i32, offset: i64, timestamp_ms: i64) -> FoundRecord {
+        FoundRecord { partition, offset, timestamp_ms, ..FoundRecord::default() }
+    }
+
+    #[test]
+    fn a_page_has_no_gap_whatever_the_timestamps() {
+        // Offset 0 of partition 0 has the newest timestamp, but it is the furthest from the end.
+        let mut matches = Matches::new(3, false);
+        for found in [record(0, 0, 99), record(0, 1, 1), record(0, 2, 50), record(1, 0, 10), record(1, 1, 60)] {
+            if matches.may_take(found.partition, found.offset) {
+                matches.add(found);
+            }
+        }
+        assert_eq!([matches.end_at(0, 0), matches.end_at(1, 0)], [0, 2]);
+        assert_eq!(matches.into_newest_first(), [record(0, 2, 50), record(0, 1, 1), record(0, 0, 99)]);
+    }
+
+    #[test]
+    fn matches_of_a_window_that_was_not_read_to_its_end_are_left_for_the_next_page() {
+        for (is_forward, reached, kept) in [(false, 10, 10), (true, 10, 9)] {
+            let mut matches = Matches::new(5, is_forward);
+            [9, 10].into_iter().for_each(|offset| matches.add(record(0, offset, 0)));
+            assert_eq!(matches.end_at(0, reached), reached);
+            assert_eq!(matches.into_newest_first(), [record(0, kept, 0)]);
+        }
+    }
+}

@@ -1,0 +1,136 @@
+//! What a user can see and do in a cluster. These queries need no more than Describe on the resource that they name.
+
+use std::collections::BTreeMap;
+
+use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
+use kafka_protocol::messages::metadata_response::MetadataResponsePartition;
+use kafka_protocol::messages::{DescribeClusterRequest, DescribeGroupsRequest, GroupId, MetadataRequest};
+use model::acl::AclOperation;
+use model::{ErrorCode, TopicPartition, Uuid};
+
+use crate::cluster::Cluster;
+use crate::error::{self, ToolError};
+use crate::leaders::{self, EARLIEST, LATEST, Results};
+use crate::protocol::{node_ids, string, topic_name};
+use crate::topic::describe::{self, DescribedPartition, DescribedTopic};
+
+/// The operations that the user may perform on a resource (KIP-430), as one bit each.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Rights(i32);
+
+impl Rights {
+    /// Returns true if the operation is allowed.
+    pub fn allow(self, operation: AclOperation) -> bool {
+        (self.0 >> operation as i32) & 1 == 1
+    }
+}
+
+/// A topic as its metadata describes it.
+#[derive(Debug)]
+pub struct TopicOutline {
+    /// The topic, without configurations, offsets and sizes.
+    pub topic: DescribedTopic,
+    /// True for Kafka's own topics.
+    pub is_internal: bool,
+    /// What the user may do with it.
+    pub rights: Rights,
+}
+
+/// How much a partition holds. A field is `None` if it is unknown.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Extent {
+    /// The log start offset.
+    pub start: Option<i64>,
+    /// The high watermark.
+    pub end: Option<i64>,
+    /// The size of the leader's log.
+    pub bytes: Option<i64>,
+}
+
+impl Extent {
+    /// Returns the number of offsets in use.
+    pub fn records(&self) -> Option<i64> {
+        Some(self.end?.saturating_sub(self.start?).max(0))
+    }
+}
+
+/// Returns the user's operations on the cluster; none unless Describe is among them.
+///
+/// # Errors
+/// The broker does not respond.
+pub async fn cluster_rights(cluster: &mut Cluster) -> Result<Rights, ToolError> {
+    let request =
+        DescribeClusterRequest::default().with_endpoint_type(1).with_include_cluster_authorized_operations(true);
+    Ok(Rights(cluster.call(&request).await?.cluster_authorized_operations))
+}
+
+/// Returns the user's operations on a group of any type.
+///
+/// # Errors
+/// The coordinator does not respond.
+pub async fn group_rights(cluster: &mut Cluster, coordinator: i32, name: &str) -> Result<Rights, ToolError> {
+    let id = GroupId(string(name));
+    let request =
+        DescribeGroupsRequest::default().with_groups(vec![id.clone()]).with_include_authorized_operations(true);
+    let classic = cluster.call_broker(coordinator, &request).await?.groups.pop().unwrap_or_default();
+    if classic.error_code == 0 {
+        return Ok(Rights(classic.authorized_operations));
+    }
+    let request = kafka_protocol::messages::ConsumerGroupDescribeRequest::default().with_group_ids(vec![id]);
+    let mut response = cluster.call_broker(coordinator, &request.with_include_authorized_operations(true)).await?;
+    Ok(Rights(response.groups.pop().unwrap_or_default().authorized_operations))
+}
+
+/// Returns the partitions of a topic, and the user's operations on it.
+///
+/// # Errors
+/// The topic does not exist, or the user may not describe it.
+pub async fn topic_outline(cluster: &mut Cluster, name: &str) -> Result<TopicOutline, ToolError> {
+    let request = MetadataRequest::default()
+        .with_topics(Some(vec![MetadataRequestTopic::default().with_name(Some(topic_name(name)))]))
+        .with_allow_auto_topic_creation(false)
+        .with_include_topic_authorized_operations(true);
+    let found = cluster.metadata(&request).await?.topics.pop();
+    let mut found = found.ok_or_else(|| ToolError::Connection(format!("the response lacks topic {name}")))?;
+    let is_unknown = found.error_code == ErrorCode::UnknownTopicOrPartition.code();
+    error::check(found.error_code, Some(&format!("topic {name}{}", if is_unknown { " does not exist" } else { "" })))?;
+    found.partitions.sort_by_key(|partition| partition.partition_index);
+    let partition = |partition: &MetadataResponsePartition| DescribedPartition {
+        partition: partition.partition_index,
+        leader: Some(partition.leader_id.0).filter(|leader| *leader >= 0),
+        replicas: node_ids(&partition.replica_nodes),
+        isr: node_ids(&partition.isr_nodes),
+        start_offset: None,
+        end_offset: None,
+        size_bytes: None,
+    };
+    let topic = DescribedTopic {
+        name: name.to_owned(),
+        id: Uuid(found.topic_id).to_string(),
+        configs: Default::default(),
+        partitions: found.partitions.iter().map(partition).collect(),
+        producers: Vec::new(),
+    };
+    Ok(TopicOutline { topic, is_internal: found.is_internal, rights: Rights(found.topic_authorized_operations) })
+}
+
+/// Returns the extent of each partition, in their order. Sizes need Describe on the cluster.
+///
+/// # Errors
+/// The metadata cannot be read. What a leader does not report is `None` instead.
+pub async fn extents(
+    cluster: &mut Cluster,
+    partitions: &[TopicPartition],
+    with_sizes: bool,
+) -> Result<Vec<Extent>, ToolError> {
+    let starts = leaders::list_offsets(cluster, &leaders::at(partitions, EARLIEST), false).await?;
+    let ends = leaders::list_offsets(cluster, &leaders::at(partitions, LATEST), false).await?;
+    let sizes = if with_sizes { describe::sizes(cluster, partitions.to_vec()).await? } else { Results::new() };
+    let failures: BTreeMap<_, _> = leaders::failures(&starts).into_iter().chain(leaders::failures(&ends)).collect();
+    cluster.missing().add_partitions("the offsets", true, failures);
+    let extent = |partition| {
+        let get = |values: &Results<i64>| values.get(partition)?.as_ref().ok().copied();
+        Extent { start: get(&starts), end: get(&ends), bytes: get(&sizes) }
+    };
+    Ok(partitions.iter().map(extent).collect())
+}
