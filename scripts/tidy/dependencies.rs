@@ -22,6 +22,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("transactions", &["model", "machine", "wire"]),
     ("host", &["model"]),
     ("tls", &["config", "host"]),
+    ("decoding", &["host", "tls"]),
     ("storage", &["model", "replication", "host"]),
     ("quorum", &["model", "machine", "metadata", "config", "controller", "storage", "host", "telemetry"]),
     ("telemetry", &["model"]),
@@ -54,14 +55,15 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "tls",
             "client",
             "requests",
+            "decoding",
         ],
     ),
-    ("console", &["host", "metadata", "model", "requests", "telemetry", "tls", "tools", "web"]),
+    ("console", &["config", "decoding", "host", "metadata", "model", "requests", "telemetry", "tls", "tools", "web"]),
     (
         "ottla",
         &[
             "broker", "client", "config", "console", "host", "metadata", "model", "quorum", "security", "storage",
-            "tools", "wire",
+            "requests", "tools", "wire",
         ],
     ),
     (
@@ -75,12 +77,8 @@ const ALLOWED: &[(&str, &[&str])] = &[
 ];
 
 /// Dependencies that are permitted only in tests and examples. The tests of any crate may also use `seed`.
-const ALLOWED_IN_TESTS: &[(&str, &[&str])] = &[
-    ("ottla", &["telemetry"]),
-    ("console", &["broker", "config"]),
-    ("quorum", &["config"]),
-    ("transactions", &["replication"]),
-];
+const ALLOWED_IN_TESTS: &[(&str, &[&str])] =
+    &[("ottla", &["telemetry"]), ("console", &["broker"]), ("quorum", &["config"]), ("transactions", &["replication"])];
 
 const ALL_BELOW_BROKER: &[&str] = &[
     "telemetry",

@@ -14,7 +14,6 @@ mod reference;
 mod released;
 mod run;
 mod serve;
-mod system_properties;
 
 use std::process::ExitCode;
 

@@ -11,8 +11,8 @@ use console::Console;
 use host::signals::Stop;
 use tools::ProcessEnvironment;
 
-use crate::system_properties::SystemProperties;
 use crate::{Failure, jaas_file};
+use tools::SystemProperties;
 
 /// How long startup may continue after SIGTERM or Ctrl-C. If startup finishes within this time, the node then shuts
 /// down cleanly. The wait must be limited, because startup never finishes while the controllers are down.
@@ -39,15 +39,17 @@ pub fn run(config: NodeConfig, on_ready: impl FnOnce()) -> Result<(), Failure> {
         tracing::info!("settings without effect: {list}");
     }
     let (has_console, schema_registry) = (config.console_enable, config.schema_registry_url.clone());
+    let node_id = config.node_id.0;
     let runtime = host::task::runtime().context("the runtime cannot be started")?;
     let outcome = runtime.block_on(async {
         let mut stop = Stop::listen().context("signal handlers cannot be installed")?;
-        let node = start(config).await?;
+        let mut node = start(config).await?;
         if has_console {
             match node.user_listener() {
                 Ok(listener) => {
                     let history = node.history();
-                    let console = Console::new(listener, schema_registry)
+                    let console = Console::new(listener, node_id, node.cluster_id(), schema_registry)
+.with_activity(node.record_activity())
                         .with_clients(node.clients())
                         .with_changes(Arc::new(move || history.latest()));
                     node.serve_console(Arc::new(console));

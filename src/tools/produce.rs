@@ -5,7 +5,9 @@
 //! line goes out immediately and bulk input forms large batches.
 
 mod accumulator;
+mod json;
 mod lines;
+pub mod one;
 mod partitioner;
 mod sender;
 mod source;
@@ -37,6 +39,12 @@ pub struct ProduceArgs {
     /// The file with the records, one per line; stdin by default.
     #[arg(long, short, value_name = "FILE")]
     file: Option<PathBuf>,
+    /// Reads the lines of `ottla consume --json`, and keeps their keys, values, headers, timestamps and partitions.
+    #[arg(long, conflicts_with_all = ["key_separator", "headers_separator", "null_marker"])]
+    from_json: bool,
+    /// With --from-json, chooses partitions by key instead of keeping them.
+    #[arg(long, requires = "from_json", conflicts_with = "partition")]
+    repartition: bool,
     /// Text between key and value, such as `\t`. Without it, records have no key.
     #[arg(long, short, value_name = "TEXT", value_parser = unescape)]
     key_separator: Option<Bytes>,
@@ -59,7 +67,7 @@ pub struct ProduceArgs {
     #[arg(long, short, value_parser = clap::value_parser!(i32).range(0..))]
     partition: Option<i32>,
     /// The maximum batch size in bytes, before compression. It must not exceed the topic's `max.message.bytes`.
-    #[arg(long, value_name = "BYTES", default_value_t = 512 << 10)]
+    #[arg(long, value_name = "BYTES", default_value = "512KiB", value_parser = crate::units::parse_size::<usize>)]
     batch_size: usize,
 }
 

@@ -32,8 +32,8 @@ impl<'a> Progress<'a> {
     pub async fn show(&self, cluster: &mut Cluster, left: usize) {
         if self.is_shown {
             let (copied, total) = copied(self.plan, &sizes(cluster, self.plan).await);
-            let percent = if total > 0 { format!(", {} % copied", copied * 100 / total) } else { String::new() };
-            report::progress(&format!("{left} partitions left{percent}"));
+            let bar = if total > 0 { bar(copied * 100 / total) } else { String::new() };
+            report::progress(&format!("{bar}{left} partitions left"));
         }
     }
 
@@ -43,6 +43,10 @@ impl<'a> Progress<'a> {
             report::progress("");
         }
     }
+}
+
+fn bar(percent: i64) -> String {
+    format!("[{:-<25}] {percent} % copied, ", "#".repeat(usize::try_from(percent / 4).unwrap_or_default()))
 }
 
 /// Returns the percentage of each partition's data that has been copied to its new replicas. An entry is `None` if
@@ -70,8 +74,8 @@ async fn sizes(cluster: &mut Cluster, plan: &[Move]) -> Sizes {
     let brokers: BTreeSet<i32> =
         plan.iter().flat_map(|planned| planned.from.iter().chain(&planned.to)).copied().collect();
     let mut sizes = Sizes::new();
-    for id in brokers {
-        let Ok(response) = cluster.call_broker(id, &request).await else { continue };
+    for (id, response) in cluster.call_brokers(brokers.into_iter().map(|id| (id, &request)).collect()).await {
+        let Ok(response) = response else { continue };
         for topic in response.results.iter().flat_map(|dir| &dir.topics) {
             for partition in topic.partitions.iter().filter(|partition| !partition.is_future_key) {
                 sizes.insert((id, topic.name.to_string(), partition.partition_index), partition.partition_size);
