@@ -56,14 +56,14 @@ fn a_daemon_serves_after_its_start_script_has_returned() {
         kafka-server-start.sh -daemon server.properties --override num.partitions=2
         for _ in $(seq 600); do grep -qs 'is ready on' logs/kafkaServer.out && break; sleep 0.1; done
         address=$(sed -n 's/^ottla is ready on \([^ ]*\) .*/\1/p' logs/kafkaServer.out)
-        topics() { kafka-topics --bootstrap-server "$address" "$@"; }
+        topics() { kafka-topics --bootstrap-server "PLAINTEXT://$address" "$@"; }
         topics --create --topic t
         topics --describe --topic t | grep -o 'PartitionCount: [0-9]*'
         topics --alter --topic t --partitions 5
         topics --describe --topic t | grep -o 'PartitionCount: [0-9]*'
         topics --alter --topic t --partitions 4 2>&1 | grep -o INVALID_PARTITIONS
         topics --alter --topic absent --partitions 4 --if-exists
-        ottla consume t -b "$address" --group g --until end >/dev/null 2>&1
+        ottla group seek g t --to-earliest -b "$address" >/dev/null
         topics --list
         topics --list --exclude-internal"#;
     let expected =
