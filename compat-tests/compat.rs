@@ -2,6 +2,7 @@
 
 mod applications;
 mod clients;
+mod command_line;
 mod compaction;
 mod console;
 mod containers;
@@ -103,6 +104,7 @@ fn selected(options: &Options) -> Result<Vec<Entry>> {
         node_logins::entries(options),
         groups::entries(),
         replication::entries(),
+        command_line::entries(),
         replicas::entries(),
         applications::entries(),
         suites::entries()?,

@@ -47,7 +47,7 @@ impl From<config::ConfigError> for Failure {
 
 fn main() -> ExitCode {
     tools::complete(Args::command);
-    let args = Args::try_parse().unwrap_or_else(|error| {
+    let args = Args::try_parse_from(tools::with_options_after_tool(std::env::args_os())).unwrap_or_else(|error| {
         // With `--json`, print the usage error as JSON. Parsing failed, so look for the flag in the raw arguments.
         if error.use_stderr() && std::env::args().any(|argument| argument == "--json") {
             tools::print_usage_error(&error.to_string());

@@ -161,7 +161,20 @@ async fn add(cluster: &mut Cluster, args: &AddArgs, is_dry_run: bool) -> Result<
     let acls = args.acls().map_err(ToolError::Usage)?;
     let mut changes = Changes::new(is_dry_run);
     if is_dry_run {
-        acls.iter().for_each(|acl| changes.add(describe(acl), Ok(())));
+        let right = crate::rights::alter_cluster(cluster).await;
+        for acl in &acls {
+            // DescribeAcls fails as CreateAcls would if the cluster has no authorizer.
+            let filter = AclFilter {
+                resource_type: acl.resource_type,
+                resource_name: Some(acl.resource_name.clone()),
+                pattern_type: acl.pattern_type,
+                principal: Some(acl.principal.clone()),
+                host: Some(acl.host.clone()),
+                operation: acl.operation,
+                permission_type: acl.permission_type,
+            };
+            changes.add(describe(acl), right.clone().and(read(cluster, &filter).await.map(drop)));
+        }
         return Ok(changes.report("added"));
     }
     let creation = |acl: &Acl| {
@@ -189,6 +202,7 @@ async fn remove(cluster: &mut Cluster, args: &FilterArgs, is_dry_run: bool) -> R
     }
     let mut changes = Changes::new(is_dry_run);
     if is_dry_run {
+        crate::rights::alter_cluster(cluster).await?;
         for acl in read_all(cluster, &filters).await? {
             changes.add(describe(&acl), Ok(()));
         }

@@ -166,19 +166,25 @@ async fn drain(cluster: &mut Cluster, drained: &[i32], cordon: bool, args: &Exec
     if let Some(id) = drained.difference(&known).next() {
         return Err(ToolError::Usage(format!("there is no broker {id}")));
     }
-    // Cordon first, so that no new topic places a replica on these brokers during the drain.
-    if cordon && !args.dry_run {
+    if cordon {
+        // A drain that cannot be planned must leave nothing cordoned.
+        plan_drain(cluster, &drained).await?;
+        // Cordon first, so that no new topic places a replica on these brokers during the drain.
         for id in &drained {
             let changes = [("cordoned.log.dirs".to_owned(), Some("*".to_owned()))];
-            configs::alter(cluster, &Resource::broker(*id), &changes, false).await?;
+            configs::alter(cluster, &Resource::broker(*id), &changes, args.dry_run).await?;
         }
     }
+    let plan = plan_drain(cluster, &drained).await?;
+    partition::execute(cluster, plan, Vec::new(), args).await
+}
+
+async fn plan_drain(cluster: &mut Cluster, drained: &BTreeSet<i32>) -> Result<Vec<partition::Move>, ToolError> {
     let mut others = partition::brokers(cluster).await?;
     others.retain(|id, _| !drained.contains(id));
     let all = state::read(cluster, None).await?;
     // Select every partition with a replica on these brokers, even if an earlier reassignment is already moving it.
     let is_affected = |it: &&state::PartitionState| it.replicas.iter().any(|id| drained.contains(id));
     let affected: Vec<state::PartitionState> = all.iter().filter(is_affected).cloned().collect();
-    let plan = partition::relocate(&affected, &all, &others, &drained, None).map_err(ToolError::Usage)?;
-    partition::execute(cluster, plan, Vec::new(), args).await
+    partition::relocate(&affected, &all, &others, drained, None).map_err(ToolError::Usage)
 }

@@ -156,9 +156,18 @@ impl Cluster {
     /// # Errors
     /// No broker is reachable, the request times out, or the client and the broker share no version of the API.
     pub async fn call<R: ClientRequest>(&mut self, request: &R) -> Result<R::Response, ToolError> {
+        self.call_controller(request, R::needs_controller).await
+    }
+
+    /// Works like [`Cluster::call`]. `needs_controller` tells whether a broker has refused the request.
+    pub(crate) async fn call_controller<R: ClientRequest>(
+        &mut self,
+        request: &R,
+        needs_controller: fn(&R::Response) -> bool,
+    ) -> Result<R::Response, ToolError> {
         let mut response = self.call_bootstrap(request).await?;
         let retries = self.patience.start_retries();
-        while R::needs_controller(&response) && self.patience.backs_off(retries).await {
+        while needs_controller(&response) && self.patience.backs_off(retries).await {
             let controller = self.metadata(&without_topics()).await?.controller_id.0;
             if controller >= 0 {
                 response = self.call_broker(controller, request).await?;
@@ -216,6 +225,12 @@ impl Cluster {
         }
         self.leaders.update(&response, monotonic());
         Ok(response)
+    }
+
+    /// Returns the id of the bootstrap broker, or of another one if it was reached by a name that it does not advertise.
+    pub(crate) async fn bootstrap_id(&mut self) -> Result<Option<i32>, ToolError> {
+        let ids = self.broker_ids().await?;
+        Ok(ids.iter().find(|id| self.brokers.get(id) == Some(&self.bootstrap.0)).or(ids.first()).copied())
     }
 
     /// Returns the ids of all brokers that are available.

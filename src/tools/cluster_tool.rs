@@ -3,12 +3,12 @@
 pub mod features;
 pub mod health;
 pub mod quorum;
+mod unregister;
 
-use kafka_protocol::messages::{BrokerId, DescribeClusterRequest, UnregisterBrokerRequest};
+use kafka_protocol::messages::DescribeClusterRequest;
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use crate::changes::Changes;
 use crate::cluster::Cluster;
 use crate::error::{self, ToolError};
 use crate::options::ClusterCommand;
@@ -28,10 +28,7 @@ pub enum Command {
     #[command(subcommand)]
     Features(features::Command),
     /// Removes the registration of a broker that was shut down for good.
-    Unregister {
-        /// The id of the broker.
-        broker: i32,
-    },
+    Unregister(unregister::UnregisterArgs),
     /// Prints the cluster id.
     Id,
 }
@@ -43,7 +40,7 @@ impl ClusterCommand for Command {
             Self::Balance(args) => balance::run(cluster, &args).await,
             Self::Quorum => quorum::describe(cluster).await,
             Self::Features(command) => command.run(cluster).await,
-            Self::Unregister { broker } => unregister(cluster, broker).await,
+            Self::Unregister(args) => unregister::unregister(cluster, &args).await,
             Self::Id => id(cluster).await,
         }
     }
@@ -60,12 +57,4 @@ async fn id(cluster: &mut Cluster) -> Result<Report, ToolError> {
     error::check(response.error_code, response.error_message.as_deref())?;
     let cluster_id = response.cluster_id.to_string();
     Ok(Report::new(cluster_id.clone(), &ClusterId { cluster_id }))
-}
-
-async fn unregister(cluster: &mut Cluster, broker: i32) -> Result<Report, ToolError> {
-    let response = cluster.call(&UnregisterBrokerRequest::default().with_broker_id(BrokerId(broker))).await?;
-    let mut changes = Changes::new(false);
-    let result = error::check(response.error_code, response.error_message.as_deref());
-    changes.add(format!("broker {broker}"), result);
-    Ok(changes.report("unregistered"))
 }

@@ -16,6 +16,7 @@ use crate::changes::Changes;
 use crate::cluster::Cluster;
 use crate::error::{self, ToolError};
 use crate::options::ClusterCommand;
+use crate::patterns::TopicArguments;
 use crate::report::{Report, Table};
 pub use diff::{ComparedConfig, compared};
 pub use resource::{Configs, Resource, ResourceType, alter, describe, describe_all, describe_visible, values};
@@ -108,6 +109,16 @@ impl ResourceArgs {
 }
 
 impl ClusterCommand for Command {
+    fn topics(&mut self) -> Option<TopicArguments<'_>> {
+        match self {
+            Self::List => None,
+            Self::Get { resources, .. }
+            | Self::Set { resources, .. }
+            | Self::Unset { resources, .. }
+            | Self::Diff { resources } => Some(TopicArguments::Names(&mut resources.topic)),
+        }
+    }
+
     async fn run_on(self, cluster: &mut Cluster) -> Result<Report, ToolError> {
         match self {
             Self::List => list(cluster).await,

@@ -13,14 +13,15 @@ pub mod position;
 pub mod search;
 
 use std::collections::BTreeMap;
-use std::io::{self, IsTerminal as _, Write as _};
+use std::io::{self, IsTerminal as _};
 
 use crate::cluster::Cluster;
 use crate::completion;
 use crate::error::ToolError;
 use crate::leaders::{self, TopicPartitions};
 use crate::options::{Options, Run};
-use crate::report::Report;
+use crate::patterns::TopicArguments;
+use crate::report::{Report, note_missing, write_stdout};
 use fetcher::{Fetcher, Progress};
 use format::Format;
 use group::{GroupConsumer, Member, Membership};
@@ -29,7 +30,7 @@ use position::Position;
 /// The options of `ottla consume`.
 #[derive(Debug, clap::Args)]
 pub struct ConsumeArgs {
-    /// Topics, or some of their partitions.
+    /// Topics or patterns, or some of their partitions.
     #[arg(required = true, value_name = "TOPIC[:PARTITION,...]", add = completion::topics())]
     partitions: Vec<TopicPartitions>,
     /// Joins this consumer group, reads the assigned partitions from their committed offsets, and commits its progress.
@@ -73,8 +74,9 @@ enum IsolationLevel {
 }
 
 impl Run for ConsumeArgs {
-    async fn run(self, options: &Options) -> Result<Report, ToolError> {
+    async fn run(mut self, options: &Options) -> Result<Report, ToolError> {
         let mut cluster = Cluster::connect(options).await?;
+        TopicArguments::Partitions(&mut self.partitions).expand(&mut cluster).await?;
         let selected = leaders::select(&mut cluster, &self.partitions).await?;
         let is_read_committed = self.isolation_level == IsolationLevel::ReadCommitted;
         let from = if self.from_beginning { Position::Earliest } else { self.from };
@@ -93,11 +95,21 @@ impl Run for ConsumeArgs {
             let fetcher = Fetcher::new(cluster, BTreeMap::new(), None, is_read_committed);
             return GroupConsumer::new(group, member, fetcher, from, is_read_committed).run(left, &format).await;
         }
-        let starts = from.resolve(&mut cluster, &selected, is_read_committed).await?;
+        cluster.accept_partial_results();
+        let mut starts = from.resolve(&mut cluster, &selected, is_read_committed).await?;
         let ends = match self.until {
-            Some(until) => Some(until.resolve(&mut cluster, &selected, is_read_committed).await?),
+            Some(until) => {
+                Some(until.resolve(&mut cluster, &starts.keys().cloned().collect(), is_read_committed).await?)
+            }
             None => None,
         };
+        starts.retain(|partition, _| ends.as_ref().is_none_or(|ends| ends.contains_key(partition)));
+        // Say it before the records, as the command may never end.
+        let (missing, unread) = (cluster.missing(), cluster.missing().take());
+        note_missing(&unread);
+        if ends.is_none() {
+            cluster.require_complete_results();
+        }
         let mut fetcher = Fetcher::new(cluster, starts, ends, is_read_committed);
         let mut out = Vec::new();
         while left > 0 {
@@ -110,17 +122,13 @@ impl Run for ConsumeArgs {
                 })
                 .await?;
             // Stop without an error if the reader, such as `head`, closes the pipe early.
-            if !print(&out) || progress == Progress::Ended {
+            if !write_stdout(&out)? || progress == Progress::Ended {
                 break;
             }
             out.clear();
         }
-        Ok(format.report())
+        let report = format.report();
+        let has_failures = report.has_failures() || !unread.is_empty();
+        Ok(report.failed_if(has_failures).with_missing(missing.take()))
     }
-}
-
-/// Prints records to stdout. Returns false if stdout is closed.
-fn print(records: &[u8]) -> bool {
-    let mut out = io::stdout().lock();
-    out.write_all(records).and_then(|()| out.flush()).is_ok()
 }

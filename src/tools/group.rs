@@ -11,6 +11,7 @@ pub mod seek;
 use crate::cluster::Cluster;
 use crate::error::ToolError;
 use crate::options::ClusterCommand;
+use crate::patterns::TopicArguments;
 use crate::report::Report;
 
 /// The commands of `ottla group`.
@@ -37,6 +38,14 @@ pub async fn names(cluster: &mut Cluster) -> Result<Vec<String>, ToolError> {
 }
 
 impl ClusterCommand for Command {
+    fn topics(&mut self) -> Option<TopicArguments<'_>> {
+        match self {
+            Self::Seek(args) => Some(TopicArguments::Partitions(&mut args.partitions)),
+            Self::DeleteOffsets(args) => Some(TopicArguments::Partitions(&mut args.partitions)),
+            _ => None,
+        }
+    }
+
     async fn run_on(self, cluster: &mut Cluster) -> Result<Report, ToolError> {
         match self {
             Self::List(args) => list::list(cluster, &args).await,

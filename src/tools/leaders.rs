@@ -22,7 +22,7 @@ pub const EARLIEST: i64 = -2;
 /// All or some partitions of a topic, as an argument: `TOPIC` or `TOPIC:0,2`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TopicPartitions {
-    topic: String,
+    pub(crate) topic: String,
     /// The partition numbers; `None` means all partitions.
     partitions: Option<Vec<i32>>,
 }

@@ -9,6 +9,7 @@
 #![warn(clippy::print_stderr, reason = "`eprintln!` panics if stderr cannot be written: use `report::note`")]
 
 mod acl;
+mod arguments;
 mod broker;
 mod changes;
 mod check_config;
@@ -28,12 +29,14 @@ mod log;
 mod options;
 mod partition;
 mod password;
+mod patterns;
 mod printable;
 mod produce;
 mod protocol;
 pub mod queries;
 mod quota;
 mod report;
+mod rights;
 #[cfg(test)]
 mod schemas;
 mod system_properties;
@@ -50,6 +53,7 @@ use std::process::ExitCode;
 
 use options::{Local, Single, WithOptions};
 
+pub use arguments::with_options_after_tool;
 pub use check_config::StartupCheck;
 pub use completion::complete;
 pub use error::print_usage_error;

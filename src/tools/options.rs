@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use crate::cluster::Cluster;
 use crate::error::ToolError;
+use crate::patterns::TopicArguments;
 use crate::report::Report;
 
 /// The options of all commands that connect to a cluster.
@@ -46,11 +47,20 @@ pub trait Run {
 pub trait ClusterCommand {
     /// Runs the command and returns its output.
     async fn run_on(self, cluster: &mut Cluster) -> Result<Report, ToolError>;
+
+    /// Returns the arguments that may have topic patterns. Only the command line expands them: the text of a form in
+    /// the console is always one name.
+    fn topics(&mut self) -> Option<TopicArguments<'_>> {
+        None
+    }
 }
 
 impl<C: ClusterCommand> Run for C {
-    async fn run(self, options: &Options) -> Result<Report, ToolError> {
+    async fn run(mut self, options: &Options) -> Result<Report, ToolError> {
         let mut cluster = Cluster::connect(options).await?;
+        if let Some(topics) = self.topics() {
+            topics.expand(&mut cluster).await?;
+        }
         Ok(self.run_on(&mut cluster).await?.with_missing(cluster.missing().take()))
     }
 }

@@ -18,6 +18,7 @@ use serde::Serialize;
 use crate::cluster::Cluster;
 use crate::error::ToolError;
 use crate::options::ClusterCommand;
+use crate::patterns::TopicArguments;
 use crate::protocol::joined;
 use crate::report::{Report, Table};
 pub use execute::{ExecuteArgs, execute};
@@ -37,6 +38,14 @@ pub enum Command {
 }
 
 impl ClusterCommand for Command {
+    fn topics(&mut self) -> Option<TopicArguments<'_>> {
+        match self {
+            Self::List(args) => Some(TopicArguments::Names(&mut args.selection.topic)),
+            Self::Move(args) => Some(TopicArguments::Names(&mut args.selection.topic)),
+            Self::Elect(args) => Some(TopicArguments::Names(&mut args.selection.topic)),
+        }
+    }
+
     async fn run_on(self, cluster: &mut Cluster) -> Result<Report, ToolError> {
         match self {
             Self::List(args) => list(cluster, &args).await,

@@ -36,7 +36,7 @@ pub struct ProduceArgs {
     /// The topic. If it does not exist, the broker may create it (`auto.create.topics.enable`).
     #[arg(add = completion::topics())]
     topic: String,
-    /// The file with the records, one per line; stdin by default.
+    /// The file with the records, one per line; stdin by default, or with `-`.
     #[arg(long, short, value_name = "FILE")]
     file: Option<PathBuf>,
     /// Reads the lines of `ottla consume --json`, and keeps their keys, values, headers, timestamps and partitions.

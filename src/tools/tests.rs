@@ -1,5 +1,7 @@
 //! A mock broker, and tests of failures that are hard to bring about in a real cluster.
 
+mod older_brokers;
+
 use std::io::{Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
 use std::sync::atomic::{AtomicI32, Ordering};
@@ -31,11 +33,16 @@ pub type Respond = fn(ApiKey, i16) -> Vec<u8>;
 /// Starts mock broker 1 and connects to it. The broker has one topic, `orders`. `leaders` holds the leader id of each
 /// partition. `respond` handles all requests except ApiVersions and Metadata.
 pub async fn mock(leaders: &'static [i32], respond: Respond) -> Cluster {
+    mock_with_versions(leaders, &[], respond).await
+}
+
+/// Starts a [`mock`] whose newest versions of some APIs are those in `newest`. With -1, it lacks the API.
+async fn mock_with_versions(leaders: &'static [i32], newest: &'static [(ApiKey, i16)], respond: Respond) -> Cluster {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();
     let accept = move || {
         for stream in listener.incoming() {
-            host::task::spawn_thread("connection", move || serve(stream.unwrap(), leaders, respond)).unwrap();
+            host::task::spawn_thread("connection", move || serve(stream.unwrap(), leaders, newest, respond)).unwrap();
         }
     };
     host::task::spawn_thread("broker", accept).unwrap();
@@ -56,7 +63,7 @@ pub fn topic_configs(error: ErrorCode) -> DescribeConfigsResponse {
     DescribeConfigsResponse::default().with_results(vec![result.with_error_code(error.code())])
 }
 
-fn serve(mut stream: TcpStream, leaders: &[i32], respond: Respond) -> std::io::Result<()> {
+fn serve(mut stream: TcpStream, leaders: &[i32], newest: &[(ApiKey, i16)], respond: Respond) -> std::io::Result<()> {
     loop {
         let mut length = [0; 4];
         stream.read_exact(&mut length)?;
@@ -65,7 +72,8 @@ fn serve(mut stream: TcpStream, leaders: &[i32], respond: Respond) -> std::io::R
         let [key, version] = [0_usize, 2].map(|at| i16::from_be_bytes([request[at], request[at + 1]]));
         let response = match ApiKey::try_from(key).unwrap() {
             ApiKey::ApiVersions => {
-                let apis = (0..100).map(|key| ApiVersion::default().with_api_key(key).with_max_version(i16::MAX));
+                let newest = |key| newest.iter().find(|it| it.0 as i16 == key).map_or(i16::MAX, |it| it.1);
+                let apis = (0..100).map(|key| ApiVersion::default().with_api_key(key).with_max_version(newest(key)));
                 encode(&ApiVersionsResponse::default().with_api_keys(apis.collect()), version)
             }
             ApiKey::Metadata => encode(&metadata(stream.local_addr()?.port(), leaders), version),
@@ -86,7 +94,7 @@ fn metadata(port: u16, leaders: &[i32]) -> MetadataResponse {
     });
     let topic =
         MetadataResponseTopic::default().with_name(Some(topic_name("orders"))).with_partitions(partitions.collect());
-    MetadataResponse::default().with_brokers(vec![broker]).with_topics(vec![topic])
+    MetadataResponse::default().with_brokers(vec![broker]).with_topics(vec![topic]).with_controller_id(BrokerId(1))
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -210,4 +218,29 @@ async fn partitions_that_cannot_be_checked_for_transactions_are_reported() {
     let report = queries::run(cluster, &["txn", "blocking"].map(str::to_owned)).await.unwrap();
     assert!(report.has_failures());
     assert_eq!(report.json()["unchecked"][0], "orders-0");
+}
+
+#[tokio::test]
+async fn a_listener_that_answers_with_a_tls_alert_is_named_as_such() {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = listener.local_addr().unwrap().to_string();
+    let answer = move || {
+        let (mut stream, _) = listener.accept()?;
+        stream.read_exact(&mut [0; 4])?;
+        stream.write_all(&[21, 3, 3, 0, 2, 2, 10])
+    };
+    host::task::spawn_thread("broker", answer).unwrap();
+    let error = Cluster::open(vec![address], ChannelBuilder::default()).await.unwrap_err().to_string();
+    assert!(error.contains("if its listener uses TLS"), "{error}");
+}
+
+#[tokio::test]
+async fn a_query_is_partial_only_if_that_is_accepted() {
+    let respond: Respond = |_, version| encode(&kafka_protocol::messages::ListGroupsResponse::default(), version);
+    // The mock returns its topic in place of `__consumer_offsets`.
+    let mut cluster = mock(&[1, -1], respond).await;
+    assert!(queries::groups(&mut cluster).await.unwrap_err().is(ErrorCode::CoordinatorNotAvailable));
+    cluster.accept_partial_results();
+    queries::groups(&mut cluster).await.unwrap();
+    assert_eq!(cluster.missing().take()[0].what, "the groups whose coordinator is offline");
 }

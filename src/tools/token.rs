@@ -8,7 +8,7 @@ use kafka_protocol::messages::{
     CreateDelegationTokenRequest, DescribeDelegationTokenRequest, ExpireDelegationTokenRequest,
     RenewDelegationTokenRequest,
 };
-use model::KafkaPrincipal;
+use model::{ErrorCode, KafkaPrincipal};
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -16,7 +16,7 @@ use crate::cluster::Cluster;
 use crate::error::{self, ToolError};
 use crate::options::ClusterCommand;
 use crate::protocol::{joined, string};
-use crate::report::{Report, Table};
+use crate::report::{Report, Table, lines};
 use crate::units::parse_ms;
 
 /// The commands of `ottla token`.
@@ -33,6 +33,9 @@ pub enum Command {
         /// The maximum lifetime of the token, including renewals, in milliseconds; -1 uses the broker's maximum.
         #[arg(long, value_name = "MS", default_value_t = -1, value_parser = parse_ms, allow_negative_numbers = true)]
         max_life_time_period: i64,
+        /// Only checks whether this client can use tokens.
+        #[arg(long)]
+        dry_run: bool,
     },
     /// Lists tokens.
     List {
@@ -47,6 +50,9 @@ pub enum Command {
         /// The token's new expiry time, in milliseconds from now; -1 uses the broker's default.
         #[arg(long, value_name = "MS", default_value_t = -1, value_parser = parse_ms, allow_negative_numbers = true)]
         renew_time_period: i64,
+        /// Only checks whether the token exists and has not expired.
+        #[arg(long)]
+        dry_run: bool,
     },
     /// Expires a token.
     Expire {
@@ -55,6 +61,9 @@ pub enum Command {
         /// The token's new expiry time, in milliseconds from now; -1 deletes it at once.
         #[arg(long, value_name = "MS", default_value_t = -1, value_parser = parse_ms, allow_negative_numbers = true)]
         expiry_time_period: i64,
+        /// Only checks whether the token exists.
+        #[arg(long)]
+        dry_run: bool,
     },
 }
 
@@ -69,11 +78,19 @@ impl ClusterCommand for Command {
     async fn run_on(self, cluster: &mut Cluster) -> Result<Report, ToolError> {
         let invalid = |_| ToolError::Usage("the HMAC is not base64".to_owned());
         match self {
-            Self::Create { owner_principal, renewer_principal, max_life_time_period } => {
+            Self::Create { dry_run: true, .. } => {
+                read(cluster, &[]).await?;
+                Ok(Report::new("a token would be created (dry run)", &TokenList { tokens: Vec::new() }))
+            }
+            Self::Renew { hmac, dry_run: true, .. } => preview(cluster, &hmac, "renewed", true).await,
+            Self::Expire { hmac, expiry_time_period, dry_run: true } => {
+                preview(cluster, &hmac, "expired", expiry_time_period >= 0).await
+            }
+            Self::Create { owner_principal, renewer_principal, max_life_time_period, .. } => {
                 create(cluster, owner_principal, &renewer_principal, max_life_time_period).await
             }
-            Self::List { owner_principal } => list(cluster, &owner_principal).await,
-            Self::Renew { hmac, renew_time_period } => {
+            Self::List { owner_principal } => read(cluster, &owner_principal).await.map(report),
+            Self::Renew { hmac, renew_time_period, .. } => {
                 let request = RenewDelegationTokenRequest::default()
                     .with_hmac(BASE64.decode(hmac).map_err(invalid)?.into())
                     .with_renew_period_ms(renew_time_period);
@@ -81,7 +98,7 @@ impl ClusterCommand for Command {
                 error::check(response.error_code, None)?;
                 Ok(expiry(response.expiry_timestamp_ms))
             }
-            Self::Expire { hmac, expiry_time_period } => {
+            Self::Expire { hmac, expiry_time_period, .. } => {
                 let request = ExpireDelegationTokenRequest::default()
                     .with_hmac(BASE64.decode(hmac).map_err(invalid)?.into())
                     .with_expiry_time_period_ms(expiry_time_period);
@@ -98,10 +115,22 @@ impl ClusterCommand for Command {
 pub struct Expiry {
     /// When the token expires, in milliseconds since the Unix epoch.
     expires_at: i64,
+    /// True if nothing was changed, because of `--dry-run`. `expires_at` is then the unchanged time.
+    is_dry_run: bool,
 }
 
 fn expiry(expires_at: i64) -> Report {
-    Report::new(format!("expires at {expires_at}"), &Expiry { expires_at })
+    Report::new(format!("expires at {expires_at}"), &Expiry { expires_at, is_dry_run: false })
+}
+
+async fn preview(cluster: &mut Cluster, hmac: &str, done: &str, must_be_valid: bool) -> Result<Report, ToolError> {
+    let token = read(cluster, &[]).await?.into_iter().find(|token| token.hmac == hmac);
+    let token = token.ok_or_else(|| ToolError::kafka(ErrorCode::DelegationTokenNotFound, "no token has this HMAC"))?;
+    if must_be_valid && token.expires_at < host::clock::now().0 {
+        return Err(ToolError::kafka(ErrorCode::DelegationTokenExpired, format!("token {}", token.id)));
+    }
+    let text = lines([format!("token {} of {}: would be {done} (dry run)", token.id, token.owner)]);
+    Ok(Report::new(text, &Expiry { expires_at: token.expires_at, is_dry_run: true }))
 }
 
 /// The output of `ottla token create` and `list`.
@@ -168,7 +197,7 @@ async fn create(
     }]))
 }
 
-async fn list(cluster: &mut Cluster, owners: &[KafkaPrincipal]) -> Result<Report, ToolError> {
+async fn read(cluster: &mut Cluster, owners: &[KafkaPrincipal]) -> Result<Vec<ListedToken>, ToolError> {
     let owner = |principal: &KafkaPrincipal| {
         DescribeDelegationTokenOwner::default()
             .with_principal_type(string(&principal.principal_type))
@@ -190,5 +219,5 @@ async fn list(cluster: &mut Cluster, owners: &[KafkaPrincipal]) -> Result<Report
             max_expires_at: token.max_timestamp,
         }
     };
-    Ok(report(response.tokens.into_iter().map(token).collect()))
+    Ok(response.tokens.into_iter().map(token).collect())
 }

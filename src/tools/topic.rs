@@ -14,6 +14,7 @@ use crate::changes::Changes;
 use crate::cluster::Cluster;
 use crate::error::{self, ToolError};
 use crate::options::ClusterCommand;
+use crate::patterns::TopicArguments;
 use crate::protocol::{string, topic_name};
 use crate::report::{Report, Table};
 
@@ -37,6 +38,9 @@ pub enum Command {
 /// The options of `ottla topic list`.
 #[derive(Debug, clap::Args)]
 pub struct ListArgs {
+    /// Only topics that match one of these patterns, such as 'orders-*'.
+    #[arg(value_name = "PATTERN", value_parser = crate::patterns::compile)]
+    patterns: Vec<regex::Regex>,
     /// Includes Kafka's internal topics.
     #[arg(long)]
     internal: bool,
@@ -63,6 +67,16 @@ pub struct CreateArgs {
 }
 
 impl ClusterCommand for Command {
+    fn topics(&mut self) -> Option<TopicArguments<'_>> {
+        match self {
+            Self::Describe(args) => Some(TopicArguments::Names(&mut args.topics)),
+            Self::Alter(args) => Some(TopicArguments::Names(&mut args.topics)),
+            Self::Delete(args) => Some(TopicArguments::Names(&mut args.topics)),
+            Self::Trim(args) => Some(TopicArguments::Partitions(&mut args.partitions)),
+            Self::List(_) | Self::Create(_) => None,
+        }
+    }
+
     async fn run_on(self, cluster: &mut Cluster) -> Result<Report, ToolError> {
         match self {
             Self::List(args) => list(cluster, &args).await,
@@ -114,6 +128,7 @@ pub async fn topics(cluster: &mut Cluster) -> Result<Vec<ListedTopic>, ToolError
 async fn list(cluster: &mut Cluster, args: &ListArgs) -> Result<Report, ToolError> {
     let mut topics = topics(cluster).await?;
     topics.retain(|topic| args.internal || !topic.is_internal);
+    topics.retain(|topic| args.patterns.is_empty() || args.patterns.iter().any(|it| it.is_match(&topic.name)));
     let mut table = Table::new(["TOPIC", "PARTITIONS", "REPLICAS"]);
     for topic in &topics {
         table.row([topic.name.clone(), topic.partitions.to_string(), topic.replication_factor.to_string()]);

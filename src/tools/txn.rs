@@ -9,6 +9,7 @@ pub mod producers;
 use crate::cluster::Cluster;
 use crate::error::ToolError;
 use crate::options::ClusterCommand;
+use crate::patterns::TopicArguments;
 use crate::report::Report;
 
 /// The commands of `ottla txn`.
@@ -31,6 +32,15 @@ pub enum Command {
 }
 
 impl ClusterCommand for Command {
+    fn topics(&mut self) -> Option<TopicArguments<'_>> {
+        match self {
+            Self::Producers(args) => Some(TopicArguments::Partitions(&mut args.partitions)),
+            Self::Blocking(args) => Some(TopicArguments::Partitions(&mut args.partitions)),
+            Self::Hanging(args) => Some(TopicArguments::Partitions(&mut args.partitions)),
+            _ => None,
+        }
+    }
+
     async fn run_on(self, cluster: &mut Cluster) -> Result<Report, ToolError> {
         match self {
             Self::List(args) => list::list(cluster, &args).await,

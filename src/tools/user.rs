@@ -1,6 +1,6 @@
 //! `ottla user`: SCRAM users (`ConfigCommand --entity-type users`, KIP-554).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use kafka_protocol::messages::alter_user_scram_credentials_request::{
     ScramCredentialDeletion, ScramCredentialUpsertion,
@@ -38,6 +38,9 @@ pub enum Command {
         /// Deletes only the credentials for this mechanism; by default, those for all mechanisms.
         #[arg(long, value_parser = mechanism)]
         mechanism: Option<ScramMechanism>,
+        /// Only checks whether the users could be deleted.
+        #[arg(long)]
+        dry_run: bool,
     },
 }
 
@@ -45,6 +48,7 @@ pub enum Command {
 #[derive(Debug, clap::Args)]
 pub struct SetArgs {
     /// The user.
+    #[arg(value_parser = clap::builder::NonEmptyStringValueParser::new())]
     user: String,
     /// SCRAM-SHA-256 or SCRAM-SHA-512.
     #[arg(long, default_value = "SCRAM-SHA-512", value_parser = mechanism)]
@@ -56,6 +60,9 @@ pub struct SetArgs {
     /// Uses this password instead of reading one from stdin. Other local users may see it in the process list.
     #[arg(long, value_parser = clap::builder::NonEmptyStringValueParser::new())]
     password: Option<String>,
+    /// Only checks whether the user could be added or changed. Reads no password.
+    #[arg(long)]
+    dry_run: bool,
 }
 
 fn mechanism(name: &str) -> Result<ScramMechanism, String> {
@@ -68,7 +75,7 @@ impl ClusterCommand for Command {
         match self {
             Self::List { users } => list(cluster, &users).await,
             Self::Set(args) => set(cluster, args).await,
-            Self::Delete { users, mechanism } => delete(cluster, &users, mechanism).await,
+            Self::Delete { users, mechanism, dry_run } => delete(cluster, &users, mechanism, dry_run).await,
         }
     }
 }
@@ -120,6 +127,9 @@ async fn read(cluster: &mut Cluster, users: &[String]) -> Result<Vec<ListedUser>
 }
 
 async fn set(cluster: &mut Cluster, args: SetArgs) -> Result<Report, ToolError> {
+    if args.dry_run {
+        return preview(cluster, [args.user], "set").await;
+    }
     let password = match args.password {
         Some(password) => password,
         None => password::read(&args.user).await?,
@@ -139,6 +149,7 @@ async fn delete(
     cluster: &mut Cluster,
     users: &[String],
     mechanism: Option<ScramMechanism>,
+    is_dry_run: bool,
 ) -> Result<Report, ToolError> {
     // A request may name each user only once, so build a separate request for each mechanism.
     let mut requests = BTreeMap::<i8, AlterUserScramCredentialsRequest>::new();
@@ -148,7 +159,21 @@ async fn delete(
             requests.entry(user.id).or_default().deletions.push(deletion);
         }
     }
+    if is_dry_run {
+        let deletions = requests.values().flat_map(|request| &request.deletions);
+        return preview(cluster, deletions.map(|it| it.name.to_string()).collect::<BTreeSet<_>>(), "deleted").await;
+    }
     alter(cluster, requests.into_values().collect(), "deleted").await
+}
+
+async fn preview(
+    cluster: &mut Cluster,
+    users: impl IntoIterator<Item = String>,
+    success_label: &str,
+) -> Result<Report, ToolError> {
+    let (right, mut changes) = (crate::rights::alter_cluster(cluster).await, Changes::new(true));
+    users.into_iter().for_each(|user| changes.add(user, right.clone()));
+    Ok(changes.report(success_label))
 }
 
 /// Sends the requests, and reports one result per user: the first error, if any.

@@ -29,6 +29,10 @@ const MAX_BYTES: i32 = 16 << 20;
 const MAX_PARTITION_BYTES: i32 = 4 << 20;
 /// The time for which failed fetches are retried before the command fails.
 const RETRY_TIMEOUT_MS: u64 = 120_000;
+/// The number of empty responses in a row after which the rest of a partition may be taken for compacted.
+const EMPTY_FETCHES: u32 = 3;
+/// The ListOffsets timestamp that requests the start of the local log (KIP-405).
+const EARLIEST_LOCAL: i64 = -4;
 
 /// Fetches records from partition leaders. Call [`Fetcher::next`] until it returns [`Progress::Ended`].
 pub struct Fetcher {
@@ -58,6 +62,8 @@ struct Partition {
     end_offset: Option<i64>,
     /// When fetches began to fail. Cleared by a successful fetch.
     failing_since: Option<Instant>,
+    /// The number of responses in a row that had no records although the log is readable up to `end_offset`.
+    empty_fetches: u32,
 }
 
 /// The state of a [`Fetcher`] after a response.
@@ -80,7 +86,7 @@ impl Fetcher {
     ) -> Self {
         let partition = |(partition, next_offset): (TopicPartition, i64)| {
             let end_offset = ends.as_ref().and_then(|ends| ends.get(&partition)).copied();
-            (partition, Partition { next_offset, end_offset, failing_since: None })
+            (partition, Partition { next_offset, end_offset, failing_since: None, empty_fetches: 0 })
         };
         let partitions = starts.into_iter().map(partition).filter(|(_, partition)| !partition.has_ended()).collect();
         Self {
@@ -127,7 +133,7 @@ impl Fetcher {
     /// Discards all in-flight fetches.
     pub fn seek(&mut self, positions: &BTreeMap<TopicPartition, i64>) {
         let partition = |(key, offset): (&TopicPartition, &i64)| {
-            (key.clone(), Partition { next_offset: *offset, end_offset: None, failing_since: None })
+            (key.clone(), Partition { next_offset: *offset, end_offset: None, failing_since: None, empty_fetches: 0 })
         };
         self.partitions = positions.iter().map(partition).collect();
         self.tasks = JoinSet::new();
@@ -275,7 +281,7 @@ impl Fetcher {
         });
         let responses: Vec<(TopicPartition, PartitionData)> = topics.collect();
         let is_empty = responses.iter().all(|(_, data)| data.records.as_ref().is_none_or(Bytes::is_empty));
-        let mut fetched = Vec::new();
+        let (mut fetched, mut stuck) = (Vec::new(), Vec::new());
         for (key, data) in responses {
             if data.error_code == ErrorCode::OffsetOutOfRange.code() {
                 self.reset(&key).await?;
@@ -298,12 +304,12 @@ impl Fetcher {
                     Err(error) => return Err(damaged(&key, error)),
                 }
             }
-            // If compaction has removed the last records before `end_offset`, there may be no batch that advances
-            // `next_offset` that far. So treat the partition as fully read if the response has no records even though
-            // the log is readable up to `end_offset`.
             let readable_end = if self.is_read_committed { data.last_stable_offset } else { data.high_watermark };
-            if is_empty && partition.end_offset.is_some_and(|end| end <= readable_end) {
-                partition.next_offset = readable_end;
+            let is_stuck = is_empty && partition.end_offset.is_some_and(|end| end <= readable_end);
+            partition.empty_fetches = if is_stuck { partition.empty_fetches + 1 } else { 0 };
+            if partition.empty_fetches >= EMPTY_FETCHES {
+                partition.empty_fetches = 0;
+                stuck.push(key.clone());
             }
             let end = partition.end_offset.unwrap_or(i64::MAX);
             if partition.has_ended() {
@@ -311,7 +317,25 @@ impl Fetcher {
             }
             fetched.push(Fetched { partition: key, range: start..end, records, aborted });
         }
+        self.end_compacted(&stuck).await;
         Ok(fetched)
+    }
+
+    /// Ends the partitions whose fetches stay empty below their end because compaction has removed the last records.
+    /// A broker also sends empty responses while a quota holds back its reads from remote storage (KIP-956), so this
+    /// holds only for offsets in the local log.
+    async fn end_compacted(&mut self, stuck: &[TopicPartition]) {
+        let local_starts = leaders::list_offsets(&mut self.cluster, &leaders::at(stuck, EARLIEST_LOCAL), false).await;
+        for (key, local_start) in local_starts.unwrap_or_default() {
+            let is_local = |partition: &Partition| match local_start {
+                Ok(start) => partition.next_offset >= start,
+                // The broker has no remote storage.
+                Err(error) => error.is(ErrorCode::UnsupportedVersion),
+            };
+            if self.partitions.get(&key).is_some_and(is_local) {
+                self.partitions.remove(&key);
+            }
+        }
     }
 
     /// Returns the name of a topic. From Fetch v13 on, responses carry only the topic id.
@@ -386,6 +410,9 @@ impl Partition {
 
 #[cfg(test)]
 mod tests {
+    use kafka_protocol::messages::list_offsets_response::{ListOffsetsPartitionResponse, ListOffsetsTopicResponse};
+    use kafka_protocol::messages::{ApiKey, ListOffsetsResponse};
+
     use super::*;
     use crate::tests::{Respond, encode, mock};
 
@@ -399,6 +426,32 @@ mod tests {
         };
         let starts = [0, 1].map(|index: i32| (TopicPartition::new("orders", index), 0));
         Fetcher::new(mock(&[1, 1], respond).await, BTreeMap::from(starts), None, false)
+    }
+
+    /// Responds like a leader whose local log starts at `LOCAL_START`, and which sends no records.
+    fn without_records<const LOCAL_START: i64>(key: ApiKey, version: i16) -> Vec<u8> {
+        if key == ApiKey::ListOffsets {
+            let partitions = vec![ListOffsetsPartitionResponse::default().with_offset(LOCAL_START)];
+            let topic = ListOffsetsTopicResponse::default().with_name(topic_name("orders")).with_partitions(partitions);
+            return encode(&ListOffsetsResponse::default().with_topics(vec![topic]), version);
+        }
+        let partitions = vec![PartitionData::default().with_high_watermark(20)];
+        let topic = FetchableTopicResponse::default().with_partitions(partitions);
+        encode(&FetchResponse::default().with_responses(vec![topic]), version)
+    }
+
+    #[tokio::test]
+    async fn empty_fetches_end_a_partition_only_in_its_local_log() {
+        let cases: [(Respond, bool); 2] = [(without_records::<0>, true), (without_records::<18>, false)];
+        for (respond, should_end) in cases {
+            let at = |offset| BTreeMap::from([(TopicPartition::new("orders", 0), offset)]);
+            let mut fetcher = Fetcher::new(mock(&[1], respond).await, at(2), Some(at(20)), false);
+            assert_eq!(fetcher.next(|_| {}).await.unwrap(), Progress::Continues);
+            for _ in 0..EMPTY_FETCHES * 3 {
+                fetcher.next(|_| {}).await.unwrap();
+            }
+            assert_eq!(fetcher.partitions.is_empty(), should_end);
+        }
     }
 
     #[tokio::test]

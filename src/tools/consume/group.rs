@@ -15,11 +15,10 @@ use model::TopicPartition;
 use super::fetcher::Fetcher;
 use super::format::{ConsumedRecord, Format};
 use super::position::Position;
-use super::print;
 use crate::cluster::RETRY_INTERVAL;
 use crate::error::ToolError;
 use crate::group::offsets;
-use crate::report::Report;
+use crate::report::{Report, write_stdout};
 pub use member::Member;
 use membership::Assignment;
 pub use membership::Membership;
@@ -104,7 +103,7 @@ impl GroupConsumer {
                 }
                 progress = self.fetcher.next(visit), if !self.positions.is_empty() => progress?,
             };
-            if !print(&out) {
+            if !write_stdout(&out)? {
                 return Ok(());
             }
             out.clear();

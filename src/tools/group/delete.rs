@@ -2,9 +2,10 @@
 
 use kafka_protocol::messages::offset_delete_request::{OffsetDeleteRequestPartition, OffsetDeleteRequestTopic};
 use kafka_protocol::messages::{DeleteGroupsRequest, GroupId, OffsetDeleteRequest};
+use model::acl::AclOperation;
 use model::{ErrorCode, TopicPartition};
 
-use super::list::{self, ListedGroup};
+use super::{describe, list};
 use crate::changes::Changes;
 use crate::cluster::{Cluster, CoordinatorType};
 use crate::completion;
@@ -12,6 +13,7 @@ use crate::error::{self, ToolError};
 use crate::leaders::{self, TopicPartitions, by_topic};
 use crate::protocol::{string, topic_name};
 use crate::report::Report;
+use crate::rights;
 
 /// The options of `ottla group delete`.
 #[derive(Debug, clap::Args)]
@@ -30,10 +32,10 @@ pub struct DeleteOffsetsArgs {
     /// The name of the group.
     #[arg(add = completion::groups())]
     group: String,
-    /// Topics, or some of their partitions.
+    /// Topics or patterns, or some of their partitions.
     #[arg(required = true, value_name = "TOPIC[:PARTITION,...]", add = completion::topics())]
-    partitions: Vec<TopicPartitions>,
-    /// Only checks whether the partitions exist.
+    pub(super) partitions: Vec<TopicPartitions>,
+    /// Only checks whether the offsets could be deleted.
     #[arg(long)]
     dry_run: bool,
 }
@@ -42,12 +44,7 @@ pub async fn delete(cluster: &mut Cluster, args: &DeleteArgs) -> Result<Report, 
     let mut changes = Changes::new(args.dry_run);
     for group in &args.groups {
         if args.dry_run {
-            let code = |found: Option<ListedGroup>| match found {
-                None => ErrorCode::GroupIdNotFound,
-                Some(group) if group.state == "Empty" || group.state == "Dead" => ErrorCode::None,
-                Some(_) => ErrorCode::NonEmptyGroup,
-            };
-            changes.add(group, list::find(cluster, group).await.and_then(|it| error::check(code(it).code(), None)));
+            changes.add(group, check_delete(cluster, group).await);
             continue;
         }
         let request = DeleteGroupsRequest::default().with_groups_names(vec![GroupId(string(group))]);
@@ -60,11 +57,32 @@ pub async fn delete(cluster: &mut Cluster, args: &DeleteArgs) -> Result<Report, 
     Ok(changes.report("deleted"))
 }
 
+async fn check_delete(cluster: &mut Cluster, group: &str) -> Result<(), ToolError> {
+    let code = match list::find(cluster, group).await? {
+        None => ErrorCode::GroupIdNotFound,
+        Some(group) if group.state == "Empty" || group.state == "Dead" => ErrorCode::None,
+        Some(_) => ErrorCode::NonEmptyGroup,
+    };
+    rights::on_group(cluster, group, AclOperation::Delete).await?;
+    error::check(code.code(), None)
+}
+
 pub async fn delete_offsets(cluster: &mut Cluster, args: &DeleteOffsetsArgs) -> Result<Report, ToolError> {
     let selected = leaders::select(cluster, &args.partitions).await?;
     let mut changes = Changes::new(args.dry_run);
     if args.dry_run {
-        selected.iter().for_each(|partition| changes.add(partition.to_string(), Ok(())));
+        let groups = describe::groups(cluster, std::slice::from_ref(&args.group)).await?;
+        rights::on_group(cluster, &args.group, AclOperation::Delete).await?;
+        for (topic, partitions) in by_topic(&selected) {
+            let mut offsets = groups.iter().flat_map(|group| &group.offsets);
+            let result = match offsets.any(|offset| *offset.topic == *topic && offset.member.is_some()) {
+                true => error::check(ErrorCode::GroupSubscribedToTopic.code(), None),
+                false => rights::on_topic(cluster, &topic, AclOperation::Read).await,
+            };
+            for partition in partitions {
+                changes.add(TopicPartition::new(topic.clone(), partition).to_string(), result.clone());
+            }
+        }
         return Ok(changes.report("deleted"));
     }
     let topic = |(topic, partitions): (model::TopicName, Vec<i32>)| {

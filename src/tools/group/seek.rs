@@ -5,6 +5,7 @@ mod target;
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use model::acl::AclOperation;
 use model::{ErrorCode, TopicPartition};
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -15,6 +16,7 @@ use crate::completion;
 use crate::error::{ErrorReport, ToolError};
 use crate::leaders::{self, TopicPartitions};
 use crate::report::{Report, Table};
+use crate::rights;
 use target::Target;
 
 /// The options of `ottla group seek`.
@@ -23,9 +25,9 @@ pub struct SeekArgs {
     /// The name of the group. The group does not have to exist yet.
     #[arg(add = completion::groups())]
     group: String,
-    /// Topics, or some of their partitions; by default, all partitions with a committed offset.
+    /// Topics or patterns, or some of their partitions; by default, all partitions with a committed offset.
     #[arg(value_name = "TOPIC[:PARTITION,...]", add = completion::topics())]
-    partitions: Vec<TopicPartitions>,
+    pub(super) partitions: Vec<TopicPartitions>,
     #[command(flatten)]
     target: Target,
     /// Shows the new offsets and changes nothing.
@@ -74,6 +76,12 @@ pub async fn seek(cluster: &mut Cluster, args: &SeekArgs) -> Result<Report, Tool
     if new.is_empty() {
         return Err(ToolError::Usage("the group has no committed offsets: specify the topics".into()));
     }
+    if args.dry_run {
+        rights::on_group(cluster, &args.group, AclOperation::Read).await?;
+        for topic in leaders::by_topic(new.keys()).keys() {
+            rights::on_topic(cluster, topic, AclOperation::Read).await?;
+        }
+    }
     let mut results =
         if is_dry_run { BTreeMap::new() } else { offsets::commit(cluster, &args.group, None, &new).await? };
     let offset = |(partition, offset): (TopicPartition, i64)| NewOffset {
@@ -112,7 +120,7 @@ fn table(offsets: &[NewOffset]) -> String {
 /// skipped. `kafka-consumer-groups` exports both formats, with or without quotes.
 fn read_file(file: &Path, group: &str) -> Result<BTreeMap<TopicPartition, i64>, ToolError> {
     let context = |reason: String| ToolError::Usage(format!("{}: {reason}", file.display()));
-    let text = host::fs::read_to_string(file).map_err(|error| context(error.to_string()))?;
+    let text = crate::input::text(file)?;
     parse_lines(&text, group).map_err(context)
 }
 
@@ -128,7 +136,10 @@ fn parse_lines(text: &str, group: &str) -> Result<BTreeMap<TopicPartition, i64>,
             _ => return Err(invalid()),
         };
         let partition: i32 = partition.parse().map_err(|_| invalid())?;
-        offsets.insert(TopicPartition::new(*topic, partition), offset.parse().map_err(|_| invalid())?);
+        let (partition, offset) = (TopicPartition::new(*topic, partition), offset.parse().map_err(|_| invalid())?);
+        if offsets.insert(partition.clone(), offset).is_some_and(|other| other != offset) {
+            return Err(format!("{partition} has two different offsets"));
+        }
     }
     Ok(offsets)
 }

@@ -58,6 +58,7 @@ pub fn dump(args: &DumpArgs, as_json: bool) -> Result<Report, ToolError> {
             Ok(valid) => is_valid &= valid,
             // Stop without an error: the reader, such as `head`, has closed the pipe.
             Err(error) if error.kind() == io::ErrorKind::BrokenPipe => break,
+            Err(error) if error.kind() == io::ErrorKind::StorageFull => return Err(ToolError::output(&error)),
             Err(error) => return Err(ToolError::file(path, error)),
         }
     }

@@ -228,7 +228,7 @@ async fn elect(cluster: &mut Cluster, mut wanted: BTreeMap<Key, i32>) -> Result<
     let request = ElectLeadersRequest::default()
         .with_topic_partitions(Some(topics.into_iter().map(topic).collect()))
         .with_timeout_ms(cluster.timeout_ms());
-    let response = cluster.call(&request).await?;
+    let response = cluster.call_controller(&request, super::elect::needs_controller).await?;
     error::check(response.error_code, None)?;
     let mut failed = Vec::new();
     for topic in &response.replica_election_results {

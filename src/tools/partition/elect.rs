@@ -2,30 +2,39 @@
 
 use std::collections::BTreeMap;
 
-use kafka_protocol::messages::ElectLeadersRequest;
 use kafka_protocol::messages::elect_leaders_request::TopicPartitions;
+use kafka_protocol::messages::{ElectLeadersRequest, ElectLeadersResponse};
 use model::ErrorCode;
 
 use super::Selection;
+use super::state::PartitionState;
 use crate::changes::Changes;
 use crate::cluster::Cluster;
 use crate::error::{self, ToolError};
 use crate::protocol::topic_name;
 use crate::report::Report;
+use crate::rights;
 
 /// The options of `ottla partition elect`.
 #[derive(Debug, clap::Args)]
 pub struct ElectArgs {
     #[command(flatten)]
-    selection: Selection,
+    pub(super) selection: Selection,
     /// For partitions without a leader, elects any available replica, even one outside the ISR. This may lose records.
     #[arg(long, requires = "topic")]
     unclean: bool,
+    /// Only shows which partitions would get another leader.
+    #[arg(long)]
+    dry_run: bool,
 }
 
 pub async fn elect(cluster: &mut Cluster, args: &ElectArgs) -> Result<Report, ToolError> {
+    let partitions = args.selection.read(cluster).await?;
+    if args.dry_run {
+        return preview(cluster, &partitions, args.unclean).await;
+    }
     let mut topics: BTreeMap<String, Vec<i32>> = BTreeMap::new();
-    for partition in args.selection.read(cluster).await? {
+    for partition in partitions {
         topics.entry(partition.topic).or_default().push(partition.partition);
     }
     let topic = |(name, partitions): (String, Vec<i32>)| {
@@ -35,7 +44,7 @@ pub async fn elect(cluster: &mut Cluster, args: &ElectArgs) -> Result<Report, To
         .with_election_type(i8::from(args.unclean))
         .with_topic_partitions(Some(topics.into_iter().map(topic).collect()))
         .with_timeout_ms(cluster.timeout_ms());
-    let response = cluster.call(&request).await?;
+    let response = cluster.call_controller(&request, needs_controller).await?;
     error::check(response.error_code, None)?;
     let mut changes = Changes::new(false);
     for topic in response.replica_election_results {
@@ -47,4 +56,56 @@ pub async fn elect(cluster: &mut Cluster, args: &ElectArgs) -> Result<Report, To
         }
     }
     Ok(changes.report("leader elected"))
+}
+
+/// Returns true if a broker has refused an election. With ZooKeeper, it says so for each partition.
+pub fn needs_controller(response: &ElectLeadersResponse) -> bool {
+    let partitions = response.replica_election_results.iter().flat_map(|topic| &topic.partition_result);
+    let mut codes = partitions.map(|partition| partition.error_code).chain([response.error_code]);
+    codes.any(|code| code == ErrorCode::NotController.code())
+}
+
+async fn preview(cluster: &mut Cluster, partitions: &[PartitionState], is_unclean: bool) -> Result<Report, ToolError> {
+    rights::alter_cluster(cluster).await?;
+    let running = cluster.broker_ids().await?;
+    let mut changes = Changes::new(true);
+    for partition in partitions {
+        if let Some(result) = outcome(partition, &running, is_unclean) {
+            changes.add(partition.name(), result);
+        }
+    }
+    Ok(changes.report(if is_unclean { "given a leader that may lack records" } else { "given its preferred leader" }))
+}
+
+/// Returns the result that an election would have; `None` if none is needed.
+fn outcome(partition: &PartitionState, running: &[i32], is_unclean: bool) -> Option<Result<(), ToolError>> {
+    let preferred = *partition.replicas.first()?;
+    let code = match (is_unclean, partition.leader) {
+        (true, Some(_)) => return None,
+        (true, None) if partition.replicas.iter().any(|id| running.contains(id)) => ErrorCode::None,
+        (true, None) => ErrorCode::EligibleLeadersNotAvailable,
+        (false, Some(leader)) if leader == preferred => return None,
+        (false, _) if partition.isr.contains(&preferred) && running.contains(&preferred) => ErrorCode::None,
+        (false, _) => ErrorCode::PreferredLeaderNotAvailable,
+    };
+    Some(error::check(code.code(), None))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_preview_fails_where_the_election_would() {
+        let is_ok = |leader, isr: &[i32], running: &[i32], is_unclean| {
+            let partition = PartitionState { leader, replicas: vec![1, 2], isr: isr.to_vec(), ..Default::default() };
+            outcome(&partition, running, is_unclean).map(|result| result.is_ok())
+        };
+        assert_eq!(is_ok(Some(1), &[1, 2], &[1, 2], false), None);
+        assert_eq!(is_ok(Some(2), &[1, 2], &[1, 2], false), Some(true));
+        assert_eq!(is_ok(Some(2), &[2], &[1, 2], false), Some(false));
+        assert_eq!(is_ok(Some(2), &[2], &[2], true), None);
+        assert_eq!(is_ok(None, &[1], &[2], true), Some(true));
+        assert_eq!(is_ok(None, &[1], &[3], true), Some(false));
+    }
 }

@@ -12,7 +12,8 @@ use super::log_dirs::{self, DirMove};
 use super::outcome::{Errors, Key, MoveState, key, report};
 use super::plan::{Move, Plan};
 use super::progress::Progress;
-use super::{state, throttle};
+use super::state;
+use super::throttle::{self, PreviousRates};
 use crate::cluster::Cluster;
 use crate::error::{self, ToolError};
 use crate::protocol::{joined, topic_name};
@@ -52,21 +53,31 @@ pub async fn execute(
     plan.retain(|planned| planned.from != planned.to || planned.is_reassigning);
     let mut errors = Errors::default();
     let mut state = MoveState::Planned;
-    if !args.dry_run {
-        if let Some(rate) = args.throttle {
-            throttle::set(cluster, &plan, rate).await?;
+    if args.dry_run {
+        if !plan.is_empty() || !dir_moves.is_empty() {
+            crate::rights::alter_cluster(cluster).await?;
         }
-        errors.moves = alter(cluster, &plan, false).await?;
-        errors.dir_moves = log_dirs::start(cluster, &dir_moves).await;
-        state = MoveState::Started;
-        if !args.no_wait {
-            let waited = wait_for_all(cluster, &plan, &dir_moves, &mut errors).await;
-            // Clean up the throttle even if waiting failed.
-            if args.throttle.is_some() {
-                finish_throttle(cluster, &plan).await?;
+    } else {
+        let mut previous = PreviousRates::default();
+        let mut outcome = async {
+            if let Some(rate) = args.throttle {
+                throttle::set(cluster, &plan, rate, &mut previous).await?;
             }
-            waited?;
-            state = MoveState::Moved;
+            errors.moves = alter(cluster, &plan, false).await?;
+            errors.dir_moves = log_dirs::start(cluster, &dir_moves).await;
+            Ok(())
+        }
+        .await;
+        state = if args.no_wait { MoveState::Started } else { MoveState::Moved };
+        if outcome.is_ok() && args.no_wait {
+            previous.note(cluster);
+        } else {
+            if outcome.is_ok() {
+                outcome = wait_for_all(cluster, &plan, &dir_moves, &mut errors).await;
+            }
+            // Clean up the throttle even if starting or waiting failed.
+            let cleaned = if args.throttle.is_some() { finish_throttle(cluster, &previous).await } else { Ok(()) };
+            outcome.and(cleaned)?;
         }
     }
     Ok(report(&plan, &dir_moves, state, &errors, args.dry_run))
@@ -177,13 +188,12 @@ async fn overtaken(cluster: &mut Cluster, plan: &[Move]) -> Result<BTreeMap<Key,
 }
 
 /// Removes the throttle, unless other moves still need it.
-pub async fn finish_throttle(cluster: &mut Cluster, plan: &[Move]) -> Result<(), ToolError> {
+pub async fn finish_throttle(cluster: &mut Cluster, previous: &PreviousRates) -> Result<(), ToolError> {
     if state::reassignments(cluster).await?.is_empty() {
-        throttle::remove(cluster, Some(plan)).await
-    } else {
-        crate::report::note(
-            "other moves are in progress: `ottla partition move --wait` removes the throttle when they finish",
-        );
-        Ok(())
+        return throttle::remove(cluster, previous).await;
     }
+    let command = cluster.command_line("partition move --wait");
+    crate::report::note(format!("other moves are in progress: `{command}` removes the throttle when they finish"));
+    previous.note(cluster);
+    Ok(())
 }

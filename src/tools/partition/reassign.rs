@@ -22,7 +22,7 @@ use crate::report::Report;
     args = ["broker_list", "replication_factor", "reassignment_json_file", "cancel", "wait"])]
 pub struct MoveArgs {
     #[command(flatten)]
-    selection: Selection,
+    pub(super) selection: Selection,
     /// Spreads the replicas evenly over these brokers, with as few moves as possible.
     #[arg(long, value_name = "ID,...", value_delimiter = ',', requires = "topic")]
     broker_list: Vec<i32>,
@@ -35,7 +35,7 @@ pub struct MoveArgs {
     /// Cancels moves in progress: all of them, or those selected by `--topic` or `--reassignment-json-file`.
     #[arg(long, conflicts_with_all = ["broker_list", "replication_factor", "wait"])]
     cancel: bool,
-    /// Waits for the moves already in progress, then removes all replication throttles.
+    /// Waits for the moves already in progress, then removes the throttles that `--throttle` has set.
     #[arg(long, conflicts_with_all = ["topic", "reassignment_json_file", "dry_run", "no_wait", "throttle"])]
     wait: bool,
     #[command(flatten)]
@@ -46,7 +46,8 @@ pub async fn run(cluster: &mut Cluster, args: &MoveArgs) -> Result<Report, ToolE
     let file = args.reassignment_json_file.as_deref().map(ReassignmentFile::read).transpose()?;
     if args.wait {
         execute::wait(cluster, &[]).await?;
-        throttle::remove(cluster, None).await?;
+        throttle::remove(cluster, &Default::default()).await?;
+        throttle::note_remaining(cluster).await?;
         return Ok(report(&[], &[], MoveState::Moved, &Errors::default(), false));
     }
     if args.cancel {
@@ -111,6 +112,6 @@ async fn cancel(cluster: &mut Cluster, args: &MoveArgs, file: Option<Reassignmen
         return Ok(report(&plan, &[], MoveState::Planned, &Errors::default(), args.execute.dry_run));
     }
     let errors = Errors { moves: execute::alter(cluster, &plan, true).await?, ..Errors::default() };
-    execute::finish_throttle(cluster, &plan).await?;
+    execute::finish_throttle(cluster, &Default::default()).await?;
     Ok(report(&plan, &[], MoveState::Cancelled, &errors, false))
 }

@@ -54,7 +54,7 @@ impl ReassignmentFile {
     /// # Errors
     /// The file cannot be read, is invalid, or lists a partition twice.
     pub fn read(path: &Path) -> Result<Self, ToolError> {
-        let text = host::fs::read_to_string(path).map_err(|error| ToolError::file(path, error))?;
+        let text = crate::input::text(path)?;
         let file: Self = serde_json::from_str(&text).map_err(|error| ToolError::file(path, error))?;
         file.check().map_err(|reason| ToolError::file(path, reason))?;
         Ok(file)

@@ -1,79 +1,174 @@
 //! The replication throttle for reassignments (KIP-73). It consists of a rate for each broker, and lists of throttled
 //! replicas for each topic.
+//!
+//! A throttle may outlive the command that set it, and an operator may have throttles of their own. To tell the two
+//! apart, the lists carry marks: entries for a partition that cannot exist. What follows the first mark belongs to a
+//! move, and the broker ids of the marks say whose rates do.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::ErrorCode;
 
 use super::plan::Move;
-use super::reassign::brokers;
 use super::state;
 use crate::cluster::Cluster;
-use crate::configs::{self, Resource};
+use crate::configs::{self, Configs, Resource};
 use crate::error::ToolError;
+use crate::leaders;
 use crate::protocol::joined;
+use crate::report::note;
 
 const RATES: [&str; 2] = ["leader.replication.throttled.rate", "follower.replication.throttled.rate"];
 const REPLICAS: [&str; 2] = ["leader.replication.throttled.replicas", "follower.replication.throttled.replicas"];
+/// The partition of a mark, and the broker of a mark that stands for no rate.
+const MARK: i32 = i32::MAX;
+/// `DescribeConfigsResponse.ConfigSource.DYNAMIC_BROKER_CONFIG`.
+const SET_ON_BROKER: i8 = 2;
+
+/// The rates that brokers had before a move, by node id. A key is absent if it was not set.
+#[derive(Debug, Default)]
+pub struct PreviousRates(BTreeMap<i32, Configs>);
+
+impl PreviousRates {
+    /// Tells the user how to get back the rates that the move has replaced.
+    pub fn note(&self, cluster: &Cluster) {
+        for (id, rates) in self.0.iter().filter(|(_, rates)| !rates.is_empty()) {
+            let rates = rates.iter().map(|(key, value)| format!("{key}={value}")).collect::<Vec<_>>().join(" ");
+            let command = cluster.command_line(&format!("config set --broker {id} {rates}"));
+            note(format!("broker {id} had a throttle of its own; after the move, restore it with `{command}`"));
+        }
+    }
+}
 
 /// Throttles the moves in `plan` to `rate` bytes per second on each broker. Also throttles the moves that are already
-/// in progress.
+/// in progress. Adds the rates that it replaces to `previous`, even if it fails later.
 ///
 /// # Errors
 /// The client is not authorized to alter configurations, or a broker does not respond.
-pub async fn set(cluster: &mut Cluster, plan: &[Move], rate: u64) -> Result<(), ToolError> {
-    // The lists of throttled replicas are overwritten below, so include the moves in progress to keep them throttled.
+pub async fn set(
+    cluster: &mut Cluster,
+    plan: &[Move],
+    rate: u64,
+    previous: &mut PreviousRates,
+) -> Result<(), ToolError> {
+    // The entries of earlier moves are overwritten below, so include the moves in progress to keep them throttled.
     let partitions = state::read(cluster, None).await?;
     let in_progress = partitions.iter().filter(|it| it.is_reassigning()).map(|it| Move::new(it, it.target()));
     let is_planned =
         |it: &Move| plan.iter().any(|planned| (&planned.topic, planned.partition) == (&it.topic, it.partition));
     let in_progress: Vec<Move> = in_progress.filter(|it| !is_planned(it)).collect();
     let plan = [plan, &in_progress].concat();
-    for (topic, [leaders, followers]) in replicas(&plan) {
-        let changes = REPLICAS.map(str::to_owned).into_iter().zip([Some(joined(leaders)), Some(joined(followers))]);
-        configs::alter(cluster, &Resource::topic(topic), &changes.collect::<Vec<_>>(), false).await?;
+
+    let lists = lists(cluster).await?;
+    let mut marked = marked_brokers(&lists);
+    let mut involved = cluster.broker_ids().await?;
+    involved.retain(|id| plan.iter().any(|planned| planned.from.contains(id) || planned.to.contains(id)));
+    for (id, rates) in rates(cluster, &involved).await? {
+        let rates = if marked.contains(&id) { Configs::new() } else { rates };
+        marked.extend(rates.is_empty().then_some(id));
+        previous.0.insert(id, rates);
     }
-    let involved: BTreeSet<i32> =
-        plan.iter().flat_map(|planned| planned.from.iter().chain(&planned.to)).copied().collect();
+    for (topic, entries) in replicas(&plan) {
+        let current = |key: &str| lists.get(topic).and_then(|lists| lists.get(key)).map_or("", String::as_str);
+        let change =
+            |(key, entries): (&str, Vec<String>)| (key.to_owned(), Some(extended(current(key), &marked, entries)));
+        let changes: Vec<_> = REPLICAS.into_iter().zip(entries).map(change).collect();
+        configs::alter(cluster, &Resource::topic(topic), &changes, false).await?;
+    }
     let changes = RATES.map(|key| (key.to_owned(), Some(rate.to_string())));
-    for id in brokers(cluster).await?.into_keys().filter(|id| involved.contains(id)) {
+    for id in involved {
         configs::alter(cluster, &Resource::broker(id), &changes, false).await?;
     }
     Ok(())
 }
 
-/// Removes the throttle from all brokers, and from the topics in `plan` (all topics if it is `None`).
+/// Removes the throttles that moves have set, and restores the rates in `previous`.
 ///
 /// # Errors
 /// As for [`set`].
-pub async fn remove(cluster: &mut Cluster, plan: Option<&[Move]>) -> Result<(), ToolError> {
-    let topics: BTreeSet<String> = match plan {
-        Some(plan) => plan.iter().map(|planned| planned.topic.clone()).collect(),
-        None => state::read(cluster, None).await?.into_iter().map(|partition| partition.topic).collect(),
-    };
-    let topics: Vec<Resource> = topics.iter().map(|name| Resource::topic(name)).collect();
-    let is_throttled: Vec<bool> = match configs::describe(cluster, &topics, Some(&REPLICAS)).await {
-        Ok(described) => described.iter().map(|configs| configs.values().any(|it| !it.is_empty())).collect(),
-        // `describe` fails as a whole if one topic was deleted in the meantime. Assume that all topics are throttled.
-        Err(error) if is_unknown_topic(&error) => vec![true; topics.len()],
-        Err(error) => return Err(error),
-    };
-    let changes = REPLICAS.map(|key| (key.to_owned(), None));
-    for (topic, _) in topics.iter().zip(is_throttled).filter(|(_, is_throttled)| *is_throttled) {
-        match configs::alter(cluster, topic, &changes, false).await {
-            Err(error) if is_unknown_topic(&error) => {}
-            result => result?,
+pub async fn remove(cluster: &mut Cluster, previous: &PreviousRates) -> Result<(), ToolError> {
+    let lists = lists(cluster).await?;
+    let running = cluster.broker_ids().await?;
+    // Rates first: until they are gone, the marks are needed for another attempt.
+    let ids: BTreeSet<i32> = marked_brokers(&lists).into_iter().chain(previous.0.keys().copied()).collect();
+    for id in ids {
+        if !running.contains(&id) {
+            let command = cluster.command_line(&format!("config unset --broker {id} {}", RATES.join(" ")));
+            note(format!("broker {id} is down, and keeps its throttle until you run `{command}`"));
+            continue;
         }
-    }
-    let changes = RATES.map(|key| (key.to_owned(), None));
-    for id in brokers(cluster).await?.into_keys() {
+        let changes = RATES.map(|key| (key.to_owned(), previous.0.get(&id).and_then(|rates| rates.get(key)).cloned()));
         configs::alter(cluster, &Resource::broker(id), &changes, false).await?;
+    }
+    for (topic, lists) in &lists {
+        let marked = lists.iter().filter(|(_, list)| marks(list).next().is_some());
+        let restored = |list: &str| Some(joined(foreign(list))).filter(|list| !list.is_empty());
+        let changes: Vec<_> = marked.map(|(key, list)| (key.clone(), restored(list))).collect();
+        if !changes.is_empty() {
+            match configs::alter(cluster, &Resource::topic(topic), &changes, false).await {
+                Err(error) if error.is(ErrorCode::UnknownTopicOrPartition) => {}
+                result => result?,
+            }
+        }
     }
     Ok(())
 }
 
-fn is_unknown_topic(error: &ToolError) -> bool {
-    matches!(error, ToolError::Kafka { code, .. } if *code == ErrorCode::UnknownTopicOrPartition.code())
+/// Tells the user about the brokers that have a rate.
+///
+/// # Errors
+/// A broker does not respond, or the client may not describe it.
+pub async fn note_remaining(cluster: &mut Cluster) -> Result<(), ToolError> {
+    let ids = cluster.broker_ids().await?;
+    for (id, rates) in rates(cluster, &ids).await?.into_iter().filter(|(_, rates)| !rates.is_empty()) {
+        let keys = rates.into_keys().collect::<Vec<_>>().join(" ");
+        let command = cluster.command_line(&format!("config unset --broker {id} {keys}"));
+        note(format!("broker {id} keeps a throttle that is not marked as a move's; `{command}` removes it"));
+    }
+    Ok(())
+}
+
+/// Returns the lists of throttled replicas, by topic.
+async fn lists(cluster: &mut Cluster) -> Result<BTreeMap<String, Configs>, ToolError> {
+    let topics = leaders::topics(cluster, &[]).await?;
+    let topics: Vec<Resource> = topics.iter().map(|topic| Resource::topic(&leaders::name(topic))).collect();
+    let described = configs::describe_visible(cluster, &topics, Some(&REPLICAS)).await?;
+    Ok(topics.into_iter().map(|topic| topic.name).zip(described.into_iter().map(configs::values)).collect())
+}
+
+/// Returns the rates that are set on each broker.
+async fn rates(cluster: &mut Cluster, ids: &[i32]) -> Result<Vec<(i32, Configs)>, ToolError> {
+    let brokers: Vec<Resource> = ids.iter().map(|id| Resource::broker(*id)).collect();
+    let mut described = configs::describe_all(cluster, &brokers, Some(&RATES)).await?;
+    described.iter_mut().for_each(|configs| configs.retain(|config| config.config_source == SET_ON_BROKER));
+    Ok(ids.iter().copied().zip(described.into_iter().map(configs::values)).collect())
+}
+
+fn marked_brokers(lists: &BTreeMap<String, Configs>) -> BTreeSet<i32> {
+    lists.values().flat_map(Configs::values).flat_map(|list| marks(list)).filter(|id| *id != MARK).collect()
+}
+
+/// Returns the broker ids of the marks in a list.
+fn marks(list: &str) -> impl Iterator<Item = i32> {
+    let entries = list.split(',').filter_map(|entry| entry.trim().split_once(':'));
+    entries.filter(|(partition, _)| partition.parse() == Ok(MARK)).filter_map(|(_, broker)| broker.parse().ok())
+}
+
+/// Returns the entries of a list that no move has added.
+fn foreign(list: &str) -> Vec<String> {
+    let entries = list.split(',').map(str::trim).filter(|entry| !entry.is_empty());
+    entries.take_while(|entry| marks(entry).next().is_none()).map(str::to_owned).collect()
+}
+
+/// Returns a list with the marks and the entries of a move.
+fn extended(list: &str, marked: &BTreeSet<i32>, mut entries: Vec<String>) -> String {
+    let foreign = foreign(list);
+    if foreign == ["*"] {
+        return list.to_owned();
+    }
+    entries.retain(|entry| !foreign.contains(entry));
+    let marks = marked.iter().chain([&MARK]).map(|broker| format!("{MARK}:{broker}"));
+    joined(foreign.into_iter().chain(marks).chain(entries))
 }
 
 /// Returns each topic's `[leader, follower]` throttled replicas, as `PARTITION:BROKER`. The leader throttle covers all
@@ -106,6 +201,17 @@ mod tests {
         assert_eq!(replicas(&plan)["orders"].clone().map(joined), ["3:1,3:2", "3:4"]);
     }
 
+    #[test]
+    fn the_entries_of_an_operator_survive_a_move() {
+        let extend = |list: &str| extended(list, &BTreeSet::from([2]), vec!["0:1".to_owned(), "0:2".to_owned()]);
+        assert_eq!(extend("*"), "*");
+        for list in ["", "0:1,5:1"] {
+            let twice = extend(&extend(list));
+            assert_eq!(twice.split(',').filter(|entry| entry.starts_with("0:")).count(), 2);
+            assert_eq!((joined(foreign(&twice)), marks(&twice).collect()), (list.to_owned(), vec![2, MARK]));
+        }
+    }
+
     #[tokio::test]
     async fn the_throttle_is_removed_even_if_a_topic_was_deleted() {
         static ALTERED: AtomicUsize = AtomicUsize::new(0);
@@ -114,13 +220,12 @@ mod tests {
             if key == ApiKey::DescribeConfigs {
                 return encode(&topic_configs(deleted), version);
             }
-            // Fail the first config change, which is for the deleted topic. The second is for the broker.
-            let code = if ALTERED.fetch_add(1, Ordering::SeqCst) == 0 { deleted.code() } else { 0 };
-            let result = AlterConfigsResourceResponse::default().with_error_code(code);
+            ALTERED.fetch_add(1, Ordering::SeqCst);
+            let result = AlterConfigsResourceResponse::default();
             encode(&IncrementalAlterConfigsResponse::default().with_responses(vec![result]), version)
         };
-        let plan = [Move { topic: "orders".to_owned(), ..Move::default() }];
-        remove(&mut mock(&[], respond).await, Some(plan.as_slice())).await.unwrap();
-        assert_eq!(ALTERED.load(Ordering::SeqCst), 2);
+        let previous = PreviousRates(BTreeMap::from([(1, Configs::new())]));
+        remove(&mut mock(&[], respond).await, &previous).await.unwrap();
+        assert_eq!(ALTERED.load(Ordering::SeqCst), 1);
     }
 }

@@ -21,6 +21,8 @@ pub struct LineReader {
     pub partition_count: usize,
     /// The start of a line whose end has not been read yet.
     partial: Vec<u8>,
+    /// True if the last line ended with a carriage return, to which a line feed may belong.
+    ended_with_return: bool,
     /// The number of complete lines read so far.
     line: u64,
 }
@@ -47,6 +49,7 @@ impl LineReader {
             keeps_partitions: !args.repartition && args.partition.is_none(),
             partition_count: 0,
             partial: Vec::new(),
+            ended_with_return: false,
             line: 0,
         }
     }
@@ -58,9 +61,14 @@ impl LineReader {
     /// A line lacks a required separator. `visit` has already been called for the earlier lines.
     pub fn read(&mut self, input: &[u8], mut visit: impl FnMut(NewRecord<'_>)) -> Result<(), String> {
         let mut rest = input;
-        while let Some(end) = rest.iter().position(|byte| *byte == b'\n') {
+        // As for Java's `BufferedReader`, a line ends with LF, CR or both.
+        while let Some(end) = memchr::memchr2(b'\n', b'\r', rest) {
             let (line, after) = rest.split_at(end);
             rest = after.get(1..).unwrap_or_default();
+            let follows_return = std::mem::replace(&mut self.ended_with_return, after.starts_with(b"\r"));
+            if follows_return && after.starts_with(b"\n") && line.is_empty() && self.partial.is_empty() {
+                continue;
+            }
             self.line += 1;
             if self.partial.is_empty() {
                 self.parse_into(line, &mut visit)?;
@@ -106,7 +114,7 @@ impl LineReader {
     }
 
     fn parse<'a>(&'a self, line: &'a [u8]) -> Result<NewRecord<'a>, String> {
-        let mut rest = line.strip_suffix(b"\r").unwrap_or(line);
+        let mut rest = line;
         let mut headers = self.fixed_headers();
         if let Some(separator) = &self.headers_separator {
             let (header_text, after) = split(rest, separator).ok_or_else(|| self.missing("headers separator"))?;
@@ -156,6 +164,7 @@ mod tests {
             keeps_partitions: false,
             partition_count: 1,
             partial: Vec::new(),
+            ended_with_return: false,
             line: 0,
         }
     }
@@ -169,6 +178,16 @@ mod tests {
             records.push(format!("{} {} {}", headers.join(","), text(record.key), text(record.value)));
         })?;
         Ok(records)
+    }
+
+    #[test]
+    fn a_line_ends_with_a_line_feed_a_carriage_return_or_both() {
+        let input = b"a\rb\r\n\nc\r\rd\n\re";
+        for cut in 1..input.len() {
+            let mut reader = LineReader { headers_separator: None, key_separator: None, ..reader() };
+            let parts = [&input[..cut], &input[cut..], b""].map(|part| read(&mut reader, part).unwrap());
+            assert_eq!(parts.concat().join("|").replace(" null ", ""), "a|b||c||d||e", "{cut}");
+        }
     }
 
     #[test]

@@ -278,7 +278,7 @@ async fn read(mut source: Source) -> Event {
     });
     match read.await {
         Ok((source, input)) => Event::Read(source, input),
-        Err(error) => Event::Read(Source::Stdin, Err(io::Error::other(error))),
+        Err(error) => Event::Read(Source::empty(), Err(io::Error::other(error))),
     }
 }
 

@@ -1,22 +1,15 @@
 //! The input of `ottla produce`.
 
-use std::io::{self, Read as _};
+use std::io::{self, Read};
 use std::path::Path;
-
-use host::fs::File;
 
 use crate::error::ToolError;
 
 /// The maximum number of bytes per read.
 const CHUNK: usize = 1 << 20;
 
-/// Stdin or a file.
-#[derive(Debug)]
-pub enum Source {
-    Stdin,
-    /// A file, with the position of the next read.
-    File(File, u64),
-}
+/// Stdin, a file or a pipe.
+pub struct Source(Box<dyn Read + Send>);
 
 impl Source {
     /// Opens `file`, or stdin if `file` is `None`.
@@ -24,13 +17,12 @@ impl Source {
     /// # Errors
     /// The file cannot be opened.
     pub fn open(file: Option<&Path>) -> Result<Self, ToolError> {
-        match file {
-            None => Ok(Self::Stdin),
-            Some(path) => match File::open_read(path) {
-                Ok(file) => Ok(Self::File(file, 0)),
-                Err(error) => Err(ToolError::Usage(error.to_string())),
-            },
-        }
+        crate::input::open(file.unwrap_or(Path::new("-"))).map(Self)
+    }
+
+    /// Returns a source without input.
+    pub fn empty() -> Self {
+        Self(Box::new(io::empty()))
     }
 
     /// Blocks until input is available and returns it; empty at end of file.
@@ -39,14 +31,7 @@ impl Source {
     /// The input cannot be read.
     pub fn read(&mut self) -> io::Result<Vec<u8>> {
         let mut bytes = vec![0; CHUNK];
-        let length = match self {
-            Self::Stdin => io::stdin().lock().read(&mut bytes)?,
-            Self::File(file, position) => {
-                let length = file.read_at(&mut bytes, *position)?;
-                *position += length as u64;
-                length
-            }
-        };
+        let length = self.0.read(&mut bytes)?;
         bytes.truncate(length);
         Ok(bytes)
     }

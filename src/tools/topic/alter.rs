@@ -6,15 +6,18 @@ use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
 use kafka_protocol::messages::delete_topics_request::DeleteTopicState;
 use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use kafka_protocol::messages::{CreatePartitionsRequest, DeleteTopicsRequest, IncrementalAlterConfigsRequest};
+use model::ErrorCode;
+use model::acl::AclOperation;
 
 use super::describe::TOPIC_RESOURCE;
 use crate::changes::Changes;
 use crate::cluster::Cluster;
 use crate::completion;
+use crate::configs::{self, Resource};
 use crate::error::{self, ToolError};
-use crate::leaders;
 use crate::protocol::{string, topic_name};
 use crate::report::Report;
+use crate::rights;
 
 /// `AlterConfigOp.OpType.SET`.
 const SET: i8 = 0;
@@ -25,9 +28,9 @@ const DELETE: i8 = 1;
 #[derive(Debug, clap::Args)]
 #[command(group = clap::ArgGroup::new("change").args(["partitions", "config", "delete_config"]).multiple(true).required(true))]
 pub struct AlterArgs {
-    /// The names of the topics.
+    /// Topics, or patterns such as 'orders-*'.
     #[arg(required = true, value_name = "TOPIC", add = completion::topics())]
-    topics: Vec<String>,
+    pub(super) topics: Vec<String>,
     /// The new number of partitions. Record keys may then map to different partitions.
     #[arg(long, short)]
     partitions: Option<i32>,
@@ -45,44 +48,74 @@ pub struct AlterArgs {
 /// The options of `ottla topic delete`.
 #[derive(Debug, clap::Args)]
 pub struct DeleteArgs {
-    /// The names of the topics.
+    /// Topics, or patterns such as 'orders-*'.
     #[arg(required = true, value_name = "TOPIC", add = completion::topics())]
-    topics: Vec<String>,
-    /// Only checks whether the topics exist.
+    pub(super) topics: Vec<String>,
+    /// Only checks whether the topics could be deleted.
     #[arg(long)]
     dry_run: bool,
 }
 
-/// Changes configurations, then adds partitions. If the configuration change fails for a topic, that topic gets no new
-/// partitions.
+/// The result for each topic.
+type Outcomes = BTreeMap<String, Result<(), ToolError>>;
+
+/// Changes configurations, then adds partitions. No request does both, so the partitions are validated first: a topic
+/// gets both changes or neither.
 pub async fn alter(cluster: &mut Cluster, args: &AlterArgs) -> Result<Report, ToolError> {
-    let mut outcomes: BTreeMap<String, Result<(), ToolError>> =
-        args.topics.iter().map(|topic| (topic.clone(), Ok(()))).collect();
-    if !args.config.is_empty() || !args.delete_config.is_empty() {
-        for resource in cluster.call(&config_changes(args)).await?.responses {
-            let outcome = error::check(resource.error_code, resource.error_message.as_deref());
-            outcomes.insert(resource.resource_name.to_string(), outcome);
+    let mut outcomes: Outcomes = args.topics.iter().map(|topic| (topic.clone(), Ok(()))).collect();
+    let has_configs = !args.config.is_empty() || !args.delete_config.is_empty();
+    if has_configs {
+        outcomes.extend(add_partitions(cluster, args, succeeded(&outcomes), true).await?);
+        let topics = succeeded(&outcomes);
+        if !topics.is_empty() {
+            for resource in cluster.call(&config_changes(args, &topics)).await?.responses {
+                let outcome = error::check(resource.error_code, resource.error_message.as_deref());
+                outcomes.insert(resource.resource_name.to_string(), outcome);
+            }
         }
     }
-    if let Some(count) = args.partitions {
-        let altered = outcomes.iter().filter(|(_, outcome)| outcome.is_ok());
-        let topic = |name: &String| {
-            CreatePartitionsTopic::default().with_name(topic_name(name)).with_count(count).with_assignments(None)
-        };
-        let request = CreatePartitionsRequest::default()
-            .with_topics(altered.map(|(name, _)| topic(name)).collect())
-            .with_timeout_ms(cluster.timeout_ms())
-            .with_validate_only(args.dry_run);
-        for topic in cluster.call(&request).await?.results {
-            outcomes.insert(topic.name.to_string(), error::check(topic.error_code, topic.error_message.as_deref()));
-        }
-    }
+    let is_half_done = has_configs && !args.dry_run;
+    let explain = |error| if is_half_done { half_done(error) } else { error };
+    let added = add_partitions(cluster, args, succeeded(&outcomes), args.dry_run).await.map_err(explain)?;
+    outcomes.extend(added.into_iter().map(|(topic, outcome)| (topic, outcome.map_err(explain))));
     let mut changes = Changes::new(args.dry_run);
     outcomes.into_iter().for_each(|(topic, outcome)| changes.add(topic, outcome));
     Ok(changes.report("altered"))
 }
 
-fn config_changes(args: &AlterArgs) -> IncrementalAlterConfigsRequest {
+fn succeeded(outcomes: &Outcomes) -> Vec<String> {
+    outcomes.iter().filter(|(_, outcome)| outcome.is_ok()).map(|(topic, _)| topic.clone()).collect()
+}
+
+fn half_done(error: ToolError) -> ToolError {
+    let context = "the configuration was changed, but adding partitions failed";
+    match error {
+        ToolError::Kafka { code, message } => {
+            ToolError::Kafka { code, message: Some(format!("{context}: {}", message.unwrap_or_default())) }
+        }
+        error => ToolError::Connection(format!("{context}: {error}")),
+    }
+}
+
+async fn add_partitions(
+    cluster: &mut Cluster,
+    args: &AlterArgs,
+    topics: Vec<String>,
+    is_dry_run: bool,
+) -> Result<Outcomes, ToolError> {
+    let Some(count) = args.partitions.filter(|_| !topics.is_empty()) else { return Ok(Outcomes::new()) };
+    let topic = |name: &String| {
+        CreatePartitionsTopic::default().with_name(topic_name(name)).with_count(count).with_assignments(None)
+    };
+    let request = CreatePartitionsRequest::default()
+        .with_topics(topics.iter().map(topic).collect())
+        .with_timeout_ms(cluster.timeout_ms())
+        .with_validate_only(is_dry_run);
+    let results = cluster.call(&request).await?.results.into_iter();
+    Ok(results.map(|it| (it.name.to_string(), error::check(it.error_code, it.error_message.as_deref()))).collect())
+}
+
+fn config_changes(args: &AlterArgs, topics: &[String]) -> IncrementalAlterConfigsRequest {
     let config = |name: &str, operation, value: Option<&str>| {
         AlterableConfig::default()
             .with_name(string(name))
@@ -98,22 +131,33 @@ fn config_changes(args: &AlterArgs) -> IncrementalAlterConfigsRequest {
             .with_resource_name(string(topic))
             .with_configs(configs.clone())
     };
-    let resources = args.topics.iter().map(resource).collect();
+    let resources = topics.iter().map(resource).collect();
     IncrementalAlterConfigsRequest::default().with_resources(resources).with_validate_only(args.dry_run)
+}
+
+/// Fails if a broker has `delete.topic.enable=false`. Passes if the client may not see that setting.
+async fn check_deletion_enabled(cluster: &mut Cluster) -> Result<(), ToolError> {
+    const KEY: &str = "delete.topic.enable";
+    let broker = Resource::broker(cluster.bootstrap_id().await?.unwrap_or_default());
+    let described = configs::describe(cluster, &[broker], Some(&[KEY])).await.unwrap_or_default();
+    match described.iter().any(|configs| configs.get(KEY).is_some_and(|value| value == "false")) {
+        true => Err(ToolError::kafka(ErrorCode::TopicDeletionDisabled, format!("{KEY} is false"))),
+        false => Ok(()),
+    }
 }
 
 pub async fn delete(cluster: &mut Cluster, args: &DeleteArgs) -> Result<Report, ToolError> {
     let mut changes = Changes::new(args.dry_run);
     if args.dry_run {
+        let enabled = check_deletion_enabled(cluster).await;
         for topic in &args.topics {
-            changes.add(topic, leaders::topics(cluster, std::slice::from_ref(topic)).await.map(drop));
+            changes.add(topic, enabled.clone().and(rights::on_topic(cluster, topic, AclOperation::Delete).await));
         }
         return Ok(changes.report("deleted"));
     }
     let topic = |name: &String| DeleteTopicState::default().with_name(Some(topic_name(name)));
     let request = DeleteTopicsRequest::default()
         .with_topics(args.topics.iter().map(topic).collect())
-        .with_topic_names(args.topics.iter().map(|name| topic_name(name)).collect())
         .with_timeout_ms(cluster.timeout_ms());
     let mut results = cluster.call(&request).await?.responses;
     results.sort_by(|a, b| a.name.cmp(&b.name));

@@ -27,9 +27,9 @@ const DEFAULT_CONFIG: i8 = 5;
 /// The options of `ottla topic describe`.
 #[derive(Debug, clap::Args)]
 pub struct DescribeArgs {
-    /// The names of the topics. The default is all non-internal topics, or all topics with `--problems`.
+    /// Topics or patterns. The default is all non-internal topics, or all topics with `--problems`.
     #[arg(value_name = "TOPIC", add = completion::topics())]
-    topics: Vec<String>,
+    pub(super) topics: Vec<String>,
     /// Shows only partitions without a leader, or with replicas that are not in sync.
     #[arg(long)]
     problems: bool,

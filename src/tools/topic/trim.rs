@@ -1,20 +1,23 @@
 //! `ottla topic trim` (`DeleteRecordsCommand`).
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
 use kafka_protocol::messages::{DeleteRecordsRequest, DeleteRecordsResponse};
+use model::acl::AclOperation;
 use model::{ErrorCode, TopicName, TopicPartition};
 use serde::Deserialize;
 
 use crate::changes::Changes;
 use crate::cluster::Cluster;
 use crate::completion;
-use crate::error::{self, ToolError};
-use crate::leaders::{self, TopicPartitions};
+use crate::configs::{self, Resource};
+use crate::error::ToolError;
+use crate::leaders::{self, LATEST, Results, TopicPartitions};
 use crate::protocol::topic_name;
 use crate::report::Report;
+use crate::rights;
 
 /// In a DeleteRecords request, this offset stands for the high watermark.
 const HIGH_WATERMARK: i64 = -1;
@@ -23,9 +26,9 @@ const HIGH_WATERMARK: i64 = -1;
 #[derive(Debug, clap::Args)]
 #[command(group = clap::ArgGroup::new("end").args(["to_offset", "all", "offset_json_file"]).required(true))]
 pub struct TrimArgs {
-    /// Topics, or some of their partitions.
+    /// Topics or patterns, or some of their partitions.
     #[arg(value_name = "TOPIC[:PARTITION,...]", add = completion::topics(), required_unless_present = "offset_json_file")]
-    partitions: Vec<TopicPartitions>,
+    pub(super) partitions: Vec<TopicPartitions>,
     /// Deletes the records before this offset.
     #[arg(long, value_name = "OFFSET")]
     to_offset: Option<i64>,
@@ -35,7 +38,7 @@ pub struct TrimArgs {
     /// A file with partitions and offsets, in the format of `kafka-delete-records`.
     #[arg(long, value_name = "FILE", conflicts_with = "partitions")]
     offset_json_file: Option<PathBuf>,
-    /// Only checks whether the partitions exist.
+    /// Only checks whether the records could be deleted.
     #[arg(long)]
     dry_run: bool,
 }
@@ -63,11 +66,8 @@ pub async fn trim(cluster: &mut Cluster, args: &TrimArgs) -> Result<Report, Tool
     };
     let mut changes = Changes::new(args.dry_run);
     if args.dry_run {
-        // Only partitions from a file need checking: `leaders::select` has checked those on the command line.
-        let missing = if args.offset_json_file.is_some() { missing(cluster, &offsets).await? } else { BTreeSet::new() };
-        for partition in offsets.keys() {
-            let code = if missing.contains(partition) { ErrorCode::UnknownTopicOrPartition.code() } else { 0 };
-            changes.add(partition.to_string(), error::check(code, None));
+        for (partition, result) in check(cluster, &offsets).await? {
+            changes.add(partition.to_string(), result);
         }
         return Ok(changes.report("trimmed"));
     }
@@ -97,19 +97,40 @@ pub async fn trim(cluster: &mut Cluster, args: &TrimArgs) -> Result<Report, Tool
     Ok(changes.report("trimmed"))
 }
 
-/// Returns the partitions that do not exist.
-async fn missing(
-    cluster: &mut Cluster,
-    offsets: &BTreeMap<TopicPartition, i64>,
-) -> Result<BTreeSet<TopicPartition>, ToolError> {
-    let existing = leaders::topics(cluster, &[]).await?;
-    let existing: BTreeSet<TopicPartition> = existing.iter().flat_map(leaders::partitions_of).collect();
-    Ok(offsets.keys().filter(|partition| !existing.contains(partition)).cloned().collect())
+/// Returns what DeleteRecords would answer for each partition.
+async fn check(cluster: &mut Cluster, offsets: &BTreeMap<TopicPartition, i64>) -> Result<Results<()>, ToolError> {
+    let mut topics = BTreeMap::new();
+    for topic in leaders::by_topic(offsets.keys()).into_keys() {
+        topics.insert(topic.clone(), check_topic(cluster, &topic).await);
+    }
+    let ends = leaders::list_offsets(cluster, &leaders::at(offsets.keys(), LATEST), false).await?;
+    let check = |partition: &TopicPartition, end: Result<i64, ToolError>| {
+        topics.get(&partition.topic).cloned().transpose()?;
+        let (offset, end) = (offsets.get(partition).copied().unwrap_or_default(), end?);
+        match (HIGH_WATERMARK..=end).contains(&offset) {
+            true => Ok(()),
+            false => Err(ToolError::kafka(ErrorCode::OffsetOutOfRange, format!("the partition ends at {end}"))),
+        }
+    };
+    Ok(ends.into_iter().map(|(partition, end)| (partition.clone(), check(&partition, end))).collect())
+}
+
+async fn check_topic(cluster: &mut Cluster, topic: &TopicName) -> Result<(), ToolError> {
+    rights::on_topic(cluster, topic, AclOperation::Delete).await?;
+    if topic.is_internal() {
+        return Err(ToolError::kafka(ErrorCode::InvalidTopicException, "internal topics cannot be trimmed"));
+    }
+    let described = configs::describe_visible(cluster, &[Resource::topic(topic)], Some(&["cleanup.policy"])).await?;
+    // An empty policy allows it too (KIP-1161).
+    let forbids = |policy: &str| policy.contains("compact") && !policy.contains("delete");
+    match described.iter().flatten().any(|config| config.value.as_deref().is_some_and(forbids)) {
+        true => Err(ToolError::kafka(ErrorCode::PolicyViolation, "cleanup.policy does not include delete")),
+        false => Ok(()),
+    }
 }
 
 fn read(file: &Path) -> Result<BTreeMap<TopicPartition, i64>, ToolError> {
-    let bytes = host::fs::read(file).map_err(|error| ToolError::file(file, error))?;
-    parse(&bytes).map_err(|reason| ToolError::file(file, reason))
+    parse(crate::input::text(file)?.as_bytes()).map_err(|reason| ToolError::file(file, reason))
 }
 
 fn parse(bytes: &[u8]) -> Result<BTreeMap<TopicPartition, i64>, String> {

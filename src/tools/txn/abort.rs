@@ -54,7 +54,7 @@ pub async fn abort(cluster: &mut Cluster, args: &AbortArgs) -> Result<Report, To
     })?;
     let mut changes = Changes::new(args.dry_run);
     if args.dry_run {
-        changes.add(partition.to_string(), Ok(()));
+        changes.add(partition.to_string(), crate::rights::alter_cluster(cluster).await);
         return Ok(changes.report("aborted"));
     }
     let request = |topics: BTreeMap<TopicName, Vec<i32>>| {

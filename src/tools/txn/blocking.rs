@@ -18,9 +18,9 @@ use crate::time::format_datetime;
 /// The options of `ottla txn blocking`.
 #[derive(Debug, clap::Args)]
 pub struct BlockingArgs {
-    /// Topics, or some of their partitions; all topics by default.
+    /// Topics or patterns, or some of their partitions; all topics by default.
     #[arg(value_name = "TOPIC[:PARTITION,...]", add = completion::topics())]
-    partitions: Vec<TopicPartitions>,
+    pub(super) partitions: Vec<TopicPartitions>,
 }
 
 /// The output of `ottla txn blocking`.

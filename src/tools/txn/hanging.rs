@@ -18,9 +18,9 @@ pub const MIN_AGE_MS: i64 = 15 * 60 * 1000;
 /// The options of `ottla txn hanging`.
 #[derive(Debug, clap::Args)]
 pub struct HangingArgs {
-    /// Topics, or some of their partitions; all topics by default.
+    /// Topics or patterns, or some of their partitions; all topics by default.
     #[arg(value_name = "TOPIC[:PARTITION,...]", add = completion::topics())]
-    partitions: Vec<TopicPartitions>,
+    pub(super) partitions: Vec<TopicPartitions>,
     /// Ignores transactions that wrote a record within this time. Should match `transaction.max.timeout.ms`.
     #[arg(long, value_name = "DURATION", value_parser = parse_duration, default_value = "15m")]
     max_transaction_timeout: i64,

@@ -20,9 +20,9 @@ use crate::time::format_datetime;
 /// The options of `ottla txn producers`.
 #[derive(Debug, clap::Args)]
 pub struct ProducersArgs {
-    /// Topics, or some of their partitions.
+    /// Topics or patterns, or some of their partitions.
     #[arg(required = true, value_name = "TOPIC[:PARTITION,...]", add = completion::topics())]
-    partitions: Vec<TopicPartitions>,
+    pub(super) partitions: Vec<TopicPartitions>,
 }
 
 /// The output of `ottla txn producers` and `ottla txn hanging`.

@@ -1,6 +1,8 @@
 //! Runs the commands of `ottla` against a broker.
 
+mod changes;
 mod commands;
+mod connecting;
 mod groups;
 mod json;
 mod logs;
@@ -8,6 +10,7 @@ mod names;
 mod password;
 mod records;
 mod routes;
+mod shell;
 mod startup;
 
 use std::path::Path;

@@ -1,0 +1,53 @@
+//! Lets the options for connecting stand before the name of a tool, as in `ottla -b HOST:PORT topic list`.
+
+use std::ffi::OsString;
+
+use clap::{Args as _, Subcommand as _};
+
+use crate::Tool;
+use crate::options::Options;
+
+/// Returns the arguments of the program, with leading common options moved behind the name of the tool. They are not
+/// options of the program itself, because `ottla -b HOST:PORT` alone would then start a broker.
+pub fn with_options_after_tool(arguments: impl IntoIterator<Item = OsString>) -> Vec<OsString> {
+    let mut arguments: Vec<OsString> = arguments.into_iter().collect();
+    let options = Options::augment_args(clap::Command::new("ottla"));
+    let mut at = 1;
+    while let Some(word) = arguments.get(at).and_then(|word| word.to_str()) {
+        if Tool::has_subcommand(word) {
+            arguments[1..=at].rotate_right(1);
+            break;
+        }
+        let Some(length) = options.get_arguments().find_map(|option| length(option, word)) else { break };
+        at += length;
+    }
+    arguments
+}
+
+/// Returns the number of arguments that an option takes up, if `word` starts it.
+fn length(option: &clap::Arg, word: &str) -> Option<usize> {
+    let long = option.get_long().and_then(|long| word.strip_prefix("--")?.strip_prefix(long));
+    let long = long.filter(|rest| rest.is_empty() || rest.starts_with('='));
+    let rest = long.or_else(|| word.strip_prefix('-')?.strip_prefix(option.get_short()?))?;
+    Some(if rest.is_empty() && option.get_action().takes_values() { 2 } else { 1 })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_common_options_before_a_tool_are_moved() {
+        let moved = |line: &str| with_options_after_tool(line.split(' ').map(OsString::from)).join(" ".as_ref());
+        assert_eq!(moved("ottla -b a:1 --json topic list"), "ottla topic -b a:1 --json list");
+        assert_eq!(
+            moved("ottla --profile group -Xa=b --timeout=1s consume t"),
+            "ottla consume --profile group -Xa=b --timeout=1s t"
+        );
+        for unchanged in
+            ["ottla", "ottla -b", "ottla -b a:1 serve", "ottla --override topic", "ottla topic -b a:1 list"]
+        {
+            assert_eq!(moved(unchanged), unchanged);
+        }
+    }
+}

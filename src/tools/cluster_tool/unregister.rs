@@ -1,0 +1,53 @@
+//! `ottla cluster unregister`.
+
+use kafka_protocol::messages::{BrokerId, UnregisterBrokerRequest};
+use model::ErrorCode;
+
+use crate::changes::Changes;
+use crate::cluster::Cluster;
+use crate::error::{self, ToolError};
+use crate::partition::state;
+use crate::report::{Report, note};
+use crate::{broker, rights};
+
+/// The options of `ottla cluster unregister`.
+#[derive(Debug, clap::Args)]
+pub struct UnregisterArgs {
+    /// The id of the broker.
+    broker: i32,
+    /// Unregisters the broker even if it is running. It then serves no partition until it is restarted.
+    #[arg(long)]
+    force: bool,
+    /// Only checks whether the broker could be unregistered.
+    #[arg(long)]
+    dry_run: bool,
+}
+
+pub async fn unregister(cluster: &mut Cluster, args: &UnregisterArgs) -> Result<Report, ToolError> {
+    let mut changes = Changes::new(args.dry_run);
+    changes.add(format!("broker {}", args.broker), try_unregister(cluster, args).await);
+    Ok(changes.report("unregistered"))
+}
+
+async fn try_unregister(cluster: &mut Cluster, args: &UnregisterArgs) -> Result<(), ToolError> {
+    let id = args.broker;
+    let partitions = state::read_metadata(cluster, None).await?;
+    // A broker that has just been killed is still listed, so ask the broker itself.
+    if !args.force && cluster.broker_ids().await?.contains(&id) && cluster.connect_to(id).await.is_ok() {
+        return Err(ToolError::Usage("it is running: drain it and stop it first, or use --force".to_owned()));
+    }
+    let replicas = partitions.iter().filter(|partition| partition.replicas.contains(&id)).count();
+    if replicas > 0 {
+        let drain = cluster.command_line(&format!("broker drain {id}"));
+        note(format!("warning: broker {id} has replicas of {replicas} partitions; `{drain}` moves them"));
+    }
+    if !args.dry_run {
+        let response = cluster.call(&UnregisterBrokerRequest::default().with_broker_id(BrokerId(id))).await?;
+        return error::check(response.error_code, response.error_message.as_deref());
+    }
+    rights::alter_cluster(cluster).await?;
+    match broker::registered(cluster, &partitions).await?.iter().any(|broker| broker.broker_id.0 == id) {
+        true => Ok(()),
+        false => Err(ToolError::kafka(ErrorCode::BrokerIdNotRegistered, "it is not registered")),
+    }
+}

@@ -1,0 +1,71 @@
+//! Patterns for topics, such as `orders-*`. No topic has `*` or `?` in its name, so a pattern is never a name.
+
+use regex::Regex;
+
+use crate::cluster::Cluster;
+use crate::error::ToolError;
+use crate::leaders::{self, TopicPartitions};
+
+/// The arguments of a command that name topics.
+pub enum TopicArguments<'a> {
+    Names(&'a mut Vec<String>),
+    Partitions(&'a mut Vec<TopicPartitions>),
+}
+
+impl TopicArguments<'_> {
+    /// Replaces each pattern with the topics that match it. Kafka's internal topics match only patterns that start with
+    /// `_`.
+    ///
+    /// # Errors
+    /// A pattern matches no topic. To many commands, an empty list would mean all topics.
+    pub async fn expand(self, cluster: &mut Cluster) -> Result<(), ToolError> {
+        match self {
+            Self::Names(names) => expand(cluster, names, |name| name).await,
+            Self::Partitions(partitions) => expand(cluster, partitions, |argument| &mut argument.topic).await,
+        }
+    }
+}
+
+async fn expand<T: Clone + PartialEq>(
+    cluster: &mut Cluster,
+    arguments: &mut Vec<T>,
+    name: fn(&mut T) -> &mut String,
+) -> Result<(), ToolError> {
+    if !arguments.iter_mut().any(|argument| is_pattern(name(argument))) {
+        return Ok(());
+    }
+    let topics = leaders::topics(cluster, &[]).await?;
+    for mut argument in std::mem::take(arguments) {
+        let written = name(&mut argument).clone();
+        let mut names = vec![written.clone()];
+        if is_pattern(&written) {
+            let pattern = compile(&written).map_err(ToolError::Usage)?;
+            let visible = topics.iter().filter(|topic| !topic.is_internal || written.starts_with('_'));
+            names = visible.map(|topic| leaders::name(topic).to_string()).filter(|it| pattern.is_match(it)).collect();
+        }
+        if names.is_empty() {
+            let message = format!("no topic matches {written}");
+            return Err(ToolError::kafka(model::ErrorCode::UnknownTopicOrPartition, message));
+        }
+        for topic in names {
+            *name(&mut argument) = topic;
+            if !arguments.contains(&argument) {
+                arguments.push(argument.clone());
+            }
+        }
+    }
+    Ok(())
+}
+
+fn is_pattern(text: &str) -> bool {
+    text.contains(['*', '?'])
+}
+
+/// Compiles a pattern, in which `*` stands for any characters and `?` for one.
+///
+/// # Errors
+/// The pattern is too long.
+pub fn compile(pattern: &str) -> Result<Regex, String> {
+    let expression = regex::escape(pattern).replace(r"\*", ".*").replace(r"\?", ".");
+    Regex::new(&format!("^{expression}$")).map_err(|error| format!("{pattern}: {error}"))
+}
