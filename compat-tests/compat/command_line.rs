@@ -136,7 +136,7 @@ fn ensure_all_commands_are_listed() -> Result<()> {
 /// Gives each node a partition with a record, a group and a transactional id.
 fn fill(cluster: &Cluster) -> Result<()> {
     let mut lines = [
-        "topic create spread -p 3 -r 1 --config retention.ms=7d",
+        "topic create spread -p 3 -r 1 --config retention.ms=1d",
         "topic create copied -p 1 -r 3",
         "acl add --allow-principal User:alice --operation Read --topic other",
         "quota set --user alice producer_byte_rate=1000000",
