@@ -19,7 +19,7 @@ use serde::Serialize;
 
 use super::execute::{ExecuteArgs, METADATA_DELAY, POLL_INTERVAL, execute};
 use super::outcome::{Key, Moves};
-use super::plan::Move;
+use super::plan::{Brokers, Move};
 use super::state::{self, PartitionState};
 use crate::cluster::Cluster;
 use crate::configs::{self, Resource};
@@ -97,11 +97,13 @@ pub struct Balanced {
     moves: serde_json::Value,
 }
 
-/// Returns what `ottla cluster balance` would do without options.
+/// Returns what `ottla cluster balance` would do without options. A plan needs complete results, so `cluster` accepts
+/// no partial ones afterwards.
 ///
 /// # Errors
 /// A reassignment is in progress, a broker with replicas is down, or the client may not describe the cluster.
 pub async fn balance_plan(cluster: &mut Cluster) -> Result<BalancePlan, ToolError> {
+    cluster.require_complete_results();
     read_plan(cluster, &[], Tolerance::DEFAULT).await
 }
 
@@ -145,17 +147,7 @@ async fn read_plan(cluster: &mut Cluster, exclude: &[i32], tolerance: Tolerance)
         return Err(ToolError::Usage(format!("--exclude: broker {id} is not available")));
     }
     let states = state::read(cluster, None).await?;
-    if let Some(moving) = states.iter().find(|it| it.is_reassigning()) {
-        let reason = format!("{} is being moved: wait with `ottla partition move --wait`", moving.name());
-        return Err(ToolError::kafka(ErrorCode::ReassignmentInProgress, reason));
-    }
-    let down: BTreeSet<i32> =
-        states.iter().flat_map(|it| &it.replicas).filter(|id| !racks.contains_key(id)).copied().collect();
-    if !down.is_empty() {
-        let reason =
-            format!("brokers with replicas are down: {}; start them, or `ottla broker drain` them", joined(down));
-        return Err(ToolError::kafka(ErrorCode::BrokerNotAvailable, reason));
-    }
+    check_is_settled(&states, &racks)?;
     let (mut sizes, mut excluded) = (BTreeMap::<Key, i64>::new(), BTreeSet::from_iter(exclude.iter().copied()));
     let request = DescribeLogDirsRequest::default().with_topics(None);
     for (id, dirs) in cluster.call_each(racks.keys().copied().collect(), &request, |it| it.error_code).await {
@@ -189,6 +181,22 @@ async fn read_plan(cluster: &mut Cluster, exclude: &[i32], tolerance: Tolerance)
         plan.add(state, partition.bytes, to);
     }
     Ok(plan)
+}
+
+/// Refuses a cluster whose replicas are about to change, or in which a move could not complete.
+fn check_is_settled(states: &[PartitionState], racks: &Brokers) -> Result<(), ToolError> {
+    if let Some(moving) = states.iter().find(|it| it.is_reassigning()) {
+        let reason = format!("{} is being moved: wait with `ottla partition move --wait`", moving.name());
+        return Err(ToolError::kafka(ErrorCode::ReassignmentInProgress, reason));
+    }
+    let down: BTreeSet<i32> =
+        states.iter().flat_map(|it| &it.replicas).filter(|id| !racks.contains_key(id)).copied().collect();
+    if !down.is_empty() {
+        let reason =
+            format!("brokers with replicas are down: {}; start them, or `ottla broker drain` them", joined(down));
+        return Err(ToolError::kafka(ErrorCode::BrokerNotAvailable, reason));
+    }
+    Ok(())
 }
 
 /// Returns true if a broker has a log directory that works and is not cordoned.

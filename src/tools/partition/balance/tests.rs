@@ -7,6 +7,7 @@ use proptest::sample::subsequence;
 
 use super::planner::{Partition, Tolerance, plan};
 use crate::partition::plan::Brokers;
+use crate::partition::state::PartitionState;
 
 const GIB: i64 = 1 << 30;
 const TOPICS: [&str; 3] = ["clicks", "orders", "payments"];
@@ -117,6 +118,18 @@ fn a_broker_without_a_usable_log_directory_takes_no_replicas() {
     let dirs = DescribeLogDirsResponse::default().with_results(vec![dir("/a", 0), dir("/b", 0), dir("/failed", 56)]);
     let taken = ["", "/a", "/a, /b/", "*"].map(|cordoned| super::takes_replicas(&dirs, cordoned));
     assert_eq!(taken, [true, true, false, false]);
+}
+
+#[test]
+fn nothing_is_planned_during_a_move_or_while_a_broker_with_replicas_is_down() {
+    let settled = PartitionState { topic: "orders".to_owned(), replicas: vec![0, 2], ..PartitionState::default() };
+    let moving = PartitionState { adding: vec![2], ..settled.clone() };
+    let check = |state: &PartitionState, brokers| {
+        super::check_is_settled(std::slice::from_ref(state), &without_racks(brokers)).map_err(|it| it.to_string())
+    };
+    assert_eq!(check(&settled, 3), Ok(()));
+    assert!(check(&settled, 2).unwrap_err().starts_with("brokers with replicas are down: 2;"));
+    assert!(check(&moving, 3).unwrap_err().starts_with("orders-0 is being moved"));
 }
 
 /// Partitions with this many replicas, on the first four brokers.
