@@ -20,18 +20,13 @@ pub fn parse_datetime(text: &str) -> Result<i64, String> {
 /// # Errors
 /// The format is invalid. Months and years are, because they have no fixed length.
 pub fn parse_duration(text: &str) -> Result<i64, String> {
-    let ms = match text.to_ascii_lowercase().strip_prefix('p') {
-        // A capital M is more likely meant as a month than as a minute.
-        None if text.contains('M') && !text.contains(['H', 'S']) => None,
-        None => sum(&text.to_ascii_lowercase(), &UNITS),
-        Some(iso) => match iso.split_once('t') {
-            None => sum(iso, &UNITS[..2]),
-            Some(("", time)) => sum(time, &UNITS[2..5]),
-            Some((days, time)) => {
-                sum(days, &UNITS[..2]).zip(sum(time, &UNITS[2..5])).and_then(|(a, b)| a.checked_add(b))
-            }
-        },
-    };
+    let lower = text.to_ascii_lowercase();
+    // Before any T or H, an M means months in ISO 8601, and a capital one is likely meant so in the short form too.
+    let first_m = lower.find('m').filter(|at| !lower[..*at].contains(['t', 'h']));
+    let is_month =
+        first_m.is_some_and(|at| lower.starts_with('p') || text[at..].starts_with('M') && !text.contains('S'));
+    let units = lower.strip_prefix('p').unwrap_or(&lower).replacen('t', "", 1);
+    let ms = sum(&units, &UNITS).filter(|_| !is_month);
     ms.ok_or_else(|| format!("{text} is not a duration such as 30d, 2h30m or PT2H30M; there are no months or years"))
 }
 
@@ -83,10 +78,11 @@ mod tests {
             ["PT1M", "PT0.5S", "1w", "250ms", "1.5h"].map(|it| parse_duration(it).unwrap()),
             [60_000, 500, 604_800_000, 250, 5_400_000]
         );
-        let months = ["P1M", "p1m", "P1Y", "P1M1D", "1M", "1mo", "P1H", "PT1D"];
-        for invalid in
-            ["", "P", "PT", "P1DT", "5", "h", "-1h", "1h5", "soon", "99999999999999999d"].iter().chain(&months)
-        {
+        let months = ["P1M", "p1m", "P1Y", "P1M1D", "1M", "1mo", "P1MT1H"];
+        for (text, seconds) in [("P1H", 3_600), ("P30S", 30), ("P2h30m", 9_000), ("T5M", 300), ("1dT2h", 93_600)] {
+            assert_eq!(parse_duration(text), Ok(seconds * 1_000), "{text}");
+        }
+        for invalid in ["", "P", "PT", "5", "h", "-1h", "1h5", "soon", "99999999999999999d"].iter().chain(&months) {
             assert!(parse_duration(invalid).is_err(), "{invalid}");
         }
     }

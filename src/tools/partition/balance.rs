@@ -19,7 +19,7 @@ use serde::Serialize;
 
 use super::execute::{ExecuteArgs, METADATA_DELAY, POLL_INTERVAL, execute};
 use super::outcome::{Key, Moves};
-use super::plan::Move;
+use super::plan::{Brokers, Move};
 use super::state::{self, PartitionState};
 use crate::cluster::Cluster;
 use crate::configs::{self, Resource};
@@ -97,11 +97,13 @@ pub struct Balanced {
     moves: serde_json::Value,
 }
 
-/// Returns what `ottla cluster balance` would do without options.
+/// Returns what `ottla cluster balance` would do without options. A plan needs complete results, so `cluster` accepts
+/// no partial ones afterwards.
 ///
 /// # Errors
 /// A reassignment is in progress, a broker with replicas is down, or the client may not describe the cluster.
 pub async fn balance_plan(cluster: &mut Cluster) -> Result<BalancePlan, ToolError> {
+    cluster.require_complete_results();
     read_plan(cluster, &[], Tolerance::DEFAULT).await
 }
 
@@ -109,6 +111,10 @@ pub async fn run(cluster: &mut Cluster, args: &BalanceArgs) -> Result<Report, To
     let tolerance = Tolerance { percent: args.disk_tolerance, ..Tolerance::DEFAULT };
     let BalancePlan { brokers, moves, bytes_to_copy, elections } = read_plan(cluster, &args.exclude, tolerance).await?;
     let moved = execute(cluster, moves, Vec::new(), &args.execute).await?;
+    if !args.execute.dry_run && !args.execute.no_wait && args.execute.throttle.is_none() {
+        // An earlier run may have left its throttle.
+        super::execute::finish_throttle(cluster, &Default::default()).await?;
+    }
     let mut failed_elections = Vec::new();
     let mut outcome = "to elect";
     if args.execute.no_wait && !elections.is_empty() {
@@ -128,7 +134,8 @@ pub async fn run(cluster: &mut Cluster, args: &BalanceArgs) -> Result<Report, To
     }
     let summary =
         format!("{bytes_to_copy} bytes to copy, {} leaders {outcome}", elections.len() - failed_elections.len());
-    let text = format!("{}\n{table}\n{summary}\n{}", moved.text(), lines(&failed_elections));
+    let caveat = if moved.has_failures() { "some moves failed, so this is only what was planned:\n" } else { "" };
+    let text = format!("{}\n{caveat}{table}\n{summary}\n{}", moved.text(), lines(&failed_elections));
     let has_failures = moved.has_failures() || !failed_elections.is_empty();
     let (elections, moves) = (elections.len(), moved.json().clone());
     Ok(Report::new(text, &Balanced { brokers, bytes_to_copy, elections, failed_elections, moves })
@@ -145,17 +152,7 @@ async fn read_plan(cluster: &mut Cluster, exclude: &[i32], tolerance: Tolerance)
         return Err(ToolError::Usage(format!("--exclude: broker {id} is not available")));
     }
     let states = state::read(cluster, None).await?;
-    if let Some(moving) = states.iter().find(|it| it.is_reassigning()) {
-        let reason = format!("{} is being moved: wait with `ottla partition move --wait`", moving.name());
-        return Err(ToolError::kafka(ErrorCode::ReassignmentInProgress, reason));
-    }
-    let down: BTreeSet<i32> =
-        states.iter().flat_map(|it| &it.replicas).filter(|id| !racks.contains_key(id)).copied().collect();
-    if !down.is_empty() {
-        let reason =
-            format!("brokers with replicas are down: {}; start them, or `ottla broker drain` them", joined(down));
-        return Err(ToolError::kafka(ErrorCode::BrokerNotAvailable, reason));
-    }
+    check_is_settled(&states, &racks)?;
     let (mut sizes, mut excluded) = (BTreeMap::<Key, i64>::new(), BTreeSet::from_iter(exclude.iter().copied()));
     let request = DescribeLogDirsRequest::default().with_topics(None);
     for (id, dirs) in cluster.call_each(racks.keys().copied().collect(), &request, |it| it.error_code).await {
@@ -189,6 +186,22 @@ async fn read_plan(cluster: &mut Cluster, exclude: &[i32], tolerance: Tolerance)
         plan.add(state, partition.bytes, to);
     }
     Ok(plan)
+}
+
+/// Refuses a cluster whose replicas are about to change, or in which a move could not complete.
+fn check_is_settled(states: &[PartitionState], racks: &Brokers) -> Result<(), ToolError> {
+    if let Some(moving) = states.iter().find(|it| it.is_reassigning()) {
+        let reason = format!("{} is being moved: wait with `ottla partition move --wait`", moving.name());
+        return Err(ToolError::kafka(ErrorCode::ReassignmentInProgress, reason));
+    }
+    let down: BTreeSet<i32> =
+        states.iter().flat_map(|it| &it.replicas).filter(|id| !racks.contains_key(id)).copied().collect();
+    if !down.is_empty() {
+        let reason =
+            format!("brokers with replicas are down: {}; start them, or `ottla broker drain` them", joined(down));
+        return Err(ToolError::kafka(ErrorCode::BrokerNotAvailable, reason));
+    }
+    Ok(())
 }
 
 /// Returns true if a broker has a log directory that works and is not cordoned.
@@ -228,7 +241,7 @@ async fn elect(cluster: &mut Cluster, mut wanted: BTreeMap<Key, i32>) -> Result<
     let request = ElectLeadersRequest::default()
         .with_topic_partitions(Some(topics.into_iter().map(topic).collect()))
         .with_timeout_ms(cluster.timeout_ms());
-    let response = cluster.call(&request).await?;
+    let response = cluster.call_controller(&request, super::elect::needs_controller).await?;
     error::check(response.error_code, None)?;
     let mut failed = Vec::new();
     for topic in &response.replica_election_results {
@@ -240,8 +253,15 @@ async fn elect(cluster: &mut Cluster, mut wanted: BTreeMap<Key, i32>) -> Result<
         }
     }
     let deadline = monotonic().plus(METADATA_DELAY);
-    let is_stale = |it: PartitionState| wanted.get(&(it.topic, it.partition)).is_some_and(|id| Some(*id) != it.leader);
-    while state::read_metadata(cluster, None).await?.into_iter().any(is_stale) && monotonic() < deadline {
+    let is_stale =
+        |it: &PartitionState| wanted.get(&(it.topic.clone(), it.partition)).is_some_and(|id| Some(*id) != it.leader);
+    loop {
+        let mut stale = state::read_metadata(cluster, None).await?;
+        stale.retain(is_stale);
+        if stale.is_empty() || monotonic() >= deadline {
+            failed.extend(stale.iter().map(|it| format!("{}: the planned broker does not lead it", it.name())));
+            break;
+        }
         host::task::sleep(POLL_INTERVAL).await;
     }
     Ok(failed)

@@ -1,6 +1,8 @@
 //! Runs the commands of `ottla` against a broker.
 
+mod changes;
 mod commands;
+mod connecting;
 mod groups;
 mod json;
 mod logs;
@@ -9,6 +11,7 @@ mod password;
 mod records;
 mod routes;
 mod run;
+mod shell;
 mod stand_ins;
 mod startup;
 
