@@ -58,7 +58,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "decoding",
         ],
     ),
-    ("console", &["config", "decoding", "host", "metadata", "model", "requests", "telemetry", "tls", "tools", "web"]),
+    ("console", &["config", "decoding", "host", "metadata", "model", "requests", "telemetry", "tools", "web"]),
     (
         "ottla",
         &[

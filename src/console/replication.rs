@@ -93,7 +93,7 @@ fn table() -> Table<'static, Row> {
     let state = |(it, _): &Row| match (it.leader, it.lagging().as_slice()) {
         (None, _) => layout::badge(Tone::Bad, "no leader"),
         (_, []) => layout::badge(Tone::Plain, "moving"),
-        (_, lagging) => layout::badge(Tone::Warn, format!("behind: {}", format::ids(lagging))),
+        (_, lagging) => layout::badge(Tone::Warn, format!("broker {} behind", format::ids(lagging))),
     };
     let reassignment = |(it, percent): &Row| {
         html! {

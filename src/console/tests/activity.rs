@@ -1,6 +1,6 @@
 //! Tests of the page sections that show why a group rebalanced, and who writes to a topic.
 
-use kafka_protocol::messages::{ConsumerGroupHeartbeatRequest, FindCoordinatorRequest};
+use kafka_protocol::messages::{ConsumerGroupHeartbeatRequest, DescribeClusterRequest, FindCoordinatorRequest};
 
 use super::*;
 
@@ -55,6 +55,17 @@ async fn the_charts_show_the_sampled_traffic_to_those_who_may_see_it() {
         let credentials = Some(Credentials { user: "root".to_owned(), password: "secret".to_owned() });
         let (_, page) = get(&console, Request { credentials, ..of_alice }).await;
         assert!(page.contains(">3 KiB/s<") && (path == "/topics" || page.contains("do not report: 2")), "{page}");
+    }
+    running.stop().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_broker_reports_its_topics_and_groups_only_to_those_with_the_rights_of_a_broker() {
+    let (_dir, running, console) = start(&SECURED).await;
+    let request = DescribeClusterRequest::default().with_unknown_tagged_fields([(0x4f80, Default::default())].into());
+    for (user, fields) in [("alice", 0), ("root", 1)] {
+        let response = connect_as(&console, user).await.call(&request).await.unwrap();
+        assert_eq!(response.unknown_tagged_fields.len(), fields, "{user}");
     }
     running.stop().await.unwrap();
 }

@@ -59,6 +59,8 @@ async fn a_consumer_gets_its_own_pages_and_can_change_nothing_else() {
         page.contains("/records?topic=orders") && !page.contains("/produce") && !page.contains("/delete"),
         "{page}"
     );
+    let (status, page) = as_user(&console, "alice", request("/topic", &[("name", "payroll")], None)).await;
+    assert!(status == StatusCode::FORBIDDEN && page.contains("Your ACLs do not allow this"), "{page}");
     let reads = ["/configs", "/access", "/users", "/quotas", "/clients", "/controllers", "/balance"];
     let changes = ["/produce", "/empty-topic", "/delete-topic", "/balance"];
     for refused in
