@@ -17,12 +17,15 @@ pub enum Key {
     Text(String),
 }
 
+/// Makes a `V` from a row.
+type OfRow<'a, T, V> = Box<dyn Fn(&T) -> V + 'a>;
+
 struct Column<'a, T> {
     title: &'static str,
     is_number: bool,
     is_wide: bool,
-    cell: Box<dyn Fn(&T) -> Markup + 'a>,
-    key: Option<Box<dyn Fn(&T) -> Key + 'a>>,
+    cell: OfRow<'a, T, Markup>,
+    key: Option<OfRow<'a, T, Key>>,
 }
 
 /// The columns of a table with rows of type `T`.
