@@ -56,8 +56,8 @@ pub fn of_topic(activity: &Activity, name: &str, shows_size: bool) -> Markup {
 }
 
 /// Renders the charts of a group.
-pub fn of_group(activity: &Activity, name: &str) -> Markup {
-    let points: Points<Option<Consumption>> = activity.group(name);
+pub fn of_group(activity: &Activity, name: &str, visible_partitions: usize) -> Markup {
+    let points: Points<Option<Consumption>> = activity.group(name, visible_partitions);
     if points.is_empty() {
         return without_series("lag or progress", "groups");
     }

@@ -108,12 +108,10 @@ pub async fn page(visit: &mut Visit<'_>) -> Result<View, Failure> {
         ("Coordinator", format!("Broker {}", group.coordinator)),
     ];
     let activity = visit.console.activity.lock();
-    // The charts add up all topics of the group, so they are only for users who may see all of them.
-    let sees_all = visit.may(AclOperation::Describe) || committed >= activity.partitions_of_group(name);
     let assignor = html! { @if !group.assignor.is_empty() { span.quiet { "Assignor " (group.assignor) } } };
     let content = html! {
         (layout::figures(&figures))
-        @if sees_all { (charts::of_group(&activity, name)) }
+        (charts::of_group(&activity, name, committed))
         (layout::card_with("Members", assignor, members(&group)))
         (layout::card("Offsets", offsets(request, &group, &unread)))
         (rebalances)

@@ -151,9 +151,12 @@ pub fn full_time(text: &str) -> String {
 
 /// Runs a search, and looks up the schemas that the keys and values refer to.
 async fn run(visit: &mut Visit<'_>, search: &Search) -> Result<(SearchResult, Schemas), ToolError> {
-    let slot = host::task::timeout(TIMEOUT, visit.console.searches.acquire()).await;
-    let _slot = slot.map_err(|_| ToolError::Connection("too many searches are running: try again later".to_owned()))?;
-    let found = queries::search(visit.connect().await?, search).await?;
+    let cluster = visit.connect().await?;
+    let turn = async {
+        let slot = host::task::timeout(TIMEOUT, visit.console.searches.acquire()).await;
+        slot.map_err(|_| ToolError::Connection("too many searches are running: try again later".to_owned()))
+    };
+    let found = queries::search(cluster, search, turn).await?;
     if !found.unavailable.is_empty() {
         let first = format::ids(&found.unavailable[..found.unavailable.len().min(20)]);
         let count = format::counted(found.unavailable.len(), "partition");

@@ -96,6 +96,8 @@ pub struct Consumption {
     pub lag: Option<f32>,
     /// The records per second by which the committed offsets advanced.
     pub records_out: f32,
+    /// The number of partitions that a group's point covers.
+    pub partitions: u32,
 }
 
 /// A point of the cluster's series.
@@ -168,9 +170,11 @@ impl Activity {
         self.timed(self.topics.0.get(name))
     }
 
-    /// Returns the series of a group, from its first activity on; empty if it has none.
-    pub fn group(&self, name: &str) -> Points<Option<Consumption>> {
-        self.timed(self.groups.0.get(name))
+    /// Returns the series of a group, from its first activity on; empty if it has none. A point adds up all topics of
+    /// the group, so it is left out if it covers more than the `visible_partitions` of the user who asks.
+    pub fn group(&self, name: &str, visible_partitions: usize) -> Points<Option<Consumption>> {
+        let is_visible = |point: &Consumption| point.partitions as usize <= visible_partitions;
+        self.timed(self.groups.0.get(name)).into_iter().map(|(time, point)| (time, point.filter(is_visible))).collect()
     }
 
     /// Returns the latest traffic of a topic; `None` if it is unknown.
@@ -180,11 +184,6 @@ impl Activity {
             // While there is room for more series, a topic without one is idle.
             None => (!self.cluster.is_empty() && self.topics.0.len() < MAX_SERIES).then(Traffic::default),
         }
-    }
-
-    /// Returns the number of partitions that the latest point of a group covers.
-    pub fn partitions_of_group(&self, name: &str) -> usize {
-        self.last.as_ref().and_then(|last| last.groups.get(name)).map_or(0, |group| group.partitions)
     }
 
     /// Returns the unfenced brokers that the latest sample lacks.
@@ -258,7 +257,8 @@ fn consumption<'a>(last: &Sample, sample: &'a Sample, seconds: f32) -> BTreeMap<
         // Sums over different partitions cannot be compared.
         let before = last.groups.get(name).filter(|before| before.partitions == now.partitions).unwrap_or(now);
         let records_out = now.committed.saturating_sub(before.committed).max(0) as f32 / seconds;
-        (name.as_str(), Consumption { lag: now.lag.map(|lag| lag as f32), records_out })
+        let partitions = u32::try_from(now.partitions).unwrap_or(u32::MAX);
+        (name.as_str(), Consumption { lag: now.lag.map(|lag| lag as f32), records_out, partitions })
     };
     sample.groups.iter().map(point).collect()
 }

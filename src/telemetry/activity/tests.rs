@@ -36,8 +36,11 @@ fn an_unknown_lag_is_a_gap_and_a_new_partition_is_no_progress() {
         let groups = [("billing".to_owned(), GroupSample { lag, committed, partitions })].into();
         activity.record(Sample { groups, ..sample(second, &[]) });
     }
-    let expected = [Consumption { lag: Some(9.0), records_out: 5.0 }, Consumption { lag: None, records_out: 0.0 }];
-    assert_eq!(activity.group("billing").iter().filter_map(|(_, it)| *it).collect::<Vec<_>>(), expected);
+    let first = Some(Consumption { lag: Some(9.0), records_out: 5.0, partitions: 1 });
+    let second = Some(Consumption { lag: None, records_out: 0.0, partitions: 2 });
+    let points = |visible| activity.group("billing", visible).into_iter().map(|(_, it)| it).collect::<Vec<_>>();
+    assert_eq!(points(2), [first, second]);
+    assert_eq!(points(1), [first, None], "a point with a hidden partition should be left out");
     assert_eq!(activity.cluster()[1].1.consumption.lag, None);
 }
 

@@ -25,9 +25,6 @@ pub use cursor::{Cursor, Origin};
 use matches::Matches;
 pub use outcomes::Outcome;
 
-/// A search reads one window of offsets at a time. This is the size of the first window in each partition when
-/// searching by key or text.
-const FIRST_WINDOW: i64 = 10_000;
 /// The time for learning which of the records were aborted.
 const OUTCOMES_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -115,18 +112,25 @@ struct Bounds {
     ends: Offsets,
 }
 
-/// Searches a topic in offset windows that double in size, until enough records match.
+/// Searches a topic in offset windows that double in size, until enough records match. `turn` is awaited before any
+/// records are fetched, and its result is held until the end, so that the caller can limit the memory of searches.
 ///
 /// # Errors
 /// The topic does not exist, or the client is not authorized to read it.
-pub async fn search(mut cluster: Cluster, search: &Search) -> Result<SearchResult, ToolError> {
+pub async fn search<T>(
+    mut cluster: Cluster,
+    search: &Search,
+    turn: impl Future<Output = Result<T, ToolError>>,
+) -> Result<SearchResult, ToolError> {
     let selected = leaders::select(&mut cluster, std::slice::from_ref(&search.partitions)).await?;
     let Bounds { starts, origins, ends } = bounds(&mut cluster, search, &selected).await?;
+    let _turn = turn.await?;
     // A fetcher that gave up on a partition would look as if it had read it. The deadline limits the wait instead.
     cluster.require_complete_results();
     let limits = if search.is_forward { &ends } else { &starts };
     let finder = search.text.as_deref().map(Finder::new);
-    let mut window = if search.key.is_some() || finder.is_some() { FIRST_WINDOW } else { search.limit as i64 };
+    // Start small: a search that is slow must still finish some windows, or the next page would repeat this one.
+    let mut window = search.limit as i64;
     let deadline = monotonic().plus(search.timeout);
     let mut matches = Matches::new(search.limit, search.is_forward);
     let mut found = SearchResult::default();
@@ -170,11 +174,13 @@ pub async fn search(mut cluster: Cluster, search: &Search) -> Result<SearchResul
     let (lower, upper) = if search.is_forward { (&origins, &reached) } else { (&reached, &origins) };
     found.unavailable = selected.iter().filter(|it| !ends.contains_key(it)).map(|it| it.partition.0).collect();
     // An unavailable partition keeps its place, so that a later page has its records once it is back.
-    let kept = || found.unavailable.iter().map(|partition| (*partition, search.place_of(*partition)));
-    let cursor =
-        |offsets: &Offsets| offsets.iter().map(|(it, offset)| (it.partition.0, *offset)).chain(kept()).collect();
-    found.older = (*lower != starts).then(|| cursor(lower));
-    found.newer = cursor(upper);
+    let cursor = |offsets: &Offsets, if_unknown: i64| {
+        let kept = found.unavailable.iter().map(|partition| (*partition, search.place_of(*partition, if_unknown)));
+        offsets.iter().map(|(it, offset)| (it.partition.0, *offset)).chain(kept).collect()
+    };
+    // If its place is unknown, both directions get all of its records: a repeated record is better than a missed one.
+    let (older, newer) = ((*lower != starts).then(|| cursor(lower, i64::MAX)), cursor(upper, 0));
+    (found.older, found.newer) = (older, newer);
     found.has_newer = *upper != ends;
     Ok(found)
 }
@@ -213,13 +219,14 @@ async fn offsets(
 
 impl Search {
     /// Returns the origin of a partition whose offsets are unknown.
-    fn place_of(&self, partition: i32) -> i64 {
+    fn place_of(&self, partition: i32, if_unknown: i64) -> i64 {
         match &self.origin {
             Origin::Cursor(cursor) => cursor.offset(partition),
             Origin::Position(Position::Earliest) => 0,
             Origin::Position(Position::Offset(offset)) => *offset,
             Origin::Position(_) if self.since != Cursor::default() => self.since.offset(partition),
-            Origin::Position(_) => i64::MAX,
+            Origin::Position(Position::Latest) => i64::MAX,
+            Origin::Position(_) => if_unknown,
         }
     }
 

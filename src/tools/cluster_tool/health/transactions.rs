@@ -1,12 +1,16 @@
 //! Finds hanging transactions: those that are still open on a partition but that no coordinator will end (KIP-664).
 
-use model::TopicPartition;
+use model::{ErrorCode, TopicPartition};
 
 use super::problem::{Problem, Severity, problem};
 use crate::cluster::Cluster;
 use crate::escapes::shell_word;
 use crate::partition::state::PartitionState;
 use crate::txn::hanging::{self, MIN_AGE_MS};
+
+/// The errors that say nothing of the cluster's health: brokers before Kafka 3.0, and a user who may only describe.
+const CANNOT_TELL: [ErrorCode; 3] =
+    [ErrorCode::UnsupportedVersion, ErrorCode::TopicAuthorizationFailed, ErrorCode::TransactionalIdAuthorizationFailed];
 
 /// Returns the hanging transactions. They block consumers with `isolation.level=read_committed`. `reachable` holds the
 /// ids of the brokers that respond.
@@ -16,8 +20,7 @@ pub async fn hanging(cluster: &mut Cluster, partitions: &[PartitionState], reach
     let with_leader = with_leader.map(|it| TopicPartition::new(it.topic.as_str(), it.partition)).collect();
     let found = match hanging::find(cluster, with_leader, host::clock::now().0 - MIN_AGE_MS).await {
         Ok(found) => found,
-        // Brokers before Kafka 3.0 cannot tell.
-        Err(error) if error.is(model::ErrorCode::UnsupportedVersion) => {
+        Err(error) if CANNOT_TELL.into_iter().any(|code| error.is(code)) => {
             cluster.missing().add_detail("the check for hanging transactions", &error);
             return Vec::new();
         }
