@@ -227,7 +227,7 @@ impl Cluster {
         Ok(response)
     }
 
-    /// Returns the id of the bootstrap broker, or of another one if it was reached by a name that it does not advertise.
+    /// Returns the id of the bootstrap broker, or of any broker if it was reached by a name that is not advertised.
     pub(crate) async fn bootstrap_id(&mut self) -> Result<Option<i32>, ToolError> {
         let ids = self.broker_ids().await?;
         Ok(ids.iter().find(|id| self.brokers.get(id) == Some(&self.bootstrap.0)).or(ids.first()).copied())
