@@ -67,23 +67,21 @@ impl Cluster {
             let id = self.coordinator(kind, key).await?;
             let was_given_up = self.patience.given_up(id).is_some();
             let response = self.call_broker(id, request).await;
-            match &response {
-                Ok(response) if error::is_transient(code(response)) => {
-                    if self.patience.backs_off(retries).await {
-                        continue;
-                    }
+            if error::is_transient(response.as_ref().map_or(0, &code)) && self.patience.backs_off(retries).await {
+                continue;
+            }
+            if let Err(error @ ToolError::Connection(_)) = &response
+                && may_resend
+                && !was_given_up
+            {
+                if self.patience.backs_off(retries).await {
+                    continue;
                 }
-                Err(error @ ToolError::Connection(_)) if may_resend && !was_given_up => {
-                    if self.patience.backs_off(retries).await {
-                        continue;
-                    }
-                    self.patience.give_up_on(id, error);
-                    // Another broker may have taken over during the wait.
-                    if self.patience.is_partial() && std::mem::take(&mut has_extra_attempt) {
-                        continue;
-                    }
+                self.patience.give_up_on(id, error);
+                // Another broker may have taken over during the wait.
+                if self.patience.is_partial() && std::mem::take(&mut has_extra_attempt) {
+                    continue;
                 }
-                _ => {}
             }
             return Ok((id, response?));
         }
