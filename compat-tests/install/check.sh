@@ -86,7 +86,7 @@ way_deb() {
         localhost/debian-with-systemd /lib/systemd/systemd)
     inside() { podman exec "$id" bash -euo pipefail -c "$1"; }
     inside 'until systemctl is-active --quiet basic.target; do sleep 0.1; done 2> /dev/null'
-    inside 'apt-get install -y /packages/ottla_*.deb && systemd-analyze verify --man=no ottla.service'
+    inside 'apt-get install -y --no-install-recommends /packages/ottla_*.deb && systemd-analyze verify --man=no ottla.service'
     # The command returns when the node has reported that it is ready.
     inside 'timeout 120 systemctl enable --now ottla && ottla topic list'
     container_serves "$id"

@@ -30,14 +30,9 @@ async fn connect(args: &Bootstrap) -> Result<Cluster, ToolError> {
 /// Runs a command and prints its output.
 fn run(command: impl Future<Output = Result<String>>) -> Result<(), Failure> {
     let runtime = host::task::runtime().context("the runtime cannot be started")?;
-    print(&runtime.block_on(command)?);
+    let output = runtime.block_on(command)?;
+    tools::queries::write_stdout(output.as_bytes()).map_err(anyhow::Error::from)?;
     Ok(())
-}
-
-/// Prints the output of a command. It is not an error if the reader, such as `grep -q`, closes the pipe early.
-fn print(text: &str) {
-    use std::io::Write as _;
-    let _ = std::io::stdout().write_all(text.as_bytes());
 }
 
 /// Returns the text of a broker's error.
