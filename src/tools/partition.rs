@@ -58,7 +58,7 @@ impl ClusterCommand for Command {
 /// The options that select partitions.
 #[derive(Debug, clap::Args)]
 pub struct Selection {
-    /// A topic; may be repeated. The default is all topics.
+    /// A topic; may be repeated. Where it is optional, the default is all topics.
     #[arg(long, value_name = "TOPIC")]
     pub topic: Vec<String>,
     /// Partitions of the topic; all partitions by default.
