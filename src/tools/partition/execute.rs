@@ -24,7 +24,7 @@ use crate::report::Report;
 pub struct ExecuteArgs {
     /// Throttles the move to this many bytes per second on each broker, such as 50MiB, until the move ends.
     #[arg(long, value_name = "BYTES", value_parser = crate::units::parse_size::<u64>)]
-    throttle: Option<u64>,
+    pub throttle: Option<u64>,
     /// Only shows the plan.
     #[arg(long)]
     pub dry_run: bool,
