@@ -103,8 +103,10 @@ way_images() {
 
 way_dockerfile() {
     # The volumes give the stand-in for the base image its toolchain, and the libraries that `dist` has compiled.
-    local build=(podman build --file "$checkout/docker/Dockerfile" --network host --volume "$CARGO_HOME:$CARGO_HOME"
-        --volume "$RUSTUP_HOME:$RUSTUP_HOME" --volume "$target:/build/target")
+    # The folder `debug` is not shared: `cargo x` has the checkout's path compiled in.
+    local build=(podman build --file "$checkout/docker/Dockerfile" --network host)
+    for folder in "$CARGO_HOME" "$RUSTUP_HOME"; do build+=(--volume "$folder:$folder"); done
+    for folder in dist "$(uname -m)-unknown-linux-musl"; do build+=(--volume "$target/$folder:/build/target/$folder"); done
     "${build[@]}" --tag ottla:source "$checkout"
     "${build[@]}" --tag ottla-kafka:source --target kafka "$checkout"
     images_serve source
