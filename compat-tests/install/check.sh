@@ -97,7 +97,7 @@ way_deb() {
 }
 
 way_images() {
-    for archive in "$packages"/*-image.tar.gz; do podman load --quiet --input "$archive"; done
+    for archive in "$packages"/*-image.tar.gz; do gunzip --stdout "$archive" | podman load --quiet; done
     images_serve "$(basename "$packages"/ottla-kafka-* | cut -d - -f 3)"
 }
 
