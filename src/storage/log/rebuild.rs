@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use model::batch::{Batch, BatchError};
 use model::{LeaderEpoch, Offset};
+use replication::epochs::EpochCache;
 use replication::producers::Producers;
 use replication::validate::BatchInfo;
 
@@ -136,6 +137,38 @@ impl LogLoader<'_> {
         if self.epochs.latest_epoch().is_none_or(|latest| epoch > latest) {
             self.epochs.assign(epoch, first);
         }
+    }
+
+    /// Reads the leader epochs of the batches between `start` and the first known epoch. A higher log start offset
+    /// removes epochs, and a power cut can keep that removal but lose the offset. Replicas compare their logs by epochs.
+    pub(super) fn restore_first_epochs(
+        &mut self,
+        segments: &[Arc<Segment>],
+        start: Offset,
+        end: Offset,
+    ) -> io::Result<()> {
+        let known = self.epochs.earliest().map_or(end, |(_, offset)| offset);
+        if known <= start {
+            return Ok(());
+        }
+        let mut epochs = EpochCache::default();
+        for segment in segments.iter().take_while(|segment| segment.base < known) {
+            scan::batches(&*segment.file()?, 0, segment.size(), |_, batch| {
+                if batch.base_offset() >= known || batch.leader_epoch().0 < 0 {
+                    return Ok(ControlFlow::Break(()));
+                }
+                if epochs.latest_epoch().is_none_or(|latest| batch.leader_epoch() > latest) {
+                    epochs.assign(batch.leader_epoch(), batch.base_offset());
+                }
+                Ok(ControlFlow::Continue(()))
+            })?;
+            segment.close_file();
+        }
+        for (epoch, offset) in self.epochs.entries() {
+            epochs.assign(epoch, offset);
+        }
+        self.epochs = epochs;
+        Ok(())
     }
 }
 

@@ -121,6 +121,7 @@ impl<'a> LogLoader<'a> {
         let first = segments.first().map_or(end, |segment| segment.base);
         let start = self.options.log_start.max(first);
         self.epochs.truncate_from_end(end);
+        self.restore_first_epochs(&segments, start, end)?;
         self.epochs.truncate_from_start(start);
         let mut epochs_changed = self.epochs != stored_epochs;
         if epochs_changed && !self.trust_flushed {

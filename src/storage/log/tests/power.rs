@@ -218,7 +218,8 @@ impl World {
                     "create a future log".to_owned()
                 }
                 Some((future, dir)) => {
-                    while future.copy_from(&log, 1000, self.now).unwrap() != CopyStep::CaughtUp {}
+                    let has_caught_up = |_| future.copy_from(&log, 1000, self.now).unwrap() == CopyStep::CaughtUp;
+                    assert!((0..1000).any(has_caught_up), "the copy of {name} does not catch up");
                     logs.write_log_start_checkpoint(&dir);
                     self.assigned.insert(partition.clone(), dir.id());
                     future.finish_copy(&log).unwrap();

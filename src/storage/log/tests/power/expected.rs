@@ -175,14 +175,15 @@ impl ExpectedLog {
         if is_clean && let Some(closed) = self.closed {
             assert!(end >= closed, "the log ends at {end} after a clean shutdown at {closed}");
         }
-        // Skip records below `self.start`. They reappear if the power is cut before the new log start offset is
-        // checkpointed, but their leader epochs may already be gone.
-        for record in found.iter().filter(|record| record.offset >= self.start) {
+        // Records below `self.start` reappear if the power is cut before the new log start offset is checkpointed.
+        for record in &found {
             assert_eq!(log.epoch_at(Offset(record.offset)), Some(LeaderEpoch(record.epoch)), "at {}", record.offset);
+        }
+        for record in found.iter().filter(|record| record.offset >= self.start) {
             let time = log.offset_for_timestamp(Timestamp(record.timestamp)).unwrap();
             assert_eq!(time.map(|(_, offset, _)| offset.0), Some(record.offset), "wrong offset for the timestamp");
         }
-        for pair in found.windows(2).filter(|pair| pair[0].epoch != pair[1].epoch && pair[0].offset >= self.start) {
+        for pair in found.windows(2).filter(|pair| pair[0].epoch != pair[1].epoch) {
             let (epoch, at) = log.end_offset_for_epoch(LeaderEpoch(pair[0].epoch));
             assert_eq!(epoch, LeaderEpoch(pair[0].epoch));
             assert!(at.0 > pair[0].offset && at.0 <= pair[1].offset, "{epoch} ends at {at}: {pair:?}");
