@@ -64,6 +64,9 @@ pub enum Command {
     /// Internal: a node of `ottla run`.
     #[command(hide = true)]
     RunNode(run::node::Args),
+    /// Internal: starts the command of `ottla run`.
+    #[command(hide = true)]
+    RunCommand(run::launcher::Args),
     /// Internal: cleans up after `ottla run`.
     #[command(hide = true)]
     RunJanitor { directory: PathBuf },

@@ -65,7 +65,7 @@ fn commands(command: &clap::Command, path: &str, names: &mut BTreeSet<String>) {
         }
     }
     // `ottla run` starts its own program with these commands, so they are no promise.
-    for subcommand in command.get_subcommands().filter(|it| !["run-node", "run-janitor"].contains(&it.get_name())) {
+    for subcommand in command.get_subcommands().filter(|it| !it.get_name().starts_with("run-")) {
         names.extend(subcommand.get_all_aliases().map(|alias| format!("command {path} {alias}")));
         commands(subcommand, &format!("{path} {}", subcommand.get_name()), names);
     }

@@ -8,6 +8,7 @@ mod command;
 mod control;
 mod directory;
 pub mod janitor;
+pub mod launcher;
 pub mod node;
 mod settings;
 mod topics;
@@ -59,7 +60,7 @@ pub fn run(args: &Run) -> Result<ExitCode, Failure> {
     let outcome = runtime.block_on(async {
         let mut stop = Stop::listen().context("signal handlers cannot be installed")?;
         // Locals are dropped in reverse order, so the janitor finishes after the nodes are gone.
-        let mut janitor = Janitor::start()?;
+        let janitor = Janitor::start()?;
         let mut cluster = Cluster::prepare(janitor.directory(), args.nodes, args.console, &overrides)?;
         tokio::select! {
             biased;
@@ -70,7 +71,7 @@ pub fn run(args: &Run) -> Result<ExitCode, Failure> {
             tracing::info!("the console of node {id} is at {url}");
         }
         if !args.command.is_empty() {
-            let end = command::run(&args.command, &cluster.bootstrap_servers(), &mut janitor, &mut stop).await?;
+            let end = command::run(&args.command, &cluster.bootstrap_servers(), janitor.directory(), &mut stop).await?;
             cluster.report_exits();
             return Ok(end);
         }

@@ -1,19 +1,15 @@
 //! The user's command in `ottla run`: its start, its signals and its exit code.
 
 use std::ffi::OsString;
-use std::io::ErrorKind;
 use std::os::unix::process::{CommandExt, ExitStatusExt};
+use std::path::Path;
 use std::process::{Command, ExitCode};
 
 use anyhow::Context;
 use host::signals::{self, Kind, Stop};
 
-use super::BOOTSTRAP_SERVERS;
-use super::janitor::Janitor;
+use super::{BOOTSTRAP_SERVERS, launcher};
 
-/// A shell's exit codes for a command that is not executable, or does not exist.
-const NOT_EXECUTABLE: u8 = 126;
-const NOT_FOUND: u8 = 127;
 /// A shell adds this to the number of the signal that ended a command.
 const SIGNALLED: i32 = 128;
 
@@ -50,19 +46,13 @@ impl End {
 pub(super) async fn run(
     words: &[OsString],
     bootstrap_servers: &str,
-    janitor: &mut Janitor,
+    directory: &Path,
     stop: &mut Stop,
 ) -> anyhow::Result<End> {
-    let (program, args) = words.split_first().context("there is no command")?;
-    let mut process = match Command::new(program).args(args).env(BOOTSTRAP_SERVERS, bootstrap_servers).spawn() {
-        Ok(process) => process,
-        Err(error) => {
-            tracing::error!("{} cannot be run: {error}", program.display());
-            return Ok(End::Code(if error.kind() == ErrorKind::NotFound { NOT_FOUND } else { NOT_EXECUTABLE }.into()));
-        }
-    };
+    let started =
+        launcher::prepare(directory, words).and_then(|mut it| it.env(BOOTSTRAP_SERVERS, bootstrap_servers).spawn());
+    let mut process = started.context("the command cannot be started")?;
     let pid = process.id();
-    janitor.watch(Some(pid));
     let mut exited = std::pin::pin!(host::task::blocking(move || process.wait()));
     let mut interrupts = 0;
     let status = loop {
@@ -79,7 +69,7 @@ pub(super) async fn run(
             }
         }
     };
-    janitor.watch(None);
+    launcher::withdraw(directory);
     Ok(match status.signal() {
         Some(signal) if signal == Kind::INT.as_raw() => End::Interrupted,
         signal => End::Code(exit_code(status.code().unwrap_or_else(|| SIGNALLED + signal.unwrap_or(0)))),

@@ -1,10 +1,9 @@
 //! The process that cleans up after `ottla run`, however that ends.
 //!
-//! It reads lines from `ottla run`: the command's process id when it starts, and an empty line when it has exited. The
-//! end of that input means that `ottla run` has ended.
+//! The end of its input means that `ottla run` has ended.
 
 use std::fs::File;
-use std::io::{self, Write as _};
+use std::io;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -13,7 +12,7 @@ use std::time::Duration;
 use anyhow::Context;
 use host::signals::{self, Kind, Stop};
 
-use super::directory;
+use super::{directory, launcher};
 use crate::Failure;
 
 /// How long an orphaned command has between SIGTERM and SIGKILL.
@@ -44,13 +43,6 @@ impl Janitor {
     pub(super) fn directory(&self) -> &Path {
         &self.directory
     }
-
-    /// Names the process that the janitor has to stop.
-    pub(super) fn watch(&mut self, pid: Option<u32>) {
-        let line = pid.map_or_else(|| "\n".to_owned(), |pid| format!("{pid}\n"));
-        // Ignore a failure: if the janitor was killed, `drop` removes the directory.
-        let _ = self.process.stdin.as_mut().map(|input| input.write_all(line.as_bytes()));
-    }
 }
 
 impl Drop for Janitor {
@@ -69,8 +61,8 @@ pub fn main(directory: &Path) -> Result<(), Failure> {
     // Catch SIGTERM and SIGINT, which `pkill ottla` sends here too, and go on.
     let _stop = runtime.block_on(async { Stop::listen() }).context("signal handlers cannot be installed")?;
     directory::remove_abandoned();
-    let last_line = io::stdin().lines().map_while(Result::ok).last();
-    if let Some(pid) = last_line.and_then(|line| line.parse().ok()) {
+    let _ = io::copy(&mut io::stdin(), &mut io::sink());
+    if let Some(pid) = launcher::withdraw(directory) {
         runtime.block_on(stop(pid));
     }
     Ok(directory::remove(directory).context("the directory of `ottla run` cannot be removed")?)

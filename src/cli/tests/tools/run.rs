@@ -145,6 +145,19 @@ async fn nothing_stays_after_sigkill() {
 }
 
 #[tokio::test]
+async fn a_command_that_kills_its_run_at_once_does_not_stay() {
+    let place = Place::new();
+    place.spawn("", Some("kill -9 $PPID; exec sleep 600")).wait().unwrap();
+    place.wait_until(|place| place.processes().is_empty() && place.files() == 0).await;
+}
+
+#[test]
+fn the_arguments_of_the_command_are_not_read_as_options() {
+    let output = Place::new().output("-- printf [%s] -- --json -b --help", None);
+    assert_eq!(output, (Some(0), "[--][--json][-b][--help]".to_owned()));
+}
+
+#[tokio::test]
 #[cfg(target_os = "linux")]
 async fn the_next_run_removes_a_directory_whose_processes_were_all_killed() {
     let place = Place::new();

@@ -1,0 +1,61 @@
+//! Starts the command of `ottla run` so that the janitor knows its process id before it runs.
+//!
+//! `ottla run` creates a permit file. The launcher writes its process id into it, and then becomes the command. The
+//! janitor removes the file. Both hold the file's lock, so the command is either known or never starts.
+
+use std::ffi::OsString;
+use std::fs::File;
+use std::io::{self, ErrorKind, Write as _};
+use std::os::unix::process::CommandExt;
+use std::path::{Path, PathBuf};
+use std::process::{Command, ExitCode};
+
+const PERMIT: &str = "command";
+/// A shell's exit codes for a command that is not executable, or does not exist.
+const NOT_EXECUTABLE: u8 = 126;
+const NOT_FOUND: u8 = 127;
+
+/// The arguments of `ottla run-command`.
+#[derive(Debug, clap::Args)]
+pub struct Args {
+    directory: PathBuf,
+    #[arg(last = true)]
+    words: Vec<OsString>,
+}
+
+/// Permits one start, and returns the launcher that makes it.
+pub(super) fn prepare(directory: &Path, words: &[OsString]) -> io::Result<Command> {
+    File::create(directory.join(PERMIT))?;
+    let mut command = Command::new(std::env::current_exe()?);
+    command.arg("run-command").arg(directory).arg("--").args(words);
+    Ok(command)
+}
+
+/// Withdraws the permit. Returns the command's process id if it has started.
+pub(super) fn withdraw(directory: &Path) -> Option<u32> {
+    let path = directory.join(PERMIT);
+    let permit = File::open(&path).ok()?;
+    permit.lock().ok()?;
+    let _ = host::fs::remove_file(&path);
+    io::read_to_string(permit).ok()?.parse().ok()
+}
+
+/// `ottla run-command`. Returns only if the command cannot be run.
+pub fn main(args: &Args) -> ExitCode {
+    let Some((program, arguments)) = args.words.split_first() else { return NOT_FOUND.into() };
+    if let Err(error) = sign(&args.directory.join(PERMIT)) {
+        tracing::error!("{} is not run, because `ottla run` cannot watch it: {error}", program.display());
+        return crate::FAILED.into();
+    }
+    let error = Command::new(program).args(arguments).exec();
+    tracing::error!("{} cannot be run: {error}", program.display());
+    if error.kind() == ErrorKind::NotFound { NOT_FOUND } else { NOT_EXECUTABLE }.into()
+}
+
+fn sign(path: &Path) -> io::Result<()> {
+    let mut permit = File::options().write(true).open(path)?;
+    permit.lock()?;
+    // The permit may have been withdrawn while this process waited for the lock.
+    host::fs::metadata_len(path)?;
+    write!(permit, "{}", std::process::id())
+}
