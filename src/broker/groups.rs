@@ -11,18 +11,21 @@ use std::sync::Arc;
 use config::NodeConfig;
 use groups::consumer::assignor::Assignor;
 use groups::{ClusterView, ConsumerSettings, Event, Groups, MigrationPolicy, Request, Response, Settings};
+use machine::{Call, ForCall};
 use metadata::{Delta, Image};
 use model::acl::AclOperation;
 use model::batch::Compression;
 use model::{ErrorCode, PartitionIndex, TopicName, TopicPartition};
 use parking_lot::Mutex;
 use requests::Authorization;
+use wire::HandlerResponse;
 use wire::own_fields::{self, GroupHistory, TaggedFields};
 
 use self::shard::RegexRefreshes;
-use crate::coordinators::{Coordinators, PendingReply, Runtime, RuntimeConfig};
-pub use crate::coordinators::{coordinator_response as group_response, coordinator_result as group_result};
-use crate::node::Node;
+use crate::coordinators::{
+    Coordinators, PendingReply, Runtime, RuntimeConfig, coordinator_response, coordinator_result,
+};
+use crate::node::{FileSlice, Node};
 use crate::partition::Partition;
 
 /// The group coordinators of this broker, and their view of the cluster.
@@ -32,8 +35,8 @@ pub struct GroupCoordinators {
     cluster_view: Arc<Mutex<Arc<ClusterView>>>,
 }
 
-/// The pending reply of a group coordinator, or the error if the request could not be sent.
-pub type PendingGroupReply = Result<PendingReply<Groups>, ErrorCode>;
+/// The pending reply to a request of type `C`, or the error if the request could not be sent.
+pub type PendingGroupReply<C> = Result<ForCall<C, PendingReply<Groups>>, ErrorCode>;
 
 impl GroupCoordinators {
     /// Creates an empty set of coordinators. A coordinator starts whenever this broker becomes the leader of a
@@ -124,13 +127,17 @@ impl Node {
 
     /// Sends a request to the coordinator of a group. Requests are processed in the order in which they are sent. A
     /// reply may be delayed, for example until the request's records are committed.
-    pub fn send_to_group(&self, group: &str, request: Request) -> PendingGroupReply {
-        self.groups.shards.of(group)?.send(request)
+    pub fn send_to_group<C: Call<Request, Response>>(&self, group: &str, request: C) -> PendingGroupReply<C> {
+        self.groups.shards.of(group)?.send(request.into()).map(ForCall::new)
     }
 
     /// Sends a request to the coordinator of a partition of the offsets topic.
-    pub fn send_to_group_partition(&self, index: PartitionIndex, request: Request) -> PendingGroupReply {
-        self.groups.shards.of_partition(index)?.send(request)
+    pub fn send_to_group_partition<C: Call<Request, Response>>(
+        &self,
+        index: PartitionIndex,
+        request: C,
+    ) -> PendingGroupReply<C> {
+        self.groups.shards.of_partition(index)?.send(request.into()).map(ForCall::new)
     }
 
     /// Returns the partition of the offsets topic that stores a group, if this broker is the group's coordinator.
@@ -144,8 +151,8 @@ impl Node {
     /// If this broker coordinates the group, adds the group's rebalance history to the tagged `fields` of a response.
     /// The history names only the topics that the client may describe, according to `rights`.
     pub async fn add_history(&self, group: &str, rights: &Authorization, fields: &mut TaggedFields) {
-        let response = group_result(self.send_to_group(group, Request::GroupHistory(group.to_owned()))).await;
-        if let Ok(Response::GroupHistory(mut events)) = response {
+        let response = group_result(self.send_to_group(group, groups::GroupHistory(group.to_owned()))).await;
+        if let Ok(mut events) = response {
             for event in &mut events {
                 let count = event.topics.len();
                 event.topics.retain(|topic| rights.topic(AclOperation::Describe, topic));
@@ -156,9 +163,27 @@ impl Node {
     }
 
     /// Sends a request to every group coordinator on this broker.
-    pub fn send_to_all_groups(&self, request: &Request) -> Vec<PendingGroupReply> {
-        self.groups.shards.all().iter().map(|coordinator| coordinator.send(request.clone())).collect()
+    pub fn send_to_all_groups<C: Call<Request, Response> + Clone>(&self, request: &C) -> Vec<PendingGroupReply<C>> {
+        self.groups
+            .shards
+            .all()
+            .iter()
+            .map(|coordinator| coordinator.send(request.clone().into()).map(ForCall::new))
+            .collect()
     }
+}
+
+/// Waits for the reply of a group coordinator. [`coordinator_result`] lists the errors.
+pub async fn group_result<C: Call<Request, Response>>(pending: PendingGroupReply<C>) -> Result<C::Reply, ErrorCode> {
+    coordinator_result(pending.map(ForCall::into_inner)).await.and_then(C::reply)
+}
+
+/// Calls `respond` to turn the reply of a group coordinator into a response, which is delayed if the reply is pending.
+pub fn group_response<C: Call<Request, Response>, T: Send + 'static>(
+    pending: PendingGroupReply<C>,
+    respond: impl FnOnce(Result<C::Reply, ErrorCode>) -> T + Send + 'static,
+) -> HandlerResponse<T, FileSlice> {
+    coordinator_response(pending.map(ForCall::into_inner), move |result| respond(result.and_then(C::reply)))
 }
 
 /// Returns the names and ids of the topics deleted between `before` and `image`.

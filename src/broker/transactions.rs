@@ -7,17 +7,20 @@ mod shard;
 use std::sync::{Arc, Weak};
 
 use config::NodeConfig;
+use machine::{Call, ForCall};
 use metadata::Image;
 use model::ErrorCode;
 use model::batch::Compression;
 use parking_lot::Mutex;
-use transactions::{Event, Request, Settings, TransactionVersion, Transactions};
-use wire::Context;
+use transactions::{Event, Request, Response, Settings, TransactionVersion, Transactions};
+use wire::{Context, HandlerResponse};
 
 use self::markers::MarkerSender;
 use self::shard::Services;
-use crate::coordinators::{Coordinators, PendingReply, Runtime, RuntimeConfig};
-use crate::node::Node;
+use crate::coordinators::{
+    Coordinators, PendingReply, Runtime, RuntimeConfig, coordinator_response, coordinator_result,
+};
+use crate::node::{FileSlice, Node};
 
 /// Timeout for replicating a write to `__transaction_state`. It is half the clients' default `request.timeout.ms`, so
 /// that clients get a reply before they give up. (Kafka uses the transaction timeout, which is usually longer.)
@@ -29,8 +32,8 @@ pub struct TransactionCoordinators {
     settings: Arc<Mutex<Settings>>,
 }
 
-/// The pending reply of a transaction coordinator, or the error if the request could not be sent.
-pub type PendingTransactionReply = Result<PendingReply<Transactions>, ErrorCode>;
+/// The pending reply to a request of type `C`, or the error if the request could not be sent.
+pub type PendingTransactionReply<C> = Result<ForCall<C, PendingReply<Transactions>>, ErrorCode>;
 
 impl TransactionCoordinators {
     /// Creates an empty set of coordinators. A coordinator starts when this broker becomes the leader of a
@@ -78,17 +81,40 @@ impl TransactionCoordinators {
 impl Node {
     /// Sends a request to the coordinator of a transactional id. Requests are processed in the order in which they are
     /// sent. A reply may have to wait until a write to `__transaction_state` is replicated.
-    pub fn send_to_transaction(&self, id: &str, request: Request) -> PendingTransactionReply {
+    pub fn send_to_transaction<C: Call<Request, Response>>(&self, id: &str, request: C) -> PendingTransactionReply<C> {
         if id.is_empty() {
             return Err(ErrorCode::InvalidRequest);
         }
-        self.transactions.shards.of(id)?.send(request)
+        self.transactions.shards.of(id)?.send(request.into()).map(ForCall::new)
     }
 
     /// Sends a request to every transaction coordinator on this broker.
-    pub fn send_to_all_transactions(&self, request: &Request) -> Vec<PendingTransactionReply> {
-        self.transactions.shards.all().iter().map(|coordinator| coordinator.send(request.clone())).collect()
+    pub fn send_to_all_transactions<C: Call<Request, Response> + Clone>(
+        &self,
+        request: &C,
+    ) -> Vec<PendingTransactionReply<C>> {
+        self.transactions
+            .shards
+            .all()
+            .iter()
+            .map(|coordinator| coordinator.send(request.clone().into()).map(ForCall::new))
+            .collect()
     }
+}
+
+/// Waits for the reply of a transaction coordinator. [`coordinator_result`] lists the errors.
+pub async fn transaction_result<C: Call<Request, Response>>(
+    pending: PendingTransactionReply<C>,
+) -> Result<C::Reply, ErrorCode> {
+    coordinator_result(pending.map(ForCall::into_inner)).await.and_then(C::reply)
+}
+
+/// Calls `respond` to turn the reply of a transaction coordinator into a response, which is delayed if the reply is pending.
+pub fn transaction_response<C: Call<Request, Response>, T: Send + 'static>(
+    pending: PendingTransactionReply<C>,
+    respond: impl FnOnce(Result<C::Reply, ErrorCode>) -> T + Send + 'static,
+) -> HandlerResponse<T, FileSlice> {
+    coordinator_response(pending.map(ForCall::into_inner), move |result| respond(result.and_then(C::reply)))
 }
 
 fn settings(config: &NodeConfig, image: &Image) -> Settings {

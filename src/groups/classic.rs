@@ -26,10 +26,11 @@ mod rebalance;
 mod static_member;
 mod sync;
 
+use machine::Call;
 use model::Timestamp;
 
 use crate::timers::{Timer, Timers};
-use crate::{Decision, GroupId, Groups, Record, Response, Settings, Token};
+use crate::{Decision, GroupId, Groups, Record, ReplyTo, Request, Response, Settings};
 pub(crate) use group::{ClassicGroup, GroupState};
 pub(crate) use member::Member;
 
@@ -47,8 +48,8 @@ struct GroupContext<'a> {
 }
 
 impl GroupContext<'_> {
-    fn respond(&mut self, to: Token, body: Response) {
-        self.out.respond(to, body);
+    fn respond<C: Call<Request, Response>>(&mut self, to: ReplyTo<C>, reply: C::Reply) {
+        self.out.respond(to, reply);
     }
 
     fn set_timer(&mut self, group: &GroupId, timer: Timer, in_ms: i32) {

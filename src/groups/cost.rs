@@ -31,7 +31,7 @@ impl Groups {
             Request::ConsumerGroupHeartbeat(request) => {
                 request.regex.as_ref().is_some_and(|regex| !regex.is_empty()) || self.has_many(state, &request.group)
             }
-            Request::ConsumerGroupDescribe(group) => self.has_many(state, group),
+            Request::ConsumerGroupDescribe(request) => self.has_many(state, &request.0),
             Request::ListGroups(_) => state.groups.size() > MANY,
             Request::DeleteGroup(_) | Request::OffsetDelete(_) => true,
             Request::EndTransaction(request) => state.offsets.has_many_pending(request.producer.id, MANY),

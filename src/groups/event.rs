@@ -42,6 +42,9 @@ pub enum Event {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Token(pub u64);
 
+/// The token of a request of type `C`. Only that request's type of reply can be sent to it.
+pub(crate) type ReplyTo<C> = machine::ForCall<C, Token>;
+
 /// The part of the cluster's metadata that group coordination needs. Clones share their contents.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ClusterView {

@@ -8,6 +8,7 @@
 //!    [`Event::DeleteOrphanedOffsets`] and [`Event::Loaded`], once.
 //! 2. Send each [`Request`] as [`Event::Request`] with a [`Token`]. The response comes as [`Effect::Response`] with the
 //!    same token. It may come only after later events, because JoinGroup and SyncGroup wait for the other members.
+//!    `calls.rs` lists the type of each request's reply.
 //! 3. Carry out [`Effect::RefreshRegexes`] on a blocking thread and send back the event that [`RegexRefresh::run`]
 //!    returns.
 //! 4. After each event, ask [`Groups::next_deadline`] when the next [`Event::Tick`] is due.
@@ -20,6 +21,7 @@
 //! after the event has been handled, so a second change would not see the first. If a change must be visible within the
 //! same event, store it in a field of [`Groups`]. Those fields are soft state: they are kept only in memory.
 
+mod calls;
 mod classic;
 pub mod consumer;
 mod cost;
@@ -43,9 +45,10 @@ mod unsupported;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use machine::{EventContext, Machine, Outcome, Scope};
+use machine::{Call, EventContext, Machine, Outcome, Scope};
 use model::Timestamp;
 
+pub use calls::{Request, Response};
 pub use consumer::RegexRefresh;
 pub use event::*;
 pub use history::GroupEvent;
@@ -137,8 +140,19 @@ impl Decision {
         Self { records: vec![], effects: Vec::with_capacity(1), events: vec![], wall }
     }
 
-    pub(crate) fn respond(&mut self, to: Token, body: Response) {
-        self.effects.push(Effect::Response { to, body });
+    pub(crate) fn respond<C: Call<Request, Response>>(&mut self, to: ReplyTo<C>, reply: C::Reply) {
+        self.effects.push(Effect::Response { to: to.into_inner(), body: C::response(reply) });
+    }
+
+    /// Handles a request that never has to wait for a later event.
+    fn respond_with<C: Call<Request, Response>>(
+        &mut self,
+        to: Token,
+        request: C,
+        handle: impl FnOnce(C, &mut Self) -> C::Reply,
+    ) {
+        let reply = handle(request, self);
+        self.respond(ReplyTo::<C>::new(to), reply);
     }
 }
 
@@ -231,7 +245,7 @@ fn scope(event: &Event) -> Scope {
         Request::Heartbeat(request) => scope_of(&request.group),
         Request::LeaveGroup(request) => scope_of(&request.group),
         Request::ConsumerGroupHeartbeat(request) => scope_of(&request.group),
-        Request::DeleteGroup(group) => scope_of(group),
+        Request::DeleteGroup(DeleteGroup(group)) => scope_of(group),
         Request::OffsetCommit(request) => scope_of_offsets(&request.group),
         Request::TxnOffsetCommit(request) => scope_of_offsets(&request.group),
         Request::OffsetFetch(request) => scope_of_offsets(&request.group),
@@ -256,53 +270,45 @@ fn scope_of_offsets(group: &str) -> Scope {
 
 impl Groups {
     fn on_request(&mut self, state: &State, now: Timestamp, to: Token, request: Request, out: &mut Decision) {
-        if let Some(refusal) = unsupported::refusal(state, &request) {
-            return out.respond(to, refusal);
-        }
         match request {
-            Request::JoinGroup(request) => self.join_group(state, now, to, request, out),
-            Request::SyncGroup(request) => self.sync_group(state, now, to, request, out),
+            Request::JoinGroup(request) => self.join_group(state, now, ReplyTo::new(to), request, out),
+            Request::SyncGroup(request) => self.sync_group(state, now, ReplyTo::new(to), request, out),
             Request::Heartbeat(request) => {
-                let error = self.heartbeat(state, now, &request, out);
-                out.respond(to, Response::Heartbeat(error));
+                out.respond_with(to, request, |it, out| self.heartbeat(state, now, &it, out))
             }
             Request::LeaveGroup(request) => {
-                let response = self.leave_group(state, now, request, out);
-                out.respond(to, Response::LeaveGroup(response));
+                out.respond_with(to, request, |it, out| self.leave_group(state, now, it, out))
             }
-            Request::DescribeGroup(request) => out.respond(to, Response::DescribeGroup(self.describe(state, &request))),
-            Request::ListGroups(request) => out.respond(to, Response::ListGroups(self.list(state, &request))),
-            Request::DeleteGroup(group) => {
-                let error = self.delete_group_if_empty(state, &group, out);
-                out.respond(to, Response::DeleteGroup(error));
-            }
+            Request::DescribeGroup(request) => out.respond_with(to, request, |it, _| self.describe(state, &it)),
+            Request::ListGroups(request) => out.respond_with(to, request, |it, _| self.list(state, &it)),
+            Request::DeleteGroup(request) => out.respond_with(to, request, |DeleteGroup(group), out| {
+                match unsupported::check_delete(state, &group) {
+                    Ok(()) => self.delete_group_if_empty(state, &group, out),
+                    Err(error) => error,
+                }
+            }),
             Request::OffsetCommit(request) => {
-                let response = self.offset_commit(state, now, request, out);
-                out.respond(to, Response::OffsetCommit(response));
+                out.respond_with(to, request, |it, out| self.offset_commit(state, now, it, out))
             }
             Request::TxnOffsetCommit(request) => {
-                let response = self.txn_offset_commit(state, request, out);
-                out.respond(to, Response::TxnOffsetCommit(response));
+                out.respond_with(to, request, |it, out| self.txn_offset_commit(state, it, out))
             }
-            Request::EndTransaction(request) => {
-                out.records.push(Record::EndTransaction(request.producer, request.commit, request.coordinator_epoch));
-                out.respond(to, Response::EndTransaction(model::ErrorCode::None));
-            }
-            Request::OffsetFetch(request) => {
-                out.respond(to, Response::OffsetFetch(self.offset_fetch(state, &request)));
-            }
+            Request::EndTransaction(request) => out.respond_with(to, request, |it, out| {
+                out.records.push(Record::EndTransaction(it.producer, it.commit, it.coordinator_epoch));
+                model::ErrorCode::None
+            }),
+            Request::OffsetFetch(request) => out.respond_with(to, request, |it, _| self.offset_fetch(state, &it)),
             Request::OffsetDelete(request) => {
-                let response = self.offset_delete(state, request, out);
-                out.respond(to, Response::OffsetDelete(response));
+                out.respond_with(to, request, |it, out| self.offset_delete(state, it, out))
             }
-            Request::ConsumerGroupHeartbeat(request) => {
-                let response = self.consumer_heartbeat(state, now, *request, out);
-                out.respond(to, Response::ConsumerGroupHeartbeat(response));
+            Request::ConsumerGroupHeartbeat(request) => out.respond_with(to, request, |it, out| {
+                unsupported::check_heartbeat(state, &it.group)?;
+                self.consumer_heartbeat(state, now, *it, out)
+            }),
+            Request::ConsumerGroupDescribe(request) => {
+                out.respond_with(to, request, |it, _| self.describe_consumer(state, &it.0))
             }
-            Request::ConsumerGroupDescribe(group) => {
-                out.respond(to, Response::ConsumerGroupDescribe(self.describe_consumer(state, &group)));
-            }
-            Request::GroupHistory(group) => out.respond(to, Response::GroupHistory(self.history.of(&group))),
+            Request::GroupHistory(request) => out.respond_with(to, request, |it, _| self.history.of(&it.0)),
         }
     }
 

@@ -14,42 +14,6 @@ use model::{LeaderEpoch, Offset, PartitionIndex, ProducerIdAndEpoch, TopicId, To
 
 use crate::consumer::partitions::Partitions;
 
-/// A request to the coordinator.
-#[derive(Clone, Debug, PartialEq)]
-pub enum Request {
-    /// JoinGroup.
-    JoinGroup(JoinGroup),
-    /// SyncGroup.
-    SyncGroup(SyncGroup),
-    /// Heartbeat. While the coordinator is loading, the broker responds without an error.
-    Heartbeat(Heartbeat),
-    /// LeaveGroup.
-    LeaveGroup(LeaveGroup),
-    /// DescribeGroups, for one group.
-    DescribeGroup(DescribeGroup),
-    /// ListGroups, for the groups of this coordinator's `__consumer_offsets` partition.
-    ListGroups(ListGroups),
-    /// DeleteGroups, for one group id.
-    DeleteGroup(String),
-    /// OffsetCommit.
-    OffsetCommit(OffsetCommit),
-    /// TxnOffsetCommit (KIP-98). The caller has verified that the transaction is open.
-    TxnOffsetCommit(TxnOffsetCommit),
-    /// WriteTxnMarkers for this coordinator's partition: a producer's transaction ends.
-    EndTransaction(EndTransaction),
-    /// OffsetFetch, for one group.
-    OffsetFetch(OffsetFetch),
-    /// OffsetDelete (KIP-496).
-    OffsetDelete(OffsetDelete),
-    /// ConsumerGroupHeartbeat (KIP-848).
-    ConsumerGroupHeartbeat(Box<ConsumerGroupHeartbeat>),
-    /// ConsumerGroupDescribe (KIP-848), for one group id.
-    ConsumerGroupDescribe(String),
-    /// The rebalance history of one group. The broker adds it to a DescribeGroups or ConsumerGroupDescribe response if
-    /// the client asks for it.
-    GroupHistory(String),
-}
-
 /// ConsumerGroupHeartbeat (KIP-848): a member joins, reports its subscription and its partitions, or leaves. Validate
 /// the request with [`ConsumerGroupHeartbeat::check`] first.
 #[derive(Clone, Debug, PartialEq)]
@@ -357,3 +321,16 @@ pub struct OffsetDelete {
     /// The partitions.
     pub topics: Vec<(TopicName, Vec<PartitionIndex>)>,
 }
+
+/// DeleteGroups for the group with this id.
+#[derive(Clone, Debug, PartialEq)]
+pub struct DeleteGroup(pub String);
+
+/// ConsumerGroupDescribe (KIP-848) for the group with this id.
+#[derive(Clone, Debug, PartialEq)]
+pub struct ConsumerGroupDescribe(pub String);
+
+/// Asks for the rebalance history of the group with this id. The broker adds the history to a DescribeGroups or
+/// ConsumerGroupDescribe response if the client asks for it.
+#[derive(Clone, Debug, PartialEq)]
+pub struct GroupHistory(pub String);

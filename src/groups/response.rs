@@ -1,45 +1,7 @@
 //! Responses of a coordinator, independent of API versions.
 
-use crate::GroupEvent;
-use crate::consumer::{ApiError, ConsumerGroupHeartbeatResult, DescribedConsumerGroup};
 use bytes::Bytes;
 use model::{ErrorCode, LeaderEpoch, Offset, PartitionIndex, TopicId, TopicName};
-
-/// The response to the [`Request`](crate::Request) of the same name. Variants that hold only an [`ErrorCode`] report
-/// success as [`ErrorCode::None`].
-#[derive(Clone, Debug, PartialEq)]
-pub enum Response {
-    /// The generation, or an error.
-    JoinGroup(JoinGroupResult),
-    /// The member's assignment, or an error.
-    SyncGroup(SyncGroupResult),
-    /// The error code. REBALANCE_IN_PROGRESS tells the member to rejoin.
-    Heartbeat(ErrorCode),
-    /// The result for each member, in the order of the request, or an error for the whole request.
-    LeaveGroup(Result<Vec<LeaveMemberResult>, ErrorCode>),
-    /// The group's state and members.
-    DescribeGroup(DescribedGroup),
-    /// The groups stored in this partition of the offsets topic.
-    ListGroups(Vec<ListedGroup>),
-    /// The error code.
-    DeleteGroup(ErrorCode),
-    /// The rejected offsets, usually none, or an error for the whole request.
-    OffsetCommit(Result<Vec<RejectedOffset>, ErrorCode>),
-    /// The rejected offsets, usually none, or an error for the whole request.
-    TxnOffsetCommit(Result<Vec<RejectedOffset>, ErrorCode>),
-    /// The error code, once the transaction marker is written.
-    EndTransaction(ErrorCode),
-    /// The offsets, or an error for the whole request.
-    OffsetFetch(Result<Vec<FetchedTopic>, ErrorCode>),
-    /// The result for each partition, or an error for the whole request.
-    OffsetDelete(Result<Vec<TopicErrors>, ErrorCode>),
-    /// The member's epoch and assignment, or an error.
-    ConsumerGroupHeartbeat(Result<ConsumerGroupHeartbeatResult, ApiError>),
-    /// The group's state and members, or an error.
-    ConsumerGroupDescribe(Result<DescribedConsumerGroup, ApiError>),
-    /// The group's rebalance history: its most recent events, oldest first.
-    GroupHistory(Vec<GroupEvent>),
-}
 
 /// The generation of a classic group that a member has joined (`JoinGroupResponse`).
 #[derive(Clone, Debug, PartialEq)]

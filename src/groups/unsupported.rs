@@ -3,19 +3,21 @@
 
 use model::{ApiError, ErrorCode};
 
-use crate::{JoinGroupResult, Request, Response, State};
+use crate::State;
 
-/// Returns the response to a request that would create or delete a group with the id of such a group.
-pub(crate) fn refusal(state: &State, request: &Request) -> Option<Response> {
-    let kind = |group: &str| state.unsupported.get(group);
-    match request {
-        Request::JoinGroup(join) => kind(&join.group)
-            .map(|_| Response::JoinGroup(JoinGroupResult::failed(ErrorCode::InconsistentGroupProtocol, &join.member))),
-        Request::ConsumerGroupHeartbeat(heartbeat) => kind(&heartbeat.group).map(|kind| {
-            let message = format!("Group {} is a {kind:?} group, which Ottla does not support.", heartbeat.group);
-            Response::ConsumerGroupHeartbeat(Err(ApiError::new(ErrorCode::GroupIdNotFound, message)))
-        }),
-        Request::DeleteGroup(group) => kind(group).map(|_| Response::DeleteGroup(ErrorCode::UnsupportedVersion)),
-        _ => None,
-    }
+/// Rejects a JoinGroup, which would create a classic group with the id of such a group.
+pub(crate) fn check_join(state: &State, group: &str) -> Result<(), ErrorCode> {
+    if state.unsupported.contains_key(group) { Err(ErrorCode::InconsistentGroupProtocol) } else { Ok(()) }
+}
+
+/// Rejects a ConsumerGroupHeartbeat, which would create a consumer group with the id of such a group.
+pub(crate) fn check_heartbeat(state: &State, group: &str) -> Result<(), ApiError> {
+    let Some(kind) = state.unsupported.get(group) else { return Ok(()) };
+    let message = format!("Group {group} is a {kind:?} group, which Ottla does not support.");
+    Err(ApiError::new(ErrorCode::GroupIdNotFound, message))
+}
+
+/// Rejects the deletion of such a group.
+pub(crate) fn check_delete(state: &State, group: &str) -> Result<(), ErrorCode> {
+    if state.unsupported.contains_key(group) { Err(ErrorCode::UnsupportedVersion) } else { Ok(()) }
 }

@@ -3,10 +3,12 @@
 //! A [`Machine`] handles an event by returning records to write and effects (work for the caller, such as responses to
 //! send). Its state changes only by replaying records. A [`Shard`] drives one machine on the leader of its log;
 //! `shard.rs` describes the order in which to call its methods. [`transcript`] holds helpers for testing a machine.
+//! [`calls!`] pairs each request of a machine with the type of its reply.
 //!
 //! Architecture invariant: nothing in this crate, nor in a crate that implements [`Machine`], reads a clock, draws a
 //! random number, spawns a task or touches a socket.
 
+mod call;
 mod loaded_records;
 mod shard;
 #[cfg(test)]
@@ -17,6 +19,7 @@ use std::fmt::Debug;
 
 use model::{Offset, Timestamp};
 
+pub use call::{Call, ForCall};
 pub use shard::{Append, Effects, Output, RejectedAppend, Shard};
 
 /// A replicated state machine: it handles events, and its durable state changes only by replaying records.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use model::{ErrorCode, ProducerIdAndEpoch};
 
 use crate::{
-    Decision, EndTxn, Request, Response, State, Token, Transaction, TransactionState, TransactionVersion, Transactions,
+    Decision, EndTxn, ReplyTo, State, Transaction, TransactionState, TransactionVersion, Transactions, Waiting,
 };
 
 /// Whether a valid EndTxn request ends the transaction or is only a retry.
@@ -18,10 +18,10 @@ enum End {
 }
 
 impl Transactions {
-    pub(crate) fn end_txn(&mut self, state: &State, to: Token, request: EndTxn, out: &mut Decision) {
+    pub(crate) fn end_txn(&mut self, state: &State, to: ReplyTo<EndTxn>, request: EndTxn, out: &mut Decision) {
         match self.try_end(state, &request, out) {
-            Some(result) => out.respond(to, Response::EndTxn(result)),
-            None => self.wait_for_producer_ids(to, Request::EndTxn(request), out),
+            Some(result) => out.respond(to, result),
+            None => self.wait_for_producer_ids(Waiting::End(to, request), out),
         }
     }
 

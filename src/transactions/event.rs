@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 
+use machine::Call;
 use model::{ErrorCode, ProducerIdAndEpoch, TopicPartition};
 
 use crate::{Settings, State, Transaction, TransactionVersion, TransactionalId};
@@ -38,21 +39,31 @@ pub enum Event {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Token(pub u64);
 
-/// A request to the transaction coordinator.
-#[derive(Clone, Debug)]
-pub enum Request {
-    /// InitProducerId with a transactional id.
-    InitProducerId(InitProducerId),
-    /// AddPartitionsToTxn, or AddOffsetsToTxn, which adds a partition of the offsets topic.
-    AddPartitions(Partitions),
-    /// Verify-only AddPartitionsToTxn: a broker checks that the partitions are in the transaction (KIP-890).
-    VerifyPartitions(Partitions),
-    /// EndTxn.
-    EndTxn(EndTxn),
-    /// DescribeTransactions, for one transactional id.
-    Describe(TransactionalId),
-    /// ListTransactions.
-    List,
+/// The token of a request of type `C`. Only that request's type of reply can be sent to it.
+pub(crate) type ReplyTo<C> = machine::ForCall<C, Token>;
+
+machine::calls! {
+    /// A request to the transaction coordinator.
+    #[derive(Clone, Debug)]
+    pub enum Request;
+
+    /// The response to the [`Request`] of the same name.
+    #[derive(Clone, Debug)]
+    pub enum Response;
+
+    /// InitProducerId with a transactional id. The reply is the producer id and epoch.
+    InitProducerId(InitProducerId) -> Result<ProducerIdAndEpoch, ErrorCode>;
+    /// AddPartitionsToTxn or AddOffsetsToTxn. The reply is one error code for all partitions.
+    AddPartitions(AddPartitions) -> ErrorCode;
+    /// Verify-only AddPartitionsToTxn. The reply has an error code for each partition.
+    VerifyPartitions(VerifyPartitions) -> BTreeMap<TopicPartition, ErrorCode>;
+    /// EndTxn. The reply is the producer id and epoch for the next transaction. Clients use them only under transaction
+    /// version 2.
+    EndTxn(EndTxn) -> Result<ProducerIdAndEpoch, ErrorCode>;
+    /// DescribeTransactions. The reply is the latest transaction; `None` if the transactional id does not exist.
+    Describe(Describe) -> Option<Arc<Transaction>>;
+    /// ListTransactions. The reply is a snapshot of all transactions, for the caller to filter.
+    List(List) -> State;
 }
 
 impl Request {
@@ -60,9 +71,11 @@ impl Request {
     pub(crate) fn id(&self) -> Option<&TransactionalId> {
         match self {
             Self::InitProducerId(request) => Some(&request.id),
-            Self::AddPartitions(request) | Self::VerifyPartitions(request) => Some(&request.id),
+            Self::AddPartitions(AddPartitions(request)) | Self::VerifyPartitions(VerifyPartitions(request)) => {
+                Some(&request.id)
+            }
             Self::EndTxn(request) => Some(&request.id),
-            Self::Describe(_) | Self::List => None,
+            Self::Describe(_) | Self::List(_) => None,
         }
     }
 }
@@ -77,6 +90,14 @@ pub struct InitProducerId {
     /// The producer id and epoch that the client expects to be current; `None` if it has none yet (KIP-360).
     pub expected: Option<ProducerIdAndEpoch>,
 }
+
+/// AddPartitionsToTxn, or AddOffsetsToTxn, which adds a partition of the offsets topic.
+#[derive(Clone, Debug)]
+pub struct AddPartitions(pub Partitions);
+
+/// Verify-only AddPartitionsToTxn: a broker checks that the partitions are in the transaction (KIP-890).
+#[derive(Clone, Debug)]
+pub struct VerifyPartitions(pub Partitions);
 
 /// Partitions to add to a transaction, or to verify.
 #[derive(Clone, Debug)]
@@ -104,22 +125,13 @@ pub struct EndTxn {
     pub version: TransactionVersion,
 }
 
-/// The response to a [`Request`].
+/// DescribeTransactions for one transactional id.
 #[derive(Clone, Debug)]
-pub enum Response {
-    /// InitProducerId: the producer id and epoch.
-    InitProducerId(Result<ProducerIdAndEpoch, ErrorCode>),
-    /// AddPartitionsToTxn and AddOffsetsToTxn: one error code for all partitions.
-    AddPartitions(ErrorCode),
-    /// Verify-only AddPartitionsToTxn: an error code for each partition.
-    VerifyPartitions(BTreeMap<TopicPartition, ErrorCode>),
-    /// EndTxn: the producer id and epoch for the next transaction. Clients use them only under transaction version 2.
-    EndTxn(Result<ProducerIdAndEpoch, ErrorCode>),
-    /// DescribeTransactions: the latest transaction; `None` if the transactional id does not exist.
-    Describe(Option<Arc<Transaction>>),
-    /// ListTransactions: a snapshot of all transactions, for the caller to filter.
-    List(State),
-}
+pub struct Describe(pub TransactionalId);
+
+/// ListTransactions for the transactional ids of one `__transaction_state` partition.
+#[derive(Clone, Copy, Debug)]
+pub struct List;
 
 /// Work that results from an event. The caller carries it out once that event's records are replicated.
 #[derive(Clone, Debug)]
@@ -136,6 +148,12 @@ pub enum Effect {
     WriteMarkers(MarkerRequest),
     /// Allocate producer ids.
     AllocateProducerIds,
+}
+
+impl Effect {
+    pub(crate) fn response<C: Call<Request, Response>>(to: ReplyTo<C>, reply: C::Reply) -> Self {
+        Self::Response { to: to.into_inner(), body: C::response(reply) }
+    }
 }
 
 /// Markers to write.

@@ -6,8 +6,7 @@ use std::sync::Arc;
 use model::{ErrorCode, ProducerEpoch, ProducerIdAndEpoch};
 
 use crate::{
-    Decision, InitProducerId, Request, Response, State, Token, Transaction, TransactionState, TransactionalId,
-    Transactions,
+    Decision, InitProducerId, ReplyTo, State, Transaction, TransactionState, TransactionalId, Transactions, Waiting,
 };
 
 /// What the producer gets in response to a valid InitProducerId request.
@@ -21,10 +20,16 @@ enum Init {
 }
 
 impl Transactions {
-    pub(crate) fn init_producer_id(&mut self, state: &State, to: Token, request: InitProducerId, out: &mut Decision) {
+    pub(crate) fn init_producer_id(
+        &mut self,
+        state: &State,
+        to: ReplyTo<InitProducerId>,
+        request: InitProducerId,
+        out: &mut Decision,
+    ) {
         match self.try_init(state, &request, out) {
-            Some(result) => out.respond(to, Response::InitProducerId(result)),
-            None => self.wait_for_producer_ids(to, Request::InitProducerId(request), out),
+            Some(result) => out.respond(to, result),
+            None => self.wait_for_producer_ids(Waiting::Init(to, request), out),
         }
     }
 

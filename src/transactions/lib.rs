@@ -33,12 +33,13 @@ mod record;
 mod tests;
 mod timers;
 mod transaction;
+mod waiting;
 
 use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
 
-use machine::{EventContext, Machine, Outcome, Scope};
+use machine::{Call, EventContext, Machine, Outcome, Scope};
 use model::{ErrorCode, ProducerId, Timestamp};
 use twox_hash::XxHash3_64;
 
@@ -49,6 +50,7 @@ pub use transaction::{Transaction, TransactionState, TransactionVersion};
 
 use markers::Markers;
 use timers::Timers;
+use waiting::Waiting;
 
 /// An ordered map that is cheap to clone, because clones share their contents.
 pub type Map<K, V> = rpds::RedBlackTreeMapSync<K, V>;
@@ -103,7 +105,7 @@ pub struct Transactions {
     /// Producer ids that are reserved for this coordinator.
     producer_ids: Range<i64>,
     /// Requests that wait for [`Event::ProducerIds`].
-    waiting: Vec<(Token, Request)>,
+    waiting: Vec<Waiting>,
     /// The earliest time at which to emit another [`Effect::AllocateProducerIds`].
     next_allocation: Timestamp,
 }
@@ -145,8 +147,19 @@ pub(crate) struct Decision {
 }
 
 impl Decision {
-    pub(crate) fn respond(&mut self, to: Token, body: Response) {
-        self.effects.push(Effect::Response { to, body });
+    pub(crate) fn respond<C: Call<Request, Response>>(&mut self, to: ReplyTo<C>, reply: C::Reply) {
+        self.effects.push(Effect::response(to, reply));
+    }
+
+    /// Handles a request that never has to wait for a later event.
+    fn respond_with<C: Call<Request, Response>>(
+        &mut self,
+        to: Token,
+        request: C,
+        handle: impl FnOnce(C, &mut Self) -> C::Reply,
+    ) {
+        let reply = handle(request, self);
+        self.respond(ReplyTo::<C>::new(to), reply);
     }
 
     /// Records a transition, or the deletion of a transactional id.
@@ -218,12 +231,11 @@ impl Machine for Transactions {
         // the rejected records.
         self.next_allocation = Timestamp::NONE;
         let unavailable = ErrorCode::CoordinatorNotAvailable;
-        let respond = |(to, request)| Effect::Response { to, body: error_response(&request, unavailable) };
-        std::mem::take(&mut self.waiting).into_iter().map(respond).collect()
+        std::mem::take(&mut self.waiting).into_iter().map(|waiting| waiting.fail(unavailable)).collect()
     }
 
     fn is_query(event: &Event) -> bool {
-        matches!(event, Event::Request { request: Request::Describe(_) | Request::List, .. })
+        matches!(event, Event::Request { request: Request::Describe(_) | Request::List(_), .. })
     }
 
     /// Returns the part of the state that a record changes: its transactional id. After a failover, responses for that
@@ -243,14 +255,6 @@ impl Machine for Transactions {
     }
 }
 
-/// Returns the error response to a request that waits for a producer id.
-fn error_response(parked: &Request, error: ErrorCode) -> Response {
-    match parked {
-        Request::EndTxn(_) => Response::EndTxn(Err(error)),
-        _ => Response::InitProducerId(Err(error)),
-    }
-}
-
 fn scope_of(id: &TransactionalId) -> Scope {
     Scope::Part(XxHash3_64::oneshot(id.as_bytes()))
 }
@@ -258,17 +262,16 @@ fn scope_of(id: &TransactionalId) -> Scope {
 impl Transactions {
     fn on_request(&mut self, state: &State, to: Token, request: Request, out: &mut Decision) {
         match request {
-            Request::InitProducerId(request) => self.init_producer_id(state, to, request, out),
+            Request::InitProducerId(request) => self.init_producer_id(state, ReplyTo::new(to), request, out),
             Request::AddPartitions(request) => {
-                let error = self.add_partitions(state, request, out);
-                out.respond(to, Response::AddPartitions(error));
+                out.respond_with(to, request, |it, out| self.add_partitions(state, it.0, out))
             }
             Request::VerifyPartitions(request) => {
-                out.respond(to, Response::VerifyPartitions(partitions::verify(state, request)));
+                out.respond_with(to, request, |it, _| partitions::verify(state, it.0))
             }
-            Request::EndTxn(request) => self.end_txn(state, to, request, out),
-            Request::Describe(id) => out.respond(to, Response::Describe(state.get(&id).cloned())),
-            Request::List => out.respond(to, Response::List(state.clone())),
+            Request::EndTxn(request) => self.end_txn(state, ReplyTo::new(to), request, out),
+            Request::Describe(request) => out.respond_with(to, request, |it, _| state.get(&it.0).cloned()),
+            Request::List(request) => out.respond_with(to, request, |List, _| state.clone()),
         }
     }
 
@@ -281,25 +284,28 @@ impl Transactions {
             self.producer_ids = ids;
         }
         let mut seen = BTreeSet::new();
-        for (to, request) in std::mem::take(&mut self.waiting) {
+        for waiting in std::mem::take(&mut self.waiting) {
             // An event may change a transactional id only once, so handle the first request for each id and fail the
             // others.
-            let is_first = request.id().is_none_or(|id| seen.insert(id.clone()));
+            let is_first = seen.insert(waiting.id().clone());
             let error = match (has_ids, is_first) {
                 (true, true) => {
-                    self.on_request(state, to, request, out);
+                    match waiting {
+                        Waiting::Init(to, request) => self.init_producer_id(state, to, request, out),
+                        Waiting::End(to, request) => self.end_txn(state, to, request, out),
+                    }
                     continue;
                 }
                 (true, false) => ErrorCode::ConcurrentTransactions,
                 (false, _) => ErrorCode::CoordinatorLoadInProgress,
             };
-            out.respond(to, error_response(&request, error));
+            out.effects.push(waiting.fail(error));
         }
     }
 
     /// Parks a request that needs a new producer id.
-    fn wait_for_producer_ids(&mut self, to: Token, request: Request, out: &mut Decision) {
-        self.waiting.push((to, request));
+    fn wait_for_producer_ids(&mut self, waiting: Waiting, out: &mut Decision) {
+        self.waiting.push(waiting);
         self.allocate_producer_ids(out);
     }
 

@@ -9,6 +9,7 @@ use kafka_protocol::messages::delete_topics_request::DeleteTopicState;
 use kafka_protocol::messages::offset_fetch_request::OffsetFetchRequestGroup;
 use kafka_protocol::messages::{CreateTopicsRequest, DeleteTopicsRequest, OffsetFetchRequest, SyncGroupRequest};
 use kafka_protocol::protocol::StrBytes;
+use machine::Call;
 use model::{ErrorCode, LeaderEpoch, NodeId, Offset, PartitionEpoch, PartitionIndex, Uuid};
 use replication::leader::PartitionLeadership;
 use replication::validate::Rules;
@@ -31,13 +32,9 @@ async fn create_topics(address: SocketAddr) {
 }
 
 /// Sends a request to the group's coordinator, retrying until the coordinator has loaded.
-async fn ask(node: &Arc<Node>, request: Request) -> Result<Response, ErrorCode> {
+async fn ask<C: Call<Request, Response> + Clone>(node: &Arc<Node>, request: C) -> Result<C::Reply, ErrorCode> {
     loop {
-        let reply = match node.send_to_group(GROUP, request.clone()) {
-            Ok(pending) => pending.result().await,
-            Err(error) => Err(error),
-        };
-        match reply {
+        match super::group_result(node.send_to_group(GROUP, request.clone())).await {
             Err(ErrorCode::CoordinatorLoadInProgress | ErrorCode::NotCoordinator) => host::task::yield_now().await,
             result => return result,
         }
@@ -51,7 +48,7 @@ async fn commit(node: &Arc<Node>) -> Result<(), ErrorCode> {
     let (group, member) = (GROUP.to_owned(), String::new());
     let (instance, generation, knows_epochs, retention_ms) = (None, -1, true, None);
     let commit = OffsetCommit { group, member, instance, generation, knows_epochs, retention_ms, topics };
-    assert_eq!(ask(node, Request::OffsetCommit(commit)).await?, Response::OffsetCommit(Ok(vec![])));
+    assert_eq!(ask(node, commit).await?, Ok(vec![]));
     Ok(())
 }
 
@@ -60,8 +57,8 @@ async fn committed(node: &Arc<Node>) -> i64 {
     let topics = vec![FetchTopic { name: TOPIC.into(), id: Uuid::ZERO, partitions: vec![PartitionIndex(0)] }];
     let (group, topics) = (GROUP.to_owned(), Some(topics));
     let fetch = OffsetFetch { group, member: None, member_epoch: -1, topics, require_stable: false };
-    match ask(node, Request::OffsetFetch(fetch)).await {
-        Ok(Response::OffsetFetch(Ok(fetched))) => fetched[0].partitions[0].offset.0,
+    match ask(node, fetch).await {
+        Ok(Ok(fetched)) => fetched[0].partitions[0].offset.0,
         other => panic!("unexpected OffsetFetch result: {other:?}"),
     }
 }

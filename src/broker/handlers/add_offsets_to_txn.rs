@@ -6,12 +6,11 @@ use std::collections::BTreeSet;
 use kafka_protocol::messages::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse};
 use model::acl::AclOperation;
 use model::{ErrorCode, ProducerEpoch, ProducerId, ProducerIdAndEpoch};
-use transactions::{Partitions, Request, Response, TransactionVersion};
+use transactions::{AddPartitions, Partitions, TransactionVersion};
 use wire::{Context, Handle, HandlerResponse};
 
-use crate::coordinators::coordinator_response;
 use crate::node::{FileSlice, Node};
-use crate::transactions::client_error;
+use crate::transactions::{client_error, transaction_response};
 
 impl Handle<AddOffsetsToTxnRequest> for Node {
     async fn handle(
@@ -39,14 +38,11 @@ impl Handle<AddOffsetsToTxnRequest> for Node {
                 partitions: BTreeSet::from([partition]),
                 version: TransactionVersion::V0,
             };
-            self.send_to_transaction(id, Request::AddPartitions(partitions))
+            self.send_to_transaction(id, AddPartitions(partitions))
         });
         let context = context.clone();
-        coordinator_response(pending, move |result| {
-            let error = match result {
-                Ok(Response::AddPartitions(error)) | Err(error) => client_error(&context, error),
-                Ok(_) => ErrorCode::UnknownServerError,
-            };
+        transaction_response(pending, move |result| {
+            let error = client_error(&context, result.unwrap_or_else(|error| error));
             AddOffsetsToTxnResponse::default().with_error_code(error.code())
         })
     }

@@ -14,13 +14,12 @@ use kafka_protocol::messages::{AddPartitionsToTxnRequest, AddPartitionsToTxnResp
 use model::acl::AclOperation;
 use model::{ErrorCode, PartitionIndex, ProducerEpoch, ProducerId, ProducerIdAndEpoch, TopicName, TopicPartition};
 use requests::Authorization;
-use transactions::{Partitions, Request, Response, TransactionVersion};
+use transactions::{AddPartitions, Partitions, TransactionVersion, VerifyPartitions};
 use wire::{Context, Handle, HandlerResponse};
 
-use crate::coordinators::coordinator_result;
 use crate::node::{FileSlice, Node};
 use crate::text::topic_name;
-use crate::transactions::{PendingTransactionReply, client_error};
+use crate::transactions::{PendingTransactionReply, client_error, transaction_result};
 
 /// How long a batched request from another broker waits for the coordinator's results. One transaction may have to wait
 /// until its state change is replicated. Without this limit, it would hold up the other transactions in the request.
@@ -32,7 +31,8 @@ type Results = BTreeMap<TopicPartition, ErrorCode>;
 /// The results of one transaction, known or pending.
 enum Pending {
     Rejected(Results),
-    Sent(BTreeSet<TopicPartition>, PendingTransactionReply),
+    Adding(BTreeSet<TopicPartition>, PendingTransactionReply<AddPartitions>),
+    Verifying(BTreeSet<TopicPartition>, PendingTransactionReply<VerifyPartitions>),
 }
 
 impl Handle<AddPartitionsToTxnRequest> for Node {
@@ -124,32 +124,39 @@ impl Node {
             partitions: partitions.clone(),
             version,
         };
-        let request = match transaction.verify_only {
-            true => Request::VerifyPartitions(request),
-            false => Request::AddPartitions(request),
-        };
-        Pending::Sent(partitions, self.send_to_transaction(&transaction.transactional_id, request))
+        let id = &transaction.transactional_id;
+        match transaction.verify_only {
+            true => Pending::Verifying(partitions, self.send_to_transaction(id, VerifyPartitions(request))),
+            false => Pending::Adding(partitions, self.send_to_transaction(id, AddPartitions(request))),
+        }
     }
 }
 
 impl Pending {
     /// Waits for the results, until a deadline if there is one.
     async fn results(self, context: &Context, deadline: Option<Instant>) -> Results {
-        let (partitions, reply) = match self {
+        let (partitions, error) = match self {
             Self::Rejected(results) => return results,
-            Self::Sent(partitions, reply) => (partitions, reply),
+            Self::Adding(partitions, reply) => {
+                (partitions, until(deadline, transaction_result(reply)).await.unwrap_or_else(|error| error))
+            }
+            Self::Verifying(partitions, reply) => match until(deadline, transaction_result(reply)).await {
+                Ok(results) => return results,
+                Err(error) => (partitions, error),
+            },
         };
-        let reply = coordinator_result(reply);
-        let reply = match deadline {
-            Some(deadline) => timeout_at(deadline, reply).await.unwrap_or(Err(ErrorCode::CoordinatorNotAvailable)),
-            None => reply.await,
-        };
-        let error = match reply {
-            Ok(Response::VerifyPartitions(results)) => return results,
-            Ok(Response::AddPartitions(error)) | Err(error) => client_error(context, error),
-            Ok(_) => ErrorCode::UnknownServerError,
-        };
+        let error = client_error(context, error);
         partitions.into_iter().map(|at| (at, error)).collect()
+    }
+}
+
+async fn until<T>(
+    deadline: Option<Instant>,
+    reply: impl Future<Output = Result<T, ErrorCode>>,
+) -> Result<T, ErrorCode> {
+    match deadline {
+        Some(deadline) => timeout_at(deadline, reply).await.unwrap_or(Err(ErrorCode::CoordinatorNotAvailable)),
+        None => reply.await,
     }
 }
 

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use groups::ConsumerGroupDescribe;
 use groups::consumer::{ApiError, DescribedConsumer, DescribedConsumerGroup, NamedPartitions};
-use groups::{Request, Response};
 use kafka_protocol::messages::consumer_group_describe_response::{Assignment, DescribedGroup, Member, TopicPartitions};
 use kafka_protocol::messages::{ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse, GroupId};
 use model::ErrorCode;
@@ -45,12 +45,9 @@ impl Handle<ConsumerGroupDescribeRequest> for Node {
                 } else if list.is_full() {
                     failed(group, ApiError { code: ErrorCode::PolicyViolation, message: Some(TOO_LARGE.to_owned()) })
                 } else {
-                    match group_result(node.send_to_group(&group, Request::ConsumerGroupDescribe(group.to_string())))
-                        .await
-                    {
-                        Ok(Response::ConsumerGroupDescribe(Ok(described))) => to_response(group, described),
-                        Ok(Response::ConsumerGroupDescribe(Err(error))) => failed(group, error),
-                        Ok(_) => failed(group, ApiError::code(ErrorCode::UnknownServerError)),
+                    match group_result(node.send_to_group(&group, ConsumerGroupDescribe(group.to_string()))).await {
+                        Ok(Ok(described)) => to_response(group, described),
+                        Ok(Err(error)) => failed(group, error),
                         Err(error) => failed(group, ApiError::code(error)),
                     }
                 };

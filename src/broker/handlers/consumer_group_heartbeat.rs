@@ -1,9 +1,9 @@
 //! ConsumerGroupHeartbeat v0 to v1: a member joins a consumer group, renews its session, changes its subscription, or
 //! leaves (KIP-848).
 
+use groups::VisibleTopics;
 use groups::consumer::partitions::Partitions;
 use groups::consumer::{ApiError, ConsumerGroupHeartbeatResult};
-use groups::{Request, Response, VisibleTopics};
 use kafka_protocol::messages::consumer_group_heartbeat_request::TopicPartitions as OwnedTopic;
 use kafka_protocol::messages::consumer_group_heartbeat_response::{Assignment, TopicPartitions};
 use kafka_protocol::messages::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse};
@@ -38,12 +38,10 @@ impl Handle<ConsumerGroupHeartbeatRequest> for Node {
         if let Err(error) = heartbeat.check(self.groups.assignors()) {
             return error_response(error).into();
         }
-        let pending =
-            self.send_to_group(&heartbeat.group.clone(), Request::ConsumerGroupHeartbeat(Box::new(heartbeat)));
+        let pending = self.send_to_group(&heartbeat.group.clone(), Box::new(heartbeat));
         group_response(pending, move |result| match result {
-            Ok(Response::ConsumerGroupHeartbeat(Ok(heartbeat))) => to_response(heartbeat),
-            Ok(Response::ConsumerGroupHeartbeat(Err(error))) => error_response(error),
-            Ok(_) => error_response(ApiError::code(ErrorCode::UnknownServerError)),
+            Ok(Ok(heartbeat)) => to_response(heartbeat),
+            Ok(Err(error)) => error_response(error),
             Err(error) => error_response(ApiError::code(error)),
         })
     }

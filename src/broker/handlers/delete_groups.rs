@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use groups::{Request, Response};
+use groups::DeleteGroup;
 use kafka_protocol::messages::delete_groups_response::DeletableGroupResult;
 use kafka_protocol::messages::{DeleteGroupsRequest, DeleteGroupsResponse};
 use model::ErrorCode;
@@ -23,7 +23,7 @@ impl Handle<DeleteGroupsRequest> for Node {
         let groups = request.groups_names.into_iter().filter(|group| seen.insert(group.to_string()));
         let pending = groups.map(|group| {
             let pending = match rights.group(AclOperation::Delete, &group) {
-                true => self.send_to_group(&group, Request::DeleteGroup(group.to_string())),
+                true => self.send_to_group(&group, DeleteGroup(group.to_string())),
                 false => Err(ErrorCode::GroupAuthorizationFailed),
             };
             (group, pending)
@@ -32,11 +32,7 @@ impl Handle<DeleteGroupsRequest> for Node {
         HandlerResponse::from_future(async move {
             let mut results = Vec::with_capacity(pending.len());
             for (group, pending) in pending {
-                let error = match group_result(pending).await {
-                    Ok(Response::DeleteGroup(error)) => error,
-                    Ok(_) => ErrorCode::UnknownServerError,
-                    Err(error) => error,
-                };
+                let error = group_result(pending).await.unwrap_or_else(|error| error);
                 results.push(DeletableGroupResult::default().with_group_id(group).with_error_code(error.code()));
             }
             DeleteGroupsResponse::default().with_results(results).into()

@@ -1,6 +1,6 @@
 //! DescribeGroups v0 to v6: classic groups and their members.
 
-use groups::{DescribeGroup, DescribedGroup as Described, Request, Response};
+use groups::{DescribeGroup, DescribedGroup as Described};
 use kafka_protocol::messages::describe_groups_response::{DescribedGroup, DescribedGroupMember};
 use kafka_protocol::messages::{DescribeGroupsRequest, DescribeGroupsResponse, GroupId};
 use model::ErrorCode;
@@ -32,9 +32,8 @@ impl Handle<DescribeGroupsRequest> for Node {
                     failed(group, ErrorCode::PolicyViolation)
                 } else {
                     let describe = DescribeGroup { group: group.to_string(), knows_missing_groups };
-                    match group_result(node.send_to_group(&group, Request::DescribeGroup(describe))).await {
-                        Ok(Response::DescribeGroup(description)) => to_response(group, description),
-                        Ok(_) => failed(group, ErrorCode::UnknownServerError),
+                    match group_result(node.send_to_group(&group, describe)).await {
+                        Ok(description) => to_response(group, description),
                         Err(error) => failed(group, error),
                     }
                 };

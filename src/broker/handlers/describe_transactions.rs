@@ -7,13 +7,13 @@ use kafka_protocol::messages::{DescribeTransactionsRequest, DescribeTransactions
 use model::acl::AclOperation;
 use model::{ErrorCode, TopicName};
 use requests::Authorization;
-use transactions::{Request, Response, Transaction};
+use transactions::{Describe, Transaction};
 use wire::{Context, Handle, HandlerResponse};
 
-use crate::coordinators::coordinator_result;
 use crate::list_response::ListResponse;
 use crate::node::{FileSlice, Node};
 use crate::text::{text, topic_name};
+use crate::transactions::transaction_result;
 
 impl Handle<DescribeTransactionsRequest> for Node {
     async fn handle(
@@ -24,7 +24,7 @@ impl Handle<DescribeTransactionsRequest> for Node {
         let rights = self.authorization(context);
         let send = |id: kafka_protocol::messages::TransactionalId| {
             let pending = match rights.transactional_id(AclOperation::Describe, &id) {
-                true => self.send_to_transaction(&id, Request::Describe(id.as_str().into())),
+                true => self.send_to_transaction(&id, Describe(id.as_str().into())),
                 false => Err(ErrorCode::TransactionalIdAuthorizationFailed),
             };
             (id, pending)
@@ -33,11 +33,10 @@ impl Handle<DescribeTransactionsRequest> for Node {
         let mut list = ListResponse::new::<DescribeTransactionsResponse>(context, pending.len());
         HandlerResponse::from_future(async move {
             for (id, pending) in pending {
-                let state = match coordinator_result(pending).await {
+                let state = match transaction_result(pending).await {
                     Ok(_) if list.is_full() => failed(ErrorCode::PolicyViolation),
-                    Ok(Response::Describe(Some(transaction))) => describe(&transaction, &rights),
-                    Ok(Response::Describe(None)) => failed(ErrorCode::TransactionalIdNotFound),
-                    Ok(_) => failed(ErrorCode::UnknownServerError),
+                    Ok(Some(transaction)) => describe(&transaction, &rights),
+                    Ok(None) => failed(ErrorCode::TransactionalIdNotFound),
                     Err(error) => failed(error),
                 };
                 list.push(&state.with_transactional_id(id)).await;

@@ -4,12 +4,11 @@
 use kafka_protocol::messages::{EndTxnRequest, EndTxnResponse};
 use model::acl::AclOperation;
 use model::{ErrorCode, ProducerEpoch, ProducerId, ProducerIdAndEpoch};
-use transactions::{EndTxn, Request, Response, TransactionVersion};
+use transactions::{EndTxn, TransactionVersion};
 use wire::{Context, Handle, HandlerResponse};
 
-use crate::coordinators::coordinator_response;
 use crate::node::{FileSlice, Node};
-use crate::transactions::client_error;
+use crate::transactions::{client_error, transaction_response};
 
 impl Handle<EndTxnRequest> for Node {
     async fn handle(&self, context: &Context, request: EndTxnRequest) -> HandlerResponse<EndTxnResponse, FileSlice> {
@@ -28,18 +27,9 @@ impl Handle<EndTxnRequest> for Node {
             version: if is_transaction_v2 { TransactionVersion::V2 } else { TransactionVersion::V0 },
         };
         let context = context.clone();
-        coordinator_response(self.send_to_transaction(id, Request::EndTxn(end)), move |result| {
-            let result = match result {
-                Ok(Response::EndTxn(result)) => result,
-                Ok(_) => Err(ErrorCode::UnknownServerError),
-                Err(error) => Err(error),
-            };
-            match result {
-                Ok(next) => {
-                    EndTxnResponse::default().with_producer_id(next.id.0.into()).with_producer_epoch(next.epoch.0)
-                }
-                Err(error) => failed(client_error(&context, error)),
-            }
+        transaction_response(self.send_to_transaction(id, end), move |result| match result.flatten() {
+            Ok(next) => EndTxnResponse::default().with_producer_id(next.id.0.into()).with_producer_epoch(next.epoch.0),
+            Err(error) => failed(client_error(&context, error)),
         })
     }
 }

@@ -1,6 +1,5 @@
 //! Heartbeat v0 to v4: renews a member's session in a classic group, and tells the member about rebalances.
 
-use groups::{Request, Response};
 use kafka_protocol::messages::{HeartbeatRequest, HeartbeatResponse};
 use model::ErrorCode;
 use model::acl::AclOperation;
@@ -27,12 +26,11 @@ impl Handle<HeartbeatRequest> for Node {
                 instance: owned_or_none(request.group_instance_id),
                 generation: request.generation_id,
             };
-            self.send_to_group(&request.group_id, Request::Heartbeat(heartbeat))
+            self.send_to_group(&request.group_id, heartbeat)
         };
         group_response(pending, move |result| {
             let error = match result {
-                Ok(Response::Heartbeat(error)) => error,
-                Ok(_) => ErrorCode::UnknownServerError,
+                Ok(error) => error,
                 // Report success while the coordinator is loading, as Apache Kafka does.
                 Err(ErrorCode::CoordinatorLoadInProgress) => ErrorCode::None,
                 Err(error) => error,

@@ -4,12 +4,11 @@
 use kafka_protocol::messages::{InitProducerIdRequest, InitProducerIdResponse};
 use model::acl::AclOperation;
 use model::{ErrorCode, ProducerEpoch, ProducerId, ProducerIdAndEpoch};
-use transactions::{InitProducerId, Request, Response};
+use transactions::InitProducerId;
 use wire::{Context, Handle, HandlerResponse};
 
-use crate::coordinators::coordinator_response;
 use crate::node::{FileSlice, Node};
-use crate::transactions::client_error;
+use crate::transactions::{client_error, transaction_response};
 
 impl Handle<InitProducerIdRequest> for Node {
     async fn handle(
@@ -49,10 +48,9 @@ impl Handle<InitProducerIdRequest> for Node {
             expected: (expected.id != ProducerId::NONE).then_some(expected),
         };
         let context = context.clone();
-        coordinator_response(self.send_to_transaction(&id, Request::InitProducerId(init)), move |result| {
+        transaction_response(self.send_to_transaction(&id, init), move |result| {
             respond(match result {
-                Ok(Response::InitProducerId(result)) => result.map_err(|error| client_error(&context, error)),
-                Ok(_) => Err(ErrorCode::UnknownServerError),
+                Ok(result) => result.map_err(|error| client_error(&context, error)),
                 Err(error) => Err(error),
             })
         })

@@ -2,7 +2,7 @@
 //! KIP-345, KIP-394).
 
 use bytes::Bytes;
-use groups::{JoinGroupResult, Protocol, Request, Response};
+use groups::{JoinGroupResult, Protocol};
 use kafka_protocol::messages::join_group_response::JoinGroupResponseMember;
 use kafka_protocol::messages::{JoinGroupRequest, JoinGroupResponse};
 use model::ErrorCode;
@@ -27,14 +27,10 @@ impl Handle<JoinGroupRequest> for Node {
         } else if group.is_empty() {
             Err(ErrorCode::InvalidGroupId)
         } else {
-            self.send_to_group(&group, Request::JoinGroup(to_group_request(context, request, reason.clone())))
+            self.send_to_group(&group, to_group_request(context, request, reason.clone()))
         };
         group_response(pending, move |result| {
-            let joined = match result {
-                Ok(Response::JoinGroup(joined)) => joined,
-                Ok(_) => JoinGroupResult::failed(ErrorCode::UnknownServerError, &member),
-                Err(error) => JoinGroupResult::failed(error, &member),
-            };
+            let joined = result.unwrap_or_else(|error| JoinGroupResult::failed(error, &member));
             if joined.error == ErrorCode::None {
                 let JoinGroupResult { member, generation, .. } = &joined;
                 tracing::info!(group, member, generation, ?reason, "a member has joined its group");

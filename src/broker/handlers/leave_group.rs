@@ -1,6 +1,6 @@
 //! LeaveGroup v0 to v5: members leave a classic group, or an administrator removes them (KIP-345).
 
-use groups::{LeaveMemberResult, MemberIdentity, Request, Response};
+use groups::{LeaveMemberResult, MemberIdentity};
 use kafka_protocol::messages::leave_group_response::MemberResponse;
 use kafka_protocol::messages::{LeaveGroupRequest, LeaveGroupResponse};
 use model::ErrorCode;
@@ -42,14 +42,10 @@ impl Handle<LeaveGroupRequest> for Node {
                 false => vec![MemberIdentity { member: request.member_id.to_string(), instance: None, reason: None }],
             };
             let leave = groups::LeaveGroup { group: request.group_id.to_string(), members };
-            self.send_to_group(&request.group_id, Request::LeaveGroup(leave))
+            self.send_to_group(&request.group_id, leave)
         };
         group_response(pending, move |result| {
-            let outcome = match result {
-                Ok(Response::LeaveGroup(members)) => members,
-                Ok(_) => Err(ErrorCode::UnknownServerError),
-                Err(error) => Err(error),
-            };
+            let outcome = result.flatten();
             let with_reasons = outcome.iter().flatten().zip(reasons.iter().map(Some).chain(std::iter::repeat(None)));
             for (LeaveMemberResult { member, instance, .. }, reason) in
                 with_reasons.filter(|(member, _)| member.error == ErrorCode::None)

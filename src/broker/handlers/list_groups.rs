@@ -1,6 +1,6 @@
 //! ListGroups v0 to v5: the groups whose coordinator is this broker, filtered by state and type (KIP-518, KIP-848).
 
-use groups::{ListedGroup as GroupListing, Request, Response};
+use groups::ListedGroup as GroupListing;
 use kafka_protocol::messages::list_groups_response::ListedGroup;
 use kafka_protocol::messages::{ListGroupsRequest, ListGroupsResponse};
 use model::ErrorCode;
@@ -22,22 +22,17 @@ impl Handle<ListGroupsRequest> for Node {
         let is_visible =
             move |it: &GroupListing| sees_all || rights.lists(AclOperation::Describe, ResourceType::Group, &it.group);
         let filters = groups::ListGroups::new(&request.states_filter, &request.types_filter);
-        let pending_results = self.send_to_all_groups(&Request::ListGroups(filters));
+        let pending_results = self.send_to_all_groups(&filters);
         HandlerResponse::from_future(async move {
             let mut response = ListGroupsResponse::default();
             for pending in pending_results {
                 match group_result(pending).await {
-                    Ok(Response::ListGroups(groups)) => {
+                    Ok(groups) => {
                         response.groups.extend(groups.into_iter().filter(&is_visible).map(to_response));
                     }
                     // Skip a `__consumer_offsets` partition that this broker no longer leads: the new coordinator lists
                     // that partition's groups.
                     Err(ErrorCode::NotCoordinator) => {}
-                    Ok(_) => {
-                        return ListGroupsResponse::default()
-                            .with_error_code(ErrorCode::UnknownServerError.code())
-                            .into();
-                    }
                     Err(error) => return ListGroupsResponse::default().with_error_code(error.code()).into(),
                 }
             }

@@ -9,12 +9,12 @@ use model::acl::AclOperation;
 use model::{ErrorCode, ProducerId, Timestamp};
 use regex::{Regex, RegexBuilder};
 use requests::Authorization;
-use transactions::{Request, Response, State, Transaction};
+use transactions::{List, State, Transaction};
 use wire::{Context, Handle, HandlerResponse};
 
-use crate::coordinators::coordinator_result;
 use crate::node::{FileSlice, Node};
 use crate::text::text;
+use crate::transactions::transaction_result;
 
 /// The state names in Kafka's `TransactionState` enum. The coordinator never writes the last two states to its log.
 const STATES: [&str; 8] = [
@@ -52,17 +52,16 @@ impl Handle<ListTransactionsRequest> for Node {
             return error(ErrorCode::InvalidRegularExpression);
         };
         let authorization = self.authorization(context);
-        let pending = self.send_to_all_transactions(&Request::List);
+        let pending = self.send_to_all_transactions(&List);
         let unknown = request.state_filters.into_iter().filter(|state| !STATES.contains(&state.as_str()));
         let response = ListTransactionsResponse::default().with_unknown_state_filters(unknown.collect());
         HandlerResponse::from_future(async move {
             let mut partition_states = Vec::with_capacity(pending.len());
             for pending in pending {
-                match coordinator_result(pending).await {
-                    Ok(Response::List(state)) => partition_states.push(state),
+                match transaction_result(pending).await {
+                    Ok(state) => partition_states.push(state),
                     // Skip a `__transaction_state` partition that has moved: the new leader lists those transactions.
                     Err(ErrorCode::NotCoordinator) => {}
-                    Ok(_) => return error(ErrorCode::UnknownServerError),
                     Err(other) => return error(other),
                 }
             }

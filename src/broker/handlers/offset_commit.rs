@@ -1,6 +1,6 @@
 //! OffsetCommit v2 to v10: commits the offsets of a group for partitions that exist.
 
-use groups::{CommitPartition, CommitTopic, RejectedOffset, Request, Response};
+use groups::{CommitPartition, CommitTopic, RejectedOffset};
 use indexmap::IndexMap;
 use kafka_protocol::messages::offset_commit_request::OffsetCommitRequestTopic;
 use kafka_protocol::messages::offset_commit_response::{OffsetCommitResponsePartition, OffsetCommitResponseTopic};
@@ -41,13 +41,9 @@ impl Handle<OffsetCommit> for Node {
             retention_ms: (request.retention_time_ms != -1).then_some(request.retention_time_ms),
             topics,
         };
-        let pending = self.send_to_group(&request.group_id, Request::OffsetCommit(commit));
+        let pending = self.send_to_group(&request.group_id, commit);
         group_response(pending, move |result| {
-            let outcome = match result {
-                Ok(Response::OffsetCommit(result)) => result,
-                Ok(_) => Err(ErrorCode::UnknownServerError),
-                Err(error) => Err(error),
-            };
+            let outcome = result.flatten();
             let entries = to_response(requested, by_id, outcome);
             if errors.is_empty() {
                 return OffsetCommitResponse::default().with_topics(entries);

@@ -1,6 +1,6 @@
 //! OffsetDelete v0: deletes committed offsets of topics to which the group is not subscribed (KIP-496).
 
-use groups::{Request, Response, TopicErrors};
+use groups::TopicErrors;
 use kafka_protocol::messages::offset_delete_response::{OffsetDeleteResponsePartition, OffsetDeleteResponseTopic};
 use kafka_protocol::messages::{OffsetDeleteRequest, OffsetDeleteResponse};
 use model::acl::AclOperation;
@@ -53,22 +53,15 @@ impl Handle<OffsetDeleteRequest> for Node {
             Err(ErrorCode::InvalidGroupId)
         } else {
             let delete = groups::OffsetDelete { group: request.group_id.to_string(), topics };
-            self.send_to_group(&request.group_id, Request::OffsetDelete(delete))
+            self.send_to_group(&request.group_id, delete)
         };
-        group_response(pending, move |reply| {
-            let deleted = match reply {
-                Ok(Response::OffsetDelete(deleted)) => deleted,
-                Ok(_) => Err(ErrorCode::UnknownServerError),
-                Err(error) => Err(error),
-            };
-            match deleted {
-                Err(error) => OffsetDeleteResponse::default().with_error_code(error.code()),
-                Ok(deleted) => {
-                    for TopicErrors { name, partitions } in deleted {
-                        results.entry(name).or_default().extend(partitions);
-                    }
-                    OffsetDeleteResponse::default().with_topics(results.into_iter().map(to_response).collect())
+        group_response(pending, move |reply| match reply.flatten() {
+            Err(error) => OffsetDeleteResponse::default().with_error_code(error.code()),
+            Ok(deleted) => {
+                for TopicErrors { name, partitions } in deleted {
+                    results.entry(name).or_default().extend(partitions);
                 }
+                OffsetDeleteResponse::default().with_topics(results.into_iter().map(to_response).collect())
             }
         })
     }

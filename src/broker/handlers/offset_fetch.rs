@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use groups::{FetchTopic, FetchedOffset, FetchedTopic, Request, Response};
+use groups::{FetchTopic, FetchedOffset, FetchedTopic};
 use kafka_protocol::messages::offset_fetch_request::{OffsetFetchRequestGroup, OffsetFetchRequestTopics};
 use kafka_protocol::messages::offset_fetch_response::{
     OffsetFetchResponseGroup, OffsetFetchResponsePartition, OffsetFetchResponsePartitions, OffsetFetchResponseTopic,
@@ -74,7 +74,7 @@ struct GroupFetch {
     requested: Option<Vec<OffsetFetchRequestTopics>>,
     /// Error responses for topics that have an unknown id or that the client may not describe.
     unknown: Vec<OffsetFetchResponseTopics>,
-    pending: PendingGroupReply,
+    pending: PendingGroupReply<groups::OffsetFetch>,
 }
 
 /// The response for one group.
@@ -137,7 +137,7 @@ impl Node {
             topics,
             require_stable,
         };
-        let pending = self.send_to_group(&group.group_id, Request::OffsetFetch(request));
+        let pending = self.send_to_group(&group.group_id, request);
         GroupFetch { group: group.group_id, requested: group.topics, unknown, pending }
     }
 }
@@ -146,8 +146,7 @@ impl GroupFetch {
     async fn finish(self, node: &Node, rights: &Authorization, by_id: bool) -> GroupOffsets {
         let Self { group, requested, unknown, pending } = self;
         let fetched = match group_result(pending).await {
-            Ok(Response::OffsetFetch(fetched)) => fetched,
-            Ok(_) => Err(ErrorCode::UnknownServerError),
+            Ok(fetched) => fetched,
             // The fetch waited for an offset commit that was not replicated in time. Report this as NOT_COORDINATOR.
             // Java consumers before 3.9 fail on COORDINATOR_NOT_AVAILABLE, but rediscover the coordinator and retry on
             // NOT_COORDINATOR (`handleOffsetFetchException`).

@@ -1,7 +1,7 @@
 //! SyncGroup v0 to v5: the leader of a classic group sends the assignments, and each member receives its own.
 
 use bytes::Bytes;
-use groups::{Request, Response, SyncGroupResult};
+use groups::SyncGroupResult;
 use kafka_protocol::messages::{SyncGroupRequest, SyncGroupResponse};
 use model::ErrorCode;
 use model::acl::AclOperation;
@@ -37,12 +37,11 @@ impl Handle<SyncGroupRequest> for Node {
                 protocol_name: owned_or_none(request.protocol_name),
                 assignments: assignments.collect(),
             };
-            self.send_to_group(&group, Request::SyncGroup(request))
+            self.send_to_group(&group, request)
         };
         group_response(pending, move |result| {
             let synced = match result {
-                Ok(Response::SyncGroup(synced)) => synced,
-                Ok(_) => SyncGroupResult::failed(ErrorCode::UnknownServerError),
+                Ok(synced) => synced,
                 // Java clients treat COORDINATOR_LOAD_IN_PROGRESS as fatal here, so make the member rejoin instead.
                 Err(ErrorCode::CoordinatorLoadInProgress) => SyncGroupResult::failed(ErrorCode::RebalanceInProgress),
                 Err(error) => SyncGroupResult::failed(error),

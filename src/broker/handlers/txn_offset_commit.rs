@@ -1,6 +1,6 @@
 //! TxnOffsetCommit v0 to v5: commits the offsets of a group as part of a transaction (KIP-98, KIP-447).
 
-use groups::{Request, Response, TxnOffsetCommit};
+use groups::TxnOffsetCommit;
 use kafka_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use kafka_protocol::messages::txn_offset_commit_request::TxnOffsetCommitRequestTopic;
 use kafka_protocol::messages::txn_offset_commit_response::{
@@ -53,16 +53,12 @@ impl Handle<TxnOffsetCommitRequest> for Node {
                     topics,
                     check,
                 };
-                self.send_to_group(&request.group_id, Request::TxnOffsetCommit(commit))
+                self.send_to_group(&request.group_id, commit)
             }
         };
         let context = context.clone();
         group_response(pending, move |result| {
-            let outcome = match result {
-                Ok(Response::TxnOffsetCommit(result)) => result,
-                Ok(_) => Err(ErrorCode::UnknownServerError),
-                Err(error) => Err(error),
-            };
+            let outcome = result.flatten();
             responses.extend(to_response(requested, false, outcome));
             response(&context, merge_topics(responses))
         })

@@ -7,7 +7,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use groups::{EndTransaction, Groups, Request, Response};
+use groups::{EndTransaction, Groups};
 use model::acl::AclOperation;
 use model::batch::{Batch, BatchError, EndTransactionMarker};
 use model::{ErrorCode, PartitionIndex, ProducerIdAndEpoch, Timestamp, TransactionCheck};
@@ -33,7 +33,7 @@ type At = (usize, usize, usize);
 #[derive(Default)]
 struct PendingMarkers {
     appended: Vec<DelayedProduce<At>>,
-    sent_to_groups: Vec<(At, PendingGroupReply)>,
+    sent_to_groups: Vec<(At, PendingGroupReply<EndTransaction>)>,
 }
 
 impl Handle<WriteTxnMarkersRequest> for Node {
@@ -150,13 +150,13 @@ fn control_batch(marker: &WritableTxnMarker, now: Timestamp) -> Result<Validated
     })
 }
 
-fn end_transaction(marker: &WritableTxnMarker) -> Request {
-    Request::EndTransaction(EndTransaction {
+fn end_transaction(marker: &WritableTxnMarker) -> EndTransaction {
+    EndTransaction {
         producer: ProducerIdAndEpoch { id: marker.producer_id, epoch: marker.producer_epoch },
         commit: marker.transaction_result,
         coordinator_epoch: marker.coordinator_epoch,
         check: transaction_check(marker),
-    })
+    }
 }
 
 fn transaction_check(marker: &WritableTxnMarker) -> TransactionCheck {
@@ -165,10 +165,9 @@ fn transaction_check(marker: &WritableTxnMarker) -> TransactionCheck {
 
 /// Waits for a group coordinator's reply. If that coordinator is unavailable, is loading or has moved, returns
 /// NOT_LEADER_OR_FOLLOWER, which transaction coordinators expect and retry.
-async fn group_error(reply: PendingGroupReply) -> ErrorCode {
+async fn group_error(reply: PendingGroupReply<EndTransaction>) -> ErrorCode {
     match group_result(reply).await {
-        Ok(Response::EndTransaction(error)) => error,
-        Ok(_) => ErrorCode::UnknownServerError,
+        Ok(error) => error,
         Err(ErrorCode::CoordinatorNotAvailable | ErrorCode::CoordinatorLoadInProgress | ErrorCode::NotCoordinator) => {
             ErrorCode::NotLeaderOrFollower
         }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use client::{Address, Pool};
-use groups::{DescribeGroup, ListGroups, OffsetFetch, Request, Response};
+use groups::{ConsumerGroupDescribe, DescribeGroup, ListGroups, ListedGroup, OffsetFetch};
 use host::task::{JoinSet, TimeSlice};
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::{BrokerId, ListOffsetsRequest};
@@ -123,32 +123,24 @@ impl Group {
 /// Returns the groups, with their committed offsets in existing topics.
 pub(super) async fn groups(node: &Node) -> Vec<Group> {
     let mut found = Vec::new();
-    for pending in node.send_to_all_groups(&Request::ListGroups(ListGroups::default())) {
+    for pending in node.send_to_all_groups(&ListGroups::default()) {
         // Skip coordinators that are still loading or have moved to another broker.
-        let Ok(Response::ListGroups(groups)) = group_result(pending).await else { continue };
+        let Ok(groups) = group_result(pending).await else { continue };
         found.extend(groups);
     }
     let mut groups = Vec::new();
     let mut slice = TimeSlice::default();
     for listed in found {
         slice.yield_if_over().await;
-        let describe = match listed.group_type {
-            "consumer" => Request::ConsumerGroupDescribe(listed.group.clone()),
-            _ => Request::DescribeGroup(DescribeGroup { group: listed.group.clone(), knows_missing_groups: false }),
-        };
-        let members = match group_result(node.send_to_group(&listed.group, describe)).await {
-            Ok(Response::DescribeGroup(group)) => group.members.len(),
-            Ok(Response::ConsumerGroupDescribe(Ok(group))) => group.members.len(),
-            _ => continue,
-        };
-        let fetch = Request::OffsetFetch(OffsetFetch {
+        let Some(members) = member_count(node, &listed).await else { continue };
+        let fetch = OffsetFetch {
             group: listed.group.clone(),
             member: None,
             member_epoch: -1,
             topics: None,
             require_stable: false,
-        });
-        let Ok(Response::OffsetFetch(Ok(topics))) = group_result(node.send_to_group(&listed.group, fetch)).await else {
+        };
+        let Ok(Ok(topics)) = group_result(node.send_to_group(&listed.group, fetch)).await else {
             continue;
         };
         let published = node.published();
@@ -160,6 +152,17 @@ pub(super) async fn groups(node: &Node) -> Vec<Group> {
         groups.push(Group { name: listed.group, members, topics: topics.collect() });
     }
     groups
+}
+
+/// Returns the number of members of a group; `None` if its coordinator cannot describe it.
+async fn member_count(node: &Node, listed: &ListedGroup) -> Option<usize> {
+    let group = listed.group.clone();
+    if listed.group_type == "consumer" {
+        let described = group_result(node.send_to_group(&listed.group, ConsumerGroupDescribe(group))).await;
+        return Some(described.ok()?.ok()?.members.len());
+    }
+    let describe = DescribeGroup { group, knows_missing_groups: false };
+    Some(group_result(node.send_to_group(&listed.group, describe)).await.ok()?.members.len())
 }
 
 /// Returns the high watermarks of partitions, including those led by other brokers. Omits partitions whose leader does

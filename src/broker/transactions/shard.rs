@@ -80,9 +80,10 @@ impl CoordinatorShard for Transactions {
     fn is_heavy(&self, _: &State, event: &Event) -> bool {
         match event {
             Event::Expire | Event::Loaded => true,
-            Event::Request {
-                request: Request::AddPartitions(request) | Request::VerifyPartitions(request), ..
-            } => request.partitions.len() > MANY_PARTITIONS,
+            Event::Request { request: Request::AddPartitions(add), .. } => add.0.partitions.len() > MANY_PARTITIONS,
+            Event::Request { request: Request::VerifyPartitions(verify), .. } => {
+                verify.0.partitions.len() > MANY_PARTITIONS
+            }
             _ => false,
         }
     }

@@ -7,7 +7,7 @@ use model::{ErrorCode, Timestamp};
 
 use super::{ClassicGroup, GroupContext, GroupState, Member};
 use crate::timers::Timer;
-use crate::{Decision, GroupId, Groups, JoinGroupResult, MemberId, Protocol, Response, SyncGroupResult, consumer};
+use crate::{Decision, GroupId, Groups, JoinGroupResult, MemberId, Protocol, SyncGroupResult, consumer};
 
 impl Groups {
     /// Removes the in-memory state of a classic group after its upgrade to a consumer group. Parked JoinGroup and
@@ -18,10 +18,10 @@ impl Groups {
         let error = ErrorCode::RebalanceInProgress;
         for member in group.members.values() {
             if let Some(to) = member.join {
-                out.respond(to, Response::JoinGroup(JoinGroupResult::failed(error, &member.id)));
+                out.respond(to, JoinGroupResult::failed(error, &member.id));
             }
             if let Some(to) = member.sync {
-                out.respond(to, Response::SyncGroup(SyncGroupResult::failed(error)));
+                out.respond(to, SyncGroupResult::failed(error));
             }
         }
         self.timers.cancel(id, Timer::Join);

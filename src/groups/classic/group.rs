@@ -8,7 +8,7 @@ use model::{ErrorCode, Timestamp, TopicName};
 use super::{GroupContext, Member};
 use crate::records::{GroupMetadataKey, GroupMetadataValue};
 use crate::timers::Timer;
-use crate::{GroupId, JoinGroupResult, MemberId, Record, Response, SyncGroupResult, Token};
+use crate::{GroupId, JoinGroup, JoinGroupResult, MemberId, Record, ReplyTo, SyncGroupResult};
 
 /// The state of a classic group (`ClassicGroupState`). Kafka's `Dead` has no variant: such a group is removed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -193,10 +193,10 @@ impl ClassicGroup {
         if let Some(mut member) = self.members.shift_remove(id) {
             ctx.out.explain(&self.id, member.names(), reason);
             if let Some(token) = self.take_join(&mut member) {
-                ctx.respond(token, Response::JoinGroup(JoinGroupResult::failed(ErrorCode::UnknownMemberId, "")));
+                ctx.respond(token, JoinGroupResult::failed(ErrorCode::UnknownMemberId, ""));
             }
             if let Some(token) = member.sync.take() {
-                ctx.respond(token, Response::SyncGroup(SyncGroupResult::failed(ErrorCode::UnknownMemberId)));
+                ctx.respond(token, SyncGroupResult::failed(ErrorCode::UnknownMemberId));
             }
             self.count_protocols(&member, false);
             if let Some(instance) = &member.instance {
@@ -212,7 +212,7 @@ impl ClassicGroup {
 
     /// Unparks a member's JoinGroup request, and returns the token for responding to it. `member` cannot be borrowed
     /// from `self.members`: pass a clone, or remove the member from the map first.
-    pub(super) fn take_join(&mut self, member: &mut Member) -> Option<Token> {
+    pub(super) fn take_join(&mut self, member: &mut Member) -> Option<ReplyTo<JoinGroup>> {
         let token = member.join.take();
         self.awaiting_join -= usize::from(token.is_some());
         token

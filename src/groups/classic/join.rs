@@ -7,7 +7,7 @@ use model::{ErrorCode, Timestamp};
 use super::{ClassicGroup, GroupContext, GroupState, Member, NEW_MEMBER_JOIN_TIMEOUT_MS};
 use crate::history::{event, with_reason, with_topics};
 use crate::timers::Timer;
-use crate::{Decision, Group, GroupId, Groups, JoinGroup, JoinGroupResult, MemberId, Response, State, Token};
+use crate::{Decision, Group, GroupId, Groups, JoinGroup, JoinGroupResult, MemberId, ReplyTo, State, unsupported};
 
 /// The maximum length of a string in a `__consumer_offsets` record, in bytes.
 const MAX_STRING_LEN: usize = i16::MAX as usize;
@@ -17,12 +17,12 @@ impl Groups {
         &mut self,
         state: &State,
         now: Timestamp,
-        to: Token,
+        to: ReplyTo<JoinGroup>,
         mut request: JoinGroup,
         out: &mut Decision,
     ) {
-        if let Err(error) = self.check_join(&request) {
-            out.respond(to, Response::JoinGroup(JoinGroupResult::failed(error, &request.member)));
+        if let Err(error) = unsupported::check_join(state, &request.group).and_then(|()| self.check_join(&request)) {
+            out.respond(to, JoinGroupResult::failed(error, &request.member));
             return;
         }
         let mut names = BTreeSet::new();
@@ -37,14 +37,11 @@ impl Groups {
                 }
                 Some(Group::Consumer(group)) if !group.is_empty() => {
                     let joined = self.classic_join_to_consumer_group(now, group, request, out);
-                    out.respond(to, Response::JoinGroup(joined));
+                    out.respond(to, joined);
                     return;
                 }
                 _ if !request.member.is_empty() => {
-                    out.respond(
-                        to,
-                        Response::JoinGroup(JoinGroupResult::failed(ErrorCode::UnknownMemberId, &request.member)),
-                    );
+                    out.respond(to, JoinGroupResult::failed(ErrorCode::UnknownMemberId, &request.member));
                     return;
                 }
                 other => {
@@ -86,20 +83,20 @@ impl Groups {
 }
 
 impl ClassicGroup {
-    fn join(&mut self, ctx: &mut GroupContext<'_>, to: Token, request: JoinGroup) {
+    fn join(&mut self, ctx: &mut GroupContext<'_>, to: ReplyTo<JoinGroup>, request: JoinGroup) {
         if !self.accepts_member(ctx, &request.member) {
             self.remove(ctx, &request.member, "was removed: the group has reached group.max.size");
-            ctx.respond(to, Response::JoinGroup(JoinGroupResult::failed(ErrorCode::GroupMaxSizeReached, "")));
+            ctx.respond(to, JoinGroupResult::failed(ErrorCode::GroupMaxSizeReached, ""));
         } else if !self.supports(&request.protocol_type, &request.protocols) {
             let failed = JoinGroupResult::failed(ErrorCode::InconsistentGroupProtocol, &request.member);
-            ctx.respond(to, Response::JoinGroup(failed));
+            ctx.respond(to, failed);
         } else if request.member.is_empty() {
             self.join_new(ctx, to, request);
         } else if self.pending_join.contains(request.member.as_str()) {
             if request.instance.is_some() {
                 // Reject the join: the request is from a static member, but only dynamic members can be pending. Kafka
                 // has no specific error for this.
-                ctx.respond(to, Response::JoinGroup(JoinGroupResult::failed(ErrorCode::UnknownServerError, "")));
+                ctx.respond(to, JoinGroupResult::failed(ErrorCode::UnknownServerError, ""));
                 return;
             }
             let id = request.member.as_str().into();
@@ -122,14 +119,14 @@ impl ClassicGroup {
     }
 
     /// Handles a join without a member id.
-    fn join_new(&mut self, ctx: &mut GroupContext<'_>, to: Token, request: JoinGroup) {
+    fn join_new(&mut self, ctx: &mut GroupContext<'_>, to: ReplyTo<JoinGroup>, request: JoinGroup) {
         let member_id_prefix = request.instance.as_ref().unwrap_or(&request.client_id);
         let id: MemberId = format!("{member_id_prefix}-{}", request.random_id.0).into();
         match request.instance.as_ref().and_then(|instance| self.static_members.get(instance).cloned()) {
             Some(old) => self.replace_static_member(ctx, to, &old, id, request),
             None if request.instance.is_none() && request.requires_known_member => {
                 ctx.set_timer(&self.id, Timer::Session(id.clone()), request.session_timeout_ms);
-                ctx.respond(to, Response::JoinGroup(JoinGroupResult::failed(ErrorCode::MemberIdRequired, &id)));
+                ctx.respond(to, JoinGroupResult::failed(ErrorCode::MemberIdRequired, &id));
                 self.pending_join.insert(id);
             }
             None => self.add(ctx, to, id, request),
@@ -137,7 +134,7 @@ impl ClassicGroup {
     }
 
     /// Adds a member. Its JoinGroup request is parked: it gets no response until the join phase of the rebalance ends.
-    fn add(&mut self, ctx: &mut GroupContext<'_>, to: Token, id: MemberId, request: JoinGroup) {
+    fn add(&mut self, ctx: &mut GroupContext<'_>, to: ReplyTo<JoinGroup>, id: MemberId, request: JoinGroup) {
         if self.state == GroupState::PreparingRebalance && self.previous_state == GroupState::Empty {
             self.new_member_added = true;
         }
@@ -170,10 +167,10 @@ impl ClassicGroup {
     }
 
     /// Handles a join of an existing member (`classicGroupJoinExistingMember`).
-    fn rejoin(&mut self, ctx: &mut GroupContext<'_>, to: Token, request: JoinGroup) {
+    fn rejoin(&mut self, ctx: &mut GroupContext<'_>, to: ReplyTo<JoinGroup>, request: JoinGroup) {
         if let Err(error) = self.check_member(&request.member, request.instance.as_deref()) {
             let failure = JoinGroupResult { protocol_name: None, ..JoinGroupResult::failed(error, &request.member) };
-            ctx.respond(to, Response::JoinGroup(failure));
+            ctx.respond(to, failure);
             return;
         }
         let unchanged = self.members.get(request.member.as_str()).is_some_and(|it| it.protocols == request.protocols);
@@ -181,13 +178,13 @@ impl ClassicGroup {
             // Resend the current generation: the member may have missed the previous JoinGroup response.
             GroupState::CompletingRebalance if unchanged => {
                 let joined = self.join_result(&request.member);
-                ctx.respond(to, Response::JoinGroup(joined));
+                ctx.respond(to, joined);
             }
             // A non-leader whose protocols have not changed just receives the current generation. The group leader does
             // not take this path: it rejoins to trigger a new assignment, for example when topics have changed.
             GroupState::Stable if unchanged && !self.is_leader(&request.member) => {
                 let joined = self.join_result(&request.member);
-                ctx.respond(to, Response::JoinGroup(joined));
+                ctx.respond(to, joined);
             }
             GroupState::PreparingRebalance | GroupState::CompletingRebalance | GroupState::Stable => {
                 self.explain_rejoin(ctx, &request, unchanged);
@@ -195,24 +192,18 @@ impl ClassicGroup {
                 self.rebalance_or_complete(ctx);
             }
             GroupState::Empty => {
-                ctx.respond(
-                    to,
-                    Response::JoinGroup(JoinGroupResult::failed(ErrorCode::UnknownMemberId, &request.member)),
-                );
+                ctx.respond(to, JoinGroupResult::failed(ErrorCode::UnknownMemberId, &request.member));
             }
         }
     }
 
     /// Updates a member that rejoins. If its previous JoinGroup is still parked, that request fails with
     /// REBALANCE_IN_PROGRESS.
-    pub(super) fn update(&mut self, ctx: &mut GroupContext<'_>, to: Option<Token>, request: &JoinGroup) {
+    pub(super) fn update(&mut self, ctx: &mut GroupContext<'_>, to: Option<ReplyTo<JoinGroup>>, request: &JoinGroup) {
         let Some(mut member) = self.members.get(request.member.as_str()).cloned() else { return };
         self.count_protocols(&member, false);
         if let Some(earlier) = self.take_join(&mut member) {
-            ctx.respond(
-                earlier,
-                Response::JoinGroup(JoinGroupResult::failed(ErrorCode::RebalanceInProgress, &member.id)),
-            );
+            ctx.respond(earlier, JoinGroupResult::failed(ErrorCode::RebalanceInProgress, &member.id));
         }
         member.protocols = request.protocols.clone();
         member.rebalance_timeout_ms = request.rebalance_timeout_ms;

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use crate::records::MemberMetadata;
-use crate::{DescribedMember, JoinedMember, MemberId, Protocol, Token};
+use crate::{DescribedMember, JoinGroup, JoinedMember, MemberId, Protocol, ReplyTo, SyncGroup};
 
 /// A member and its parked requests. A JoinGroup or SyncGroup request is parked while its response has to wait for the
 /// rebalance.
@@ -19,9 +19,9 @@ pub(crate) struct Member {
     pub(crate) protocols: Vec<Protocol>,
     pub(crate) assignment: Bytes,
     /// The parked JoinGroup request, until the join phase ends.
-    pub(crate) join: Option<Token>,
+    pub(crate) join: Option<ReplyTo<JoinGroup>>,
     /// The parked SyncGroup request, until the group leader sends the assignment.
-    pub(crate) sync: Option<Token>,
+    pub(crate) sync: Option<ReplyTo<SyncGroup>>,
     /// True until the member's first JoinGroup completes.
     pub(super) is_new: bool,
 }

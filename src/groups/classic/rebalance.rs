@@ -5,7 +5,7 @@ use model::{ErrorCode, Timestamp};
 use super::{ClassicGroup, GroupContext, GroupState};
 use crate::history::{NO_MEMBER, NOT_REJOINED, NOT_SYNCED};
 use crate::timers::Timer;
-use crate::{Decision, GroupId, Groups, Response};
+use crate::{Decision, GroupId, Groups};
 
 impl Groups {
     /// Completes the join phase at its deadline, or extends the initial delay if members were added.
@@ -151,7 +151,7 @@ impl ClassicGroup {
             member.is_new = false;
             if let Some(token) = member.join.take() {
                 self.awaiting_join -= 1;
-                ctx.respond(token, Response::JoinGroup(response));
+                ctx.respond(token, response);
             }
             self.renew_session(ctx, id);
         }

@@ -5,7 +5,7 @@ use model::ErrorCode;
 use super::{ClassicGroup, GroupContext, GroupState, Member};
 use crate::history::{STATIC_MEMBER_RETURNED, with_reason};
 use crate::timers::Timer;
-use crate::{JoinGroup, JoinGroupResult, MemberId, Response, SyncGroupResult, Token};
+use crate::{JoinGroup, JoinGroupResult, MemberId, ReplyTo, SyncGroupResult};
 
 impl ClassicGroup {
     /// Replaces the member id of a static member. A stable group keeps its assignment, unless the selected protocol
@@ -13,7 +13,7 @@ impl ClassicGroup {
     pub(super) fn replace_static_member(
         &mut self,
         ctx: &mut GroupContext<'_>,
-        to: Token,
+        to: ReplyTo<JoinGroup>,
         old: &MemberId,
         new: MemberId,
         mut request: JoinGroup,
@@ -40,7 +40,7 @@ impl ClassicGroup {
                         members: vec![],
                         ..self.join_result(&new)
                     };
-                    ctx.respond(to, Response::JoinGroup(failure));
+                    ctx.respond(to, failure);
                     ctx.out.events.pop();
                     *self = before;
                     self.end_session(ctx, &new);
@@ -57,7 +57,7 @@ impl ClassicGroup {
                     // That id never equals the client's new member id.
                     joined = JoinGroupResult { leader, members: vec![], ..joined };
                 }
-                ctx.respond(to, Response::JoinGroup(joined));
+                ctx.respond(to, joined);
             }
             // Start a rebalance. A `Stable` group gets here only if its selected protocol has to change. In
             // `CompletingRebalance`, the group leader may already be assigning partitions to the old member id, which
@@ -86,10 +86,10 @@ impl ClassicGroup {
         if let Some(token) = self.take_join(&mut member) {
             let fenced =
                 JoinGroupResult { protocol_name: None, ..JoinGroupResult::failed(ErrorCode::FencedInstanceId, old) };
-            ctx.respond(token, Response::JoinGroup(fenced));
+            ctx.respond(token, fenced);
         }
         if let Some(token) = member.sync.take() {
-            ctx.respond(token, Response::SyncGroup(SyncGroupResult::failed(ErrorCode::FencedInstanceId)));
+            ctx.respond(token, SyncGroupResult::failed(ErrorCode::FencedInstanceId));
         }
         ctx.timers.cancel(&self.id, Timer::Session(old.clone()));
         if self.is_leader(old) {

@@ -9,18 +9,18 @@ use model::{ErrorCode, Timestamp};
 use super::{ClassicGroup, GroupContext, GroupState};
 use crate::history::NO_MEMBER;
 use crate::timers::Timer;
-use crate::{Decision, Group, Groups, Response, State, SyncGroup, SyncGroupResult, Token};
+use crate::{Decision, Group, Groups, ReplyTo, State, SyncGroup, SyncGroupResult};
 
 impl Groups {
     pub(crate) fn sync_group(
         &mut self,
         state: &State,
         now: Timestamp,
-        to: Token,
+        to: ReplyTo<SyncGroup>,
         request: SyncGroup,
         out: &mut Decision,
     ) {
-        let fail = |error| Response::SyncGroup(SyncGroupResult::failed(error));
+        let fail = SyncGroupResult::failed;
         if request.group.is_empty() {
             out.respond(to, fail(ErrorCode::InvalidGroupId));
             return;
@@ -28,7 +28,7 @@ impl Groups {
         if let Some(Group::Consumer(group)) = state.group(&request.group) {
             let synced =
                 self.classic_sync_in_consumer_group(now, group, &request).unwrap_or_else(SyncGroupResult::failed);
-            out.respond(to, Response::SyncGroup(synced));
+            out.respond(to, synced);
             return;
         }
         let id = request.group.clone();
@@ -46,7 +46,7 @@ impl Groups {
 }
 
 impl ClassicGroup {
-    fn sync(&mut self, ctx: &mut GroupContext<'_>, to: Token, request: SyncGroup) {
+    fn sync(&mut self, ctx: &mut GroupContext<'_>, to: ReplyTo<SyncGroup>, request: SyncGroup) {
         let id = request.member.as_str();
         let error = match self.check_sync(&request) {
             Err(error) => error,
@@ -54,17 +54,17 @@ impl ClassicGroup {
             Ok(()) => ErrorCode::None,
         };
         let Some(member) = self.members.get_mut(id).filter(|_| error == ErrorCode::None) else {
-            ctx.respond(to, Response::SyncGroup(SyncGroupResult::failed(error)));
+            ctx.respond(to, SyncGroupResult::failed(error));
             return;
         };
         if self.state == GroupState::CompletingRebalance {
             if let Some(earlier) = member.sync.replace(to) {
-                ctx.respond(earlier, Response::SyncGroup(SyncGroupResult::failed(ErrorCode::RebalanceInProgress)));
+                ctx.respond(earlier, SyncGroupResult::failed(ErrorCode::RebalanceInProgress));
             }
         } else {
             let assignment = member.assignment.clone();
             let synced = self.sync_result(assignment);
-            ctx.respond(to, Response::SyncGroup(synced));
+            ctx.respond(to, synced);
         }
         self.pending_sync.remove(id);
         if self.pending_sync.is_empty() {
@@ -135,7 +135,7 @@ impl ClassicGroup {
                 ErrorCode::None => self.sync_result(assignment),
                 error => SyncGroupResult::failed(error),
             };
-            ctx.respond(token, Response::SyncGroup(synced));
+            ctx.respond(token, synced);
             self.renew_session(ctx, &member);
         }
     }

@@ -198,7 +198,7 @@ fn a_member_is_fenced_when_its_session_expires() {
     kit.now += 45_000;
     kit.event(Event::Tick);
     assert!(kit.group().unwrap().is_empty());
-    let request = Request::DeleteGroup("g".into());
+    let request = crate::DeleteGroup("g".into()).into();
     kit.event(Event::Request { to: Token(1), request });
     assert!(kit.group().is_none());
 }

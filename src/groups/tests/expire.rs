@@ -206,7 +206,7 @@ fn a_streams_group_keeps_its_offsets_and_its_id() {
     assert!(shard.on_event(years_later, Event::Expire).append.is_none(), "nothing should expire");
     for (request, error) in [
         (Request::JoinGroup(joining("a")), "INCONSISTENT_GROUP_PROTOCOL"),
-        (Request::DeleteGroup("g".into()), "UNSUPPORTED_VERSION"),
+        (crate::DeleteGroup("g".into()).into(), "UNSUPPORTED_VERSION"),
     ] {
         let output = shard.on_event(years_later, Event::Request { to: Token(0), request });
         assert!(output.append.is_none() && format!("{:?}", output.effects).contains(error), "{:?}", output.effects);

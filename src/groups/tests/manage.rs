@@ -15,7 +15,7 @@ fn list(script: &mut Script, states: &[&str], types: &[&str]) {
 }
 
 fn delete(script: &mut Script, group: &str) {
-    send(script, 9, "delete", Request::DeleteGroup(group.into()));
+    send(script, 9, "delete", crate::DeleteGroup(group.into()).into());
 }
 
 #[test]

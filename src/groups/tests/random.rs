@@ -342,8 +342,8 @@ impl World {
         let failed = self.shard.on_resigned();
         self.failed(failed);
         for member in self.shard.machine().classic_groups.values().flat_map(|group| group.members.values()) {
-            for to in member.join.iter().chain(&member.sync) {
-                assert!(self.pending.remove(to).is_some(), "{to:?} is not pending");
+            for to in member.join.map(|to| to.into_inner()).into_iter().chain(member.sync.map(|to| to.into_inner())) {
+                assert!(self.pending.remove(&to).is_some(), "{to:?} is not pending");
             }
         }
         assert!(self.pending.is_empty(), "requests without a response: {:?}", self.pending);
@@ -438,7 +438,7 @@ impl World {
                 let topics = vec![(TOPICS[topic].into(), vec![PartitionIndex(0)])];
                 self.send(group, 9, Request::OffsetDelete(OffsetDelete { group: GROUPS[group].into(), topics }));
             }
-            Action::DeleteGroup { group } => self.send(group, 9, Request::DeleteGroup(GROUPS[group].into())),
+            Action::DeleteGroup { group } => self.send(group, 9, crate::DeleteGroup(GROUPS[group].into()).into()),
             Action::Settle { group, clients } => {
                 for client in 0..clients {
                     self.run(Action::Join { group, client, new: false, known: true, changed: false }, seed);

@@ -329,7 +329,7 @@ impl World {
                 let id = self.clients[client].id.clone();
                 let request = Partitions { id, producer, partitions, version: TransactionVersion::V2 };
                 let from = From::Partition(Box::new(message));
-                return self.network.push(Message::ToCoordinator(from, Request::AddPartitions(request)));
+                return self.network.push(Message::ToCoordinator(from, crate::AddPartitions(request).into()));
             }
             (Ok(BatchCheck::New), Some(error)) if error != ErrorCode::None => error,
             (Ok(BatchCheck::New), _) => {

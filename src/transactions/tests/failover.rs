@@ -28,10 +28,10 @@ fn start() -> (Coordinator, ProducerIdAndEpoch) {
 fn add_partitions_and_verification_wait_until_the_loaded_record_is_replicated() {
     let (old, producer) = start();
     let request = partitions(producer, 0);
-    let mut successor = take_over(old, Request::AddPartitions(request.clone()));
+    let mut successor = take_over(old, crate::AddPartitions(request.clone()).into());
     // The producer's retry and a partition leader's verification must both wait for the record to be replicated. If the
     // record were lost after a response, the partition would hold data of the transaction, but never get a marker.
-    for request in [Request::AddPartitions(request.clone()), Request::VerifyPartitions(request)] {
+    for request in [crate::AddPartitions(request.clone()).into(), crate::VerifyPartitions(request).into()] {
         let output = successor.on_event(Timestamp(2000), Event::Request { to: Token(2), request });
         assert!(output.append.is_none() && output.effects.is_empty(), "{:?}", output.effects);
     }

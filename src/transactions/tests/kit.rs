@@ -63,7 +63,7 @@ impl Coordinator {
     }
 
     pub(super) fn add(&mut self, producer: ProducerIdAndEpoch, partition: i32) -> ErrorCode {
-        match self.send(Request::AddPartitions(partitions(producer, partition))) {
+        match self.send(crate::AddPartitions(partitions(producer, partition)).into()) {
             Response::AddPartitions(error) => error,
             other => panic!("unexpected response: {other:?}"),
         }

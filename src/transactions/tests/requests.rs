@@ -205,7 +205,8 @@ fn epoch_exhaustion_leads_to_a_new_producer_id() {
 fn a_waiting_end_txn_gets_coordinator_not_available_when_an_append_is_rejected() {
     let (coordinator, producer) = in_state(Ongoing, V2);
     let mut machine = Transactions::new(Settings::default());
-    machine.waiting.push((Token(0), Request::EndTxn(EndTxn { id: ID.into(), producer, commit: true, version: V2 })));
+    let end = EndTxn { id: ID.into(), producer, commit: true, version: V2 };
+    machine.waiting.push(crate::Waiting::End(crate::ReplyTo::new(Token(0)), end));
     let context = EventContext { now: coordinator.now, wall: coordinator.now, next: Offset(0) };
     let effects = machine.on_append_rejected(coordinator.shard.latest(), context, &[]);
     let [Effect::Response { body: Response::EndTxn(result), .. }] = &effects[..] else { panic!("{effects:?}") };
@@ -255,12 +256,12 @@ fn invalid_requests_are_rejected() {
     assert_eq!(init(ID, 900_001), ErrorCode::InvalidTransactionTimeout);
     assert_eq!(coordinator.add(producer(7, 0), 0), ErrorCode::InvalidProducerIdMapping);
     assert_eq!(coordinator.end(producer(7, 0), true, V2), Err(ErrorCode::InvalidProducerIdMapping));
-    let Response::VerifyPartitions(results) = coordinator.send(Request::VerifyPartitions(partitions(current, 0)))
+    let Response::VerifyPartitions(results) = coordinator.send(crate::VerifyPartitions(partitions(current, 0)).into())
     else {
         panic!("the response is not VerifyPartitions")
     };
     assert_eq!(results.into_values().collect::<Vec<_>>(), [ErrorCode::None]);
-    let Response::VerifyPartitions(results) = coordinator.send(Request::VerifyPartitions(partitions(current, 1)))
+    let Response::VerifyPartitions(results) = coordinator.send(crate::VerifyPartitions(partitions(current, 1)).into())
     else {
         panic!("the response is not VerifyPartitions")
     };

@@ -1,0 +1,51 @@
+//! The table of the coordinator's requests, each with the type of its reply.
+
+use model::ErrorCode;
+
+use crate::GroupEvent;
+use crate::consumer::{ApiError, ConsumerGroupHeartbeatResult, DescribedConsumerGroup};
+use crate::request::*;
+use crate::response::*;
+
+machine::calls! {
+    /// A request to the coordinator.
+    #[derive(Clone, Debug, PartialEq)]
+    pub enum Request;
+
+    /// The response to the [`Request`] of the same name. A reply that is only an [`ErrorCode`] reports success as
+    /// [`ErrorCode::None`]. The `Err` of a reply is an error for the whole request.
+    #[derive(Clone, Debug, PartialEq)]
+    pub enum Response;
+
+    /// JoinGroup. The reply is the generation that the member has joined.
+    JoinGroup(JoinGroup) -> JoinGroupResult;
+    /// SyncGroup. The reply is the member's assignment.
+    SyncGroup(SyncGroup) -> SyncGroupResult;
+    /// Heartbeat. REBALANCE_IN_PROGRESS tells the member to rejoin. While the coordinator is loading, the broker
+    /// responds without an error.
+    Heartbeat(Heartbeat) -> ErrorCode;
+    /// LeaveGroup. The reply has a result for each member, in the order of the request.
+    LeaveGroup(LeaveGroup) -> Result<Vec<LeaveMemberResult>, ErrorCode>;
+    /// DescribeGroups, for one group.
+    DescribeGroup(DescribeGroup) -> DescribedGroup;
+    /// ListGroups, for the groups of this coordinator's `__consumer_offsets` partition.
+    ListGroups(ListGroups) -> Vec<ListedGroup>;
+    /// DeleteGroups, for one group.
+    DeleteGroup(DeleteGroup) -> ErrorCode;
+    /// OffsetCommit. The reply lists the rejected offsets, usually none.
+    OffsetCommit(OffsetCommit) -> Result<Vec<RejectedOffset>, ErrorCode>;
+    /// TxnOffsetCommit (KIP-98). The caller has verified that the transaction is open.
+    TxnOffsetCommit(TxnOffsetCommit) -> Result<Vec<RejectedOffset>, ErrorCode>;
+    /// WriteTxnMarkers for this coordinator's partition. The reply comes once the transaction marker is written.
+    EndTransaction(EndTransaction) -> ErrorCode;
+    /// OffsetFetch, for one group.
+    OffsetFetch(OffsetFetch) -> Result<Vec<FetchedTopic>, ErrorCode>;
+    /// OffsetDelete (KIP-496).
+    OffsetDelete(OffsetDelete) -> Result<Vec<TopicErrors>, ErrorCode>;
+    /// ConsumerGroupHeartbeat (KIP-848). The reply is the member's epoch and assignment.
+    ConsumerGroupHeartbeat(Box<ConsumerGroupHeartbeat>) -> Result<ConsumerGroupHeartbeatResult, ApiError>;
+    /// ConsumerGroupDescribe (KIP-848), for one group.
+    ConsumerGroupDescribe(ConsumerGroupDescribe) -> Result<DescribedConsumerGroup, ApiError>;
+    /// The rebalance history of one group: its most recent events, oldest first.
+    GroupHistory(GroupHistory) -> Vec<GroupEvent>;
+}
