@@ -248,6 +248,10 @@ fn place_replicated(batch: &Batch<'_>, at: usize, end: Offset, epoch: LeaderEpoc
     if base.0 < 0 || base.0.checked_add(i64::from(i32::MAX)).is_none() {
         return Err(BatchError::Records("the base offset is out of range").into());
     }
+    // Such a batch would move the log end offset backwards, and recovery would cut the log off there.
+    if batch.last_offset_delta() < 0 {
+        return Err(BatchError::Records("the last offset is below the base offset").into());
+    }
     if base < end {
         return Err(AppendError::OutOfOrder { offset: base, end });
     }

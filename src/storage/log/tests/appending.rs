@@ -1,6 +1,6 @@
 //! Appends: offsets, files, leader epochs, duplicates and rolls.
 
-use model::batch::Batch;
+use model::batch::{Batch, BatchSettings};
 use model::{ErrorCode, LeaderEpoch, Offset, Timestamp};
 
 use super::kit::*;
@@ -119,6 +119,19 @@ fn a_follower_keeps_the_offsets_and_epochs_of_the_leader() {
     let mut corrupt = old.to_vec();
     corrupt[70] ^= 1;
     assert!(matches!(follower.append_as_follower(&corrupt, LeaderEpoch(100), NOW), Err(AppendError::Batch(_))));
+}
+
+#[test]
+fn a_follower_rejects_a_batch_that_ends_before_it_begins() {
+    let dir = tempfile::tempdir().unwrap();
+    let log = unclean(&dir, small());
+    append(&log, &["a", "b", "c"]);
+    for delta in [-1, -3] {
+        let settings = BatchSettings { base_offset: Offset(3), last_offset_delta: Some(delta), ..Default::default() };
+        let appended = log.append_as_follower(&batch(&["d"], NOW, settings), EPOCH, NOW);
+        assert!(matches!(appended, Err(AppendError::Batch(_))), "{appended:?}");
+    }
+    assert_eq!((log.end_offset(), log.high_watermark()), (Offset(3), Offset(3)));
 }
 
 #[test]
