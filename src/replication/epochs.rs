@@ -50,6 +50,11 @@ impl EpochCache {
             last.remove();
         }
         self.starts.insert(epoch, start);
+        debug_assert!(
+            self.latest_epoch() == Some(epoch)
+                && self.starts.values().rev().nth(1).is_none_or(|before| *before < start),
+            "leader epochs and their start offsets should rise together"
+        );
         true
     }
 
@@ -112,6 +117,10 @@ impl EpochCache {
         if let Some(epoch) = spanning {
             self.starts.insert(epoch, start);
         }
+        debug_assert!(
+            self.earliest().is_none_or(|(_, first)| first >= start),
+            "no leader epoch should start below the log start offset"
+        );
         changed
     }
 

@@ -14,6 +14,7 @@
 //! Drop the [`Leader`] when another broker becomes leader.
 
 mod high_watermark;
+mod invariants;
 mod isr;
 mod progress;
 mod replica_selector;
@@ -109,6 +110,7 @@ impl Leader {
         now: Timestamp,
         brokers: &impl BrokerView,
     ) -> (Self, LeaderEffects) {
+        debug_assert!(high_watermark <= end, "the high watermark should not pass the log end offset");
         let mut leader = Self {
             broker_id,
             leader_epoch: leadership.leader_epoch,
@@ -147,6 +149,7 @@ impl Leader {
         if leadership.partition_epoch <= self.partition_epoch || leadership.leader_epoch < self.leader_epoch {
             return LeaderEffects::default();
         }
+        self.assert_next_epochs(leadership.leader_epoch, leadership.partition_epoch);
         let is_new_epoch = leadership.leader_epoch > self.leader_epoch;
         // Metadata updates can skip leader epochs. After a gap, follower progress must be reset: another broker may
         // have led in between, and the followers may have truncated.

@@ -169,6 +169,14 @@ impl Producers {
             let last = entry.map_or(Sequence::NONE, ProducerStateEntry::last_sequence);
             verification.check_sequence(batch, last)?;
         }
+        debug_assert!(
+            matches!(origin, AppendOrigin::Replication | AppendOrigin::Raft)
+                || entry.is_none_or(|entry| {
+                    batch.producer_epoch >= entry.epoch
+                        && batch.marker.is_none_or(|marker| marker.coordinator_epoch >= entry.coordinator_epoch)
+                }),
+            "on a leader, a producer's epoch and its coordinator's epoch should only rise"
+        );
         Ok(BatchCheck::New)
     }
 

@@ -17,6 +17,7 @@ mod files;
 mod flush;
 mod index;
 pub mod inspect;
+mod invariants;
 mod lifecycle;
 mod offset_index;
 mod open;

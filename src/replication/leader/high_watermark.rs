@@ -26,6 +26,7 @@ impl Leader {
         if committed <= self.high_watermark {
             return LeaderEffects::default();
         }
+        self.assert_next_high_watermark(committed);
         self.high_watermark = committed;
         LeaderEffects { high_watermark: Some(committed), ..LeaderEffects::default() }
     }

@@ -76,6 +76,7 @@ impl Leader {
                 if leader_epoch != self.leader_epoch || partition_epoch < self.partition_epoch {
                     return LeaderEffects::default();
                 }
+                self.assert_next_epochs(leader_epoch, partition_epoch);
                 self.partition_epoch = partition_epoch;
                 self.isr = isr;
                 self.pending = None;
@@ -139,6 +140,7 @@ impl Leader {
     }
 
     fn propose(&mut self, isr: Vec<NodeId>, added: Option<NodeId>, brokers: &impl BrokerView) -> IsrChange {
+        self.assert_proposal(&isr);
         let epoch_of = |id: NodeId| match id == self.broker_id {
             true => brokers.registered(id),
             // Send broker epoch -1 for a follower that has not fetched from this leader yet. The controller then cannot

@@ -135,6 +135,7 @@ impl ProducerStateEntry {
             offset_delta: batch.last_offset_delta,
             timestamp: batch.max_timestamp,
         });
+        debug_assert!(self.batches.len() <= RETAINED_BATCHES, "only a producer's last five batches should be kept");
         self.last_timestamp = batch.max_timestamp;
         let begins = batch.is_transactional && self.transaction.is_none();
         if begins {

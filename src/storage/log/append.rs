@@ -170,6 +170,10 @@ impl Log {
             let end = self.end_offset();
             return Ok(self.appended(end, end.plus(-1), append_time));
         };
+        debug_assert!(
+            self.end_offset() <= first.base && first.base <= last.last(),
+            "an append should only add offsets at or above the log end offset"
+        );
         let bytes: u64 = slices.iter().map(|slice| slice.len() as u64).sum();
         let newest = placed.iter().map(|batch| batch.info.max_timestamp).max().unwrap_or(Timestamp::NONE);
         self.roll_if_needed(writer, bytes, first.base, last.last(), newest, now)?;
@@ -201,6 +205,7 @@ impl Log {
         // advance the high watermark in between, which would move the last stable offset into an open transaction.
         self.publish_unstable(writer);
         *self.log_end.write() = LogEnd { end, base: active.base, size: position + bytes };
+        self.assert_invariants(writer);
         Ok(self.appended(first.base, last.last(), append_time))
     }
 

@@ -172,6 +172,7 @@ impl Log {
             log.limit_checkpoints(Limit { recovery_point: log.recovery_checkpoint(), end: Offset(i64::MAX) });
             writer.has_pending_limit = true;
         }
+        log.assert_invariants(&writer);
         drop(writer);
         log
     }

@@ -63,7 +63,9 @@ impl Log {
         if offset > end {
             return Err(ReadError::OutOfRange { offset, start, end });
         }
-        Ok(self.move_start(&mut writer, offset).map_err(|error| self.fail(error))?)
+        self.move_start(&mut writer, offset).map_err(|error| self.fail(error))?;
+        self.assert_invariants(&writer);
+        Ok(())
     }
 
     fn move_start(&self, writer: &mut Writer, offset: Offset) -> io::Result<()> {
@@ -124,6 +126,7 @@ impl Log {
             if start_was_raised { self.on_log_start(writer, start) } else { Ok(()) }
         };
         finish().map_err(|error| self.fail(error))?;
+        self.assert_invariants(writer);
         Ok(count)
     }
 

@@ -96,6 +96,7 @@ impl Log {
         self.segments.write().push(segment);
         let end = self.end_offset();
         *self.log_end.write() = LogEnd { end, base, size: 0 };
+        self.assert_invariants(writer);
         self.keep_open(old);
         tracing::debug!(dir = %self.dir().display(), %base, "rolled a new segment");
         Ok(())

@@ -62,6 +62,7 @@ impl Log {
             Ok(())
         };
         swap().map_err(|error| self.fail(error))?;
+        self.assert_invariants(&writer);
         drop(writer);
         // Sync the renames without the writer lock, so that appends continue. A power cut before the sync leaves a
         // partial swap, which recovery resolves.

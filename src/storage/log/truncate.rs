@@ -32,6 +32,7 @@ impl Log {
             self.truncate_tail(&mut writer, offset, now)
         };
         result.map_err(|error| self.fail(error))?;
+        self.assert_invariants(&writer);
         Ok(true)
     }
 
@@ -40,7 +41,9 @@ impl Log {
     pub fn truncate_fully_and_start_at(&self, offset: Offset, now: Timestamp) -> Result<(), StorageError> {
         let mut writer = self.writer.lock();
         self.check(&writer)?;
-        self.truncate_fully(&mut writer, offset, now).map_err(|error| self.fail(error))
+        self.truncate_fully(&mut writer, offset, now).map_err(|error| self.fail(error))?;
+        self.assert_invariants(&writer);
+        Ok(())
     }
 
     fn truncate_tail(&self, writer: &mut Writer, end: Offset, now: Timestamp) -> io::Result<()> {

@@ -1,0 +1,42 @@
+//! The invariants of a log, as debug assertions.
+
+use std::sync::atomic::Ordering;
+
+use super::{Log, Writer};
+
+impl Log {
+    /// Checks the log after a change has succeeded, in constant time. The caller holds the writer lock, so only the
+    /// high watermark can move meanwhile, and only upwards.
+    pub(super) fn assert_invariants(&self, writer: &Writer) {
+        if !cfg!(debug_assertions) {
+            return;
+        }
+        let (start, stable) = (self.start_offset(), self.last_stable_offset());
+        let (high_watermark, log_end) = (self.high_watermark(), *self.log_end.read());
+        let end = log_end.end;
+        debug_assert!(start <= end, "the log start offset {start} should not pass the log end offset {end}");
+        debug_assert!(
+            high_watermark <= end,
+            "the high watermark {high_watermark} should not pass the log end offset {end}"
+        );
+        debug_assert!(
+            start <= high_watermark,
+            "the log start offset {start} should not pass the high watermark {high_watermark}"
+        );
+        debug_assert!(
+            (start..=high_watermark).contains(&stable),
+            "the last stable offset {stable} should lie between the log start offset {start} and the high watermark \
+             {high_watermark}"
+        );
+        debug_assert_eq!(
+            self.first_unstable.load(Ordering::Acquire),
+            writer.producers.first_unstable_offset().map_or(i64::MAX, |offset| offset.0),
+            "readers should see the first unstable offset of the producer state"
+        );
+        debug_assert_eq!(
+            self.active().map(|active| (active.base, active.size())),
+            Some((log_end.base, log_end.size)),
+            "the log should end where its active segment ends"
+        );
+    }
+}
