@@ -17,6 +17,7 @@
 mod convert;
 mod group;
 mod heartbeat;
+mod invariants;
 mod join;
 mod leave;
 mod load;
@@ -76,7 +77,9 @@ impl Groups {
     ) -> Option<T> {
         let group = self.classic_groups.get_mut(id)?;
         let mut ctx = GroupContext { settings: &self.settings, timers: &mut self.timers, now, out };
+        let generation = group.generation;
         let result = decide(group, &mut ctx);
+        group.assert_invariants(generation);
         if group.is_idle() {
             self.drop_classic_group(id);
         }

@@ -18,6 +18,7 @@ mod embedded;
 mod group;
 mod hash;
 mod heartbeat;
+pub(crate) mod invariants;
 mod leave;
 mod member;
 mod migrate;

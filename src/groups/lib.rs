@@ -192,6 +192,7 @@ impl Machine for Groups {
             }
         }
         let Decision { records, effects, events, .. } = out;
+        consumer::invariants::assert_epochs_rise(state, &records);
         self.history.add(at.wall, events);
         Outcome { records, effects, atomic, scope }
     }

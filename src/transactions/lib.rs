@@ -25,6 +25,7 @@
 mod end;
 mod event;
 mod init;
+mod invariants;
 mod manage;
 mod markers;
 mod partitions;
@@ -207,6 +208,7 @@ impl Machine for Transactions {
             Event::Expire => self.expire(state, &mut out),
         }
         let Decision { records, effects, .. } = out;
+        invariants::assert_records(state, &records);
         // Append atomically if the event writes markers. Otherwise the log could accept some records and reject the
         // rest. A rejection drops all effects of the event, so a transaction could be left in a prepared state with
         // nothing to trigger its markers.

@@ -36,6 +36,7 @@ impl Transactions {
 
     /// Writes the missing markers of a prepared transaction.
     pub(crate) fn write_markers(&mut self, id: &TransactionalId, transaction: &Arc<Transaction>, out: &mut Decision) {
+        debug_assert!(transaction.state.is_prepared(), "only a prepared transaction should get markers");
         let missing = self.markers.missing.entry(id.clone()).or_insert_with(|| transaction.partitions.clone());
         out.effects.push(Effect::WriteMarkers(MarkerRequest {
             id: id.clone(),

@@ -116,6 +116,7 @@ impl ClassicGroup {
             self.generation = self.generation.wrapping_add(1);
             self.protocol = self.select_protocol();
             self.next_generation(ctx, GroupState::CompletingRebalance);
+            self.assert_joined();
             self.respond_to_joins(ctx);
         }
     }

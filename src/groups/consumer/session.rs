@@ -9,7 +9,7 @@ use super::member::{Member, MemberState};
 use super::partitions::Partitions;
 use super::reconcile::{MustRejoin, ReconcileInput, reconcile};
 use super::records::Draft;
-use super::{ApiError, target};
+use super::{ApiError, invariants, target};
 use crate::{ClusterView, Decision, Group, GroupConfig, GroupId, Groups, Record, State, Timer};
 
 impl Groups {
@@ -79,6 +79,7 @@ impl Groups {
         if next == member {
             return Ok(member);
         }
+        invariants::assert_step(&draft.group, &member, &next);
         draft.write_assignment(&next);
         if next.classic.is_none() {
             let timer = Timer::Revocation(next.id.clone());

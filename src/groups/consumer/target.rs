@@ -7,6 +7,7 @@ use model::{Timestamp, TopicId, TopicName};
 
 use super::assignor::{Assignor, GroupAssignment, GroupSpec, Subscriber};
 use super::group::ConsumerGroup;
+use super::invariants;
 use super::member::Member;
 use super::records::Draft;
 use crate::history::NO_MEMBER;
@@ -25,7 +26,9 @@ impl Groups {
         }
         let preferred = group.preferred_assignor().and_then(Assignor::named);
         let assignor = preferred.unwrap_or(self.default_assignor());
-        let assignment = assignor.assign(&spec(group, &self.cluster));
+        let spec = spec(group, &self.cluster);
+        let assignment = assignor.assign(&spec);
+        invariants::assert_target(&spec, &assignment);
         write(wall, draft, assignment);
     }
 
