@@ -29,6 +29,7 @@ mod elections;
 mod eligible_leader_replicas;
 mod event;
 mod features;
+mod invariants;
 mod isr;
 mod partition_change;
 mod partition_quota;

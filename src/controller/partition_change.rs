@@ -10,6 +10,7 @@ use metadata::records::PartitionChangeRecord;
 use metadata::{Image, MetadataVersion, Partition};
 use model::{DirectoryId, NodeId, PartitionIndex, TopicId};
 
+use crate::invariants;
 use crate::placement::default_directory;
 use crate::reassignment::completed;
 
@@ -99,7 +100,14 @@ impl<'a> PartitionChange<'a> {
     }
 
     /// Returns the record of the change, or `None` if nothing changes.
-    pub(crate) fn record(mut self, topic_id: TopicId, partition_id: PartitionIndex) -> Option<PartitionChangeRecord> {
+    pub(crate) fn record(self, topic_id: TopicId, partition_id: PartitionIndex) -> Option<PartitionChangeRecord> {
+        let before = self.partition;
+        self.build(topic_id, partition_id).inspect(|record| invariants::assert_change(before, record))
+    }
+
+    /// Like [`PartitionChange::record`], but also takes fields that contradict each other, as Kafka's builder does. An
+    /// example is an ISR without the leader, although the leader's broker stays active.
+    pub(crate) fn build(mut self, topic_id: TopicId, partition_id: PartitionIndex) -> Option<PartitionChangeRecord> {
         if let Some((replicas, isr)) = completed(&self.replicas, &self.removing, &self.adding, &self.isr) {
             (self.replicas, self.isr) = (replicas, isr);
             self.removing.clear();

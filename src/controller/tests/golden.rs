@@ -106,7 +106,7 @@ fn record_of(line: &Line<'_>) -> String {
     if let Some([broker, dir]) = line.numbers("moved").as_deref() {
         change.moved = Some((NodeId(*broker), directory(*dir)));
     }
-    let Some(mut record) = change.record(id(7), PartitionIndex(3)) else { return "none".to_owned() };
+    let Some(mut record) = change.build(id(7), PartitionIndex(3)) else { return "none".to_owned() };
     // In the recorded test data, a replica without an assigned directory has the directory id zero, so convert
     // `UNASSIGNED_DIR` to zero before comparing.
     let unassigned = record.directories.iter_mut().flatten().filter(|it| **it == Uuid::UNASSIGNED_DIR);

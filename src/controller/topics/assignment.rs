@@ -20,6 +20,10 @@ pub(super) fn partition(
     replicas: Vec<NodeId>,
     isr: Vec<NodeId>,
 ) -> PartitionRecord {
+    debug_assert!(
+        !isr.is_empty() && isr.iter().all(|id| replicas.contains(id)),
+        "a new partition's ISR should hold its leader, and be a subset of its replicas"
+    );
     let with_directories = image.metadata_version().is_some_and(metadata::MetadataVersion::has_directories);
     let directories = replicas.iter().map(|id| default_directory(image, *id));
     PartitionRecord {
