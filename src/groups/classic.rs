@@ -17,6 +17,7 @@
 mod convert;
 mod group;
 mod heartbeat;
+mod invariants;
 mod join;
 mod leave;
 mod load;
@@ -26,10 +27,11 @@ mod rebalance;
 mod static_member;
 mod sync;
 
+use machine::Call;
 use model::Timestamp;
 
 use crate::timers::{Timer, Timers};
-use crate::{Decision, GroupId, Groups, Record, Response, Settings, Token};
+use crate::{Decision, GroupId, Groups, Record, ReplyTo, Request, Response, Settings};
 pub(crate) use group::{ClassicGroup, GroupState};
 pub(crate) use member::Member;
 
@@ -47,8 +49,8 @@ struct GroupContext<'a> {
 }
 
 impl GroupContext<'_> {
-    fn respond(&mut self, to: Token, body: Response) {
-        self.out.respond(to, body);
+    fn respond<C: Call<Request, Response>>(&mut self, to: ReplyTo<C>, reply: C::Reply) {
+        self.out.respond(to, reply);
     }
 
     fn set_timer(&mut self, group: &GroupId, timer: Timer, in_ms: i32) {
@@ -75,7 +77,9 @@ impl Groups {
     ) -> Option<T> {
         let group = self.classic_groups.get_mut(id)?;
         let mut ctx = GroupContext { settings: &self.settings, timers: &mut self.timers, now, out };
+        let generation = group.generation;
         let result = decide(group, &mut ctx);
+        group.assert_invariants(generation);
         if group.is_idle() {
             self.drop_classic_group(id);
         }
