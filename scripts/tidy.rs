@@ -1,6 +1,7 @@
 //! `cargo x tidy`: project rules that no compiler checks, such as the permitted dependencies between crates.
 
 mod dependencies;
+mod layers;
 mod links;
 mod sources;
 
@@ -14,6 +15,8 @@ use checks::Tally;
 pub fn tidy() -> Result<Tally> {
     let rules = [
         ("dependencies between crates", dependencies::violations()?),
+        ("circles of imports", layers::circles()?),
+        ("uses of `Node`", layers::uses_of_node()?),
         ("length of files", sources::long_files()?),
         ("stray words", sources::stray_words()?),
         ("effects in pure crates", sources::effects_in_pure_crates()?),

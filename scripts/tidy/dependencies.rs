@@ -37,6 +37,8 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "client",
         ],
     ),
+    ("replicas", &["model", "wire", "metadata", "config", "replication", "host", "storage", "client", "telemetry"]),
+    ("coordinator_runtime", &["model", "wire", "machine", "metadata", "replication", "host", "storage", "replicas"]),
     ("controller_server", ALL_BELOW_CONTROLLER_SERVER),
     ("broker", ALL_BELOW_BROKER),
     (
@@ -102,6 +104,8 @@ const ALL_BELOW_BROKER: &[&str] = &[
     "client",
     "requests",
     "controller_server",
+    "replicas",
+    "coordinator_runtime",
 ];
 
 const ALL_BELOW_CONTROLLER_SERVER: &[&str] = &[

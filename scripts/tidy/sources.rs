@@ -93,7 +93,7 @@ pub fn unordered_selects() -> Result<Vec<String>> {
 }
 
 /// Returns the crate that a source file belongs to; `None` for tests, examples and files outside of `src`.
-fn shipped_crate(path: &str) -> Option<&str> {
+pub fn shipped_crate(path: &str) -> Option<&str> {
     let (name, file) = path.strip_prefix("src/")?.split_once('/')?;
     let is_test = file.split('/').any(|part| part.trim_end_matches(".rs").ends_with("tests") || part == "examples");
     (file.ends_with(".rs") && !is_test).then_some(name)

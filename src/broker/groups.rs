@@ -9,34 +9,31 @@ mod tests;
 use std::sync::Arc;
 
 use config::NodeConfig;
+use coordinator_runtime::{Coordinators, Pending, Runtime, RuntimeConfig, coordinator_result};
 use groups::consumer::assignor::Assignor;
 use groups::{ClusterView, ConsumerSettings, Event, Groups, MigrationPolicy, Request, Response, Settings};
-use machine::{Call, ForCall};
+use machine::Call;
 use metadata::{Delta, Image};
 use model::acl::AclOperation;
 use model::batch::Compression;
 use model::{ErrorCode, PartitionIndex, TopicName, TopicPartition};
 use parking_lot::Mutex;
+use replicas::{MetadataCache, Partition, ReplicaManager};
 use requests::Authorization;
-use wire::HandlerResponse;
 use wire::own_fields::{self, GroupHistory, TaggedFields};
 
+pub use self::shard::GroupShard;
 use self::shard::RegexRefreshes;
-use crate::coordinators::{
-    Coordinators, PendingReply, Runtime, RuntimeConfig, coordinator_response, coordinator_result,
-};
-use crate::node::{FileSlice, Node};
-use crate::partition::Partition;
 
 /// The group coordinators of this broker, and their view of the cluster.
 pub struct GroupCoordinators {
-    shards: Coordinators<Groups>,
+    shards: Coordinators<GroupShard>,
     assignors: Vec<String>,
     cluster_view: Arc<Mutex<Arc<ClusterView>>>,
 }
 
 /// The pending reply to a request of type `C`, or the error if the request could not be sent.
-pub type PendingGroupReply<C> = Result<ForCall<C, PendingReply<Groups>>, ErrorCode>;
+pub type PendingGroupReply<C> = Pending<GroupShard, C>;
 
 impl GroupCoordinators {
     /// Creates an empty set of coordinators. A coordinator starts whenever this broker becomes the leader of a
@@ -67,10 +64,12 @@ impl GroupCoordinators {
     }
 
     /// Applies new metadata; `delta` has the changes since `before`, or is `None` to apply everything.
-    pub fn on_metadata(&self, node: &Node, before: &Image, image: &Image, delta: Option<&Delta>) {
+    pub fn on_metadata(&self, replicas: &ReplicaManager, before: &Image, image: &Image, delta: Option<&Delta>) {
+        let metadata = &replicas.metadata;
         let new_view = {
             let mut cluster_view = self.cluster_view.lock();
-            let next = cluster_view::update(&cluster_view, &node.config(), image, node.published().offset, delta);
+            let next =
+                cluster_view::update(&cluster_view, &metadata.config(), image, metadata.published().offset, delta);
             if let Some(next) = &next {
                 *cluster_view = next.clone();
             }
@@ -79,7 +78,7 @@ impl GroupCoordinators {
         // The view may change while a new coordinator loads, so pass a closure that reads the view after loading.
         let latest = self.cluster_view.clone();
         let initial_events = move || vec![Event::ClusterView(latest.lock().clone()), Event::DeleteOrphanedOffsets];
-        self.shards.on_metadata(node, image, initial_events);
+        self.shards.on_metadata(replicas, image, initial_events);
         let deleted_topics = delta.map(|delta| deleted_topics(before, image, delta)).unwrap_or_default();
         for coordinator in self.shards.all() {
             if let Some(view) = &new_view {
@@ -116,42 +115,34 @@ impl GroupCoordinators {
             coordinator.notify(Event::Expire);
         }
     }
-}
-
-impl Node {
-    /// Returns true if the new consumer group protocol is enabled in the cluster and on this broker (KIP-848).
-    pub fn has_consumer_groups(&self) -> bool {
-        self.config().groups.rebalance_protocols.iter().any(|it| it == "consumer")
-            && self.published().image.feature("group.version") >= 1
-    }
 
     /// Sends a request to the coordinator of a group. Requests are processed in the order in which they are sent. A
     /// reply may be delayed, for example until the request's records are committed.
-    pub fn send_to_group<C: Call<Request, Response>>(&self, group: &str, request: C) -> PendingGroupReply<C> {
-        self.groups.shards.of(group)?.send(request.into()).map(ForCall::new)
+    pub fn send<C: Call<Request, Response>>(&self, group: &str, request: C) -> PendingGroupReply<C> {
+        self.shards.of(group)?.call(request)
     }
 
     /// Sends a request to the coordinator of a partition of the offsets topic.
-    pub fn send_to_group_partition<C: Call<Request, Response>>(
+    pub fn send_to_partition<C: Call<Request, Response>>(
         &self,
         index: PartitionIndex,
         request: C,
     ) -> PendingGroupReply<C> {
-        self.groups.shards.of_partition(index)?.send(request.into()).map(ForCall::new)
+        self.shards.of_partition(index)?.call(request)
     }
 
     /// Returns the partition of the offsets topic that stores a group, if this broker is the group's coordinator.
     ///
     /// # Errors
     /// NOT_COORDINATOR.
-    pub fn partition_of_group(&self, group: &str) -> Result<Arc<Partition>, ErrorCode> {
-        Ok(self.groups.shards.of(group)?.partition().clone())
+    pub fn led_partition_of(&self, group: &str) -> Result<Arc<Partition>, ErrorCode> {
+        Ok(self.shards.of(group)?.partition().clone())
     }
 
     /// If this broker coordinates the group, adds the group's rebalance history to the tagged `fields` of a response.
     /// The history names only the topics that the client may describe, according to `rights`.
     pub async fn add_history(&self, group: &str, rights: &Authorization, fields: &mut TaggedFields) {
-        let response = group_result(self.send_to_group(group, groups::GroupHistory(group.to_owned()))).await;
+        let response = coordinator_result(self.send(group, groups::GroupHistory(group.to_owned()))).await;
         if let Ok(mut events) = response {
             for event in &mut events {
                 let count = event.topics.len();
@@ -163,27 +154,15 @@ impl Node {
     }
 
     /// Sends a request to every group coordinator on this broker.
-    pub fn send_to_all_groups<C: Call<Request, Response> + Clone>(&self, request: &C) -> Vec<PendingGroupReply<C>> {
-        self.groups
-            .shards
-            .all()
-            .iter()
-            .map(|coordinator| coordinator.send(request.clone().into()).map(ForCall::new))
-            .collect()
+    pub fn send_to_all<C: Call<Request, Response> + Clone>(&self, request: &C) -> Vec<PendingGroupReply<C>> {
+        self.shards.all().iter().map(|coordinator| coordinator.call(request.clone())).collect()
     }
 }
 
-/// Waits for the reply of a group coordinator. [`coordinator_result`] lists the errors.
-pub async fn group_result<C: Call<Request, Response>>(pending: PendingGroupReply<C>) -> Result<C::Reply, ErrorCode> {
-    coordinator_result(pending.map(ForCall::into_inner)).await.and_then(C::reply)
-}
-
-/// Calls `respond` to turn the reply of a group coordinator into a response, which is delayed if the reply is pending.
-pub fn group_response<C: Call<Request, Response>, T: Send + 'static>(
-    pending: PendingGroupReply<C>,
-    respond: impl FnOnce(Result<C::Reply, ErrorCode>) -> T + Send + 'static,
-) -> HandlerResponse<T, FileSlice> {
-    coordinator_response(pending.map(ForCall::into_inner), move |result| respond(result.and_then(C::reply)))
+/// Returns true if the new consumer group protocol is enabled in the cluster and on this broker (KIP-848).
+pub fn has_consumer_groups(metadata: &MetadataCache) -> bool {
+    metadata.config().groups.rebalance_protocols.iter().any(|it| it == "consumer")
+        && metadata.published().image.feature("group.version") >= 1
 }
 
 /// Returns the names and ids of the topics deleted between `before` and `image`.

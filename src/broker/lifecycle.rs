@@ -1,12 +1,13 @@
 //! Registers this broker with the controller, sends heartbeats, and performs the controlled shutdown
 //! (`BrokerLifecycleManager`).
 //!
-//! 1. [`Node::register`] registers this incarnation of the broker; it starts out fenced.
+//! 1. [`register`] registers this incarnation of the broker; it starts out fenced.
 //! 2. [`HeartbeatSender::start`] sends heartbeats until it is stopped.
 //! 3. [`BrokerLifecycle::unfence`] is called when all logs are loaded, and returns once the broker is unfenced.
 //! 4. [`BrokerLifecycle::shut_down`] moves partition leadership to other brokers.
 
 mod checks;
+pub mod registration;
 #[cfg(test)]
 mod tests;
 
@@ -14,22 +15,20 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use anyhow::{Context, bail};
-use controller_server::ControllerChannel;
+use anyhow::bail;
+use controller_server::{ControllerChannel, Controllers};
 use host::clock::Instant;
-use host::task::JoinHandle;
-use kafka_protocol::messages::broker_registration_request::{Feature, Listener};
-use kafka_protocol::messages::{AllocateProducerIdsRequest, BrokerId, BrokerRegistrationRequest};
+use host::task::{Essential, Worker};
 use metadata::MetadataVersion;
-use metadata::records::BrokerEndpoint;
-use model::{BrokerEpoch, ErrorCode, Offset, Uuid};
+use model::{ErrorCode, Offset};
 use quorum::LastingWait;
+use replicas::MetadataCache;
+use storage::manager::LogManager;
 use tokio::sync::{Notify, watch};
 use tracing::{info, warn};
 use wire::broker_heartbeat::BrokerHeartbeatRequest;
 
-use crate::node::Node;
-use crate::text::{text, text_or_null};
+pub use registration::{BrokerRegistration, register};
 
 /// The shorter heartbeat interval. It applies after a failed heartbeat, and while the broker is waiting to be unfenced
 /// or to shut down.
@@ -39,16 +38,6 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 const UNRESPONSIVE_AFTER: Duration = Duration::from_secs(3);
 /// Time limit of a controlled shutdown.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(60);
-
-/// The registration of this incarnation of the broker.
-pub struct BrokerRegistration {
-    /// Endpoints of the broker's advertised listeners.
-    pub endpoints: Vec<BrokerEndpoint>,
-    /// Ids of the broker's online log directories.
-    pub log_dirs: Vec<Uuid>,
-    /// Broker epoch of the previous run if it ended with a clean shutdown; otherwise -1.
-    pub previous_epoch: BrokerEpoch,
-}
 
 /// The state that the broker requests in its heartbeats, and the state in the controller's last response.
 pub struct BrokerLifecycle {
@@ -166,201 +155,84 @@ impl BrokerLifecycle {
     }
 }
 
-/// The task that sends heartbeats to the active controller.
+/// Sends heartbeats to the active controller.
 pub struct HeartbeatSender {
-    task: JoinHandle<()>,
+    pub lifecycle: Arc<BrokerLifecycle>,
+    pub metadata: Arc<MetadataCache>,
+    pub controllers: Arc<Controllers>,
+    pub logs: Arc<LogManager>,
 }
 
 impl HeartbeatSender {
     /// Starts the task. The broker must have registered.
-    pub fn start(node: &Arc<Node>) -> Self {
-        let weak = Arc::downgrade(node);
+    pub fn start(self, tasks: &Essential) -> Worker {
         // Detect new failures by counting the offline directories: a failed directory stays offline until a restart.
-        let mut reported_offline = node.logs.offline_dirs().len();
-        let task = node.tasks.spawn("heartbeats", async move {
-            let mut failures = LastingWait::default();
-            let mut unreported_since: Option<Instant> = None;
-            while let Some(node) = weak.upgrade() {
-                let (offline, sent_at) = (node.logs.offline_dirs().len(), host::clock::monotonic());
-                let interval = Duration::from_millis(node.config().kraft.broker_heartbeat_interval_ms.max(1) as u64);
-                let heartbeat = node.lifecycle.heartbeat(&node.controllers, interval, || node.heartbeat_report());
-                let result = host::task::timeout(interval.max(Duration::from_secs(1)), heartbeat).await;
-                let result = result.unwrap_or_else(|_| Err(anyhow::anyhow!("the controller did not respond in time")));
-                let delay = match result {
-                    Ok(delay) => {
-                        if failures.end() {
-                            info!("the controller accepts heartbeats from this broker again");
-                        }
-                        (reported_offline, unreported_since) = (offline, None);
-                        delay
-                    }
-                    Err(error) => {
-                        if failures.should_report_at_once(&error.to_string()) {
-                            warn!(%error, "a heartbeat to the controller failed; retrying");
-                        }
-                        let timeout_ms = node.config().logs.dir_failure_timeout_ms.unsigned_abs();
-                        if offline > reported_offline
-                            && unreported_since.get_or_insert(sent_at).elapsed_ms() >= timeout_ms
-                        {
-                            node.lifecycle.report_timed_out.send_replace(true);
-                        }
-                        node.controllers.pause().await;
-                        RETRY_INTERVAL
-                    }
-                };
-                // Send a heartbeat as soon as the active controller changes. The new controller learns each broker's
-                // metadata offset from heartbeats, and needs those offsets to complete a controlled shutdown.
-                let woken = async {
-                    tokio::select! {
-                        biased;
-                        () = node.lifecycle.due.notified() => {}
-                        () = node.controllers.new_leader() => {}
-                    }
-                };
-                let _ = host::task::timeout(delay, woken).await;
+        let reported_offline = self.logs.offline_dirs().len();
+        Worker::essential(tasks, "heartbeats", |stop| async move {
+            tokio::select! {
+                biased;
+                () = stop.wait() => {}
+                () = self.run(reported_offline) => {}
             }
-        });
-        Self { task }
+        })
     }
 
-    /// Stops the task: the controller gets no more heartbeats.
-    pub async fn stop(self) {
-        self.task.abort();
-        // Ignore the error, which only says that the task was cancelled.
-        let _ = self.task.await;
-    }
-}
-
-impl Node {
-    /// Builds the BrokerRegistration request with a new incarnation id.
-    pub fn registration_request(
-        &self,
-        cluster_id: &str,
-        registration: BrokerRegistration,
-    ) -> BrokerRegistrationRequest {
-        let features = quorum::SUPPORTED.iter().map(|feature| {
-            Feature::default()
-                .with_name(text(feature.name))
-                .with_min_supported_version(feature.min)
-                .with_max_supported_version(feature.max)
-        });
-        let listeners = registration.endpoints.into_iter().map(|endpoint| {
-            Listener::default()
-                .with_name(text(endpoint.name))
-                .with_host(text(endpoint.host))
-                .with_port(endpoint.port)
-                .with_security_protocol(endpoint.security_protocol)
-        });
-        let incarnation: Uuid = host::random::uuid();
-        BrokerRegistrationRequest::default()
-            .with_broker_id(BrokerId(self.id().0))
-            .with_cluster_id(text(cluster_id))
-            .with_incarnation_id(incarnation.0)
-            .with_listeners(listeners.collect())
-            .with_features(features.collect())
-            .with_rack(text_or_null(self.config().server.rack.clone()))
-            .with_log_dirs(registration.log_dirs.into_iter().map(|dir| dir.0).collect())
-            .with_previous_broker_epoch(registration.previous_epoch.0)
-    }
-
-    /// Registers this incarnation of the broker. On return the published metadata includes the registration, and
-    /// therefore all earlier metadata changes.
-    ///
-    /// # Errors
-    /// The controller rejects the broker or has forgotten its topics, or no controller has registered it within
-    /// `initial.broker.registration.timeout.ms`.
-    pub async fn register(&self, registration: BrokerRegistration) -> anyhow::Result<()> {
-        let request = self.registration_request(self.cluster_id(), registration);
-        let timeout_ms = self.config().kraft.initial_broker_registration_timeout_ms.max(1);
-        let deadline = host::clock::monotonic().plus_ms(timeout_ms.unsigned_abs().into());
-        let mut wait = LastingWait::default();
-        let epoch = loop {
-            let reason = match self.try_to_register(&request).await? {
-                Ok(epoch) => break epoch,
-                Err(reason) => reason,
+    async fn run(&self, mut reported_offline: usize) {
+        let mut failures = LastingWait::default();
+        let mut unreported_since: Option<Instant> = None;
+        loop {
+            let (offline, sent_at) = (self.logs.offline_dirs().len(), host::clock::monotonic());
+            let interval =
+                Duration::from_millis(self.metadata.config().kraft.broker_heartbeat_interval_ms.max(1) as u64);
+            let heartbeat = self.lifecycle.heartbeat(&*self.controllers, interval, || self.report());
+            let result = host::task::timeout(interval.max(Duration::from_secs(1)), heartbeat).await;
+            let result = result.unwrap_or_else(|_| Err(anyhow::anyhow!("the controller did not respond in time")));
+            let delay = match result {
+                Ok(delay) => {
+                    if failures.end() {
+                        info!("the controller accepts heartbeats from this broker again");
+                    }
+                    (reported_offline, unreported_since) = (offline, None);
+                    delay
+                }
+                Err(error) => {
+                    if failures.should_report_at_once(&error.to_string()) {
+                        warn!(%error, "a heartbeat to the controller failed; retrying");
+                    }
+                    let timeout_ms = self.metadata.config().logs.dir_failure_timeout_ms.unsigned_abs();
+                    if offline > reported_offline && unreported_since.get_or_insert(sent_at).elapsed_ms() >= timeout_ms
+                    {
+                        self.lifecycle.report_timed_out.send_replace(true);
+                    }
+                    self.controllers.pause().await;
+                    RETRY_INTERVAL
+                }
             };
-            if wait.should_report(&reason) {
-                warn!(reason, "this broker is not registered with the controller yet; retrying");
-            }
-            if host::clock::monotonic() >= deadline {
-                bail!("no controller has registered this broker within {timeout_ms} ms: {reason}");
-            }
-            self.controllers.pause().await;
-        };
-        self.set_epoch(epoch);
-        let id = self.id();
-        let registration_applied =
-            self.controllers.until_applied(|image| image.brokers.get(&id).is_some_and(|it| it.broker_epoch >= epoch));
-        let applied = host::task::timeout_at(deadline, registration_applied)
-            .await
-            .context("timed out waiting for this broker's registration in the metadata log")?;
-        let image = metadata::Image::clone(&applied.image);
-        self.publish(crate::node::Published { image, offset: applied.end.0 - 1 });
-        // Load the quotas that were set while this broker was not running. The metadata publisher applies only
-        // later changes.
-        self.quotas.update(&applied.image);
-        info!(epoch = epoch.0, "registered with the controller");
-        Ok(())
-    }
-
-    /// Makes one attempt to register. The inner error is the reason to try again.
-    async fn try_to_register(
-        &self,
-        request: &BrokerRegistrationRequest,
-    ) -> anyhow::Result<Result<BrokerEpoch, String>> {
-        let image = match self.controllers.current_image() {
-            Ok(image) => image,
-            Err(error) => return Ok(Err(error.to_string())),
-        };
-        let (current, id, logs) = (image.clone(), self.id(), self.logs.clone());
-        host::task::blocking(move || checks::require_remembered(&current, id, &logs)).await??;
-        let response = match self.controllers.call(request.clone()).await {
-            Ok(response) => response,
-            Err(error) => return Ok(Err(error.to_string())),
-        };
-        match ErrorCode::from_code(response.error_code).unwrap_or(ErrorCode::UnknownServerError) {
-            ErrorCode::None => Ok(Ok(BrokerEpoch(response.broker_epoch))),
-            // Both errors are temporary. A duplicate registration ends when this broker's previous incarnation is
-            // fenced. NOT_CONTROLLER ends when another controller takes over.
-            error @ (ErrorCode::DuplicateBrokerRegistration | ErrorCode::NotController) => {
-                Ok(Err(error.name().to_owned()))
-            }
-            error => bail!(checks::rejection(error, &image)),
+            // Send a heartbeat as soon as the active controller changes. The new controller learns each broker's
+            // metadata offset from heartbeats, and needs those offsets to complete a controlled shutdown.
+            let woken = async {
+                tokio::select! {
+                    biased;
+                    () = self.lifecycle.due.notified() => {}
+                    () = self.controllers.new_leader() => {}
+                }
+            };
+            let _ = host::task::timeout(delay, woken).await;
         }
     }
 
     /// Builds a heartbeat that describes this broker. The caller sets `want_fence` and `want_shut_down`.
-    fn heartbeat_report(&self) -> BrokerHeartbeatRequest {
-        let published = self.published();
+    fn report(&self) -> BrokerHeartbeatRequest {
+        let published = self.metadata.published();
         // Send `cordoned_log_dirs` only if `metadata.version` guarantees that the controllers understand the field.
         let can_cordon = published.image.metadata_version().is_some_and(MetadataVersion::has_cordoned_directories);
         BrokerHeartbeatRequest {
-            broker_id: self.id(),
-            broker_epoch: self.epoch(),
+            broker_id: self.metadata.id(),
+            broker_epoch: self.metadata.epoch(),
             current_metadata_offset: Offset(published.offset),
             offline_log_dirs: self.logs.offline_dirs(),
             cordoned_log_dirs: can_cordon.then(|| self.logs.cordoned_dirs()),
             ..Default::default()
-        }
-    }
-
-    /// Allocates a block of producer ids that no other broker uses (AllocateProducerIds).
-    pub async fn allocate_producer_ids(&self) -> Result<std::ops::Range<i64>, ErrorCode> {
-        let request = AllocateProducerIdsRequest::default()
-            .with_broker_id(BrokerId(self.id().0))
-            .with_broker_epoch(self.epoch().0);
-        let Ok(block) = self.controllers.call(request).await else { return Err(ErrorCode::CoordinatorLoadInProgress) };
-        match ErrorCode::from_code(block.error_code).unwrap_or(ErrorCode::UnknownServerError) {
-            ErrorCode::None => {
-                let first = block.producer_id_start.0;
-                Ok(first..first.saturating_add(i64::from(block.producer_id_len)))
-            }
-            ErrorCode::NotController => Err(ErrorCode::CoordinatorLoadInProgress),
-            // The producer would treat the controller's error as fatal, so return a retriable one instead.
-            error => {
-                warn!(error = error.name(), "the controller refused to allocate producer ids");
-                Err(ErrorCode::CoordinatorLoadInProgress)
-            }
         }
     }
 }

@@ -11,6 +11,7 @@ mod process;
 mod rates;
 mod replicas;
 mod requests;
+mod subscriptions;
 #[cfg(test)]
 mod tests;
 
@@ -18,6 +19,7 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, OnceLock};
 
 use ::metadata::Image;
+use ::replicas::ReplicaManager;
 use anyhow::Context as _;
 use client::Pool;
 use config::{METRICS_NAMING, NodeConfig};
@@ -31,13 +33,14 @@ use parking_lot::Mutex;
 use quorum::{AppliedImage, Quorum, Status};
 use storage::manager::LogManager;
 use telemetry::clients::ClientTelemetry;
-use telemetry::{BrokerTopicMetrics, ChannelMetrics, Counter, Naming, Page, RequestMetrics};
+use telemetry::{ChannelMetrics, Naming, Page, RequestMetrics};
 use tokio::sync::watch;
 use web::{PageFuture, StatusCode};
 use wire::Context;
 
-use crate::handlers::client_telemetry::subscriptions;
-use crate::node::Node;
+use crate::groups::GroupCoordinators;
+use crate::lifecycle::BrokerLifecycle;
+use crate::peers::Connector;
 use groups::Groups;
 use metadata::UncleanElections;
 use rates::Rates;
@@ -45,15 +48,9 @@ use rates::Rates;
 /// Minimum length of a time window for request latency quantiles, in milliseconds.
 const QUANTILES_INTERVAL_MS: u64 = 60_000;
 
-/// The counters of request handlers and replication.
+/// The counters of request handlers.
 #[derive(Default)]
 pub struct BrokerMetrics {
-    /// The traffic of each topic.
-    pub topics: BrokerTopicMetrics,
-    /// Number of ISR shrinks.
-    pub isr_shrinks: Counter,
-    /// Number of ISR expansions.
-    pub isr_expands: Counter,
     pub requests: Arc<RequestMetrics>,
     /// The metrics that clients push.
     pub clients: ClientTelemetry,
@@ -67,6 +64,11 @@ impl BrokerMetrics {
     pub fn are_served(&self) -> bool {
         self.are_served.load(Relaxed)
     }
+
+    /// Asks clients for the metrics that the subscriptions in `image` name.
+    pub fn set_subscriptions(&self, image: &Image) {
+        self.clients.set_subscriptions(subscriptions::subscriptions(image));
+    }
 }
 
 /// Returns the slot in [`RequestMetrics`] that records the latencies of this request.
@@ -77,10 +79,19 @@ pub fn request_slot(context: &Context) -> Option<usize> {
     }
 }
 
+/// The parts of a broker that its metrics are read from.
+pub struct BrokerSources {
+    pub replicas: Arc<ReplicaManager>,
+    pub groups: Arc<GroupCoordinators>,
+    pub metrics: Arc<BrokerMetrics>,
+    pub lifecycle: Arc<BrokerLifecycle>,
+    pub connector: Connector,
+}
+
 /// The parts of a node that its metrics are read from.
 pub struct Sources {
     /// The broker, if the node has this role.
-    pub broker: Option<(Arc<Node>, ConnectionCounts)>,
+    pub broker: Option<(Arc<BrokerSources>, ConnectionCounts)>,
     pub node_id: NodeId,
     pub naming: Naming,
     pub logs: Arc<LogManager>,
@@ -129,9 +140,9 @@ pub async fn serve(address: &config::HostPort, sources: Sources, console: Consol
     let first = addresses.first().copied().ok_or(std::io::ErrorKind::NotFound)?;
     let listener = Listener::bind(first, SocketOptions::default())?;
     tracing::info!("metrics are served on http://{}/metrics", listener.local_addr()?);
-    if let Some((node, _)) = &sources.broker {
-        node.metrics.clients.set_subscriptions(subscriptions(&node.published().image));
-        node.metrics.are_served.store(true, Relaxed);
+    if let Some((broker, _)) = &sources.broker {
+        broker.metrics.set_subscriptions(&broker.replicas.metadata.published().image);
+        broker.metrics.are_served.store(true, Relaxed);
     }
     let (listener, pages) = (Arc::new(listener), Arc::new(NodePages::new(sources, console)));
     Ok(Worker::restarted("metrics", move |_| web::serve(listener.clone(), pages.clone())))
@@ -171,7 +182,7 @@ impl NodePages {
     fn new(sources: Sources, console: Console) -> Self {
         let unclean_elections =
             sources.quorum.as_ref().map(|_| UncleanElections::count(sources.images.clone(), sources.status.clone()));
-        let pool = sources.broker.as_ref().map(|(node, _)| Arc::new(node.new_pool("metrics")));
+        let pool = sources.broker.as_ref().map(|(broker, _)| Arc::new(broker.connector.pool("metrics")));
         Self {
             sources,
             console,
@@ -196,15 +207,15 @@ impl NodePages {
         if let Some(unclean_elections) = &self.unclean_elections {
             metadata::write_cluster(&mut page, &applied.image, status.active, unclean_elections);
         }
-        let (Some((node, connections)), Some(pool)) = (broker, &self.pool) else { return page.into_text() };
-        requests::write(&mut page, node, connections, self.starts_interval());
-        let groups = Groups::collect(node, pool).await;
+        let (Some((broker, connections)), Some(pool)) = (broker, &self.pool) else { return page.into_text() };
+        requests::write(&mut page, broker, connections, self.starts_interval());
+        let groups = Groups::collect(&broker.replicas, &broker.groups, pool).await;
         // Write the remaining metrics on a blocking thread: thousands of partitions take milliseconds to format.
-        let node = node.clone();
+        let broker = broker.clone();
         let written = host::task::blocking(move || {
-            replicas::write(&mut page, &node);
+            replicas::write(&mut page, &broker.replicas);
             groups.write(&mut page);
-            node.metrics.clients.write(&mut page, host::clock::uptime());
+            broker.metrics.clients.write(&mut page, host::clock::uptime());
             page.into_text()
         });
         written.await.unwrap_or_default()
@@ -232,13 +243,13 @@ impl Sources {
         if self.status.borrow().leader.is_none() {
             return Some("there is no active controller");
         }
-        let Some((node, _)) = &self.broker else { return None };
-        let published = node.published();
-        let is_unfenced = published.image.brokers.get(&node.id()).is_some_and(|broker| !broker.fenced);
-        if !is_unfenced || !node.lifecycle.is_running() {
+        let Some((broker, _)) = &self.broker else { return None };
+        let published = broker.replicas.metadata.published();
+        let is_unfenced = published.image.brokers.get(&self.node_id).is_some_and(|broker| !broker.fenced);
+        if !is_unfenced || !broker.lifecycle.is_running() {
             return Some("the broker is fenced");
         }
-        (!is_in_sync(&published.image, node.id())).then_some("some replicas on this broker are not in sync")
+        (!is_in_sync(&published.image, self.node_id)).then_some("some replicas on this broker are not in sync")
     }
 }
 

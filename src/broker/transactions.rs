@@ -1,26 +1,35 @@
 //! Transaction coordinators on this broker: one state machine for each partition of `__transaction_state` that it leads
 //! (`TransactionCoordinator`).
 
+mod add_partitions_to_txn_manager;
 pub(crate) mod markers;
+mod producer_ids;
 mod shard;
+mod verification;
 
 use std::sync::{Arc, Weak};
 
 use config::NodeConfig;
-use machine::{Call, ForCall};
+use coordinator_runtime::{Coordinators, Pending, Runtime, RuntimeConfig};
+use kafka_protocol::messages::AddPartitionsToTxnRequest;
+use machine::Call;
 use metadata::Image;
 use model::ErrorCode;
 use model::batch::Compression;
 use parking_lot::Mutex;
+use replicas::ReplicaManager;
 use transactions::{Event, Request, Response, Settings, TransactionVersion, Transactions};
-use wire::{Context, HandlerResponse};
+use wire::Context;
+use wire::txn_markers::WriteTxnMarkersRequest;
 
+use self::add_partitions_to_txn_manager::AddPartitionsToTxnManager;
 use self::markers::MarkerSender;
+use self::producer_ids::ProducerIds;
 use self::shard::Services;
-use crate::coordinators::{
-    Coordinators, PendingReply, Runtime, RuntimeConfig, coordinator_response, coordinator_result,
-};
-use crate::node::{FileSlice, Node};
+pub use self::shard::TransactionShard;
+pub use self::verification::TransactionalAppend;
+use self::verification::Verifier;
+use crate::peers::{Connector, OwnHandler, Peers};
 
 /// Timeout for replicating a write to `__transaction_state`. It is half the clients' default `request.timeout.ms`, so
 /// that clients get a reply before they give up. (Kafka uses the transaction timeout, which is usually longer.)
@@ -28,34 +37,47 @@ const COMMIT_TIMEOUT_MS: i64 = 15_000;
 
 /// The transaction coordinators of this broker.
 pub struct TransactionCoordinators {
-    shards: Coordinators<Transactions>,
+    shards: Coordinators<TransactionShard>,
+    /// The producer ids that this broker hands out.
+    pub producer_ids: Arc<ProducerIds>,
+    /// Verifies the transactions of appends with their coordinators.
+    pub verifier: Verifier,
     settings: Arc<Mutex<Settings>>,
 }
 
 /// The pending reply to a request of type `C`, or the error if the request could not be sent.
-pub type PendingTransactionReply<C> = Result<ForCall<C, PendingReply<Transactions>>, ErrorCode>;
+pub type PendingTransactionReply<C> = Pending<TransactionShard, C>;
 
 impl TransactionCoordinators {
     /// Creates an empty set of coordinators. A coordinator starts when this broker becomes the leader of a
     /// `__transaction_state` partition.
-    pub fn new(config: &NodeConfig, node: Weak<Node>) -> Self {
+    pub fn new(
+        connector: &Connector,
+        own_markers: Weak<dyn OwnHandler<WriteTxnMarkersRequest>>,
+        own_verifications: Weak<dyn OwnHandler<AddPartitionsToTxnRequest>>,
+    ) -> Self {
+        let (metadata, config) = (&connector.metadata, connector.metadata.config());
         let runtime = RuntimeConfig {
             compression: Compression::None,
             load_buffer: usize::try_from(config.transactions.state_log_load_buffer_size).unwrap_or_default(),
             commit_timeout_ms: COMMIT_TIMEOUT_MS,
         };
-        let services = Services { markers: MarkerSender::default(), node };
+        let producer_ids = Arc::new(ProducerIds::new(metadata.clone(), connector.controllers.clone()));
+        let markers = MarkerSender::new(metadata.clone(), Peers::new(connector, "txn-marker-sender", own_markers));
+        let services = Services { markers, producer_ids: producer_ids.clone() };
+        let peers = Peers::new(connector, "add-partitions-to-txn", own_verifications);
+        let verifier = Verifier::new(metadata.clone(), AddPartitionsToTxnManager::new(metadata.clone(), peers));
         let runtime = Runtime::new(runtime, services, || Transactions::new(Settings::default()));
-        Self { shards: Coordinators::new(runtime), settings: Arc::default() }
+        Self { shards: Coordinators::new(runtime), producer_ids, verifier, settings: Arc::default() }
     }
 
     /// Applies new metadata.
-    pub fn on_metadata(&self, node: &Node, image: &Image) {
-        let new_settings = settings(&node.config(), image);
+    pub fn on_metadata(&self, replicas: &ReplicaManager, image: &Image) {
+        let new_settings = settings(&replicas.metadata.config(), image);
         let has_changed = std::mem::replace(&mut *self.settings.lock(), new_settings.clone()) != new_settings;
         // The settings may change while a coordinator loads, so pass a callback that reads them after loading.
         let latest = self.settings.clone();
-        self.shards.on_metadata(node, image, move || vec![Event::Settings(latest.lock().clone())]);
+        self.shards.on_metadata(replicas, image, move || vec![Event::Settings(latest.lock().clone())]);
         if has_changed {
             self.notify(&Event::Settings(new_settings));
         }
@@ -76,45 +98,20 @@ impl TransactionCoordinators {
             coordinator.notify(event.clone());
         }
     }
-}
 
-impl Node {
     /// Sends a request to the coordinator of a transactional id. Requests are processed in the order in which they are
     /// sent. A reply may have to wait until a write to `__transaction_state` is replicated.
-    pub fn send_to_transaction<C: Call<Request, Response>>(&self, id: &str, request: C) -> PendingTransactionReply<C> {
+    pub fn send<C: Call<Request, Response>>(&self, id: &str, request: C) -> PendingTransactionReply<C> {
         if id.is_empty() {
             return Err(ErrorCode::InvalidRequest);
         }
-        self.transactions.shards.of(id)?.send(request.into()).map(ForCall::new)
+        self.shards.of(id)?.call(request)
     }
 
     /// Sends a request to every transaction coordinator on this broker.
-    pub fn send_to_all_transactions<C: Call<Request, Response> + Clone>(
-        &self,
-        request: &C,
-    ) -> Vec<PendingTransactionReply<C>> {
-        self.transactions
-            .shards
-            .all()
-            .iter()
-            .map(|coordinator| coordinator.send(request.clone().into()).map(ForCall::new))
-            .collect()
+    pub fn send_to_all<C: Call<Request, Response> + Clone>(&self, request: &C) -> Vec<PendingTransactionReply<C>> {
+        self.shards.all().iter().map(|coordinator| coordinator.call(request.clone())).collect()
     }
-}
-
-/// Waits for the reply of a transaction coordinator. [`coordinator_result`] lists the errors.
-pub async fn transaction_result<C: Call<Request, Response>>(
-    pending: PendingTransactionReply<C>,
-) -> Result<C::Reply, ErrorCode> {
-    coordinator_result(pending.map(ForCall::into_inner)).await.and_then(C::reply)
-}
-
-/// Calls `respond` to turn the reply of a transaction coordinator into a response, which is delayed if the reply is pending.
-pub fn transaction_response<C: Call<Request, Response>, T: Send + 'static>(
-    pending: PendingTransactionReply<C>,
-    respond: impl FnOnce(Result<C::Reply, ErrorCode>) -> T + Send + 'static,
-) -> HandlerResponse<T, FileSlice> {
-    coordinator_response(pending.map(ForCall::into_inner), move |result| respond(result.and_then(C::reply)))
 }
 
 fn settings(config: &NodeConfig, image: &Image) -> Settings {

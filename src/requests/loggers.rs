@@ -23,17 +23,19 @@ pub const ROOT: &str = "root";
 /// The name of the audit log.
 pub(crate) const AUTHORIZER: &str = "kafka.authorizer.logger";
 /// The crates that log.
-const CRATES: [&str; 14] = [
+const CRATES: [&str; 16] = [
     "broker",
     "client",
     "console",
     "controller_server",
+    "coordinator_runtime",
     "decoding",
     "host",
     "net",
     "openraft",
     "ottla",
     "quorum",
+    "replicas",
     "requests",
     "storage",
     "tls",

@@ -57,7 +57,7 @@ pub use copy::{CopyError, CopyStep};
 pub use error::{AppendError, OpenError, ReadError, StorageError};
 pub use files::read_topic_id;
 pub use open::OpenOptions;
-pub use read::Slice;
+pub use read::{Boundary, Slice};
 pub use txn_index::AbortedTxn;
 
 use crate::checkpoints::DirCheckpoints;

@@ -53,7 +53,7 @@ pub struct Partition<S> {
     /// The replica that the consumer should fetch from (KIP-392).
     pub preferred_read_replica: NodeId,
     /// The records; `None` is encoded as an empty record set, not as null.
-    pub records: Option<S>,
+    pub records: Option<Chunk<S>>,
 }
 
 impl<S> Partition<S> {
@@ -185,9 +185,9 @@ impl<S: Slice> Writer<S> {
         if self.version >= 11 {
             self.bytes.put_i32(partition.preferred_read_replica.0);
         }
-        self.length(partition.records.as_ref().map_or(0, Slice::len));
+        self.length(partition.records.as_ref().map_or(0, Chunk::size));
         if let Some(records) = partition.records {
-            self.slice(records);
+            self.records(records);
         }
         if self.is_flexible() {
             let count = u32::from(partition.diverging.is_some()) + u32::from(partition.current_leader.is_some());
@@ -225,11 +225,11 @@ impl<S: Slice> Writer<S> {
         self.bytes.put_slice(&content);
     }
 
-    fn slice(&mut self, slice: S) {
-        if !slice.is_empty() {
+    fn records(&mut self, records: Chunk<S>) {
+        if records.size() > 0 {
             self.flush();
-            self.total += slice.len();
-            self.chunks.push(Chunk::Slice(slice));
+            self.total += records.size();
+            self.chunks.push(records);
         }
     }
 

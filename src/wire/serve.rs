@@ -34,6 +34,16 @@ pub enum Chunk<S> {
     Slice(S),
 }
 
+impl<S: Slice> Chunk<S> {
+    /// Returns its length in bytes.
+    pub fn size(&self) -> usize {
+        match self {
+            Self::Bytes(bytes) => bytes.len(),
+            Self::Slice(slice) => slice.len(),
+        }
+    }
+}
+
 /// A node that handles requests. Implement [`Handle`] for each of its APIs.
 pub trait ApiRequestHandler: Send + Sync {
     /// The type of its file ranges.

@@ -5,10 +5,10 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::task::Poll;
 use std::time::Duration;
 
+use requests::FileSlice;
 use wire::{Context, EncodedResponse, ServeResult};
 
 use super::{QuotaManagers, is_of_broker};
-use crate::node::FileSlice;
 
 /// The time spent on a request so far. The time is charged to the client on drop.
 pub struct RequestTimer {

@@ -3,12 +3,11 @@
 use std::sync::Arc;
 
 use bytes::BytesMut;
+use coordinator_runtime::{CoordinatorShard, EncodedRecord, ShardEffect};
 use groups::{BatchKind, Effect, Event, Groups, Record, RegexRefresh, Request, Response, State, Token};
 use model::batch::{Batch, BatchSettings, EndTransactionMarker, Record as Stored};
 use model::{LeaderEpoch, ProducerIdAndEpoch, Timestamp, TransactionCheck};
 use tokio::sync::Semaphore;
-
-use crate::coordinators::{CoordinatorShard, EncodedRecord, ShardEffect};
 
 /// Allows one regex refresh at a time. A refresh finds the topics that match the consumers' regex subscriptions.
 /// Matching is slow, so concurrent refreshes could occupy all CPUs.
@@ -20,7 +19,15 @@ impl Default for RegexRefreshes {
     }
 }
 
-impl CoordinatorShard for Groups {
+/// The kind of coordinator that runs groups.
+pub struct GroupShard;
+
+impl CoordinatorShard for GroupShard {
+    type Machine = Groups;
+    type State = State;
+    type Event = Event;
+    type Record = Record;
+    type Effect = Effect;
     type Request = Request;
     type Reply = Response;
     type Command = RegexRefresh;
@@ -65,16 +72,16 @@ impl CoordinatorShard for Groups {
         }
     }
 
-    fn set_max_batch_bytes(&mut self, bytes: usize) {
-        Groups::set_max_batch_bytes(self, bytes);
+    fn set_max_batch_bytes(machine: &mut Groups, bytes: usize) {
+        machine.set_max_batch_bytes(bytes);
     }
 
-    fn is_heavy(&self, state: &State, event: &Event) -> bool {
-        Groups::is_heavy(self, state, event)
+    fn is_heavy(machine: &Groups, state: &State, event: &Event) -> bool {
+        machine.is_heavy(state, event)
     }
 
-    fn next_deadline(&self) -> Option<Timestamp> {
-        Groups::next_deadline(self)
+    fn next_deadline(machine: &Groups) -> Option<Timestamp> {
+        machine.next_deadline()
     }
 
     fn encode<'a>(record: &Record, out: &'a mut BytesMut) -> Result<EncodedRecord<'a>, String> {

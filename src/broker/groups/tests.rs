@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use coordinator_runtime::CoordinatorShard;
 use groups::{CommitPartition, CommitTopic, FetchTopic, OffsetCommit, OffsetFetch, Request, Response};
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use kafka_protocol::messages::delete_topics_request::DeleteTopicState;
@@ -14,16 +15,15 @@ use model::{ErrorCode, LeaderEpoch, NodeId, Offset, PartitionEpoch, PartitionInd
 use replication::leader::PartitionLeadership;
 use replication::validate::Rules;
 
-use crate::coordinators::CoordinatorShard;
 use crate::node::Node;
-use crate::replication_tests::{node, send, start};
+use crate::node_tests::{node, send, start};
 
 const TOPIC: &str = "created-twice";
 const GROUP: &str = "g";
 
 /// Creates the test topic and the offsets topic, each with one partition.
 async fn create_topics(address: SocketAddr) {
-    for name in [TOPIC, groups::Groups::TOPIC] {
+    for name in [TOPIC, crate::groups::GroupShard::TOPIC] {
         let topic = CreatableTopic::default().with_name(StrBytes::from_static_str(name).into());
         let topic = topic.with_num_partitions(1).with_replication_factor(1);
         let created = send(address, 7, CreateTopicsRequest::default().with_topics(vec![topic])).await;
@@ -34,7 +34,7 @@ async fn create_topics(address: SocketAddr) {
 /// Sends a request to the group's coordinator, retrying until the coordinator has loaded.
 async fn ask<C: Call<Request, Response> + Clone>(node: &Arc<Node>, request: C) -> Result<C::Reply, ErrorCode> {
     loop {
-        match super::group_result(node.send_to_group(GROUP, request.clone())).await {
+        match coordinator_runtime::coordinator_result(node.groups.send(GROUP, request.clone())).await {
             Err(ErrorCode::CoordinatorLoadInProgress | ErrorCode::NotCoordinator) => host::task::yield_now().await,
             result => return result,
         }
@@ -44,7 +44,7 @@ async fn ask<C: Call<Request, Response> + Clone>(node: &Arc<Node>, request: C) -
 async fn commit(node: &Arc<Node>) -> Result<(), ErrorCode> {
     let (index, offset, leader_epoch) = (PartitionIndex(0), Offset(5), LeaderEpoch::NONE);
     let partitions = vec![CommitPartition { index, offset, leader_epoch, metadata: None }];
-    let topics = vec![CommitTopic { name: TOPIC.into(), id: node.topic_id(TOPIC).unwrap(), partitions }];
+    let topics = vec![CommitTopic { name: TOPIC.into(), id: node.metadata.topic_id(TOPIC).unwrap(), partitions }];
     let (group, member) = (GROUP.to_owned(), String::new());
     let (instance, generation, knows_epochs, retention_ms) = (None, -1, true, None);
     let commit = OffsetCommit { group, member, instance, generation, knows_epochs, retention_ms, topics };
@@ -88,7 +88,7 @@ async fn an_offset_fetch_that_times_out_returns_not_coordinator() {
     create_topics(address).await;
     assert_eq!(commit(&node).await, Ok(()));
     // Expand the ISR with a follower that never fetches, so that the next offset commit times out.
-    let partition = node.partition_of_group(GROUP).unwrap();
+    let partition = node.groups.led_partition_of(GROUP).unwrap();
     let (leader_epoch, partition_epoch) = (partition.leader_epoch(), PartitionEpoch(100));
     let replicas = vec![NodeId(1), NodeId(2)];
     let leadership = PartitionLeadership { leader_epoch, partition_epoch, isr: replicas.clone(), replicas };
@@ -112,7 +112,7 @@ async fn sync_group_makes_a_member_rejoin_while_the_coordinator_loads() {
     {
         let (_entered, published) = (idle.enter(), node.published());
         node.groups.resign();
-        node.groups.on_metadata(&node, &published.image, &published.image, None);
+        node.groups.on_metadata(&node.replicas, &published.image, &published.image, None);
     }
     let request = SyncGroupRequest::default().with_group_id(StrBytes::from_static_str(GROUP).into());
     let response = send(address, 3, request).await;
@@ -129,10 +129,10 @@ async fn raising_max_message_bytes_of_the_offsets_topic_applies_to_a_running_coo
     create_topics(address).await;
     assert_eq!(committed(&node).await, -1);
     // Restart the coordinator with a limit that is too low for any commit.
-    let (partition, published) = (node.partition_of_group(GROUP).unwrap(), node.published());
+    let (partition, published) = (node.groups.led_partition_of(GROUP).unwrap(), node.published());
     partition.rules.store(Arc::new(Rules { max_message_bytes: 10, ..Rules::default() }));
     node.groups.resign();
-    node.groups.on_metadata(&node, &published.image, &published.image, None);
+    node.groups.on_metadata(&node.replicas, &published.image, &published.image, None);
     assert_eq!(committed(&node).await, -1);
     partition.rules.store(Arc::new(Rules::default()));
     assert_eq!(commit(&node).await, Ok(()));

@@ -12,11 +12,12 @@ use host::task::{JoinSet, Worker};
 use kafka_protocol::messages::{ApiKey, DescribeClusterRequest};
 use model::{PartitionIndex, TopicName};
 use parking_lot::Mutex;
+use replicas::{MetadataCache, ReplicaManager};
 use telemetry::activity::{Activity, BrokerSample, GroupSample, INTERVAL_MS, Requests, Sample, TopicSample};
 use wire::own_fields::{self, OwnField};
 
-use super::groups;
-use crate::node::Node;
+use super::{BrokerMetrics, BrokerSources, groups};
+use crate::groups::GroupCoordinators;
 
 /// The time that a broker has to report.
 const TIMEOUT: Duration = Duration::from_secs(3);
@@ -81,12 +82,12 @@ impl OwnField for BrokerReport {
 
 impl BrokerReport {
     /// Reads the state of this broker.
-    pub async fn of(node: &Node) -> Self {
+    pub async fn of(replicas: &ReplicaManager, coordinators: &GroupCoordinators, metrics: &BrokerMetrics) -> Self {
         let mut sizes = BTreeMap::<TopicName, i64>::new();
-        for partition in node.partitions.all() {
+        for partition in replicas.partitions.all() {
             *sizes.entry(partition.id.topic.clone()).or_default() += partition.log().size() as i64;
         }
-        let topics = node.metrics.topics.collect().0.into_iter().map(|(name, counters)| TopicReport {
+        let topics = replicas.metrics.topics.collect().0.into_iter().map(|(name, counters)| TopicReport {
             bytes_in: counters.bytes_in.get() as i64,
             bytes_out: counters.bytes_out.get() as i64,
             records_in: counters.messages_in.get() as i64,
@@ -95,14 +96,14 @@ impl BrokerReport {
             ..TopicReport::default()
         });
         let topics = topics.collect();
-        let requests = node.metrics.requests.collect(false);
+        let requests = metrics.requests.collect(false);
         let total = |api: ApiKey| {
             let found = requests.iter().find(|(slot, _)| *slot == api as usize);
             found.map_or((0, 0), |(_, [.., total])| (total.count as i64, (total.sum_ms * 1_000.0) as i64))
         };
         let ((produce_count, produce_micros), (commit_count, commit_micros)) =
             (total(ApiKey::Produce), total(ApiKey::OffsetCommit));
-        let groups = group_reports(node).await;
+        let groups = group_reports(&replicas.metadata, coordinators).await;
         Self { topics, groups, produce_count, produce_micros, commit_count, commit_micros, ..Self::default() }
     }
 
@@ -118,9 +119,9 @@ impl BrokerReport {
     }
 }
 
-async fn group_reports(node: &Node) -> Vec<GroupReport> {
+async fn group_reports(metadata: &MetadataCache, coordinators: &GroupCoordinators) -> Vec<GroupReport> {
     let (mut reports, mut room) = (Vec::new(), MAX_OFFSETS);
-    for group in groups::groups(node).await {
+    for group in groups::groups(metadata, coordinators).await {
         let count: usize = group.topics.iter().map(|topic| topic.committed.len()).sum();
         if count == 0 || count > room || group.name.len() > MAX_NAME_BYTES {
             continue;
@@ -147,14 +148,14 @@ impl GroupReport {
 }
 
 /// Starts the task that samples the cluster into `activity`.
-pub fn start(node: Arc<Node>, activity: Arc<Mutex<Activity>>) -> Worker {
+pub fn start(broker: Arc<BrokerSources>, activity: Arc<Mutex<Activity>>) -> Worker {
     Worker::restarted("activity", move |stop| {
-        let (node, activity) = (node.clone(), activity.clone());
+        let (broker, activity) = (broker.clone(), activity.clone());
         async move {
-            let pool = Arc::new(node.new_pool("activity"));
+            let pool = Arc::new(broker.connector.pool("activity"));
             loop {
                 let started = host::clock::monotonic();
-                let sample = sample(&node, &pool).await;
+                let sample = sample(&broker, &pool).await;
                 activity.lock().record(sample);
                 // After a slow sample, rest at least half an interval.
                 let rest = INTERVAL_MS.saturating_sub(started.elapsed_ms()).max(INTERVAL_MS / 2);
@@ -167,13 +168,14 @@ pub fn start(node: Arc<Node>, activity: Arc<Mutex<Activity>>) -> Worker {
 }
 
 /// Asks all unfenced brokers at once.
-async fn sample(node: &Node, pool: &Arc<Pool>) -> Sample {
+async fn sample(own: &BrokerSources, pool: &Arc<Pool>) -> Sample {
+    let metadata = &own.replicas.metadata;
     let mut sample = Sample { time: host::clock::now(), uptime: host::clock::uptime(), ..Sample::default() };
     let mut calls = JoinSet::new();
-    let published = node.published();
-    for (id, _) in published.image.brokers.iter().filter(|(id, broker)| !broker.fenced && **id != node.id()) {
+    let published = metadata.published();
+    for (id, _) in published.image.brokers.iter().filter(|(id, broker)| !broker.fenced && **id != metadata.id()) {
         sample.silent.push(id.0);
-        let Some((host, port)) = node.address_of(*id, &node.config().listeners.inter_broker) else { continue };
+        let Some((host, port)) = metadata.address_of(*id, &metadata.config().listeners.inter_broker) else { continue };
         let (address, pool) = (Address { node: *id, host, port }, pool.clone());
         let fields = own_fields::request::<BrokerReport>();
         let request = DescribeClusterRequest::default().with_unknown_tagged_fields(fields);
@@ -182,7 +184,7 @@ async fn sample(node: &Node, pool: &Arc<Pool>) -> Sample {
             Some((address.node.0, own_fields::get::<BrokerReport>(&response.unknown_tagged_fields)?))
         });
     }
-    let mut reports = vec![(node.id().0, BrokerReport::of(node).await)];
+    let mut reports = vec![(metadata.id().0, BrokerReport::of(&own.replicas, &own.groups, &own.metrics).await)];
     while let Some(result) = calls.join_next().await {
         reports.extend(result.ok().flatten());
     }
@@ -191,7 +193,7 @@ async fn sample(node: &Node, pool: &Arc<Pool>) -> Sample {
 
     let groups = || reports.iter().flat_map(|(_, report)| &report.groups);
     let partitions: BTreeSet<_> = groups().flat_map(GroupReport::offsets).map(|(partition, _)| partition).collect();
-    let ends = groups::end_offsets(node, pool, partitions).await;
+    let ends = groups::end_offsets(&own.replicas, pool, partitions).await;
     for group in groups() {
         let mut progress = GroupSample { lag: Some(0), ..GroupSample::default() };
         for (partition, offset) in group.offsets() {

@@ -5,16 +5,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use client::{Address, Pool};
+use coordinator_runtime::coordinator_result;
 use groups::{ConsumerGroupDescribe, DescribeGroup, ListGroups, ListedGroup, OffsetFetch};
 use host::task::{JoinSet, TimeSlice};
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::{BrokerId, ListOffsetsRequest};
 use model::{ErrorCode, NodeId, Offset, PartitionIndex, TopicName};
+use replicas::{MetadataCache, ReplicaManager};
+use requests::text::topic_name;
 use telemetry::{Metric, Page, metrics};
 
-use crate::groups::group_result;
-use crate::node::Node;
-use crate::text::topic_name;
+use crate::groups::GroupCoordinators;
 
 /// Timeout for fetching end offsets from another broker. On timeout, no lag is reported for the partitions that it
 /// leads.
@@ -54,8 +55,8 @@ pub(super) struct TopicOffsets {
 impl Groups {
     /// Requests the committed offsets from the coordinators, and the end offsets from the leaders. If the metrics could
     /// exceed [`MAX_BYTES`], the groups with the most output are omitted.
-    pub async fn collect(node: &Node, pool: &Arc<Pool>) -> Self {
-        let mut reported = groups(node).await;
+    pub async fn collect(replicas: &ReplicaManager, coordinators: &GroupCoordinators, pool: &Arc<Pool>) -> Self {
+        let mut reported = groups(&replicas.metadata, coordinators).await;
         let (all, mut bytes) = (reported.len(), 0);
         reported.sort_by_cached_key(Group::max_bytes);
         reported.retain(|group| {
@@ -65,7 +66,7 @@ impl Groups {
         reported.sort_by(|a, b| a.name.cmp(&b.name));
         let topics = reported.iter().flat_map(|group| &group.topics);
         let partitions = topics.flat_map(|topic| topic.committed.keys().map(|index| (topic.name.clone(), *index)));
-        let end_offsets = end_offsets(node, pool, partitions.collect()).await;
+        let end_offsets = end_offsets(replicas, pool, partitions.collect()).await;
         Self { omitted: all - reported.len(), reported, end_offsets }
     }
 
@@ -121,18 +122,18 @@ impl Group {
 }
 
 /// Returns the groups, with their committed offsets in existing topics.
-pub(super) async fn groups(node: &Node) -> Vec<Group> {
+pub(super) async fn groups(metadata: &MetadataCache, coordinators: &GroupCoordinators) -> Vec<Group> {
     let mut found = Vec::new();
-    for pending in node.send_to_all_groups(&ListGroups::default()) {
+    for pending in coordinators.send_to_all(&ListGroups::default()) {
         // Skip coordinators that are still loading or have moved to another broker.
-        let Ok(groups) = group_result(pending).await else { continue };
+        let Ok(groups) = coordinator_result(pending).await else { continue };
         found.extend(groups);
     }
     let mut groups = Vec::new();
     let mut slice = TimeSlice::default();
     for listed in found {
         slice.yield_if_over().await;
-        let Some(members) = member_count(node, &listed).await else { continue };
+        let Some(members) = member_count(coordinators, &listed).await else { continue };
         let fetch = OffsetFetch {
             group: listed.group.clone(),
             member: None,
@@ -140,10 +141,10 @@ pub(super) async fn groups(node: &Node) -> Vec<Group> {
             topics: None,
             require_stable: false,
         };
-        let Ok(Ok(topics)) = group_result(node.send_to_group(&listed.group, fetch)).await else {
+        let Ok(Ok(topics)) = coordinator_result(coordinators.send(&listed.group, fetch)).await else {
             continue;
         };
-        let published = node.published();
+        let published = metadata.published();
         let topics = topics.into_iter().filter_map(|fetched| {
             let partitions = published.image.topic(&fetched.name)?.partitions.size();
             let committed = fetched.partitions.iter().map(|partition| (partition.index, partition.offset)).collect();
@@ -155,31 +156,31 @@ pub(super) async fn groups(node: &Node) -> Vec<Group> {
 }
 
 /// Returns the number of members of a group; `None` if its coordinator cannot describe it.
-async fn member_count(node: &Node, listed: &ListedGroup) -> Option<usize> {
+async fn member_count(coordinators: &GroupCoordinators, listed: &ListedGroup) -> Option<usize> {
     let group = listed.group.clone();
     if listed.group_type == "consumer" {
-        let described = group_result(node.send_to_group(&listed.group, ConsumerGroupDescribe(group))).await;
+        let described = coordinator_result(coordinators.send(&listed.group, ConsumerGroupDescribe(group))).await;
         return Some(described.ok()?.ok()?.members.len());
     }
     let describe = DescribeGroup { group, knows_missing_groups: false };
-    Some(group_result(node.send_to_group(&listed.group, describe)).await.ok()?.members.len())
+    Some(coordinator_result(coordinators.send(&listed.group, describe)).await.ok()?.members.len())
 }
 
 /// Returns the high watermarks of partitions, including those led by other brokers. Omits partitions whose leader does
 /// not respond.
 pub(super) async fn end_offsets(
-    node: &Node,
+    replicas: &ReplicaManager,
     pool: &Arc<Pool>,
     partitions: BTreeSet<(TopicName, PartitionIndex)>,
 ) -> BTreeMap<(TopicName, PartitionIndex), Offset> {
-    let mut ends = BTreeMap::new();
+    let (metadata, mut ends) = (&replicas.metadata, BTreeMap::new());
     let mut remote: BTreeMap<NodeId, BTreeMap<TopicName, Vec<ListOffsetsPartition>>> = BTreeMap::new();
-    let published = node.published();
+    let published = metadata.published();
     for (topic, index) in partitions {
         let leader = published.image.topic(&topic).and_then(|topic| topic.partitions.get(&index)).map(|it| it.leader);
         match leader {
-            Some(leader) if leader == node.id() => {
-                if let Ok(partition) = node.led_partition_by_name(&topic, index) {
+            Some(leader) if leader == metadata.id() => {
+                if let Ok(partition) = replicas.partitions.led_by_name(&topic, index) {
                     ends.insert((topic, index), partition.log().high_watermark());
                 }
             }
@@ -193,7 +194,9 @@ pub(super) async fn end_offsets(
     // Query all leaders at once, so that their timeouts do not add up.
     let mut calls = JoinSet::new();
     for (leader, topics) in remote {
-        let Some((host, port)) = node.address_of(leader, &node.config().listeners.inter_broker) else { continue };
+        let Some((host, port)) = metadata.address_of(leader, &metadata.config().listeners.inter_broker) else {
+            continue;
+        };
         let topics = topics.into_iter().map(|(name, partitions)| {
             ListOffsetsTopic::default().with_name(topic_name(&name)).with_partitions(partitions)
         });

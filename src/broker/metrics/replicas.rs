@@ -4,11 +4,9 @@ use std::sync::Arc;
 
 use metadata::Image;
 use model::{NodeId, PartitionIndex};
+use replicas::{Partition, ReplicaManager};
 use storage::log::Log;
 use telemetry::{Counter, Metric, Page, TopicMetrics, metrics};
-
-use crate::node::Node;
-use crate::partition::Partition;
 
 /// The metrics of a topic's traffic, in the order of [`TopicMetrics::counters`].
 const TRAFFIC: [&Metric; 7] = [
@@ -37,28 +35,29 @@ struct LedPartition {
 }
 
 /// Writes the metrics.
-pub fn write(page: &mut Page, node: &Node) {
-    let (topics, sums) = node.metrics.topics.collect();
+pub fn write(page: &mut Page, replicas: &ReplicaManager) {
+    let (topics, sums) = replicas.metrics.topics.collect();
     let counter = |metrics: &TopicMetrics, index: usize| metrics.counters()[index].get() as f64;
     for (index, metric) in TRAFFIC.into_iter().enumerate() {
         let mut family = page.topic_family(metric, counter(&sums, index));
         topics.iter().for_each(|(topic, metrics)| family.add(&[("topic", topic)], counter(metrics, index)));
     }
     let counters: [(&Metric, &Counter); 4] = [
-        (&metrics::REPLICATION_BYTES_IN, &node.metrics.topics.replication_bytes_in),
-        (&metrics::REPLICATION_BYTES_OUT, &node.metrics.topics.replication_bytes_out),
-        (&metrics::ISR_SHRINKS, &node.metrics.isr_shrinks),
-        (&metrics::ISR_EXPANDS, &node.metrics.isr_expands),
+        (&metrics::REPLICATION_BYTES_IN, &replicas.metrics.topics.replication_bytes_in),
+        (&metrics::REPLICATION_BYTES_OUT, &replicas.metrics.topics.replication_bytes_out),
+        (&metrics::ISR_SHRINKS, &replicas.metrics.isr_shrinks),
+        (&metrics::ISR_EXPANDS, &replicas.metrics.isr_expands),
     ];
     counters.into_iter().for_each(|(metric, counter)| page.value(metric, counter.get() as f64));
 
-    let hosted = node.partitions.all();
-    let published = node.published();
-    let led: Vec<LedPartition> = hosted.iter().filter_map(|it| led(&published.image, node.id(), it)).collect();
+    let hosted = replicas.partitions.all();
+    let published = replicas.metadata.published();
+    let led: Vec<LedPartition> =
+        hosted.iter().filter_map(|it| led(&published.image, replicas.metadata.id(), it)).collect();
     let count = |matches: fn(&LedPartition) -> bool| led.iter().filter(|it| matches(it)).count() as f64;
     let offline = hosted.iter().filter(|partition| partition.log().is_offline()).count();
     let now = host::clock::now();
-    let max_transaction_ms = i64::from(node.config().transactions.max_timeout_ms);
+    let max_transaction_ms = i64::from(replicas.metadata.config().transactions.max_timeout_ms);
     let late = led.iter().filter(|it| it.partition.log().has_late_transaction(now, max_transaction_ms)).count();
     page.value(&metrics::PARTITION_COUNT, hosted.len() as f64);
     page.value(&metrics::LEADER_COUNT, led.len() as f64);
@@ -69,12 +68,12 @@ pub fn write(page: &mut Page, node: &Node) {
     page.value(&metrics::OFFLINE_REPLICA_COUNT, offline as f64);
     page.value(&metrics::LATE_TRANSACTIONS, late as f64);
 
-    write_led(page, node, &led);
+    write_led(page, replicas, &led);
     write_logs(page, &hosted);
 }
 
 /// Writes the metrics of each partition that this broker leads, under both Kafka's and `kafka_exporter`'s names.
-fn write_led(page: &mut Page, node: &Node, led: &[LedPartition]) {
+fn write_led(page: &mut Page, replicas: &ReplicaManager, led: &[LedPartition]) {
     type Value = fn(&LedPartition) -> i64;
     let values: [(&Metric, Value); 13] = [
         (&metrics::PARTITION_UNDER_REPLICATED, |it| it.is_under_replicated().into()),
@@ -98,7 +97,7 @@ fn write_led(page: &mut Page, node: &Node, led: &[LedPartition]) {
         let mut family = page.family(metric);
         led.iter().for_each(|it| family.add(&labels(&it.partition, &it.index), value(it) as f64));
     }
-    let published = node.published();
+    let published = replicas.metadata.published();
     let mut family = page.family(&metrics::TOPIC_PARTITIONS);
     for it in led.iter().filter(|it| it.partition.id.partition == PartitionIndex(0)) {
         let topic = &it.partition.id.topic;

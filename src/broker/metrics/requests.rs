@@ -4,7 +4,7 @@ use kafka_protocol::messages::ApiKey;
 use net::ConnectionCounts;
 use telemetry::{Page, metrics};
 
-use crate::node::Node;
+use super::BrokerSources;
 
 /// The slot in which the request metrics record Fetch requests from followers. For all other requests, the slot is the
 /// API key.
@@ -16,8 +16,8 @@ const RUNNING: f64 = 3.0;
 const SHUTTING_DOWN: f64 = 6.0;
 
 /// Writes the metrics. If `starts_interval` is true, also starts a new time window for the quantiles.
-pub fn write(page: &mut Page, node: &Node, connections: &ConnectionCounts, starts_interval: bool) {
-    let requests = node.metrics.requests.collect(starts_interval);
+pub fn write(page: &mut Page, broker: &BrokerSources, connections: &ConnectionCounts, starts_interval: bool) {
+    let requests = broker.metrics.requests.collect(starts_interval);
     let mut family = page.family(&metrics::REQUESTS);
     for (slot, times) in &requests {
         family.add(&[("request", &name(*slot))], times[0].count as f64);
@@ -34,23 +34,23 @@ pub fn write(page: &mut Page, node: &Node, connections: &ConnectionCounts, start
         let mut family = page.family(metric);
         requests.iter().for_each(|(slot, times)| family.add_summary(&[("request", &name(*slot))], &times[at]));
     }
-    write_broker(page, node);
+    write_broker(page, broker);
     let mut family = page.family(&metrics::CONNECTION_COUNT);
     for (listener, count) in connections.by_listener() {
         family.add(&[("listener", &listener)], f64::from(count));
     }
 }
 
-fn write_broker(page: &mut Page, node: &Node) {
-    let published = node.published();
+fn write_broker(page: &mut Page, broker: &BrokerSources) {
+    let (id, published) = (broker.replicas.metadata.id(), broker.replicas.metadata.published());
     let unfenced = published.image.brokers.values().filter(|broker| !broker.fenced).count();
     page.value(&metrics::BROKERS, unfenced as f64);
-    let state = if node.lifecycle.is_running() { RUNNING } else { SHUTTING_DOWN };
+    let state = if broker.lifecycle.is_running() { RUNNING } else { SHUTTING_DOWN };
     page.value(&metrics::BROKER_STATE, state);
     // Report the first listener's address: it is usually the one that clients use.
-    if let Some(endpoint) = published.image.brokers.get(&node.id()).and_then(|broker| broker.end_points.first()) {
+    if let Some(endpoint) = published.image.brokers.get(&id).and_then(|broker| broker.end_points.first()) {
         let address = format!("{}:{}", endpoint.host, endpoint.port);
-        page.family(&metrics::BROKER_INFO).add(&[("id", &node.id().to_string()), ("address", &address)], 1.0);
+        page.family(&metrics::BROKER_INFO).add(&[("id", &id.to_string()), ("address", &address)], 1.0);
     }
 }
 

@@ -10,7 +10,7 @@ use model::batch::{BatchBuilder, BatchSettings};
 use telemetry::{Kind, Naming, metrics};
 
 use super::{Console, NodePages};
-use crate::replication_tests::start;
+use crate::node_tests::start;
 use crate::test_client::TestClient;
 
 fn text(text: &'static str) -> StrBytes {

@@ -10,16 +10,16 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use client::{Address, Pool};
 use host::task::JoinSet;
 use metadata::{Image, MetadataVersion};
 use model::{ErrorCode, LeaderEpoch, NodeId, ProducerId, TopicPartition};
 use parking_lot::Mutex;
+use replicas::MetadataCache;
 use tokio::sync::{oneshot, watch};
 use transactions::{MarkerRequest, MarkerResults, is_final};
 use wire::txn_markers::{WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest, WriteTxnMarkersResponse};
 
-use crate::node::Node;
+use crate::peers::{PeerError, Peers};
 
 /// Soft limit on the partitions in one WriteTxnMarkers request. A request may exceed the limit, because a marker's
 /// partitions are never split across requests.
@@ -47,17 +47,19 @@ enum Step {
 }
 
 /// Sends transaction markers to partition leaders, with one `Channel` for each remote broker.
-#[derive(Default)]
 pub struct MarkerSender {
+    metadata: Arc<MetadataCache>,
+    peers: Arc<Peers<WriteTxnMarkersRequest>>,
     channels: Mutex<BTreeMap<NodeId, Arc<Channel>>>,
 }
 
-/// The marker queue and connections for one remote broker.
+/// The marker queue for one remote broker.
+#[derive(Default)]
 struct Channel {
     /// Markers that wait for the next request. Bounded by the number of transactions being completed.
     queue: Mutex<VecDeque<QueuedMarker>>,
-    /// The connections to the broker. Locked while a request is in flight.
-    pool: tokio::sync::Mutex<Arc<Pool>>,
+    /// Locked while a request is in flight.
+    in_flight: tokio::sync::Mutex<()>,
 }
 
 struct QueuedMarker {
@@ -66,17 +68,16 @@ struct QueuedMarker {
 }
 
 impl MarkerSender {
+    pub fn new(metadata: Arc<MetadataCache>, peers: Peers<WriteTxnMarkersRequest>) -> Self {
+        Self { metadata, peers: Arc::new(peers), channels: Mutex::default() }
+    }
+
     /// Writes a transaction's markers. While a slow leader has yet to respond, partitions that have failed are retried.
     /// After that, the caller must retry the partitions that have no final result.
-    pub async fn write(
-        &self,
-        node: &Arc<Node>,
-        request: MarkerRequest,
-        coordinator_epoch: LeaderEpoch,
-    ) -> MarkerResults {
+    pub async fn write(&self, request: MarkerRequest, coordinator_epoch: LeaderEpoch) -> MarkerResults {
         let MarkerRequest { id, producer, commit, partitions: mut due, version } = request;
         let has_marker_versions =
-            node.published().image.metadata_version().is_some_and(MetadataVersion::has_marker_versions);
+            self.metadata.published().image.metadata_version().is_some_and(MetadataVersion::has_marker_versions);
         let marker = WritableTxnMarker {
             producer_id: producer.id,
             producer_epoch: producer.epoch,
@@ -86,7 +87,7 @@ impl MarkerSender {
             ..Default::default()
         };
         let (mut results, mut tasks) = (Results::new(), JoinSet::new());
-        results.extend(self.start(node, &marker, &mut due, true, &mut tasks));
+        results.extend(self.start(&marker, &mut due, true, &mut tasks));
         // The first attempts and the unanswered requests. Retries do not count, so the loop ends.
         let (mut slow, mut is_backing_off) = (tasks.len(), false);
         loop {
@@ -114,7 +115,7 @@ impl MarkerSender {
                 Some(Ok(Step::Unanswered)) => slow = slow.saturating_sub(1),
                 Some(Ok(Step::Backoff)) => {
                     is_backing_off = false;
-                    results.extend(self.start(node, &marker, &mut due, false, &mut tasks));
+                    results.extend(self.start(&marker, &mut due, false, &mut tasks));
                 }
                 Some(Err(error)) => {
                     tracing::error!(%error, "a task that writes transaction markers failed");
@@ -128,44 +129,37 @@ impl MarkerSender {
     /// Returns the results for deleted partitions.
     fn start(
         &self,
-        node: &Arc<Node>,
         marker: &WritableTxnMarker,
         due: &mut BTreeSet<TopicPartition>,
         is_first: bool,
         tasks: &mut JoinSet<Step>,
     ) -> Results {
-        let (mut by_leader, deleted) = destinations(&node.published().image, std::mem::take(due));
+        let (mut by_leader, deleted) = destinations(&self.metadata.published().image, std::mem::take(due));
         due.extend(by_leader.remove(&NodeId::NONE).into_iter().flatten());
         for (leader, partitions) in by_leader {
-            let (node, marker) = (node.clone(), WritableTxnMarker { topics: by_topic(&partitions), ..marker.clone() });
-            let channel = (leader != node.id()).then(|| self.channel(&node, leader));
+            let (peers, marker) =
+                (self.peers.clone(), WritableTxnMarker { topics: by_topic(&partitions), ..marker.clone() });
+            let channel =
+                (leader != self.metadata.id()).then(|| self.channels.lock().entry(leader).or_default().clone());
             tasks.spawn(async move {
                 let attempt = match channel {
-                    Some(channel) => channel.send(&node, leader, marker).await,
-                    None => Attempt { results: write_here(&node, marker).await, unanswered: None },
+                    Some(channel) => channel.send(&peers, leader, marker).await,
+                    None => Attempt { results: write_here(&peers, leader, marker).await, unanswered: None },
                 };
                 Step::Attempt { partitions, attempt, is_first }
             });
         }
         deleted
     }
-
-    fn channel(&self, node: &Node, to: NodeId) -> Arc<Channel> {
-        let new = || {
-            let pool = node.new_pool("txn-marker-sender");
-            Arc::new(Channel { queue: Mutex::default(), pool: Arc::new(pool).into() })
-        };
-        self.channels.lock().entry(to).or_insert_with(new).clone()
-    }
 }
 
 impl Channel {
     /// Sends a marker in the next request, and returns the results for the marker's partitions.
-    async fn send(&self, node: &Node, to: NodeId, marker: WritableTxnMarker) -> Attempt {
+    async fn send(&self, peers: &Peers<WriteTxnMarkersRequest>, to: NodeId, marker: WritableTxnMarker) -> Attempt {
         let (sender, mut receiver) = oneshot::channel();
         self.queue.lock().push_back(QueuedMarker { marker, results: sender });
         loop {
-            let pool = self.pool.lock().await;
+            let _in_flight = self.in_flight.lock().await;
             // Check for results first: another task may have sent this marker while this task waited for the lock.
             match receiver.try_recv() {
                 Ok(results) => return results,
@@ -174,8 +168,14 @@ impl Channel {
             }
             let (markers, senders) = self.next_request();
             let request = WriteTxnMarkersRequest { markers, ..Default::default() };
-            let (response, unanswered) = call(node, pool.clone(), to, request).await;
-            let mut by_producer = response.map(by_producer).unwrap_or_default();
+            let (mut by_producer, unanswered) = match peers.send(to, request).await {
+                Ok(response) => (by_producer(response), None),
+                Err(PeerError::Fenced(unanswered)) => (BTreeMap::new(), Some(unanswered)),
+                Err(error) => {
+                    tracing::debug!(broker = %to, %error, "transaction markers could not be sent");
+                    (BTreeMap::new(), None)
+                }
+            };
             for (producer, sender) in senders {
                 let results = by_producer.remove(&producer).unwrap_or_default();
                 // Ignore a send error: the receiver is gone only if the node is stopping.
@@ -200,43 +200,10 @@ impl Channel {
 }
 
 /// Writes a marker to partitions that this broker leads.
-async fn write_here(node: &Node, marker: WritableTxnMarker) -> Results {
+async fn write_here(peers: &Peers<WriteTxnMarkersRequest>, here: NodeId, marker: WritableTxnMarker) -> Results {
     let producer = marker.producer_id;
-    let request = WriteTxnMarkersRequest { markers: vec![marker], ..Default::default() };
-    let response = node.handle_own(request).await;
-    response.and_then(|response| by_producer(response).remove(&producer)).unwrap_or_default()
-}
-
-/// Sends a request to another broker, and returns the response if there is one. Stops waiting as soon as that broker is
-/// fenced, because its partitions get new leaders; the second result is then [`Attempt::unanswered`].
-async fn call(
-    node: &Node,
-    pool: Arc<Pool>,
-    to: NodeId,
-    request: WriteTxnMarkersRequest,
-) -> (Option<WriteTxnMarkersResponse>, Option<watch::Receiver<()>>) {
-    let config = node.config();
-    let is_fenced = |image: &Image| image.brokers.get(&to).is_none_or(|broker| broker.fenced);
-    let address = node.address_of(to, &config.listeners.inter_broker).filter(|_| !is_fenced(&node.published().image));
-    let Some((host, port)) = address else { return (None, None) };
-    let timeout = Duration::from_millis(config.server.request_timeout_ms.max(1).unsigned_abs().into());
-    let mut calling = Box::pin(async move {
-        let response = pool.call(&Address { node: to, host, port }, &request, timeout).await;
-        response
-            .inspect_err(|error| tracing::debug!(broker = %to, %error, "transaction markers could not be sent"))
-            .ok()
-    });
-    tokio::select! {
-        biased;
-        response = &mut calling => return (response, None),
-        _ = node.controllers.until_applied(is_fenced) => {}
-    }
-    let (in_flight, unanswered) = watch::channel(());
-    host::task::spawn(async move {
-        calling.await;
-        drop(in_flight);
-    });
-    (None, Some(unanswered))
+    let response = peers.send(here, WriteTxnMarkersRequest { markers: vec![marker], ..Default::default() }).await;
+    response.ok().and_then(|response| by_producer(response).remove(&producer)).unwrap_or_default()
 }
 
 /// Groups partitions by leader, which may be [`NodeId::NONE`]. Deleted partitions need no marker, so they are returned

@@ -1,15 +1,15 @@
 //! Connects the transaction state machine to the partitions of `__transaction_state` (`TransactionStateManager`).
 
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 
 use bytes::BytesMut;
+use coordinator_runtime::{CoordinatorShard, EncodedRecord, ShardEffect};
 use model::batch::{Batch, BatchSettings, Record as Stored};
 use model::{LeaderEpoch, Timestamp};
 use transactions::{Effect, Event, MarkerRequest, Record, Request, Response, State, Token, Transactions};
 
 use super::markers::MarkerSender;
-use crate::coordinators::{CoordinatorShard, EncodedRecord, ShardEffect};
-use crate::node::Node;
+use super::producer_ids::ProducerIds;
 
 /// Requests with more partitions than this are handled on a blocking thread.
 const MANY_PARTITIONS: usize = 1000;
@@ -25,10 +25,18 @@ pub enum Command {
 /// The parts of the broker that are needed to run a [`Command`].
 pub struct Services {
     pub markers: MarkerSender,
-    pub node: Weak<Node>,
+    pub producer_ids: Arc<ProducerIds>,
 }
 
-impl CoordinatorShard for Transactions {
+/// The kind of coordinator that runs transactions.
+pub struct TransactionShard;
+
+impl CoordinatorShard for TransactionShard {
+    type Machine = Transactions;
+    type State = State;
+    type Event = Event;
+    type Record = Record;
+    type Effect = Effect;
     type Request = Request;
     type Reply = Response;
     type Command = Command;
@@ -61,13 +69,10 @@ impl CoordinatorShard for Transactions {
     }
 
     async fn run_command(command: Command, epoch: LeaderEpoch, services: Arc<Services>) -> Option<Event> {
-        let node = services.node.upgrade()?;
         match command {
-            Command::WriteMarkers(request) => {
-                Some(Event::MarkersWritten(services.markers.write(&node, request, epoch).await))
-            }
+            Command::WriteMarkers(request) => Some(Event::MarkersWritten(services.markers.write(request, epoch).await)),
             // Return a range of just one id: the broker's block of ids is shared by all its transaction coordinators.
-            Command::AllocateProducerId => Some(Event::ProducerIds(match node.next_producer_id().await {
+            Command::AllocateProducerId => Some(Event::ProducerIds(match services.producer_ids.next().await {
                 Ok(id) => id.0..id.0.saturating_add(1),
                 Err(error) => {
                     tracing::warn!(%error, "failed to allocate a producer id");
@@ -77,7 +82,7 @@ impl CoordinatorShard for Transactions {
         }
     }
 
-    fn is_heavy(&self, _: &State, event: &Event) -> bool {
+    fn is_heavy(_: &Transactions, _: &State, event: &Event) -> bool {
         match event {
             Event::Expire | Event::Loaded => true,
             Event::Request { request: Request::AddPartitions(add), .. } => add.0.partitions.len() > MANY_PARTITIONS,
@@ -88,8 +93,8 @@ impl CoordinatorShard for Transactions {
         }
     }
 
-    fn next_deadline(&self) -> Option<Timestamp> {
-        Transactions::next_deadline(self)
+    fn next_deadline(machine: &Transactions) -> Option<Timestamp> {
+        machine.next_deadline()
     }
 
     fn encode<'a>(record: &Record, out: &'a mut BytesMut) -> Result<EncodedRecord<'a>, String> {

@@ -2,6 +2,7 @@
 //! no records.
 
 use std::io;
+use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -9,6 +10,7 @@ use host::fs::File;
 use model::Offset;
 
 use super::error::is_corruption;
+use super::scan::{BatchHeader, BatchHeaders};
 use super::segment::Segment;
 use super::{AbortedTxn, Log, ReadError, StorageError};
 
@@ -55,6 +57,29 @@ impl Slice {
         }
         Ok(bytes.into())
     }
+
+    /// Returns the boundaries of the batches, from their headers. Blocks on the disk.
+    pub fn boundaries(&self) -> io::Result<Vec<Boundary>> {
+        let Some(file) = &self.file else { return Ok(Vec::new()) };
+        // All offsets of a segment are within 31 bits of each other.
+        let lowest = self.next_offset.plus(-1 - i64::from(i32::MAX)).max(Offset(0));
+        let mut headers = BatchHeaders::new(file, lowest, self.position, self.position + u64::from(self.len));
+        let within = |position: u64| (position - self.position) as usize;
+        let boundary = |it: BatchHeader| Boundary {
+            offsets: it.base_offset..=it.last_offset,
+            bytes: within(it.position)..within(it.end()),
+        };
+        std::iter::from_fn(|| headers.next().transpose()).map(|header| header.map(boundary)).collect()
+    }
+}
+
+/// One batch of a read.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Boundary {
+    /// Its first and last offset.
+    pub offsets: RangeInclusive<Offset>,
+    /// Its place among the bytes that were read.
+    pub bytes: Range<usize>,
 }
 
 impl Log {

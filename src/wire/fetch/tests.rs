@@ -27,7 +27,7 @@ fn response() -> Response<Bytes> {
         current_leader: Some((NodeId(2), LeaderEpoch(5))),
         aborted: Some(vec![(ProducerId(6), Offset(7))]),
         preferred_read_replica: NodeId::NONE,
-        records: Some(Bytes::from(vec![9; 200])),
+        records: Some(Chunk::Slice(Bytes::from(vec![9; 200]))),
     };
     let failed = Partition::failed(PartitionIndex(4), ErrorCode::OffsetOutOfRange);
     Response {

@@ -1,0 +1,39 @@
+//! ApiVersions v0 to v4 on the broker's listeners.
+
+use std::sync::LazyLock;
+
+use kafka_protocol::messages::{ApiKey, ApiVersionsRequest, ApiVersionsResponse};
+use requests::FileSlice;
+use requests::api_versions::{ListenerApis, api_versions_response};
+use wire::{Api, Context, Handle, HandlerResponse};
+
+use crate::apis::APIS;
+use crate::node::Node;
+
+/// The APIs that a broker advertises if it has no Prometheus endpoint. Such a broker cannot export client metrics, so
+/// it omits the client telemetry APIs, as Apache Kafka does without a telemetry plugin.
+static WITHOUT_CLIENT_TELEMETRY: LazyLock<Vec<Api>> = LazyLock::new(|| {
+    let is_telemetry = |key| matches!(key, ApiKey::GetTelemetrySubscriptions | ApiKey::PushTelemetry);
+    APIS.iter().filter(|api| !is_telemetry(api.key)).copied().collect()
+});
+
+impl Handle<ApiVersionsRequest> for Node {
+    async fn handle(
+        &self,
+        context: &Context,
+        request: ApiVersionsRequest,
+    ) -> HandlerResponse<ApiVersionsResponse, FileSlice> {
+        if context.names_software() {
+            let (name, version) = (&request.client_software_name, &request.client_software_version);
+            context.session().set_software(name, version);
+        }
+        let published = self.published();
+        let listener_apis = ListenerApis {
+            apis: if self.metrics.are_served() { APIS } else { &WITHOUT_CLIENT_TELEMETRY },
+            image: &published.image,
+            offset: published.offset,
+            kraft_version: self.controllers.kraft_version(),
+        };
+        api_versions_response(context, &request, &listener_apis).into()
+    }
+}

@@ -1,0 +1,38 @@
+//! APIs that only the controller can serve: requests are forwarded to it on the client's behalf (KIP-590).
+
+use kafka_protocol::messages::{
+    AlterClientQuotasRequest, AlterClientQuotasResponse, AlterPartitionReassignmentsRequest,
+    AlterPartitionReassignmentsResponse, AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse,
+    CreatePartitionsRequest, CreatePartitionsResponse, CreateTopicsRequest, CreateTopicsResponse, DeleteTopicsRequest,
+    DeleteTopicsResponse, DescribeQuorumRequest, DescribeQuorumResponse, ElectLeadersRequest, ElectLeadersResponse,
+    ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse, UnregisterBrokerRequest,
+    UnregisterBrokerResponse, UpdateFeaturesRequest, UpdateFeaturesResponse,
+};
+use requests::FileSlice;
+use wire::{Context, Handle, HandlerResponse};
+
+use crate::node::Node;
+
+macro_rules! forwarded {
+    ($( $request:ident -> $response:ident; )*) => {
+        $( impl Handle<$request> for Node {
+            async fn handle(&self, context: &Context, request: $request) -> HandlerResponse<$response, FileSlice> {
+                self.controllers.forward(context, request).await
+            }
+        } )*
+    };
+}
+
+forwarded! {
+    AlterClientQuotasRequest -> AlterClientQuotasResponse;
+    AlterPartitionReassignmentsRequest -> AlterPartitionReassignmentsResponse;
+    AlterUserScramCredentialsRequest -> AlterUserScramCredentialsResponse;
+    CreatePartitionsRequest -> CreatePartitionsResponse;
+    CreateTopicsRequest -> CreateTopicsResponse;
+    DeleteTopicsRequest -> DeleteTopicsResponse;
+    DescribeQuorumRequest -> DescribeQuorumResponse;
+    ElectLeadersRequest -> ElectLeadersResponse;
+    ListPartitionReassignmentsRequest -> ListPartitionReassignmentsResponse;
+    UnregisterBrokerRequest -> UnregisterBrokerResponse;
+    UpdateFeaturesRequest -> UpdateFeaturesResponse;
+}

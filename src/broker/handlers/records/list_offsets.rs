@@ -1,0 +1,85 @@
+//! ListOffsets v1 to v11: offsets by timestamp, and by the special negative timestamps (KIP-79, KIP-734, KIP-405,
+//! KIP-1005, KIP-1023).
+
+use std::collections::BTreeSet;
+
+use host::task::TimeSlice;
+use indexmap::IndexMap;
+use kafka_protocol::messages::list_offsets_response::{ListOffsetsPartitionResponse, ListOffsetsTopicResponse};
+use kafka_protocol::messages::{ListOffsetsRequest, ListOffsetsResponse};
+use model::acl::AclOperation;
+use model::{ErrorCode, PartitionIndex};
+use replicas::FetchIsolation;
+use replicas::offsets::Requester;
+use requests::FileSlice;
+use wire::{Context, Handle, HandlerResponse};
+
+use crate::node::Node;
+
+impl Handle<ListOffsetsRequest> for Node {
+    async fn handle(
+        &self,
+        context: &Context,
+        request: ListOffsetsRequest,
+    ) -> HandlerResponse<ListOffsetsResponse, FileSlice> {
+        // Replicas and debugging consumers (replica id -2) see up to the log end offset. Debugging consumers may also
+        // query followers.
+        let isolation = match (request.replica_id.0, request.isolation_level) {
+            (-1, 1) => FetchIsolation::TxnCommitted,
+            (-1, _) => FetchIsolation::HighWatermark,
+            _ => FetchIsolation::LogEnd,
+        };
+        let requester = Requester { isolation, of_any_replica: request.replica_id.0 == -2 };
+        let mut time_slice = TimeSlice::default();
+        let mut topics: IndexMap<_, IndexMap<i32, _>> = IndexMap::new();
+        let mut duplicates = BTreeSet::new();
+        for topic in request.topics.into_iter().filter(|topic| !topic.partitions.is_empty()) {
+            let partitions = topics.entry(topic.name.clone()).or_default();
+            for requested in topic.partitions {
+                if partitions.insert(requested.partition_index, requested.clone()).is_some() {
+                    duplicates.insert((topic.name.clone(), requested.partition_index));
+                }
+            }
+        }
+        let rights = self.authorization(context);
+        let mut responses = Vec::with_capacity(topics.len());
+        for (name, requested) in topics {
+            let is_authorized = rights.topic(AclOperation::Describe, &name);
+            let mut partitions = Vec::with_capacity(requested.len());
+            for (index, requested) in requested {
+                // Each lookup by timestamp may decompress a large batch, so yield to other expensive requests between
+                // lookups.
+                time_slice.yield_if_over().await;
+                let result = if !is_authorized {
+                    Err(ErrorCode::TopicAuthorizationFailed)
+                } else if duplicates.contains(&(name.clone(), index)) {
+                    Err(ErrorCode::InvalidRequest)
+                } else if !context.knows_special_time(requested.timestamp) {
+                    Err(ErrorCode::UnsupportedVersion)
+                } else {
+                    self.replicas.offset_at(
+                        &name,
+                        PartitionIndex(index),
+                        requested.current_leader_epoch,
+                        requested.timestamp,
+                        requester,
+                    )
+                };
+                let response = ListOffsetsPartitionResponse::default().with_partition_index(index);
+                partitions.push(match result {
+                    Ok(Some((timestamp, offset, epoch))) => {
+                        let epoch = if context.knows_leader_epoch_of_offsets() { epoch.0 } else { -1 };
+                        response.with_timestamp(timestamp.0).with_offset(offset.0).with_leader_epoch(epoch)
+                    }
+                    Ok(None) => response,
+                    Err(ErrorCode::OffsetNotAvailable) if !context.knows_offset_not_available() => {
+                        response.with_error_code(ErrorCode::LeaderNotAvailable.code())
+                    }
+                    Err(error) => response.with_error_code(error.code()),
+                });
+            }
+            responses.push(ListOffsetsTopicResponse::default().with_name(name).with_partitions(partitions));
+        }
+        ListOffsetsResponse::default().with_topics(responses).into()
+    }
+}

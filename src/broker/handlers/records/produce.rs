@@ -1,0 +1,329 @@
+//! Produce v3 to v13: validates batches, appends them to the log, and returns their offsets (KIP-98, KIP-467,
+//! KIP-516).
+
+mod traffic;
+mod transaction;
+
+use std::collections::BTreeSet;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use indexmap::IndexMap;
+use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
+use kafka_protocol::messages::produce_response::{
+    BatchIndexAndErrorMessage, LeaderIdAndEpoch, NodeEndpoint, PartitionProduceResponse, TopicProduceResponse,
+};
+use kafka_protocol::messages::{BrokerId, ProduceRequest, ProduceResponse};
+use model::acl::AclOperation;
+use model::batch::{Batch, BatchError};
+use model::{ErrorCode, NodeId, PartitionIndex, TopicId, TopicName, TransactionCheck};
+use replicas::append::{AppendParams, ProduceError};
+use replicas::delayed_produce::{DelayedProduce, wait_for_isr};
+use replicas::{LeaderAppend, Partition};
+use requests::Authorization;
+use requests::FileSlice;
+use requests::text::{text, text_or_null, topic_name};
+use storage::log::LogAppendInfo;
+use wire::{Context, Handle, HandlerResponse, SequenceRange};
+
+use crate::node::Node;
+use traffic::RequestTraffic;
+use transaction::VerifiedPartitions;
+
+/// Maximum wait for an unknown topic id to appear in this broker's metadata.
+const METADATA_TIMEOUT: Duration = Duration::from_millis(50);
+
+impl Handle<ProduceRequest> for Node {
+    async fn handle(&self, context: &Context, request: ProduceRequest) -> HandlerResponse<ProduceResponse, FileSlice> {
+        let acks = request.acks;
+        let transactional = has_transactional(&request);
+        let is_transactional = matches!(transactional, Ok(true));
+        let topics = deduplicate(request.topic_data);
+        if context.topics_by_id() {
+            self.wait_for_topics(&topics).await;
+        }
+        // Take the rights after the wait: they must not be older than the topics.
+        let rights = self.authorization(context);
+        let transactional_id = request.transactional_id.as_ref();
+        let is_authorized = || transactional_id.is_some_and(|id| rights.transactional_id(AclOperation::Write, id));
+        let mut rejection = match (transactional, acks) {
+            (Err(error), _) => Some((ErrorCode::CorruptMessage, Some(error.to_string()))),
+            (Ok(true), _) if !is_authorized() => Some((ErrorCode::TransactionalIdAuthorizationFailed, None)),
+            (Ok(_), -1..=1) => None,
+            (Ok(_), _) => Some((ErrorCode::InvalidRequiredAcks, None)),
+        };
+        let mut failed = false;
+        let mut delayed = Vec::new();
+        let mut verified = VerifiedPartitions::default();
+        if let Some(id) = &request.transactional_id
+            && is_transactional
+            && rejection.is_none()
+        {
+            // Box this future, so that it does not enlarge the handler's future for non-transactional requests.
+            match Box::pin(self.verify_partitions(context, id, &topics, &rights)).await {
+                Ok(partitions) => verified = partitions,
+                Err(error) => rejection = Some((error, None)),
+            }
+        }
+        let mut responses = Vec::with_capacity(topics.len());
+        for topic in topics {
+            let mut topic_response =
+                TopicProduceResponse::default().with_name(topic.name.clone()).with_topic_id(topic.topic_id);
+            let resolved = self.resolve(&topic, context, &rights);
+            if let (Ok((name, _)), false) = (&resolved, context.topics_by_id()) {
+                topic_response.name = topic_name(name);
+            }
+            topic_response.partition_responses.reserve_exact(topic.partition_data.len());
+            let mut traffic = RequestTraffic::default();
+            for partition in topic.partition_data {
+                let (index, bytes) = (partition.index, partition.records.as_ref().map_or(0, Bytes::len));
+                let at = (responses.len(), topic_response.partition_responses.len());
+                let result = match &rejection {
+                    Some((error, message)) => Err(ProduceError { message: message.clone(), ..(*error).into() }),
+                    None => {
+                        let range = partition.records.as_deref().and_then(SequenceRange::of);
+                        let key = (&topic.name, topic.topic_id, index);
+                        in_sequence(context, key, range, || {
+                            let (name, id) = resolved.as_ref().map_err(|error| *error)?;
+                            self.append(context, name, *id, acks, partition, verified.take(at)?)
+                        })
+                    }
+                };
+                let response = match result {
+                    Ok((partition, append_result)) => {
+                        traffic.add(&partition, &append_result.appended, bytes);
+                        let mut response = append_response(&append_result.appended);
+                        match append_result.acknowledged {
+                            _ if acks != -1 => {}
+                            Some(Ok(())) => {}
+                            Some(Err(error)) => response.error_code = error.code(),
+                            None => delayed.push(DelayedProduce::new(at, partition, &append_result)),
+                        }
+                        response
+                    }
+                    Err(error) => {
+                        failed = true;
+                        self.error_response(context, error)
+                    }
+                };
+                topic_response.partition_responses.push(response.with_index(index));
+            }
+            traffic.record(context);
+            responses.push(topic_response);
+        }
+        match acks {
+            // acks=0 has no response to carry an error, so close the connection: the client then refreshes its
+            // metadata.
+            0 if failed => HandlerResponse::Close,
+            0 => HandlerResponse::Nothing,
+            _ if delayed.is_empty() => self.produce_response(context, responses).into(),
+            _ => {
+                let Some(node) = self.me() else { return HandlerResponse::Close };
+                let context = context.clone();
+                let timeout = Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0));
+                HandlerResponse::Later(Box::pin(async move {
+                    let set_error = |at: &(usize, usize), error: ErrorCode| {
+                        let topic = responses.get_mut(at.0);
+                        if let Some(response) = topic.and_then(|topic| topic.partition_responses.get_mut(at.1)) {
+                            response.error_code = error.code();
+                        }
+                    };
+                    wait_for_isr(delayed, timeout, set_error).await;
+                    node.produce_response(&context, responses).into()
+                }))
+            }
+        }
+    }
+}
+
+/// Calls `append`, unless the batch follows one that was just rejected (see [`wire::RejectedBatches`]).
+fn in_sequence<T>(
+    context: &Context,
+    partition: impl Hash,
+    batch: Option<SequenceRange>,
+    append: impl FnOnce() -> Result<T, ProduceError>,
+) -> Result<T, ProduceError> {
+    let Some(batch) = batch else { return append() };
+    let rejected = &context.session().rejected_batches;
+    let key = || BuildHasherDefault::<DefaultHasher>::default().hash_one(&partition);
+    let result = rejected.take(key, batch).map_or_else(append, |error| Err(error.into()));
+    result.inspect_err(|failed| rejected.add(key(), batch, failed.error))
+}
+
+fn append_response(appended: &LogAppendInfo) -> PartitionProduceResponse {
+    PartitionProduceResponse::default()
+        .with_base_offset(appended.first_offset.0)
+        .with_log_append_time_ms(appended.append_time.0)
+        .with_log_start_offset(appended.log_start_offset.0)
+}
+
+impl Node {
+    /// Waits briefly for topic ids that are not in the metadata yet. A client may have learned of a new topic from
+    /// another broker, and the wait saves it a retry.
+    async fn wait_for_topics(&self, topics: &[TopicProduceData]) {
+        let is_known = || {
+            let published = self.published();
+            topics.iter().all(|topic| published.image.topic_by_id(topic.topic_id.into()).is_some())
+        };
+        if !is_known() {
+            let _ = host::task::timeout(METADATA_TIMEOUT, self.controllers.until_published(|_| is_known())).await;
+        }
+    }
+
+    /// Returns the name and id of a topic.
+    ///
+    /// # Errors
+    /// The topic does not exist, or the client may not write to it.
+    fn resolve(
+        &self,
+        topic: &TopicProduceData,
+        context: &Context,
+        rights: &Authorization,
+    ) -> Result<(TopicName, TopicId), ErrorCode> {
+        let published = self.published();
+        let image = &published.image;
+        let check = |name: &str| match rights.topic(AclOperation::Write, name) {
+            true => Ok(()),
+            false => Err(ErrorCode::TopicAuthorizationFailed),
+        };
+        if context.topics_by_id() {
+            let id = TopicId::from(topic.topic_id);
+            let topic = image.topic_by_id(id).ok_or(ErrorCode::UnknownTopicId)?;
+            check(&topic.name)?;
+            Ok((topic.name.clone(), id))
+        } else {
+            check(&topic.name)?;
+            let topic = image.topic(&topic.name).ok_or(ErrorCode::UnknownTopicOrPartition)?;
+            Ok((topic.name.clone(), topic.id))
+        }
+    }
+
+    fn append(
+        &self,
+        context: &Context,
+        name: &TopicName,
+        id: TopicId,
+        acks: i16,
+        data: PartitionProduceData,
+        transaction: TransactionCheck,
+    ) -> Result<(Arc<Partition>, LeaderAppend), ProduceError> {
+        // As in Kafka, only the client id `__admin_client` may write to internal topics.
+        if name.is_internal() && context.client_id() != "__admin_client" {
+            self.replicas.partitions.led(id, PartitionIndex(data.index))?;
+            return Err(ErrorCode::InvalidTopicException.into());
+        }
+        let partition = self.replicas.partitions.led(id, PartitionIndex(data.index))?;
+        let params = AppendParams { acks_all: acks == -1, allows_zstd: context.knows_zstd(), transaction };
+        let append_result = self.replicas.append(&partition, &data.records.unwrap_or_default(), params)?;
+        Ok((partition, append_result))
+    }
+
+    /// Builds the response. Adds the current leader to each partition that failed with NOT_LEADER_OR_FOLLOWER
+    /// (KIP-951).
+    fn produce_response(&self, context: &Context, mut responses: Vec<TopicProduceResponse>) -> ProduceResponse {
+        let mut leaders = BTreeSet::new();
+        let topics = responses.iter_mut().filter(|_| context.has_current_leader());
+        for topic in topics {
+            let (name, id) = (&topic.name, topic.topic_id);
+            for response in &mut topic.partition_responses {
+                if response.error_code != ErrorCode::NotLeaderOrFollower.code() {
+                    continue;
+                }
+                let topic = if context.topics_by_id() { Some(id.into()) } else { self.metadata.topic_id(name) };
+                let current_leader = topic.and_then(|id| self.metadata.leader_of(id, PartitionIndex(response.index)));
+                if let Some((leader, epoch)) = current_leader {
+                    leaders.insert(leader);
+                    response.current_leader =
+                        LeaderIdAndEpoch::default().with_leader_id(BrokerId(leader.0)).with_leader_epoch(epoch.0);
+                }
+            }
+        }
+        let mut response = ProduceResponse::default().with_responses(responses);
+        response.node_endpoints = self.endpoints(&leaders, context);
+        response
+    }
+
+    fn error_response(&self, context: &Context, failed: ProduceError) -> PartitionProduceResponse {
+        let errors = failed.records.into_iter().map(|(index, message)| {
+            BatchIndexAndErrorMessage::default()
+                .with_batch_index(index)
+                .with_batch_index_error_message(text_or_null(message))
+        });
+        let error = match failed.error {
+            ErrorCode::KafkaStorageError if !context.knows_storage_error() => ErrorCode::NotLeaderOrFollower,
+            error => error,
+        };
+        let mut response = PartitionProduceResponse::default()
+            .with_error_code(error.code())
+            .with_base_offset(-1)
+            .with_log_append_time_ms(-1)
+            .with_log_start_offset(failed.log_start_offset);
+        if context.knows_record_errors() {
+            response.record_errors = errors.collect();
+            response.error_message = text_or_null(failed.message);
+        }
+        response
+    }
+
+    fn endpoints(&self, leaders: &BTreeSet<NodeId>, context: &Context) -> Vec<NodeEndpoint> {
+        self.metadata
+            .brokers_among(leaders, &context.session().listener)
+            .into_iter()
+            .map(|broker| {
+                NodeEndpoint::default()
+                    .with_node_id(BrokerId(broker.node.0))
+                    .with_host(text(broker.host))
+                    .with_port(broker.port)
+                    .with_rack(text_or_null(broker.rack))
+            })
+            .collect()
+    }
+}
+
+/// Removes duplicate topics and partitions. As in Kafka, the last entry for a partition wins. Topics without partitions
+/// are dropped.
+fn deduplicate(topics: Vec<TopicProduceData>) -> Vec<TopicProduceData> {
+    if let [topic] = &*topics
+        && let [_] = &*topic.partition_data
+    {
+        return topics;
+    }
+    let indexes = |topic: &TopicProduceData| topic.partition_data.iter().map(|partition| partition.index).collect();
+    let has_distinct_partitions =
+        topics.iter().all(|topic| !topic.partition_data.is_empty() && are_distinct::<i32>(indexes(topic)));
+    if has_distinct_partitions && are_distinct(topics.iter().map(|topic| (&topic.name, topic.topic_id)).collect()) {
+        return topics;
+    }
+    let mut merged: IndexMap<_, (TopicProduceData, IndexMap<i32, PartitionProduceData>)> = IndexMap::new();
+    for mut topic in topics.into_iter().filter(|topic| !topic.partition_data.is_empty()) {
+        let partitions = std::mem::take(&mut topic.partition_data);
+        let key = (topic.name.clone(), topic.topic_id);
+        let (_, merged_partitions) = merged.entry(key).or_insert_with(|| (topic, IndexMap::new()));
+        merged_partitions.extend(partitions.into_iter().map(|partition| (partition.index, partition)));
+    }
+    let topics = merged.into_values();
+    topics.map(|(topic, partitions)| topic.with_partition_data(partitions.into_values().collect())).collect()
+}
+
+fn are_distinct<T: Ord>(mut all: Vec<T>) -> bool {
+    all.sort_unstable();
+    all.is_sorted_by(|a, b| a < b)
+}
+
+/// Returns true if the first batch of any partition is transactional. Checks the partitions in order, up to the first
+/// match. Fails on a batch header with an invalid length or magic; the caller then rejects the whole request
+/// (`RequestUtils.hasTransactionalRecords`, `ByteBufferLogInputStream`).
+fn has_transactional(request: &ProduceRequest) -> Result<bool, BatchError> {
+    let partitions = request.topic_data.iter().flat_map(|topic| &topic.partition_data);
+    for records in partitions.filter_map(|partition| partition.records.as_deref()) {
+        match Batch::first(records) {
+            Ok(batch) if batch.is_transactional() => return Ok(true),
+            Err(error @ BatchError::Length(..14)) => return Err(error),
+            Err(error @ BatchError::Magic(magic)) if !(0..=1).contains(&magic) => return Err(error),
+            _ => {}
+        }
+    }
+    Ok(false)
+}

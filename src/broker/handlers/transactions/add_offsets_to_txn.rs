@@ -1,0 +1,51 @@
+//! AddOffsetsToTxn v0 to v4: adds a group's partition of `__consumer_offsets` to a transaction, before TxnOffsetCommit
+//! (KIP-98). Clients with transaction version 2 do not send AddOffsetsToTxn.
+
+use std::collections::BTreeSet;
+
+use coordinator_runtime::coordinator_response;
+use kafka_protocol::messages::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse};
+use model::acl::AclOperation;
+use model::{ErrorCode, ProducerEpoch, ProducerId, ProducerIdAndEpoch};
+use requests::FileSlice;
+use transactions::{AddPartitions, Partitions, TransactionVersion};
+use wire::{Context, Handle, HandlerResponse};
+
+use crate::node::Node;
+use crate::transactions::client_error;
+
+impl Handle<AddOffsetsToTxnRequest> for Node {
+    async fn handle(
+        &self,
+        context: &Context,
+        request: AddOffsetsToTxnRequest,
+    ) -> HandlerResponse<AddOffsetsToTxnResponse, FileSlice> {
+        let id = request.transactional_id.as_str();
+        let rights = self.authorization(context);
+        let error = match () {
+            () if !rights.transactional_id(AclOperation::Write, id) => ErrorCode::TransactionalIdAuthorizationFailed,
+            () if !rights.group(AclOperation::Read, &request.group_id) => ErrorCode::GroupAuthorizationFailed,
+            () => ErrorCode::None,
+        };
+        if error != ErrorCode::None {
+            return AddOffsetsToTxnResponse::default().with_error_code(error.code()).into();
+        }
+        let pending = self.groups.partition_of(&request.group_id).and_then(|partition| {
+            let partitions = Partitions {
+                id: id.into(),
+                producer: ProducerIdAndEpoch {
+                    id: ProducerId(request.producer_id.0),
+                    epoch: ProducerEpoch(request.producer_epoch),
+                },
+                partitions: BTreeSet::from([partition]),
+                version: TransactionVersion::V0,
+            };
+            self.transactions.send(id, AddPartitions(partitions))
+        });
+        let context = context.clone();
+        coordinator_response(pending, move |result| {
+            let error = client_error(&context, result.unwrap_or_else(|error| error));
+            AddOffsetsToTxnResponse::default().with_error_code(error.code())
+        })
+    }
+}

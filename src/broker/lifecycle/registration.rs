@@ -1,0 +1,127 @@
+//! Registers a new incarnation of this broker with the controller.
+
+use std::sync::Arc;
+
+use anyhow::{Context, bail};
+use controller_server::Controllers;
+use kafka_protocol::messages::broker_registration_request::{Feature, Listener};
+use kafka_protocol::messages::{BrokerId, BrokerRegistrationRequest};
+use metadata::Image;
+use metadata::records::BrokerEndpoint;
+use model::{BrokerEpoch, ErrorCode, Uuid};
+use quorum::LastingWait;
+use replicas::{MetadataCache, Published};
+use requests::text::{text, text_or_null};
+use storage::manager::LogManager;
+use tracing::{info, warn};
+
+use super::checks;
+
+/// The registration of this incarnation of the broker.
+pub struct BrokerRegistration {
+    /// Endpoints of the broker's advertised listeners.
+    pub endpoints: Vec<BrokerEndpoint>,
+    /// Ids of the broker's online log directories.
+    pub log_dirs: Vec<Uuid>,
+    /// Broker epoch of the previous run if it ended with a clean shutdown; otherwise -1.
+    pub previous_epoch: BrokerEpoch,
+}
+
+/// Builds the BrokerRegistration request with a new incarnation id.
+pub fn registration_request(
+    metadata: &MetadataCache,
+    cluster_id: &str,
+    registration: BrokerRegistration,
+) -> BrokerRegistrationRequest {
+    let features = quorum::SUPPORTED.iter().map(|feature| {
+        Feature::default()
+            .with_name(text(feature.name))
+            .with_min_supported_version(feature.min)
+            .with_max_supported_version(feature.max)
+    });
+    let listeners = registration.endpoints.into_iter().map(|endpoint| {
+        Listener::default()
+            .with_name(text(endpoint.name))
+            .with_host(text(endpoint.host))
+            .with_port(endpoint.port)
+            .with_security_protocol(endpoint.security_protocol)
+    });
+    let incarnation: Uuid = host::random::uuid();
+    BrokerRegistrationRequest::default()
+        .with_broker_id(BrokerId(metadata.id().0))
+        .with_cluster_id(text(cluster_id))
+        .with_incarnation_id(incarnation.0)
+        .with_listeners(listeners.collect())
+        .with_features(features.collect())
+        .with_rack(text_or_null(metadata.config().server.rack.clone()))
+        .with_log_dirs(registration.log_dirs.into_iter().map(|dir| dir.0).collect())
+        .with_previous_broker_epoch(registration.previous_epoch.0)
+}
+
+/// Registers this incarnation of the broker. On return the published metadata includes the registration, and
+/// therefore all earlier metadata changes.
+///
+/// # Errors
+/// The controller rejects the broker or has forgotten its topics, or no controller has registered it within
+/// `initial.broker.registration.timeout.ms`.
+pub async fn register(
+    metadata: &MetadataCache,
+    controllers: &Controllers,
+    logs: &Arc<LogManager>,
+    registration: BrokerRegistration,
+) -> anyhow::Result<()> {
+    let request = registration_request(metadata, metadata.cluster_id(), registration);
+    let timeout_ms = metadata.config().kraft.initial_broker_registration_timeout_ms.max(1);
+    let deadline = host::clock::monotonic().plus_ms(timeout_ms.unsigned_abs().into());
+    let mut wait = LastingWait::default();
+    let epoch = loop {
+        let reason = match try_to_register(metadata, controllers, logs, &request).await? {
+            Ok(epoch) => break epoch,
+            Err(reason) => reason,
+        };
+        if wait.should_report(&reason) {
+            warn!(reason, "this broker is not registered with the controller yet; retrying");
+        }
+        if host::clock::monotonic() >= deadline {
+            bail!("no controller has registered this broker within {timeout_ms} ms: {reason}");
+        }
+        controllers.pause().await;
+    };
+    metadata.set_epoch(epoch);
+    let id = metadata.id();
+    let registration_applied =
+        controllers.until_applied(|image| image.brokers.get(&id).is_some_and(|it| it.broker_epoch >= epoch));
+    let applied = host::task::timeout_at(deadline, registration_applied)
+        .await
+        .context("timed out waiting for this broker's registration in the metadata log")?;
+    let image = Image::clone(&applied.image);
+    metadata.publish(Published { image, offset: applied.end.0 - 1 });
+    info!(epoch = epoch.0, "registered with the controller");
+    Ok(())
+}
+
+/// Makes one attempt to register. The inner error is the reason to try again.
+async fn try_to_register(
+    metadata: &MetadataCache,
+    controllers: &Controllers,
+    logs: &Arc<LogManager>,
+    request: &BrokerRegistrationRequest,
+) -> anyhow::Result<Result<BrokerEpoch, String>> {
+    let image = match controllers.current_image() {
+        Ok(image) => image,
+        Err(error) => return Ok(Err(error.to_string())),
+    };
+    let (current, id, logs) = (image.clone(), metadata.id(), logs.clone());
+    host::task::blocking(move || checks::require_remembered(&current, id, &logs)).await??;
+    let response = match controllers.call(request.clone()).await {
+        Ok(response) => response,
+        Err(error) => return Ok(Err(error.to_string())),
+    };
+    match ErrorCode::from_code(response.error_code).unwrap_or(ErrorCode::UnknownServerError) {
+        ErrorCode::None => Ok(Ok(BrokerEpoch(response.broker_epoch))),
+        // Both errors are temporary. A duplicate registration ends when this broker's previous incarnation is
+        // fenced. NOT_CONTROLLER ends when another controller takes over.
+        error @ (ErrorCode::DuplicateBrokerRegistration | ErrorCode::NotController) => Ok(Err(error.name().to_owned())),
+        error => bail!(checks::rejection(error, &image)),
+    }
+}

@@ -1,0 +1,90 @@
+//! Sends requests to any broker, this one included.
+
+use std::io;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use client::{Address, ChannelBuilder, Pool};
+use controller_server::Controllers;
+use host::task::BoxFuture;
+use metadata::Image;
+use model::NodeId;
+use replicas::MetadataCache;
+use tokio::sync::watch;
+use wire::client::ClientRequest;
+
+/// This broker's handler of one API, called without a connection.
+pub trait OwnHandler<R: ClientRequest>: Send + Sync {
+    /// Handles a request, and returns the response if there is one.
+    fn handle_own(&self, request: R) -> BoxFuture<'_, Option<R::Response>>;
+}
+
+/// What is needed to reach other brokers.
+#[derive(Clone)]
+pub struct Connector {
+    pub metadata: Arc<MetadataCache>,
+    pub controllers: Arc<Controllers>,
+    pub channel: ChannelBuilder,
+}
+
+impl Connector {
+    /// Returns a pool of connections to other brokers. `name` becomes part of each connection's `client.id`.
+    pub fn pool(&self, name: &str) -> Pool {
+        Pool::new(format!("broker-{}-{name}", self.metadata.id()), self.channel.clone())
+    }
+}
+
+/// The reason why a request got no response.
+#[derive(Debug, thiserror::Error)]
+pub enum PeerError {
+    #[error("the broker is fenced, stopping, or has no inter-broker listener")]
+    Absent,
+    /// The request may still arrive. The channel closes when it is answered or times out.
+    #[error("the broker was fenced before it responded")]
+    Fenced(watch::Receiver<()>),
+    #[error(transparent)]
+    Unreachable(#[from] io::Error),
+}
+
+/// Sends requests of one API, over connections of their own.
+pub struct Peers<R> {
+    connector: Connector,
+    pool: Arc<Pool>,
+    own: Weak<dyn OwnHandler<R>>,
+}
+
+impl<R: ClientRequest<Response: Send> + Send + Sync + 'static> Peers<R> {
+    /// `name` is as in [`Connector::pool`].
+    pub fn new(connector: &Connector, name: &str, own: Weak<dyn OwnHandler<R>>) -> Self {
+        Self { connector: connector.clone(), pool: Arc::new(connector.pool(name)), own }
+    }
+
+    /// Sends a request once. Waits for `request.timeout.ms`, but stops as soon as the broker is fenced, because its
+    /// partitions then get new leaders.
+    pub async fn send(&self, to: NodeId, request: R) -> Result<R::Response, PeerError> {
+        let Connector { metadata, controllers, .. } = &self.connector;
+        if to == metadata.id() {
+            let own = self.own.upgrade().ok_or(PeerError::Absent)?;
+            return own.handle_own(request).await.ok_or(PeerError::Absent);
+        }
+        let config = metadata.config();
+        let is_fenced = |image: &Image| image.brokers.get(&to).is_none_or(|broker| broker.fenced);
+        let address = metadata.address_of(to, &config.listeners.inter_broker);
+        let (host, port) = address.filter(|_| !metadata.with_image(is_fenced)).ok_or(PeerError::Absent)?;
+        let timeout = Duration::from_millis(config.server.request_timeout_ms.max(1).unsigned_abs().into());
+        let pool = self.pool.clone();
+        let mut calling =
+            Box::pin(async move { pool.call(&Address { node: to, host, port }, &request, timeout).await });
+        tokio::select! {
+            biased;
+            response = &mut calling => return Ok(response?),
+            _ = controllers.until_applied(is_fenced) => {}
+        }
+        let (in_flight, unanswered) = watch::channel(());
+        host::task::spawn(async move {
+            let _ = calling.await;
+            drop(in_flight);
+        });
+        Err(PeerError::Fenced(unanswered))
+    }
+}

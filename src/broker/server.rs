@@ -1,0 +1,365 @@
+//! Starts and stops the parts of a node (`KafkaRaftServer`).
+
+pub(crate) mod broker;
+pub(crate) mod config_check;
+pub(crate) mod directories;
+mod dynamic_config;
+mod housekeeping;
+mod listeners;
+mod memory;
+pub(crate) mod publisher;
+mod service;
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context, bail};
+use arc_swap::ArcSwap;
+use config::NodeConfig;
+use controller::{Controller, ControllerConfig};
+use controller_server::{
+    Addresses, BrokerLivenessMonitor, ControllerNode, ControllerRegistration, ControllerService, Controllers,
+};
+use host::task::{BoxFuture, Essential, Worker};
+use model::{BrokerEpoch, ClusterId};
+use net::{Server, SharedLimits};
+use quorum::{AppliedImage, ChangeHistory, Observer, Quorum, Status};
+use replicas::{MetadataCache, Published};
+use requests::UserListener;
+use storage::manager::LogManager;
+use telemetry::ChannelMetrics;
+use telemetry::clients::ClientReport;
+use tls::SharedConfig;
+use tokio::sync::watch;
+use tracing::info;
+
+use crate::metrics;
+use broker::RunningBroker;
+use config_check::check_config;
+
+/// Time limit for responding to in-flight requests when the node stops.
+const GRACE: Duration = Duration::from_secs(3);
+
+/// A running node.
+pub struct Running {
+    config: Arc<NodeConfig>,
+    cluster_id: String,
+    directories: Vec<String>,
+    logs: Arc<LogManager>,
+    addresses: Vec<SocketAddr>,
+    pub(crate) tasks: Essential,
+    pub(crate) metadata: Metadata,
+    /// Counters of the Raft traffic with controllers: votes and metadata log replication.
+    raft_channel: Arc<ChannelMetrics>,
+    controller: Option<RunningController>,
+    pub(crate) broker: Option<RunningBroker>,
+    /// Serves metrics, if `ottla.metrics.listener` is set.
+    metrics: Option<Worker>,
+    console: metrics::Console,
+    /// Samples the cluster for the charts of the console.
+    activity: Option<Worker>,
+}
+
+/// Watch channels for the newest metadata image and the quorum's status.
+type MetadataWatch = (watch::Receiver<AppliedImage>, watch::Receiver<Status>);
+
+/// Source of the node's metadata.
+pub(crate) enum Metadata {
+    /// The node is a controller and votes in the quorum.
+    Voter(Arc<Quorum>),
+    /// The node is a broker only and fetches the metadata log from the active controller.
+    Observer(Observer),
+}
+
+impl Metadata {
+    fn watch(&self) -> MetadataWatch {
+        match self {
+            Self::Voter(quorum) => (quorum.watch(), quorum.watch_status()),
+            Self::Observer(observer) => (observer.watch(), observer.watch_status()),
+        }
+    }
+}
+
+/// Parts of a node with the controller role.
+struct RunningController {
+    server: Server,
+    liveness_monitor: BrokerLivenessMonitor,
+    registration: ControllerRegistration,
+    /// Applies dynamic configurations on a controller-only node. `None` in combined mode, where the broker does that.
+    config_publisher: Option<Worker>,
+}
+
+impl Running {
+    /// Starts a node: binds its listeners, opens directories, metadata and logs, then serves clients.
+    ///
+    /// # Errors
+    /// The configuration is invalid, a socket or directory cannot be opened, or the registration failed. The message is
+    /// meant for the operator.
+    pub fn start(config: NodeConfig) -> BoxFuture<'static, anyhow::Result<Self>> {
+        Box::pin(Self::start_node(config))
+    }
+
+    async fn start_node(config: NodeConfig) -> anyhow::Result<Self> {
+        // Reject invalid settings before opening any socket or directory.
+        check_config(&config).await?;
+        host::limits::raise_open_files();
+        memory::Pools::log(&config);
+        listeners::resolve_host_name(&config).await?;
+        let config = Arc::new(config);
+        // The current configuration, swapped at each dynamic change.
+        let shared_config: SharedConfig = Arc::new(ArcSwap::new(config.clone()));
+        let limits: SharedLimits = listeners::limits(&config, &metadata::Image::default()).await.shared();
+        let bound_broker = listeners::bind(&shared_config, limits.clone()).await?;
+        let bound_controller = listeners::bind_controller(&shared_config, limits.clone()).await?;
+        let listener_tls = [bound_broker.tls(), bound_controller.tls()].concat();
+        let addresses = if config.is_broker { bound_broker.addresses() } else { bound_controller.addresses() }.to_vec();
+        let logs = Arc::new(directories::open(config.clone()).await?);
+        let cluster_id = logs.cluster_id().clone();
+
+        let controller_addresses = Arc::new(Addresses::new(&shared_config).map_err(anyhow::Error::msg)?);
+        let controller_node = |quorum: Option<Arc<Quorum>>, watches: MetadataWatch| {
+            ControllerNode::new(quorum, watches, config.clone(), controller_addresses.clone(), cluster_id.clone())
+        };
+        let (metadata, local_node, endpoints) = if config.is_controller {
+            let endpoints = listeners::advertised_controller(&config, &bound_controller)?;
+            let new_controller = controller_factory(&config, &cluster_id);
+            let advertised = (endpoints.as_slice(), &*controller_addresses);
+            let quorum = directories::quorum(&config, &logs, advertised, new_controller);
+            let quorum = Arc::new(quorum.await.context("the metadata cannot be read")?);
+            let local_node = controller_node(Some(quorum.clone()), (quorum.watch(), quorum.watch_status()));
+            (Metadata::Voter(quorum), local_node, endpoints)
+        } else {
+            let observer = directories::observer(&config, &logs, controller_addresses.clone());
+            let observer = observer.await.context("the metadata cannot be read")?;
+            let local_node = controller_node(None, (observer.watch(), observer.watch_status()));
+            (Metadata::Observer(observer), local_node, Vec::new())
+        };
+        let request_timeout =
+            Duration::from_millis(config.replication.controller_socket_timeout_ms.max(1).unsigned_abs().into());
+        let tasks = Essential::default();
+        let controllers = || Controllers::new(config.node_id, local_node.clone(), metadata.watch(), request_timeout);
+        let controller = match &metadata {
+            Metadata::Observer(_) => None,
+            Metadata::Voter(quorum) => {
+                // Serve the controller listener now, so that the other voters can reach this node: the steps below need
+                // a working quorum.
+                let server = ControllerService::serve(local_node.clone(), bound_controller.listen()?);
+                let liveness_monitor = BrokerLivenessMonitor::start(quorum.clone(), config.node_id, &tasks);
+                let registration = ControllerRegistration::start(controllers(), config.node_id, endpoints);
+                let config_publisher = (!config.is_broker).then(|| {
+                    let publishing = dynamic_config::publish(shared_config.clone(), limits.clone(), quorum.watch());
+                    Worker::essential(&tasks, "config publisher", |_| publishing)
+                });
+                Some(RunningController { server, liveness_monitor, registration, config_publisher })
+            }
+        };
+
+        let directories = logs.dirs().map(|dir| dir.path().display().to_string()).collect();
+        let mut running = Self {
+            config: config.clone(),
+            cluster_id: cluster_id.0.clone(),
+            directories,
+            logs: logs.clone(),
+            addresses,
+            tasks: tasks.clone(),
+            controller,
+            broker: None,
+            metrics: None,
+            console: metrics::Console::default(),
+            activity: None,
+            metadata,
+            raft_channel: controller_addresses.raft_metrics().clone(),
+        };
+        if config.is_broker {
+            let applied = running.metadata.watch().0.borrow().clone();
+            let published = Published { image: metadata::Image::clone(&applied.image), offset: applied.end.0 - 1 };
+            let controllers = Controllers::new(config.node_id, local_node, running.metadata.watch(), request_timeout);
+            let channel = requests::inter_broker_channel(&shared_config).map_err(anyhow::Error::msg)?;
+            let metadata = Arc::new(MetadataCache::new(cluster_id.0, shared_config, published));
+            let parts = broker::Parts { metadata, logs, controllers: Arc::new(controllers), channel, listener_tls };
+            let images = running.metadata.watch().0;
+            let broker = tokio::select! {
+                biased;
+                // Abort startup if the node fails in the meantime: a broker that cannot write must not be unfenced.
+                reason = running.failed() => bail!(reason),
+                started = RunningBroker::start(parts, &tasks, bound_broker, limits, images) => started?,
+            };
+            running.broker = Some(broker);
+        }
+        running.serve_metrics().await?;
+        Ok(running)
+    }
+
+    async fn serve_metrics(&mut self) -> anyhow::Result<()> {
+        let Some(address) = &self.config.metrics_listener else { return Ok(()) };
+        let served = metrics::serve(address, self.metrics_sources()?, self.console.clone()).await;
+        self.metrics = Some(served.with_context(|| format!("{}: {address}", config::METRICS_LISTENER))?);
+        Ok(())
+    }
+
+    pub(crate) fn metrics_sources(&self) -> anyhow::Result<metrics::Sources> {
+        let (images, status) = self.metadata.watch();
+        Ok(metrics::Sources {
+            broker: self.broker.as_ref().map(|broker| (broker.metrics_sources(), broker.server.connection_counts())),
+            node_id: self.config.node_id,
+            naming: metrics::naming(&self.config)?,
+            logs: self.logs.clone(),
+            images,
+            status,
+            raft_channel: self.raft_channel.clone(),
+            quorum: match &self.metadata {
+                Metadata::Voter(quorum) => Some(quorum.clone()),
+                Metadata::Observer(_) => None,
+            },
+        })
+    }
+
+    /// Serves the web console on the metrics listener, at every path not used for metrics or health checks.
+    pub fn serve_console(&self, console: Arc<dyn web::Pages>) {
+        // `set` fails if a console is already installed. Ignore the error and keep that console.
+        let _ = self.console.set(console);
+    }
+
+    /// Returns the listener through which console users log in to this broker.
+    ///
+    /// # Errors
+    /// The node is not a broker, or none of its listeners accepts users with a password.
+    pub fn user_listener(&self) -> Result<UserListener, String> {
+        let metadata = &self.broker.as_ref().ok_or("the node has no broker role")?.node.metadata;
+        let bound = |name: &str| {
+            let mut listeners = self.config.listeners.broker().zip(&self.addresses);
+            listeners.find(|(listener, _)| listener.name == name).map(|(_, address)| *address)
+        };
+        UserListener::new(metadata.shared_config(), |name| metadata.address_of(metadata.id(), name).zip(bound(name)))
+    }
+
+    /// Starts to sample the traffic of the cluster, and returns the history that the samples go to.
+    pub fn record_activity(&mut self) -> Arc<parking_lot::Mutex<telemetry::activity::Activity>> {
+        let activity = Arc::default();
+        self.activity =
+            self.broker.as_ref().map(|it| metrics::activity::start(it.metrics_sources(), Arc::clone(&activity)));
+        activity
+    }
+
+    /// Returns the recent leader, ISR and broker changes in the cluster.
+    pub fn history(&self) -> ChangeHistory {
+        match &self.metadata {
+            Metadata::Voter(quorum) => quorum.history(),
+            Metadata::Observer(observer) => observer.history(),
+        }
+    }
+
+    /// Returns a function that lists the clients that push their own metrics to this broker.
+    pub fn clients(&self) -> Arc<dyn Fn() -> Vec<ClientReport> + Send + Sync> {
+        let metrics = self.broker.as_ref().map(|broker| broker.node.metrics.clone());
+        Arc::new(move || {
+            metrics.as_ref().map(|metrics| metrics.clients.reports(host::clock::uptime())).unwrap_or_default()
+        })
+    }
+
+    /// Addresses of the broker's listeners, or of the controller's listeners on a controller-only node.
+    pub fn addresses(&self) -> &[SocketAddr] {
+        &self.addresses
+    }
+
+    /// `cluster.id`.
+    pub fn cluster_id(&self) -> &str {
+        &self.cluster_id
+    }
+
+    /// `log.dirs`, as absolute paths.
+    pub fn directories(&self) -> Vec<String> {
+        self.directories.clone()
+    }
+
+    /// Waits until the node cannot continue, and returns the reason. Reasons include a failed metadata log, the loss of
+    /// all log directories, a directory failure that could not be reported to the controller, and a panic in an
+    /// essential task.
+    ///
+    /// The caller should then exit the process, so that the cluster fails over and a supervisor can restart the node.
+    pub fn failed(&self) -> BoxFuture<'_, String> {
+        Box::pin(self.until_failed())
+    }
+
+    async fn until_failed(&self) -> String {
+        let metadata = async {
+            match &self.metadata {
+                Metadata::Voter(quorum) => quorum.failed().await,
+                Metadata::Observer(observer) => observer.failed().await,
+            }
+        };
+        let lifecycle = async {
+            match &self.broker {
+                Some(broker) => broker.lifecycle.failed().await,
+                None => std::future::pending().await,
+            }
+        };
+        // Check for a failed disk or a panic first, to report the root cause: either one also stops the quorum.
+        tokio::select! {
+            biased;
+            reason = directories::failed(&self.config, &self.logs) => reason,
+            reason = self.tasks.failed() => reason.to_owned(),
+            reason = metadata => format!("the metadata can no longer be written: {reason}"),
+            reason = lifecycle => reason,
+            reason = server_failed(self.broker.as_ref().map(|broker| &broker.server)) => reason,
+            reason = server_failed(self.controller.as_ref().map(|controller| &controller.server)) => reason,
+        }
+    }
+
+    /// Does a controlled shutdown: hands over partition leadership, stops serving clients, flushes the logs, and marks
+    /// the directories as cleanly shut down.
+    ///
+    /// # Errors
+    /// A log or checkpoint could not be written; the logs are recovered at the next startup.
+    pub fn stop(self) -> BoxFuture<'static, anyhow::Result<()>> {
+        Box::pin(self.stop_node())
+    }
+
+    async fn stop_node(self) -> anyhow::Result<()> {
+        let mut epoch = BrokerEpoch(-1);
+        for worker in [self.metrics, self.activity].into_iter().flatten() {
+            worker.cancel().await;
+        }
+        if let Some(broker) = self.broker {
+            epoch = broker.node.metadata.epoch();
+            broker.stop().await;
+        }
+        if let Some(controller) = &self.controller {
+            controller.registration.abort();
+        }
+        // Keep the controller's listener open until Raft has shut down: the other voters may need this node's vote to
+        // elect another leader.
+        match &self.metadata {
+            Metadata::Voter(quorum) => quorum.shutdown().await,
+            Metadata::Observer(observer) => observer.shutdown().await,
+        }
+        if let Some(controller) = self.controller {
+            if let Some(publisher) = controller.config_publisher {
+                publisher.cancel().await;
+            }
+            controller.registration.stop().await;
+            controller.liveness_monitor.stop().await;
+            controller.server.stop(GRACE).await;
+        }
+        let logs = self.logs;
+        host::task::blocking(move || logs.shutdown(epoch)).await?;
+        info!("stopped");
+        Ok(())
+    }
+}
+
+/// Waits until a server no longer accepts connections, and returns the reason.
+async fn server_failed(server: Option<&Server>) -> String {
+    match server {
+        Some(server) => server.failed().await.to_owned(),
+        None => std::future::pending().await,
+    }
+}
+
+/// Returns a factory for the controller's state machine: a new one is made each time this node becomes the active
+/// controller.
+fn controller_factory(config: &Arc<NodeConfig>, cluster_id: &ClusterId) -> impl Fn() -> Controller + Send + 'static {
+    let settings = ControllerConfig { cluster_id: cluster_id.clone(), node: config.clone(), node_id: config.node_id };
+    move || Controller::new(settings.clone())
+}

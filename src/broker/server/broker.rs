@@ -1,0 +1,181 @@
+//! Creates, starts and stops the parts of a node with the broker role (`BrokerServer`).
+
+use std::io;
+use std::sync::Arc;
+
+use client::ChannelBuilder;
+use controller_server::Controllers;
+use host::task::{BoxFuture, Essential, Worker};
+use kafka_protocol::messages::{
+    AlterPartitionRequest, AlterPartitionResponse, AssignReplicasToDirsRequest, AssignReplicasToDirsResponse,
+};
+use net::{BoundListeners, Server, SharedLimits};
+use quorum::AppliedImage;
+use replicas::{Cleaner, ControllerLink, MetadataCache, ReplicaManager};
+use storage::manager::LogManager;
+use tls::ServerTls;
+use tokio::sync::watch;
+
+use super::housekeeping::Housekeeping;
+use super::memory::Pools;
+use super::publisher::Publisher;
+use super::service::Service;
+use super::{GRACE, listeners};
+use crate::lifecycle::{self, BrokerLifecycle, BrokerRegistration, HeartbeatSender};
+use crate::metrics::BrokerSources;
+use crate::node::Node;
+use crate::peers::Connector;
+use crate::security::Security;
+
+/// What a broker is made from.
+pub struct Parts {
+    pub metadata: Arc<MetadataCache>,
+    pub logs: Arc<LogManager>,
+    pub controllers: Arc<Controllers>,
+    /// The builder of connections to other brokers.
+    pub channel: ChannelBuilder,
+    /// The TLS configurations of this node's listeners.
+    pub listener_tls: Vec<ServerTls>,
+}
+
+/// A broker that serves clients.
+pub struct RunningBroker {
+    pub node: Arc<Node>,
+    pub server: Server,
+    pub lifecycle: Arc<BrokerLifecycle>,
+    #[cfg(test)]
+    pub publisher: Arc<Publisher>,
+    pub connector: Connector,
+    heartbeats: Worker,
+    publishing: Worker,
+    housekeeping: [Worker; 2],
+    cleaner: Cleaner,
+    isr_changes: Worker,
+}
+
+impl RunningBroker {
+    /// Registers the broker, loads its logs, and serves clients once it is unfenced.
+    pub async fn start(
+        Parts { metadata, logs, controllers, channel, listener_tls }: Parts,
+        tasks: &Essential,
+        bound: BoundListeners,
+        limits: SharedLimits,
+        images: watch::Receiver<AppliedImage>,
+    ) -> anyhow::Result<Self> {
+        let lifecycle = Arc::new(BrokerLifecycle::default());
+        let link = Arc::new(Link { controllers: controllers.clone(), lifecycle: lifecycle.clone() });
+        let replicas = Arc::new(ReplicaManager::new(metadata.clone(), logs.clone(), link, channel.clone()));
+        let connector = Connector { metadata: metadata.clone(), controllers: controllers.clone(), channel };
+        let node = Node::new(replicas.clone(), Security::new(metadata.clone(), listener_tls), &connector);
+        let publisher = Arc::new(Publisher {
+            replicas: replicas.clone(),
+            groups: node.groups.clone(),
+            transactions: node.transactions.clone(),
+            quotas: node.quotas.clone(),
+            metrics: node.metrics.clone(),
+            controllers: controllers.clone(),
+            lifecycle: lifecycle.clone(),
+        });
+        let endpoints = listeners::advertised(&metadata.config(), &bound)?;
+        publisher.apply_dynamic(&metadata.published().image);
+        let (log_dirs, previous_epoch) = (logs.online_ids(), logs.previous_broker_epoch());
+        let registration = BrokerRegistration { endpoints, log_dirs, previous_epoch };
+        lifecycle::register(&metadata, &controllers, &logs, registration).await?;
+        // Load the quotas that were set while this broker was not running. The publisher applies only later changes.
+        node.quotas.update(&metadata.published().image);
+        let sender = HeartbeatSender {
+            lifecycle: lifecycle.clone(),
+            metadata: metadata.clone(),
+            controllers,
+            logs: logs.clone(),
+        };
+        let heartbeats = sender.start(tasks);
+        let (loader, newest) = (publisher.clone(), images.clone());
+        host::task::blocking(move || loader.load(&newest)).await??;
+        let publishing = publisher.start(tasks, images);
+        let housekeeping = Housekeeping {
+            replicas: replicas.clone(),
+            groups: node.groups.clone(),
+            transactions: node.transactions.clone(),
+            quotas: node.quotas.clone(),
+            lifecycle: lifecycle.clone(),
+            limits,
+        };
+        let housekeeping = housekeeping.start(tasks);
+        let cleaner = Cleaner::start(tasks, metadata, logs, |config| Pools::of(config).cleaner);
+        let isr_changes = replicas.isr.start(tasks);
+        // Refuse connections until now, so that a TCP probe does not take the broker for ready (KAFKA-14658).
+        let listening = bound.listen()?;
+        lifecycle.unfence().await;
+        let server = listening.serve(Arc::new(Service(node.clone())));
+        Ok(Self {
+            node,
+            server,
+            lifecycle,
+            #[cfg(test)]
+            publisher,
+            connector,
+            heartbeats,
+            publishing,
+            housekeeping,
+            cleaner,
+            isr_changes,
+        })
+    }
+
+    /// Returns the parts that the broker's metrics are read from.
+    pub fn metrics_sources(&self) -> Arc<BrokerSources> {
+        Arc::new(BrokerSources {
+            replicas: self.node.replicas.clone(),
+            groups: self.node.groups.clone(),
+            metrics: self.node.metrics.clone(),
+            lifecycle: self.lifecycle.clone(),
+            connector: self.connector.clone(),
+        })
+    }
+
+    /// Hands over the leaderships, and stops all tasks.
+    pub async fn stop(self) {
+        if self.node.config().server.controlled_shutdown_enable {
+            self.lifecycle.shut_down().await;
+        }
+        self.server.stop(GRACE).await;
+        self.cleaner.stop().await;
+        self.isr_changes.stop().await;
+        Worker::stop_all(self.housekeeping).await;
+        // Stop the metadata publisher before the fetchers and coordinators, so that it cannot restart them or open new
+        // logs.
+        self.publishing.stop().await;
+        self.node.replicas.stop().await;
+        self.node.groups.resign();
+        self.node.transactions.resign();
+        self.heartbeats.stop().await;
+    }
+}
+
+/// The replicas' way to the active controller.
+struct Link {
+    controllers: Arc<Controllers>,
+    lifecycle: Arc<BrokerLifecycle>,
+}
+
+impl ControllerLink for Link {
+    fn alter_partition(&self, request: AlterPartitionRequest) -> BoxFuture<'_, io::Result<AlterPartitionResponse>> {
+        Box::pin(async { self.controllers.call(request).await.map_err(io::Error::other) })
+    }
+
+    fn assign_replicas_to_dirs(
+        &self,
+        request: AssignReplicasToDirsRequest,
+    ) -> BoxFuture<'_, io::Result<AssignReplicasToDirsResponse>> {
+        Box::pin(async { self.controllers.call(request).await.map_err(io::Error::other) })
+    }
+
+    fn pause(&self) -> BoxFuture<'_, ()> {
+        Box::pin(self.controllers.pause())
+    }
+
+    fn report_log_dirs(&self) {
+        self.lifecycle.wake();
+    }
+}

@@ -1,0 +1,42 @@
+//! The checks of a node's configuration that `ottla serve` and `ottla check-config` share.
+
+use std::sync::Arc;
+
+use anyhow::{Error, anyhow};
+use arc_swap::ArcSwap;
+use config::NodeConfig;
+use host::task::BoxFuture;
+use replicas::replica_selector;
+use requests::{SaslListener, principal_mapper};
+use tls::{ServerTls, SharedConfig};
+
+use crate::metrics;
+
+/// Checks what [`NodeConfig`] cannot check itself: plug-ins, key stores, keytabs and logins. Opens no socket and no log
+/// directory.
+///
+/// # Errors
+/// A node would not start with this configuration.
+pub fn check_config(config: &NodeConfig) -> BoxFuture<'_, anyhow::Result<()>> {
+    Box::pin(async move {
+        replica_selector::check(config)?;
+        metrics::naming(config)?;
+        requests::authorizer(config).map_err(Error::msg)?;
+        let shared: SharedConfig = Arc::new(ArcSwap::from_pointee(config.clone()));
+        for listener in &config.listeners.all {
+            if listener.protocol.has_sasl() {
+                let sasl = SaslListener::new(config, &listener.name).map_err(Error::msg)?;
+                sasl.check_files().await.map_err(|error| anyhow!("listener {}: {error}", listener.name))?;
+            }
+            if listener.protocol.has_tls() {
+                principal_mapper(config, &listener.name).map_err(Error::msg)?;
+                ServerTls::new(&shared, &listener.name)?;
+            }
+        }
+        requests::controller_channel(&shared).map_err(Error::msg)?;
+        if config.is_broker {
+            requests::inter_broker_channel(&shared).map_err(Error::msg)?;
+        }
+        Ok(())
+    })
+}

@@ -1,0 +1,251 @@
+//! Formats and opens the log directories of a node, and opens its metadata log.
+
+mod company;
+
+use std::num::NonZeroUsize;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context, bail};
+use config::NodeConfig;
+use controller::{Controller, scram_record};
+use controller_server::{Addresses, MetadataFetcher, VoterTransport};
+use metadata::records::ControllerEndpoint;
+use model::{ClusterId, DirectoryId, NodeId};
+use quorum::{ElectionConfig, Endpoint, Format, MetadataLogConfig, Observer, ObserverConfig, Quorum, QuorumConfig};
+use security::add_scram::NewUser;
+use storage::manager::{LogManager, LogManagerConfig};
+use storage::meta_properties::MetaProperties;
+
+/// Options of [`format()`], named after those of `kafka-storage format`.
+#[derive(Clone, Debug, Default)]
+pub struct FormatOptions {
+    /// This node is the only voter of a dynamic quorum.
+    pub standalone: bool,
+    /// Directories that are already formatted are skipped.
+    pub ignore_formatted: bool,
+    /// Feature levels that differ from the defaults.
+    pub features: Vec<(String, i16)>,
+    /// The initial SCRAM users (`--add-scram`).
+    pub users: Vec<NewUser>,
+}
+
+/// Formats the directories of a node like `kafka-storage format`. Returns a description of what was done.
+///
+/// # Errors
+/// A directory is formatted already, belongs to another node or cluster, or cannot be written.
+pub fn format(config: &NodeConfig, cluster_id: &str, options: FormatOptions) -> anyhow::Result<Vec<String>> {
+    let FormatOptions { standalone, ignore_formatted, features, users } = options;
+    if standalone && !config.voters.is_empty() {
+        bail!("--standalone is for a dynamic quorum, but controller.quorum.voters configures a static one");
+    }
+    let standalone = match standalone {
+        true => Some(endpoints(config)?.into_iter().next().context("there is no controller listener")?),
+        false => None,
+    };
+    let dirs = paths(config)?;
+    let metadata_dir = absolute(&config.metadata_log_dir)?;
+    let options = Format {
+        cluster_id: ClusterId(cluster_id.to_owned()),
+        node_id: config.node_id,
+        metadata_log_dir: (dirs.first() != Some(&metadata_dir)).then_some(metadata_dir),
+        log_dirs: dirs,
+        standalone,
+        ignore_formatted,
+        features,
+        credentials: users.into_iter().map(|it| scram_record(it.name, it.mechanism, it.credential)).collect(),
+    };
+    Ok(quorum::format(&options, host::clock::now())?)
+}
+
+/// Opens the log directories. Formats them first if none is formatted and nothing says that this node has company.
+pub async fn open(config: Arc<NodeConfig>) -> anyhow::Result<LogManager> {
+    format_if_new(config.clone()).await?;
+    host::task::blocking(move || {
+        let dirs = paths(&config)?;
+        let logs = &config.logs;
+        let settings = LogManagerConfig {
+            recovery_threads_per_dir: NonZeroUsize::new(logs.recovery_threads_per_data_dir.max(1) as usize)
+                .unwrap_or(NonZeroUsize::MIN),
+            initial_task_delay_ms: logs.initial_task_delay_ms,
+            retention_check_ms: logs.retention_check_interval_ms,
+            file_delete_delay_ms: logs.segment_delete_delay_ms,
+            flush_check_ms: logs.flush_scheduler_interval_ms,
+            recovery_point_ms: i64::from(logs.flush_offset_checkpoint_interval_ms),
+            log_start_ms: i64::from(logs.flush_start_offset_checkpoint_interval_ms),
+            high_watermark_ms: config.replication.high_watermark_checkpoint_interval_ms,
+            producer_expiration_check_ms: i64::from(config.transactions.producer_id_expiration_check_interval_ms),
+            ..LogManagerConfig::new(config.node_id, dirs)
+        };
+        Ok(LogManager::open(settings, host::clock::now())?)
+    })
+    .await?
+}
+
+/// Formats the directories for a new cluster of one node, unless one of them is formatted.
+async fn format_if_new(config: Arc<NodeConfig>) -> anyhow::Result<()> {
+    let metadata_dir = absolute(&config.metadata_log_dir)?;
+    let dirs = [paths(&config)?, vec![metadata_dir.clone()]].concat();
+    let (is_new, log) = host::task::blocking(move || {
+        let is_new = dirs.iter().all(|dir| is_fresh(dir));
+        (is_new, dirs.iter().filter(|_| is_new).find_map(|dir| first_log(dir)))
+    })
+    .await?;
+    if !is_new {
+        return Ok(());
+    }
+    let sign = match log {
+        Some(log) => Some(format!("{} belongs to an earlier cluster", log.display())),
+        None => company::sign_of_company(&config).await,
+    };
+    let standalone = config.voters.is_empty();
+    if let Some(sign) = sign {
+        let or_standalone =
+            if standalone && config.is_controller { ", with --standalone for a new quorum" } else { "" };
+        bail!(
+            "{} is not formatted, and {sign}: run `ottla format` with the cluster's id first{or_standalone}",
+            metadata_dir.display()
+        );
+    }
+    let (cluster_id, options) = (host::random::uuid().to_string(), FormatOptions { standalone, ..Default::default() });
+    host::task::blocking(move || format(&config, &cluster_id, options)).await?.map(drop)
+}
+
+/// Returns the first subdirectory, by name, that holds a log segment.
+fn first_log(dir: &Path) -> Option<PathBuf> {
+    let list = |dir: &Path| host::fs::list_dir(dir).unwrap_or_default().into_iter();
+    let has_segment = |dir: &PathBuf| list(dir).any(|file| file.name.ends_with(".log") && file.name.starts_with('0'));
+    list(dir).filter(|entry| entry.is_dir).map(|entry| entry.path).filter(has_segment).min()
+}
+
+/// Waits for a directory failure that stops the node, and returns the reason. The node stops if all log directories
+/// have failed, or if the directory with the metadata log has failed (`LogManager.handleLogDirFailure`,
+/// `ReplicaManager.handleLogDirFailure`).
+pub async fn failed(config: &NodeConfig, logs: &LogManager) -> String {
+    let all_failed = async {
+        let mut reason = "";
+        for dir in logs.dirs() {
+            reason = dir.failed().await;
+        }
+        let dirs: Vec<String> = logs.dirs().map(|dir| dir.path().display().to_string()).collect();
+        format!("all log directories have failed ({}): {reason}", dirs.join(", "))
+    };
+    let metadata_failed = async {
+        let path = absolute(&config.metadata_log_dir).ok();
+        match logs.dirs().find(|dir| Some(dir.path()) == path.as_deref()) {
+            Some(dir) => format!("the directory of the metadata log has failed: {}", dir.failed().await),
+            // The metadata log is outside the log directories and reports its own failures, so wait forever.
+            None => std::future::pending().await,
+        }
+    };
+    tokio::select! {
+        biased;
+        reason = all_failed => reason,
+        reason = metadata_failed => reason,
+    }
+}
+
+/// Opens the metadata log of a controller and starts its quorum.
+pub async fn quorum(
+    config: &NodeConfig,
+    logs: &LogManager,
+    (endpoints, addresses): (&[ControllerEndpoint], &Addresses),
+    controller: impl FnMut() -> Controller + Send + 'static,
+) -> anyhow::Result<Quorum> {
+    let dir = absolute(&config.metadata_log_dir)?;
+    let settings = QuorumConfig {
+        node_id: config.node_id,
+        endpoints: endpoints
+            .iter()
+            .map(|it| Endpoint { listener: it.name.clone(), host: it.host.clone(), port: it.port })
+            .collect(),
+        static_voters: static_voters(config),
+        min_insync_replicas: config.topics.min_insync_replicas,
+        log: log_config(config),
+        election: ElectionConfig {
+            fetch_timeout_ms: milliseconds(config.quorum.fetch_timeout_ms),
+            election_timeout_ms: milliseconds(config.quorum.election_timeout_ms),
+            backoff_max_ms: milliseconds(config.quorum.election_backoff_max_ms),
+            request_timeout_ms: milliseconds(config.quorum.request_timeout_ms),
+        },
+        dir: dir.clone(),
+    };
+    let timeout = Duration::from_millis(settings.election.request_timeout_ms.max(1));
+    let transport = Arc::new(VoterTransport::new(config.node_id, addresses, timeout));
+    // Pass a no-op callback for new metadata images: the broker gets the newest image from a watch channel (see
+    // `publisher`).
+    Ok(Quorum::start(settings, logs.lock_of(&dir), controller, transport, |_| {}).await?.0)
+}
+
+/// Opens the metadata log of a broker that is not a controller, and starts to replicate the log from the quorum.
+pub async fn observer(config: &NodeConfig, logs: &LogManager, addresses: Arc<Addresses>) -> anyhow::Result<Observer> {
+    let dir = absolute(&config.metadata_log_dir)?;
+    let bytes = |value: i32| usize::try_from(value.max(1)).unwrap_or(1);
+    let settings = ObserverConfig {
+        node_id: config.node_id,
+        static_voters: static_voters(config),
+        log: log_config(config),
+        fetch_max_bytes: bytes(config.quorum.fetch_max_bytes),
+        snapshot_max_bytes: bytes(config.quorum.fetch_snapshot_max_bytes),
+        dir: dir.clone(),
+    };
+    let timeout = Duration::from_millis(milliseconds(config.quorum.request_timeout_ms).max(1));
+    let directory = MetaProperties::read(&dir)?.and_then(|meta| meta.directory_id).unwrap_or(DirectoryId::ZERO);
+    let cluster_id = logs.cluster_id().0.clone();
+    let fetcher = Arc::new(MetadataFetcher::new((config.node_id, directory), cluster_id, addresses, timeout));
+    Ok(Observer::start(settings, logs.lock_of(&dir), fetcher, |_| {}).await?.0)
+}
+
+fn static_voters(config: &NodeConfig) -> Vec<NodeId> {
+    config.voters.iter().map(|voter| NodeId(voter.id)).collect()
+}
+
+fn log_config(config: &NodeConfig) -> MetadataLogConfig {
+    let kraft = &config.kraft;
+    MetadataLogConfig {
+        segment_bytes: kraft.metadata_segment_bytes.max(0) as u32,
+        segment_ms: kraft.metadata_segment_ms,
+        snapshot_bytes: kraft.metadata_max_record_bytes_between_snapshots.max(0) as u64,
+        snapshot_interval_ms: kraft.metadata_max_snapshot_interval_ms.max(0) as u64,
+        retention_bytes: kraft.metadata_max_retention_bytes,
+        retention_ms: kraft.metadata_max_retention_ms,
+    }
+}
+
+/// Returns the controller endpoints of this node, as other nodes reach them.
+fn endpoints(config: &NodeConfig) -> anyhow::Result<Vec<Endpoint>> {
+    let listeners = &config.listeners.advertised_controller;
+    listeners
+        .iter()
+        .map(|listener| {
+            let host = match listener.host.as_deref() {
+                None | Some("") => host::net::canonical_host_name().context(super::listeners::NO_NAME)?,
+                Some(host) => host.to_owned(),
+            };
+            Ok(Endpoint { listener: listener.name.clone(), host, port: listener.port })
+        })
+        .collect()
+}
+
+fn milliseconds(value: i32) -> u64 {
+    value.max(0).unsigned_abs().into()
+}
+
+fn is_fresh(dir: &Path) -> bool {
+    matches!(MetaProperties::read(dir), Ok(None))
+}
+
+fn paths(config: &NodeConfig) -> anyhow::Result<Vec<PathBuf>> {
+    config.log_dirs.iter().map(|dir| absolute(dir)).collect()
+}
+
+/// Returns the cordoned log directories, which get no new partitions. Paths that cannot be resolved are ignored.
+pub fn cordoned(config: &NodeConfig) -> Vec<PathBuf> {
+    config.cordoned_log_dirs.iter().filter_map(|dir| absolute(dir).ok()).collect()
+}
+
+/// Returns the absolute path of a directory. The node uses absolute paths internally, and tools display them.
+fn absolute(dir: &str) -> anyhow::Result<PathBuf> {
+    host::fs::absolute(Path::new(dir)).with_context(|| format!("log directory {dir:?}"))
+}

@@ -1,0 +1,114 @@
+//! Producer ids for idempotent producers, allocated from the controller in blocks (KIP-730, `ProducerIdManager`).
+
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+
+use controller_server::Controllers;
+use host::clock::Instant;
+use kafka_protocol::messages::{AllocateProducerIdsRequest, BrokerId};
+use model::{ErrorCode, ProducerId};
+use parking_lot::Mutex;
+use replicas::MetadataCache;
+use tokio::sync::Notify;
+use tracing::warn;
+
+/// The next block is requested when only this many ids are left (a tenth of a block).
+const PREFETCH_AT: i64 = 100;
+/// The maximum wait for a block, measured from the start of its allocation. All InitProducerId requests that
+/// wait for the same block share this deadline.
+const MAX_WAIT: Duration = Duration::from_secs(2);
+
+/// The producer ids that this broker can hand out.
+pub struct ProducerIds {
+    metadata: Arc<MetadataCache>,
+    controllers: Arc<Controllers>,
+    blocks: Mutex<Blocks>,
+    /// Notified when an allocation has succeeded or failed.
+    allocation_ended: Notify,
+}
+
+#[derive(Default)]
+struct Blocks {
+    /// The unused ids of the current block.
+    current: Range<i64>,
+    /// The prefetched block; empty if there is none.
+    next: Range<i64>,
+    /// The start time of the allocation in flight, if there is one.
+    allocating_since: Option<Instant>,
+}
+
+impl Blocks {
+    fn take_id(&mut self) -> Option<ProducerId> {
+        if self.current.is_empty() {
+            self.current = std::mem::take(&mut self.next);
+        }
+        self.current.next().map(ProducerId)
+    }
+
+    fn needs_allocation(&self) -> bool {
+        self.allocating_since.is_none() && self.next.is_empty() && self.current.end - self.current.start <= PREFETCH_AT
+    }
+}
+
+impl ProducerIds {
+    pub fn new(metadata: Arc<MetadataCache>, controllers: Arc<Controllers>) -> Self {
+        Self { metadata, controllers, blocks: Mutex::default(), allocation_ended: Notify::new() }
+    }
+
+    /// Returns an unused producer id. If none is available (after startup, for example), waits briefly for a new block.
+    ///
+    /// # Errors
+    /// COORDINATOR_LOAD_IN_PROGRESS if the allocation fails or takes too long; clients retry.
+    pub async fn next(self: &Arc<Self>) -> Result<ProducerId, ErrorCode> {
+        let deadline = self.prefetch().unwrap_or_else(host::clock::monotonic).plus(MAX_WAIT);
+        let id = host::task::wait_for_until(deadline, &self.allocation_ended, || {
+            let mut blocks = self.blocks.lock();
+            let id = blocks.take_id();
+            // Stop waiting if there is an id, or if no allocation is in flight that could provide one.
+            (id.is_some() || blocks.allocating_since.is_none()).then_some(id)
+        });
+        id.await.flatten().ok_or(ErrorCode::CoordinatorLoadInProgress)
+    }
+
+    /// Allocates the next block in the background if few ids are left. Returns the start time of the allocation in
+    /// flight, if there is one.
+    fn prefetch(self: &Arc<Self>) -> Option<Instant> {
+        let mut blocks = self.blocks.lock();
+        if blocks.needs_allocation() {
+            let ids = self.clone();
+            blocks.allocating_since = Some(host::clock::monotonic());
+            host::task::spawn(async move {
+                // Treat a panic like any other failure: the next request starts a new allocation.
+                let result = host::task::catch_future_panic(ids.allocate_block()).await;
+                let mut blocks = ids.blocks.lock();
+                if let Ok(Ok(block)) = result {
+                    blocks.next = block;
+                }
+                blocks.allocating_since = None;
+                ids.allocation_ended.notify_waiters();
+            });
+        }
+        blocks.allocating_since
+    }
+
+    /// Allocates a block of producer ids that no other broker uses (AllocateProducerIds).
+    async fn allocate_block(&self) -> Result<Range<i64>, ErrorCode> {
+        let request = AllocateProducerIdsRequest::default()
+            .with_broker_id(BrokerId(self.metadata.id().0))
+            .with_broker_epoch(self.metadata.epoch().0);
+        let Ok(block) = self.controllers.call(request).await else { return Err(ErrorCode::CoordinatorLoadInProgress) };
+        match ErrorCode::from_code(block.error_code).unwrap_or(ErrorCode::UnknownServerError) {
+            ErrorCode::None => {
+                let first = block.producer_id_start.0;
+                Ok(first..first.saturating_add(i64::from(block.producer_id_len)))
+            }
+            ErrorCode::NotController => Err(ErrorCode::CoordinatorLoadInProgress),
+            // The producer would treat the controller's error as fatal, so return a retriable one instead.
+            error => {
+                warn!(error = error.name(), "the controller refused to allocate producer ids");
+                Err(ErrorCode::CoordinatorLoadInProgress)
+            }
+        }
+    }
+}

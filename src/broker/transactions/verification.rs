@@ -1,0 +1,84 @@
+//! Verification of transactions before the first append to a partition (KIP-890,
+//! `ReplicaManager.maybeSendPartitionsToTransactionCoordinator`).
+//!
+//! With transaction version 1, clients add partitions to their transactions themselves, and the leader only verifies
+//! this with the transaction coordinator. With transaction version 2, the leader adds the partition.
+
+use std::sync::Arc;
+
+use model::{ErrorCode, ProducerIdAndEpoch, Sequence, TransactionCheck};
+use replicas::{MetadataCache, Partition};
+use wire::Context;
+
+use super::add_partitions_to_txn_manager::AddPartitionsToTxnManager;
+
+/// The transactional batches of a request.
+pub struct TransactionalAppend {
+    pub transactional_id: String,
+    pub producer: ProducerIdAndEpoch,
+    /// The partitions, with the first sequence number for each.
+    pub partitions: Vec<(Arc<Partition>, Sequence)>,
+}
+
+/// One result per partition: the check that the log must apply to the append, or the reason why verification failed.
+pub type VerificationResults = Vec<Result<TransactionCheck, ErrorCode>>;
+
+/// Verifies transactions on a partition's leader.
+pub struct Verifier {
+    metadata: Arc<MetadataCache>,
+    coordinators: AddPartitionsToTxnManager,
+}
+
+impl Verifier {
+    pub fn new(metadata: Arc<MetadataCache>, coordinators: AddPartitionsToTxnManager) -> Self {
+        Self { metadata, coordinators }
+    }
+
+    /// Verifies that the partitions belong to the producer's open transaction. If the request uses transaction version
+    /// 2, adds the partitions to the transaction instead. Asks the coordinator only about partitions on which the
+    /// transaction is not open yet.
+    pub async fn verify(&self, context: &Context, append: &TransactionalAppend) -> VerificationResults {
+        let adds_partitions = context.lets_leaders_add_partitions();
+        if !adds_partitions && !self.metadata.config().transactions.partition_verification_enable {
+            return append.partitions.iter().map(|_| Ok(TransactionCheck::EpochOnly)).collect();
+        }
+        let now = host::clock::now();
+        let start = |(partition, sequence): &(Arc<Partition>, Sequence)| {
+            let started = partition.log().start_verification(append.producer, *sequence, adds_partitions, now);
+            started.map_err(|error| error.code())
+        };
+        let mut results: VerificationResults = append.partitions.iter().map(start).collect();
+        // At this point, `Verified` only means that verification has started: the coordinator must still confirm it.
+        let unverified = append.partitions.iter().zip(&results);
+        let unverified = unverified.filter(|(_, result)| matches!(result, Ok(TransactionCheck::Verified(_))));
+        let partitions: Vec<_> = unverified.map(|((partition, _), _)| partition.id.clone()).collect();
+        if partitions.is_empty() {
+            return results;
+        }
+        let (id, producer) = (append.transactional_id.clone(), append.producer);
+        let response = self.coordinators.verify(id, producer, adds_partitions, partitions).await;
+        for (entry, result) in append.partitions.iter().zip(&mut results) {
+            if !matches!(*result, Ok(TransactionCheck::Verified(_))) {
+                continue;
+            }
+            let error = match &response {
+                Err(error) => Some(*error),
+                Ok(errors) => errors.get(&entry.0.id).copied(),
+            };
+            match error {
+                // Get a new verification guard (the token that the log checks on append). Any marker invalidates the
+                // old guard, and the previous transaction's marker may have arrived during the call to the coordinator.
+                // Using a new guard without asking the coordinator again is safe: if the current transaction had ended
+                // too, its marker would have bumped the producer epoch, so `start` would fail.
+                None if adds_partitions => *result = start(entry),
+                None => {}
+                Some(ErrorCode::ProducerFenced) => *result = Err(ErrorCode::InvalidProducerEpoch),
+                Some(ErrorCode::TransactionAbortable) if !context.knows_transaction_abortable() => {
+                    *result = Err(ErrorCode::InvalidTxnState);
+                }
+                Some(error) => *result = Err(error),
+            }
+        }
+        results
+    }
+}

@@ -1,0 +1,548 @@
+//! One coordinator (`CoordinatorRuntime`). It consists of a state machine, the partition that stores the state
+//! machine's records, and the requests that are waiting for a reply.
+//!
+//! | phase | meaning | `send()` returns | next |
+//! |---|---|---|---|
+//! | `Loading` | the partition is being read | COORDINATOR_LOAD_IN_PROGRESS | `Serving` or `Failed` |
+//! | `Serving` | requests are processed | replies | `Loading`, if the log and the state may have diverged |
+//! | `Failed` | the partition could not be read | NOT_COORDINATOR | `Serving`, if a later attempt succeeds |
+//!
+//! When this broker stops leading the partition, the coordinator resigns, whatever its phase. From then on `send()`
+//! returns NOT_COORDINATOR.
+//!
+//! A decision is the state machine's handling of one event. Cheap decisions run on the thread that handles the request.
+//! Expensive ones run on a blocking thread, in the order of their arrival (see [`super::backlog`]), so that a large
+//! group cannot stall a network thread.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
+
+use host::clock;
+use machine::{Clocks, Shard};
+use model::{ErrorCode, LeaderEpoch, Offset, Timestamp};
+use parking_lot::{Mutex, MutexGuard};
+use replicas::Partition;
+use tokio::sync::{Notify, oneshot};
+
+use super::Runtime;
+use super::backlog::{Backlog, Job};
+use super::load::LoadedLog;
+use super::shard::{CoordinatorShard, ShardEffect};
+use super::writer::{WriteError, Writer};
+
+/// How long a request waits for the state machine's lock. After that, the request is queued in the backlog. Cheap
+/// decisions hold the lock for only microseconds, so a longer wait suggests that an expensive decision is running.
+const LOCK_TIMEOUT: Duration = Duration::from_millis(1);
+
+/// The reply of a coordinator, or the error of the request.
+pub type CoordinatorResult<M> = Result<<M as CoordinatorShard>::Reply, ErrorCode>;
+
+/// The reply to a request, which may have to wait until its records are committed.
+pub enum PendingReply<M: CoordinatorShard> {
+    /// The reply is known.
+    Now(CoordinatorResult<M>),
+    /// The reply will arrive on this channel. A closed channel means that the coordinator has resigned.
+    Later(oneshot::Receiver<CoordinatorResult<M>>),
+}
+
+/// The coordinator of one partition, for one leader epoch.
+pub struct Coordinator<M: CoordinatorShard> {
+    runtime: Arc<Runtime<M>>,
+    partition: Arc<Partition>,
+    epoch: LeaderEpoch,
+    core: Mutex<Core<M>>,
+    backlog: Backlog<M>,
+    last_token: AtomicU64,
+    /// True once [`Coordinator::resign`] was called.
+    resigned: AtomicBool,
+    /// Notified when the next deadline moves earlier, when the coordinator has to load again, and when it resigns.
+    wakeup: Notify,
+    /// Notified when the high watermark advances. Registered with the partition only while there are uncommitted
+    /// records.
+    committed: Arc<Notify>,
+}
+
+pub(super) struct Core<M: CoordinatorShard> {
+    /// The state machine, with its committed and uncommitted state (`SnapshottableCoordinator`).
+    shard: Shard<M::Machine>,
+    phase: Phase,
+    /// The reply channels of the requests that have no reply yet, by token (the number that identifies a request).
+    waiting: BTreeMap<u64, oneshot::Sender<CoordinatorResult<M>>>,
+    /// The token of the request that [`Coordinator::send`] is processing, and its reply if already known. Most replies
+    /// are immediate, and storing them here avoids creating a channel.
+    current: Option<(u64, Option<CoordinatorResult<M>>)>,
+    /// True while `Coordinator::committed` is registered with the partition.
+    parked: bool,
+    /// When to check next for requests whose records were not committed in time.
+    timeout_check_at: Option<Timestamp>,
+    /// True while a `Job::Deadlines` is in the backlog. The timer ignores the state machine's deadlines meanwhile.
+    deadlines_queued: bool,
+    /// The deadline that the timer waits for.
+    timer_deadline: Option<Timestamp>,
+    writer: Writer,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Phase {
+    /// The partition is being read.
+    Loading,
+    /// Requests are processed.
+    Serving,
+    /// The partition could not be read; it is loaded again later.
+    Failed,
+}
+
+impl<M: CoordinatorShard> Coordinator<M> {
+    /// Creates a coordinator that responds with COORDINATOR_LOAD_IN_PROGRESS until it is loaded.
+    pub(super) fn new(runtime: Arc<Runtime<M>>, partition: Arc<Partition>, epoch: LeaderEpoch) -> Arc<Self> {
+        let machine = (runtime.make)();
+        let core = Core {
+            shard: Shard::new(machine),
+            phase: Phase::Loading,
+            waiting: BTreeMap::new(),
+            current: None,
+            parked: false,
+            timeout_check_at: None,
+            deadlines_queued: false,
+            timer_deadline: None,
+            writer: Writer::new(epoch, runtime.config.compression),
+        };
+        Arc::new(Self {
+            runtime,
+            partition,
+            epoch,
+            core: Mutex::new(core),
+            backlog: Backlog::default(),
+            last_token: AtomicU64::new(0),
+            resigned: AtomicBool::new(false),
+            wakeup: Notify::new(),
+            committed: Arc::default(),
+        })
+    }
+
+    /// Returns true if this coordinator was created for `partition` and for its current leader epoch. The `Partition`
+    /// objects are compared by identity, because the partition of a recreated topic may have the same leader epoch.
+    pub fn serves(&self, partition: &Arc<Partition>) -> bool {
+        Arc::ptr_eq(&self.partition, partition) && self.epoch == partition.leader_epoch()
+    }
+
+    /// Returns the partition with the coordinator's records.
+    pub fn partition(&self) -> &Arc<Partition> {
+        &self.partition
+    }
+
+    /// Reads the partition up to its end and starts serving. The `initial_events` are processed before any
+    /// request. Returns false if the partition cannot be read or the leadership has ended. Blocks on the disk.
+    ///
+    /// Records above the high watermark, written by earlier leaders, are replayed too, without waiting for them to be
+    /// committed (`CoordinatorLoaderImpl`). So OffsetFetch still works while the ISR is below its minimum and the high
+    /// watermark cannot advance. These records could be lost if this leader fails, so the replies and commands that
+    /// depend on them are held back until the records are committed (see `Machine::record_scope`). Read-only queries
+    /// do not wait.
+    pub(super) fn load(self: &Arc<Self>, initial_events: impl FnOnce() -> Vec<M::Event>) -> bool {
+        let begun = clock::monotonic();
+        let loaded =
+            super::load::read::<M>(&self.partition.log(), self.runtime.config.load_buffer, || !self.has_resigned());
+        let mut core = self.core.lock();
+        if self.has_resigned() {
+            return false;
+        }
+        let partition = &self.partition.id;
+        match loaded {
+            Err(error) => {
+                tracing::error!(%partition, %error, "cannot load the coordinator; retrying later");
+                core.phase = Phase::Failed;
+                false
+            }
+            Ok(LoadedLog { state, end, uncommitted }) => {
+                let machine = (self.runtime.make)();
+                let high_watermark = self.high_watermark();
+                core.shard = Shard::resume(machine, state, end).with_uncommitted(high_watermark, uncommitted);
+                core.phase = Phase::Serving;
+                core.deadlines_queued = false;
+                tracing::debug!(%partition, %end, took_ms = begun.elapsed_ms(), "coordinator loaded");
+                for event in initial_events().into_iter().chain([M::loaded_event()]) {
+                    self.handle_event(&mut core, event);
+                }
+                true
+            }
+        }
+    }
+
+    /// Sends a request to the coordinator. Dropping the reply does not cancel the request.
+    ///
+    /// # Errors
+    /// COORDINATOR_LOAD_IN_PROGRESS and NOT_COORDINATOR.
+    pub(crate) fn send(self: &Arc<Self>, request: M::Request) -> Result<PendingReply<M>, ErrorCode> {
+        let token = self.last_token.fetch_add(1, Ordering::Relaxed) + 1;
+        let event = M::request_event(token, request);
+        let Some(mut core) = self.lock_if_idle(&event)? else {
+            let (sender, receiver) = oneshot::channel();
+            self.enqueue(Job::Event(event, Some((token, sender))));
+            return Ok(PendingReply::Later(receiver));
+        };
+        core.current = Some((token, None));
+        self.handle_event(&mut core, event);
+        if let Some((_, Some(result))) = core.current.take() {
+            return Ok(PendingReply::Now(result));
+        }
+        core.check_serving()?;
+        let (sender, receiver) = oneshot::channel();
+        core.waiting.insert(token, sender);
+        Ok(PendingReply::Later(receiver))
+    }
+
+    /// Sends an event that has no reply. If the coordinator is still loading, the event is dropped. This is safe,
+    /// because the `initial_events` of [`Coordinator::load`] bring the state machine up to date afterwards.
+    pub fn notify(self: &Arc<Self>, event: M::Event) {
+        match self.lock_if_idle(&event) {
+            Ok(Some(mut core)) => self.handle_event(&mut core, event),
+            Ok(None) => self.enqueue(Job::Event(event, None)),
+            Err(_) => {}
+        }
+    }
+
+    /// Stops the coordinator when its leadership ends: requests get NOT_COORDINATOR. Returns at once, even during a
+    /// long decision.
+    pub fn resign(self: &Arc<Self>) {
+        self.resigned.store(true, Ordering::Release);
+        self.wakeup.notify_one();
+    }
+
+    /// Waits for the end of the leadership.
+    pub(super) async fn until_resigned(&self) {
+        while !self.has_resigned() {
+            self.wakeup.notified().await;
+        }
+    }
+
+    /// Returns true once the leadership has ended. Also checks the partition's leader epoch, which changes before the
+    /// metadata publisher calls [`Coordinator::resign`].
+    pub(super) fn has_resigned(&self) -> bool {
+        self.resigned.load(Ordering::Acquire) || self.partition.leader_epoch() != self.epoch
+    }
+
+    /// Returns the partition's high watermark, or 0 once the leadership has ended. After this broker becomes a
+    /// follower, its high watermark no longer proves that this coordinator's records are committed: the new leader may
+    /// have other records at the same offsets. Returning 0 keeps the waiting replies from being sent.
+    fn high_watermark(&self) -> Offset {
+        // Check the leadership after reading the offset, to be sure that the offset was read as the leader.
+        let high_watermark = self.partition.log().high_watermark();
+        if self.has_resigned() { Offset(0) } else { high_watermark }
+    }
+
+    /// Locks the state machine if it is idle and the event is cheap; otherwise returns `None`, and the caller must
+    /// queue the event.
+    fn lock_if_idle(&self, event: &M::Event) -> Result<Option<MutexGuard<'_, Core<M>>>, ErrorCode> {
+        if self.has_resigned() {
+            return Err(ErrorCode::NotCoordinator);
+        }
+        if self.backlog.is_busy() {
+            return Ok(None);
+        }
+        let Some(core) = self.core.try_lock_for(LOCK_TIMEOUT) else { return Ok(None) };
+        core.check_serving()?;
+        let is_cheap = !M::is_heavy(core.shard.machine(), core.shard.latest(), event);
+        Ok(is_cheap.then_some(core))
+    }
+
+    fn enqueue(self: &Arc<Self>, job: Job<M>) {
+        if self.backlog.put(job) {
+            let this = self.clone();
+            drop(host::task::spawn(async move {
+                let runner = this.clone();
+                if host::task::background(move || runner.run_backlog()).await.is_err() {
+                    this.backlog.clear();
+                    this.reload(&mut this.core.lock(), "a panic occurred while processing an event");
+                }
+            }));
+        }
+    }
+
+    /// Processes queued events one by one. Blocks.
+    fn run_backlog(self: &Arc<Self>) {
+        while let Some(job) = self.backlog.next() {
+            let (event, waiter) = match job {
+                Job::Event(event, waiter) => (event, waiter),
+                Job::Deadlines(until) => {
+                    self.process_queued_deadlines(until);
+                    continue;
+                }
+            };
+            let mut core = self.core.lock();
+            match (self.check_serving(&core), waiter) {
+                (Ok(()), None) => self.handle_event(&mut core, event),
+                (Ok(()), Some((token, sender))) => {
+                    core.waiting.insert(token, sender);
+                    self.handle_event(&mut core, event);
+                }
+                (Err(error), Some((_, sender))) => drop(sender.send(Err(error))),
+                (Err(_), None) => {}
+            }
+        }
+    }
+
+    fn check_serving(&self, core: &Core<M>) -> Result<(), ErrorCode> {
+        if self.has_resigned() { Err(ErrorCode::NotCoordinator) } else { core.check_serving() }
+    }
+
+    fn handle_event(self: &Arc<Self>, core: &mut Core<M>, event: M::Event) {
+        let (steady, wall) = clock::steady_and_wall();
+        let transaction_check = M::transaction_check(&event);
+        M::set_max_batch_bytes(core.shard.machine_mut(), self.partition.rules.load().max_message_bytes);
+        let written = core.shard.on_event_written(Clocks { steady, wall }, event, |append| {
+            core.writer.append::<M>(&self.partition, append, transaction_check, wall)?;
+            Ok(self.high_watermark())
+        });
+        match written {
+            Ok(effects) => self.apply_effects(core, effects, Ok(())),
+            Err((effects, WriteError::Rejected(error))) => self.apply_effects(core, effects, Err(client_error(error))),
+            Err((_, WriteError::Diverged(reason))) => self.reload(core, &reason),
+        }
+        self.watch_commits(core, steady);
+        let deadline = core.deadline();
+        if deadline.is_some_and(|deadline| core.timer_deadline.is_none_or(|current| deadline < current)) {
+            core.timer_deadline = deadline;
+            self.wakeup.notify_one();
+        }
+    }
+
+    /// Reloads the partition, because the log and the state machine may have diverged. Pending requests fail with
+    /// NOT_COORDINATOR, although their records may have been written.
+    fn reload(&self, core: &mut Core<M>, reason: &str) {
+        let partition = &self.partition.id;
+        tracing::warn!(%partition, reason, "reloading the coordinator's partition");
+        core.phase = Phase::Loading;
+        core.fail_waiting();
+        self.wakeup.notify_one();
+    }
+
+    /// Carries out the effects of a decision: sends its replies and runs its commands. If `outcome` is an error, sends
+    /// that error in place of each reply, and drops the commands.
+    fn apply_effects(self: &Arc<Self>, core: &mut Core<M>, effects: Vec<M::Effect>, outcome: Result<(), ErrorCode>) {
+        for effect in effects {
+            match (M::shard_effect(effect), outcome) {
+                (ShardEffect::Reply(to, reply), Ok(())) => core.reply(to, Ok(reply)),
+                (ShardEffect::Reply(to, _), Err(error)) => core.reply(to, Err(error)),
+                (ShardEffect::Command(command), Ok(())) => self.run_command(command),
+                (ShardEffect::Command(_), Err(_)) => {}
+            }
+        }
+    }
+
+    /// Runs a command (work that the state machine requested) in a task, and feeds its result back as an event.
+    fn run_command(self: &Arc<Self>, command: M::Command) {
+        let this = self.clone();
+        drop(host::task::spawn(async move {
+            if let Some(event) = M::run_command(command, this.epoch, this.runtime.services.clone()).await {
+                this.notify(event);
+            }
+        }));
+    }
+
+    /// Reports the high watermark to the state machine and sends the replies whose records are now committed.
+    fn on_committed(self: &Arc<Self>, core: &mut Core<M>) {
+        let effects = core.shard.on_committed(self.high_watermark());
+        self.apply_effects(core, effects, Ok(()));
+    }
+
+    /// Subscribes to the partition's high watermark while there are uncommitted records, and unsubscribes afterwards.
+    fn watch_commits(self: &Arc<Self>, core: &mut Core<M>, now: Timestamp) {
+        match (core.shard.is_fully_committed(), core.parked) {
+            (true, true) => {
+                self.partition.delayed_produces.remove(&self.committed);
+                core.parked = false;
+            }
+            (false, false) => {
+                self.partition.delayed_produces.park(&self.committed);
+                core.parked = true;
+                // Check the high watermark again. If it advanced just before we subscribed, we got no notification.
+                self.on_committed(core);
+            }
+            _ => {}
+        }
+        if core.parked {
+            // If a timeout check is already scheduled, keep it, so that the timer is not reset for every write.
+            core.timeout_check_at.get_or_insert_with(|| now.plus_ms(self.runtime.config.commit_timeout_ms));
+        }
+    }
+
+    /// Replies with an error to requests whose records were not committed in time. The records may be committed later.
+    fn expire_uncommitted(self: &Arc<Self>, core: &mut Core<M>, now: Timestamp) {
+        if core.timeout_check_at.is_none_or(|at| at > now) {
+            return;
+        }
+        let timeout_ms = self.runtime.config.commit_timeout_ms;
+        let late = core.shard.on_timeout(now.plus_ms(-timeout_ms), M::is_reply);
+        self.apply_effects(core, late, Err(client_error(ErrorCode::RequestTimedOut)));
+        core.timeout_check_at = core.shard.parked_since().map(|since| since.plus_ms(timeout_ms));
+    }
+
+    /// Runs the timer until the leadership ends or the partition has to be loaded again.
+    pub(super) async fn serve(self: &Arc<Self>) {
+        loop {
+            let free = self.core.try_lock_for(LOCK_TIMEOUT).map(|mut core| self.next_timer_action(&mut core));
+            let action = match free {
+                Some(action) => action,
+                // A long decision holds the lock: wait for it on a blocking thread.
+                None => {
+                    let this = self.clone();
+                    host::task::blocking(move || this.next_timer_action(&mut this.core.lock()))
+                        .await
+                        .unwrap_or(TimerAction::Process)
+                }
+            };
+            let left = match action {
+                TimerAction::Stop => return,
+                TimerAction::Process => {
+                    let this = self.clone();
+                    if host::task::background(move || this.process_deadlines()).await.is_err() {
+                        self.reload(&mut self.core.lock(), "the processing of a deadline panicked");
+                    }
+                    continue;
+                }
+                TimerAction::Wait(left) => left,
+            };
+            let woken = async {
+                tokio::select! {
+                    biased;
+                    () = self.wakeup.notified() => {}
+                    () = self.committed.notified() => {}
+                }
+            };
+            match left {
+                // Ignore whether the wait timed out: the next iteration checks the deadline either way.
+                Some(left) => drop(host::task::timeout(left, woken).await),
+                None => woken.await,
+            }
+        }
+    }
+
+    fn next_timer_action(self: &Arc<Self>, core: &mut Core<M>) -> TimerAction {
+        if self.check_serving(core).is_err() {
+            return TimerAction::Stop;
+        }
+        let now = clock::steady();
+        self.on_committed(core);
+        self.watch_commits(core, now);
+        self.expire_uncommitted(core, now);
+        core.timer_deadline = core.deadline();
+        match core.timer_deadline.map(|deadline| deadline.ms_since(now)) {
+            Some(..=0) => TimerAction::Process,
+            left => TimerAction::Wait(left.map(|left| Duration::from_millis(left.unsigned_abs()))),
+        }
+    }
+
+    /// Processes all deadlines that have passed. Blocks, but releases the lock between deadlines.
+    ///
+    /// If requests are waiting in the backlog, the deadlines are not processed now but queued behind those requests.
+    /// This keeps a member's session from expiring while its heartbeat is waiting in the queue.
+    fn process_deadlines(self: &Arc<Self>) {
+        loop {
+            let mut core = self.core.lock();
+            let (next, now) = (core.machine_deadline(), clock::steady());
+            if self.check_serving(&core).is_err() || next.is_none_or(|next| next > now) {
+                return;
+            }
+            if self.backlog.is_busy() {
+                core.deadlines_queued = true;
+                drop(core);
+                return self.enqueue(Job::Deadlines(now));
+            }
+            self.handle_event(&mut core, M::tick_event());
+        }
+    }
+
+    /// Processes the deadlines that were due at `until`, the time at which the `Job::Deadlines` was queued. Later
+    /// deadlines are left to the timer, because heartbeats that would extend them may still be in the backlog.
+    fn process_queued_deadlines(self: &Arc<Self>, until: Timestamp) {
+        loop {
+            let mut core = self.core.lock();
+            let is_due = M::next_deadline(core.shard.machine()).is_some_and(|next| next <= until);
+            if !is_due || self.check_serving(&core).is_err() {
+                core.deadlines_queued = false;
+                return self.wakeup.notify_one();
+            }
+            self.handle_event(&mut core, M::tick_event());
+        }
+    }
+
+    /// Fails all pending requests after the leadership has ended.
+    pub(super) fn close(&self) {
+        self.backlog.clear();
+        self.core.lock().fail_waiting();
+    }
+}
+
+/// The next action of a coordinator's timer.
+enum TimerAction {
+    /// End the timer: the coordinator no longer serves.
+    Stop,
+    /// A deadline has passed.
+    Process,
+    /// Wait until woken, or until the next deadline if there is one.
+    Wait(Option<Duration>),
+}
+
+impl<M: CoordinatorShard> PendingReply<M> {
+    /// Waits for the reply.
+    ///
+    /// # Errors
+    /// The error of the request; NOT_COORDINATOR if the coordinator has resigned.
+    pub async fn result(self) -> CoordinatorResult<M> {
+        match self {
+            Self::Now(result) => result,
+            Self::Later(receiver) => receiver.await.unwrap_or(Err(ErrorCode::NotCoordinator)),
+        }
+    }
+}
+
+impl<M: CoordinatorShard> Core<M> {
+    fn check_serving(&self) -> Result<(), ErrorCode> {
+        match self.phase {
+            Phase::Loading => Err(ErrorCode::CoordinatorLoadInProgress),
+            Phase::Serving => Ok(()),
+            Phase::Failed => Err(ErrorCode::NotCoordinator),
+        }
+    }
+
+    /// Returns the state machine's next deadline or the next commit timeout check, whichever is earlier.
+    fn deadline(&self) -> Option<Timestamp> {
+        self.machine_deadline().into_iter().chain(self.timeout_check_at).min()
+    }
+
+    /// Returns the next deadline of the state machine, unless deadlines are already queued in the backlog.
+    fn machine_deadline(&self) -> Option<Timestamp> {
+        M::next_deadline(self.shard.machine()).filter(|_| !self.deadlines_queued)
+    }
+
+    fn reply(&mut self, to: u64, result: CoordinatorResult<M>) {
+        match &mut self.current {
+            Some((current, reply)) if *current == to => *reply = Some(result),
+            _ => {
+                // Ignore a failed send: the receiver is gone if the client's connection has closed.
+                let _ = self.waiting.remove(&to).map(|waiter| waiter.send(result));
+            }
+        }
+    }
+
+    fn fail_waiting(&mut self) {
+        for (_, waiter) in std::mem::take(&mut self.waiting) {
+            let _ = waiter.send(Err(ErrorCode::NotCoordinator));
+        }
+    }
+}
+
+/// Maps the error of a failed write to the error that the client gets (`CoordinatorOperationExceptionHelper`).
+fn client_error(error: ErrorCode) -> ErrorCode {
+    match error {
+        ErrorCode::UnknownTopicOrPartition | ErrorCode::NotEnoughReplicas | ErrorCode::RequestTimedOut => {
+            ErrorCode::CoordinatorNotAvailable
+        }
+        ErrorCode::NotLeaderOrFollower | ErrorCode::KafkaStorageError => ErrorCode::NotCoordinator,
+        ErrorCode::MessageTooLarge | ErrorCode::RecordListTooLarge => ErrorCode::UnknownServerError,
+        error => error,
+    }
+}

@@ -1,0 +1,195 @@
+//! Runs log compaction in the background, and limits its I/O (`LogCleaner`, `Throttler`).
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use config::NodeConfig;
+use host::clock::Instant;
+use host::task::{Essential, StopSignal, Worker};
+use parking_lot::Mutex;
+use storage::log::CleanerConfig;
+use storage::manager::LogManager;
+use tracing::warn;
+
+use crate::metadata_cache::MetadataCache;
+
+/// Interval between checks for a changed configuration.
+const CONFIG_CHECK: Duration = Duration::from_millis(500);
+
+/// Returns the bytes for the offset maps of all cleaner tasks.
+type Memory = fn(&NodeConfig) -> u64;
+
+/// The configuration of the log cleaner. All of it can change dynamically.
+#[derive(Clone, Copy, Debug, PartialEq)]
+struct Settings {
+    threads: i32,
+    bytes_per_second: f64,
+    backoff_ms: u64,
+    each: CleanerConfig,
+}
+
+impl Settings {
+    fn of(config: &NodeConfig, memory: Memory) -> Self {
+        let logs = &config.logs;
+        let threads = u64::try_from(logs.cleaner_threads).unwrap_or(0).max(1);
+        let per_thread = |all: i64| u64::try_from(all).unwrap_or(0) / threads;
+        // Replace NaN: it is not equal to itself, so `supervise` would mistake it for a changed setting.
+        let replace_nan = |value: f64, otherwise: f64| if value.is_nan() { otherwise } else { value };
+        Self {
+            threads: logs.cleaner_threads,
+            bytes_per_second: replace_nan(logs.cleaner_io_max_bytes_per_second, f64::MAX),
+            backoff_ms: u64::try_from(logs.cleaner_backoff_ms).unwrap_or(0),
+            each: CleanerConfig {
+                // Cap the offset map at 2 GiB, like Kafka, which keeps it in a Java byte array.
+                map_bytes: (memory(config) / threads).min(i32::MAX as u64),
+                load_factor: replace_nan(logs.cleaner_io_buffer_load_factor, 1.0),
+                // Halve the I/O buffer: one half is for reading, the other for writing.
+                buffer_bytes: usize::try_from(per_thread(i64::from(logs.cleaner_io_buffer_size)) / 2).unwrap_or(0),
+            },
+        }
+    }
+}
+
+/// The cleaner tasks of a node.
+pub struct Cleaner(Option<Worker>);
+
+impl Cleaner {
+    /// Starts the cleaner tasks, if `log.cleaner.enable` is set.
+    pub fn start(tasks: &Essential, metadata: Arc<MetadataCache>, logs: Arc<LogManager>, memory: Memory) -> Self {
+        if !metadata.config().logs.cleaner_enable {
+            warn!("log.cleaner.enable=false: compacted topics, including __consumer_offsets, will grow without limit");
+            return Self(None);
+        }
+        Self(Some(Worker::essential(tasks, "log cleaner", |stop| supervise(metadata, logs, memory, stop))))
+    }
+
+    /// Stops the cleaner tasks. A compaction in progress is abandoned.
+    pub async fn stop(self) {
+        Worker::stop_all(self.0).await;
+    }
+}
+
+/// Runs the configured number of cleaner tasks, and restarts them when the configuration changes
+/// (`LogCleaner.reconfigure`).
+async fn supervise(metadata: Arc<MetadataCache>, logs: Arc<LogManager>, memory: Memory, stop: StopSignal) {
+    while !stop.is_set() {
+        let settings = Settings::of(&metadata.config(), memory);
+        let throttler = Arc::new(Mutex::new(Throttler::new(settings.bytes_per_second, host::clock::monotonic())));
+        let start = |_| {
+            let (logs, throttler) = (logs.clone(), throttler.clone());
+            Worker::restarted("log cleaner", move |stop| work(logs.clone(), settings, throttler.clone(), stop))
+        };
+        let workers: Vec<Worker> = (0..settings.threads).map(start).collect();
+        while Settings::of(&metadata.config(), memory) == settings && stop.sleep(CONFIG_CHECK).await {}
+        Worker::stop_all(workers).await;
+    }
+}
+
+/// Compacts logs one at a time, highest dirty ratio first, and deletes old segments of compacted logs. Backs off after
+/// a failed compaction, or when no compaction is due.
+async fn work(logs: Arc<LogManager>, settings: Settings, throttler: Arc<Mutex<Throttler>>, stop: StopSignal) {
+    while !stop.is_set() {
+        let cleaned = clean_one(&logs, settings.each, &throttler, &stop).await;
+        let logs = logs.clone();
+        let deleted = host::task::blocking(move || logs.delete_from_compacted(host::clock::now())).await;
+        if let (Err(error), _) | (_, Err(error)) = (&cleaned, &deleted) {
+            warn!(%error, "log compaction failed");
+        }
+        if !cleaned.unwrap_or(false) {
+            stop.sleep(Duration::from_millis(settings.backoff_ms.max(1))).await;
+        }
+    }
+}
+
+/// Compacts the log with the highest dirty ratio. Returns false if no log needs compaction, or if the compaction
+/// failed.
+async fn clean_one(
+    manager: &Arc<LogManager>,
+    settings: CleanerConfig,
+    throttler: &Mutex<Throttler>,
+    stop: &StopSignal,
+) -> Result<bool, host::task::JoinError> {
+    let logs = manager.clone();
+    let job = host::task::blocking(move || logs.clean_filthiest(settings, host::clock::now())).await?;
+    let Some(mut job) = job else { return Ok(false) };
+    let log = job.log().clone();
+    while !stop.is_set() {
+        let logs = manager.clone();
+        let bytes;
+        (job, bytes) = host::task::blocking(move || {
+            let bytes = logs.clean_step(&mut job);
+            (job, bytes)
+        })
+        .await
+        // After a panic, mark the log as uncleanable. Otherwise it would be picked again and starve all other logs.
+        .inspect_err(|_| log.set_uncleanable())?;
+        let Some(bytes) = bytes else { break };
+        let wait = throttler.lock().charge(bytes, host::clock::monotonic());
+        if wait > 0 {
+            stop.sleep(Duration::from_millis(wait)).await;
+        }
+    }
+    let has_failed = job.has_failed();
+    // Drop the job on a blocking thread, since dropping it deletes its unfinished files.
+    host::task::blocking(move || drop(job)).await?;
+    Ok(!has_failed)
+}
+
+/// Limits the I/O of all cleaner tasks together.
+struct Throttler {
+    bytes_per_ms: f64,
+    /// How far the I/O is ahead of the allowed rate, in milliseconds.
+    ahead_ms: f64,
+    at: Instant,
+}
+
+impl Throttler {
+    fn new(bytes_per_second: f64, now: Instant) -> Self {
+        Self { bytes_per_ms: bytes_per_second.max(1.0) / 1000.0, ahead_ms: 0.0, at: now }
+    }
+
+    /// Records bytes that were read or written, and returns the milliseconds to wait.
+    fn charge(&mut self, bytes: u64, now: Instant) -> u64 {
+        let passed = now.ms_since(self.at) as f64;
+        self.at = now;
+        self.ahead_ms = (self.ahead_ms - passed).max(0.0) + bytes as f64 / self.bytes_per_ms;
+        self.ahead_ms as u64
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_throttler_spreads_bytes_over_time() {
+        let start = host::clock::monotonic();
+        let mut throttler = Throttler::new(1_000_000.0, start);
+        assert_eq!(throttler.charge(500_000, start), 500);
+        assert_eq!(throttler.charge(500_000, start), 1000, "the waits of two tasks should add up");
+        assert_eq!(throttler.charge(1000, start.plus_ms(600)), 401);
+        assert_eq!(throttler.charge(1000, start.plus_ms(60_000)), 1, "idle time should not earn credit");
+        let mut unlimited = Throttler::new(f64::MAX, start);
+        assert_eq!(unlimited.charge(u64::MAX, start), 0);
+    }
+
+    #[test]
+    fn shared_buffers_are_divided_among_the_threads() {
+        let config = |more: &[&str]| {
+            let text = "process.roles=broker,controller\nnode.id=1\ncontroller.listener.names=C\n\
+                listeners=PLAINTEXT://:9092,C://:9093\ncontroller.quorum.voters=1@localhost:9093\n\
+                listener.security.protocol.map=C:PLAINTEXT,PLAINTEXT:PLAINTEXT\n";
+            NodeConfig::from_text(text, &more.iter().map(|line| line.to_string()).collect::<Vec<_>>()).unwrap()
+        };
+        let settings = |more: &[&str]| Settings::of(&config(more), |it| it.logs.cleaner_dedupe_buffer_size as u64);
+        let one = settings(&[]);
+        assert_eq!(
+            (one.threads, one.backoff_ms, one.each.map_bytes, one.each.buffer_bytes),
+            (1, 15_000, 128 << 20, 256 << 10)
+        );
+        let four = settings(&["log.cleaner.threads=4", "log.cleaner.io.buffer.load.factor=0.5"]);
+        assert_eq!((four.each.map_bytes, four.each.buffer_bytes, four.each.load_factor), (32 << 20, 64 << 10, 0.5));
+        let huge = settings(&["log.cleaner.dedupe.buffer.size=99999999999"]);
+        assert_eq!(huge.each.map_bytes, i32::MAX as u64);
+    }
+}

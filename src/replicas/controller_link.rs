@@ -1,0 +1,26 @@
+//! What the replicas need from the active controller.
+
+use std::io;
+
+use host::task::BoxFuture;
+use kafka_protocol::messages::{
+    AlterPartitionRequest, AlterPartitionResponse, AssignReplicasToDirsRequest, AssignReplicasToDirsResponse,
+};
+
+/// The way to the active controller. A request is sent once; after an error, it may still have been executed.
+pub trait ControllerLink: Send + Sync {
+    /// Proposes changes of ISRs.
+    fn alter_partition(&self, request: AlterPartitionRequest) -> BoxFuture<'_, io::Result<AlterPartitionResponse>>;
+
+    /// Reports the log directories of replicas.
+    fn assign_replicas_to_dirs(
+        &self,
+        request: AssignReplicasToDirsRequest,
+    ) -> BoxFuture<'_, io::Result<AssignReplicasToDirsResponse>>;
+
+    /// Waits before a retry.
+    fn pause(&self) -> BoxFuture<'_, ()>;
+
+    /// Sends the next heartbeat at once, because a log directory may have failed.
+    fn report_log_dirs(&self);
+}

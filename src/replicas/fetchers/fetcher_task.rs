@@ -1,0 +1,276 @@
+//! The task that fetches from one leader over its own connection (`ReplicaFetcherThread`).
+
+use std::io;
+use std::pin::pin;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use client::Connection;
+use host::clock::Instant;
+use kafka_protocol::messages::fetch_response::PartitionData;
+use kafka_protocol::messages::{FetchRequest, FetchResponse, ListOffsetsRequest};
+use model::{ErrorCode, LeaderEpoch, NodeId, Offset, Timestamp};
+use replication::follower::{FollowerStep, PartitionResponse, SessionStatus, TopicIdPartition};
+
+use super::{LeaderFetcher, LocalReplicas, request};
+use crate::partition::{FetchedRecords, Partition};
+
+/// Fetches until the fetchers are dropped.
+pub async fn run(local: Weak<LocalReplicas>, leader: Arc<LeaderFetcher>) {
+    let mut connection = None;
+    let (mut is_logged, mut errors) = (false, 0u32);
+    let mut is_interrupted = false;
+    // Start a new fetch session: an earlier run of this task may have panicked in the middle of a session.
+    leader.fetcher.lock().restart_session();
+    while let Some(local) = local.upgrade() {
+        // Clear any pending notification: the next request includes all partitions added so far.
+        let _ = pin!(leader.changed.notified()).enable();
+        let now = host::clock::uptime();
+        let (request, wake) = {
+            let mut fetcher = leader.fetcher.lock();
+            if let Some(throttle_end) = local.throttles.follower.free_at() {
+                // Delay throttled partitions by no more than the maximum backoff, so that a raised quota is noticed
+                // soon.
+                let until = throttle_end.min(local.metadata.backoff().at_most());
+                let is_throttled = |(topic, index): TopicIdPartition| {
+                    local.partitions.get(topic, index).is_some_and(|it| it.is_follower_throttled())
+                };
+                fetcher.delay_throttled(now, until, is_throttled);
+            }
+            (fetcher.request(now), fetcher.next_ready())
+        };
+        let Some(request) = request else {
+            drop(local);
+            idle(&leader, wake).await;
+            continue;
+        };
+        // A fetch that waits for records (a long poll) is interrupted when a partition is added. Without a fetch
+        // session, interrupting the fetch requires a reconnect. To get a session quickly, the first fetch after
+        // connecting or after an interruption does not wait for records.
+        let is_short_poll = connection.is_none() || is_interrupted;
+        let round_trip = async {
+            if connection.is_none() {
+                connection = Some(connect(&local, leader.node).await?);
+            }
+            let Some(connection) = &mut connection else { return Err(io::ErrorKind::NotConnected.into()) };
+            let ready_ms = if is_short_poll { Some(0) } else { wake.map(|wake| wake.ms_since(now)) };
+            let fetch = request::fetch(&local.metadata, &request, ready_ms);
+            connection.call::<FetchRequest>(&fetch, deadline(&local)).await
+        };
+        let outcome = tokio::select! {
+            biased;
+            outcome = round_trip => Some(outcome),
+            // Interrupt the long poll, so that a newly added partition is fetched at once.
+            () = leader.changed.notified(), if !is_short_poll => None,
+        };
+        is_interrupted = outcome.is_none();
+        match outcome {
+            Some(Ok(response)) => {
+                (is_logged, errors) = (false, 0);
+                let out_of_range = leader.handle_response(&local, response);
+                if let Some(connection) = &mut connection {
+                    for (key, epoch) in out_of_range {
+                        leader.fetch_leader_offsets(&local, connection, key, epoch).await;
+                    }
+                }
+            }
+            Some(Err(error)) => {
+                if !is_logged {
+                    tracing::warn!(leader = %leader.node, %error, "the fetch from the leader failed; retrying");
+                }
+                is_logged = true;
+                connection = None;
+                leader.fetcher.lock().restart_session();
+                errors = errors.saturating_add(1);
+                let retry_at = local.metadata.backoff().until(errors);
+                drop(local);
+                idle(&leader, Some(retry_at)).await;
+            }
+            None => {
+                // The fetch was interrupted. Start a new fetch session: when the old session is replaced, the leader
+                // responds to the pending fetch. If there is no session, close the connection: nothing else ends the
+                // fetch early.
+                if request.session_id == 0 {
+                    connection = None;
+                }
+                leader.fetcher.lock().restart_session();
+            }
+        }
+    }
+}
+
+/// Waits until partitions are added, or until the node's uptime reaches `wake`.
+async fn idle(leader: &LeaderFetcher, wake: Option<Timestamp>) {
+    match wake.map(|wake| wake.ms_since(host::clock::uptime()).max(1).unsigned_abs()) {
+        Some(ms) => {
+            let _ = host::task::timeout(Duration::from_millis(ms), leader.changed.notified()).await;
+        }
+        None => leader.changed.notified().await,
+    }
+}
+
+async fn connect(local: &LocalReplicas, leader: NodeId) -> io::Result<Connection> {
+    let config = local.metadata.config();
+    let address = local.metadata.address_of(leader, &config.listeners.inter_broker);
+    let (host, port) = address.ok_or_else(|| io::Error::other("the metadata has no address for the leader"))?;
+    let client_id = format!("broker-{}-fetcher-0", local.metadata.id());
+    // Set the receive buffer size only if it is configured explicitly: a fixed size turns off the kernel's autotuning,
+    // and Kafka's default is small.
+    let is_configured = config.settings().contains_key("replica.socket.receive.buffer.bytes");
+    let receive_buffer_bytes = if is_configured { config.replication.socket_receive_buffer_bytes } else { -1 };
+    Connection::connect(&host, port, &local.channel, receive_buffer_bytes, client_id, deadline(local)).await
+}
+
+/// Returns the deadline of a request that is sent now (`replica.socket.timeout.ms`).
+fn deadline(local: &LocalReplicas) -> Instant {
+    host::clock::monotonic().plus_ms(local.metadata.config().replication.socket_timeout_ms.unsigned_abs().into())
+}
+
+impl LeaderFetcher {
+    /// Handles a fetch response. Returns the partitions whose fetch offset is out of range, with their leader epochs.
+    /// The caller must fetch the leader's start and end offsets for these partitions.
+    fn handle_response(&self, local: &LocalReplicas, response: FetchResponse) -> Vec<(TopicIdPartition, LeaderEpoch)> {
+        let status = SessionStatus { error: request::error(response.error_code), session_id: response.session_id };
+        if let Err(error) = self.fetcher.lock().on_response(status) {
+            tracing::debug!(leader = %self.node, error = error.name(), "the leader rejected the fetch; a new fetch session starts");
+            return Vec::new();
+        }
+        request::partitions(response)
+            .filter_map(|(key, data)| self.handle_partition_guarded(local, key, &data))
+            .collect()
+    }
+
+    /// Handles the data of one partition. If that panics, this partition backs off and the other partitions continue.
+    fn handle_partition_guarded(
+        &self,
+        local: &LocalReplicas,
+        key: TopicIdPartition,
+        data: &PartitionData,
+    ) -> Option<(TopicIdPartition, LeaderEpoch)> {
+        host::task::catch_panic(|| self.handle_partition(local, key, data)).unwrap_or_else(|panic| {
+            tracing::error!(topic = %key.0, partition = %key.1, leader = %self.node, panic, "the processing of fetched records panicked");
+            let start = local.partitions.get(key.0, key.1)?.log().start_offset();
+            let (backoff, mut fetcher) = (local.metadata.backoff(), self.fetcher.lock());
+            let epoch = fetcher.follower(key)?.leader_epoch();
+            fetcher.update(key, epoch, start, |follower| follower.failed(backoff));
+            None
+        })
+    }
+
+    fn handle_partition(
+        &self,
+        local: &LocalReplicas,
+        key: TopicIdPartition,
+        data: &PartitionData,
+    ) -> Option<(TopicIdPartition, LeaderEpoch)> {
+        let partition = local.partitions.get(key.0, key.1)?;
+        let response = request::partition_response(data);
+        let backoff = local.metadata.backoff();
+        let log = partition.log();
+        let (epoch, step) = {
+            let mut fetcher = self.fetcher.lock();
+            let epoch = fetcher.current_follower(key)?.leader_epoch();
+            let start = log.start_offset();
+            (epoch, fetcher.update(key, epoch, start, |follower| follower.on_response(response, &*log, backoff))?)
+        };
+        if let PartitionResponse::Failed(error) = response {
+            tracing::debug!(partition = %partition.id, leader = %self.node, error = error.name(), "the fetch failed");
+            if error == ErrorCode::OffsetMovedToTieredStorage && !partition.is_behind_tiered_storage.swap(true, Relaxed)
+            {
+                tracing::error!(
+                    partition = %partition.id, leader = %self.node,
+                    "this replica cannot catch up: the records are in tiered storage, which Ottla does not support"
+                );
+            }
+        }
+        match step {
+            FollowerStep::Append => {
+                let fetched = FetchedRecords {
+                    bytes: data.records.as_deref().unwrap_or_default(),
+                    high_watermark: Offset(data.high_watermark),
+                    log_start: Offset(data.log_start_offset),
+                };
+                match partition.append_as_follower(epoch, &fetched, host::clock::now()) {
+                    Ok(()) => {
+                        local.metrics.topics.replication_bytes_in.add(fetched.bytes.len() as u64);
+                        if partition.is_follower_throttled() {
+                            local.throttles.follower.record(fetched.bytes.len());
+                        }
+                        self.appended(key, &partition, epoch, fetched.high_watermark);
+                    }
+                    Err(error) => self.failed(local, &partition, epoch, &error),
+                }
+                None
+            }
+            FollowerStep::ListOffsets => Some((key, epoch)),
+            step => {
+                self.apply_step(local, &partition, epoch, step);
+                None
+            }
+        }
+    }
+
+    fn appended(&self, key: TopicIdPartition, partition: &Partition, epoch: LeaderEpoch, high_watermark: Offset) {
+        let log = partition.log();
+        let (end, last_epoch, start) = (log.end_offset(), log.latest_epoch(), log.start_offset());
+        self.fetcher.lock().update(key, epoch, start, |follower| follower.appended(end, last_epoch, high_watermark));
+    }
+
+    /// Fetches the start and end offset of the leader's log, and adjusts the follower's log. If the follower is ahead
+    /// of the leader's log end offset, it truncates to that offset. If it is behind the leader's log start offset, it
+    /// empties its log and restarts at that offset.
+    async fn fetch_leader_offsets(
+        &self,
+        local: &LocalReplicas,
+        connection: &mut Connection,
+        key: TopicIdPartition,
+        epoch: LeaderEpoch,
+    ) {
+        let Some(partition) = local.partitions.get(key.0, key.1) else { return };
+        let backoff = local.metadata.backoff();
+        let leader_offsets = match self.leader_offsets(local, connection, &partition, epoch).await {
+            Ok(leader_offsets) => leader_offsets,
+            Err(error) => {
+                tracing::warn!(partition = %partition.id, leader = %self.node, %error, "cannot fetch the leader's log start and end offsets");
+                self.fetcher
+                    .lock()
+                    .update(key, epoch, partition.log().start_offset(), |follower| follower.failed(backoff));
+                return;
+            }
+        };
+        let (start, end) = leader_offsets;
+        tracing::warn!(
+            partition = %partition.id, leader = %self.node, leader_start = %start, leader_end = %end,
+            own_end = %partition.log().end_offset(), "the follower's log end offset is outside of the leader's log"
+        );
+        let log = partition.log();
+        let step =
+            self.fetcher.lock().update(key, epoch, log.start_offset(), |it| it.on_leader_offsets(start, end, &*log));
+        if let Some(step) = step {
+            self.apply_step(local, &partition, epoch, step);
+        }
+    }
+
+    async fn leader_offsets(
+        &self,
+        local: &LocalReplicas,
+        connection: &mut Connection,
+        partition: &Partition,
+        epoch: LeaderEpoch,
+    ) -> io::Result<(Offset, Offset)> {
+        let mut offsets = [Offset(0); 2];
+        for (offset, time) in offsets.iter_mut().zip([-2, -1]) {
+            let request =
+                request::offsets(local.metadata.id(), &partition.id.topic, partition.id.partition, epoch, time);
+            let response = connection.call::<ListOffsetsRequest>(&request, deadline(local)).await?;
+            let partition = response.topics.first().and_then(|topic| topic.partitions.first());
+            *offset = match partition.map(|it| (request::error(it.error_code), it.offset)) {
+                Some((ErrorCode::None, offset)) => Offset(offset),
+                Some((error, _)) => return Err(io::Error::other(error.name())),
+                None => return Err(io::ErrorKind::InvalidData.into()),
+            };
+        }
+        Ok((offsets[0], offsets[1]))
+    }
+}

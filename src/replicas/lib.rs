@@ -1,0 +1,34 @@
+//! The replicas on one broker (`ReplicaManager`): their roles, appends and reads, replication from leaders, changes of
+//! the ISR, compaction, and moves between log directories.
+//!
+//! [`ReplicaManager`] is the entry point. It knows the controller only as a [`ControllerLink`], and knows no request of
+//! a client. The `replication` crate makes the decisions, and `storage` keeps the logs.
+
+mod alter_log_dirs;
+mod assignments;
+mod brokers;
+mod cleaner;
+mod controller_link;
+mod fetchers;
+mod isr;
+mod manager;
+mod metadata_cache;
+mod metrics;
+mod partition;
+mod partitions;
+mod purgatory;
+pub mod replica_selector;
+#[cfg(test)]
+mod tests;
+mod throttles;
+pub mod tiered_storage;
+mod topic_settings;
+
+pub use cleaner::Cleaner;
+pub use controller_link::ControllerLink;
+pub use manager::{ReplicaManager, append, batches, delayed_produce, delete_records, fetch, offsets};
+pub use metadata_cache::{BrokerAddress, MetadataCache, Published};
+pub use metrics::ReplicaMetrics;
+pub use partition::{LeaderAppend, LeaderAppendError, Partition};
+pub use partitions::Partitions;
+pub use purgatory::{DelayedFetchLimit, FetchIsolation};

@@ -1,0 +1,103 @@
+//! The replica manager, which joins the parts of this crate. Its operations are in the files below.
+
+pub mod append;
+mod apply;
+pub mod batches;
+pub mod delayed_produce;
+pub mod delete_records;
+pub mod fetch;
+pub mod offsets;
+mod read;
+mod roles;
+#[cfg(test)]
+mod tests;
+
+use std::sync::Arc;
+
+use client::ChannelBuilder;
+use storage::manager::LogManager;
+
+use crate::alter_log_dirs::AlterLogDirsManager;
+use crate::assignments::Assignments;
+use crate::brokers::Brokers;
+use crate::controller_link::ControllerLink;
+use crate::fetchers::{Fetchers, LocalReplicas};
+use crate::isr::IsrManager;
+use crate::metadata_cache::MetadataCache;
+use crate::metrics::ReplicaMetrics;
+use crate::partitions::Partitions;
+use crate::throttles::Throttles;
+
+/// All replicas on this broker.
+///
+/// Call [`ReplicaManager::load`] once, and [`ReplicaManager::apply_delta`] for each change of the metadata.
+pub struct ReplicaManager {
+    /// The metadata that the replicas have applied.
+    pub metadata: Arc<MetadataCache>,
+    /// The logs in all log directories.
+    pub logs: Arc<LogManager>,
+    /// The partitions with a replica on this broker.
+    pub partitions: Arc<Partitions>,
+    /// The fetchers for partitions that this broker follows.
+    pub fetchers: Fetchers,
+    /// The ISR changes of partitions that this broker leads.
+    pub isr: Arc<IsrManager>,
+    /// The replicas that are moving to another log directory.
+    pub moves: Arc<AlterLogDirsManager>,
+    /// The log directories of replicas, as the controller knows them (KIP-858).
+    pub assignments: Arc<Assignments>,
+    /// The replication throttles.
+    pub throttles: Arc<Throttles>,
+    /// The counters.
+    pub metrics: Arc<ReplicaMetrics>,
+    brokers: Arc<Brokers>,
+}
+
+impl ReplicaManager {
+    /// Creates the manager without any replica, and starts no task. `channel` builds connections to other brokers.
+    pub fn new(
+        metadata: Arc<MetadataCache>,
+        logs: Arc<LogManager>,
+        controller: Arc<dyn ControllerLink>,
+        channel: ChannelBuilder,
+    ) -> Self {
+        let partitions = Arc::new(Partitions::new(metadata.clone(), logs.clone()));
+        let assignments = Arc::new(Assignments::new(metadata.clone(), logs.clone(), controller.clone()));
+        let (throttles, metrics) = (Arc::new(Throttles::new(&metadata.config())), Arc::<ReplicaMetrics>::default());
+        let fetchers = Fetchers::new(LocalReplicas {
+            metadata: metadata.clone(),
+            partitions: partitions.clone(),
+            assignments: assignments.clone(),
+            throttles: throttles.clone(),
+            metrics: metrics.clone(),
+            channel,
+        });
+        let isr = Arc::new(IsrManager::new(metadata.clone(), partitions.clone(), controller.clone(), metrics.clone()));
+        let moves = Arc::new(AlterLogDirsManager::new(
+            metadata.clone(),
+            logs.clone(),
+            partitions.clone(),
+            assignments.clone(),
+            throttles.clone(),
+            controller,
+        ));
+        Self {
+            metadata,
+            logs,
+            partitions,
+            fetchers,
+            isr,
+            moves,
+            assignments,
+            throttles,
+            metrics,
+            brokers: Arc::default(),
+        }
+    }
+
+    /// Stops the fetchers and the moves, and waits for their tasks.
+    pub async fn stop(&self) {
+        self.fetchers.stop().await;
+        self.moves.stop().await;
+    }
+}

@@ -1,0 +1,81 @@
+//! Deletes all records below an offset, and waits until all live replicas have done so (`ReplicaManager.deleteRecords`,
+//! `DelayedDeleteRecords`).
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use model::{ErrorCode, Offset, PartitionIndex, TopicName};
+use tokio::sync::Notify;
+
+use super::ReplicaManager;
+use crate::partition::Partition;
+
+/// A deletion that is complete on this leader, but not yet on all live replicas.
+pub struct DelayedDelete<P> {
+    /// The position of the partition in the response.
+    pub at: P,
+    /// The partition, which this broker leads.
+    pub partition: Arc<Partition>,
+    /// The log start offset that all replicas must reach.
+    pub target_offset: Offset,
+}
+
+impl ReplicaManager {
+    /// Deletes the records on this leader; offset -1 means the high watermark. Returns the partition and the log start
+    /// offset that all replicas must reach.
+    ///
+    /// # Errors
+    /// The errors of a partition in a DeleteRecords response.
+    pub fn delete_before(
+        &self,
+        topic: &str,
+        index: PartitionIndex,
+        offset: i64,
+    ) -> Result<(Arc<Partition>, Offset), ErrorCode> {
+        if TopicName::from(topic).is_internal() {
+            return Err(ErrorCode::InvalidTopicException);
+        }
+        let partition = self.partitions.led_by_name(topic, index)?;
+        let config = partition.log().config();
+        if config.compact && !config.delete {
+            return Err(ErrorCode::PolicyViolation);
+        }
+        let high_watermark = partition.log().high_watermark();
+        let delete_offset = if offset == -1 { high_watermark } else { Offset(offset) };
+        if delete_offset.0 < 0 || delete_offset > high_watermark {
+            return Err(ErrorCode::OffsetOutOfRange);
+        }
+        partition.delete_records(delete_offset)?.map_err(|error| self.partitions.read_failed(&partition.id, &error))?;
+        partition.consumer_fetches.wake();
+        Ok((partition, delete_offset))
+    }
+
+    /// Calls `done` with the low watermark of each partition when it reaches its target, or with the partition's error.
+    /// Returns the deletions that have timed out.
+    pub async fn wait_for_deletions<P>(
+        &self,
+        mut delayed: Vec<DelayedDelete<P>>,
+        timeout: Duration,
+        mut done: impl FnMut(&P, Result<Offset, ErrorCode>),
+    ) -> Vec<DelayedDelete<P>> {
+        let deadline = host::clock::monotonic().plus(timeout);
+        let watcher = Arc::new(Notify::new());
+        delayed.iter().for_each(|delayed| delayed.partition.delayed_deletes.park(&watcher));
+        let check = || {
+            // Keep only the deletions that must still wait. `watcher` was registered before the first check, so no
+            // wakeup is lost.
+            delayed.retain(|DelayedDelete { at, partition, target_offset }| {
+                let led = self.partitions.led(partition.topic_id, partition.id.partition);
+                let low_watermark = led.and_then(|partition| partition.low_watermark());
+                let must_wait = low_watermark.is_ok_and(|low_watermark| low_watermark < *target_offset);
+                if !must_wait {
+                    done(at, low_watermark);
+                }
+                must_wait
+            });
+            delayed.is_empty().then_some(())
+        };
+        host::task::wait_for_until(deadline, &watcher, check).await;
+        delayed
+    }
+}

@@ -1,0 +1,212 @@
+//! Reads partitions for fetch requests, and waits for `fetch.min.bytes` (`ReplicaManager.fetchMessages`).
+
+use std::sync::Arc;
+
+use model::{ErrorCode, LeaderEpoch, Offset};
+use replication::leader::FollowerFetch;
+use storage::log::ReadError;
+
+use super::ReplicaManager;
+use super::batches::Batches;
+use super::fetch::{FetchParams, FetchPartition, FetchResult, Found, PartitionRead, ReadFailure, Reader};
+use crate::partition::Partition;
+use crate::purgatory::{DelayedFetch, FetchIsolation};
+use crate::replica_selector::ReplicaSelector;
+
+impl ReplicaManager {
+    /// Reads the partitions, waiting up to `max_wait_ms` for `min_bytes`. `is_replaced` returns true if the fetch is
+    /// from a follower that has since opened a new fetch session. Such a follower will ignore this response, so the
+    /// wait ends with an empty result.
+    pub async fn read_when_ready(
+        &self,
+        requested: &[FetchPartition],
+        params: &FetchParams,
+        is_replaced: impl Fn() -> bool,
+    ) -> FetchResult {
+        let deadline = host::clock::monotonic().plus_ms(params.max_wait_ms);
+        let delayed = DelayedFetch::new(params.isolation(), requested.len());
+        for (at, requested) in requested.iter().enumerate() {
+            let Some(partition) = self.partitions.get(requested.topic, requested.index) else { continue };
+            match params.reader {
+                Reader::Consumer { .. } => partition.consumer_fetches.park(&delayed, at),
+                Reader::Follower(..) => partition.follower_fetches.park(&delayed, at),
+            }
+        }
+        let read = || {
+            // The fetch must already be parked on its partitions, so that appends wake it. Otherwise it could miss an
+            // append that happens during this read.
+            delayed.begin();
+            let result = self.read(requested, params, Some(&delayed));
+            if result.is_enough(params) {
+                return Some(result);
+            }
+            delayed.set_missing(params.min_bytes - result.bytes);
+            is_replaced().then(FetchResult::default)
+        };
+        delayed.wait_for(deadline, read).await.unwrap_or_else(|| self.read_now(requested, params))
+    }
+
+    /// Reads the partitions without waiting.
+    pub fn read_now(&self, requested: &[FetchPartition], params: &FetchParams) -> FetchResult {
+        self.read(requested, params, None)
+    }
+
+    fn read(&self, requested: &[FetchPartition], params: &FetchParams, delayed: Option<&DelayedFetch>) -> FetchResult {
+        let mut result = FetchResult { partitions: Vec::with_capacity(requested.len()), ..FetchResult::default() };
+        let selector =
+            params.client_rack.as_ref().map(|client_rack| self.metadata.with_image(|it| client_rack.selector(it)));
+        for (at, requested) in requested.iter().enumerate() {
+            let delayed = delayed.map(|delayed| (delayed, at));
+            let context = ReadContext { params, selector: selector.as_ref(), delayed };
+            let max_bytes = params.max_bytes.saturating_sub(result.bytes);
+            let replica = self.find_replica(requested, params);
+            let read = replica
+                .as_ref()
+                .map_err(|error| ReadFailure::Error(*error))
+                .and_then(|partition| self.read_partition(partition, requested, context, max_bytes, result.bytes == 0));
+            if let Ok(partition) = &replica {
+                partition.metrics.fetch_requests.increment();
+                let has_failed = read.as_ref().is_err_and(|failure| is_unexpected(failure.code()));
+                partition.metrics.failed_fetch_requests.add(u64::from(has_failed));
+            }
+            match read.as_ref().map(|read| &read.found) {
+                Ok(Found::Nothing) => {}
+                Ok(Found::Batches { batches, .. }) => {
+                    result.bytes += batches.size();
+                    if matches!(params.reader, Reader::Follower(..)) && replica.is_ok_and(|it| it.is_leader_throttled())
+                    {
+                        result.throttled += batches.size();
+                    }
+                    // Respond at once if the read stopped at the end of a segment and the next segment has more records. A
+                    // read never spans segments, so waiting would add no records (`DelayedFetch.tryComplete`, case F).
+                    result.urgent |= matches!(batches, Batches::File(slice) if slice.ends_at_roll);
+                }
+                Ok(Found::CloserReplica(_) | Found::Diverging(..)) | Err(_) => result.urgent = true,
+            }
+            result.partitions.push(read);
+        }
+        result
+    }
+
+    fn find_replica(&self, requested: &FetchPartition, params: &FetchParams) -> Result<Arc<Partition>, ErrorCode> {
+        if let Some(error) = requested.denial {
+            return Err(error);
+        }
+        match self.partitions.replica(requested.topic, requested.index) {
+            Err(ErrorCode::UnknownTopicOrPartition)
+                if params.by_id && self.metadata.published().image.topic_by_id(requested.topic).is_none() =>
+            {
+                Err(ErrorCode::UnknownTopicId)
+            }
+            replica => replica,
+        }
+    }
+
+    fn read_partition(
+        &self,
+        partition: &Partition,
+        requested: &FetchPartition,
+        ReadContext { params, selector, delayed }: ReadContext<'_>,
+        max_bytes: usize,
+        min_one_batch: bool,
+    ) -> Result<PartitionRead, ReadFailure> {
+        match params.reader {
+            Reader::Consumer { from_followers: true } => partition.check_epoch(requested.leader_epoch)?,
+            Reader::Consumer { .. } | Reader::Follower(..) => partition.check_leads(requested.leader_epoch)?,
+        }
+        let log = partition.log();
+        let high_watermark = log.high_watermark();
+        let last_stable_offset = log.last_stable_offset();
+        let log_start = log.start_offset();
+        let found = |found| Ok(PartitionRead { high_watermark, last_stable_offset, log_start, found });
+        if let Some(closer) = selector.and_then(|it| it.select(self.metadata.id(), partition, requested.fetch_offset)) {
+            return found(Found::CloserReplica(closer));
+        }
+        if let Some((epoch, end)) = diverging(partition, requested)? {
+            return found(Found::Diverging(epoch, end));
+        }
+        let end = match params.isolation() {
+            FetchIsolation::LogEnd => log.end_offset(),
+            FetchIsolation::TxnCommitted => last_stable_offset,
+            FetchIsolation::HighWatermark => high_watermark,
+        };
+        let max = max_bytes.min(requested.max_bytes.max(0) as usize);
+        let failed = |error: ReadError| match error {
+            ReadError::OutOfRange { offset, start, .. } if offset < start => ReadFailure::BelowLocalStart(start),
+            error => self.partitions.read_failed(&partition.id, &error).into(),
+        };
+        let slice = log.read(requested.fetch_offset, max, end, min_one_batch).map_err(failed)?;
+        if let Some((delayed, at)) = delayed {
+            // Tell the parked fetch how many more bytes this partition can contribute. That is 0 if the read hit a limit,
+            // because later appends then cannot add to the response.
+            let reached_end = slice.next_offset >= end;
+            let room =
+                if reached_end { (requested.max_bytes.max(0) as usize).saturating_sub(slice.len as usize) } else { 0 };
+            delayed.record_read(at, slice.next_offset, slice.len > 0, room);
+        }
+        if let Reader::Follower(follower, broker_epoch) = params.reader {
+            let fetch = FollowerFetch {
+                follower,
+                broker_epoch,
+                fetch_offset: requested.fetch_offset,
+                log_start: requested.log_start,
+            };
+            self.isr.record_follower_fetch(partition, fetch, requested.leader_epoch)?;
+            // Send no records to a throttled follower while the quota is exceeded. In-sync replicas are exempt, because
+            // acks=all waits for them (`ReplicaManager.shouldLeaderThrottle`).
+            if partition.is_leader_throttled() && !partition.is_in_sync(follower) && self.throttles.leader.is_exceeded()
+            {
+                return found(Found::Nothing);
+            }
+        }
+        if slice.len == 0 {
+            return found(Found::Nothing);
+        }
+        let aborted = if params.committed_only { log.aborted_in(&slice).map_err(failed)? } else { Vec::new() };
+        let aborted = aborted.into_iter().map(|txn| (txn.producer_id, txn.first_offset)).collect();
+        found(Found::Batches { batches: Batches::File(slice), aborted })
+    }
+}
+
+/// The request-level state needed to read one partition.
+#[derive(Clone, Copy)]
+struct ReadContext<'a> {
+    params: &'a FetchParams,
+    selector: Option<&'a ReplicaSelector<'a>>,
+    /// The parked fetch (one that waits for records) and the partition's position in it; `None` if the fetch is not
+    /// parked.
+    delayed: Option<(&'a DelayedFetch, usize)>,
+}
+
+/// Returns true for errors that count as failed fetch requests in the metrics.
+fn is_unexpected(error: ErrorCode) -> bool {
+    use ErrorCode as E;
+    let expected = [
+        E::UnknownTopicOrPartition,
+        E::NotLeaderOrFollower,
+        E::UnknownLeaderEpoch,
+        E::FencedLeaderEpoch,
+        E::ReplicaNotAvailable,
+        E::KafkaStorageError,
+        E::InconsistentTopicId,
+        E::OffsetOutOfRange,
+    ];
+    !expected.contains(&error)
+}
+
+/// Returns the epoch and end offset where the reader's log diverges from this one, or `None` (KIP-595). The logs
+/// diverge if this log lacks the reader's last fetched epoch, or if that epoch ends below the fetch offset.
+fn diverging(partition: &Partition, requested: &FetchPartition) -> Result<Option<(LeaderEpoch, Offset)>, ReadFailure> {
+    if requested.last_fetched_epoch < 0 {
+        return Ok(None);
+    }
+    let (epoch, end) = partition.log().end_offset_for_epoch(LeaderEpoch(requested.last_fetched_epoch));
+    let start = partition.log().start_offset();
+    if requested.fetch_offset < start {
+        return Err(ReadFailure::BelowLocalStart(start));
+    }
+    if end == Offset::NONE || epoch == LeaderEpoch::NONE {
+        return Err(ErrorCode::OffsetOutOfRange.into());
+    }
+    Ok((epoch.0 < requested.last_fetched_epoch || end < requested.fetch_offset).then_some((epoch, end)))
+}

@@ -1,0 +1,239 @@
+//! Applies changes of partitions to the replicas of this broker: opens logs, makes leaders and followers, stops
+//! replicas (`ReplicaManager.applyDelta`).
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+
+use metadata::{Delta, Image, Partition as PartitionRegistration, Topic};
+use model::{BrokerEpoch, DirectoryId, PartitionIndex, TopicId, TopicPartition};
+use replication::leader::PartitionLeadership;
+use storage::log::Log;
+use storage::manager::{CreateError, LogSpec};
+use tracing::{debug, info, warn};
+
+use super::ReplicaManager;
+use crate::fetchers::FollowerPartition;
+use crate::partition::Partition;
+use crate::topic_settings::TopicSettings;
+
+/// Changed partitions by topic.
+type Changed = BTreeMap<TopicId, BTreeSet<PartitionIndex>>;
+
+/// Partitions whose logs failed to open earlier.
+type Unopened = BTreeSet<(TopicId, PartitionIndex)>;
+
+/// A partition that needs its log opened.
+struct LogToOpen<'a> {
+    topic: &'a Topic,
+    index: PartitionIndex,
+    registered: &'a PartitionRegistration,
+    settings: Arc<TopicSettings>,
+}
+
+impl ReplicaManager {
+    /// Makes this broker the leader or a follower of each `changed` partition, and opens missing logs. Also retries the
+    /// logs in `unopened`, which failed to open earlier. Returns the partitions to fetch from their leaders.
+    pub(super) fn apply_topics(
+        &self,
+        image: &Image,
+        mut changed: Changed,
+        unopened: &Unopened,
+    ) -> Vec<FollowerPartition> {
+        for (topic, index) in unopened {
+            changed.entry(*topic).or_default().insert(*index);
+        }
+        let (mut to_open, mut followers) = (Vec::new(), Vec::new());
+        let config = self.metadata.config();
+        for (id, partitions) in changed {
+            let Some(topic) = image.topic_by_id(id) else { continue };
+            let mut settings: Option<Arc<TopicSettings>> = None;
+            for index in partitions {
+                let Some(registered) = topic.partitions.get(&index) else { continue };
+                let hosted = self.partitions.get(id, index);
+                if !registered.replicas.contains(&self.metadata.id()) {
+                    if let Some(partition) = hosted {
+                        // This broker is no longer a replica: stop fetching, and step down so that no more writes are
+                        // acknowledged.
+                        self.fetchers.remove_partition(id, index);
+                        partition.become_follower(registered.leader_epoch);
+                    }
+                    continue;
+                }
+                if let Some(partition) = hosted {
+                    followers.extend(self.apply_role(&partition, registered));
+                    self.assignments.report_if_changed(&partition, registered);
+                    continue;
+                }
+                let settings = settings.get_or_insert_with(|| TopicSettings::of(&config, image, &topic.name).into());
+                to_open.push(LogToOpen { topic, index, registered, settings: settings.clone() });
+            }
+        }
+        self.open(to_open, unopened, &mut followers);
+        followers
+    }
+
+    fn open(&self, to_open: Vec<LogToOpen<'_>>, unopened: &Unopened, followers: &mut Vec<FollowerPartition>) {
+        if to_open.is_empty() {
+            return;
+        }
+        let specs = to_open.iter().map(|it| LogSpec {
+            at: TopicPartition { topic: it.topic.name.clone(), partition: it.index },
+            topic_id: it.topic.id,
+            assigned: it.registered.directory(self.metadata.id()),
+            config: it.settings.log.clone(),
+        });
+        let logs = self.logs.get_or_create_all(specs.collect());
+        for (it, log) in to_open.into_iter().zip(logs) {
+            let at = TopicPartition { topic: it.topic.name.clone(), partition: it.index };
+            match log {
+                Ok(log) => followers.extend(self.add_partition(at, &it, log)),
+                Err(error) => self.log_not_opened(&at, &it, &error, unopened),
+            }
+        }
+    }
+
+    fn add_partition(&self, at: TopicPartition, it: &LogToOpen<'_>, log: Arc<Log>) -> Option<FollowerPartition> {
+        let settings = &it.settings;
+        let metrics = self.metrics.topics.of(&at.topic);
+        let mut partition = Partition::new(at, it.topic.id, log, settings.rules.clone(), self.brokers.clone());
+        partition.metrics = metrics;
+        partition.set_isr_config(settings.min_insync_replicas, self.lag_max_ms());
+        partition.set_throttled(settings.throttled.of(it.index));
+        let partition = self.partitions.insert(partition);
+        let follower = self.apply_role(&partition, it.registered);
+        self.assignments.report_if_changed(&partition, it.registered);
+        self.moves.resume(&partition);
+        follower
+    }
+
+    /// Handles a log that cannot be opened: its partition is offline.
+    fn log_not_opened(&self, at: &TopicPartition, it: &LogToOpen<'_>, error: &CreateError, unopened: &Unopened) {
+        let id = it.topic.id;
+        // Do not retry if the directory has failed or the log is damaged: only a new directory assignment can help.
+        // Retry after any other error.
+        if !matches!(error, CreateError::Offline(_) | CreateError::Corrupt(_)) {
+            self.partitions.add_unopened(id, at.partition);
+        }
+        if unopened.contains(&(id, at.partition)) {
+            debug!(partition = %at, %error, "the partition's log still cannot be opened");
+        } else {
+            warn!(partition = %at, %error, "the partition's log cannot be opened; the partition is offline");
+        }
+        let is_damaged_and_replicated = matches!(error, CreateError::Corrupt(_)) && it.registered.replicas.len() > 1;
+        if is_damaged_and_replicated || self.logs.get(at).is_none() && self.logs.future_log(at).is_some() {
+            // Either the log is damaged and other replicas exist, or this broker has only a future log. Report the
+            // replica's directory as lost, so that the controller lets another broker lead.
+            self.assignments.add(id, at.partition, DirectoryId::LOST_DIR);
+        }
+    }
+
+    /// Makes the replica a leader or a follower. For a follower, returns the partition to add to the fetchers. This
+    /// broker leads no partition until it has registered. If the metadata names it as leader before then, that refers
+    /// to its previous incarnation.
+    fn apply_role(&self, partition: &Arc<Partition>, registered: &PartitionRegistration) -> Option<FollowerPartition> {
+        let (leader, epoch) = (registered.leader, registered.leader_epoch);
+        let is_last_leader = leader == self.metadata.id() || registered.last_known_elr == [self.metadata.id()];
+        let was_last_leader = partition.was_last_leader.swap(is_last_leader, Relaxed);
+        if leader != self.metadata.id() || self.metadata.epoch() == BrokerEpoch(-1) {
+            partition.become_follower(epoch);
+            return (leader != self.metadata.id()).then(|| FollowerPartition {
+                partition: partition.clone(),
+                leader,
+                epoch,
+            });
+        }
+        let leadership = PartitionLeadership {
+            leader_epoch: epoch,
+            partition_epoch: registered.partition_epoch,
+            replicas: registered.replicas.clone(),
+            isr: registered.isr.clone(),
+        };
+        self.fetchers.remove_partition(partition.topic_id, partition.id.partition);
+        let has_other_replicas = registered.replicas.len() > 1;
+        if has_other_replicas && registered.recovering && epoch > partition.leader_epoch() {
+            let from = partition.log().end_offset();
+            if was_last_leader {
+                info!(
+                    partition = %partition.id, end = %from, %epoch,
+                    "the last leader leads again after an unclean shutdown, with all records that reached its disk"
+                );
+            } else {
+                warn!(
+                    partition = %partition.id, %from, %epoch,
+                    "unclean leader election: any records from this offset on are lost"
+                );
+            }
+        }
+        if let Err(error) = partition.become_leader(self.metadata.id(), leadership, self.lag_max_ms()) {
+            self.partitions.storage_failed(&partition.id, &error);
+        }
+        None
+    }
+
+    /// Returns `replica.lag.time.max.ms`.
+    fn lag_max_ms(&self) -> i64 {
+        self.metadata.config().replication.lag_time_max_ms
+    }
+
+    /// Deletes the logs of deleted topics, so that new topics can reuse their names. The entries in `self.partitions`
+    /// are kept until the new image is published. Otherwise a request could find the topic in the old image, find no
+    /// replica, and fail with KAFKA_STORAGE_ERROR.
+    pub(super) fn delete_logs(&self, before: &Image, image: &Image, delta: &Delta) {
+        let is_gone = |id: &&TopicId| image.topic_by_id(**id).is_none();
+        for topic in delta.topics.keys().filter(is_gone).filter_map(|id| before.topic_by_id(*id)) {
+            for index in topic.partitions.keys() {
+                if let Some(partition) = self.partitions.get(topic.id, *index) {
+                    let _ = partition.end_move();
+                }
+                self.delete_log(topic, *index);
+            }
+        }
+    }
+
+    /// Removes the partitions of deleted topics, and those whose replicas were reassigned to other brokers
+    /// (`stopPartitions`).
+    pub(super) fn remove_stopped_replicas(&self, before: &Image, image: &Image, delta: &Delta) {
+        for (id, partitions) in &delta.topics {
+            let Some(topic) = image.topic_by_id(*id) else {
+                partitions.iter().for_each(|index| self.remove_partition(*id, *index));
+                if let Some(topic) = before.topic_by_id(*id) {
+                    info!(topic = %topic.name, "topic deleted");
+                }
+                continue;
+            };
+            for index in partitions {
+                let is_replica = |registered: &PartitionRegistration| registered.replicas.contains(&self.metadata.id());
+                let stays = topic.partitions.get(index).is_none_or(is_replica);
+                // A replica whose log could not be opened is not in `self.partitions`, but its files must be deleted
+                // too. Check the old image to find such a replica.
+                let was_replica =
+                    before.topic_by_id(*id).and_then(|it| it.partitions.get(index)).is_some_and(is_replica);
+                if !stays && (was_replica || self.partitions.get(*id, *index).is_some()) {
+                    self.remove_partition(*id, *index);
+                    self.delete_log(topic, *index);
+                    info!(topic = %topic.name, partition = %index, "replica removed after a reassignment");
+                }
+            }
+        }
+    }
+
+    fn remove_partition(&self, topic: TopicId, index: PartitionIndex) {
+        self.fetchers.remove_partition(topic, index);
+        if let Some(partition) = self.partitions.remove(topic, index) {
+            let _ = partition.end_move();
+        }
+    }
+
+    /// Deletes the log of a partition, unless it belongs to a new topic with the same name.
+    fn delete_log(&self, topic: &Topic, index: PartitionIndex) {
+        let partition = TopicPartition { topic: topic.name.clone(), partition: index };
+        let topic_id = self.logs.get(&partition).and_then(|log| log.topic_id());
+        if topic_id.is_some_and(|topic_id| topic_id != topic.id) {
+            return;
+        }
+        if let Err(error) = self.logs.delete(&partition) {
+            warn!(%partition, %error, "failed to delete the log of a removed replica");
+        }
+    }
+}

@@ -1,0 +1,155 @@
+//! Appends, reads and changes of role, without a node.
+
+use std::pin::pin;
+use std::time::Duration;
+
+use bytes::Bytes;
+use metadata::records::{PartitionChangeRecord, RemoveTopicRecord};
+use model::batch::{BatchBuilder, BatchSettings};
+use model::{BrokerEpoch, ErrorCode, LeaderEpoch, NodeId, Offset, PartitionIndex, TransactionCheck};
+
+use super::append::AppendParams;
+use super::batches::Batches;
+use super::delayed_produce::{DelayedProduce, wait_for_isr};
+use super::fetch::{FetchParams, FetchPartition, FetchResult, Found, PartitionRead, ReadFailure, Reader};
+use super::offsets::Requester;
+use crate::tests::{LEADER_EPOCH, TestBroker};
+use crate::{FetchIsolation, LeaderAppend, Partition};
+
+const CONSUMER: Reader = Reader::Consumer { from_followers: false };
+const FOLLOWER: Reader = Reader::Follower(NodeId(2), BrokerEpoch(12));
+const ACKS_ALL: AppendParams =
+    AppendParams { acks_all: true, allows_zstd: true, transaction: TransactionCheck::Ongoing };
+const LONG: Duration = Duration::from_secs(600);
+
+fn batch(records: usize) -> Bytes {
+    let mut batch = BatchBuilder::new(BatchSettings::default());
+    (0..records).for_each(|_| batch.append(None, Some(b"value"), &[], host::clock::now()));
+    batch.build().unwrap()
+}
+
+fn at(partition: &Partition, offset: i64) -> [FetchPartition; 1] {
+    [FetchPartition {
+        topic: partition.topic_id,
+        denial: None,
+        index: partition.id.partition,
+        fetch_offset: Offset(offset),
+        max_bytes: i32::MAX,
+        leader_epoch: -1,
+        last_fetched_epoch: -1,
+        log_start: Offset(0),
+    }]
+}
+
+fn params(reader: Reader) -> FetchParams {
+    FetchParams {
+        committed_only: false,
+        by_id: true,
+        max_bytes: usize::MAX,
+        reader,
+        client_rack: None,
+        min_bytes: 1,
+        max_wait_ms: LONG.as_millis() as u64,
+    }
+}
+
+fn only(mut result: FetchResult) -> Result<Found, ReadFailure> {
+    result.partitions.remove(0).map(|PartitionRead { found, .. }| found)
+}
+
+impl TestBroker {
+    fn produce(&self, partition: &Partition, records: usize) -> LeaderAppend {
+        self.replicas.append(partition, &batch(records), ACKS_ALL).unwrap()
+    }
+
+    fn read(&self, partition: &Partition, offset: i64, reader: Reader) -> Result<Found, ReadFailure> {
+        only(self.replicas.read_now(&at(partition, offset), &params(reader)))
+    }
+}
+
+#[test]
+fn a_read_has_the_same_boundaries_in_a_file_and_in_memory() {
+    let broker = TestBroker::new();
+    let partition = broker.create("t", &[1], &[1]);
+    for records in [1, 3, 2] {
+        broker.produce(&partition, records);
+    }
+    let Ok(Found::Batches { batches: Batches::File(slice), .. }) = broker.read(&partition, 2, CONSUMER) else {
+        panic!("the read should find batches in a file")
+    };
+    let (first, second) = (batch(3).len(), batch(2).len());
+    for batches in [Batches::Memory(slice.read_all().unwrap()), Batches::File(slice)] {
+        let found: Vec<_> = batches.boundaries().unwrap().into_iter().map(|it| (it.offsets, it.bytes)).collect();
+        assert_eq!(found, [(Offset(1)..=Offset(3), 0..first), (Offset(4)..=Offset(5), first..first + second)]);
+        assert_eq!(batches.size(), first + second);
+    }
+}
+
+#[test]
+fn a_read_below_the_local_start_differs_from_one_past_the_end() {
+    let broker = TestBroker::new();
+    let partition = broker.create("t", &[1], &[1]);
+    broker.produce(&partition, 5);
+    broker.replicas.delete_before("t", PartitionIndex(0), 3).map(drop).unwrap();
+    assert_eq!(broker.read(&partition, 2, CONSUMER).unwrap_err(), ReadFailure::BelowLocalStart(Offset(3)));
+    assert_eq!(broker.read(&partition, 6, CONSUMER).unwrap_err(), ErrorCode::OffsetOutOfRange.into());
+    let requester = Requester { isolation: FetchIsolation::HighWatermark, of_any_replica: false };
+    let offset = |time| broker.replicas.offset_at("t", PartitionIndex(0), -1, time, requester).unwrap().unwrap().1;
+    assert_eq!((offset(-2), offset(-1)), (Offset(3), Offset(5)));
+}
+
+#[tokio::test]
+async fn a_producer_and_a_consumer_wait_for_the_follower() {
+    let broker = TestBroker::new();
+    let partition = broker.create("t", &[1, 2], &[1, 2]);
+    let append = broker.produce(&partition, 1);
+    let (from_start, params) = (at(&partition, 0), params(CONSUMER));
+    let delayed = vec![DelayedProduce::new((), partition.clone(), &append)];
+    let mut producing = pin!(wait_for_isr(delayed, LONG, |(), error| panic!("{error}")));
+    let mut consuming = pin!(broker.replicas.read_when_ready(&from_start, &params, || false));
+    assert!(matches!(broker.read(&partition, 0, FOLLOWER), Ok(Found::Batches { .. })));
+    tokio::select! {
+        biased;
+        () = &mut producing => panic!("the follower has not confirmed the record"),
+        read = &mut consuming => panic!("the record is not committed: {read:?}"),
+        () = std::future::ready(()) => {}
+    }
+    assert!(matches!(broker.read(&partition, 1, FOLLOWER), Ok(Found::Nothing)));
+    producing.await;
+    assert!(matches!(only(consuming.await), Ok(Found::Batches { .. })));
+}
+
+#[tokio::test]
+async fn a_replica_follows_the_metadata_from_leader_to_follower_to_deleted() {
+    let broker = TestBroker::new();
+    let partition = broker.create("t", &[1, 2], &[1, 2]);
+    let (topic_id, partition_id) = (partition.topic_id, partition.id.partition);
+    let delayed = vec![DelayedProduce::new((), partition.clone(), &broker.produce(&partition, 1))];
+    broker.apply([PartitionChangeRecord { topic_id, partition_id, leader: NodeId(2), ..Default::default() }.into()]);
+    let mut errors = Vec::new();
+    wait_for_isr(delayed, LONG, |(), error| errors.push(error)).await;
+    assert_eq!(errors, [ErrorCode::NotLeaderOrFollower]);
+    assert_eq!(
+        broker.replicas.fetchers.followed((topic_id, partition_id)),
+        [(NodeId(2), LeaderEpoch(LEADER_EPOCH + 1))]
+    );
+
+    broker.apply([RemoveTopicRecord { topic_id, ..Default::default() }.into()]);
+    assert_eq!(broker.read(&partition, 0, CONSUMER).unwrap_err(), ErrorCode::UnknownTopicId.into());
+    assert!(broker.replicas.fetchers.followed((topic_id, partition_id)).is_empty());
+    assert!(broker.replicas.logs.all().is_empty());
+    broker.replicas.stop().await;
+}
+
+#[tokio::test]
+async fn the_directory_of_a_new_replica_is_reported_once() {
+    let broker = TestBroker::new();
+    let partition = broker.create("t", &[1], &[1]);
+    for _ in 0..2 {
+        broker.replicas.assignments.send().await;
+    }
+    let requests = broker.controller.assignments.lock();
+    let reported: Vec<_> =
+        requests.iter().flat_map(|it| &it.directories).map(|it| (it.id, it.topics[0].topic_id)).collect();
+    assert_eq!(reported, [(broker.replicas.logs.online_ids()[0].0, partition.topic_id.0)]);
+}

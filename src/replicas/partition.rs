@@ -1,0 +1,359 @@
+//! A partition with a replica on this broker, as its leader or as a follower (Kafka's `Partition`).
+
+mod following;
+mod future_replica;
+mod queries;
+#[cfg(test)]
+mod tests;
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicI32, Ordering};
+
+use arc_swap::{ArcSwap, ArcSwapOption};
+use model::{ErrorCode, LeaderEpoch, NodeId, Offset, Timestamp, TopicId, TopicPartition};
+use parking_lot::{Mutex, RwLock};
+use replication::leader::{
+    FollowerFetch, IsrChange, IsrChangeResult, IsrConfig, Leader, LeaderEffects, PartitionLeadership,
+};
+use replication::validate::{Rules, Validated};
+use storage::log::{AppendError, Log, LogAppendInfo, StorageError};
+use telemetry::TopicMetrics;
+
+use crate::brokers::Brokers;
+use crate::purgatory::{DelayedFetches, Watchers};
+pub use following::{FetchedRecords, FollowerError};
+pub use future_replica::{FutureReplica, ReplaceLogError};
+
+/// This broker's replica of a partition. It holds the log and the role (leader or follower).
+///
+/// The replica starts as a follower. The metadata publisher calls [`Partition::become_leader`] or
+/// [`Partition::become_follower`] for each change of the partition. On a leader, produce requests and coordinators call
+/// [`Partition::append`], then poll [`Partition::acknowledged`] until an acks=all append is replicated. Each follower
+/// fetch is passed to [`Partition::on_follower_fetch`]. On a follower, the fetcher calls
+/// [`Partition::append_as_follower`] and [`Partition::truncate_to`]. If a method returns an [`IsrChange`], the caller
+/// must queue it for the controller (see `isr.rs`).
+pub struct Partition {
+    /// Topic name and partition index.
+    pub id: TopicPartition,
+    /// The id of the topic.
+    pub topic_id: TopicId,
+    /// Fetches of consumers, parked until enough records are committed.
+    pub consumer_fetches: DelayedFetches,
+    /// Fetches of followers, parked until enough records are appended, committed or not.
+    pub follower_fetches: DelayedFetches,
+    /// The task that moves this replica to another log directory, parked until records are appended.
+    pub log_dir_move: Watchers,
+    /// Coordinator writes and acks=all produce requests, parked until the high watermark passes their records or the
+    /// leadership ends (`DelayedProduce`).
+    pub delayed_produces: Watchers,
+    /// DeleteRecords requests, parked until the low watermark reaches their offset or the leadership ends
+    /// (`DelayedDeleteRecords`).
+    pub delayed_deletes: Watchers,
+    /// The topic's traffic counters, shared by its partitions.
+    pub metrics: Arc<TopicMetrics>,
+    /// Validation rules for record batches, from the topic's configuration.
+    pub rules: ArcSwap<Rules>,
+    /// True if no other replica has led the partition since this one did.
+    pub was_last_leader: AtomicBool,
+    /// True once the leader has reported that records this follower needs are in tiered storage.
+    pub is_behind_tiered_storage: AtomicBool,
+    /// Appends hold the read lock, so that no append is in progress when the role changes or the log is replaced.
+    role: RwLock<Role>,
+    log: ArcSwap<Log>,
+    /// The future replica, while this replica is moving to another log directory. Changed only with `role` held for
+    /// writing.
+    future: ArcSwapOption<FutureReplica>,
+    brokers: Arc<Brokers>,
+    leader_epoch: AtomicI32,
+    min_insync_replicas: AtomicI32,
+    leader_throttled: AtomicBool,
+    follower_throttled: AtomicBool,
+}
+
+enum Role {
+    Leader {
+        leader: Mutex<Leader>,
+        /// Identifies one uninterrupted period in which this broker leads the partition. It is unrelated to Raft's
+        /// terms. Re-electing the current leader bumps the leader epoch, but does not start a new term. Within one term
+        /// the log is never truncated.
+        leader_term: u64,
+    },
+    Follower {
+        /// The `leader_term` in which this broker last led the partition, or 0 if it never has.
+        last_term: u64,
+    },
+}
+
+/// The result of an append by the leader.
+pub struct LeaderAppend {
+    /// The offsets that the log assigned.
+    pub appended: LogAppendInfo,
+    /// The outcome for acks=all, or `None` if the high watermark has not passed the records yet.
+    pub acknowledged: Option<Result<(), ErrorCode>>,
+    /// The leader term of the append, for [`Partition::acknowledged`].
+    pub leader_term: u64,
+}
+
+/// The error of an append by the leader; nothing was appended.
+pub enum LeaderAppendError {
+    /// This broker does not lead the partition, or the ISR is smaller than `min.insync.replicas`.
+    Rejected(ErrorCode),
+    /// The log rejected the records.
+    Log(AppendError),
+}
+
+impl Partition {
+    /// Creates a follower with its log.
+    pub fn new(id: TopicPartition, topic_id: TopicId, log: Arc<Log>, rules: Rules, brokers: Arc<Brokers>) -> Self {
+        Self {
+            id,
+            topic_id,
+            log: ArcSwap::new(log),
+            future: ArcSwapOption::empty(),
+            consumer_fetches: DelayedFetches::default(),
+            follower_fetches: DelayedFetches::default(),
+            log_dir_move: Watchers::default(),
+            delayed_produces: Watchers::default(),
+            delayed_deletes: Watchers::default(),
+            metrics: Arc::default(),
+            rules: ArcSwap::from_pointee(rules),
+            was_last_leader: AtomicBool::new(false),
+            is_behind_tiered_storage: AtomicBool::new(false),
+            role: RwLock::new(Role::Follower { last_term: 0 }),
+            brokers,
+            leader_epoch: AtomicI32::new(LeaderEpoch::NONE.0),
+            min_insync_replicas: AtomicI32::new(1),
+            leader_throttled: AtomicBool::new(false),
+            follower_throttled: AtomicBool::new(false),
+        }
+    }
+
+    /// Returns the current log. Call this again after waiting: a move to another log directory replaces the log.
+    pub fn log(&self) -> Arc<Log> {
+        self.log.load_full()
+    }
+
+    /// Makes this broker the leader of the partition, or updates the ISR and replicas if it already leads
+    /// (`makeLeader`).
+    ///
+    /// # Errors
+    /// The log is offline or closed, and cannot start the new leader epoch.
+    pub fn become_leader(
+        &self,
+        me: NodeId,
+        leadership: PartitionLeadership,
+        lag_max_ms: i64,
+    ) -> Result<(), StorageError> {
+        let now = host::clock::uptime();
+        let mut role = self.role.write();
+        let epoch = leadership.leader_epoch;
+        if epoch > self.leader_epoch() || matches!(*role, Role::Follower { .. }) {
+            // Start the epoch now, not with its first record, so that OffsetForLeaderEpoch can return where the
+            // previous epoch ended.
+            self.log().begin_epoch(epoch)?;
+        }
+        let isr_config = self.isr_config(lag_max_ms);
+        let effects = match &mut *role {
+            Role::Leader { leader, .. } => {
+                let leader = leader.get_mut();
+                let config_effects = leader.on_config(isr_config, now, &*self.brokers);
+                let effects = leader.on_metadata(leadership, now, &*self.brokers);
+                LeaderEffects { high_watermark: effects.high_watermark.or(config_effects.high_watermark), ..effects }
+            }
+            Role::Follower { last_term } => {
+                let (end, high_watermark) = (self.log().end_offset(), self.log().high_watermark());
+                let (leader, effects) =
+                    Leader::new(me, leadership, end, high_watermark, isr_config, now, &*self.brokers);
+                *role = Role::Leader { leader: Mutex::new(leader), leader_term: *last_term + 1 };
+                effects
+            }
+        };
+        self.leader_epoch.store(epoch.0, Ordering::Release);
+        // Update the high watermark before unlocking the role. Once the role is unlocked, a move to another log
+        // directory may replace the log, and the new log would miss the update.
+        self.apply_effects(&self.log(), &effects);
+        drop(role);
+        // Wake DeleteRecords requests: they may be waiting for a replica that has just been removed from the partition.
+        self.delayed_deletes.wake();
+        Ok(())
+    }
+
+    /// Makes this broker a follower (`makeFollower`). Also called when the partition has no leader.
+    pub fn become_follower(&self, epoch: LeaderEpoch) {
+        let mut role = self.role.write();
+        if let Role::Leader { leader_term, .. } = *role {
+            *role = Role::Follower { last_term: leader_term };
+        }
+        self.leader_epoch.store(epoch.0, Ordering::Release);
+        drop(role);
+        self.wake();
+    }
+
+    /// As the leader, appends records from a client or a coordinator (`Partition.appendRecordsToLeader`). With
+    /// `acks_all`, the ISR must have at least `min.insync.replicas` members (`NotEnoughReplicasException`).
+    ///
+    /// # Errors
+    /// NOT_LEADER_OR_FOLLOWER if this broker is not the leader, or if a given `epoch` is not the current leader epoch;
+    /// NOT_ENOUGH_REPLICAS; and the errors of the log.
+    pub fn append(
+        &self,
+        validated: &Validated,
+        epoch: Option<LeaderEpoch>,
+        acks_all: bool,
+        now: Timestamp,
+    ) -> Result<LeaderAppend, LeaderAppendError> {
+        let role = self.role.read();
+        let Role::Leader { leader, leader_term } = &*role else {
+            return Err(LeaderAppendError::Rejected(ErrorCode::NotLeaderOrFollower));
+        };
+        let current = self.leader_epoch();
+        if epoch.is_some_and(|epoch| epoch != current) {
+            return Err(LeaderAppendError::Rejected(ErrorCode::NotLeaderOrFollower));
+        }
+        if acks_all {
+            leader.lock().check_min_isr().map_err(LeaderAppendError::Rejected)?;
+        }
+        let log = self.log();
+        let appended = log.append_as_leader(validated, current, now).map_err(LeaderAppendError::Log)?;
+        let mut leader = leader.lock();
+        let end = log.end_offset();
+        let effects = leader.on_appended(end, host::clock::uptime(), &*self.brokers);
+        let acknowledged = leader.acknowledged(appended.last_offset.plus(1));
+        drop(leader);
+        self.apply_effects(&log, &effects);
+        self.follower_fetches.on_new_records(&log);
+        self.log_dir_move.wake();
+        Ok(LeaderAppend { appended, acknowledged, leader_term: *leader_term })
+    }
+
+    /// Returns the outcome of an acks=all append that ends at `end_offset` (exclusive), or `None` while it is still
+    /// being replicated.
+    pub fn acknowledged(&self, end_offset: Offset, leader_term: u64) -> Option<Result<(), ErrorCode>> {
+        match &*self.role.read() {
+            Role::Leader { leader, leader_term: current } if *current == leader_term => {
+                leader.lock().acknowledged(end_offset)
+            }
+            _ => Some(Err(ErrorCode::NotLeaderOrFollower)),
+        }
+    }
+
+    /// Handles a follower's fetch. `claimed` is the leader epoch in the request. Returns an ISR change for the
+    /// controller if the follower may join the ISR.
+    ///
+    /// # Errors
+    /// NOT_LEADER_OR_FOLLOWER; UNKNOWN_LEADER_EPOCH if the follower is not a known replica; and the errors of
+    /// [`Partition::check_epoch`]. A fetch with a different leader epoch must not count as replication progress,
+    /// because the follower may have truncated its log after sending the fetch.
+    pub fn on_follower_fetch(&self, fetch: FollowerFetch, claimed: i32) -> Result<Option<IsrChange>, ErrorCode> {
+        let decide = |leader: &mut Leader, now| {
+            self.check_epoch(claimed)?;
+            leader.on_follower_fetch(fetch, now, &*self.brokers)
+        };
+        self.decide(decide).unwrap_or(Err(ErrorCode::NotLeaderOrFollower))
+    }
+
+    /// Recomputes the high watermark after brokers were fenced, unfenced or registered again. The high watermark no
+    /// longer waits for a follower outside the ISR once its broker is fenced.
+    pub fn on_brokers_changed(&self) {
+        let _ = self.decide(|leader, now| Ok(leader.on_brokers_changed(now, &*self.brokers)));
+        self.delayed_deletes.wake();
+    }
+
+    /// Handles the controller's response to an ISR change, and returns the next change if one is needed.
+    pub fn on_isr_change_result(&self, change: &IsrChange, result: IsrChangeResult) -> Option<IsrChange> {
+        self.decide(|leader, now| Ok(leader.on_isr_change_result(change, result, now, &*self.brokers)))?.ok()?
+    }
+
+    /// Returns an ISR change if a follower has not caught up for `replica.lag.time.max.ms`.
+    pub fn on_tick(&self) -> Option<IsrChange> {
+        self.decide(|leader, now| Ok(leader.on_tick(now, &*self.brokers)))?.ok()?
+    }
+
+    /// Returns true if this broker leads the partition.
+    pub fn is_leader(&self) -> bool {
+        matches!(*self.role.read(), Role::Leader { .. })
+    }
+
+    /// Returns the newest leader epoch that this broker knows of.
+    pub fn leader_epoch(&self) -> LeaderEpoch {
+        LeaderEpoch(self.leader_epoch.load(Ordering::Acquire))
+    }
+
+    /// Stores `min.insync.replicas` without applying it. The next [`Partition::become_leader`] applies it.
+    pub fn set_min_isr(&self, min_insync_replicas: i32) {
+        self.min_insync_replicas.store(min_insync_replicas, Ordering::Relaxed);
+    }
+
+    /// Applies `min.insync.replicas` and `replica.lag.time.max.ms`.
+    pub fn set_isr_config(&self, min_insync_replicas: i32, lag_max_ms: i64) {
+        self.set_min_isr(min_insync_replicas);
+        let isr_config = self.isr_config(lag_max_ms);
+        let _ = self.decide(|leader, now| Ok(leader.on_config(isr_config, now, &*self.brokers)));
+    }
+
+    /// Compares `claimed`, the leader epoch in a request, with the current leader epoch (KIP-320). A value of -1 means
+    /// that the client sent no epoch.
+    ///
+    /// # Errors
+    /// FENCED_LEADER_EPOCH for an older epoch, UNKNOWN_LEADER_EPOCH for a newer one.
+    pub fn check_epoch(&self, claimed: i32) -> Result<(), ErrorCode> {
+        let current = self.leader_epoch().0;
+        match claimed {
+            -1 => Ok(()),
+            older if older < current => Err(ErrorCode::FencedLeaderEpoch),
+            newer if newer > current => Err(ErrorCode::UnknownLeaderEpoch),
+            _ => Ok(()),
+        }
+    }
+
+    /// As [`Partition::check_epoch`], for requests that only a leader can serve.
+    ///
+    /// # Errors
+    /// The errors of [`Partition::check_epoch`], or NOT_LEADER_OR_FOLLOWER. The epoch is checked first, because its
+    /// errors are more precise.
+    pub fn check_leads(&self, claimed: i32) -> Result<(), ErrorCode> {
+        self.check_epoch(claimed)?;
+        if self.is_leader() { Ok(()) } else { Err(ErrorCode::NotLeaderOrFollower) }
+    }
+
+    /// Wakes all requests and tasks that are parked on this partition.
+    pub fn wake(&self) {
+        self.consumer_fetches.wake();
+        self.follower_fetches.wake();
+        Watchers::wake_each(&[&self.log_dir_move, &self.delayed_produces, &self.delayed_deletes]);
+    }
+
+    fn isr_config(&self, lag_max_ms: i64) -> IsrConfig {
+        let min_insync = self.min_insync_replicas.load(Ordering::Relaxed).max(1) as usize;
+        IsrConfig { min_insync, lag_max_ms }
+    }
+
+    /// Calls `handle_event` on the leader state, and passes the result to [`Partition::apply_effects`]. Returns the ISR
+    /// change to propose, if any; the outer `None` means that this broker is not the leader.
+    fn decide(
+        &self,
+        handle_event: impl FnOnce(&mut Leader, Timestamp) -> Result<LeaderEffects, ErrorCode>,
+    ) -> Option<Result<Option<IsrChange>, ErrorCode>> {
+        let role = self.role.read();
+        let Role::Leader { leader, .. } = &*role else { return None };
+        let decided = handle_event(&mut leader.lock(), host::clock::uptime());
+        Some(decided.map(|effects| {
+            self.apply_effects(&self.log(), &effects);
+            effects.isr_change
+        }))
+    }
+
+    /// Updates the high watermark, if it advanced, and wakes the requests that wait for it: fetches of consumers,
+    /// produce requests with acks=all, and coordinators (`Partition.tryCompleteDelayedRequests`). This is the only
+    /// function that advances a leader's high watermark.
+    fn apply_effects(&self, log: &Log, effects: &LeaderEffects) {
+        if let Some(high_watermark) = effects.high_watermark {
+            log.set_high_watermark(high_watermark);
+            self.consumer_fetches.on_new_records(log);
+            self.delayed_produces.wake();
+        }
+        if effects.start_moved {
+            self.delayed_deletes.wake();
+        }
+    }
+}

@@ -1,0 +1,140 @@
+//! Every event that advances a leader's high watermark wakes the requests that are waiting for the advance.
+
+use bytes::Bytes;
+use metadata::Image;
+use metadata::records::RegisterBrokerRecord;
+use model::batch::{BatchBuilder, BatchSettings};
+use model::{BrokerEpoch, PartitionEpoch, PartitionIndex};
+use replication::validate::validate;
+use storage::log::{LogConfig, OpenOptions};
+use tokio::sync::Notify;
+
+use super::*;
+use crate::purgatory::{DelayedFetch, FetchIsolation};
+
+const EPOCH: LeaderEpoch = LeaderEpoch(3);
+
+/// Broker 1 leads and is alone in the ISR. Broker 2 has caught up and may join the ISR, so the high watermark waits for
+/// broker 2 as well.
+struct Case {
+    partition: Partition,
+    brokers: Arc<Brokers>,
+    _dir: tempfile::TempDir,
+}
+
+fn leadership(partition_epoch: i32, replicas: &[i32]) -> PartitionLeadership {
+    let replicas = replicas.iter().copied().map(NodeId).collect();
+    PartitionLeadership {
+        leader_epoch: EPOCH,
+        partition_epoch: PartitionEpoch(partition_epoch),
+        replicas,
+        isr: vec![NodeId(1)],
+    }
+}
+
+fn record() -> Validated {
+    let mut batch = BatchBuilder::new(BatchSettings::default());
+    batch.append(None, Some(b"value"), &[], Timestamp(1));
+    validate(&Bytes::from(batch.build().unwrap().to_vec()), &Rules::default(), Timestamp(1)).unwrap()
+}
+
+impl Case {
+    fn new() -> Self {
+        let dir = tempfile::tempdir().unwrap();
+        let log = Log::open(OpenOptions::new(dir.path(), LogConfig::default()), Timestamp(0)).unwrap();
+        let (id, brokers) = (TopicPartition::new("t", PartitionIndex(0).0), Arc::new(Brokers::default()));
+        let partition = Partition::new(id, host::random::uuid(), Arc::new(log), Rules::default(), brokers.clone());
+        let case = Self { partition, brokers, _dir: dir };
+        case.fence(false);
+        case.partition.become_leader(NodeId(1), leadership(7, &[1, 2]), 60_000).unwrap();
+        // Let broker 2 catch up, then reject the resulting ISR change so that broker 2 stays outside the ISR.
+        let change = case.fetch(0).unwrap().unwrap();
+        assert_eq!(
+            case.partition.on_isr_change_result(&change, IsrChangeResult::Failed(ErrorCode::IneligibleReplica)),
+            None
+        );
+        case
+    }
+
+    /// Fences or unfences broker 2 in the metadata; the partition is not notified.
+    fn fence(&self, fenced: bool) {
+        let mut image = Image::default();
+        for id in [1, 2] {
+            let record =
+                RegisterBrokerRecord { broker_id: NodeId(id), fenced: fenced && id == 2, ..Default::default() };
+            image.replay(&record.into());
+        }
+        self.brokers.update(&image);
+    }
+
+    fn fetch(&self, from: i64) -> Result<Option<IsrChange>, ErrorCode> {
+        self.fetch_in(EPOCH.0, from)
+    }
+
+    fn fetch_in(&self, epoch: i32, from: i64) -> Result<Option<IsrChange>, ErrorCode> {
+        let (fetch_offset, log_start) = (Offset(from), Offset(0));
+        let fetch = FollowerFetch { follower: NodeId(2), broker_epoch: BrokerEpoch(-1), fetch_offset, log_start };
+        self.partition.on_follower_fetch(fetch, epoch)
+    }
+
+    fn append(&self) -> LeaderAppend {
+        self.partition.append(&record(), None, true, Timestamp(1)).ok().unwrap()
+    }
+}
+
+/// An event that advances the high watermark.
+type Trigger = fn(&Case);
+
+#[test]
+fn every_advance_of_the_high_watermark_wakes_parked_requests() {
+    // Several triggers first fence broker 2. A fenced broker cannot join the ISR, so the high watermark stops waiting
+    // for it when it is next computed.
+    let triggers: [(&str, Trigger); 7] = [
+        ("another producer appends", |case| {
+            case.fence(true);
+            assert!(case.append().acknowledged.is_some());
+        }),
+        ("the follower fetches", |case| drop(case.fetch(1))),
+        ("the controller responds to an ISR change", |case| {
+            let change = case.fetch(0).unwrap().unwrap();
+            case.fence(true);
+            let _ = case.partition.on_isr_change_result(&change, IsrChangeResult::Failed(ErrorCode::IneligibleReplica));
+        }),
+        ("the follower is removed from the replicas", |case| {
+            case.partition.become_leader(NodeId(1), leadership(8, &[1]), 60_000).unwrap();
+        }),
+        ("the follower lags for too long", |case| case.partition.set_isr_config(1, -1)),
+        ("the follower is fenced", |case| {
+            case.fence(true);
+            case.partition.on_brokers_changed();
+        }),
+        ("time passes", |case| {
+            case.fence(true);
+            let _ = case.partition.on_tick();
+        }),
+    ];
+    for (event, trigger) in triggers {
+        let case = Case::new();
+        let written = case.append();
+        assert_eq!((written.acknowledged, case.partition.log().high_watermark()), (None, Offset(0)), "{event}");
+        let (consumer, producer) = (DelayedFetch::new(FetchIsolation::HighWatermark, 1), Arc::new(Notify::new()));
+        case.partition.consumer_fetches.park(&consumer, 0);
+        case.partition.delayed_produces.park(&producer);
+        trigger(&case);
+        assert!(case.partition.log().high_watermark() >= Offset(1), "{event}");
+        assert_eq!(case.partition.acknowledged(Offset(1), written.leader_term), Some(Ok(())), "{event}");
+        let producer_is_woken = std::pin::pin!(producer.notified()).as_mut().enable();
+        assert_eq!((consumer.is_woken(), producer_is_woken), (true, true), "{event}");
+    }
+}
+
+#[test]
+fn a_fetch_with_another_leader_epoch_does_not_advance_the_high_watermark() {
+    let case = Case::new();
+    case.append();
+    assert_eq!(case.fetch_in(2, 1), Err(ErrorCode::FencedLeaderEpoch));
+    assert_eq!(case.fetch_in(4, 1), Err(ErrorCode::UnknownLeaderEpoch));
+    assert_eq!(case.partition.log().high_watermark(), Offset(0));
+    assert!(case.fetch(1).is_ok());
+    assert_eq!(case.partition.log().high_watermark(), Offset(1));
+}

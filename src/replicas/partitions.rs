@@ -1,0 +1,132 @@
+//! The partitions with a replica on this broker, by topic id and index.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use model::{ErrorCode, PartitionIndex, TopicId, TopicPartition};
+use parking_lot::{Mutex, RwLock};
+use storage::log::{ReadError, StorageError};
+use storage::manager::LogManager;
+
+use crate::metadata_cache::MetadataCache;
+use crate::partition::Partition;
+
+/// The hosted partitions (`ReplicaManager.allPartitions`).
+pub struct Partitions {
+    metadata: Arc<MetadataCache>,
+    logs: Arc<LogManager>,
+    hosted: RwLock<BTreeMap<(TopicId, PartitionIndex), Arc<Partition>>>,
+    /// Assigned partitions whose logs could not be opened. The metadata publisher retries opening them.
+    unopened: Mutex<BTreeSet<(TopicId, PartitionIndex)>>,
+}
+
+impl Partitions {
+    pub(crate) fn new(metadata: Arc<MetadataCache>, logs: Arc<LogManager>) -> Self {
+        Self { metadata, logs, hosted: RwLock::default(), unopened: Mutex::default() }
+    }
+
+    /// Returns a partition that this broker leads.
+    ///
+    /// # Errors
+    /// UNKNOWN_TOPIC_OR_PARTITION, NOT_LEADER_OR_FOLLOWER, KAFKA_STORAGE_ERROR.
+    pub fn led(&self, topic: TopicId, index: PartitionIndex) -> Result<Arc<Partition>, ErrorCode> {
+        let partition = self.replica(topic, index)?;
+        if partition.is_leader() { Ok(partition) } else { Err(ErrorCode::NotLeaderOrFollower) }
+    }
+
+    /// Returns a partition with a replica on this broker.
+    ///
+    /// # Errors
+    /// As [`Partitions::led`]; NOT_LEADER_OR_FOLLOWER if this broker has no replica.
+    pub fn replica(&self, topic: TopicId, index: PartitionIndex) -> Result<Arc<Partition>, ErrorCode> {
+        match self.get(topic, index) {
+            Some(partition) if partition.log().is_offline() => Err(ErrorCode::KafkaStorageError),
+            Some(partition) => Ok(partition),
+            None => {
+                let published = self.metadata.published();
+                let registered = published.image.topic_by_id(topic).and_then(|topic| topic.partitions.get(&index));
+                Err(match registered {
+                    None => ErrorCode::UnknownTopicOrPartition,
+                    Some(partition) if partition.replicas.contains(&self.metadata.id()) => ErrorCode::KafkaStorageError,
+                    Some(_) => ErrorCode::NotLeaderOrFollower,
+                })
+            }
+        }
+    }
+
+    /// As [`Partitions::replica`], by topic name.
+    ///
+    /// # Errors
+    /// As [`Partitions::replica`].
+    pub fn replica_by_name(&self, topic: &str, index: PartitionIndex) -> Result<Arc<Partition>, ErrorCode> {
+        self.replica(self.metadata.topic_id(topic).ok_or(ErrorCode::UnknownTopicOrPartition)?, index)
+    }
+
+    /// As [`Partitions::led`], by topic name.
+    ///
+    /// # Errors
+    /// As [`Partitions::led`].
+    pub fn led_by_name(&self, topic: &str, index: PartitionIndex) -> Result<Arc<Partition>, ErrorCode> {
+        self.led(self.metadata.topic_id(topic).ok_or(ErrorCode::UnknownTopicOrPartition)?, index)
+    }
+
+    /// Handles an error from a partition's log, and returns the error code for the client. If the disk has failed, the
+    /// log directory goes offline. If records are damaged, only this partition is affected
+    /// (`ReplicaManager.readFromLog`).
+    pub fn storage_failed(&self, partition: &TopicPartition, error: &StorageError) -> ErrorCode {
+        if let StorageError::Closed = error {
+            return ErrorCode::NotLeaderOrFollower;
+        }
+        self.logs.failed(partition, error);
+        error.code()
+    }
+
+    /// Handles a failed log read, and returns the error code for the client.
+    pub fn read_failed(&self, partition: &TopicPartition, error: &ReadError) -> ErrorCode {
+        match error {
+            ReadError::OutOfRange { .. } => ErrorCode::OffsetOutOfRange,
+            ReadError::Storage(error) => self.storage_failed(partition, error),
+        }
+    }
+
+    /// Returns the partition, if its log is open.
+    pub fn get(&self, topic: TopicId, partition: PartitionIndex) -> Option<Arc<Partition>> {
+        self.hosted.read().get(&(topic, partition)).cloned()
+    }
+
+    /// Adds a partition whose log is open.
+    pub(crate) fn insert(&self, partition: Partition) -> Arc<Partition> {
+        let partition = Arc::new(partition);
+        self.hosted.write().insert((partition.topic_id, partition.id.partition), partition.clone());
+        partition
+    }
+
+    /// Adds a partition whose log could not be opened, so that it is tried again.
+    pub(crate) fn add_unopened(&self, topic: TopicId, partition: PartitionIndex) {
+        self.unopened.lock().insert((topic, partition));
+    }
+
+    /// Removes and returns the partitions whose logs failed to open, for a retry.
+    pub(crate) fn take_unopened(&self) -> BTreeSet<(TopicId, PartitionIndex)> {
+        std::mem::take(&mut *self.unopened.lock())
+    }
+
+    /// Returns true if any log failed to open and awaits a retry.
+    pub fn has_unopened(&self) -> bool {
+        !self.unopened.lock().is_empty()
+    }
+
+    /// Removes a partition. Also makes its replica a follower, which wakes the requests that are waiting on it.
+    pub(crate) fn remove(&self, topic: TopicId, partition: PartitionIndex) -> Option<Arc<Partition>> {
+        let removed = self.hosted.write().remove(&(topic, partition));
+        if let Some(partition) = &removed {
+            partition.become_follower(partition.leader_epoch());
+        }
+        removed
+    }
+
+    /// Returns all partitions whose logs are open, in the order of their topic ids.
+    pub fn all(&self) -> Vec<Arc<Partition>> {
+        self.hosted.read().values().cloned().collect()
+    }
+}

@@ -1,0 +1,41 @@
+//! Refuses the logs of topics in tiered storage (KIP-405), which Ottla does not support. Loading such a log would raise
+//! its start offset to the first local segment, and Apache Kafka would later delete all remote segments below it.
+
+use anyhow::bail;
+use config::NodeConfig;
+use metadata::{ConfigResource, Image};
+
+/// The topic in which Apache Kafka keeps track of remote segments, unless a plug-in does that.
+const METADATA_TOPIC: &str = "__remote_log_metadata";
+/// The prefix of the settings that name such a plug-in.
+const METADATA_PLUG_IN: &str = "remote.log.metadata.manager.class.";
+/// The number of topics that the error message names.
+const NAMED_TOPICS: usize = 10;
+
+/// Call this before any log is opened.
+///
+/// # Errors
+/// This broker has a replica of a topic that may have remote segments.
+pub fn refuse(config: &NodeConfig, image: &Image) -> anyhow::Result<()> {
+    // Earlier releases of Ottla stored `remote.storage.enable=true` but kept every segment local. Such topics are safe.
+    if image.topic(METADATA_TOPIC).is_none() && !config.settings().keys().any(|key| key.starts_with(METADATA_PLUG_IN)) {
+        return Ok(());
+    }
+    let is_tiered = |name: &str| {
+        let enable =
+            image.config(&ConfigResource::topic(name)).and_then(|configs| configs.get("remote.storage.enable"));
+        enable.is_some_and(|value| value.trim().eq_ignore_ascii_case("true"))
+    };
+    let here = image.topics().filter(|topic| topic.partitions.values().any(|it| it.replicas.contains(&config.node_id)));
+    let tiered: Vec<&str> =
+        here.map(|topic| topic.name.as_str()).filter(|name| is_tiered(name)).take(NAMED_TOPICS).collect();
+    if !tiered.is_empty() {
+        bail!(
+            "Ottla does not support tiered storage, and this broker has replicas of topics with \
+             remote.storage.enable=true: {}. Their logs were not touched. Start Apache Kafka on this node, and reassign \
+             these replicas or turn their remote storage off",
+            tiered.join(", ")
+        );
+    }
+    Ok(())
+}

@@ -1,0 +1,127 @@
+//! Converts a topic's configuration into the settings that its logs and partition leaders use.
+
+use config::{NodeConfig, Scope, TopicConfig, valid_overrides};
+use metadata::{ConfigResource, Image};
+use model::batch::{Compression, TimestampType};
+use replication::throttle::Throttled;
+use replication::validate::{AppendOrigin, Rules, TargetCompression};
+use storage::log::LogConfig;
+
+use crate::throttles::ThrottledReplicas;
+
+/// Configuration of one topic: the broker's defaults with the topic's overrides applied.
+pub struct TopicSettings {
+    /// Configuration of its logs.
+    pub log: LogConfig,
+    /// Rules that produced batches must meet.
+    pub rules: Rules,
+    /// `min.insync.replicas`.
+    pub min_insync_replicas: i32,
+    /// Replicas on this broker that are throttled (KIP-73).
+    pub throttled: ThrottledReplicas,
+}
+
+impl TopicSettings {
+    /// Resolves the configuration of `topic` from its overrides in `image` and the node's defaults.
+    pub fn of(node: &NodeConfig, image: &Image, topic: &str) -> Self {
+        let overrides = image.config(&ConfigResource::topic(topic)).into_iter().flatten();
+        let overrides = overrides.map(|(key, value)| (key.clone(), value.clone())).collect();
+        let config = TopicConfig::new(node, &overrides).or_else(|error| {
+            // The overrides may come from an Apache Kafka version that accepts values which Ottla rejects. Drop only
+            // the invalid overrides: dropping all of them would restore the default retention, which could delete
+            // records.
+            tracing::warn!(topic, %error, "ignoring invalid topic configs; using the broker's defaults for them");
+            TopicConfig::new(node, &valid_overrides(Scope::Topic, &overrides))
+        });
+        match config {
+            Ok(config) => Self::from_config(node, &config),
+            Err(_) => Self {
+                log: LogConfig::default(),
+                rules: Rules::default(),
+                min_insync_replicas: 1,
+                throttled: ThrottledReplicas::default(),
+            },
+        }
+    }
+
+    fn from_config(node: &NodeConfig, topic: &TopicConfig) -> Self {
+        let log = LogConfig {
+            segment_bytes: topic.segment_size().max(0) as u64,
+            segment_ms: topic.segment_ms,
+            segment_jitter_ms: topic.segment_jitter_ms,
+            segment_index_bytes: topic.segment_index_bytes.max(0) as u64,
+            index_interval_bytes: topic.index_interval_bytes.max(0) as u64,
+            flush_messages: topic.flush_messages,
+            flush_ms: topic.flush_ms,
+            retention_bytes: topic.retention_bytes,
+            retention_ms: topic.retention_ms,
+            file_delete_delay_ms: topic.file_delete_delay_ms,
+            delete: topic.delete,
+            compact: topic.compact,
+            min_cleanable_ratio: topic.min_cleanable_dirty_ratio,
+            min_compaction_lag_ms: topic.min_compaction_lag_ms,
+            max_compaction_lag_ms: topic.max_compaction_lag_ms,
+            delete_retention_ms: topic.delete_retention_ms,
+            preallocate: topic.preallocate,
+            producer_expiration_ms: i64::from(node.transactions.producer_id_expiration_ms),
+        };
+        let timestamp_type =
+            if topic.log_append_time { TimestampType::LogAppendTime } else { TimestampType::CreateTime };
+        let rules = Rules {
+            compression: compression_target(topic),
+            compacted: topic.compact,
+            timestamp_type,
+            before_max_ms: topic.message_timestamp_before_max_ms,
+            after_max_ms: topic.message_timestamp_after_max_ms,
+            max_message_bytes: topic.max_message_bytes.max(0) as usize,
+            max_decompressed_bytes: node.socket.request_max_bytes.max(0) as usize,
+            max_decompressed_record_bytes: node.max_decompressed_message_bytes.max(0) as usize,
+            zstd_allowed: true,
+            origin: AppendOrigin::Client,
+        };
+        let throttled = ThrottledReplicas {
+            leader: Throttled::of(&topic.leader_replication_throttled_replicas, node.node_id),
+            follower: Throttled::of(&topic.follower_replication_throttled_replicas, node.node_id),
+        };
+        Self { log, rules, min_insync_replicas: topic.min_insync_replicas, throttled }
+    }
+}
+
+fn compression_target(topic: &TopicConfig) -> TargetCompression {
+    let (codec, level) = match topic.compression_type.as_str() {
+        "uncompressed" => (Compression::None, None),
+        "gzip" => (Compression::Gzip, Some(topic.compression_gzip_level)),
+        "snappy" => (Compression::Snappy, None),
+        "lz4" => (Compression::Lz4, None),
+        "zstd" => (Compression::Zstd, Some(topic.compression_zstd_level)),
+        _ => return TargetCompression::Producer,
+    };
+    TargetCompression::Codec { codec, level }
+}
+
+#[cfg(test)]
+mod tests {
+    use metadata::records::ConfigRecord;
+
+    use super::*;
+
+    #[test]
+    fn an_invalid_override_does_not_affect_the_others() {
+        let node = NodeConfig::from_settings(config::preset::single_node()).unwrap();
+        let mut image = Image::default();
+        // `segment.bytes=1000` is the invalid override: Apache Kafka 3 accepts it, but it is below Ottla's minimum.
+        for (name, value) in [("cleanup.policy", "compact"), ("min.insync.replicas", "2"), ("segment.bytes", "1000")] {
+            let record = ConfigRecord {
+                resource_type: metadata::ResourceType::TOPIC.0,
+                resource_name: "t".into(),
+                name: name.into(),
+                value: Some(value.into()),
+                ..Default::default()
+            };
+            image.replay(&record.into());
+        }
+        let topic = TopicSettings::of(&node, &image, "t");
+        assert!(topic.log.compact && !topic.log.delete);
+        assert_eq!(topic.min_insync_replicas, 2);
+    }
+}
