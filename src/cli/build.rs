@@ -5,7 +5,9 @@ use std::process::Command;
 
 fn main() {
     println!("cargo::rerun-if-env-changed=OTTLA_COMMIT");
-    for file in ["HEAD", "logs/HEAD"].iter().filter_map(|file| git(&["rev-parse", "--git-path", file])) {
+    // An image's build has no reflog, so watch the branch too.
+    let branch = git(&["symbolic-ref", "HEAD"]).unwrap_or_else(|| "HEAD".to_owned());
+    for file in ["HEAD", "logs/HEAD", &branch].iter().filter_map(|file| git(&["rev-parse", "--git-path", file])) {
         if Path::new(&file).exists() {
             println!("cargo::rerun-if-changed={file}");
         }
