@@ -66,7 +66,7 @@ pub enum Command {
     RunNode(run::node::Args),
     /// Internal: starts the command of `ottla run`.
     #[command(hide = true)]
-    RunCommand(run::launcher::Args),
+    RunLauncher(run::launcher::Args),
     /// Internal: cleans up after `ottla run`.
     #[command(hide = true)]
     RunJanitor { directory: PathBuf },

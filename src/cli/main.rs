@@ -70,7 +70,7 @@ fn main() -> ExitCode {
             }
         }
         Some(Command::RunNode(node)) => run::node::main(&node),
-        Some(Command::RunCommand(command)) => return run::launcher::main(&command),
+        Some(Command::RunLauncher(launcher)) => return run::launcher::main(&launcher),
         Some(Command::RunJanitor { directory }) => run::janitor::main(&directory),
         Some(Command::Format(format)) => format::format(format),
         Some(Command::Container(container)) => {

@@ -15,7 +15,7 @@ const PERMIT: &str = "command";
 const NOT_EXECUTABLE: u8 = 126;
 const NOT_FOUND: u8 = 127;
 
-/// The arguments of `ottla run-command`.
+/// The arguments of `ottla run-launcher`.
 #[derive(Debug, clap::Args)]
 pub struct Args {
     directory: PathBuf,
@@ -27,7 +27,7 @@ pub struct Args {
 pub(super) fn prepare(directory: &Path, words: &[OsString]) -> io::Result<Command> {
     File::create(directory.join(PERMIT))?;
     let mut command = Command::new(std::env::current_exe()?);
-    command.arg("run-command").arg(directory).arg("--").args(words);
+    command.arg("run-launcher").arg(directory).arg("--").args(words);
     Ok(command)
 }
 
@@ -40,7 +40,7 @@ pub(super) fn withdraw(directory: &Path) -> Option<u32> {
     io::read_to_string(permit).ok()?.parse().ok()
 }
 
-/// `ottla run-command`. Returns only if the command cannot be run.
+/// `ottla run-launcher`. Returns only if the command cannot be run.
 pub fn main(args: &Args) -> ExitCode {
     let Some((program, arguments)) = args.words.split_first() else { return NOT_FOUND.into() };
     if let Err(error) = sign(&args.directory.join(PERMIT)) {
