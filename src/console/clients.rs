@@ -69,12 +69,11 @@ fn number(value: f64) -> String {
 }
 
 fn metrics(client: &ClientReport) -> View {
-    let labels = |metric: &ClientMetric| {
-        html! { @for (name, value) in &metric.labels { span.tag { (name) "=" (value) } " " } }
+    let series = |metric: &ClientMetric| {
+        html! { code { (metric.name) } @for (name, value) in &metric.labels { " " span.tag { (name) "=" (value) } } }
     };
     let table = Table::<ClientMetric>::new("The client has pushed no metrics.")
-        .text("Metric", |it| html! { code { (it.name) } })
-        .text("Labels", labels)
+        .text("Metric", series)
         .right("Value", |it| html! { (number(it.value)) })
         .all(&client.metrics);
     let about = html! {
