@@ -3,7 +3,6 @@
 
 pub mod authorization_server;
 pub mod broker;
-pub mod cache;
 pub mod cluster;
 pub mod dump_log;
 pub mod go;
@@ -25,3 +24,5 @@ pub use checks::{Check, Report, Stopwatch, stopwatch};
 pub use cluster::Cluster;
 pub use scratch::Scratch;
 pub use tools::{Output, Tools};
+
+pub use checks::cache;

@@ -2,7 +2,6 @@
 //! independently of Ottla's codec.
 
 mod bytes;
-mod jar;
 mod notation;
 mod random;
 mod read;

@@ -9,6 +9,7 @@ mod judge;
 mod lints;
 mod recording;
 mod rust_tests;
+mod schemas;
 mod tidy;
 mod tiers;
 
@@ -43,6 +44,12 @@ enum Command {
     Fix,
     /// Checks project rules, such as permitted crate dependencies and maximum file length
     Tidy,
+    /// Writes the message layouts from the JSON schemas in Apache Kafka's jars
+    Schemas {
+        /// Writes nothing, and fails if a file is stale
+        #[arg(long)]
+        check: bool,
+    },
     /// Lints the Python code, the shell scripts, the chart and the workflow
     Lint,
     /// Checks that the program compiles for macOS
@@ -90,6 +97,8 @@ fn run(command: Command) -> Result<bool> {
         Command::Unit { names } => rust_tests::run(&Build::dev()?, &names)?.is_green(),
         Command::Fix => lints::fix()?,
         Command::Tidy => tidy::tidy()?.is_green(),
+        Command::Schemas { check: true } => schemas::check()?.is_green(),
+        Command::Schemas { check: false } => schemas::write().map(|()| true)?,
         Command::Lint => lints::scripts()?.is_green(),
         Command::Macos => lints::macos()?.is_green(),
         Command::Dist(options) => dist::dist(&options).map(|()| true)?,

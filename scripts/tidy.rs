@@ -6,6 +6,7 @@ mod sources;
 
 use anyhow::Result;
 use checks::Tally;
+pub use sources::files;
 
 /// Prints all violations, one per line. Each rule counts as one check.
 ///

@@ -8,7 +8,7 @@ use checks::stopwatch::now_ms;
 use checks::{Need, Stopwatch, Tally, need, shell};
 
 use crate::artifacts::Build;
-use crate::{fuzz, judge, lints, rust_tests, tidy};
+use crate::{fuzz, judge, lints, rust_tests, schemas, tidy};
 
 /// A step's name, the command that runs it alone, and the step itself.
 type Step<'a> = (&'a str, &'a str, &'a dyn Fn() -> Result<Tally>);
@@ -46,6 +46,7 @@ pub fn ci() -> bool {
     run(&[
         ("licences", "cargo deny check bans licenses sources", &lints::licences),
         ("other linters", "cargo x lint", &lints::scripts),
+        ("schemas", "cargo x schemas --check", &schemas),
         ("clippy", "cargo clippy --workspace --all-targets", &lints::clippy),
         ("build", "cargo build --workspace --all-targets", &|| Ok(dev.set(Build::dev()?))),
         ("system checks", "cargo x compat --tier ci", &|| judge::run(dev.get()?, &["compat", "--tier", "ci"])),
@@ -69,6 +70,7 @@ pub fn all() -> Result<bool> {
         ("licences", "cargo deny check bans licenses sources", &lints::licences),
         ("advisories", "cargo deny check advisories", &lints::advisories),
         ("other linters", "cargo x lint", &lints::scripts),
+        ("schemas", "cargo x schemas --check", &schemas),
         ("clippy", "cargo clippy --workspace --all-targets", &lints::clippy),
         ("macOS", "cargo x macos", &lints::macos),
         ("Rust tests", "cargo x unit", &|| rust_tests::run(&Build::dev()?, &[])),
@@ -77,6 +79,11 @@ pub fn all() -> Result<bool> {
         ("system checks", "cargo x compat --all", &|| judge::run(release.get()?, &["compat", "--all"])),
         ("time limits", "cargo x compat --tight", &|| judge::run(release.get()?, &["compat", "--tight"])),
     ]))
+}
+
+fn schemas() -> Result<Tally> {
+    need::install(&[Need::Java].into())?;
+    schemas::check()
 }
 
 /// Runs steps until one fails. Then prints the time of each, and the total as the last line.

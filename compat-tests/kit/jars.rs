@@ -1,16 +1,14 @@
 //! The jars of Apache Kafka 4.3.1 and of the release after it, and a launcher for their tools. The jars are
 //! downloaded and the launcher is compiled on first use; both are then cached.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Command;
 use std::sync::OnceLock;
 
 use anyhow::{Result, bail};
+pub use checks::kafka::VERSION;
 
 use super::cache::{cached, run};
-
-/// The version that Ottla is compared with. Must match the version in `kit/java/pom.xml`.
-pub const VERSION: &str = "4.3.1";
 
 /// A release of Apache Kafka.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -22,7 +20,6 @@ pub enum Release {
     Next,
 }
 
-const POM: &str = include_str!("java/pom.xml");
 const LAUNCHER: &str = include_str!("java/Launcher.java");
 const NEW_TOPICS: &str = include_str!("java/NewTopics.java");
 const LOG4J: &str = include_str!("java/log4j2.xml");
@@ -78,26 +75,8 @@ impl Release {
         }
     }
 
-    /// Returns the release's `pom.xml`. For 4.4.0, omits the tools that were not published; brokers do not need them.
-    fn pom(self) -> String {
-        let absent = ["connect-file", "connect-mirror", "trogdor"];
-        let is_published = |line: &&str| self == Self::Judge || !absent.iter().any(|artifact| line.contains(artifact));
-        POM.split_inclusive('\n').filter(is_published).collect::<String>().replace(VERSION, self.version())
-    }
-
     fn fetch(self) -> Result<Jars> {
-        let libs = cached(&format!("kafka-{}", self.version()), &[("pom.xml", &self.pom())], |dir| {
-            let mut maven = Command::new("mvn");
-            maven.args([
-                "-q",
-                "-B",
-                "dependency:copy-dependencies",
-                "-DincludeScope=runtime",
-                "-DoutputDirectory=libs",
-            ]);
-            run(maven, dir).map(drop)
-        })?
-        .join("libs");
+        let libs = checks::kafka::libs(self.version())?;
         let sources = [("Launcher.java", LAUNCHER), ("NewTopics.java", NEW_TOPICS), ("log4j2.xml", LOG4J)];
         let launcher = cached("launcher", &sources, |dir| {
             let mut javac = Command::new("javac");
@@ -128,10 +107,5 @@ impl Jars {
     /// Returns the class path: the launcher's folder and every jar.
     pub fn classpath(&self) -> String {
         format!("{}:{}/*", self.launcher.display(), self.libs.display())
-    }
-
-    /// Returns the folder of the jars.
-    pub fn libs(&self) -> &Path {
-        &self.libs
     }
 }

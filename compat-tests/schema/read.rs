@@ -3,10 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::OnceLock;
 
-use anyhow::{Context, Result, anyhow, ensure};
+use anyhow::{Context, Result, anyhow};
 
-use super::{jar, notation};
-use crate::kit::jars;
+use super::notation;
 use crate::recorded;
 
 /// An inclusive range of versions.
@@ -98,21 +97,7 @@ impl Schemas {
     /// # Errors
     /// The jars cannot be fetched, or a jar or a schema is malformed.
     pub fn text_from_jars() -> Result<String> {
-        let (libs, mut schemas) = (jars::ensure()?.libs(), BTreeSet::new());
-        for entry in std::fs::read_dir(libs)? {
-            let path = entry?.path();
-            let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
-            // Skip the Kafka Streams jars: they define a message that no broker reads.
-            let is_relevant = name.starts_with("kafka-") && !name.starts_with("kafka-streams");
-            if !(is_relevant && name.ends_with(".jar")) {
-                continue;
-            }
-            for (file, text) in jar::schemas(&path).with_context(|| name.clone())? {
-                let json = serde_json::from_str(&without_comments(&text)).with_context(|| file.clone())?;
-                schemas.insert(notation::write(&json).with_context(|| file.clone())?);
-            }
-        }
-        ensure!(schemas.len() > 200, "expected over 200 schemas, but found {} in {}", schemas.len(), libs.display());
+        let schemas = checks::kafka::schemas()?.iter().map(notation::write).collect::<Result<BTreeSet<_>>>()?;
         Ok(schemas.into_iter().collect())
     }
 
@@ -132,21 +117,4 @@ impl Schemas {
         let found = self.all().find(|schema| schema.role == role && schema.key == Some(key));
         found.with_context(|| format!("API {key} has no {role} schema"))
     }
-}
-
-/// Removes the `//` comments from a schema, so that it is valid JSON.
-fn without_comments(text: &str) -> String {
-    let mut plain = String::with_capacity(text.len());
-    let (mut quoted, mut commented) = (false, false);
-    let mut chars = text.chars().peekable();
-    while let Some(character) = chars.next() {
-        match character {
-            '\n' => commented = false,
-            '"' if !commented => quoted = !quoted,
-            '/' if !quoted && chars.peek() == Some(&'/') => commented = true,
-            _ => {}
-        }
-        plain.extend(Some(character).filter(|_| !commented));
-    }
-    plain
 }

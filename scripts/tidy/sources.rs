@@ -52,9 +52,10 @@ const HOST_ONLY: &[&str] = &[
 
 const TEXTS: &[&str] = &["rs", "toml", "md", "yaml", "yml", "java", "sh", "py", "Dockerfile", "run"];
 
-/// Returns the Rust files that are too long.
+/// Returns the Rust files that are too long. Generated files may have any length.
 pub fn long_files() -> Result<Vec<String>> {
-    let files = files(|path| path.ends_with(".rs"))?;
+    let mut files = files(|path| path.ends_with(".rs"))?;
+    files.retain(|(_, text)| !text.starts_with(crate::schemas::MARK));
     let long = files.into_iter().map(|(path, text)| (path, text.lines().count())).filter(|(_, lines)| *lines > LONGEST);
     Ok(long
         .map(|(path, lines)| format!("{path} has {lines} lines, more than {LONGEST}: split it by subject"))
@@ -112,7 +113,7 @@ fn matches(files: Vec<(String, String)>, words: &[&str]) -> Vec<String> {
 }
 
 /// Returns the path and text of all matching files that git tracks or would track.
-pub(super) fn files(wanted: impl Fn(&str) -> bool) -> Result<Vec<(String, String)>> {
+pub fn files(wanted: impl Fn(&str) -> bool) -> Result<Vec<(String, String)>> {
     let list =
         shell::output(shell::program("git", &["ls-files", "-z", "--cached", "--others", "--exclude-standard"])?)?;
     let mut files = Vec::new();

@@ -1,33 +1,13 @@
 //! The subscriptions and assignments that consumers in a classic group embed as opaque bytes in JoinGroup and SyncGroup
 //! (`ConsumerProtocol`).
 
+mod messages;
+
 use bytes::{Buf, Bytes};
-use model::{PartitionIndex, TopicName};
-use wire::schema;
+use model::TopicName;
 use wire::schema::Message;
 
-schema! {
-    /// A member's subscription.
-    message ConsumerProtocolSubscription versions 0-3 {
-        topics: Vec<TopicName>, 0+;
-        user_data: Option<Bytes>, 0+;
-        owned_partitions: Vec<TopicPartition>, 1+, ignorable true;
-        generation_id: i32, 2+, default -1, ignorable true;
-        rack_id: Option<String>, 3+, ignorable true;
-    }
-
-    /// A member's assignment.
-    message ConsumerProtocolAssignment versions 0-3 {
-        assigned_partitions: Vec<TopicPartition>, 0+;
-        user_data: Option<Bytes>, 0+;
-    }
-
-    /// Partitions of one topic.
-    struct TopicPartition {
-        topic: TopicName, 0+, default "".into();
-        partitions: Vec<PartitionIndex>, 0+;
-    }
-}
+pub use messages::*;
 
 impl ConsumerProtocolSubscription {
     /// Returns the topics of a subscription, or `None` if it is malformed. Any version can be decoded as version 0,

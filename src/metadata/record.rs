@@ -39,7 +39,7 @@ macro_rules! records {
     ($( $name:ident($record:ident); )*) => {
         /// A metadata record, with one variant for each record type of Kafka 4.3.
         #[derive(Clone, PartialEq)]
-        #[allow(missing_docs)] // Each record type is documented where it is declared.
+        #[allow(missing_docs)] // The record types are documented in Kafka's JSON schemas.
         pub enum Record {
             $( $name($record), )*
         }

@@ -1,43 +1,17 @@
 //! Records of `__transaction_state` and their encoding (`TransactionLog`).
 
+mod messages;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use model::{PartitionIndex, ProducerEpoch, ProducerId, ProducerIdAndEpoch, Timestamp, TopicName, TopicPartition};
-use wire::schema;
+use model::{PartitionIndex, ProducerEpoch, ProducerId, ProducerIdAndEpoch, TopicName, TopicPartition};
 use wire::schema::{DecodeError, EncodeError, Layout, Message};
 
 use crate::TransactionalId;
 use crate::transaction::{Transaction, TransactionState, TransactionVersion};
-
-schema! {
-    /// A transactional id.
-    message TransactionLogKey key 0, versions 0-0 {
-        transactional_id: String, 0-0;
-    }
-
-    /// The state of a transactional id.
-    message TransactionLogValue key 0, versions 0-1, flexible 1+ {
-        producer_id: ProducerId, 0+;
-        previous_producer_id: ProducerId, 1+, tag 0, default ProducerId::NONE;
-        next_producer_id: ProducerId, 1+, tag 1, default ProducerId::NONE;
-        producer_epoch: ProducerEpoch, 0+;
-        next_producer_epoch: ProducerEpoch, 1+, tag 3, default ProducerEpoch::NONE;
-        transaction_timeout_ms: i32, 0+;
-        transaction_status: i8, 0+;
-        transaction_partitions: Option<Vec<PartitionsSchema>>, 0+;
-        transaction_last_update_timestamp_ms: Timestamp, 0+;
-        transaction_start_timestamp_ms: Timestamp, 0+;
-        client_transaction_version: i16, 1+, tag 2;
-    }
-
-    /// Partitions of a topic.
-    struct PartitionsSchema {
-        topic: TopicName, 0+, default "".into();
-        partition_ids: Vec<PartitionIndex>, 0+;
-    }
-}
+use messages::{PartitionsSchema, TransactionLogKey, TransactionLogValue};
 
 /// A record that cannot be decoded.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -10,9 +10,15 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::buf::{ByteBuf, ByteBufMut};
 use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Message, Request, StrBytes, VersionRange};
-use model::Uuid;
+use model::{LeaderEpoch, Offset, PartitionIndex, Uuid};
 
-use crate::schema;
+use crate::messages::offset_commit_request::{
+    OffsetCommitRequest as CommitById, OffsetCommitRequestPartition as CommitPartition,
+    OffsetCommitRequestTopic as CommitTopic,
+};
+use crate::messages::offset_fetch_request::{
+    OffsetFetchRequest as FetchById, OffsetFetchRequestGroup as FetchGroup, OffsetFetchRequestTopics as FetchTopic,
+};
 use crate::schema::Message as _;
 
 const NEWEST_IN_CODEC: i16 = 9;
@@ -25,59 +31,14 @@ pub struct OffsetCommit(pub OffsetCommitRequest);
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct OffsetFetch(pub OffsetFetchRequest);
 
-schema! {
-    /// OffsetCommit v10.
-    message CommitById key 8, versions 10-10, flexible 8+ {
-        group_id: String, 10+;
-        generation_id_or_member_epoch: i32, 10+, default -1, ignorable true;
-        member_id: String, 10+, ignorable true;
-        group_instance_id: Option<String>, 10+;
-        topics: Vec<CommitTopic>, 10+;
-    }
-
-    /// A topic of an OffsetCommit request.
-    struct CommitTopic {
-        topic_id: Uuid, 10+;
-        partitions: Vec<CommitPartition>, 10+;
-    }
-
-    /// A partition of an OffsetCommit request.
-    struct CommitPartition {
-        partition_index: i32, 10+;
-        committed_offset: i64, 10+;
-        committed_leader_epoch: i32, 10+, default -1, ignorable true;
-        committed_metadata: Option<String>, 10+;
-    }
-
-    /// OffsetFetch v10.
-    message FetchById key 9, versions 10-10, flexible 6+ {
-        groups: Vec<FetchGroup>, 10+;
-        require_stable: bool, 10+;
-    }
-
-    /// A group of an OffsetFetch request.
-    struct FetchGroup {
-        group_id: String, 10+;
-        member_id: Option<String>, 10+, ignorable true;
-        member_epoch: i32, 10+, default -1, ignorable true;
-        topics: Option<Vec<FetchTopic>>, 10+;
-    }
-
-    /// A topic of an OffsetFetch request.
-    struct FetchTopic {
-        topic_id: Uuid, 10+;
-        partition_indexes: Vec<i32>, 10+;
-    }
-}
-
 impl From<CommitById> for OffsetCommitRequest {
     fn from(request: CommitById) -> Self {
         let topics = request.topics.into_iter().map(|topic| {
             let partitions = topic.partitions.into_iter().map(|partition| {
                 OffsetCommitRequestPartition::default()
-                    .with_partition_index(partition.partition_index)
-                    .with_committed_offset(partition.committed_offset)
-                    .with_committed_leader_epoch(partition.committed_leader_epoch)
+                    .with_partition_index(partition.partition_index.0)
+                    .with_committed_offset(partition.committed_offset.0)
+                    .with_committed_leader_epoch(partition.committed_leader_epoch.0)
                     .with_committed_metadata(partition.committed_metadata.map(StrBytes::from_string))
             });
             let partitions = partitions.collect();
@@ -100,9 +61,9 @@ impl From<&OffsetCommitRequest> for CommitById {
                 .partitions
                 .iter()
                 .map(|partition| CommitPartition {
-                    partition_index: partition.partition_index,
-                    committed_offset: partition.committed_offset,
-                    committed_leader_epoch: partition.committed_leader_epoch,
+                    partition_index: PartitionIndex(partition.partition_index),
+                    committed_offset: Offset(partition.committed_offset),
+                    committed_leader_epoch: LeaderEpoch(partition.committed_leader_epoch),
                     committed_metadata: partition.committed_metadata.as_ref().map(ToString::to_string),
                     ..CommitPartition::default()
                 })
@@ -126,7 +87,7 @@ impl From<FetchById> for OffsetFetchRequest {
             let topics = group.topics.map(|topics| {
                 let topics = topics.into_iter().map(|topic| {
                     let request_topic = OffsetFetchRequestTopics::default().with_topic_id(topic.topic_id.0);
-                    request_topic.with_partition_indexes(topic.partition_indexes)
+                    request_topic.with_partition_indexes(topic.partition_indexes.into_iter().map(|it| it.0).collect())
                 });
                 topics.collect()
             });
@@ -149,7 +110,7 @@ impl From<&OffsetFetchRequest> for FetchById {
             topics: group.topics.as_ref().map(|topics| {
                 let topics = topics.iter().map(|topic| FetchTopic {
                     topic_id: Uuid(topic.topic_id),
-                    partition_indexes: topic.partition_indexes.clone(),
+                    partition_indexes: topic.partition_indexes.iter().copied().map(PartitionIndex).collect(),
                     ..FetchTopic::default()
                 });
                 topics.collect()

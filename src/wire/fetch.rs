@@ -4,6 +4,7 @@
 use bytes::{BufMut, Bytes, BytesMut};
 use model::{ErrorCode, LeaderEpoch, NodeId, Offset, PartitionIndex, ProducerId, TopicId, TopicName};
 
+use crate::schema::write_varint;
 use crate::{Chunk, Context, Slice};
 
 /// A fetch response. `S` is the type that holds a partition's records, normally a file range ([`Slice`]).
@@ -129,7 +130,7 @@ impl<S: Slice> Writer<S> {
 
     fn tags(&mut self, count: u32) {
         if self.is_flexible() {
-            varint(&mut self.bytes, count);
+            write_varint(&mut self.bytes, count);
         }
     }
 
@@ -140,7 +141,7 @@ impl<S: Slice> Writer<S> {
     /// Writes the length of an array or of records.
     fn length(&mut self, length: usize) {
         if self.is_flexible() {
-            varint(&mut self.bytes, length as u32 + 1);
+            write_varint(&mut self.bytes, length as u32 + 1);
         } else {
             self.bytes.put_i32(length as i32);
         }
@@ -171,7 +172,7 @@ impl<S: Slice> Writer<S> {
             self.bytes.put_i64(partition.log_start_offset.0);
         }
         match &partition.aborted {
-            None if self.is_flexible() => varint(&mut self.bytes, 0),
+            None if self.is_flexible() => write_varint(&mut self.bytes, 0),
             None => self.bytes.put_i32(-1),
             Some(aborted) => {
                 self.length(aborted.len());
@@ -191,7 +192,7 @@ impl<S: Slice> Writer<S> {
         }
         if self.is_flexible() {
             let count = u32::from(partition.diverging.is_some()) + u32::from(partition.current_leader.is_some());
-            varint(&mut self.bytes, count);
+            write_varint(&mut self.bytes, count);
             if let Some((epoch, end)) = partition.diverging {
                 self.bytes.put_slice(&[0, 13]); // Tag 0 (DivergingEpoch), 13 bytes long.
                 self.bytes.put_i32(epoch.0);
@@ -209,19 +210,19 @@ impl<S: Slice> Writer<S> {
 
     fn endpoints(&mut self, endpoints: &[Endpoint]) {
         let mut content = BytesMut::new();
-        varint(&mut content, endpoints.len() as u32 + 1);
+        write_varint(&mut content, endpoints.len() as u32 + 1);
         for endpoint in endpoints {
             content.put_i32(endpoint.node.0);
             text(&mut content, &endpoint.host);
             content.put_i32(endpoint.port);
             match &endpoint.rack {
                 Some(rack) => text(&mut content, rack),
-                None => varint(&mut content, 0),
+                None => write_varint(&mut content, 0),
             }
             content.put_u8(0);
         }
         self.bytes.put_slice(&[1, 0]); // One tagged field, with tag 0 (NodeEndpoints).
-        varint(&mut self.bytes, content.len() as u32);
+        write_varint(&mut self.bytes, content.len() as u32);
         self.bytes.put_slice(&content);
     }
 
@@ -252,17 +253,9 @@ impl<S: Slice> Writer<S> {
     }
 }
 
-fn varint(out: &mut BytesMut, mut value: u32) {
-    while value >= 0x80 {
-        out.put_u8(value as u8 | 0x80);
-        value >>= 7;
-    }
-    out.put_u8(value as u8);
-}
-
 /// Writes a compact string.
 fn text(out: &mut BytesMut, text: &str) {
-    varint(out, text.len() as u32 + 1);
+    write_varint(out, text.len() as u32 + 1);
     out.put_slice(text.as_bytes());
 }
 

@@ -79,6 +79,8 @@ pub enum Kind {
     Nullable(&'static [Field]),
 }
 
+/// Declares a [`Shape`] for each message. A field is its name, versions, tag and type. Booleans and floats appear as
+/// integers of the same size. `flexible 32767+` means that no version is flexible (KIP-482).
 macro_rules! shapes {
     ($( $api:ident, flexible $flexible:literal + { $($fields:tt)* } )*) => { $(
         #[doc = concat!("The layout of ", stringify!($api), ".")]

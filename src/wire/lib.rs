@@ -13,15 +13,18 @@
 //! compares version numbers itself.
 //!
 //! For requests that this node sends to other nodes, see [`client`].
+//!
+//! `cargo x schemas` generates [`messages`] and the modules of shapes from Kafka's JSON schemas.
 
-pub mod broker_heartbeat;
 pub mod client;
 pub mod committed_offsets;
 mod context;
+pub mod control_shapes;
 pub mod fetch;
 pub mod guard;
 mod listing;
 pub mod log_dirs;
+pub mod messages;
 pub mod own_fields;
 mod rejected_batches;
 pub mod request_shapes;
@@ -30,15 +33,17 @@ pub mod schema;
 mod serve;
 mod session;
 mod table;
+#[cfg(test)]
+mod tests;
 mod text;
 mod throttling;
 pub mod tool_response_shapes;
-pub mod txn_markers;
 pub mod voter_rpc;
 
 pub use context::{Context, MetadataNull};
 pub use guard::Malformed;
 pub use listing::Listing;
+pub use messages::{broker_heartbeat, write_txn_markers as txn_markers};
 pub use rejected_batches::{RejectedBatches, SequenceRange};
 pub use serve::{
     ApiRequestHandler, Chunk, EncodedResponse, Handle, HandlerResponse, InvalidRequest, ServeResult, Slice, Work, serve,

@@ -4,6 +4,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 use kafka_protocol::messages::{ApiKey, ResponseHeader};
 use kafka_protocol::protocol::{Encodable, HeaderVersion};
 
+use crate::schema::write_varint;
 use crate::{Chunk, Context};
 
 /// Buffer size at which a new chunk is started, in bytes.
@@ -38,12 +39,7 @@ impl Listing {
         }
         let count = u32::try_from(count).map_err(|error| error.to_string())?;
         if is_flexible {
-            let mut rest = count + 1;
-            while rest > 0x7f {
-                head.put_u8(rest as u8 | 0x80);
-                rest >>= 7;
-            }
-            head.put_u8(rest as u8);
+            write_varint(&mut head, count + 1);
         } else {
             head.put_u32(count);
         }

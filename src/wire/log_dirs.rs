@@ -2,10 +2,13 @@
 //! directories (KIP-1066). A v5 response can be encoded here, but not decoded.
 
 use anyhow::{Result, bail};
-
+use bytes::BytesMut;
 use kafka_protocol::messages::{DescribeLogDirsRequest, describe_log_dirs_response as codec};
 use kafka_protocol::protocol::buf::{ByteBuf, ByteBufMut};
 use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Message, Request, VersionRange};
+
+use crate::messages::describe_log_dirs_response::DescribeLogDirsResponse;
+use crate::schema::Message as _;
 
 const NEWEST_IN_CODEC: i16 = 4;
 
@@ -73,21 +76,15 @@ impl Encodable for Response {
         if version <= NEWEST_IN_CODEC {
             return self.body.encode(buf, version);
         }
-        buf.put_i32(self.body.throttle_time_ms);
-        buf.put_i16(self.body.error_code);
-        varint(buf, self.body.results.len() + 1);
-        for (i, dir) in self.body.results.iter().enumerate() {
-            let mut fields = bytes::BytesMut::with_capacity(dir.compute_size(NEWEST_IN_CODEC)?);
-            dir.encode(&mut fields, NEWEST_IN_CODEC)?;
-            // Insert the cordoned flag just before the trailing tagged field count, which must be 0.
-            if fields.last() != Some(&0) {
-                bail!("cannot add the cordoned flag to a directory result with tagged fields");
-            }
-            buf.put_slice(&fields[..fields.len() - 1]);
-            buf.put_u8(u8::from(self.cordoned.get(i).copied().unwrap_or(false)));
-            buf.put_u8(0);
+        // Both types know the codec's newest version, so its bytes carry the response from one to the other.
+        let mut bytes = BytesMut::new();
+        self.body.encode(&mut bytes, NEWEST_IN_CODEC)?;
+        let mut response = DescribeLogDirsResponse::decode_body(&mut bytes.split().freeze(), NEWEST_IN_CODEC)?;
+        for (dir, is_cordoned) in response.results.iter_mut().zip(&self.cordoned) {
+            dir.is_cordoned = *is_cordoned;
         }
-        buf.put_u8(0);
+        response.encode_body(&mut bytes, version)?;
+        buf.put_slice(&bytes);
         Ok(())
     }
 
@@ -107,21 +104,12 @@ impl Decodable for Response {
     }
 }
 
-fn varint<B: ByteBufMut>(buf: &mut B, mut value: usize) {
-    while value >= 0x80 {
-        buf.put_u8(value as u8 | 0x80);
-        value >>= 7;
-    }
-    buf.put_u8(value as u8);
-}
-
 /// The result for one directory.
 pub type Dir = codec::DescribeLogDirsResult;
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use bytes::BytesMut;
 
     #[test]
     fn version_5_adds_one_byte_per_directory() {

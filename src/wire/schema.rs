@@ -2,7 +2,8 @@
 //! version, and a [`Layout`] that describes its fields.
 //!
 //! The codec crate (kafka-protocol) lacks the newest messages and the records of Kafka's internal topics. These are
-//! declared with `schema!` instead, in a notation based on Kafka's JSON schemas:
+//! declared with `schema!` instead, by `cargo x schemas`. Only Ottla's own messages are declared by hand. The notation
+//! is based on Kafka's JSON schemas:
 //!
 //! ```text
 //! schema! {
@@ -34,7 +35,7 @@ mod tests;
 mod text;
 mod value;
 
-pub(crate) use codec::codec;
+pub(crate) use codec::api;
 pub use error::{DecodeError, EncodeError};
 #[doc(hidden)]
 pub use fields::{TagsWriter, read, read_tag, read_tags, write};

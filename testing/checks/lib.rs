@@ -1,9 +1,11 @@
 //! What `cargo x` and the test suites of `compat-tests` share: their [`options`], the programs that checks need
-//! ([`Need`]), and the [`Report`] that runs checks and counts them.
+//! ([`Need`]), the jars of Apache [`kafka`], and the [`Report`] that runs checks and counts them.
 
 #![allow(missing_docs, reason = "test code with descriptive names")]
 #![allow(clippy::print_stdout, reason = "reports are for the person at the terminal")]
 
+pub mod cache;
+pub mod kafka;
 pub mod need;
 pub mod options;
 pub mod paths;

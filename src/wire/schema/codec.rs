@@ -1,8 +1,22 @@
 //! Implements the traits of the codec crate (`kafka-protocol`) for messages declared with `schema!`, so that these
 //! messages can be served and sent like the crate's own.
 
-/// Implements the codec crate's traits for a message. `header` is the version of its request or response header.
-macro_rules! codec {
+/// Implements the codec crate's traits for the request and the response of an API.
+macro_rules! api {
+    ($request:ident, $response:ident) => {
+        /// The layouts of both messages. The compatibility tests compare them with Apache Kafka's schemas.
+        pub const LAYOUTS: &[$crate::schema::Layout] =
+            &[<$request as $crate::schema::Message>::LAYOUT, <$response as $crate::schema::Message>::LAYOUT];
+
+        impl ::kafka_protocol::protocol::Request for $request {
+            const KEY: i16 = <Self as $crate::schema::Message>::LAYOUT.key;
+            type Response = $response;
+        }
+
+        $crate::schema::api!($request, header 1);
+        $crate::schema::api!($response, header 0);
+    };
+    // `header` is the version of the message's header. A flexible message has the next one, with tagged fields.
     ($message:ident, header $header:literal) => {
         impl ::kafka_protocol::protocol::Message for $message {
             const VERSIONS: ::kafka_protocol::protocol::VersionRange = ::kafka_protocol::protocol::VersionRange {
@@ -13,8 +27,8 @@ macro_rules! codec {
         }
 
         impl ::kafka_protocol::protocol::HeaderVersion for $message {
-            fn header_version(_: i16) -> i16 {
-                $header
+            fn header_version(version: i16) -> i16 {
+                $header + i16::from(<Self as $crate::schema::Message>::LAYOUT.flexible.contains(version))
             }
         }
 
@@ -49,4 +63,4 @@ macro_rules! codec {
     };
 }
 
-pub(crate) use codec;
+pub(crate) use api;

@@ -5,7 +5,7 @@ use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result, bail};
 
-use super::paths;
+use crate::paths;
 
 /// Returns the cache folder built from `files`, which are pairs of name and content. On a cache miss, writes the files
 /// to a new folder and calls the `make` closure to build it.

@@ -1,0 +1,153 @@
+//! Which of Kafka's schemas are generated, and what Ottla adds to them. Run `cargo x schemas` after a change.
+
+/// The requests and responses of which `kafka-protocol` lacks a version, each with the first version to declare. Each
+/// becomes a module of `wire::messages`.
+///
+/// The name of an API gives both messages, the traits to serve and send them, and both shapes. The name of a single
+/// message gives only its type, for code that converts it to and from the type of `kafka-protocol`.
+pub const MESSAGES: &[(&str, i16)] = &[
+    ("BrokerHeartbeat", 0),         // v2: cordoned directories (KIP-1066)
+    ("DescribeLogDirsResponse", 4), // v5: cordoned directories (KIP-1066)
+    ("OffsetCommitRequest", 10),    // v10: topic ids (KIP-848)
+    ("OffsetFetchRequest", 10),     // v10: topic ids (KIP-848)
+    ("WriteTxnMarkers", 1),         // v2: the transaction version (KIP-1228)
+];
+
+/// A file of records.
+pub struct Records {
+    pub path: &'static str,
+    pub doc: &'static str,
+    pub names: &'static str,
+}
+
+pub const RECORDS: &[Records] = &[
+    Records {
+        path: "src/metadata/records.rs",
+        doc: "The records of the metadata log.",
+        names: "
+            RegisterBrokerRecord UnregisterBrokerRecord FenceBrokerRecord UnfenceBrokerRecord
+            BrokerRegistrationChangeRecord RegisterControllerRecord FeatureLevelRecord ProducerIdsRecord
+            ZkMigrationStateRecord TopicRecord RemoveTopicRecord PartitionRecord PartitionChangeRecord ClearElrRecord
+            ConfigRecord ClientQuotaRecord AccessControlEntryRecord RemoveAccessControlEntryRecord
+            UserScramCredentialRecord RemoveUserScramCredentialRecord DelegationTokenRecord RemoveDelegationTokenRecord
+            BeginTransactionRecord EndTransactionRecord AbortTransactionRecord NoOpRecord",
+    },
+    Records {
+        path: "src/groups/records.rs",
+        doc: "The keys and values of `__consumer_offsets`. The number after `key` is the record type.",
+        names: "
+            LegacyOffsetCommitKey LegacyOffsetCommitValue OffsetCommitKey OffsetCommitValue GroupMetadataKey
+            GroupMetadataValue ConsumerGroupMetadataKey ConsumerGroupMetadataValue ConsumerGroupPartitionMetadataKey
+            ConsumerGroupPartitionMetadataValue ConsumerGroupMemberMetadataKey ConsumerGroupMemberMetadataValue
+            ConsumerGroupTargetAssignmentMetadataKey ConsumerGroupTargetAssignmentMetadataValue
+            ConsumerGroupTargetAssignmentMemberKey ConsumerGroupTargetAssignmentMemberValue
+            ConsumerGroupCurrentMemberAssignmentKey ConsumerGroupCurrentMemberAssignmentValue
+            ConsumerGroupRegularExpressionKey ConsumerGroupRegularExpressionValue",
+    },
+    Records {
+        path: "src/groups/protocol/messages.rs",
+        doc: "The subscriptions and assignments of consumers in a classic group.",
+        names: "ConsumerProtocolSubscription ConsumerProtocolAssignment",
+    },
+    Records {
+        path: "src/transactions/record/messages.rs",
+        doc: "The key and the value of `__transaction_state`.",
+        names: "TransactionLogKey TransactionLogValue",
+    },
+];
+
+/// A file of shapes, against which `wire::guard` checks lengths before a message is decoded.
+pub struct Shapes {
+    pub path: &'static str,
+    pub doc: &'static str,
+    /// What follows each of `names` in the name of its schema.
+    pub suffix: &'static str,
+    /// True if the file also has the APIs of [`MESSAGES`].
+    pub with_messages: bool,
+    pub names: &'static str,
+}
+
+pub const SHAPES: &[Shapes] = &[
+    Shapes {
+        path: "src/wire/request_shapes.rs",
+        doc: "The layouts of the requests that a node serves, for [`crate::guard`].",
+        suffix: "Request",
+        with_messages: true,
+        names: "
+            AddOffsetsToTxn AddPartitionsToTxn AllocateProducerIds AlterClientQuotas AlterConfigs AlterPartition
+            AlterPartitionReassignments AlterReplicaLogDirs AlterUserScramCredentials ApiVersions AssignReplicasToDirs
+            BrokerRegistration ConsumerGroupDescribe ConsumerGroupHeartbeat ControllerRegistration CreateAcls
+            CreateDelegationToken CreatePartitions CreateTopics DeleteAcls DeleteGroups DeleteRecords DeleteTopics
+            DescribeAcls DescribeClientQuotas DescribeCluster DescribeConfigs DescribeDelegationToken DescribeGroups
+            DescribeLogDirs DescribeProducers DescribeQuorum DescribeTopicPartitions DescribeTransactions
+            DescribeUserScramCredentials ElectLeaders EndTxn Envelope ExpireDelegationToken Fetch FetchSnapshot
+            FindCoordinator GetTelemetrySubscriptions Heartbeat IncrementalAlterConfigs InitProducerId JoinGroup
+            LeaveGroup ListConfigResources ListGroups ListOffsets ListPartitionReassignments ListTransactions Metadata
+            OffsetCommit OffsetDelete OffsetFetch OffsetForLeaderEpoch Produce PushTelemetry RenewDelegationToken
+            SaslAuthenticate SaslHandshake SyncGroup TxnOffsetCommit UnregisterBroker UpdateFeatures",
+    },
+    Shapes {
+        path: "src/wire/response_shapes.rs",
+        doc: "The layouts of the responses that a node receives as a client, for [`crate::guard`].",
+        suffix: "Response",
+        with_messages: true,
+        names: "
+            AddPartitionsToTxn AllocateProducerIds AlterConfigs AlterPartition ApiVersions AssignReplicasToDirs
+            BrokerRegistration ControllerRegistration CreateTopics DeleteTopics DescribeQuorum Envelope Fetch
+            FetchSnapshot IncrementalAlterConfigs ListOffsets Metadata SaslAuthenticate SaslHandshake",
+    },
+    Shapes {
+        path: "src/wire/tool_response_shapes.rs",
+        doc: "The layouts of the responses that only command-line tools read, for [`crate::guard`].",
+        suffix: "Response",
+        with_messages: false,
+        names: "
+            AlterClientQuotas AlterPartitionReassignments AlterReplicaLogDirs AlterUserScramCredentials
+            ConsumerGroupDescribe ConsumerGroupHeartbeat CreateAcls CreateDelegationToken CreatePartitions DeleteAcls
+            DeleteGroups DeleteRecords DescribeAcls DescribeClientQuotas DescribeCluster DescribeConfigs
+            DescribeDelegationToken DescribeGroups DescribeLogDirs DescribeProducers DescribeTopicPartitions
+            DescribeTransactions DescribeUserScramCredentials ElectLeaders ExpireDelegationToken FindCoordinator
+            InitProducerId LeaveGroup ListConfigResources ListGroups ListPartitionReassignments ListTransactions
+            OffsetCommit OffsetDelete OffsetFetch Produce RenewDelegationToken UnregisterBroker UpdateFeatures",
+    },
+    Shapes {
+        path: "src/wire/control_shapes.rs",
+        doc: "The layouts of the control records of the metadata log, for [`crate::guard`].",
+        suffix: "",
+        with_messages: false,
+        names: "KRaftVersionRecord LeaderChangeMessage SnapshotFooterRecord SnapshotHeaderRecord VotersRecord",
+    },
+];
+
+/// The types of the `model` crate, each with the type of Kafka's that it stands for and the fields that get it. A field
+/// is selected by `name`, `Structure.name`, `*end_of_name` or `@entityType`.
+pub const TYPES: &[(&str, &str, &str)] = &[
+    ("BrokerEpoch", "int64", "broker_epoch FenceBrokerRecord.epoch UnfenceBrokerRecord.epoch"),
+    ("LeaderEpoch", "int32", "*leader_epoch"),
+    ("NodeId", "int32", "@brokerId controller_id isr"),
+    ("Offset", "int64", "*offset"),
+    ("PartitionEpoch", "int32", "partition_epoch"),
+    ("PartitionIndex", "int32", "partition partitions partition_id partition_ids partition_index partition_indexes"),
+    ("ProducerEpoch", "int16", "*producer_epoch"),
+    ("ProducerId", "int64", "*producer_id"),
+    ("Timestamp", "int64", "*timestamp *timestamp_ms"),
+    ("TopicId", "uuid", "topic_id"),
+    ("TopicName", "string", "@topicName topic topics topic_name subscribed_topic_names"),
+];
+
+/// Tagged fields that are null when they are absent, although Kafka reads an empty list. Both mean "not recorded".
+pub const NULL_BY_DEFAULT: &[&str] = &["TopicPartitions.assignment_epochs"];
+
+/// The documentation of messages, structures and fields whose names do not say enough.
+pub const NOTES: &[(&str, &str)] = &[
+    ("BrokerHeartbeatRequest.cordoned_log_dirs", "Null until the broker has caught up with the metadata log."),
+    ("BrokerRegistrationChangeRecord.fenced", "-1 unfences the broker, 1 fences it, 0 changes nothing."),
+    ("BrokerRegistrationChangeRecord.in_controlled_shutdown", "1 starts a controlled shutdown."),
+    ("ClearElrRecord.topic_name", "Empty for all topics."),
+    ("ConfigRecord.value", "Null deletes the key."),
+    ("ConsumerGroupPartitionMetadataKey", "Kafka 4.1 and later write only tombstones for this key."),
+    ("EntityData.entity_name", "Null stands for the default entity of the type."),
+    ("PartitionChangeRecord", "A null or default value in a field means \"no change\"."),
+    ("WritableTxnMarker.transaction_result", "True to commit, false to abort."),
+    ("WritableTxnMarker.transaction_version", "0 if it is not sent. From 2 on, the epoch is already bumped (KIP-890)."),
+];
