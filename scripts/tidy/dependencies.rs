@@ -24,7 +24,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("tls", &["config", "host"]),
     ("decoding", &["host", "tls"]),
     ("storage", &["model", "replication", "host"]),
-    ("quorum", &["model", "machine", "metadata", "config", "controller", "storage", "host", "telemetry"]),
+    ("quorum", &["model", "wire", "machine", "metadata", "config", "controller", "storage", "host", "telemetry"]),
     ("telemetry", &["model"]),
     ("web", &["host"]),
     ("net", &["model", "host", "quotas", "telemetry", "tls"]),

@@ -74,7 +74,7 @@ pub(crate) fn control_batch(
 ) -> Result<Bytes, BatchError> {
     let mut batch = builder(base, epoch, true);
     for record in records {
-        let (key, value) = record.encode();
+        let (key, value) = record.encode()?;
         batch.append(Some(&key), Some(&value), &[], now);
     }
     batch.build()

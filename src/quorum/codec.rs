@@ -1,5 +1,5 @@
-//! Encodes and decodes the primitive types in control records, the Raft journal and the voters' messages (the flexible
-//! encoding of KIP-482).
+//! Encodes and decodes the primitive types in the Raft journal and the voters' messages. Lengths are compact, as in
+//! KIP-482.
 
 /// The bytes are not a valid encoding of the expected type and version.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -13,10 +13,6 @@ pub(crate) struct Writer(pub(crate) Vec<u8>);
 impl Writer {
     pub(crate) fn bytes(&mut self, bytes: &[u8]) {
         self.0.extend_from_slice(bytes);
-    }
-
-    pub(crate) fn i16(&mut self, value: i16) {
-        self.bytes(&value.to_be_bytes());
     }
 
     pub(crate) fn u64(&mut self, value: u64) {
@@ -54,10 +50,6 @@ impl Writer {
         self.length(bytes.len());
         self.bytes(bytes);
     }
-
-    pub(crate) fn no_tags(&mut self) {
-        self.0.push(0);
-    }
 }
 
 /// Decoder.
@@ -80,10 +72,6 @@ impl<'a> Reader<'a> {
 
     pub(crate) fn u64(&mut self) -> Result<u64, Malformed> {
         self.fixed().map(u64::from_be_bytes)
-    }
-
-    pub(crate) fn i16(&mut self) -> Result<i16, Malformed> {
-        self.fixed().map(i16::from_be_bytes)
     }
 
     pub(crate) fn i32(&mut self) -> Result<i32, Malformed> {
@@ -132,14 +120,5 @@ impl<'a> Reader<'a> {
             out.push(read_element(self)?);
         }
         Ok(out)
-    }
-
-    pub(crate) fn skip_tags(&mut self) -> Result<(), Malformed> {
-        for _ in 0..self.unsigned()? {
-            self.unsigned()?;
-            let length = self.unsigned()?;
-            self.take(length)?;
-        }
-        Ok(())
     }
 }

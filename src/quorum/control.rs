@@ -1,9 +1,17 @@
 //! Control records of the metadata log and of snapshots (`ControlRecordType`, KIP-595, KIP-630, KIP-853).
 
-use model::batch::{ControlRecord, ControlRecordType};
+use bytes::Bytes;
+use kafka_protocol::messages::{
+    KRaftVersionRecord, LeaderChangeMessage, SnapshotFooterRecord, SnapshotHeaderRecord, VotersRecord,
+    leader_change_message, voters_record,
+};
+use kafka_protocol::protocol::{Decodable, Encodable, Message};
+use model::batch::{BatchError, ControlRecord, ControlRecordType};
 use model::{DirectoryId, NodeId, Timestamp, Uuid};
+use wire::control_shapes as shapes;
+use wire::guard::{self, Shape};
 
-use crate::codec::{Malformed, Reader, Writer};
+use crate::codec::Malformed;
 
 /// A voter, as in the VotersRecord.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -46,99 +54,103 @@ pub(crate) enum Control {
 
 impl Control {
     /// Returns the record's key and value.
-    pub(crate) fn encode(&self) -> ([u8; 4], Vec<u8>) {
-        let mut value = Writer::default();
-        value.i16(0);
-        let kind = match self {
+    pub(crate) fn encode(&self) -> Result<([u8; 4], Vec<u8>), BatchError> {
+        match self {
             Self::LeaderChange { leader, voters, granting } => {
-                value.i32(leader.0);
-                for nodes in [voters, granting] {
-                    value.length(nodes.len());
-                    for node in nodes {
-                        value.i32(node.0);
-                        value.no_tags();
-                    }
-                }
-                ControlRecordType::LeaderChange
+                let voter = |node: &NodeId| leader_change_message::Voter::default().with_voter_id(node.0);
+                let message = LeaderChangeMessage::default()
+                    .with_leader_id(leader.0.into())
+                    .with_voters(voters.iter().map(voter).collect())
+                    .with_granting_voters(granting.iter().map(voter).collect());
+                encode(ControlRecordType::LeaderChange, &message)
             }
             Self::SnapshotHeader { last_contained } => {
-                value.i64(last_contained.0);
-                ControlRecordType::SnapshotHeader
+                let header = SnapshotHeaderRecord::default().with_last_contained_log_timestamp(last_contained.0);
+                encode(ControlRecordType::SnapshotHeader, &header)
             }
-            Self::SnapshotFooter => ControlRecordType::SnapshotFooter,
+            Self::SnapshotFooter => encode(ControlRecordType::SnapshotFooter, &SnapshotFooterRecord::default()),
             Self::KraftVersion(version) => {
-                value.i16(*version);
-                ControlRecordType::KRaftVersion
+                encode(ControlRecordType::KRaftVersion, &KRaftVersionRecord::default().with_k_raft_version(*version))
             }
             Self::Voters(voters) => {
-                value.length(voters.len());
-                for voter in voters {
-                    voter.encode(&mut value);
-                }
-                ControlRecordType::KRaftVoters
+                let record = VotersRecord::default().with_voters(voters.iter().map(Voter::to_record).collect());
+                encode(ControlRecordType::KRaftVoters, &record)
             }
-        };
-        value.no_tags();
-        (kind.key(), value.0)
+        }
     }
 
     /// Decodes a control record; `None` for types that the metadata log does not use.
     pub(crate) fn decode(record: ControlRecord<'_>) -> Result<Option<Self>, Malformed> {
-        let mut value = Reader(record.value);
-        let version = value.i16()?;
-        Ok(match record.kind {
+        Ok(Some(match record.kind {
             ControlRecordType::LeaderChange => {
-                let leader = NodeId(value.i32()?);
-                let mut nodes = || {
-                    value.array(|v| {
-                        let node = NodeId(v.i32()?);
-                        if version >= 1 {
-                            v.uuid()?;
-                        }
-                        v.skip_tags()?;
-                        Ok(node)
-                    })
-                };
-                Some(Self::LeaderChange { leader, voters: nodes()?, granting: nodes()? })
+                let message: LeaderChangeMessage = decode(&shapes::LeaderChangeMessage, record.value)?;
+                let [voters, granting] = [message.voters, message.granting_voters]
+                    .map(|voters| voters.iter().map(|voter| NodeId(voter.voter_id)).collect());
+                Self::LeaderChange { leader: NodeId(message.leader_id.0), voters, granting }
             }
-            ControlRecordType::SnapshotHeader => Some(Self::SnapshotHeader { last_contained: Timestamp(value.i64()?) }),
-            ControlRecordType::SnapshotFooter => Some(Self::SnapshotFooter),
-            ControlRecordType::KRaftVersion => Some(Self::KraftVersion(value.i16()?)),
-            ControlRecordType::KRaftVoters => Some(Self::Voters(value.array(Voter::decode)?)),
-            ControlRecordType::Abort | ControlRecordType::Commit | ControlRecordType::Unknown(_) => None,
-        })
+            ControlRecordType::SnapshotHeader => {
+                let header: SnapshotHeaderRecord = decode(&shapes::SnapshotHeaderRecord, record.value)?;
+                Self::SnapshotHeader { last_contained: Timestamp(header.last_contained_log_timestamp) }
+            }
+            ControlRecordType::SnapshotFooter => {
+                decode::<SnapshotFooterRecord>(&shapes::SnapshotFooterRecord, record.value)?;
+                Self::SnapshotFooter
+            }
+            ControlRecordType::KRaftVersion => {
+                let record: KRaftVersionRecord = decode(&shapes::KRaftVersionRecord, record.value)?;
+                Self::KraftVersion(record.k_raft_version)
+            }
+            ControlRecordType::KRaftVoters => {
+                let record: VotersRecord = decode(&shapes::VotersRecord, record.value)?;
+                Self::Voters(record.voters.iter().map(Voter::from_record).collect())
+            }
+            ControlRecordType::Abort | ControlRecordType::Commit | ControlRecordType::Unknown(_) => return Ok(None),
+        }))
     }
 }
 
+fn encode(kind: ControlRecordType, record: &impl Encodable) -> Result<([u8; 4], Vec<u8>), BatchError> {
+    let mut value = Vec::new();
+    record.encode(&mut value, 0).map_err(|_| BatchError::Records("a control record cannot be encoded"))?;
+    Ok((kind.key(), value))
+}
+
+/// Decodes a record whose first field is its version. A version that is not known is read as the nearest known one.
+fn decode<T: Decodable + Message>(shape: &Shape, value: &[u8]) -> Result<T, Malformed> {
+    let version = i16::from_be_bytes(*value.first_chunk().ok_or(Malformed)?).clamp(T::VERSIONS.min, T::VERSIONS.max);
+    guard::check(shape, version, value).map_err(|_| Malformed)?;
+    T::decode(&mut Bytes::copy_from_slice(value), version).map_err(|_| Malformed)
+}
+
 impl Voter {
-    fn encode(&self, out: &mut Writer) {
-        out.i32(self.id.0);
-        out.bytes(self.directory_id.as_bytes());
-        out.length(self.endpoints.len());
-        for endpoint in &self.endpoints {
-            out.string(&endpoint.listener);
-            out.string(&endpoint.host);
-            out.bytes(&endpoint.port.to_be_bytes());
-            out.no_tags();
-        }
-        out.i16(self.kraft_versions.0);
-        out.i16(self.kraft_versions.1);
-        out.no_tags();
-        out.no_tags();
+    fn to_record(&self) -> voters_record::Voter {
+        let endpoint = |it: &Endpoint| {
+            let endpoint = voters_record::Endpoint::default().with_name(it.listener.clone().into());
+            endpoint.with_host(it.host.clone().into()).with_port(it.port)
+        };
+        let versions = voters_record::KRaftVersionFeature::default()
+            .with_min_supported_version(self.kraft_versions.0)
+            .with_max_supported_version(self.kraft_versions.1);
+        voters_record::Voter::default()
+            .with_voter_id(self.id.0.into())
+            .with_voter_directory_id(self.directory_id.0)
+            .with_endpoints(self.endpoints.iter().map(endpoint).collect())
+            .with_k_raft_version_feature(versions)
     }
 
-    fn decode(from: &mut Reader<'_>) -> Result<Self, Malformed> {
-        let id = NodeId(from.i32()?);
-        let directory_id = Uuid::from_bytes(from.uuid()?);
-        let endpoints = from.array(|from| {
-            let (listener, host, port) = (from.string()?, from.string()?, from.i16()? as u16);
-            from.skip_tags()?;
-            Ok(Endpoint { listener, host, port })
-        })?;
-        let kraft_versions = (from.i16()?, from.i16()?);
-        from.skip_tags()?;
-        from.skip_tags()?;
-        Ok(Self { id, directory_id, endpoints, kraft_versions })
+    fn from_record(voter: &voters_record::Voter) -> Self {
+        let endpoint = |it: &voters_record::Endpoint| Endpoint {
+            listener: it.name.to_string(),
+            host: it.host.to_string(),
+            port: it.port,
+        };
+        let versions = &voter.k_raft_version_feature;
+        Self {
+            id: NodeId(voter.voter_id.0),
+            directory_id: Uuid(voter.voter_directory_id),
+            endpoints: voter.endpoints.iter().map(endpoint).collect(),
+            kraft_versions: (versions.min_supported_version, versions.max_supported_version),
+        }
     }
 }
 
@@ -184,7 +196,7 @@ mod tests {
                  0a3132372e302e302e31 71a5 00 0000 0001 00 00 00",
             ),
         ] {
-            let (found_key, found_value) = record.encode();
+            let (found_key, found_value) = record.encode().unwrap();
             assert_eq!((found_key.to_vec(), &found_value), (hex(key), &hex(value)), "{record:?}");
             assert_eq!(decode(hex(key)[3], &found_value).unwrap(), Some(record));
         }
@@ -200,5 +212,15 @@ mod tests {
         );
         assert_eq!(decode(1, &hex("0000")).unwrap(), None);
         assert!(decode(6, &hex("0000 ff ff ff ff 0f")).is_err());
+    }
+
+    #[test]
+    fn unknown_tagged_fields_are_skipped_and_truncated_records_are_rejected() {
+        let value = hex("0000 00000007 02 00000007 01 05 02 abcd 01 01 09 00");
+        let change = Control::LeaderChange { leader: NodeId(7), voters: vec![NodeId(7)], granting: vec![] };
+        assert_eq!(decode(2, &value), Ok(Some(change)));
+        for length in 0..value.len() {
+            assert_eq!(decode(2, &value[..length]), Err(Malformed), "{length} bytes");
+        }
     }
 }
