@@ -15,7 +15,7 @@ fn declare(schemas: &Schemas, names: &[&str]) -> Result<String> {
 fn a_schema_becomes_a_declaration_and_a_shape() {
     let fields = json!([
         { "name": "Removed", "type": "int8", "versions": "0" },
-        { "name": "Leader", "type": "int32", "versions": "0+", "entityType": "brokerId", "default": -1, "about": "No." },
+        { "name": "Leader", "type": "int32", "versions": "0+", "entityType": "brokerId", "default": -1, "about": "X" },
         { "name": "Rack", "type": "string", "versions": "1+", "nullableVersions": "2+", "ignorable": true },
         { "name": "Items", "type": "[]Item", "taggedVersions": "3+", "tag": "4", "nullableVersions": "3+", "fields": [
             { "name": "IsNew", "type": "bool", "versions": "3+", "default": "true" },
