@@ -1,5 +1,6 @@
 # Three nodes, each broker and controller: docker compose -f docker/cluster.yaml up
-# From this machine: 127.0.0.1:9092, 9094, 9096. Kill one (docker kill ottla-2-1) and see the others go on.
+# From this machine: 127.0.0.1:9092, 9094, 9096.
+# Kill one and see the others go on: docker compose -f docker/cluster.yaml kill ottla-2
 x-node: &node
   build:
     context: ..
