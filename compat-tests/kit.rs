@@ -8,6 +8,7 @@ pub mod cluster;
 pub mod dump_log;
 pub mod go;
 pub mod jars;
+pub mod jwt;
 pub mod kdc;
 pub mod metrics;
 pub mod paths;

@@ -4,7 +4,6 @@ use std::path::Path;
 
 use anyhow::{Context, Result};
 use bytes::Bytes;
-use jsonwebtoken::{Algorithm, EncodingKey, Header, encode};
 use kafka_protocol::messages::{SaslAuthenticateRequest, SaslHandshakeRequest};
 use rcgen::{KeyPair, PKCS_ECDSA_P256_SHA256, PublicKeyData};
 use serde_json::{Value, json};
@@ -12,6 +11,7 @@ use serde_json::{Value, json};
 use super::client::{Client, Step};
 use super::requests::s;
 use crate::kit::broker::Node;
+use crate::kit::jwt::SigningKey;
 use crate::kit::{Kind, Layout, port, stopwatch};
 
 const MODULE: &str = "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule";
@@ -31,18 +31,18 @@ struct Messages {
 ///
 /// # Errors
 /// The file cannot be written.
-pub fn create_key(keys: &Path) -> Result<EncodingKey> {
+pub fn create_key(keys: &Path) -> Result<SigningKey> {
     let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)?;
     let (x, y) =
         key.der_bytes().get(1..).and_then(|point| point.split_at_checked(32)).context("the key is too short")?;
     let jwk = json!({"kty": "EC", "crv": "P-256", "kid": "one", "x": url(x), "y": url(y), "use": "sig"});
     let unknown = json!({"kty": "new", "kid": "two"});
     std::fs::write(keys, json!({"keys": [unknown, jwk]}).to_string())?;
-    Ok(EncodingKey::from_ec_der(&key.serialize_der()))
+    Ok(SigningKey::Es256(key.serialize_der()))
 }
 
 /// Creates the initial SASL messages. The times in their tokens are relative to now.
-fn messages(signing: &EncodingKey) -> Result<Messages> {
+fn messages(signing: &SigningKey) -> Result<Messages> {
     let now = i64::try_from(stopwatch::now_ms())? / 1_000;
     let valid = json!({
         "sub": "alice", "iat": now - 100, "exp": now + 7_200, "aud": "kafka", "iss": "idp", "scope": ["read", "write"]
@@ -72,8 +72,6 @@ fn messages(signing: &EncodingKey) -> Result<Messages> {
         ("a scope twice", json!({"scope": ["read", "read", "write"]})),
     ];
     let (mut unsecured, mut signed) = (Vec::new(), Vec::new());
-    let header = |algorithm, kid: Option<&str>| Header { kid: kid.map(str::to_owned), ..Header::new(algorithm) };
-    let known = header(Algorithm::ES256, Some("one"));
     let unsigned_token =
         |claims: &Value| format!("{}.{}.", url(br#"{"alg":"none"}"#), url(claims.to_string().as_bytes()));
     for (label, change) in changes {
@@ -85,16 +83,16 @@ fn messages(signing: &EncodingKey) -> Result<Messages> {
             }
         }
         unsecured.push((label.to_owned(), message(&unsigned_token(&claims))));
-        signed.push((label.to_owned(), message(&encode(&known, &claims, signing)?)));
+        signed.push((label.to_owned(), message(&signing.sign(Some("one"), &claims)?)));
     }
-    let other = EncodingKey::from_ec_der(&KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)?.serialize_der());
-    let secret = EncodingKey::from_secret(b"secret");
+    let other = SigningKey::Es256(KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)?.serialize_der());
+    let secret = SigningKey::Hs256(b"secret");
     for (label, token) in [
         ("no signature", unsigned_token(&valid)),
-        ("another key", encode(&known, &valid, &other)?),
-        ("another algorithm", encode(&header(Algorithm::HS256, Some("one")), &valid, &secret)?),
-        ("an unknown key id", encode(&header(Algorithm::ES256, Some("new")), &valid, signing)?),
-        ("no key id", encode(&header(Algorithm::ES256, None), &valid, signing)?),
+        ("another key", other.sign(Some("one"), &valid)?),
+        ("another algorithm", secret.sign(Some("one"), &valid)?),
+        ("an unknown key id", signing.sign(Some("new"), &valid)?),
+        ("no key id", signing.sign(None, &valid)?),
         ("two parts", "a.b".to_owned()),
         ("garbage", "garbage".to_owned()),
     ] {
@@ -131,7 +129,7 @@ fn url(bytes: &[u8]) -> String {
 ///
 /// # Errors
 /// The node does not start.
-pub fn run(kind: Kind, dir: &Path, layout: Layout, keys: &Path, signing: &EncodingKey) -> Result<Vec<Step>> {
+pub fn run(kind: Kind, dir: &Path, layout: Layout, keys: &Path, signing: &SigningKey) -> Result<Vec<Step>> {
     let (unsecured, signed) = (port::free()?, port::free()?);
     let layout = layout
         .with_listener("UNSECURED", "SASL_PLAINTEXT", unsecured)

@@ -8,10 +8,10 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use anyhow::{Context, Result};
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
-use jsonwebtoken::{Algorithm, EncodingKey, Header, decode_header, encode};
 use rcgen::{KeyPair, PKCS_ECDSA_P256_SHA256, PublicKeyData};
 use serde_json::{Value, json};
 
+use super::jwt::SigningKey;
 use super::stopwatch;
 
 /// The Java package of Kafka's classes for OAUTHBEARER.
@@ -37,7 +37,7 @@ pub struct AuthorizationServer {
 struct State {
     /// The published key set (JWKS), which has one key.
     keys: Value,
-    signing: EncodingKey,
+    signing: SigningKey,
     lifetime_seconds: u64,
     tokens: Arc<AtomicU32>,
 }
@@ -53,7 +53,7 @@ impl AuthorizationServer {
         let encoded = |part: &[u8]| URL_SAFE_NO_PAD.encode(part);
         let jwk = json!({"kty": "EC", "crv": "P-256", "kid": "one", "x": encoded(x), "y": encoded(y), "use": "sig"});
         let tokens = Arc::new(AtomicU32::new(0));
-        let signing = EncodingKey::from_ec_der(&key.serialize_der());
+        let signing = SigningKey::Es256(key.serialize_der());
         let state = State { keys: json!({"keys": [jwk]}), signing, lifetime_seconds, tokens: Arc::clone(&tokens) };
         let listener = TcpListener::bind("127.0.0.1:0")?;
         let url = format!("http://localhost:{}", listener.local_addr()?.port());
@@ -140,8 +140,7 @@ impl State {
         let expires = issued + self.lifetime_seconds;
         let claims = json!({"sub": user, "client_id": user, "aud": AUDIENCE, "iat": issued, "exp": expires});
         self.tokens.fetch_add(1, Ordering::Relaxed);
-        let header = Header { kid: Some("one".to_owned()), ..Header::new(Algorithm::ES256) };
-        Ok(encode(&header, &claims, &self.signing)?)
+        self.signing.sign(Some("one"), &claims)
     }
 }
 
@@ -150,8 +149,9 @@ impl State {
 /// test, and it never sees the assertion.
 fn asserted_user(form: &str) -> Option<String> {
     let assertion = parameter(form, "assertion")?;
-    let claims: Value = serde_json::from_slice(&URL_SAFE_NO_PAD.decode(assertion.split('.').nth(1)?).ok()?).ok()?;
-    let is_valid = decode_header(assertion).ok()?.alg == Algorithm::RS256 && parameter(form, "scope").is_none();
+    let part = |at| serde_json::from_slice::<Value>(&URL_SAFE_NO_PAD.decode(assertion.split('.').nth(at)?).ok()?).ok();
+    let (header, claims) = (part(0)?, part(1)?);
+    let is_valid = header["alg"] == "RS256" && parameter(form, "scope").is_none();
     claims.get("sub")?.as_str().filter(|_| is_valid).map(str::to_owned)
 }
 

@@ -1,6 +1,8 @@
 //! A cache of the JSON web keys (JWKS) that verify OAUTHBEARER tokens (`RefreshingHttpsJwks`,
 //! `JwksFileVerificationKeyResolver`).
 
+mod signatures;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -90,6 +92,7 @@ impl JsonWebKeys {
         let header = decode_header(token).map_err(|error| TokenRejection::new(error.to_string()))?;
         let keys = self.set(&source.url).keys.load_full();
         let mut reason = format!("{} has no key with the id {:?}", source.url, header.kid);
+        signatures::install();
         // Verify only the signature: the caller validates the claims.
         let mut validation = Validation::new(header.alg);
         validation.required_spec_claims.clear();
