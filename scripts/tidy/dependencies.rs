@@ -23,7 +23,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("host", &["model"]),
     ("tls", &["config", "host"]),
     ("decoding", &["host", "tls"]),
-    ("storage", &["model", "replication", "host"]),
+    ("storage", &["model", "config", "replication", "host"]),
     ("quorum", &["model", "machine", "metadata", "config", "controller", "storage", "host", "telemetry"]),
     ("telemetry", &["model"]),
     ("web", &["host"]),

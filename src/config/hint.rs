@@ -1,5 +1,7 @@
 //! Suggestions for unknown configuration keys.
 
+use strsim::osa_distance;
+
 use crate::{Scope, keys};
 
 /// Broker keys that are new in Apache Kafka 4.4, listed so that they are not reported as misspellings.
@@ -46,31 +48,11 @@ pub fn hint(name: &str) -> Hint {
 /// Returns the key with the smallest edit distance to `name`, if the distance is small enough to suggest a misspelling.
 fn nearest_key(scope: Scope, name: &str) -> Option<&'static str> {
     let limit = name.chars().count() / 3;
-    keys(scope).map(|key| (distance(name, key.name), key.name)).min().filter(|(d, _)| *d <= limit).map(|(_, key)| key)
-}
-
-/// Returns the edit distance (optimal string alignment): insertions, deletions, substitutions and swaps of neighbours.
-fn distance(a: &str, b: &str) -> usize {
-    let b: Vec<char> = b.chars().collect();
-    let mut two_above: Vec<usize> = Vec::new();
-    let mut above: Vec<usize> = (0..=b.len()).collect();
-    let mut previous_ca = None;
-    for (i, ca) in a.chars().enumerate() {
-        let mut row = Vec::with_capacity(b.len() + 1);
-        row.push(i + 1);
-        for (j, cb) in b.iter().enumerate() {
-            let at = |row: &[usize], k: usize| row.get(k).copied().unwrap_or(usize::MAX - 1);
-            let mut cost = (at(&above, j) + usize::from(ca != *cb)).min(at(&above, j + 1) + 1).min(at(&row, j) + 1);
-            let swapped = j > 0 && previous_ca == Some(*cb) && b.get(j - 1) == Some(&ca);
-            if swapped {
-                cost = cost.min(at(&two_above, j - 1) + 1);
-            }
-            row.push(cost);
-        }
-        two_above = std::mem::replace(&mut above, row);
-        previous_ca = Some(ca);
-    }
-    above.last().copied().unwrap_or_default()
+    keys(scope)
+        .map(|key| (osa_distance(name, key.name), key.name))
+        .min()
+        .filter(|(d, _)| *d <= limit)
+        .map(|(_, key)| key)
 }
 
 #[cfg(test)]

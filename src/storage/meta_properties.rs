@@ -1,5 +1,6 @@
 //! `meta.properties`, with the cluster id, node id and directory id of a log directory (`MetaProperties`, KIP-858).
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use model::{ClusterId, DirectoryId, NodeId, Timestamp};
@@ -26,6 +27,9 @@ pub enum MetaPropertiesError {
     /// The file cannot be read or written.
     #[error(transparent)]
     Io(#[from] std::io::Error),
+    /// The file is not in the format of Java's properties.
+    #[error("{FILE_NAME}: {0}")]
+    Syntax(config::ConfigError),
     /// The version is not supported.
     #[error("{FILE_NAME} has version {0:?}; only version 1 is known (version 0 belongs to a cluster with ZooKeeper)")]
     Version(String),
@@ -64,7 +68,8 @@ impl MetaProperties {
 
     /// Parses the content of the file.
     pub fn parse(text: &str) -> Result<Self, MetaPropertiesError> {
-        let found = properties::parse(text);
+        let found: BTreeMap<_, _> =
+            config::parse_properties(text).map_err(MetaPropertiesError::Syntax)?.into_iter().collect();
         let get = |key: &'static str| found.get(key).ok_or(MetaPropertiesError::Missing(key));
         let version = found.get("version").map_or("0", String::as_str);
         if version != "1" {
@@ -118,6 +123,7 @@ mod tests {
     fn errors_name_the_invalid_key() {
         for (text, message) in [
             ("broker.id=1\n", "has version \"0\""),
+            ("version=1\ncluster.id=\\u12\n", "meta.properties: Malformed"),
             ("version=1\nnode.id=1\n", "has no cluster.id"),
             ("version=1\ncluster.id=x\n", "has no node.id"),
             ("version=1\ncluster.id=x\nnode.id=one\n", "node.id=\"one\", which is not a number"),
