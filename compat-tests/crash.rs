@@ -20,12 +20,12 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use checks::options::Crash;
 use checks::{Skipped, Tally};
+use seed::Dice;
 
 use crate::bench::contender::{Contender, Running, Site};
 use crate::kit::{Scratch, Stopwatch};
 use crate::pause;
 use crate::raw::{Connection, admin};
-use crate::rng::Rng;
 use load::Load;
 
 /// The total number of producers: two per partition, so that their batches interleave.
@@ -44,7 +44,7 @@ pub fn crash(options: &Crash) -> Result<bool> {
     let mounts = if power { power::mounts::enter() } else { Ok(()) };
     let scratch = Scratch::new("crash")?;
     say(&format!("{} in {}, seed {}", options.against.name(), scratch.path().display(), seed::get()));
-    let mut rng = Rng::seeded();
+    let mut rng = Dice::seeded();
     let can_run = mounts.and_then(|()| if power { power::test_file_systems(scratch.path(), &mut rng) } else { Ok(()) });
     let result = can_run
         .map_err(|why| Skipped(format!("power cuts cannot be simulated here: {why:#}")).into())
@@ -68,7 +68,7 @@ pub fn crash(options: &Crash) -> Result<bool> {
     Ok(tally.is_green())
 }
 
-fn run(options: &Crash, power: bool, dir: &Path, rng: &mut Rng) -> Result<()> {
+fn run(options: &Crash, power: bool, dir: &Path, rng: &mut Dice) -> Result<()> {
     let (full_rounds, quick_rounds) = match (power, options.cluster) {
         (true, false) => (200, 20),
         (true, true) => (50, 4),
@@ -116,7 +116,13 @@ struct RoundOptions {
     moves: bool,
 }
 
-fn run_rounds(contender: Contender, dir: &Path, rounds: u64, rng: &mut Rng, round_options: RoundOptions) -> Result<()> {
+fn run_rounds(
+    contender: Contender,
+    dir: &Path,
+    rounds: u64,
+    rng: &mut Dice,
+    round_options: RoundOptions,
+) -> Result<()> {
     let dirs = if round_options.moves { 2 } else { 1 };
     let site = Site::with_dirs(contender, dir, dirs, &[("log.segment.bytes", SEGMENT)])?;
     let mut running = site.start()?;
@@ -224,7 +230,7 @@ pub fn load_faults(loads: &[Load]) -> Vec<String> {
 pub fn run_loads(loads: &mut [Load], address: &str, seeds: &[u64], stop: &AtomicBool, end: impl FnOnce(&AtomicBool)) {
     std::thread::scope(|scope| {
         for (load, seed) in loads.iter_mut().zip(seeds) {
-            scope.spawn(move || load.run(address, Rng::new(*seed), stop));
+            scope.spawn(move || load.run(address, Dice::new(*seed), stop));
         }
         end(stop);
     });

@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use checks::options::Hostile;
+use seed::Dice;
 
 use crate::bench::contender::{Contender, Running, Site};
 use crate::bench::throughput;
@@ -21,7 +22,6 @@ use crate::kit::secure::{Login, SecureNode};
 use crate::kit::{Check, Layout, Report, Scratch, Stopwatch};
 use crate::pause;
 use crate::raw::{Connection, admin};
-use crate::rng::Rng;
 use attacks::Attacker;
 use honest::{HonestClient, KcatClient};
 
@@ -68,7 +68,7 @@ pub fn hostile(options: &Hostile) -> Result<bool> {
         for n in 0..connections {
             let (attacker, stop, attacks) = (&attacker, &stop, &attacks);
             scope.spawn(move || {
-                let mut rng = Rng::new(seed.wrapping_add(n));
+                let mut rng = Dice::new(seed.wrapping_add(n));
                 while !stop.load(Ordering::Relaxed) {
                     attacker.attack(&mut rng, stop);
                     attacks.fetch_add(1, Ordering::Relaxed);

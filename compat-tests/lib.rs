@@ -14,7 +14,6 @@ mod pause;
 mod raw;
 mod recorded;
 mod released;
-mod rng;
 mod schema;
 
 use std::path::PathBuf;

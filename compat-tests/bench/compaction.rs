@@ -4,6 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use seed::Dice;
 
 use super::contender::{Contender, Site};
 use super::sheet::{Aim, Sheet, Unit};
@@ -13,7 +14,6 @@ use crate::kit::segments::{active_base, segments};
 use crate::pause;
 use crate::raw::record::{BatchOptions, Codec, NewRecord, encode_batch};
 use crate::raw::{Connection, admin, frames};
-use crate::rng::Rng;
 
 /// Number of records in a batch.
 const BATCH: u64 = 1000;
@@ -78,7 +78,7 @@ pub fn fill(connection: &mut Connection, topic: &str, keys: u64, codec: Codec) -
                 timestamp: 1_700_000_000_000,
                 key: format!("key-{key:012}").into_bytes(),
                 // Use zero-padded random hex digits, so that the values compress to about half their size.
-                value: Some(format!("{:032x}", Rng::new(key << 4 | pass).next_u64()).into_bytes()),
+                value: Some(format!("{:032x}", Dice::new(key << 4 | pass).next_u64()).into_bytes()),
             })
             .collect();
         let batch = encode_batch(&records, BatchOptions { codec, producer: None, is_transactional: false })?;

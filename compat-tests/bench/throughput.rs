@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
+use seed::Dice;
 
 use crate::kit::{Stopwatch, stopwatch};
 use crate::raw::{Connection, batch, frames, split_batches};
@@ -22,12 +23,11 @@ const PARTITION_MAX: i32 = 1 << 20;
 /// # Errors
 /// The batch is too long.
 pub fn filled(records: usize) -> Result<Vec<u8>> {
-    let mut state = 0x9e37_79b9_7f4a_7c15u64;
+    let mut dice = Dice::new(0);
     let mut value = || {
         let mut value = Vec::with_capacity(RECORD);
         while value.len() < RECORD {
-            state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-            value.extend((state >> 16).to_le_bytes());
+            value.extend((dice.next_u64() >> 16).to_le_bytes());
         }
         value
     };

@@ -5,9 +5,9 @@ use std::time::Duration;
 use anyhow::Result;
 use checks::Need;
 use checks::options::Gate;
+use seed::Dice;
 
 use super::harness::Harness;
-use crate::rng::Rng;
 
 /// `cargo x ci` runs one in this many checks of [`Tier::Slice`].
 const SLICE: u64 = 12;
@@ -99,7 +99,7 @@ impl Entry {
             (Gate::Ci, Tier::Test) => !self.needs.is_empty(),
             (Gate::Ci, Tier::Ci) => true,
             (Gate::Ci, Tier::Slice) => {
-                Rng::new(seed ^ (u64::from(crc32c::crc32c(self.name.as_bytes())) << 32)).below(SLICE) == 0
+                Dice::new(seed ^ (u64::from(crc32c::crc32c(self.name.as_bytes())) << 32)).below(SLICE) == 0
             }
             (Gate::Ci, Tier::All) => false,
         }

@@ -5,11 +5,11 @@ use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow};
+use seed::Dice;
 
 use crate::crash::node_failures::nodes::Nodes;
 use crate::kit::{Kind, Stopwatch};
 use crate::pause;
-use crate::rng::Rng;
 
 /// Time to wait before each kill.
 const INTERVAL: Duration = Duration::from_secs(10);
@@ -40,7 +40,7 @@ pub fn start(kind: Kind, dir: &Path) -> Result<Nodes> {
 /// `work` fails, or a node panics or does not restart.
 pub fn during<T: Send>(nodes: &mut Nodes, work: impl FnOnce() -> Result<T> + Send) -> Result<(T, usize)> {
     let (sender, receiver) = channel::<()>();
-    let mut rng = Rng::seeded();
+    let mut rng = Dice::seeded();
     let (result, kills) = std::thread::scope(|scope| {
         let work = scope.spawn(move || {
             // Hold the sender until `work` returns or panics. Dropping the sender ends the kill loop below.
@@ -60,7 +60,7 @@ pub fn during<T: Send>(nodes: &mut Nodes, work: impl FnOnce() -> Result<T> + Sen
     Ok((result?, kills))
 }
 
-fn kill_one(nodes: &mut Nodes, rng: &mut Rng) -> Result<()> {
+fn kill_one(nodes: &mut Nodes, rng: &mut Dice) -> Result<()> {
     let ids = nodes.ids();
     let id = ids.get(rng.index(ids.len())).context("the cluster has no nodes")?;
     nodes.kill(*id)?;

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
+use seed::Dice;
 
 use super::harness::Harness;
 use super::{Entry, Tier};
@@ -16,7 +17,6 @@ use crate::kit::{Cluster, Layout, Stopwatch, jars, programs};
 use crate::pause;
 use crate::raw::batch::update_crc;
 use crate::raw::split_batches;
-use crate::rng::Rng;
 
 const TOPICS: &str = "org.apache.kafka.tools.TopicCommand";
 /// Time limit for a restarted node to rejoin the ISR, and for the tool to compare everything.
@@ -209,6 +209,6 @@ impl ReplicaTest<'_> {
 
 /// Returns 10,000 characters that no codec compresses well.
 fn incompressible(seed: u64) -> String {
-    let bytes = Rng::new(seed).bytes(10_000);
+    let bytes = Dice::new(seed).bytes(10_000);
     bytes.into_iter().map(|byte| char::from(b'!' + byte % 90)).collect()
 }

@@ -14,6 +14,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use kafka_protocol::messages::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
 use kafka_protocol::messages::{AlterPartitionReassignmentsRequest, BrokerId, FindCoordinatorRequest};
+use seed::Dice;
 
 use super::harness::Harness;
 use super::{Entry, Tier};
@@ -29,7 +30,6 @@ use crate::kit::broker::Kind;
 use crate::kit::jars::Release;
 use crate::pause;
 use crate::raw::{Connection, admin};
-use crate::rng::Rng;
 
 const OFFSETS: (&str, i32) = ("__consumer_offsets", 50);
 const GROUPS: usize = 6;
@@ -61,7 +61,7 @@ pub fn entries() -> Vec<Entry> {
             new_topics::acknowledged(harness.options.against, &harness.folder(name)?, runs)
         }),
         Entry::isolated("cluster balance", |harness, name| {
-            balance::add_a_broker(&harness.folder(name)?, &mut Rng::seeded())
+            balance::add_a_broker(&harness.folder(name)?, &mut Dice::seeded())
         })
         .needs(&[]),
         Entry::isolated("cluster mixed under ottla", mixed).tier(Tier::Ci),
@@ -83,7 +83,7 @@ fn mixed(harness: &Harness, name: &str) -> Result<String> {
     let controller = if name.contains("under ottla") { Kind::Ottla } else { Kind::Kafka };
     let brokers = [Kind::Ottla, Kind::Kafka, Kind::Ottla];
     let release_and_security = (Release::of(name), name.ends_with(SECURE));
-    mixed::kill_each_broker(controller, &brokers, release_and_security, &harness.folder(name)?, &mut Rng::seeded())
+    mixed::kill_each_broker(controller, &brokers, release_and_security, &harness.folder(name)?, &mut Dice::seeded())
 }
 
 fn run(kind: Kind, dir: &Path) -> Result<String> {

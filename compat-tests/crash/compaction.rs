@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use seed::Dice;
 
 use super::keyed::{self, PARTITIONS, TOPIC};
 use super::load::Load;
@@ -16,7 +17,6 @@ use crate::bench::contender::{Contender, Running, Site};
 use crate::kit::Stopwatch;
 use crate::pause;
 use crate::raw::{Connection, admin, reader};
-use crate::rng::Rng;
 
 /// The topic configuration. Segments are small and also roll after one second, so that compaction merges many of them.
 pub const CONFIGS: &[(&str, &str)] = &[
@@ -49,7 +49,7 @@ enum Aim {
 ///
 /// # Errors
 /// A key's last value is lost or outdated, a record has moved, or files of an unfinished compaction remain.
-pub fn run_rounds(contender: Contender, dir: &Path, rounds: u64, rng: &mut Rng, with_java: bool) -> Result<()> {
+pub fn run_rounds(contender: Contender, dir: &Path, rounds: u64, rng: &mut Dice, with_java: bool) -> Result<()> {
     let site = Site::new(contender, dir, BROKER)?;
     let log_dir = site.log_dir().context("no log directory")?;
     let folders: Vec<PathBuf> = (0..PARTITIONS).map(|n| log_dir.join(format!("{TOPIC}-{n}"))).collect();

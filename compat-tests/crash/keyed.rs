@@ -4,11 +4,11 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Context, Result, ensure};
+use seed::Dice;
 
 use super::load::{Load, Workload};
 use crate::raw::Producer;
 use crate::raw::record::{BatchOptions, Codec, NewRecord, StoredBatch, encode_batch};
-use crate::rng::Rng;
 
 pub const TOPIC: &str = "keyed";
 pub const PARTITIONS: i32 = 2;
@@ -26,7 +26,7 @@ pub const KEPT: Workload = Workload { topic: TOPIC, partitions: PARTITIONS, max_
 
 /// Returns the key of the record with this number, and whether it is a tombstone.
 fn key_and_tombstone(producer: usize, n: u64) -> (u64, bool) {
-    let mut rng = Rng::new(n << 8 | producer as u64);
+    let mut rng = Dice::new(n << 8 | producer as u64);
     (rng.below(KEYS), rng.below(20) == 0)
 }
 
@@ -40,11 +40,11 @@ fn record_of(producer: usize, n: u64, tombstones: bool) -> Result<NewRecord> {
     })
 }
 
-fn make(producer_number: usize, first: u64, count: u64, producer: Producer, rng: &mut Rng) -> Result<Vec<u8>> {
+fn make(producer_number: usize, first: u64, count: u64, producer: Producer, rng: &mut Dice) -> Result<Vec<u8>> {
     make_records(producer_number, first..first + count, producer, rng, true)
 }
 
-fn make_kept(producer_number: usize, first: u64, count: u64, producer: Producer, rng: &mut Rng) -> Result<Vec<u8>> {
+fn make_kept(producer_number: usize, first: u64, count: u64, producer: Producer, rng: &mut Dice) -> Result<Vec<u8>> {
     make_records(producer_number, first..first + count, producer, rng, false)
 }
 
@@ -52,7 +52,7 @@ fn make_records(
     producer_number: usize,
     records: std::ops::Range<u64>,
     producer: Producer,
-    rng: &mut Rng,
+    rng: &mut Dice,
     tombstones: bool,
 ) -> Result<Vec<u8>> {
     let records = records.map(|n| record_of(producer_number, n, tombstones)).collect::<Result<Vec<_>>>()?;

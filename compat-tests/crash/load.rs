@@ -6,12 +6,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use anyhow::{Context, Result};
+use seed::Dice;
 
 use super::{PARTITIONS, TOPIC};
 use crate::kit::stopwatch;
 use crate::pause;
 use crate::raw::{Connection, Producer, admin, batch, frames};
-use crate::rng::Rng;
 
 /// Describes what the producers write, and to which topic.
 #[derive(Clone, Copy, Debug)]
@@ -22,7 +22,7 @@ pub struct Workload {
     pub max_batch: u64,
     /// Makes a batch. Arguments are the producer's number, the first record's number, the record count, the
     /// producer state, and a random number generator.
-    pub make: fn(usize, u64, u64, Producer, &mut Rng) -> Result<Vec<u8>>,
+    pub make: fn(usize, u64, u64, Producer, &mut Dice) -> Result<Vec<u8>>,
 }
 
 /// Numbered values without keys. The broker must keep all of them.
@@ -121,12 +121,12 @@ impl Load {
     }
 
     /// Produces until `stop` is set or the connection breaks. Unacknowledged batches are sent first, in their order.
-    pub fn run(&mut self, address: &str, rng: Rng, stop: &AtomicBool) {
+    pub fn run(&mut self, address: &str, rng: Dice, stop: &AtomicBool) {
         // Ignore the result: the connection breaks whenever the broker is killed. Error responses are kept in `fault`.
         let _ = self.produce(address, rng, stop);
     }
 
-    fn produce(&mut self, address: &str, mut rng: Rng, stop: &AtomicBool) -> Result<()> {
+    fn produce(&mut self, address: &str, mut rng: Dice, stop: &AtomicBool) -> Result<()> {
         let mut connection = Connection::open(address)?;
         let mut in_flight = 0;
         loop {
@@ -167,7 +167,7 @@ impl Load {
     ///
     /// # Errors
     /// The batch cannot be made.
-    pub fn batch(&mut self, index: usize, rng: &mut Rng) -> Result<&[u8]> {
+    pub fn batch(&mut self, index: usize, rng: &mut Dice) -> Result<&[u8]> {
         if index == self.pending.len() {
             self.make(rng)?;
         }
@@ -206,7 +206,7 @@ impl Load {
         self.progress.store(self.next, Ordering::Release);
     }
 
-    fn make(&mut self, rng: &mut Rng) -> Result<()> {
+    fn make(&mut self, rng: &mut Dice) -> Result<()> {
         let (first, count) = (self.next, 1 + rng.below(self.workload.max_batch));
         let producer = Producer { id: self.id.0, epoch: self.id.1, sequence: i32::try_from(first)? };
         let batch = (self.workload.make)(self.number, first, count, producer, rng)?;
@@ -216,7 +216,7 @@ impl Load {
     }
 }
 
-pub fn raw(number: usize, first: u64, count: u64, producer: Producer, rng: &mut Rng) -> Result<Vec<u8>> {
+pub fn raw(number: usize, first: u64, count: u64, producer: Producer, rng: &mut Dice) -> Result<Vec<u8>> {
     let values: Vec<Vec<u8>> = (first..first + count)
         .map(|n| {
             let mut value = format!("{number}:{n}:").into_bytes();

@@ -7,12 +7,12 @@ use anyhow::Result;
 use kafka_protocol::messages::AlterReplicaLogDirsRequest;
 use kafka_protocol::messages::alter_replica_log_dirs_request::{AlterReplicaLogDir, AlterReplicaLogDirTopic};
 use kafka_protocol::protocol::StrBytes;
+use seed::Dice;
 
 use super::{PARTITIONS, TOPIC};
 use crate::kit::Stopwatch;
 use crate::pause;
 use crate::raw::{Connection, admin};
-use crate::rng::Rng;
 
 /// Longest time between two requests, in milliseconds.
 const MAX_INTERVAL_MS: u64 = 60;
@@ -20,14 +20,14 @@ const MAX_INTERVAL_MS: u64 = 60;
 /// A client that requests the moves. It requests none if `dirs` is `None`.
 pub struct Moves {
     dirs: Option<Vec<PathBuf>>,
-    rng: Rng,
+    rng: Dice,
     requested: u64,
     completed: u64,
 }
 
 impl Moves {
-    pub fn new(dirs: Option<Vec<PathBuf>>, rng: &mut Rng) -> Self {
-        Self { dirs, rng: Rng::new(rng.next_u64()), requested: 0, completed: 0 }
+    pub fn new(dirs: Option<Vec<PathBuf>>, rng: &mut Dice) -> Self {
+        Self { dirs, rng: Dice::new(rng.next_u64()), requested: 0, completed: 0 }
     }
 
     /// Moves partitions back and forth until the elapsed time on `watch` reaches `duration`.

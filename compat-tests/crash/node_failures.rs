@@ -33,6 +33,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use checks::Skipped;
+use seed::Dice;
 
 use super::load::{Load, Workload, raw};
 use super::power::disk::Disk;
@@ -41,7 +42,6 @@ use crate::kit::Stopwatch;
 use crate::kit::broker::Kind;
 use crate::pause;
 use crate::raw::{Connection, admin};
-use crate::rng::Rng;
 pub use choice::Act;
 use figures::Figures;
 use full::SmallDisk;
@@ -78,7 +78,7 @@ struct Cluster<'a> {
     figures: Figures,
     /// Topics whose replicas are compared on all nodes at the end.
     topics: Vec<(&'static str, i32)>,
-    rng: Rng,
+    rng: Dice,
 }
 
 /// Options of a test run.
@@ -102,7 +102,7 @@ pub struct Plan {
 ///
 /// # Errors
 /// The same as for [`run_rounds`].
-pub fn run_all(plan: &Plan, dir: &Path, rng: &mut Rng) -> Result<()> {
+pub fn run_all(plan: &Plan, dir: &Path, rng: &mut Dice) -> Result<()> {
     if plan.transactions && plan.act.is_none() {
         transactions::run_late_markers(plan.kind, &dir.join("markers")).context("with late markers")?;
     }
@@ -122,7 +122,7 @@ pub fn run_all(plan: &Plan, dir: &Path, rng: &mut Rng) -> Result<()> {
 ///
 /// # Errors
 /// The same as for [`under_load`].
-fn run_rounds(plan: &Plan, dir: &Path, rng: &mut Rng) -> Result<()> {
+fn run_rounds(plan: &Plan, dir: &Path, rng: &mut Dice) -> Result<()> {
     let mut keys: Vec<(&str, &str)> = plan.keys.iter().map(|(key, value)| (key.as_str(), value.as_str())).collect();
     if plan.transactions {
         keys.extend(transactions::KEYS);
@@ -164,7 +164,7 @@ fn run_rounds(plan: &Plan, dir: &Path, rng: &mut Rng) -> Result<()> {
 fn under_load(
     nodes: Nodes,
     (disk, disks): (Option<SmallDisk>, BTreeMap<i32, Disk>),
-    rng: &mut Rng,
+    rng: &mut Dice,
     inject: impl FnOnce(&mut Cluster<'_>) -> Result<()>,
 ) -> Result<String> {
     let run = TestRun::new(nodes.addresses());
@@ -195,7 +195,7 @@ fn under_load(
         disks,
         figures: Figures::default(),
         topics: TOPICS.to_vec(),
-        rng: Rng::new(rng.next_u64()),
+        rng: Dice::new(rng.next_u64()),
     };
     let (result, consumed) = std::thread::scope(|scope| {
         let (run, count) = (&run, loads.len());
@@ -203,7 +203,7 @@ fn under_load(
         let mut producers = Vec::new();
         for (n, (load, seed)) in loads.iter_mut().zip(seeds).enumerate() {
             let Some(timeline) = timeline(0, n) else { continue };
-            producers.push(scope.spawn(move || producer::run(run, load, timeline, Rng::new(seed))));
+            producers.push(scope.spawn(move || producer::run(run, load, timeline, Dice::new(seed))));
         }
         let mut consumers = Vec::new();
         for (n, partition) in (0..PARTITIONS).enumerate() {

@@ -14,6 +14,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use seed::Dice;
 
 use super::node_failures::figures::{Figures, ms};
 use super::{dump, load_faults, no_panic, run_loads, say};
@@ -22,7 +23,6 @@ use crate::kit::process::Process;
 use crate::kit::{Stopwatch, segments};
 use crate::pause;
 use crate::raw::{Connection, admin};
-use crate::rng::Rng;
 use disk::{Disk, FileSystem};
 use image::Image;
 use records::{PLAIN, Records, SYNCED};
@@ -82,7 +82,7 @@ impl Act {
 }
 
 /// Verifies that power cuts can be simulated here: each file system must really lose unsynced writes.
-pub fn test_file_systems(dir: &Path, rng: &mut Rng) -> Result<()> {
+pub fn test_file_systems(dir: &Path, rng: &mut Dice) -> Result<()> {
     let kinds = FileSystem::all();
     ensure!(!kinds.is_empty(), "neither mkfs.ext4 nor mkfs.xfs is installed");
     for kind in &kinds {
@@ -116,7 +116,7 @@ fn pause_all_threads(process: &Process) {
 ///
 /// # Errors
 /// A synced record is lost, the log has unexpected records, or a node does not start.
-pub fn run_all(contender: Contender, dir: &Path, rounds: u64, act: Option<&str>, rng: &mut Rng) -> Result<()> {
+pub fn run_all(contender: Contender, dir: &Path, rounds: u64, act: Option<&str>, rng: &mut Dice) -> Result<()> {
     let acts = act.map(Act::read).transpose()?.map_or(Act::TURNS.to_vec(), |act| vec![act]);
     for (n, kind) in FileSystem::all().into_iter().enumerate() {
         let rounds = if n == 0 { rounds } else { rounds.div_ceil(4) };
@@ -130,7 +130,7 @@ fn run_rounds(
     dir: &Path,
     kind: FileSystem,
     (rounds, acts): (u64, &[Act]),
-    rng: &mut Rng,
+    rng: &mut Dice,
 ) -> Result<()> {
     // Mount the disk at the path that the node will use as its first log directory.
     let disk = Disk::new(kind, &dir.join(contender.text()).join("data-0"), rng)?;
@@ -156,7 +156,7 @@ fn run_rounds(
         changes: changes::TopicChanges::default(),
         commits: commits::Commits::new(ANCHOR),
         figures: Figures::default(),
-        rng: Rng::new(rng.next_u64()),
+        rng: Dice::new(rng.next_u64()),
     };
     admin::create(&mut connection, ANCHOR, 1)?;
     node.records.create(&mut connection, SYNCED)?;
@@ -188,7 +188,7 @@ struct Node {
     changes: changes::TopicChanges,
     commits: commits::Commits,
     figures: Figures,
-    rng: Rng,
+    rng: Dice,
 }
 
 impl Node {
@@ -234,7 +234,7 @@ impl Node {
         let address = running.address();
         let span = Duration::from_millis(50 + self.rng.below(max_ms));
         let seeds: Vec<u64> = self.records.loads.iter().map(|_| self.rng.next_u64()).collect();
-        let chance_rng = Rng::new(self.rng.next_u64());
+        let chance_rng = Dice::new(self.rng.next_u64());
         let stop = AtomicBool::new(false);
         let Self { log_dir, disk, records, changes, commits, .. } = self;
         let ended = std::thread::scope(|scope| {

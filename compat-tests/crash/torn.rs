@@ -5,15 +5,15 @@ use std::io::{Read, Write};
 use std::path::Path;
 
 use anyhow::{Context, Result};
+use seed::Dice;
 
 use crate::raw::split_batches;
-use crate::rng::Rng;
 
 /// Appends a truncated or damaged copy of the active segment's first batch, if any. Returns a description of the write.
 ///
 /// # Errors
 /// The partition has no segment.
-pub fn tail(partition: &Path, rng: &mut Rng) -> Result<&'static str> {
+pub fn tail(partition: &Path, rng: &mut Dice) -> Result<&'static str> {
     let mut segments = Vec::new();
     for file in std::fs::read_dir(partition)? {
         let path = file?.path();

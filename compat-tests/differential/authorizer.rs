@@ -11,10 +11,10 @@ use metadata::{Image, Record};
 use model::acl::{Acl, AclOperation, AclPermissionType, PatternType, ResourceType};
 use model::{KafkaPrincipal, Uuid};
 use security::{Authorizer, Client};
+use seed::Dice;
 
 use crate::kit::jars;
 use crate::kit::process::Process;
-use crate::rng::Rng;
 
 const PROGRAM: &str = include_str!("authorizer/Authorize.java");
 const LOGGING: &str = include_str!("authorizer/log4j2.xml");
@@ -47,7 +47,7 @@ pub fn run(folder: &Path, seed: u64) -> Result<String> {
             }
         }
     };
-    let mut rng = Rng::new(seed);
+    let mut rng = Dice::new(seed);
     let mut allowed = 0;
     for _ in 0..SETS {
         let allow_everyone = rng.below(2) == 0;
@@ -105,27 +105,27 @@ pub fn run(folder: &Path, seed: u64) -> Result<String> {
     Ok(format!("{} decisions compared, {allowed} of them allowed access to a specific resource", SETS * QUESTIONS))
 }
 
-fn one<'a>(rng: &mut Rng, values: &[&'a str]) -> &'a str {
+fn one<'a>(rng: &mut Dice, values: &[&'a str]) -> &'a str {
     values.get(rng.index(values.len())).copied().unwrap_or_default()
 }
 
 /// Returns a short name, so that many names are prefixes of others.
-fn random_name(rng: &mut Rng, in_acl: bool) -> String {
+fn random_name(rng: &mut Dice, in_acl: bool) -> String {
     if in_acl && rng.below(4) == 0 {
         return "*".to_owned();
     }
     (0..=rng.below(4)).map(|_| one(rng, &["a", "b", "a", "b", "a", "b", "*", "é"])).collect()
 }
 
-fn random_type(rng: &mut Rng) -> ResourceType {
+fn random_type(rng: &mut Dice) -> ResourceType {
     if rng.below(2) == 0 { ResourceType::Topic } else { ResourceType::Group }
 }
 
-fn random_operation(rng: &mut Rng) -> AclOperation {
+fn random_operation(rng: &mut Dice) -> AclOperation {
     AclOperation::from_code(3 + i8::try_from(rng.below(9)).unwrap_or_default())
 }
 
-fn random_acl(rng: &mut Rng) -> Acl {
+fn random_acl(rng: &mut Dice) -> Acl {
     Acl {
         resource_type: random_type(rng),
         resource_name: random_name(rng, true),

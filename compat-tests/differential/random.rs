@@ -10,6 +10,7 @@ use anyhow::{Result, anyhow, bail};
 use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
 use kafka_protocol::messages::offset_for_leader_epoch_request::{OffsetForLeaderPartition, OffsetForLeaderTopic};
 use kafka_protocol::messages::{BrokerId, DeleteRecordsRequest, OffsetForLeaderEpochRequest};
+use seed::Dice;
 
 use super::batches::draft;
 use super::client::{Client, Step};
@@ -17,7 +18,6 @@ use super::compare::difference;
 use super::requests::{fetch, fetch_partition, list_offsets, name, produce, set, topic_with};
 use crate::kit::Broker;
 use crate::raw::batch::split_batches;
-use crate::rng::Rng;
 
 const SEQUENCES: u64 = 12;
 const LENGTH: usize = 40;
@@ -80,7 +80,7 @@ const CONFIGS: &[(&str, Option<&str>)] = &[
 pub fn run(expected: &Broker, actual: &Broker) -> Result<String> {
     let seed = seed::get();
     let sequences = std::env::var("OTTLA_SEQUENCES").map_or(Ok(SEQUENCES), |text| text.parse())?;
-    let mut rng = Rng::new(seed);
+    let mut rng = Dice::new(seed);
     let mut sides = (Client::connect(expected)?, Client::connect(actual)?);
     let mut topics = 0;
     for sequence in 0..sequences {
@@ -165,8 +165,8 @@ const SIMPLIFICATIONS: &[fn(&Action) -> Option<Action>] = &[
     },
 ];
 
-fn action(rng: &mut Rng) -> Action {
-    let small = |rng: &mut Rng, n: u64| i32::try_from(rng.below(n)).unwrap_or_default();
+fn action(rng: &mut Dice) -> Action {
+    let small = |rng: &mut Dice, n: u64| i32::try_from(rng.below(n)).unwrap_or_default();
     match rng.below(16) {
         0..=5 => {
             let times = (0..=rng.below(4)).map(|_| i64::from(small(rng, 30)) * 10).collect();

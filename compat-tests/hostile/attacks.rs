@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use anyhow::{Result, bail};
+use seed::Dice;
 
 use super::bombs::{self, Bomb};
 use super::{TOPIC, batches, mutate, seeds};
@@ -13,7 +14,6 @@ use crate::kit::Stopwatch;
 use crate::kit::programs::kcat;
 use crate::pause;
 use crate::raw::frames;
-use crate::rng::Rng;
 
 /// The attacks, each with the probability that it is chosen, in percent.
 const ATTACKS: [(&str, u64); 12] = [
@@ -67,7 +67,7 @@ impl Attacker {
     }
 
     /// Runs one attack on a new connection, and ignores its result.
-    pub fn attack(&self, rng: &mut Rng, stop: &AtomicBool) {
+    pub fn attack(&self, rng: &mut Dice, stop: &AtomicBool) {
         let mut number = rng.below(100);
         for ((name, percent), count) in ATTACKS.iter().zip(&self.counts) {
             let chosen = self.only.as_ref().map_or(number < *percent, |only| only == name);
@@ -88,7 +88,7 @@ impl Attacker {
         ATTACKS.iter().zip(&self.counts).map(entry).collect::<Vec<_>>().join(", ")
     }
 
-    fn run(&self, name: &str, rng: &mut Rng, stop: &AtomicBool) -> Result<()> {
+    fn run(&self, name: &str, rng: &mut Dice, stop: &AtomicBool) -> Result<()> {
         let is_secure = matches!(name, "handshake" | "login");
         let mut stream = connect(if is_secure { &self.secure } else { &self.address })?;
         match name {
@@ -226,7 +226,7 @@ fn read_responses(stream: &mut TcpStream) {
 }
 
 /// Keeps the connection open for one to five seconds.
-fn keep_open(rng: &mut Rng, stop: &AtomicBool) {
+fn keep_open(rng: &mut Dice, stop: &AtomicBool) {
     let (since, limit) = (Stopwatch::start(), Duration::from_millis(1000 + rng.below(4000)));
     while since.left_of(limit).is_some() && !stop.load(Ordering::Relaxed) {
         pause::until(Stopwatch::start(), Duration::from_millis(50));

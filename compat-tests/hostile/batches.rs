@@ -1,10 +1,10 @@
 //! Malformed record batches. Most have a valid CRC, so that they get past the broker's checksum test.
 
 use anyhow::Result;
+use seed::Dice;
 
 use super::bombs::Bomb;
 use crate::raw::batch::{HEADER, Producer, batch, batch_with_payload, put_varint, update_crc};
-use crate::rng::Rng;
 
 const NUMBERS: [i32; 9] = [-1, 0, 1, 2, i32::MIN, i32::MAX, 1 << 20, 0x7fff, 61];
 
@@ -12,7 +12,7 @@ const NUMBERS: [i32; 9] = [-1, 0, 1, 2, i32::MIN, i32::MAX, 1 << 20, 0x7fff, 61]
 ///
 /// # Errors
 /// A batch cannot be encoded.
-pub fn malformed(rng: &mut Rng, bombs: &[Bomb]) -> Result<Vec<u8>> {
+pub fn malformed(rng: &mut Dice, bombs: &[Bomb]) -> Result<Vec<u8>> {
     let valid = || batch([&b"one"[..], b"two", b"three"], None, 1_700_000_000_000);
     Ok(match rng.below(8) {
         // A wrong number in the header: length, leader epoch, last offset delta, timestamps, producer id, sequence or

@@ -1,10 +1,10 @@
 //! Random corruption of valid request frames.
 
-use crate::rng::Rng;
+use seed::Dice;
 
 /// Returns the frame with one to four mutations. Nine times out of ten, the length prefix is updated to match, so that
 /// the broker goes on to decode the request.
-pub fn mutated(frame: &[u8], rng: &mut Rng) -> Vec<u8> {
+pub fn mutated(frame: &[u8], rng: &mut Dice) -> Vec<u8> {
     let mut frame = frame.to_vec();
     for _ in 0..=rng.below(4) {
         // Leave the first 8 bytes intact: the length prefix, the API key and the API version.

@@ -1,25 +1,25 @@
 //! Random messages, in which boundary values are frequent.
 
+use seed::Dice;
 use uuid::Uuid;
 
 use super::read::{Field, FieldType, Schema};
 use super::value::Value;
-use crate::rng::Rng;
 
 /// Arrays nested this deep or deeper are left empty, so that a recursive schema yields a finite message.
 const DEEPEST: usize = 8;
 
 /// Returns a random message of this schema and version.
-pub fn random(schema: &Schema, version: i16, rng: &mut Rng) -> Value {
+pub fn random(schema: &Schema, version: i16, rng: &mut Dice) -> Value {
     group(&schema.fields, version, rng, 0)
 }
 
-fn group(fields: &[Field], version: i16, rng: &mut Rng, depth: usize) -> Value {
+fn group(fields: &[Field], version: i16, rng: &mut Dice, depth: usize) -> Value {
     let present = fields.iter().filter(|field| field.versions.has(version));
     Value::Struct(present.map(|field| (field.name.clone(), value(field, version, rng, depth))).collect())
 }
 
-fn value(field: &Field, version: i16, rng: &mut Rng, depth: usize) -> Value {
+fn value(field: &Field, version: i16, rng: &mut Dice, depth: usize) -> Value {
     if field.nullable.has(version) && rng.below(4) == 0 {
         return Value::Null;
     }
@@ -29,7 +29,7 @@ fn value(field: &Field, version: i16, rng: &mut Rng, depth: usize) -> Value {
     one(&field.kind, version, rng, depth)
 }
 
-fn one(kind: &FieldType, version: i16, rng: &mut Rng, depth: usize) -> Value {
+fn one(kind: &FieldType, version: i16, rng: &mut Dice, depth: usize) -> Value {
     match kind {
         FieldType::Bool => Value::Bool(rng.below(2) == 0),
         FieldType::Int(len, signed) => {
@@ -59,7 +59,7 @@ fn one(kind: &FieldType, version: i16, rng: &mut Rng, depth: usize) -> Value {
 }
 
 /// Returns a random length: mostly short, sometimes around 127, where the varint length prefix grows to two bytes.
-fn length(rng: &mut Rng) -> usize {
+fn length(rng: &mut Dice) -> usize {
     match rng.below(8) {
         0 => 0,
         1 => 126 + rng.index(3),
@@ -67,7 +67,7 @@ fn length(rng: &mut Rng) -> usize {
     }
 }
 
-fn letter(rng: &mut Rng) -> char {
+fn letter(rng: &mut Dice) -> char {
     ['a', 'b', 'Z', '0', '.', '_', '-', ' ', '"', 'ö', '🦦'].get(rng.index(11)).copied().unwrap_or('a')
 }
 
@@ -77,7 +77,7 @@ mod tests {
 
     #[test]
     fn integers_reach_the_limits_of_their_type() {
-        let mut rng = Rng::new(1);
+        let mut rng = Dice::new(1);
         for (len, max) in [(2, i64::from(i16::MAX)), (4, i64::from(i32::MAX)), (8, i64::MAX)] {
             let values: Vec<Value> = (0..200).map(|_| one(&FieldType::Int(len, true), 0, &mut rng, 0)).collect();
             assert!(values.contains(&Value::Int(max)) && values.contains(&Value::Int(-max - 1)), "{len} bytes");

@@ -3,24 +3,22 @@
 use metadata::Image;
 use metadata::records::RegisterBrokerRecord;
 use model::{DirectoryId, ErrorCode, NodeId, Uuid};
+use rand_xoshiro::SplitMix64;
+use rand_xoshiro::rand_core::{Rng as _, SeedableRng as _};
 
 use crate::ApiError;
 
-/// A seeded random number generator (SplitMix64). The same seed always yields the same placement.
-pub(crate) struct Random(u64);
+/// A seeded random number generator. The same seed always yields the same placement.
+pub(crate) struct Random(SplitMix64);
 
 impl Random {
     pub(crate) fn new(seed: u64) -> Self {
-        Self(seed)
+        Self(SplitMix64::seed_from_u64(seed))
     }
 
     /// Returns a number below `n`, or 0 if `n` is 0.
     fn below(&mut self, n: usize) -> usize {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut z = self.0;
-        z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        ((z ^ (z >> 31)) % n.max(1) as u64) as usize
+        (self.0.next_u64() % n.max(1) as u64) as usize
     }
 
     fn shuffle<T>(&mut self, items: &mut [T]) {

@@ -1,9 +1,11 @@
 //! Random values from the operating system. A simulated node uses a seeded generator instead; see
 //! [`System`](crate::system::System).
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Mutex, PoisonError};
 
 use model::Uuid;
+use rand_xoshiro::SplitMix64;
+use rand_xoshiro::rand_core::{Rng as _, SeedableRng as _};
 
 use crate::system;
 
@@ -50,13 +52,12 @@ pub fn below(n: u64) -> u64 {
 #[derive(Debug)]
 pub(crate) enum Source {
     OperatingSystem,
-    /// The state of a SplitMix64 generator.
-    Seeded(AtomicU64),
+    Seeded(Mutex<SplitMix64>),
 }
 
 impl Source {
-    pub(crate) const fn seeded(seed: u64) -> Self {
-        Self::Seeded(AtomicU64::new(seed))
+    pub(crate) fn seeded(seed: u64) -> Self {
+        Self::Seeded(Mutex::new(SplitMix64::seed_from_u64(seed)))
     }
 
     fn fill(&self, out: &mut [u8]) {
@@ -66,32 +67,20 @@ impl Source {
                     fill_from_clock(out);
                 }
             }
-            Self::Seeded(state) => {
-                for part in out.chunks_mut(8) {
-                    part.copy_from_slice(&split_mix_64(state).to_le_bytes()[..part.len()]);
-                }
-            }
+            Self::Seeded(generator) => fill_from(&mut generator.lock().unwrap_or_else(PoisonError::into_inner), out),
         }
     }
 }
 
-/// Returns the next number of a SplitMix64 generator.
-fn split_mix_64(state: &AtomicU64) -> u64 {
-    const STEP: u64 = 0x9E37_79B9_7F4A_7C15;
-    let mut next = state.fetch_add(STEP, Ordering::Relaxed).wrapping_add(STEP);
-    next = (next ^ (next >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
-    next = (next ^ (next >> 27)).wrapping_mul(0x94D0_49BB_1331_11EB);
-    next ^ (next >> 31)
+fn fill_from(generator: &mut SplitMix64, out: &mut [u8]) {
+    for part in out.chunks_mut(8) {
+        part.copy_from_slice(&generator.next_u64().to_le_bytes()[..part.len()]);
+    }
 }
 
 fn fill_from_clock(out: &mut [u8]) {
-    let mut state = (crate::clock::now().0 as u64) ^ (std::ptr::from_ref(out).addr() as u64).rotate_left(32) | 1;
-    for byte in out {
-        state ^= state << 13;
-        state ^= state >> 7;
-        state ^= state << 17;
-        *byte = state as u8;
-    }
+    let seed = (crate::clock::now().0 as u64) ^ (std::ptr::from_ref(out).addr() as u64).rotate_left(32);
+    fill_from(&mut SplitMix64::seed_from_u64(seed), out);
 }
 
 #[cfg(test)]

@@ -1,8 +1,12 @@
 //! The seed of every random test: `OTTLA_SEED`, by default derived from the commit's tree. A commit therefore gets the
 //! same verdict twice, and the next commit tries other histories.
 
+mod dice;
+
 use std::process::Command;
 use std::sync::OnceLock;
+
+pub use dice::Dice;
 
 /// The environment variable that sets the seed.
 pub const VARIABLE: &str = "OTTLA_SEED";

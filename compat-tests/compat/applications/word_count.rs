@@ -8,6 +8,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use seed::Dice;
 
 use super::super::harness::Harness;
 use super::super::kills;
@@ -17,7 +18,6 @@ use crate::kit::Stopwatch;
 use crate::kit::process::Process;
 use crate::pause;
 use crate::raw::Connection;
-use crate::rng::Rng;
 
 const PARTITIONS: i32 = 4;
 const STOP_TIMEOUT: Duration = Duration::from_secs(60);
@@ -81,7 +81,7 @@ fn start(addresses: &str, dir: &Path, name: &str) -> Result<Process> {
 struct Load {
     kcat: Process,
     lines: std::io::PipeWriter,
-    rng: Rng,
+    rng: Dice,
     counts: BTreeMap<String, usize>,
 }
 
@@ -90,7 +90,7 @@ impl Load {
         let mut kcat = Command::new("kcat");
         kcat.args(["-P", "-b", addresses, "-t", "lines", "-X", "enable.idempotence=true", "-X", "linger.ms=5"]);
         let (kcat, lines, _) = Process::start_piped(kcat, &dir.join("kcat.txt"))?;
-        Ok(Self { kcat, lines, rng: Rng::seeded(), counts: BTreeMap::new() })
+        Ok(Self { kcat, lines, rng: Dice::seeded(), counts: BTreeMap::new() })
     }
 
     fn write_for(&mut self, duration: Duration) -> Result<()> {

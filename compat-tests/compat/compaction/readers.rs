@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
+use seed::Dice;
 
 use crate::crash::compaction::{BROKER, CONFIGS};
 use crate::crash::keyed::{self, KEPT, PARTITIONS, TOPIC};
@@ -16,7 +17,6 @@ use crate::kit::dump_log::cleaner_offsets;
 use crate::kit::{Broker, Kind, Layout, Stopwatch};
 use crate::pause;
 use crate::raw::{Connection, admin, reader};
-use crate::rng::Rng;
 
 const PRODUCERS: usize = 2;
 const READERS: u64 = 4;
@@ -42,7 +42,7 @@ pub fn beside(kind: Kind, dir: &Path) -> Result<String> {
         let reader = |n: u64| {
             let (address, progress, stop, reads) = (&address, &progress, &stop, &reads);
             scope.spawn(move || {
-                let result = read_until_stopped(address, progress, &mut Rng::new(n), stop, reads);
+                let result = read_until_stopped(address, progress, &mut Dice::new(n), stop, reads);
                 stop.store(true, Ordering::Relaxed);
                 result.with_context(|| format!("reader {n}"))
             })
@@ -70,7 +70,7 @@ pub fn beside(kind: Kind, dir: &Path) -> Result<String> {
 fn read_until_stopped(
     address: &str,
     progress: &[(i32, Arc<AtomicU64>)],
-    rng: &mut Rng,
+    rng: &mut Dice,
     stop: &AtomicBool,
     reads: &AtomicUsize,
 ) -> Result<()> {

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
+use seed::Dice;
 
 use super::log_text::{LogText, Passes, wait_cleaned};
 use crate::kit::segments::active_base;
@@ -10,7 +11,6 @@ use crate::kit::{Broker, Kind, Layout, Stopwatch, programs, stopwatch};
 use crate::pause;
 use crate::raw::record::{BatchOptions, Codec, NewRecord, encode_batch};
 use crate::raw::{Connection, Producer, admin, frames};
-use crate::rng::Rng;
 
 const MINUTE: i64 = 60_000;
 const DAY: i64 = 24 * 60 * MINUTE;
@@ -289,7 +289,7 @@ impl Workload {
     /// Produces about `mib` MiB of 500-byte records with random, repeating keys. Returns the base offset of the active
     /// segment.
     fn bulk(&mut self, mib: u64, seed: u64) -> Result<i64> {
-        let mut rng = Rng::new(seed);
+        let mut rng = Dice::new(seed);
         for n in 0..mib * 20 {
             let new_records: Vec<NewRecord> = (0..100)
                 .map(|_| NewRecord {

@@ -11,6 +11,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, anyhow, ensure};
 use kafka_protocol::messages::{DescribeGroupsRequest, FindCoordinatorRequest, GroupId};
 use kafka_protocol::protocol::StrBytes;
+use seed::Dice;
 
 use super::super::Entry;
 use super::super::harness::Harness;
@@ -18,7 +19,6 @@ use super::offset_monitor::OffsetMonitor;
 use super::until;
 use crate::kit::{Layout, Stopwatch};
 use crate::raw::{Connection, admin};
-use crate::rng::Rng;
 use history::GroupHistory;
 use member::Member;
 
@@ -59,7 +59,7 @@ fn run_groups(address: &str, seed: u64) -> Result<String> {
             for index in 0..MEMBERS {
                 // Make the first member of each group static by giving it an instance id.
                 let instance = (index == 0).then(|| format!("{group}-static"));
-                let rng = Rng::new(seed.wrapping_mul(1_000).wrapping_add(n * 10 + index as u64));
+                let rng = Dice::new(seed.wrapping_mul(1_000).wrapping_add(n * 10 + index as u64));
                 let member = Member::new(address, group, instance, rng, history);
                 let (no_failures, over) = (&no_failures, &over);
                 members.push(scope.spawn(move || {

@@ -8,11 +8,11 @@ use anyhow::{Context, Result, bail, ensure};
 use bytes::{Bytes, BytesMut};
 use kafka_protocol::messages::{self, ApiKey};
 use kafka_protocol::protocol::{Decodable, Encodable, Request};
+use seed::Dice;
 
 use super::{advertised, table};
 use crate::compat::harness::Harness;
 use crate::flat::flat;
-use crate::rng::Rng;
 use crate::schema::{Schema, Schemas, plain, random};
 
 /// The codec's error message for a version that is in `valid_versions()` but is not implemented.
@@ -27,7 +27,7 @@ pub fn run(harness: &Harness, _: &str) -> Result<String> {
     let schemas = Schemas::kafka()?;
     let (ours, theirs) = (advertised(harness.judged()?)?, advertised(harness.reference()?)?);
     let seed = seed::get();
-    let mut rng = Rng::new(seed);
+    let mut rng = Dice::new(seed);
     let (mut faults, mut unserved_faults, mut not_in_codec) = (Vec::new(), BTreeSet::new(), Vec::new());
     let mut messages = 0;
     for (number, (low, high)) in theirs {
@@ -73,7 +73,7 @@ pub fn run(harness: &Harness, _: &str) -> Result<String> {
     ))
 }
 
-fn check_message(schema: &Schema, key: ApiKey, version: i16, rng: &mut Rng) -> Result<()> {
+fn check_message(schema: &Schema, key: ApiKey, version: i16, rng: &mut Dice) -> Result<()> {
     let value = random(schema, version, rng);
     let bytes = schema.write(&value, version)?;
     ensure!(schema.read(&bytes, version)? == value, "the test's schema-based codec does not round-trip: {value:?}");
@@ -150,7 +150,7 @@ pub fn guards(harness: &Harness, _: &str) -> Result<String> {
     let schemas = Schemas::kafka()?;
     let ours = advertised(harness.judged()?)?;
     let seed = seed::get();
-    let mut rng = Rng::new(seed);
+    let mut rng = Dice::new(seed);
     let mut guarded_apis = BTreeSet::new();
     let requests = wire::request_shapes::ALL.iter().map(|(name, shape)| (format!("{name}Request"), shape));
     let responses = wire::response_shapes::ALL.iter().chain(wire::tool_response_shapes::ALL);

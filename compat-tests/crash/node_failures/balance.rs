@@ -5,6 +5,7 @@ use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
+use seed::Dice;
 use serde_json::Value;
 
 use super::nodes::Nodes;
@@ -14,7 +15,6 @@ use crate::kit::broker::Kind;
 use crate::kit::{Stopwatch, paths};
 use crate::pause;
 use crate::raw::admin;
-use crate::rng::Rng;
 
 const BROKERS: [i32; 4] = [1, 2, 3, 4];
 
@@ -23,7 +23,7 @@ const BROKERS: [i32; 4] = [1, 2, 3, 4];
 ///
 /// # Errors
 /// One of these does not hold, or the command fails.
-pub fn add_a_broker(dir: &Path, rng: &mut Rng) -> Result<String> {
+pub fn add_a_broker(dir: &Path, rng: &mut Dice) -> Result<String> {
     // Without automatic elections, even leaders are the command's own work.
     let keys = [("auto.leader.rebalance.enable", "false")];
     let mut nodes = Nodes::with_a_spare_broker(Kind::Ottla, dir, &keys)?;

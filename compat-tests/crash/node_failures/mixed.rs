@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use anyhow::{Context, Result};
+use seed::Dice;
 
 use super::choice::Act;
 use super::nodes::Nodes;
 use super::under_load;
 use crate::kit::broker::Kind;
 use crate::kit::jars::Release;
-use crate::rng::Rng;
 
 /// Kills and restarts each broker once under load. Afterwards the replicas must be equal, and contain every
 /// acknowledged record exactly once.
@@ -23,7 +23,7 @@ pub fn kill_each_broker(
     brokers: &[Kind],
     (release, is_secure): (Release, bool),
     dir: &Path,
-    rng: &mut Rng,
+    rng: &mut Dice,
 ) -> Result<String> {
     let mut nodes = Nodes::under(controller, brokers, release, dir, is_secure)?;
     let ids = nodes.ids();

@@ -5,6 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use seed::Dice;
 
 use super::choice::Act;
 use super::figures::ms;
@@ -15,7 +16,6 @@ use crate::crash::power::disk::{Disk, FileSystem};
 use crate::kit::Stopwatch;
 use crate::pause;
 use crate::raw::{Connection, admin};
-use crate::rng::Rng;
 
 /// Broker setting that flushes every record before it is acknowledged. Without this setting, a power cut of all nodes
 /// may lose acknowledged records.
@@ -28,7 +28,7 @@ const KEY: &str = "retention.ms";
 ///
 /// # Errors
 /// A record or offset is lost, duplicated or moved, or a partition does not become available again.
-pub fn run_all(plan: &Plan, dir: &Path, rng: &mut Rng) -> Result<()> {
+pub fn run_all(plan: &Plan, dir: &Path, rng: &mut Dice) -> Result<()> {
     let is_known = plan.act.is_none_or(|act| matches!(act, Act::Power | Act::Blackout));
     ensure!(is_known, "--act {} cannot be combined with --power", plan.act.map(Act::text).unwrap_or_default());
     let few = plan.rounds.div_ceil(5);
@@ -52,7 +52,7 @@ pub fn run_all(plan: &Plan, dir: &Path, rng: &mut Rng) -> Result<()> {
 ///
 /// # Errors
 /// Mounting is not permitted.
-pub fn disks(nodes: &Nodes, rng: &mut Rng) -> Result<BTreeMap<i32, Disk>> {
+pub fn disks(nodes: &Nodes, rng: &mut Dice) -> Result<BTreeMap<i32, Disk>> {
     let kinds = FileSystem::all();
     let kind = *kinds.get(rng.index(kinds.len())).context("no file system")?;
     nodes.ids().into_iter().map(|id| Ok((id, Disk::new(kind, &nodes.log_dir(id)?, rng)?))).collect()

@@ -5,6 +5,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
+use seed::Dice;
 
 use super::TOPIC;
 use super::metadata_client::MetadataClient;
@@ -13,7 +14,6 @@ use super::timeline::Timeline;
 use crate::crash::load::{IN_FLIGHT, Load};
 use crate::pause;
 use crate::raw::{Connection, frames};
-use crate::rng::Rng;
 
 /// Like `request.timeout.ms`, but shorter, so that the producer soon gives up on a paused leader.
 const TIMEOUT: Duration = Duration::from_secs(3);
@@ -21,7 +21,7 @@ const TIMEOUT: Duration = Duration::from_secs(3);
 const RETRIABLE: [i16; 10] = [3, 5, 6, 7, 8, 19, 20, 56, 74, 75];
 
 /// Produces until [`TestRun::no_more_records`] is called, then waits for the outstanding acknowledgements.
-pub fn run(run: &TestRun, load: &mut Load, timeline: &Timeline, mut rng: Rng) {
+pub fn run(run: &TestRun, load: &mut Load, timeline: &Timeline, mut rng: Dice) {
     let mut metadata_client = MetadataClient::new(run, load.number);
     while run.wants_records() || load.pending() > 0 {
         let before = load.acknowledged();
@@ -44,7 +44,7 @@ fn with_leader(
     run: &TestRun,
     load: &mut Load,
     timeline: &Timeline,
-    rng: &mut Rng,
+    rng: &mut Dice,
     metadata_client: &mut MetadataClient<'_>,
 ) -> Result<()> {
     let mut connection = Connection::open_with_timeout(&metadata_client.leader(TOPIC, load.partition)?, TIMEOUT)?;

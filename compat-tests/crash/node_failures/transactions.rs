@@ -13,6 +13,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use kafka_protocol::messages::ListOffsetsRequest;
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
+use seed::Dice;
 
 use super::metadata_client::MetadataClient;
 use super::test_run::TestRun;
@@ -20,7 +21,6 @@ use super::{Cluster, state};
 use crate::kit::Stopwatch;
 use crate::pause;
 use crate::raw::{Connection, admin};
-use crate::rng::Rng;
 use history::{History, Outcome, View};
 pub use late_markers::run as run_late_markers;
 use producer::Producer;
@@ -53,7 +53,7 @@ pub fn run(cluster: &mut Cluster<'_>, inject: impl FnOnce(&mut Cluster<'_>) -> R
     cluster.topics.extend(TOPICS);
     let commits = AtomicU64::new(0);
     let mut producers: Vec<Producer<'_>> =
-        (0..PRODUCERS).map(|n| Producer::new(&run, &commits, n, Rng::new(cluster.rng.next_u64()))).collect();
+        (0..PRODUCERS).map(|n| Producer::new(&run, &commits, n, Dice::new(cluster.rng.next_u64()))).collect();
     let mut history = History::default();
     std::thread::scope(|scope| {
         let run = &run;

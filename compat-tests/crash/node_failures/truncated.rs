@@ -10,6 +10,7 @@ use kafka_protocol::messages::create_topics_request::{
 };
 use kafka_protocol::messages::{CreateTopicsRequest, ElectLeadersRequest};
 use kafka_protocol::protocol::StrBytes;
+use seed::Dice;
 
 use super::nodes::Nodes;
 use super::state::{self, PartitionState};
@@ -18,7 +19,6 @@ use crate::crash::{say, verify};
 use crate::kit::{Stopwatch, segments, stopwatch};
 use crate::pause;
 use crate::raw::{Connection, admin, batch, frames};
-use crate::rng::Rng;
 
 /// Node ids. `CUT` is the follower that truncates its log and then loses power. `OTHER` is its leader at that time.
 const CUT: i32 = 1;
@@ -34,7 +34,7 @@ const CONFIGS: [(&str, &str); 2] = [("internal.segment.bytes", "49152"), ("min.i
 ///
 /// # Errors
 /// The follower has the wrong number of records at the end of a round.
-pub fn run_rounds(plan: &Plan, dir: &Path, rounds: u64, rng: &mut Rng) -> Result<()> {
+pub fn run_rounds(plan: &Plan, dir: &Path, rounds: u64, rng: &mut Dice) -> Result<()> {
     let mut nodes = Nodes::new(plan.kind, dir, &[("offsets.topic.num.partitions", "1")])?;
     let mut disks = power::disks(&nodes, rng)?;
     nodes.start(&nodes.ids())?;
@@ -84,7 +84,7 @@ pub fn run_rounds(plan: &Plan, dir: &Path, rounds: u64, rng: &mut Rng) -> Result
 }
 
 /// Flushes some of the later segments to disk but none of the earlier ones, as the kernel's writeback might.
-fn write_some(partition: &Path, rng: &mut Rng) -> Result<()> {
+fn write_some(partition: &Path, rng: &mut Dice) -> Result<()> {
     let all = segments::segments(partition)?;
     for path in all.values().skip(all.len() / 2) {
         if rng.below(2) == 0 {

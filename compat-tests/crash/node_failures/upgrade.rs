@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
+use seed::Dice;
 
 use super::nodes::Nodes;
 use super::{Act, Cluster, TIMEOUT, TOPIC, state, transactions, under_load};
 use crate::kit::{Kind, Stopwatch};
 use crate::pause;
 use crate::raw::{Connection, admin};
-use crate::rng::Rng;
 
 /// Topic configurations that may have long values, and have no effect while no throttle rate is set.
 const LONG_CONFIGS: [&str; 2] = ["leader.replication.throttled.replicas", "follower.replication.throttled.replicas"];
@@ -25,7 +25,7 @@ pub fn run(old: &Path, with_transactions: bool, dir: &Path) -> Result<String> {
     let ids = nodes.ids();
     ids.iter().for_each(|id| nodes.set_program(*id, Some(old)));
     nodes.start(&ids)?;
-    under_load(nodes, (None, BTreeMap::new()), &mut Rng::seeded(), |cluster| match with_transactions {
+    under_load(nodes, (None, BTreeMap::new()), &mut Dice::seeded(), |cluster| match with_transactions {
         true => transactions::run(cluster, upgrade).map(drop),
         false => upgrade(cluster),
     })

@@ -4,10 +4,10 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
+use seed::Dice;
 
 use crate::kit::Stopwatch;
 use crate::pause;
-use crate::rng::Rng;
 
 /// Size of the disk image. The file is sparse, so only written blocks take space.
 const SIZE: u64 = 1 << 30;
@@ -87,7 +87,7 @@ impl Disk {
     ///
     /// # Errors
     /// Mounting is not permitted; it requires root.
-    pub fn new(kind: FileSystem, at: &Path, rng: &mut Rng) -> Result<Self> {
+    pub fn new(kind: FileSystem, at: &Path, rng: &mut Dice) -> Result<Self> {
         std::fs::create_dir_all(at)?;
         let mut disk = Self { kind, at: at.to_owned(), options: "" };
         std::fs::File::create(disk.image())?.set_len(SIZE)?;
@@ -132,7 +132,7 @@ impl Disk {
     ///
     /// # Errors
     /// The file system cannot be mounted.
-    pub fn restore(&mut self, rng: &mut Rng) -> Result<()> {
+    pub fn restore(&mut self, rng: &mut Dice) -> Result<()> {
         let since = Stopwatch::start();
         while let Err(error) = run(Command::new("umount").arg(&self.at)) {
             ensure!(since.left_of(TIMEOUT).is_some(), "cannot unmount the disk: {error:#}");
@@ -141,7 +141,7 @@ impl Disk {
         self.mount(rng)
     }
 
-    fn mount(&mut self, rng: &mut Rng) -> Result<()> {
+    fn mount(&mut self, rng: &mut Dice) -> Result<()> {
         let all = self.kind.options();
         self.options = all.get(rng.index(all.len())).copied().unwrap_or_default();
         let options = format!("loop,{}", self.options);
@@ -172,7 +172,7 @@ fn run(command: &mut Command) -> Result<()> {
 ///
 /// # Errors
 /// Such a disk cannot be mounted here, or it keeps unsynced data.
-pub fn test_power_loss(kind: FileSystem, dir: &Path, rng: &mut Rng) -> Result<()> {
+pub fn test_power_loss(kind: FileSystem, dir: &Path, rng: &mut Dice) -> Result<()> {
     use std::io::Write;
     let mut disk = Disk::new(kind, &dir.join(format!("proof-{}", kind.text())), rng)?;
     for _ in 0..2 {

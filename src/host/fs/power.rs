@@ -119,7 +119,7 @@ impl Disk {
     /// by [`Disk::cut_in`]. The seed decides which unsynced changes survive.
     pub fn leave(&self, to: &Path, names: Names, seed: u64) -> io::Result<()> {
         let state = locked(&self.state);
-        let mut dice = Dice(seed | 1);
+        let mut dice = Dice::new(seed);
         let surviving = match dice.below(3) {
             0 => state.journal.len(),
             1 => state.durable,

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use host::task;
+use seed::Dice;
 
 use super::kit::*;
 use super::*;
@@ -315,7 +316,7 @@ impl ForeignQuorum {
 
 /// Starts voters on random foreign logs, injects random faults, and checks that the logs converge.
 async fn history(seed: u64) {
-    let mut dice = Dice(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1);
+    let mut dice = Dice::new(seed);
     let foreign = ForeignQuorum::simulate(&mut dice);
     eprintln!("seed {seed}: {:?}, committed {:?}", foreign.logs, foreign.committed);
     let keep_raft_files = [(); 3].map(|()| dice.below(3) > 0);

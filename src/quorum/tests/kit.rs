@@ -9,6 +9,7 @@ use bytes::Bytes;
 use config::NodeConfig;
 use host::task::{self, JoinSet};
 use parking_lot::Mutex;
+use seed::Dice;
 
 use super::*;
 use crate::transport::{Channel, ResponseFuture, Transport};
@@ -25,18 +26,6 @@ pub(super) const LONG: Duration = Duration::from_secs(60);
 pub(super) fn start_time(node: NodeId) -> Timestamp {
     const WEEK_MS: i64 = 7 * 86_400_000;
     Timestamp(1_900_000_000_000 + i64::from(node.0) * WEEK_MS)
-}
-
-/// A seeded random number generator.
-pub(crate) struct Dice(pub(crate) u64);
-
-impl Dice {
-    pub(crate) fn below(&mut self, n: u64) -> u64 {
-        self.0 ^= self.0 << 13;
-        self.0 ^= self.0 >> 7;
-        self.0 ^= self.0 << 17;
-        self.0 % n.max(1)
-    }
 }
 
 /// The network between the voters.
@@ -131,7 +120,7 @@ impl Network {
     }
 
     pub(super) fn unreliable(&self, seed: u64, most_ms: u64) {
-        *self.unreliable.lock() = Some((Dice(seed | 1), most_ms));
+        *self.unreliable.lock() = Some((Dice::new(seed), most_ms));
     }
 
     /// Isolates a node from all others, in both directions.

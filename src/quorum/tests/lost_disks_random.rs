@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use host::{clock, task};
+use seed::Dice;
 
 use super::kit::*;
 use super::*;
@@ -173,7 +174,7 @@ impl History {
 
 /// Runs the random schedule that `seed` generates.
 async fn history(seed: u64) {
-    let mut dice = Dice(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1);
+    let mut dice = Dice::new(seed);
     let cluster = Cluster::formatted(|_| {});
     cluster.net.unreliable(seed + 1, [1, 5, 40][dice.below(3) as usize]);
     let (backups, acknowledged) = Default::default();

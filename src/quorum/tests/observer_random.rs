@@ -5,7 +5,9 @@
 use std::collections::BTreeMap;
 use std::io;
 
-use super::kit::{Dice, LONG, dump};
+use seed::Dice;
+
+use super::kit::{LONG, dump};
 use super::observer::{ObserverNode, reaches};
 use super::*;
 
@@ -37,7 +39,7 @@ struct Batch {
 
 impl History {
     fn new(seed: u64) -> Self {
-        let dice = Dice(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1);
+        let dice = Dice::new(seed);
         Self {
             dice,
             epoch: 1,
@@ -185,7 +187,7 @@ async fn follow(seed: u64) {
         config.log.retention_bytes = [-1, 0][(seed % 2) as usize];
     });
     let mut published: BTreeMap<i64, AppliedImage> = BTreeMap::new();
-    let mut dice = Dice(seed + 77);
+    let mut dice = Dice::new(seed + 77);
     loop {
         let until = history.lock().fetches + 10 + dice.below(60) as u32;
         let (observer, image, applied) = node.start(Controllers(history.clone())).await;

@@ -5,13 +5,14 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use host::task;
+use seed::Dice;
 
 use super::kit::*;
 use super::*;
 
 /// Runs the random schedule that `seed` generates.
 async fn history(seed: u64) {
-    let mut dice = Dice(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1);
+    let mut dice = Dice::new(seed);
     // Every third seed uses slow links and large Raft entries, which are sent in parts. Some parts arrive twice.
     let far_apart = seed % 3 == 2;
     let mut cluster = Cluster::formatted(|config| {

@@ -15,6 +15,7 @@ use kafka_protocol::messages::{
     OffsetFetchRequest, SyncGroupRequest,
 };
 use kafka_protocol::protocol::StrBytes;
+use seed::Dice;
 
 use super::super::offset_monitor::Committed;
 use super::history::GroupHistory;
@@ -22,7 +23,6 @@ use super::{PARTITIONS, TOPIC};
 use crate::kit::Stopwatch;
 use crate::raw::connection::frame;
 use crate::raw::{Connection, admin};
-use crate::rng::Rng;
 
 const SESSION_MS: i32 = 1_500;
 const REBALANCE_MS: i32 = 3_000;
@@ -49,7 +49,7 @@ pub struct Member<'a> {
     instance: Option<String>,
     /// The name under which [`GroupHistory`] lists the member as active. Unlike the member id, the name never changes.
     name: String,
-    rng: Rng,
+    rng: Dice,
     history: &'a GroupHistory,
     connection: Option<Connection>,
     id: String,
@@ -61,7 +61,7 @@ impl<'a> Member<'a> {
         address: &'a str,
         group: &'a str,
         instance: Option<String>,
-        mut rng: Rng,
+        mut rng: Dice,
         history: &'a GroupHistory,
     ) -> Self {
         let name = instance.clone().unwrap_or_else(|| format!("{:x}", rng.next_u64()));

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use anyhow::{Result, bail};
+use seed::Dice;
 
 use super::client::{Client, Receiver};
 use super::history::{Outcome, Transaction, Written};
@@ -13,7 +14,6 @@ use crate::kit::stopwatch;
 use crate::pause;
 use crate::raw::record::{BatchOptions, Codec, NewRecord};
 use crate::raw::transaction::{Transactional, Versions, added, offset_committed, produced};
-use crate::rng::Rng;
 
 /// Transaction timeout: longer than most injected outages, but short enough for the test to wait it out.
 const TIMEOUT_MS: i32 = 15_000;
@@ -33,7 +33,7 @@ enum Ending {
 }
 
 impl Ending {
-    fn choose(rng: &mut Rng) -> Self {
+    fn choose(rng: &mut Dice) -> Self {
         match rng.below(20) {
             0..3 => Self::Abort,
             3..5 => Self::Crash,
@@ -50,14 +50,14 @@ pub struct Producer<'a> {
     versions: Versions,
     /// True if the producer also commits a group's offsets in its transactions.
     consumes: bool,
-    rng: Rng,
+    rng: Dice,
     /// Number of transactions committed by all producers.
     commits: &'a AtomicU64,
     pub transactions: Vec<Transaction>,
 }
 
 impl<'a> Producer<'a> {
-    pub fn new(run: &'a TestRun, commits: &'a AtomicU64, number: usize, rng: Rng) -> Self {
+    pub fn new(run: &'a TestRun, commits: &'a AtomicU64, number: usize, rng: Dice) -> Self {
         let versions = if number.is_multiple_of(2) { Versions::TWO } else { Versions::ONE };
         let client = Client::new(run, number, format!("transactional-{number}"));
         Self { number, client, versions, consumes: number % 3 < 2, rng, commits, transactions: Vec::new() }

@@ -12,6 +12,7 @@ use metadata::{Image, Record, ResourceType};
 use model::{
     BrokerEpoch, LeaderEpoch, NodeId, PartitionEpoch, PartitionIndex, TopicId, TopicName, TopicPartition, Uuid,
 };
+use seed::Dice;
 
 use crate::node::Node;
 use crate::replication_tests::{node, start};
@@ -19,31 +20,18 @@ use crate::replication_tests::{node, start};
 const TOPICS: [&str; 3] = ["one", "two", "__consumer_offsets"];
 const ROUNDS: u64 = 150;
 
-/// SplitMix64.
-struct Random(u64);
+/// Returns a random non-empty subset of brokers 1 to 3, in random order.
+fn some_replicas(dice: &mut Dice) -> Vec<NodeId> {
+    let mut all = vec![NodeId(1), NodeId(2), NodeId(3)];
+    (0..=dice.index(3)).map(|_| all.remove(dice.index(all.len()))).collect()
+}
 
-impl Random {
-    fn below(&mut self, bound: usize) -> usize {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut z = self.0;
-        z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        ((z ^ (z >> 31)) % bound as u64) as usize
-    }
-
-    /// Returns a random non-empty subset of brokers 1 to 3, in random order.
-    fn replicas(&mut self) -> Vec<NodeId> {
-        let mut all = vec![NodeId(1), NodeId(2), NodeId(3)];
-        (0..=self.below(3)).map(|_| all.remove(self.below(all.len()))).collect()
-    }
-
-    fn leader(&mut self, replicas: &[NodeId]) -> NodeId {
-        if self.below(5) == 0 { NodeId::NONE } else { replicas[self.below(replicas.len())] }
-    }
+fn some_leader(dice: &mut Dice, replicas: &[NodeId]) -> NodeId {
+    if dice.index(5) == 0 { NodeId::NONE } else { replicas[dice.index(replicas.len())] }
 }
 
 struct History {
-    random: Random,
+    random: Dice,
     image: Image,
     ids: u128,
     /// Partitions that broker 1 has stopped replicating at some time.
@@ -58,14 +46,14 @@ impl History {
     fn create(&mut self, name: &str) {
         self.ids += 1;
         // Randomize the high bits, so that topic ids do not sort in the order of creation.
-        let topic_id = TopicId::from_bytes(((self.random.below(1000) as u128) << 64 | self.ids).to_be_bytes());
+        let topic_id = TopicId::from_bytes(((self.random.index(1000) as u128) << 64 | self.ids).to_be_bytes());
         self.replay(TopicRecord { name: TopicName::from(name), topic_id, ..TopicRecord::default() });
-        (0..=self.random.below(3)).for_each(|index| self.add_partition(topic_id, index));
+        (0..=self.random.index(3)).for_each(|index| self.add_partition(topic_id, index));
     }
 
     fn add_partition(&mut self, topic_id: TopicId, index: usize) {
-        let replicas = self.random.replicas();
-        let leader = self.random.leader(&replicas);
+        let replicas = some_replicas(&mut self.random);
+        let leader = some_leader(&mut self.random, &replicas);
         self.replay(PartitionRecord {
             partition_id: PartitionIndex(index as i32),
             topic_id,
@@ -79,41 +67,41 @@ impl History {
     }
 
     fn step(&mut self) {
-        let name = TOPICS[self.random.below(TOPICS.len())];
+        let name = TOPICS[self.random.index(TOPICS.len())];
         let Some(topic) = self.image.topic(name).cloned() else { return self.create(name) };
-        let index = PartitionIndex(self.random.below(topic.partitions.size()) as i32);
+        let index = PartitionIndex(self.random.index(topic.partitions.size()) as i32);
         let replicas = topic.partitions[&index].replicas.clone();
         let change = PartitionChangeRecord { partition_id: index, topic_id: topic.id, ..Default::default() };
-        match self.random.below(8) {
+        match self.random.index(8) {
             0 | 1 => {
                 self.replay(RemoveTopicRecord { topic_id: topic.id, ..Default::default() });
-                if self.random.below(2) == 0 {
+                if self.random.index(2) == 0 {
                     self.create(name);
                 }
             }
             2 => self.add_partition(topic.id, topic.partitions.size()),
             3 | 4 => {
-                let replicas = self.random.replicas();
+                let replicas = some_replicas(&mut self.random);
                 if !replicas.contains(&NodeId(1)) {
                     self.removed.insert((topic.id, index));
                 }
-                let (isr, leader) = (Some(replicas.clone()), self.random.leader(&replicas));
+                let (isr, leader) = (Some(replicas.clone()), some_leader(&mut self.random, &replicas));
                 self.replay(PartitionChangeRecord { isr, leader, replicas: Some(replicas), ..change });
             }
             5 => {
-                let leader = self.random.leader(&replicas);
+                let leader = some_leader(&mut self.random, &replicas);
                 self.replay(PartitionChangeRecord { leader, ..change });
             }
             6 => {
-                let value = (self.random.below(3) > 0).then(|| (1_000 + self.random.below(1000)).to_string());
-                let key = ["retention.ms", "max.message.bytes"][self.random.below(2)];
+                let value = (self.random.index(3) > 0).then(|| (1_000 + self.random.index(1000)).to_string());
+                let key = ["retention.ms", "max.message.bytes"][self.random.index(2)];
                 let (resource_name, name) = (name.to_owned(), key.to_owned());
                 let resource_type = ResourceType::TOPIC.0;
                 self.replay(ConfigRecord { resource_type, resource_name, name, value, ..Default::default() });
             }
             _ => {
-                let fenced = [-1, 1][self.random.below(2)];
-                let (broker_id, broker_epoch) = (NodeId(2 + self.random.below(2) as i32), BrokerEpoch(5));
+                let fenced = [-1, 1][self.random.index(2)];
+                let (broker_id, broker_epoch) = (NodeId(2 + self.random.index(2) as i32), BrokerEpoch(5));
                 self.replay(BrokerRegistrationChangeRecord { broker_id, broker_epoch, fenced, ..Default::default() });
             }
         }
@@ -188,7 +176,7 @@ async fn skipping_images_leads_to_the_same_state_as_applying_all() {
     let (reference_node, skipping_node) = (node(&reference), node(&skipping));
     let seed = u64::from_be_bytes(host::random::bytes());
     let mut history = History {
-        random: Random(seed),
+        random: Dice::new(seed),
         image: reference_node.published().image.clone(),
         ids: 0,
         removed: BTreeSet::new(),
@@ -214,7 +202,7 @@ async fn skipping_images_leads_to_the_same_state_as_applying_all() {
         {
             begin_move([reference_node, skipping_node], &partition.id);
         }
-        for _ in 0..=history.random.below(10) {
+        for _ in 0..=history.random.index(10) {
             history.step();
             offset += 1;
             let (node, image) = (reference_node.clone(), Arc::new(history.image.clone()));

@@ -1,5 +1,8 @@
 //! Tracks a file's synced content and the writes since the last sync, and computes what survives a power cut.
 
+use rand_xoshiro::SplitMix64;
+use rand_xoshiro::rand_core::{Rng as _, SeedableRng as _};
+
 /// The simulated page size. It is smaller than a real page, so that even small files span several pages.
 const PAGE: usize = 512;
 
@@ -97,16 +100,16 @@ impl Node {
     }
 }
 
-/// A small random number generator (xorshift64*), so that a seed reproduces the same power cut on every machine.
+/// Seeded random numbers, so that a seed reproduces the same power cut on every machine.
 #[derive(Debug)]
-pub(super) struct Dice(pub(super) u64);
+pub(super) struct Dice(SplitMix64);
 
 impl Dice {
+    pub(super) fn new(seed: u64) -> Self {
+        Self(SplitMix64::seed_from_u64(seed))
+    }
+
     pub(super) fn below(&mut self, end: usize) -> usize {
-        self.0 ^= self.0 >> 12;
-        self.0 ^= self.0 << 25;
-        self.0 ^= self.0 >> 27;
-        let mixed = self.0.wrapping_mul(0x2545_f491_4f6c_dd1d) >> 33;
-        usize::try_from(mixed).unwrap_or(0) % end.max(1)
+        (self.0.next_u64() % end.max(1) as u64) as usize
     }
 }

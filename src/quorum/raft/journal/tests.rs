@@ -2,10 +2,10 @@
 
 use model::{LeaderEpoch, Offset};
 use openraft::EntryPayload;
+use seed::Dice;
 
 use super::super::{log_id, term};
 use super::*;
-use crate::tests::Dice;
 
 /// The expected journal: the last purged entry, and the entries after it.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -37,7 +37,7 @@ fn last_file(dir: &Path) -> Option<(std::path::PathBuf, u64)> {
 }
 
 fn history(seed: u64) {
-    let mut dice = Dice(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1);
+    let mut dice = Dice::new(seed);
     let dir = tempfile::tempdir().unwrap();
     let roll_bytes = 1 + dice.below(300);
     let mut model = Model::default();

@@ -11,6 +11,7 @@ use std::sync::Arc;
 
 use host::fs::power::{Disk, Names};
 use model::{BrokerEpoch, ClusterId, DirectoryId, LeaderEpoch, NodeId, Offset, Timestamp, TopicId, TopicPartition};
+use seed::Dice;
 
 use super::keyed::SETTINGS;
 use super::kit::*;
@@ -19,17 +20,6 @@ use crate::log::{CopyStep, Log, LogConfig};
 use crate::manager::{LogManager, LogManagerConfig};
 use crate::meta_properties::MetaProperties;
 use expected::ExpectedLog;
-
-struct Dice(u64);
-
-impl Dice {
-    fn below(&mut self, end: u64) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mixed = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        (mixed ^ (mixed >> 31)) % end
-    }
-}
 
 /// Creates a temporary directory, in memory if possible, to make syncs fast. `Disk` simulates the loss of unsynced
 /// data, so no real disk is needed.
@@ -77,7 +67,7 @@ impl World {
         let (topics, assigned, history) = Default::default();
         let dirs = 1 + seed % 2;
         let mut world = Self {
-            dice: Dice(seed),
+            dice: Dice::new(seed),
             root,
             disk,
             logs: None,

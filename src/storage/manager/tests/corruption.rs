@@ -5,24 +5,13 @@ use model::batch::{Batches, EndTransactionMarker};
 use model::{ErrorCode, ProducerEpoch, ProducerId, Sequence};
 use replication::AppendOrigin;
 use replication::validate::{Rules, Validated, validate};
+use seed::Dice;
 
 use super::*;
 use crate::log::{CleanerConfig, CopyStep, ReadError};
 
 const RECORDS: i64 = 90;
 const CLEANER: CleanerConfig = CleanerConfig { map_bytes: 1 << 16, load_factor: 0.9, buffer_bytes: 512 };
-
-/// A seeded random number generator (splitmix64).
-struct Dice(u64);
-
-impl Dice {
-    fn below(&mut self, n: u64) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mixed = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        (mixed ^ (mixed >> 31)) % n.max(1)
-    }
-}
 
 fn settings(compact: bool) -> LogConfig {
     LogConfig {
@@ -254,7 +243,7 @@ impl Node {
 #[test]
 fn any_flipped_bit_affects_only_its_own_partition() {
     for seed in seed::series(15) {
-        let mut dice = Dice(seed);
+        let mut dice = Dice::new(seed);
         let mut node = Node::start(dice.below(2) == 0);
         // How to restart before and after the bit flip: 0 = not at all, 1 = cleanly, 2 = uncleanly.
         let (before, after) = (dice.below(3), dice.below(3));
