@@ -20,7 +20,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("replication", &["model"]),
     ("security", &["model", "metadata"]),
     ("transactions", &["model", "machine", "wire"]),
-    ("host", &["model"]),
+    ("host", &["model", "config"]),
     ("tls", &["config", "host"]),
     ("decoding", &["host", "tls"]),
     ("storage", &["model", "config", "replication", "host"]),
@@ -30,11 +30,12 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("net", &["model", "host", "quotas", "telemetry", "tls"]),
     ("kerberos", &["host", "security"]),
     ("client", &["model", "wire", "host", "security", "kerberos", "telemetry", "tls"]),
+    ("channels", &["client", "config", "host", "kerberos", "security", "tls"]),
     (
         "requests",
         &[
-            "model", "wire", "metadata", "config", "security", "host", "kerberos", "tls", "storage", "quorum", "net",
-            "client",
+            "model", "wire", "metadata", "config", "security", "host", "kerberos", "storage", "quorum", "net",
+            "channels",
         ],
     ),
     ("controller_server", ALL_BELOW_CONTROLLER_SERVER),
@@ -54,11 +55,11 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "storage",
             "tls",
             "client",
-            "requests",
+            "channels",
             "decoding",
         ],
     ),
-    ("console", &["config", "decoding", "host", "metadata", "model", "requests", "telemetry", "tools", "web"]),
+    ("console", &["channels", "config", "decoding", "host", "metadata", "model", "telemetry", "tools", "web"]),
     (
         "ottla",
         &[
@@ -100,6 +101,7 @@ const ALL_BELOW_BROKER: &[&str] = &[
     "quorum",
     "net",
     "client",
+    "channels",
     "requests",
     "controller_server",
 ];
@@ -117,6 +119,7 @@ const ALL_BELOW_CONTROLLER_SERVER: &[&str] = &[
     "quorum",
     "net",
     "client",
+    "channels",
     "requests",
     "telemetry",
 ];

@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use anyhow::{Error, anyhow};
 use arc_swap::ArcSwap;
+use channels::{SaslListener, principal_mapper};
 use config::NodeConfig;
 use host::task::BoxFuture;
-use requests::{SaslListener, principal_mapper};
 use tls::{ServerTls, SharedConfig};
 
 use crate::{metrics, replica_selector};
@@ -32,9 +32,9 @@ pub fn check_config(config: &NodeConfig) -> BoxFuture<'_, anyhow::Result<()>> {
                 ServerTls::new(&shared, &listener.name)?;
             }
         }
-        requests::controller_channel(&shared).map_err(Error::msg)?;
+        channels::controller_channel(&shared).map_err(Error::msg)?;
         if config.is_broker {
-            requests::inter_broker_channel(&shared).map_err(Error::msg)?;
+            channels::inter_broker_channel(&shared).map_err(Error::msg)?;
         }
         Ok(())
     })

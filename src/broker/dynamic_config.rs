@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use config::{NodeConfig, Scope};
+use host::environment::ProcessEnvironment;
 use metadata::{ConfigResource, Image, ResourceType};
 use net::SharedLimits;
 use quorum::AppliedImage;
-use requests::ProcessEnvironment;
 use requests::describe_configs::dynamic_configs;
 use tls::SharedConfig;
 use tokio::sync::watch;

@@ -57,7 +57,7 @@ use std::time::Duration;
 
 use anyhow::{Context, bail};
 use arc_swap::ArcSwap;
-use cleaner::Cleaner;
+use channels::UserListener;
 use config::NodeConfig;
 use controller::{Controller, ControllerConfig};
 use controller_server::{
@@ -67,6 +67,7 @@ use host::task::{BoxFuture, Essential, Worker};
 use model::{BrokerEpoch, ClusterId, TopicId, TopicPartition};
 use net::{BoundListeners, Server, SharedLimits};
 use quorum::{AppliedImage, ChangeHistory, Observer, Quorum, Status};
+use requests::{admission, list_response, text};
 use storage::manager::LogManager;
 use telemetry::ChannelMetrics;
 use telemetry::clients::ClientReport;
@@ -74,6 +75,7 @@ use tls::SharedConfig;
 use tokio::sync::watch;
 use tracing::info;
 
+use cleaner::Cleaner;
 pub use config_check::check_config;
 pub use directories::{FormatOptions, format};
 use housekeeping::Housekeeping;
@@ -81,7 +83,6 @@ use isr::IsrManager;
 use lifecycle::{BrokerRegistration, HeartbeatSender};
 use node::{Node, Published};
 use publisher::Publisher;
-use requests::{UserListener, admission, list_response, text};
 use service::Service;
 use topic_settings::TopicSettings;
 
@@ -233,7 +234,7 @@ impl Running {
             let applied = running.metadata.watch().0.borrow().clone();
             let published = Published { image: metadata::Image::clone(&applied.image), offset: applied.end.0 - 1 };
             let controllers = Controllers::new(config.node_id, local_node, running.metadata.watch(), request_timeout);
-            let channel = requests::inter_broker_channel(&shared_config).map_err(anyhow::Error::msg)?;
+            let channel = channels::inter_broker_channel(&shared_config).map_err(anyhow::Error::msg)?;
             let node = Node::new(cluster_id.0, shared_config, published, logs, controllers, channel, tasks);
             node.listener_tls.get_or_init(|| listener_tls);
             let images = running.metadata.watch().0;

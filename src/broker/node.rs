@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 
 use arc_swap::ArcSwap;
+use channels::{JsonWebKeys, LoginSettings};
 use client::{ChannelBuilder, Pool};
 use config::NodeConfig;
 use controller_server::{Controllers, is_forwardable};
@@ -18,9 +19,8 @@ use model::{
 use parking_lot::Mutex;
 use replication::fetch_sessions::FetchSessions;
 use replication::follower::Backoff;
-pub use requests::FileSlice;
 use requests::own_requests::{handle_own, own_session};
-use requests::{Admission, Authorization, DelegationTokens, JsonWebKeys, LoginSettings, authorizer};
+use requests::{Admission, Authorization, DelegationTokens, authorizer};
 use security::Authorizer;
 use storage::log::{ReadError, StorageError};
 use storage::manager::LogManager;
@@ -44,6 +44,7 @@ use crate::producer_ids::ProducerIds;
 use crate::throttles::Throttles;
 use crate::transactions::TransactionCoordinators;
 use crate::txn_verification::AddPartitionsToTxnManager;
+pub use requests::FileSlice;
 
 /// A running broker, as request handlers see it.
 pub struct Node {

@@ -4,11 +4,12 @@ use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::Arc;
 
+use channels::JsonWebKeys;
 use metadata::Image;
 use net::{Frame, PeerInfo};
 use requests::Connection;
 use requests::CredentialStore;
-use requests::{DelegationTokens, JsonWebKeys};
+use requests::DelegationTokens;
 use telemetry::RequestMetrics;
 
 use crate::apis::{APIS, dispatch};

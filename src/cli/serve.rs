@@ -8,8 +8,8 @@ use std::time::Duration;
 use anyhow::{Context, anyhow};
 use config::{Hint, NodeConfig, Scope, Settings, preset};
 use console::Console;
+use host::environment::ProcessEnvironment;
 use host::signals::Stop;
-use tools::ProcessEnvironment;
 
 use crate::{Failure, jaas_file};
 use tools::SystemProperties;

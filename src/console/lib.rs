@@ -37,21 +37,21 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use channels::UserListener;
 use decoding::SchemaRegistry;
-use failure::Failure;
-use layout::frame::{self, Header};
-use login::Sessions;
 use parking_lot::Mutex;
-use requests::UserListener;
-use routes::Content;
 use telemetry::activity::Activity;
 use telemetry::clients::ClientReport;
 use tokio::sync::Semaphore;
 use tools::queries::ToolError;
-use visit::Visit;
 use web::{Page, PageFuture, Request, StatusCode};
 
 pub use changes::Changes;
+use failure::Failure;
+use layout::frame::{self, Header};
+use login::Sessions;
+use routes::Content;
+use visit::Visit;
 
 /// The files that pages refer to: path, content type and content.
 const ASSETS: [(&str, &str, &str); 3] = [

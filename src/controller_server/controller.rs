@@ -11,6 +11,7 @@ mod tests;
 
 use std::sync::{Arc, Weak};
 
+use channels::{JsonWebKeys, LoginSettings};
 use config::NodeConfig;
 use controller::{Event, Reply};
 use kafka_protocol::messages::ApiKey;
@@ -20,7 +21,7 @@ use model::{ClusterId, NodeId};
 use parking_lot::Mutex;
 use quorum::{AppliedImage, Quorum, Status, SubmitError};
 use requests::own_requests::{handle_own, own_session};
-use requests::{Admission, Authorization, DelegationTokens, FileSlice, JsonWebKeys, LoginSettings, authorizer};
+use requests::{Admission, Authorization, DelegationTokens, FileSlice, authorizer};
 use security::Authorizer;
 use tokio::sync::watch;
 use wire::client::ClientRequest;

@@ -5,6 +5,7 @@
 //! `replication`) do not use it: they get the time and random values as arguments.
 
 pub mod clock;
+pub mod environment;
 pub mod fs;
 pub mod limits;
 pub mod net;

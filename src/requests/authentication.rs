@@ -8,6 +8,7 @@
 use std::sync::Arc;
 
 use bytes::{BufMut, Bytes, BytesMut};
+use channels::SaslListener;
 use host::clock::{Instant, monotonic};
 use kafka_protocol::messages::{
     ApiKey, ApiVersionsRequest, ApiVersionsResponse, SaslAuthenticateRequest, SaslAuthenticateResponse,
@@ -23,7 +24,7 @@ use wire::{ApiRequestHandler, Context, Handle, HandlerResponse, Header, ServeRes
 use crate::connection::{close_after, to_net_outcome};
 use crate::credentials::{ClientVerifier, Exchange};
 use crate::text::{text, text_or_null};
-use crate::{CredentialStore, FileSlice, SaslListener};
+use crate::{CredentialStore, FileSlice};
 
 /// Minimum time between two re-authentications, in milliseconds (`KafkaChannel`). The first re-authentication may come
 /// at any time: the client may have connected with a credential that was about to expire.

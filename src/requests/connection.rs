@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use channels::{LoginSettings, principal_of_certificate};
 use config::NodeConfig;
 use model::SecurityProtocol;
 use net::{PeerInfo, RequestOutcome, Response};
@@ -11,9 +12,8 @@ use tracing::{debug, error, info};
 use wire::{Api, Chunk, Context, Header, InvalidRequest, Session};
 
 use crate::authentication::Authenticator;
-use crate::principal::principal_of_certificate;
 use crate::write_order::WriteOrder;
-use crate::{CredentialStore, FileSlice, LoginSettings};
+use crate::{CredentialStore, FileSlice};
 
 /// State of one connection.
 pub struct Connection {

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use channels::{JsonWebKeys, SaslListener, TokenRules};
 use metadata::Image;
 use model::KafkaPrincipal;
 use security::bearer_token::TokenRejection;
@@ -9,8 +10,7 @@ use security::scram::{ScramCredential, ScramMechanism};
 use security::{AuthenticatedUser, Credentials, Evaluation, Mechanism, SaslError, SaslServer, bearer_token_in};
 use tracing::info;
 
-use crate::sasl_listener::TokenRules;
-use crate::{DelegationTokens, JsonWebKeys, SaslListener};
+use crate::DelegationTokens;
 
 /// Access to the credentials against which a node authenticates its clients.
 pub trait CredentialStore: Send + Sync {

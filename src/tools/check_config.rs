@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use config::{Finding, FindingKind, Settings};
-use requests::ProcessEnvironment;
+use host::environment::ProcessEnvironment;
 use schemars::JsonSchema;
 use serde::Serialize;
 

@@ -58,7 +58,6 @@ pub use check_config::StartupCheck;
 pub use completion::complete;
 pub use error::print_usage_error;
 pub use printable::printable;
-pub use requests::ProcessEnvironment;
 pub use system_properties::SystemProperties;
 
 /// The tools.

@@ -95,7 +95,7 @@ impl Node {
         let console = self.console.as_ref().map(ReservedPort::address);
         settings.extend(settings::of_node(self.id, &self.data, self.address(), self.controller_address(), console));
         let json = serde_json::to_vec(&settings).context("the settings cannot be encoded")?;
-        config::resolve_providers(&mut settings, &tools::ProcessEnvironment)?;
+        config::resolve_providers(&mut settings, &host::environment::ProcessEnvironment)?;
         config::NodeConfig::from_settings(settings)?;
         Ok(host::fs::replace(&self.settings_file, &json).context("the settings cannot be written")?)
     }

@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 
+use channels::JsonWebKeys;
 use metadata::Image;
 use net::{Frame, Listening, PeerInfo, Server};
 use requests::Connection;
 use requests::CredentialStore;
-use requests::{DelegationTokens, JsonWebKeys};
+use requests::DelegationTokens;
 use tracing::debug;
 use wire::voter_rpc;
 

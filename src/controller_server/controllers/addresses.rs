@@ -37,7 +37,7 @@ impl Addresses {
             configured,
             bootstrap,
             learned: Mutex::default(),
-            channel: requests::controller_channel(shared_config)?,
+            channel: channels::controller_channel(shared_config)?,
             raft_metrics: Arc::default(),
         })
     }

@@ -58,7 +58,8 @@ pub fn read(options: &Options, variables: Variables<'_>) -> Result<Target, ToolE
     let sources: Vec<String> = sources.chain((!options.settings.is_empty()).then(|| "-X".to_owned())).collect();
     let source = sources.join(" with ");
     let invalid = |reason: String| ToolError::Usage(format!("{source}: {reason}"));
-    config::resolve_providers(&mut settings, &requests::ProcessEnvironment).map_err(|it| invalid(it.to_string()))?;
+    config::resolve_providers(&mut settings, &host::environment::ProcessEnvironment)
+        .map_err(|it| invalid(it.to_string()))?;
 
     let (origin, text) = match (options.bootstrap_server.as_slice(), settings.get(BOOTSTRAP_SERVERS)) {
         ([_, ..], _) => ("--bootstrap-server".to_owned(), options.bootstrap_server.join(",")),

@@ -20,7 +20,7 @@ const MIN_INTERVAL_MS: u64 = 10_000;
 
 /// The JWKS URL and its refresh interval.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct KeySource {
+pub struct KeySource {
     /// `sasl.oauthbearer.jwks.endpoint.url`.
     pub(crate) url: String,
     /// `sasl.oauthbearer.jwks.endpoint.refresh.ms`.
@@ -50,7 +50,7 @@ impl JsonWebKeys {
     ///
     /// If the token's key is not cached, the client waits for the fetch. If the keys are only stale, one client waits
     /// for the refresh while the others keep using the cached keys.
-    pub(crate) async fn prepare(&self, source: &KeySource, token: &str) {
+    pub async fn prepare(&self, source: &KeySource, token: &str) {
         let Ok(header) = decode_header(token) else { return };
         let set = self.set(&source.url);
         let is_file = source.url.starts_with("file:");
@@ -88,7 +88,7 @@ impl JsonWebKeys {
     ///
     /// # Errors
     /// The token is malformed, no key matches its header, or its signature is invalid.
-    pub(crate) fn verify(&self, source: &KeySource, token: &str) -> Result<Claims, TokenRejection> {
+    pub fn verify(&self, source: &KeySource, token: &str) -> Result<Claims, TokenRejection> {
         let header = decode_header(token).map_err(|error| TokenRejection::new(error.to_string()))?;
         let keys = self.set(&source.url).keys.load_full();
         let mut reason = format!("{} has no key with the id {:?}", source.url, header.kid);

@@ -1,35 +1,13 @@
-//! TLS and SASL settings for connections to other nodes (`ChannelBuilders.clientChannelBuilder`).
+//! The connections that the web console opens on behalf of its users.
 
 use std::net::{Ipv4Addr, SocketAddr};
-use std::sync::Arc;
 
 use client::{ChannelBuilder, Login, Shortcut};
 use config::{NodeConfig, Value};
 use security::Mechanism;
 use tls::{ClientTls, SharedConfig};
 
-use crate::sasl_listener::{SaslListener, kerberos_login, login_module};
-use crate::token_login::token_login;
-
-/// Returns the channel builder for this node's connections to the inter-broker listener of other brokers.
-///
-/// # Errors
-/// The TLS configuration is invalid; the SASL mechanism is not supported, or its `sasl.jaas.config` is missing or
-/// invalid.
-pub fn inter_broker_channel(config: &SharedConfig) -> Result<ChannelBuilder, String> {
-    channel(config, &config.load().listeners.inter_broker, "sasl.mechanism.inter.broker.protocol")
-}
-
-/// Returns the channel builder for this node's connections to the controller listener.
-///
-/// # Errors
-/// As for [`inter_broker_channel`].
-pub fn controller_channel(config: &SharedConfig) -> Result<ChannelBuilder, String> {
-    match config.load().listeners.controller_names.first() {
-        Some(listener) => channel(config, listener, "sasl.mechanism.controller.protocol"),
-        None => Ok(ChannelBuilder::default()),
-    }
-}
+use crate::SaslListener;
 
 /// The broker listener that the web console connects to on behalf of its users.
 #[derive(Clone, Debug)]
@@ -123,37 +101,4 @@ impl UserListener {
 fn is_without_client_certificates(config: &NodeConfig, listener: &str) -> bool {
     let value = config.listener_value(listener, "ssl.client.auth").and_then(Value::as_str);
     value.is_none_or(|value| value.eq_ignore_ascii_case("none"))
-}
-
-fn channel(shared_config: &SharedConfig, listener: &str, mechanism_key: &str) -> Result<ChannelBuilder, String> {
-    let config = &*shared_config.load_full();
-    let tls = match config.listeners.protocol(listener).has_tls() {
-        true => Some(ClientTls::new(shared_config, listener).map_err(|error| error.to_string())?),
-        false => None,
-    };
-    Ok(ChannelBuilder { tls, login: login(config, listener, mechanism_key)?, ..ChannelBuilder::default() })
-}
-
-fn login(config: &NodeConfig, listener: &str, key: &str) -> Result<Option<Login>, String> {
-    if !config.listeners.protocol(listener).has_sasl() {
-        return Ok(None);
-    }
-    let name = config.value(key).and_then(Value::as_str).unwrap_or_default();
-    let mechanism = Mechanism::from_name(name).ok_or_else(|| format!("{key}: {name} is not supported"))?;
-    match mechanism {
-        Mechanism::OAuthBearer => return Ok(Some(Login::Token(Arc::new(token_login(config, listener)?)))),
-        Mechanism::Gssapi => return Ok(Some(Login::Kerberos(kerberos_login(config, listener)?))),
-        Mechanism::Plain | Mechanism::Scram(_) => {}
-    }
-    let module = login_module(config, listener, mechanism)?;
-    let option = |name: &str| {
-        let value = module.options.get(name).cloned();
-        value.ok_or_else(|| format!("listener {listener}: sasl.jaas.config for {} has no {name}", mechanism.name()))
-    };
-    let (user, password) = (option("username")?, option("password")?);
-    let is_token = module.options.get("tokenauth").is_some_and(|value| value.eq_ignore_ascii_case("true"));
-    Ok(Some(match mechanism {
-        Mechanism::Scram(_) if is_token => Login::DelegationToken { mechanism, id: user, hmac: password },
-        _ => Login::Password { mechanism, user, password },
-    }))
 }

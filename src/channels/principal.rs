@@ -4,7 +4,7 @@ use config::{NodeConfig, Value};
 use security::SslPrincipalMapper;
 
 /// Returns the principal name of the client with this certificate.
-pub(crate) fn principal_of_certificate(
+pub fn principal_of_certificate(
     mapper: &Result<SslPrincipalMapper, String>,
     certificate: &[u8],
 ) -> Result<String, String> {

@@ -24,7 +24,7 @@ const UNSECURED_TOKENS: &str =
 
 /// The rules for OAUTHBEARER tokens.
 #[derive(Clone, Debug)]
-pub(crate) enum TokenRules {
+pub enum TokenRules {
     /// Tokens are unsigned.
     Unsecured(UnsecuredTokenRules),
     /// Tokens are signed with one of these keys.
@@ -33,28 +33,30 @@ pub(crate) enum TokenRules {
 
 /// The configuration of GSSAPI.
 #[derive(Clone, Debug)]
-pub(crate) struct KerberosRules {
-    pub(crate) login: KerberosLogin,
+pub struct KerberosRules {
+    /// This node's principal and keytab.
+    pub login: KerberosLogin,
     /// `sasl.kerberos.principal.to.local.rules`.
-    pub(crate) short_namer: KerberosShortNamer,
+    pub short_namer: KerberosShortNamer,
 }
 
 /// The SASL mechanisms of a listener, with their settings and the limits that apply during authentication.
 #[derive(Clone, Debug, Default)]
 pub struct SaslListener {
     /// `sasl.enabled.mechanisms`.
-    pub(crate) mechanisms: Vec<Mechanism>,
+    pub mechanisms: Vec<Mechanism>,
     /// The login module of PLAIN, whose options hold the passwords.
     plain: Option<LoginModule>,
     /// The rules for OAUTHBEARER tokens.
-    pub(crate) token_rules: Option<TokenRules>,
-    pub(crate) kerberos: Option<KerberosRules>,
+    pub token_rules: Option<TokenRules>,
+    /// The configuration of GSSAPI, if it is enabled.
+    pub kerberos: Option<KerberosRules>,
     /// `connections.max.reauth.ms` of each mechanism.
     max_reauth_ms: BTreeMap<Mechanism, i64>,
     /// `sasl.server.max.receive.size`, in bytes.
-    pub(crate) max_receive_size: i32,
+    pub max_receive_size: i32,
     /// `connection.failed.authentication.delay.ms`.
-    pub(crate) failure_delay: Duration,
+    pub failure_delay: Duration,
 }
 
 impl SaslListener {
@@ -126,11 +128,13 @@ impl SaslListener {
         }
     }
 
-    pub(crate) fn password(&self, user: &str) -> Option<String> {
+    /// Returns the password of a PLAIN user.
+    pub fn password(&self, user: &str) -> Option<String> {
         self.plain.as_ref()?.options.get(&format!("{USER}{user}")).cloned()
     }
 
-    pub(crate) fn max_reauth_ms(&self, mechanism: Mechanism) -> i64 {
+    /// Returns the longest lifetime of a session in milliseconds; 0 for no limit.
+    pub fn max_reauth_ms(&self, mechanism: Mechanism) -> i64 {
         self.max_reauth_ms.get(&mechanism).copied().unwrap_or(0).max(0)
     }
 }

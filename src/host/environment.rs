@@ -12,6 +12,6 @@ impl Environment for ProcessEnvironment {
     }
 
     fn file(&self, path: &str) -> Result<String, String> {
-        host::fs::read_to_string(path).map_err(|error| format!("{path}: {error}"))
+        crate::fs::read_to_string(path).map_err(|error| format!("{path}: {error}"))
     }
 }

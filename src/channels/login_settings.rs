@@ -22,7 +22,7 @@ type ByListener<T> = Mutex<BTreeMap<String, (Arc<NodeConfig>, Arc<T>)>>;
 
 impl LoginSettings {
     /// Returns the SASL settings of a listener.
-    pub(crate) fn sasl(&self, config: &Arc<NodeConfig>, listener: &str) -> Arc<SaslListener> {
+    pub fn sasl(&self, config: &Arc<NodeConfig>, listener: &str) -> Arc<SaslListener> {
         cached(&self.sasl, config, listener, || {
             // The configuration was validated at startup, but may have changed since. If it is invalid now, fall back
             // to empty SASL settings, with which no client can authenticate.
@@ -32,7 +32,7 @@ impl LoginSettings {
     }
 
     /// Returns `ssl.principal.mapping.rules` of a listener, or the reason why they are invalid.
-    pub(crate) fn mapper(&self, config: &Arc<NodeConfig>, listener: &str) -> Arc<Result<SslPrincipalMapper, String>> {
+    pub fn mapper(&self, config: &Arc<NodeConfig>, listener: &str) -> Arc<Result<SslPrincipalMapper, String>> {
         cached(&self.mappers, config, listener, || principal_mapper(config, listener))
     }
 }

@@ -1,0 +1,25 @@
+//! The TLS and SASL settings of connections, read from a node's configuration (`ChannelBuilders`).
+//!
+//! For the connections that a listener accepts:
+//! - [`SaslListener`] has its mechanisms, and [`principal_mapper`] its rules for client certificates. [`LoginSettings`]
+//!   caches both.
+//! - [`JsonWebKeys`] caches the keys that verify OAUTHBEARER tokens.
+//!
+//! For the connections that a node opens:
+//! - [`inter_broker_channel`] and [`controller_channel`] lead to other nodes.
+//! - [`UserListener`] leads to the node itself, on behalf of the web console's users.
+
+mod json_web_keys;
+mod login_settings;
+mod outbound;
+mod principal;
+mod sasl_listener;
+mod token_login;
+mod user_listener;
+
+pub use json_web_keys::{JsonWebKeys, KeySource};
+pub use login_settings::LoginSettings;
+pub use outbound::{controller_channel, inter_broker_channel};
+pub use principal::{principal_mapper, principal_of_certificate};
+pub use sasl_listener::{KerberosRules, SaslListener, TokenRules};
+pub use user_listener::UserListener;
