@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use anyhow::{Error, anyhow};
+use anyhow::anyhow;
 use arc_swap::ArcSwap;
 use channels::{SaslListener, principal_mapper};
 use config::NodeConfig;
@@ -20,21 +20,21 @@ pub fn check_config(config: &NodeConfig) -> BoxFuture<'_, anyhow::Result<()>> {
     Box::pin(async move {
         replica_selector::check(config)?;
         metrics::naming(config)?;
-        requests::authorizer(config).map_err(Error::msg)?;
+        requests::authorizer(config)?;
         let shared: SharedConfig = Arc::new(ArcSwap::from_pointee(config.clone()));
         for listener in &config.listeners.all {
             if listener.protocol.has_sasl() {
-                let sasl = SaslListener::new(config, &listener.name).map_err(Error::msg)?;
+                let sasl = SaslListener::new(config, &listener.name)?;
                 sasl.check_files().await.map_err(|error| anyhow!("listener {}: {error}", listener.name))?;
             }
             if listener.protocol.has_tls() {
-                principal_mapper(config, &listener.name).map_err(Error::msg)?;
+                principal_mapper(config, &listener.name)?;
                 ServerTls::new(&shared, &listener.name)?;
             }
         }
-        channels::controller_channel(&shared).map_err(Error::msg)?;
+        channels::controller_channel(&shared)?;
         if config.is_broker {
-            channels::inter_broker_channel(&shared).map_err(Error::msg)?;
+            channels::inter_broker_channel(&shared)?;
         }
         Ok(())
     })

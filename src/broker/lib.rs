@@ -291,6 +291,7 @@ impl Running {
             listeners.find(|(listener, _)| listener.name == name).map(|(_, address)| *address)
         };
         UserListener::new(node.shared_config(), |name| node.address_of(node.id(), name).zip(bound(name)))
+            .map_err(|error| error.to_string())
     }
 
     /// Starts to sample the traffic of the cluster, and returns the history that the samples go to.

@@ -44,6 +44,19 @@ struct Keys {
     since: Instant,
 }
 
+/// Why a key set cannot be fetched.
+#[derive(Debug, thiserror::Error)]
+enum FetchError {
+    #[error(transparent)]
+    Io(#[from] std::io::Error),
+    #[error("{0}")]
+    Download(String),
+    #[error(transparent)]
+    Json(#[from] serde_json::Error),
+    #[error("the JWKS has no list of keys")]
+    NoKeys,
+}
+
 impl JsonWebKeys {
     /// Fetches the keys if the cache is stale or lacks the token's key. A `file:` URL is reread even if the cache is
     /// fresh and has the key.
@@ -72,14 +85,16 @@ impl JsonWebKeys {
         }
         let url = source.url.clone();
         let fetched = host::task::blocking(move || fetch(&url)).await;
-        match fetched.map_err(|error| error.to_string()).and_then(|fetched| fetched) {
+        match fetched.unwrap_or_else(|error| Err(std::io::Error::other(error).into())) {
             Ok(keys) => {
                 if !is_file {
                     info!(url = source.url, keys = keys.len(), "fetched the JWKS for OAUTHBEARER");
                 }
                 set.keys.store(Some(Arc::new(Keys { keys, since: monotonic() })));
             }
-            Err(reason) => warn!(url = source.url, reason, "failed to fetch the JWKS for OAUTHBEARER"),
+            Err(error) => {
+                warn!(url = source.url, reason = error.to_string(), "failed to fetch the JWKS for OAUTHBEARER")
+            }
         }
         *last_attempt = Some(monotonic());
     }
@@ -126,13 +141,13 @@ impl Keys {
 }
 
 /// Fetches the key set from a URL or file, skipping keys that cannot be parsed.
-fn fetch(url: &str) -> Result<Vec<Jwk>, String> {
+fn fetch(url: &str) -> Result<Vec<Jwk>, FetchError> {
     let text = match url.strip_prefix("file:") {
-        Some(path) => host::fs::read_to_string(path.trim_start_matches("//")).map_err(|error| error.to_string())?,
-        None => tls::https::fetch(url)?,
+        Some(path) => host::fs::read_to_string(path.trim_start_matches("//"))?,
+        None => tls::https::fetch(url).map_err(FetchError::Download)?,
     };
-    let document: serde_json::Value = serde_json::from_str(&text).map_err(|error| error.to_string())?;
-    let keys = document.get("keys").and_then(serde_json::Value::as_array).ok_or("the JWKS has no list of keys")?;
+    let document: serde_json::Value = serde_json::from_str(&text)?;
+    let keys = document.get("keys").and_then(serde_json::Value::as_array).ok_or(FetchError::NoKeys)?;
     Ok(keys.iter().filter_map(|key| serde_json::from_value(key.clone()).ok()).collect())
 }
 

@@ -9,6 +9,7 @@
 //! - [`inter_broker_channel`] and [`controller_channel`] lead to other nodes.
 //! - [`UserListener`] leads to the node itself, on behalf of the web console's users.
 
+mod error;
 mod json_web_keys;
 mod login_settings;
 mod outbound;
@@ -17,9 +18,10 @@ mod sasl_listener;
 mod token_login;
 mod user_listener;
 
+pub use error::{SaslProblem, SettingsError};
 pub use json_web_keys::{JsonWebKeys, KeySource};
 pub use login_settings::LoginSettings;
 pub use outbound::{controller_channel, inter_broker_channel};
-pub use principal::{principal_mapper, principal_of_certificate};
+pub use principal::{CertificateError, MappingRulesError, principal_mapper, principal_of_certificate};
 pub use sasl_listener::{KerberosRules, SaslListener, TokenRules};
 pub use user_listener::UserListener;

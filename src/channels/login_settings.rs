@@ -8,13 +8,13 @@ use parking_lot::Mutex;
 use security::SslPrincipalMapper;
 use tracing::error;
 
-use crate::{SaslListener, principal_mapper};
+use crate::{MappingRulesError, SaslListener, principal_mapper};
 
 /// A cache of each listener's login settings. They are parsed on first use, and again after a configuration change.
 #[derive(Default)]
 pub struct LoginSettings {
     sasl: ByListener<SaslListener>,
-    mappers: ByListener<Result<SslPrincipalMapper, String>>,
+    mappers: ByListener<Result<SslPrincipalMapper, MappingRulesError>>,
 }
 
 /// A value for each listener name, with the configuration from which it was parsed.
@@ -27,12 +27,17 @@ impl LoginSettings {
             // The configuration was validated at startup, but may have changed since. If it is invalid now, fall back
             // to empty SASL settings, with which no client can authenticate.
             let sasl = SaslListener::new(config, listener);
-            sasl.inspect_err(|reason| error!(reason, "invalid SASL settings: all logins will fail")).unwrap_or_default()
+            sasl.inspect_err(|error| error!(reason = error.to_string(), "invalid SASL settings: all logins will fail"))
+                .unwrap_or_default()
         })
     }
 
     /// Returns `ssl.principal.mapping.rules` of a listener, or the reason why they are invalid.
-    pub fn mapper(&self, config: &Arc<NodeConfig>, listener: &str) -> Arc<Result<SslPrincipalMapper, String>> {
+    pub fn mapper(
+        &self,
+        config: &Arc<NodeConfig>,
+        listener: &str,
+    ) -> Arc<Result<SslPrincipalMapper, MappingRulesError>> {
         cached(&self.mappers, config, listener, || principal_mapper(config, listener))
     }
 }

@@ -9,6 +9,7 @@ use security::jaas::{self, LoginModule};
 use security::{KerberosLogin, KerberosShortNamer, Mechanism};
 
 use crate::json_web_keys::KeySource;
+use crate::{SaslProblem, SettingsError};
 
 /// The prefix of the JAAS options that define PLAIN users: `user_NAME="password"`.
 const USER: &str = "user_";
@@ -64,21 +65,17 @@ impl SaslListener {
     ///
     /// # Errors
     /// A mechanism is not supported, or its `sasl.jaas.config` is missing or invalid.
-    pub fn new(config: &NodeConfig, listener: &str) -> Result<Self, String> {
+    pub fn new(config: &NodeConfig, listener: &str) -> Result<Self, SettingsError> {
         let mut mechanisms = Vec::new();
         let enabled = config.listener_value(listener, "sasl.enabled.mechanisms").and_then(Value::as_list);
         for name in enabled.unwrap_or_default() {
-            let mechanism = Mechanism::from_name(name).ok_or_else(|| {
-                format!(
-                    "listener {listener}: SASL mechanism {name} is not supported; sasl.enabled.mechanisms accepts {}",
-                    Mechanism::ALL.map(Mechanism::name).join(", ")
-                )
-            })?;
+            let mechanism =
+                Mechanism::from_name(name).ok_or_else(|| SaslProblem::Mechanism(name.clone()).on(listener))?;
             let handler = callback_handler(config, listener, mechanism);
             if let Some(class) = handler.filter(|_| mechanism != Mechanism::OAuthBearer) {
-                return Err(format!(
-                    "listener {listener}: {name}.{CALLBACK_HANDLER}: the class {class} is not supported"
-                ));
+                return Err(
+                    SaslProblem::CallbackHandler { mechanism: name.clone(), class: class.to_owned() }.on(listener)
+                );
             }
             mechanisms.push(mechanism);
         }
@@ -121,9 +118,9 @@ impl SaslListener {
     ///
     /// # Errors
     /// The keytab contains no key for this node's principal.
-    pub async fn check_files(&self) -> Result<(), String> {
+    pub async fn check_files(&self) -> Result<(), kerberos::KerberosError> {
         match &self.kerberos {
-            Some(kerberos) => kerberos::check_keytab(&kerberos.login).await.map_err(|error| error.to_string()),
+            Some(kerberos) => kerberos::check_keytab(&kerberos.login).await,
             None => Ok(()),
         }
     }
@@ -148,27 +145,20 @@ fn callback_handler<'a>(config: &'a NodeConfig, listener: &str, mechanism: Mecha
 }
 
 /// Reads the configuration of OAUTHBEARER (KIP-255, KIP-768).
-fn token_rules(config: &NodeConfig, listener: &str) -> Result<TokenRules, String> {
+fn token_rules(config: &NodeConfig, listener: &str) -> Result<TokenRules, SettingsError> {
     let module = login_module(config, listener, Mechanism::OAuthBearer)?;
     match callback_handler(config, listener, Mechanism::OAuthBearer) {
         None | Some(UNSECURED_TOKENS) => {
             let rules = UnsecuredTokenRules::new(&module.options);
-            return rules.map(TokenRules::Unsecured).map_err(|error| format!("listener {listener}: {error}"));
+            return rules.map(TokenRules::Unsecured).map_err(|error| SaslProblem::Options(error).on(listener));
         }
         Some(class) if SIGNED_TOKENS.contains(&class) => {}
-        Some(class) => {
-            return Err(format!(
-                "listener {listener}: oauthbearer.{CALLBACK_HANDLER}: the class {class} is not supported; use {}",
-                SIGNED_TOKENS[0]
-            ));
-        }
+        Some(class) => return Err(SaslProblem::TokenValidator(class.to_owned()).on(listener)),
     }
     let value = |key: &str| oauthbearer_value(config, listener, key);
     let text = |key: &str| value(key).and_then(Value::as_str).map(str::to_owned);
     let number = |key: &str| value(key).and_then(Value::as_i64).unwrap_or_default();
-    let url = text("jwks.endpoint.url").ok_or_else(|| {
-        format!("listener {listener}: sasl.oauthbearer.jwks.endpoint.url is not set, so no signature can be verified")
-    })?;
+    let url = text("jwks.endpoint.url").ok_or_else(|| SaslProblem::NoKeys.on(listener))?;
     let keys = KeySource { url, refresh_ms: number("jwks.endpoint.refresh.ms").max(0).unsigned_abs() };
     let rules = SignedTokenRules {
         principal_claim: text("sub.claim.name").unwrap_or_default(),
@@ -187,33 +177,37 @@ pub(crate) fn oauthbearer_value<'a>(config: &'a NodeConfig, listener: &str, key:
     own.or_else(|| config.listener_value(listener, &key))
 }
 
-fn kerberos_rules(config: &NodeConfig, listener: &str) -> Result<KerberosRules, String> {
+fn kerberos_rules(config: &NodeConfig, listener: &str) -> Result<KerberosRules, SettingsError> {
     let key = "sasl.kerberos.principal.to.local.rules";
     let rules = config.listener_value(listener, key).and_then(Value::as_list).unwrap_or_default();
-    let short_namer = KerberosShortNamer::new(rules).map_err(|error| format!("listener {listener}: {key}: {error}"))?;
+    let short_namer = KerberosShortNamer::new(rules).map_err(|error| SaslProblem::KerberosRules(error).on(listener))?;
     Ok(KerberosRules { login: kerberos_login(config, listener)?, short_namer })
 }
 
 /// Returns this node's Kerberos login for a listener. The node also uses this login as a client, when it connects to
 /// the listener of the same name on another node.
-pub(crate) fn kerberos_login(config: &NodeConfig, listener: &str) -> Result<KerberosLogin, String> {
+pub(crate) fn kerberos_login(config: &NodeConfig, listener: &str) -> Result<KerberosLogin, SettingsError> {
     if !kerberos::IS_SUPPORTED {
-        return Err(format!("listener {listener}: the SASL mechanism GSSAPI needs a build with `--features gssapi`"));
+        return Err(SaslProblem::NoGssapi.on(listener));
     }
     let module = login_module(config, listener, Mechanism::Gssapi)?;
     let service = config.listener_value(listener, "sasl.kerberos.service.name").and_then(Value::as_str);
-    KerberosLogin::new(&module.options, service).map_err(|error| format!("listener {listener}: {error}"))
+    KerberosLogin::new(&module.options, service).map_err(|error| SaslProblem::Options(error).on(listener))
 }
 
 /// Returns the login module of a mechanism on a listener.
-pub(crate) fn login_module(config: &NodeConfig, listener: &str, mechanism: Mechanism) -> Result<LoginModule, String> {
+pub(crate) fn login_module(
+    config: &NodeConfig,
+    listener: &str,
+    mechanism: Mechanism,
+) -> Result<LoginModule, SettingsError> {
     let key = format!("{}.sasl.jaas.config", mechanism.name().to_lowercase());
     let name = format!("listener.name.{}.{key}", listener.to_lowercase());
     let text = config
         .own_listener_value(listener, &key)
         .and_then(Value::as_str)
-        .ok_or_else(|| format!("{name} is not set"))?;
-    jaas::parse(text).map_err(|error| format!("{name}: {error}"))
+        .ok_or_else(|| SettingsError::NoLoginModule(name.clone()))?;
+    jaas::parse(text).map_err(|error| SettingsError::LoginModule(name, error))
 }
 
 #[cfg(test)]
@@ -228,7 +222,8 @@ mod tests {
         settings
             .insert("listener.security.protocol.map".into(), "PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT".into());
         // Leave `sasl.enabled.mechanisms` unset: it defaults to GSSAPI.
-        let error = SaslListener::new(&NodeConfig::from_settings(settings).unwrap(), "PLAINTEXT").unwrap_err();
+        let error =
+            SaslListener::new(&NodeConfig::from_settings(settings).unwrap(), "PLAINTEXT").unwrap_err().to_string();
         assert_eq!(error.contains("--features gssapi"), !kerberos::IS_SUPPORTED, "{error}");
     }
 }

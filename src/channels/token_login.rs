@@ -8,6 +8,7 @@ use security::Mechanism;
 use security::bearer_login::{RefreshRules, TokenRequest, UnsecuredTokens};
 
 use crate::sasl_listener::{login_module, oauthbearer_value};
+use crate::{SaslProblem, SettingsError};
 
 /// The configuration key for the class that retrieves tokens. Ottla cannot load Java classes, so it
 /// accepts only the names of Kafka's built-in handlers.
@@ -20,24 +21,19 @@ const ASSERTIONS: [&str; 2] = ["assertion.file", "assertion.claim.iss"];
 ///
 /// # Errors
 /// A value is missing, invalid, or not supported.
-pub(crate) fn token_login(config: &NodeConfig, listener: &str) -> Result<TokenLogin, String> {
-    let invalid = |error: String| format!("listener {listener}: {error}");
+pub(crate) fn token_login(config: &NodeConfig, listener: &str) -> Result<TokenLogin, SettingsError> {
+    let invalid = |problem: SaslProblem| problem.on(listener);
     let module = login_module(config, listener, Mechanism::OAuthBearer)?;
     let handler = config.own_listener_value(listener, &format!("oauthbearer.{CALLBACK_HANDLER}"));
     let handler = handler.and_then(Value::as_str).map(|class| class.strip_prefix(PACKAGE).unwrap_or(class));
     let source = match handler {
-        None | Some(".internals.unsecured.OAuthBearerUnsecuredLoginCallbackHandler") => {
-            TokenSource::Unsecured(UnsecuredTokens::new(&module.options).map_err(invalid)?)
-        }
+        None | Some(".internals.unsecured.OAuthBearerUnsecuredLoginCallbackHandler") => TokenSource::Unsecured(
+            UnsecuredTokens::new(&module.options).map_err(SaslProblem::Options).map_err(invalid)?,
+        ),
         Some(".OAuthBearerLoginCallbackHandler" | ".secured.OAuthBearerLoginCallbackHandler") => {
             source(config, listener, &module.options).map_err(invalid)?
         }
-        Some(class) => {
-            let supported = format!("{PACKAGE}.OAuthBearerLoginCallbackHandler");
-            let text =
-                format!("oauthbearer.{CALLBACK_HANDLER}: the class {class} is not supported; use {supported} instead");
-            return Err(invalid(text));
-        }
+        Some(class) => return Err(invalid(SaslProblem::TokenRetriever(class.to_owned()))),
     };
     let refresh_value = |key: &str| config.listener_value(listener, &format!("sasl.login.refresh.{key}"));
     let rules = RefreshRules {
@@ -50,20 +46,20 @@ pub(crate) fn token_login(config: &NodeConfig, listener: &str) -> Result<TokenLo
 }
 
 /// Returns the file or token endpoint named by `sasl.oauthbearer.token.endpoint.url` (`DefaultJwtRetriever`).
-fn source(config: &NodeConfig, listener: &str, options: &BTreeMap<String, String>) -> Result<TokenSource, String> {
+fn source(config: &NodeConfig, listener: &str, options: &BTreeMap<String, String>) -> Result<TokenSource, SaslProblem> {
     let text = |key: &str| oauthbearer_value(config, listener, key).and_then(Value::as_str);
-    let url = text("token.endpoint.url").ok_or("sasl.oauthbearer.token.endpoint.url is not set")?;
+    let url = text("token.endpoint.url").ok_or(SaslProblem::NoTokenSetting("token.endpoint.url"))?;
     if let Some(path) = url.strip_prefix("file:") {
         return Ok(TokenSource::File(path.trim_start_matches("//").to_owned()));
     }
     if let Some(key) = ASSERTIONS.into_iter().find(|key| text(key).is_some()) {
-        return Err(format!("sasl.oauthbearer.{key} is not supported; use a client secret"));
+        return Err(SaslProblem::Assertion(key));
     }
     // Fall back to the login module's options, where older configurations set these values.
     let value = |key: &str, option: &str| text(key).or_else(|| options.get(option).map(String::as_str));
-    let required = |key: &str, option: &str| {
+    let required = |key: &'static str, option: &str| {
         let value = value(key, option).filter(|value| !value.trim().is_empty());
-        value.ok_or_else(|| format!("sasl.oauthbearer.{key} is not set"))
+        value.ok_or(SaslProblem::NoTokenSetting(key))
     };
     let id = required("client.credentials.client.id", "clientId")?;
     let secret = required("client.credentials.client.secret", "clientSecret")?;

@@ -7,7 +7,7 @@ use config::{NodeConfig, Value};
 use security::Mechanism;
 use tls::{ClientTls, SharedConfig};
 
-use crate::SaslListener;
+use crate::{SaslListener, SettingsError};
 
 /// The broker listener that the web console connects to on behalf of its users.
 #[derive(Clone, Debug)]
@@ -32,7 +32,7 @@ impl UserListener {
     pub fn new(
         config: &SharedConfig,
         address: impl Fn(&str) -> Option<((String, u16), SocketAddr)>,
-    ) -> Result<Self, String> {
+    ) -> Result<Self, SettingsError> {
         let current = config.load_full();
         let listeners = &current.listeners;
         let (mut open, mut all_are_open) = (None, true);
@@ -45,7 +45,7 @@ impl UserListener {
             let shortcut = Shortcut { host: host.clone(), port, bound };
             let address = if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") };
             let tls = || match protocol.has_tls() {
-                true => ClientTls::new(config, name).map(Some).map_err(|error| error.to_string()),
+                true => ClientTls::new(config, name).map(Some),
                 false => Ok(None),
             };
             if protocol.has_sasl() {
@@ -64,7 +64,7 @@ impl UserListener {
                 open = Some(Self { address, shortcut, tls: tls()?, mechanisms: Vec::new() });
             }
         }
-        open.filter(|_| all_are_open).ok_or_else(|| "no listener has SASL PLAIN or SCRAM enabled".to_owned())
+        open.filter(|_| all_are_open).ok_or(SettingsError::NoPasswordListener)
     }
 
     /// Returns the names of the SASL mechanisms with which users can log in.

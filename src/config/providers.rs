@@ -21,8 +21,8 @@ pub trait Environment {
     /// Returns the text of a file.
     ///
     /// # Errors
-    /// The reason why the file cannot be read.
-    fn file(&self, path: &str) -> Result<String, String>;
+    /// The file cannot be read.
+    fn file(&self, path: &str) -> std::io::Result<String>;
 }
 
 /// A provider declared in `config.providers`.
@@ -134,6 +134,7 @@ impl Provider {
     /// Looks up a variable. The argument `reference` has the form `key` or `path:key`.
     fn value(&self, reference: &str, environment: &dyn Environment) -> Result<String, String> {
         let (path, key) = reference.split_once(':').unwrap_or(("", reference));
+        let read = |path: &str| environment.file(path).map_err(|error| format!("{path}: {error}"));
         match self {
             Self::Env(allowed) => {
                 let is_allowed = path.is_empty() && allowed.as_ref().is_none_or(|pattern| pattern.is_match(key));
@@ -142,7 +143,7 @@ impl Provider {
             }
             Self::File(allowed) => {
                 check(path, allowed)?;
-                let text = environment.file(path)?;
+                let text = read(path)?;
                 let all = parse_properties(&text).map_err(|error| format!("{path}: {error}"))?;
                 let found = all.into_iter().rfind(|(name, _)| name == key);
                 found.map(|(_, value)| value).ok_or(format!("{path} has no key {key:?}"))
@@ -152,7 +153,7 @@ impl Provider {
                 if key.contains('/') {
                     return Err(format!("{key:?} is not a file name in {path}"));
                 }
-                environment.file(&format!("{}/{key}", path.trim_end_matches('/')))
+                read(&format!("{}/{key}", path.trim_end_matches('/')))
             }
         }
     }
@@ -181,11 +182,11 @@ mod tests {
             (name == "DATA_DIR").then(|| "/data/${env:DATA_DIR}".to_owned())
         }
 
-        fn file(&self, path: &str) -> Result<String, String> {
+        fn file(&self, path: &str) -> std::io::Result<String> {
             match path {
                 "/run/secrets/all.properties" => Ok("port=9093\n# port=1\nport = 9094\n".to_owned()),
                 "/run/secrets/password" => Ok("se:cret\n".to_owned()),
-                _ => Err(format!("{path}: no such file")),
+                _ => Err(std::io::Error::other("no such file")),
             }
         }
     }

@@ -11,7 +11,7 @@ impl Environment for ProcessEnvironment {
         std::env::var(name).ok()
     }
 
-    fn file(&self, path: &str) -> Result<String, String> {
-        crate::fs::read_to_string(path).map_err(|error| format!("{path}: {error}"))
+    fn file(&self, path: &str) -> std::io::Result<String> {
+        crate::fs::read_to_string(path)
     }
 }

@@ -80,6 +80,19 @@ struct Authenticated {
     expires: Option<Instant>,
 }
 
+/// Why a client is not authenticated. The client is sent the message.
+#[derive(Debug, thiserror::Error)]
+enum LoginError {
+    #[error("no SASL mechanism was chosen")]
+    NoMechanism,
+    #[error("{0}")]
+    Rejected(String),
+    #[error("Authentication failed during {step} due to invalid credentials with SASL mechanism {mechanism}")]
+    InvalidCredentials { step: &'static str, mechanism: &'static str },
+    #[error("Cannot change principals during re-authentication from User.{before}: User.{after}")]
+    ChangedPrincipal { before: String, after: String },
+}
+
 wire::apis!(Authenticator {
     ApiVersions(ApiVersionsRequest) 0..=4, throttle time |_, _| {};
     SaslHandshake(SaslHandshakeRequest) 0..=1, throttle time |_, _| {};
@@ -142,8 +155,8 @@ impl Authenticator {
                 frame.put_slice(&token);
                 RequestOutcome::Ready(net::Response::Chunks(vec![net::Chunk::Bytes(frame.freeze())]))
             }
-            Err(reason) => {
-                info!(peer = %session.peer, reason, "authentication failed");
+            Err(error) => {
+                info!(peer = %session.peer, reason = error.to_string(), "authentication failed");
                 let delay = self.verifier.listener.failure_delay;
                 RequestOutcome::Later(Box::pin(async move {
                     host::task::sleep(delay).await;
@@ -155,12 +168,12 @@ impl Authenticator {
 
     /// Evaluates a token. Returns the token to send back, and the session lifetime in milliseconds, which is 0 if the
     /// session never expires or the exchange is not complete.
-    async fn evaluate(&self, token: &[u8]) -> Result<(Vec<u8>, i64), String> {
+    async fn evaluate(&self, token: &[u8]) -> Result<(Vec<u8>, i64), LoginError> {
         // Move `step` out of the mutex, so that the lock is not held across the `await`. `Step::Failed` can safely
         // stand in for it, because the connection handles no other request meanwhile.
         let step = std::mem::replace(&mut self.state.lock().step, Step::Failed);
         let Step::Tokens { mechanism, mut exchange, in_requests } = step else {
-            return Err("no SASL mechanism was chosen".to_owned());
+            return Err(LoginError::NoMechanism);
         };
         let evaluation = self.verifier.evaluate(&mut exchange, token).await;
         let mut state = self.state.lock();
@@ -172,13 +185,10 @@ impl Authenticator {
             Ok(Evaluation::Complete { token, user }) => {
                 state.complete(mechanism, user, &self.verifier.listener).map(|ms| (token, ms))
             }
-            Err(SaslError::Rejected(reason)) => Err(reason),
+            Err(SaslError::Rejected(reason)) => Err(LoginError::Rejected(reason)),
             Err(SaslError::InvalidCredentials) => {
-                let what = if state.authenticated.is_some() { "re-authentication" } else { "authentication" };
-                let mechanism = mechanism.name();
-                Err(format!(
-                    "Authentication failed during {what} due to invalid credentials with SASL mechanism {mechanism}"
-                ))
+                let step = if state.authenticated.is_some() { "re-authentication" } else { "authentication" };
+                Err(LoginError::InvalidCredentials { step, mechanism: mechanism.name() })
             }
         }
     }
@@ -220,10 +230,9 @@ impl State {
         mechanism: Mechanism,
         user: AuthenticatedUser,
         listener: &SaslListener,
-    ) -> Result<i64, String> {
+    ) -> Result<i64, LoginError> {
         if let Some(before) = self.authenticated.as_ref().filter(|before| before.user.name != user.name) {
-            let (before, user) = (&before.user.name, user.name);
-            return Err(format!("Cannot change principals during re-authentication from User.{before}: User.{user}"));
+            return Err(LoginError::ChangedPrincipal { before: before.user.name.clone(), after: user.name });
         }
         let credential_ms = user.expires_at_ms.map(|end| (end - host::clock::now().0).max(1));
         let max_ms = Some(listener.max_reauth_ms(mechanism)).filter(|ms| *ms > 0);
@@ -303,7 +312,8 @@ impl Handle<SaslAuthenticateRequest> for Authenticator {
             Ok((token, lifetime_ms)) => {
                 response.with_auth_bytes(token.into()).with_session_lifetime_ms(lifetime_ms).into()
             }
-            Err(reason) => {
+            Err(error) => {
+                let reason = error.to_string();
                 info!(peer = %context.session().peer, reason, "authentication failed");
                 let response = response.with_error_code(ErrorCode::SaslAuthenticationFailed.code());
                 self.delayed(response.with_error_message(text_or_null(Some(reason))))

@@ -15,22 +15,31 @@ use wire::{Context, Session};
 /// Apache Kafka's class name for the only supported authorizer.
 const STANDARD_AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
 
+/// Why the configured authorizer cannot be used.
+#[derive(Debug, thiserror::Error)]
+pub enum AuthorizerError {
+    /// This class is not Kafka's standard authorizer.
+    #[error("authorizer.class.name: {0} is not supported; the only authorizer is {STANDARD_AUTHORIZER}")]
+    Class(String),
+    /// `super.users` is invalid, for this reason.
+    #[error("super.users: {0}")]
+    SuperUsers(String),
+}
+
 /// Returns the authorizer that `authorizer.class.name` selects. Returns `None` if that config is not set; all
 /// operations are then allowed.
 ///
 /// # Errors
-/// A message, if the class is not supported or `super.users` is invalid.
-pub fn authorizer(config: &NodeConfig) -> Result<Option<Arc<Authorizer>>, String> {
+/// The class is not supported or `super.users` is invalid.
+pub fn authorizer(config: &NodeConfig) -> Result<Option<Arc<Authorizer>>, AuthorizerError> {
     match config.server.authorizer_class_name.trim() {
         "" => Ok(None),
         STANDARD_AUTHORIZER => {
             let value = |key: &str| config.settings().get(key).map(String::as_str);
             let authorizer = Authorizer::new(value("super.users"), value("allow.everyone.if.no.acl.found"));
-            authorizer.map(|authorizer| Some(Arc::new(authorizer))).map_err(|error| format!("super.users: {error}"))
+            authorizer.map(|authorizer| Some(Arc::new(authorizer))).map_err(AuthorizerError::SuperUsers)
         }
-        other => Err(format!(
-            "authorizer.class.name: {other} is not supported; the only authorizer is {STANDARD_AUTHORIZER}"
-        )),
+        other => Err(AuthorizerError::Class(other.to_owned())),
     }
 }
 

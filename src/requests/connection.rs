@@ -47,8 +47,8 @@ impl Connection {
         if let (SecurityProtocol::Ssl, Some(certificate)) = (protocol, &peer.certificate) {
             match principal_of_certificate(&logins.mapper(config, &peer.listener), certificate) {
                 Ok(name) => session.principal.name = name,
-                Err(reason) => {
-                    info!(peer = %peer.peer, reason, "authentication failed");
+                Err(error) => {
+                    info!(peer = %peer.peer, reason = error.to_string(), "authentication failed");
                     is_rejected = true;
                 }
             }

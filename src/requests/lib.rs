@@ -27,7 +27,7 @@ pub mod text;
 mod write_order;
 
 pub use admission::Admission;
-pub use authorization::{Authorization, authorizer};
+pub use authorization::{Authorization, AuthorizerError, authorizer};
 pub use connection::Connection;
 pub use credentials::CredentialStore;
 pub use delegation_tokens::{DelegationTokens, may_request_tokens};

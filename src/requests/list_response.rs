@@ -21,8 +21,8 @@ pub const TOO_LARGE: &str = "The response has reached its size limit; request fe
 /// A response with one list. Create it, [`push`](Self::push) each element, and [`finish`](Self::finish). Once
 /// [`is_full`](Self::is_full) returns true, push only elements that report an error.
 pub struct ListResponse {
-    /// The encoder, or the reason why encoding failed.
-    encoder: Result<wire::Listing, String>,
+    /// `None` once encoding has failed.
+    encoder: Option<wire::Listing>,
     large: Option<SemaphorePermit<'static>>,
     time_slice: TimeSlice,
 }
@@ -30,21 +30,22 @@ pub struct ListResponse {
 impl ListResponse {
     /// Starts the response `T`, whose list will have `count` elements.
     pub fn new<T: HeaderVersion>(context: &Context, count: usize) -> Self {
-        Self { encoder: wire::Listing::new::<T>(context, count), large: None, time_slice: TimeSlice::default() }
+        let encoder = wire::Listing::new::<T>(context, count).inspect_err(log_failure).ok();
+        Self { encoder, large: None, time_slice: TimeSlice::default() }
     }
 
     /// Returns true if the size limit is reached: from then on, the caller must push only elements that report an
     /// error.
     pub fn is_full(&self) -> bool {
-        self.encoder.as_ref().is_ok_and(|encoder| encoder.len() >= MAX_BYTES)
+        self.encoder.as_ref().is_some_and(|encoder| encoder.len() >= MAX_BYTES)
     }
 
     /// Adds an element. Yields to other tasks every few milliseconds. When the response grows beyond 1 MiB, this call
     /// waits until no other large response is being built.
     pub async fn push<T: Encodable>(&mut self, element: &T) {
-        let Ok(encoder) = &mut self.encoder else { return };
-        if let Err(reason) = encoder.push(element) {
-            self.encoder = Err(reason);
+        let Some(encoder) = &mut self.encoder else { return };
+        if encoder.push(element).inspect_err(log_failure).is_err() {
+            self.encoder = None;
             return;
         }
         if encoder.len() > FREE_BYTES && self.large.is_none() {
@@ -55,12 +56,11 @@ impl ListResponse {
 
     /// Completes the response.
     pub fn finish<T>(self) -> HandlerResponse<T, FileSlice> {
-        match self.encoder.and_then(wire::Listing::finish) {
-            Ok(chunks) => HandlerResponse::Chunks(chunks),
-            Err(reason) => {
-                tracing::error!(reason, "closing a connection: a response cannot be encoded");
-                HandlerResponse::Close
-            }
-        }
+        let chunks = self.encoder.and_then(|encoder| encoder.finish().inspect_err(log_failure).ok());
+        chunks.map_or(HandlerResponse::Close, HandlerResponse::Chunks)
     }
+}
+
+fn log_failure(reason: &impl ToString) {
+    tracing::error!(reason = reason.to_string(), "closing a connection: a response cannot be encoded");
 }

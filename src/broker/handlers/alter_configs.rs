@@ -164,7 +164,7 @@ impl Node {
             let name = &listener.name;
             if let (Ok(_), Err(reason)) = (SaslListener::new(current, name), SaslListener::new(proposed, name)) {
                 // Do not send the reason to the client: it may quote a sensitive config.
-                warn!(reason, "rejected a dynamic SASL configuration");
+                warn!(reason = reason.to_string(), "rejected a dynamic SASL configuration");
                 return Err(format!("The new SASL configuration of listener {name} is invalid; see the broker's log"));
             }
         }

@@ -10,8 +10,8 @@ impl Environment for NoEnvironment {
         None
     }
 
-    fn file(&self, path: &str) -> Result<String, String> {
-        Err(path.to_owned())
+    fn file(&self, _: &str) -> std::io::Result<String> {
+        Err(std::io::ErrorKind::NotFound.into())
     }
 }
 

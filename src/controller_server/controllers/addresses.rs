@@ -26,7 +26,7 @@ impl Addresses {
     ///
     /// # Errors
     /// The security configuration of the controllers' listener is invalid.
-    pub fn new(shared_config: &SharedConfig) -> Result<Self, String> {
+    pub fn new(shared_config: &SharedConfig) -> Result<Self, channels::SettingsError> {
         let config = &*shared_config.load_full();
         let voters = config.voters.iter();
         let voters = voters.map(|voter| (NodeId(voter.id), (voter.address.host.clone(), voter.address.port)));
