@@ -24,7 +24,7 @@ pub fn api_versions(args: &Bootstrap) -> Result<(), Failure> {
 
 async fn connect(args: &Bootstrap) -> Result<Cluster, ToolError> {
     let Bootstrap { bootstrap_server, command_config } = args.clone();
-    Cluster::connect(&Options { bootstrap_server, command_config, ..Options::default() }).await
+    tools::queries::connect(&Options { bootstrap_server, command_config, ..Options::default() }).await
 }
 
 /// Runs a command and prints its output.

@@ -1,5 +1,6 @@
 //! A mock peer whose responses are scripted by each test.
 
+mod cluster;
 mod connection;
 mod pool;
 

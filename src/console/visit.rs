@@ -129,5 +129,5 @@ pub async fn log_in(console: &Console, credentials: Credentials) -> Result<(Clus
 async fn connect(console: &Console, login: &Login, timeout: Duration) -> Result<Cluster, ToolError> {
     let channels = console.listener.channels(&login.credentials.user, &login.credentials.password);
     let channel = channels.into_iter().nth(login.mechanism).ok_or_else(|| ToolError::Login("log in".to_owned()))?;
-    Cluster::open_within(vec![console.listener.address.clone()], channel, timeout).await
+    Ok(Cluster::open_within(vec![console.listener.address.clone()], channel, timeout).await?)
 }

@@ -3,6 +3,8 @@
 mod arguments;
 pub mod why;
 
+use client::cluster::Cluster;
+use client::protocol::string;
 use kafka_protocol::messages::create_acls_request::AclCreation;
 use kafka_protocol::messages::delete_acls_request::DeleteAclsFilter;
 use kafka_protocol::messages::{CreateAclsRequest, DeleteAclsRequest, DescribeAclsRequest};
@@ -11,10 +13,8 @@ use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::changes::Changes;
-use crate::cluster::Cluster;
 use crate::error::{self, ToolError};
 use crate::options::ClusterCommand;
-use crate::protocol::string;
 use crate::report::{Report, Table};
 use arguments::{AddArgs, FilterArgs};
 

@@ -2,13 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use client::ClientError;
+use client::cluster::Cluster;
 use kafka_protocol::messages::describe_cluster_response::DescribeClusterBroker;
 use kafka_protocol::messages::{DescribeClusterRequest, DescribeLogDirsRequest, DescribeLogDirsResponse};
 use kafka_protocol::protocol::Request as _;
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use crate::cluster::Cluster;
 use crate::configs::{self, Resource};
 use crate::error::{self, ToolError};
 use crate::options::ClusterCommand;
@@ -147,7 +148,7 @@ async fn list(cluster: &mut Cluster) -> Result<Report, ToolError> {
 pub async fn log_dirs(
     cluster: &mut Cluster,
     brokers: &[DescribeClusterBroker],
-) -> BTreeMap<i32, Result<DescribeLogDirsResponse, ToolError>> {
+) -> BTreeMap<i32, Result<DescribeLogDirsResponse, ClientError>> {
     let ids = brokers.iter().filter(|broker| !broker.is_fenced).map(|broker| broker.broker_id.0).collect();
     let request = DescribeLogDirsRequest::default().with_topics(None);
     cluster.call_each(ids, &request, |response| response.error_code).await.into_iter().collect()

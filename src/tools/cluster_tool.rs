@@ -5,11 +5,11 @@ pub mod health;
 pub mod quorum;
 mod unregister;
 
+use client::cluster::Cluster;
 use kafka_protocol::messages::DescribeClusterRequest;
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use crate::cluster::Cluster;
 use crate::error::{self, ToolError};
 use crate::options::ClusterCommand;
 use crate::partition::balance;

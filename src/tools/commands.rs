@@ -1,8 +1,8 @@
 //! Lets other front ends, such as the web console, run `ottla` commands on behalf of their users.
 
 use clap::Parser as _;
+use client::cluster::Cluster;
 
-use crate::cluster::Cluster;
 use crate::error::ToolError;
 use crate::options::ClusterCommand;
 use crate::report::Report;

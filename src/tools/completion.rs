@@ -9,11 +9,12 @@ use std::time::Duration;
 use clap::builder::PossibleValuesParser;
 use clap_complete::env::Shells;
 use clap_complete::{ArgValueCandidates, CompleteEnv, CompletionCandidate};
+use client::cluster::Cluster;
+use client::leaders;
 
-use crate::cluster::Cluster;
+use crate::connect::connect;
 use crate::error::ToolError;
 use crate::group;
-use crate::leaders;
 use crate::options::Options;
 
 /// The environment variable that the shell sets to request completion candidates.
@@ -76,7 +77,7 @@ fn names(list: impl AsyncFnOnce(&mut Cluster) -> Result<Vec<String>, ToolError>)
     let Ok(runtime) = host::task::runtime() else { return Vec::new() };
     let names = runtime.block_on(async {
         let names = async {
-            let mut cluster = Cluster::connect(&options).await?;
+            let mut cluster = connect(&options).await?;
             cluster.accept_partial_results();
             list(&mut cluster).await
         };

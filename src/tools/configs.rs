@@ -6,6 +6,7 @@ mod resource;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
+use client::cluster::Cluster;
 use kafka_protocol::messages::describe_configs_response::DescribeConfigsResourceResult;
 use kafka_protocol::messages::{ListConfigResourcesRequest, MetadataRequest};
 use model::ErrorCode;
@@ -13,7 +14,6 @@ use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::changes::Changes;
-use crate::cluster::Cluster;
 use crate::error::{self, ToolError};
 use crate::options::ClusterCommand;
 use crate::patterns::TopicArguments;

@@ -5,27 +5,23 @@
 //! a partition.
 
 mod decoder;
-mod fetched;
-pub mod fetcher;
 pub mod format;
 mod group;
-pub mod position;
+mod position;
 pub mod search;
 
-use std::collections::BTreeMap;
 use std::io::{self, IsTerminal as _};
 
-use crate::cluster::Cluster;
+use client::consumer::{Fetcher, GroupConsumer, Position, Progress};
+
 use crate::completion;
+use crate::connect::connect;
 use crate::error::ToolError;
-use crate::leaders::{self, TopicPartitions};
 use crate::options::{Options, Run};
 use crate::patterns::TopicArguments;
 use crate::report::{Report, note_missing, write_stdout};
-use fetcher::{Fetcher, Progress};
+use crate::selection::{self, TopicPartitions};
 use format::Format;
-use group::{GroupConsumer, Member, Membership};
-use position::Position;
 
 /// The options of `ottla consume`.
 #[derive(Debug, clap::Args)]
@@ -39,14 +35,14 @@ pub struct ConsumeArgs {
     group: Option<String>,
     /// The start position in each partition: earliest, latest, an offset, -10 for ten offsets before the end,
     /// @2026-01-31T12:00:00 for a time, or @2h for two hours ago.
-    #[arg(long, value_name = "POSITION", default_value = "latest", allow_hyphen_values = true)]
+    #[arg(long, value_name = "POSITION", default_value = "latest", allow_hyphen_values = true, value_parser = position::parse)]
     from: Position,
     /// The same as `--from earliest`.
     #[arg(long, conflicts_with = "from")]
     from_beginning: bool,
     /// Stops at this position, which has the same syntax as `--from`. `latest` means the end of the partition when the
     /// command starts. Without this option, the command keeps waiting for new records.
-    #[arg(long, value_name = "POSITION", allow_hyphen_values = true)]
+    #[arg(long, value_name = "POSITION", allow_hyphen_values = true, value_parser = position::parse)]
     until: Option<Position>,
     /// Exits after this many records.
     #[arg(long, value_name = "NUMBER")]
@@ -75,9 +71,9 @@ enum IsolationLevel {
 
 impl Run for ConsumeArgs {
     async fn run(mut self, options: &Options) -> Result<Report, ToolError> {
-        let mut cluster = Cluster::connect(options).await?;
+        let mut cluster = connect(options).await?;
         TopicArguments::Partitions(&mut self.partitions).expand(&mut cluster).await?;
-        let selected = leaders::select(&mut cluster, &self.partitions).await?;
+        let selected = selection::select(&mut cluster, &self.partitions).await?;
         let is_read_committed = self.isolation_level == IsolationLevel::ReadCommitted;
         let from = if self.from_beginning { Position::Earliest } else { self.from };
         let format = match self.format {
@@ -88,12 +84,12 @@ impl Run for ConsumeArgs {
         let format = format.decoding(self.schema_registry);
         let mut left = self.max_messages.unwrap_or(u64::MAX);
         if let Some(group) = self.group {
-            let topics = leaders::whole_topics(&self.partitions).ok_or_else(|| {
+            let topics = selection::whole_topics(&self.partitions).ok_or_else(|| {
                 ToolError::Usage("partitions cannot be specified with --group: give only topic names".to_owned())
             })?;
-            let member = Member::join(Cluster::connect(options).await?, Membership::new(&group, topics));
-            let fetcher = Fetcher::new(cluster, BTreeMap::new(), None, is_read_committed);
-            return GroupConsumer::new(group, member, fetcher, from, is_read_committed).run(left, &format).await;
+            let heartbeats = connect(options).await?;
+            let consumer = GroupConsumer::join(cluster, heartbeats, group, topics, from, is_read_committed);
+            return group::run(consumer, left, &format).await;
         }
         // An endless command must not go on without a partition: it would never read it.
         if self.until.is_some() {

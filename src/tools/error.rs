@@ -2,11 +2,14 @@
 
 use std::path::Path;
 
+use client::ClientError;
+use client::error::{Failure, name, text};
 use model::ErrorCode;
 use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::report;
+pub use client::error::is_transient;
 
 /// An error that ends a command.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -96,6 +99,29 @@ impl ToolError {
     }
 }
 
+impl From<ClientError> for ToolError {
+    fn from(error: ClientError) -> Self {
+        match error {
+            ClientError::Invalid(reason) => Self::Usage(reason),
+            ClientError::Kafka { code, message } => Self::Kafka { code, message },
+            ClientError::Connection(reason) => Self::Connection(reason),
+            ClientError::Login(reason) => Self::Login(reason),
+        }
+    }
+}
+
+impl Failure for ToolError {
+    fn may_pass(&self) -> bool {
+        self.is_transient()
+    }
+}
+
+impl From<&ClientError> for ErrorReport {
+    fn from(error: &ClientError) -> Self {
+        Self::from(&ToolError::from(error.clone()))
+    }
+}
+
 impl From<&ToolError> for ErrorReport {
     fn from(error: &ToolError) -> Self {
         let code = match error {
@@ -114,53 +140,10 @@ impl From<&ToolError> for ErrorReport {
 /// # Errors
 /// The code is not 0.
 pub fn check(code: i16, message: Option<&str>) -> Result<(), ToolError> {
-    match code {
-        0 => Ok(()),
-        code => Err(ToolError::Kafka { code, message: message.map(str::to_owned) }),
-    }
-}
-
-/// Returns true for retriable errors: for example, a leader or coordinator is being elected or is loading, or a
-/// metadata change has not reached all brokers yet.
-pub fn is_transient(code: i16) -> bool {
-    use ErrorCode as E;
-    let transient = [
-        E::UnknownTopicOrPartition,
-        E::LeaderNotAvailable,
-        E::NotLeaderOrFollower,
-        E::ReplicaNotAvailable,
-        E::FencedLeaderEpoch,
-        E::UnknownLeaderEpoch,
-        E::OffsetNotAvailable,
-        E::UnknownTopicId,
-        E::InconsistentTopicId,
-        E::CoordinatorLoadInProgress,
-        E::CoordinatorNotAvailable,
-        E::NotCoordinator,
-        E::ConcurrentTransactions,
-        E::UnstableOffsetCommit,
-        E::NotEnoughReplicas,
-        E::NotEnoughReplicasAfterAppend,
-        E::RequestTimedOut,
-        E::NotController,
-        E::KafkaStorageError,
-    ];
-    ErrorCode::from_code(code).is_some_and(|code| transient.contains(&code))
+    Ok(client::error::check(code, message)?)
 }
 
 /// Prints a usage error as JSON, for `--json`.
 pub fn print_usage_error(message: &str) {
     ToolError::Usage(message.trim_start_matches("error: ").trim_end().to_owned()).print(true);
-}
-
-fn text(code: i16, message: Option<&str>) -> String {
-    match message.filter(|message| !message.is_empty()) {
-        Some(message) => format!("{message} ({})", name(code)),
-        None => name(code),
-    }
-}
-
-/// Returns Kafka's name for an error code.
-fn name(code: i16) -> String {
-    ErrorCode::from_code(code).map_or_else(|| format!("error {code}"), |code| code.name().to_owned())
 }

@@ -5,10 +5,10 @@ pub mod describe;
 pub mod events;
 pub mod lag;
 pub mod list;
-pub mod offsets;
 pub mod seek;
 
-use crate::cluster::Cluster;
+use client::cluster::Cluster;
+
 use crate::error::ToolError;
 use crate::options::ClusterCommand;
 use crate::patterns::TopicArguments;

@@ -2,16 +2,16 @@
 
 use std::collections::BTreeMap;
 
+use client::cluster::Cluster;
+use client::leaders::{self, EARLIEST, LATEST, Results};
+use client::protocol::{node_ids, string, topic_name};
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::metadata_response::MetadataResponsePartition;
 use kafka_protocol::messages::{DescribeClusterRequest, DescribeGroupsRequest, GroupId, MetadataRequest};
 use model::acl::AclOperation;
 use model::{ErrorCode, TopicPartition, Uuid};
 
-use crate::cluster::Cluster;
 use crate::error::{self, ToolError};
-use crate::leaders::{self, EARLIEST, LATEST, Results};
-use crate::protocol::{node_ids, string, topic_name};
 use crate::topic::describe::{self, DescribedPartition, DescribedTopic};
 
 /// The operations that the user may perform on a resource (KIP-430), as one bit each.

@@ -1,7 +1,7 @@
 //! The command-line tools of `ottla`. They replace Kafka's scripts, and work with any Kafka cluster.
 //!
 //! Each tool, such as `ottla topic`, has a module with its arguments and one function per command. The function calls
-//! brokers through a [`cluster::Cluster`], and returns a [`report::Report`]. [`Tool::run`] prints the report or error
+//! brokers through a [`client::cluster::Cluster`], and returns a [`report::Report`]. [`Tool::run`] prints the report or error
 //! as text, or as one JSON object with `--json`. Exit codes: 0 success, 1 failure, 2 invalid arguments.
 //!
 //! [`queries`] exposes the data behind the commands, for other front ends such as the console.
@@ -13,18 +13,17 @@ mod arguments;
 mod broker;
 mod changes;
 mod check_config;
-mod cluster;
 mod cluster_tool;
 mod commands;
 mod completion;
 mod configs;
+mod connect;
 mod consume;
 mod error;
 mod escapes;
 mod group;
 mod input;
 mod inventory;
-mod leaders;
 mod log;
 mod options;
 mod partition;
@@ -32,13 +31,13 @@ mod password;
 mod patterns;
 mod printable;
 mod produce;
-mod protocol;
 pub mod queries;
 mod quota;
 mod report;
 mod rights;
 #[cfg(test)]
 mod schemas;
+mod selection;
 mod system_properties;
 #[cfg(test)]
 mod tests;

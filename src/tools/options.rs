@@ -5,7 +5,9 @@ use std::pin::{Pin, pin};
 use std::process::ExitCode;
 use std::time::Duration;
 
-use crate::cluster::Cluster;
+use client::cluster::Cluster;
+
+use crate::connect::connect;
 use crate::error::ToolError;
 use crate::patterns::TopicArguments;
 use crate::report::Report;
@@ -57,7 +59,7 @@ pub trait ClusterCommand {
 
 impl<C: ClusterCommand> Run for C {
     async fn run(mut self, options: &Options) -> Result<Report, ToolError> {
-        let mut cluster = Cluster::connect(options).await?;
+        let mut cluster = connect(options).await?;
         if let Some(topics) = self.topics() {
             topics.expand(&mut cluster).await?;
         }

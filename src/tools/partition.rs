@@ -12,14 +12,14 @@ mod reassignment_file;
 pub mod state;
 mod throttle;
 
+use client::cluster::Cluster;
+use client::protocol::joined;
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use crate::cluster::Cluster;
 use crate::error::ToolError;
 use crate::options::ClusterCommand;
 use crate::patterns::TopicArguments;
-use crate::protocol::joined;
 use crate::report::{Report, Table};
 pub use execute::{ExecuteArgs, execute};
 pub use plan::{Move, relocate};

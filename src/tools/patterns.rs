@@ -1,10 +1,11 @@
 //! Patterns for topics, such as `orders-*`. No topic has `*` or `?` in its name, so a pattern is never a name.
 
+use client::cluster::Cluster;
+use client::leaders;
 use regex::Regex;
 
-use crate::cluster::Cluster;
 use crate::error::ToolError;
-use crate::leaders::{self, TopicPartitions};
+use crate::selection::TopicPartitions;
 
 /// The arguments of a command that name topics.
 pub enum TopicArguments<'a> {

@@ -1,33 +1,26 @@
 //! `ottla produce` (`ConsoleProducer`).
 //!
-//! [`LineReader`] parses lines into records, the [`Accumulator`] batches them by partition, and the [`Sender`] keeps
-//! one request in flight to each leader. A batch is sent as soon as no request to its leader is in flight, so a single
-//! line goes out immediately and bulk input forms large batches.
+//! [`LineReader`] parses lines into records, and the [`Sender`] writes them.
 
-mod accumulator;
 mod json;
 mod lines;
-pub mod one;
-mod partitioner;
-mod sender;
 mod source;
 
 use std::path::PathBuf;
 
 use bytes::Bytes;
+use client::producer::{Accumulator, Sender, Written};
 use model::batch::Compression;
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use crate::cluster::Cluster;
 use crate::completion;
+use crate::connect::connect;
 use crate::error::ToolError;
 use crate::escapes::unescape;
 use crate::options::{self, Options, Run};
 use crate::report::Report;
-use accumulator::Accumulator;
 use lines::LineReader;
-use sender::Sender;
 use source::Source;
 
 /// The options of `ottla produce`.
@@ -91,12 +84,13 @@ pub struct ProducedPartition {
 
 impl Run for ProduceArgs {
     async fn run(self, options: &Options) -> Result<Report, ToolError> {
-        let source = Source::open(self.file.as_deref())?;
-        let cluster = Cluster::connect(options).await?;
-        let lines = LineReader::new(&self);
+        let source = Source::open(self.file.as_deref(), LineReader::new(&self))?;
+        let cluster = connect(options).await?;
         let accumulator = Accumulator::new(self.compression, self.batch_size, self.partition);
         let sender = Sender::start(cluster, &self.topic, self.acks, accumulator).await?;
-        let partitions = sender.run(source, lines).await?;
+        let produced =
+            |Written { partition, records, first_offset }| ProducedPartition { partition, records, first_offset };
+        let partitions: Vec<_> = sender.run(source).await?.into_iter().map(produced).collect();
         let records = partitions.iter().map(|partition| partition.records).sum();
         let text = format!("{}: {records} records written\n", self.topic);
         Ok(Report::new(text, &Produced { topic: self.topic, records, partitions }))

@@ -1,15 +1,14 @@
 //! The cluster queries behind the command-line tools, exported for the web console and other programs that display the
-//! results themselves. Connect with [`Cluster::open`] or [`Cluster::connect`]. To get what can be known while nodes
+//! results themselves. Connect with [`Cluster::open`] or [`connect`]. To get what can be known while nodes
 //! are in trouble, call [`Cluster::accept_partial_results`], and show what [`Cluster::missing`] has afterwards.
 
 pub use crate::acl::{ListedAcl, acls};
 pub use crate::broker::{ListedBroker, brokers};
-pub use crate::cluster::{Address, Cluster, CoordinatorType, Missing, MissingList};
 pub use crate::cluster_tool::health::{Health, Problem, Severity, check as health};
 pub use crate::cluster_tool::quorum::{Quorum, QuorumNode, Role, read as quorum};
 pub use crate::commands::{run, run_while_awaited};
 pub use crate::configs::{ComparedConfig, Resource, ResourceType as ConfigResourceType, compared as compared_configs};
-pub use crate::consume::position::Position;
+pub use crate::connect::connect;
 pub use crate::consume::search::{Cursor, FoundHeader, FoundRecord, Origin, Outcome, Search, SearchResult, search};
 pub use crate::error::ToolError;
 pub use crate::group::describe::{DescribedGroup, Member, PartitionOffset, groups as described_groups};
@@ -24,7 +23,6 @@ pub use crate::partition::progress::percent_copied;
 pub use crate::partition::state::{
     PartitionState, read_for_display as partitions, read_metadata as partition_states, reassignments,
 };
-pub use crate::produce::one::{NewRecord, produce};
 pub use crate::report::{Report, write_stdout};
 pub use crate::time::format_datetime;
 pub use crate::topic::describe::{DescribedPartition, DescribedTopic, topic};
@@ -34,3 +32,6 @@ pub use crate::txn::blocking::{BlockingTransaction, BlockingTransactions, blocki
 pub use crate::txn::list::{ListedTransaction, all as transactions};
 pub use crate::txn::producers::Producer;
 pub use crate::units::{config_value, parse_size};
+pub use client::cluster::{Address, Cluster, CoordinatorType, Missing, MissingList};
+pub use client::consumer::Position;
+pub use client::producer::{NewRecord, produce};

@@ -1,5 +1,7 @@
 //! `ottla quota`: client quotas (`ConfigCommand` for users, clients and ips, KIP-546).
 
+use client::cluster::Cluster;
+use client::protocol::string;
 use kafka_protocol::messages::alter_client_quotas_request::{EntityData, EntryData, OpData};
 use kafka_protocol::messages::describe_client_quotas_request::ComponentData;
 use kafka_protocol::messages::{AlterClientQuotasRequest, DescribeClientQuotasRequest};
@@ -7,10 +9,8 @@ use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::changes::Changes;
-use crate::cluster::Cluster;
 use crate::error::{self, ToolError};
 use crate::options::{self, ClusterCommand};
-use crate::protocol::string;
 use crate::report::{Report, Table};
 
 /// The commands of `ottla quota`.

@@ -3,11 +3,11 @@
 use std::fmt::Display;
 use std::io::{ErrorKind, Write as _};
 
+use client::cluster::Missing;
 use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::Value;
 
-use crate::cluster::Missing;
 use crate::error::ToolError;
 use crate::printable::{printable, printable_lines};
 
@@ -18,6 +18,24 @@ pub struct Report {
     json: Value,
     has_failures: bool,
     missing: Vec<Missing>,
+}
+
+/// A part of a result that could not be found out.
+#[derive(Debug, Serialize, JsonSchema)]
+#[schemars(rename = "Missing")]
+pub struct MissingPart {
+    /// The part, such as `the groups of broker 2`.
+    what: String,
+    /// The cause.
+    reason: String,
+    /// True if the result has all its entries, and only some of their values are unknown.
+    is_detail: bool,
+}
+
+impl From<&Missing> for MissingPart {
+    fn from(missing: &Missing) -> Self {
+        Self { what: missing.what.clone(), reason: missing.reason.clone(), is_detail: missing.is_detail }
+    }
 }
 
 impl Report {
@@ -46,7 +64,10 @@ impl Report {
     pub fn with_missing(mut self, missing: Vec<Missing>) -> Self {
         self.has_failures |= missing.iter().any(|missing| !missing.is_detail);
         if let Some(object) = self.json.as_object_mut().filter(|_| !missing.is_empty()) {
-            object.insert("missing".to_owned(), serde_json::to_value(&missing).unwrap_or_default());
+            object.insert(
+                "missing".to_owned(),
+                serde_json::to_value(missing.iter().map(MissingPart::from).collect::<Vec<_>>()).unwrap_or_default(),
+            );
         }
         Self { missing, ..self }
     }

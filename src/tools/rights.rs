@@ -1,5 +1,7 @@
 //! Finds out whether the client may make a change, for previews of requests that have no `validate_only` (KIP-430).
 
+use client::cluster::{Cluster, CoordinatorType};
+use client::protocol::{string, topic_name};
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::{
     DescribeClusterRequest, DescribeGroupsRequest, DescribeGroupsResponse, GroupId, MetadataRequest,
@@ -7,9 +9,7 @@ use kafka_protocol::messages::{
 use model::ErrorCode;
 use model::acl::AclOperation;
 
-use crate::cluster::{Cluster, CoordinatorType};
 use crate::error::{self, ToolError};
-use crate::protocol::{string, topic_name};
 
 /// Checks that the client may alter the cluster.
 ///

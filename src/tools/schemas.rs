@@ -115,7 +115,7 @@ fn the_documented_schemas_are_up_to_date() {
     let mut generator = SchemaSettings::draft2020_12().for_serialize().into_generator();
     let commands = COMMANDS.iter().map(|(command, schema)| (*command, schema(&mut generator))).collect();
     let error = schema::<error::FailedCommand>(&mut generator);
-    let mut missing = schema::<Vec<crate::cluster::Missing>>(&mut generator).to_value();
+    let mut missing = schema::<Vec<crate::report::MissingPart>>(&mut generator).to_value();
     missing["description"] = "What could not be found out; absent if the result is complete.".into();
     let mut definitions: BTreeMap<_, _> = generator.take_definitions(true).into_iter().collect();
     // `Report::with_missing` adds this field to the output of commands that accept partial results.

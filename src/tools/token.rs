@@ -2,6 +2,8 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
+use client::cluster::Cluster;
+use client::protocol::{joined, string};
 use kafka_protocol::messages::create_delegation_token_request::CreatableRenewers;
 use kafka_protocol::messages::describe_delegation_token_request::DescribeDelegationTokenOwner;
 use kafka_protocol::messages::{
@@ -12,10 +14,8 @@ use model::{ErrorCode, KafkaPrincipal};
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use crate::cluster::Cluster;
 use crate::error::{self, ToolError};
 use crate::options::ClusterCommand;
-use crate::protocol::{joined, string};
 use crate::report::{Report, Table, lines};
 use crate::units::parse_ms;
 

@@ -5,17 +5,17 @@ pub mod describe;
 pub mod producers;
 mod trim;
 
+use client::cluster::Cluster;
+use client::protocol::{string, topic_name};
 use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use kafka_protocol::messages::{CreateTopicsRequest, MetadataRequest};
 use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::changes::Changes;
-use crate::cluster::Cluster;
 use crate::error::{self, ToolError};
 use crate::options::ClusterCommand;
 use crate::patterns::TopicArguments;
-use crate::protocol::{string, topic_name};
 use crate::report::{Report, Table};
 
 /// The commands of `ottla topic`.

@@ -6,7 +6,8 @@ pub mod hanging;
 pub mod list;
 pub mod producers;
 
-use crate::cluster::Cluster;
+use client::cluster::Cluster;
+
 use crate::error::ToolError;
 use crate::options::ClusterCommand;
 use crate::patterns::TopicArguments;

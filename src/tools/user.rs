@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use client::cluster::Cluster;
+use client::protocol::string;
 use kafka_protocol::messages::alter_user_scram_credentials_request::{
     ScramCredentialDeletion, ScramCredentialUpsertion,
 };
@@ -12,11 +14,9 @@ use security::scram::{MAX_ITERATIONS, MIN_ITERATIONS, ScramMechanism};
 use serde::Serialize;
 
 use crate::changes::Changes;
-use crate::cluster::Cluster;
 use crate::error::{self, ToolError};
 use crate::options::ClusterCommand;
 use crate::password;
-use crate::protocol::string;
 use crate::report::{Report, Table};
 
 /// The commands of `ottla user`.

@@ -20,7 +20,7 @@ pub async fn run(args: &Bootstrap) -> Result<String> {
         let rack = broker.rack.as_deref().unwrap_or("null");
         let title = format!("{address} (id: {} rack: {rack})", broker.node_id.0);
         let versions = match connect(&Bootstrap { bootstrap_server: vec![address], ..args.clone() }).await {
-            Ok(mut cluster) => cluster.call(&request).await,
+            Ok(mut cluster) => cluster.call(&request).await.map_err(Into::into),
             Err(error) => Err(error),
         };
         match versions {

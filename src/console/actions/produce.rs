@@ -61,6 +61,7 @@ async fn write(visit: &Visit<'_>, topic: &str) -> Result<(i32, i64), ToolError> 
         key: request.parameter("key").map(str::as_bytes),
         value: request.parameter("tombstone").is_none().then_some(value.as_bytes()),
         headers: headers.collect::<Result<_, ToolError>>()?,
+        timestamp: None,
     };
-    queries::produce(&mut visit.connect_patiently().await?, topic, &record).await
+    Ok(queries::produce(&mut visit.connect_patiently().await?, topic, &record).await?)
 }

@@ -1,5 +1,6 @@
 //! `ottla acl why`: the decision of the authorizer, with its reason.
 
+use client::cluster::Cluster;
 use metadata::records::AccessControlEntryRecord;
 use metadata::{Acls, Image, Record};
 use model::KafkaPrincipal;
@@ -9,7 +10,6 @@ use security::{Authorizer, Client, Rule};
 use serde::Serialize;
 
 use super::{ListedAcl, arguments, describe, read};
-use crate::cluster::Cluster;
 use crate::error::ToolError;
 use crate::report::Report;
 

@@ -1,5 +1,7 @@
 //! `ottla cluster features` (`FeatureCommand`).
 
+use client::cluster::Cluster;
+use client::protocol::string;
 use kafka_protocol::messages::update_features_request::FeatureUpdateKey;
 use kafka_protocol::messages::{ApiVersionsRequest, UpdateFeaturesRequest};
 use metadata::MetadataVersion;
@@ -8,10 +10,8 @@ use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::changes::Changes;
-use crate::cluster::Cluster;
 use crate::error::{self, ToolError};
 use crate::options;
-use crate::protocol::string;
 use crate::report::{Report, Table};
 
 /// The commands of `ottla cluster features`.

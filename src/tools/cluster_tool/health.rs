@@ -5,14 +5,15 @@ mod problem;
 mod topics;
 mod transactions;
 
+use client::cluster::Cluster;
 use model::ErrorCode;
 use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::broker::{ListedBroker, log_dirs, registered};
-use crate::cluster::Cluster;
 use crate::cluster_tool::quorum::{self, Role};
 use crate::configs::{self, Resource};
+use crate::connect::command_line;
 use crate::error::ToolError;
 use crate::partition::state::{self, PartitionState};
 use crate::report::{Report, lines};
@@ -90,7 +91,7 @@ pub async fn check(cluster: &mut Cluster, max_disk_usage: u8) -> Result<Health, 
         let dirs = dirs.get(&id).filter(|_| !broker.is_fenced);
         match dirs {
             None if broker.is_fenced => {
-                let unregister = cluster.command_line(&format!("cluster unregister {id}"));
+                let unregister = command_line(cluster, &format!("cluster unregister {id}"));
                 problems.push(brokers::down(id, &partitions, &topic_problems, &unregister));
             }
             None => {}
@@ -124,7 +125,7 @@ async fn topic_problems(
     let resources: Vec<Resource> =
         topics.iter().flat_map(|it| it.first()).map(|it| Resource::topic(&it.topic)).collect();
     let described = configs::describe_visible(cluster, &resources, Some(&topics::CONFIGS)).await?;
-    let context = topics::Context { brokers, down, command: &|arguments| cluster.command_line(arguments) };
+    let context = topics::Context { brokers, down, command: &|arguments| command_line(cluster, arguments) };
     let problems = |(topic, entries)| topics::problems(topic, &configs::values(entries), &context);
     Ok(topics.into_iter().zip(described).flat_map(problems).collect())
 }

@@ -1,5 +1,7 @@
 //! `ottla cluster quorum`, and the quorum state that other commands use.
 
+use client::cluster::Cluster;
+use client::protocol::topic_name;
 use kafka_protocol::messages::DescribeQuorumRequest;
 use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData};
 use kafka_protocol::messages::describe_quorum_response::ReplicaState;
@@ -7,9 +9,7 @@ use model::CLUSTER_METADATA;
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use crate::cluster::Cluster;
 use crate::error::{self, ToolError};
-use crate::protocol::topic_name;
 use crate::report::{Report, Table};
 
 /// The metadata quorum.

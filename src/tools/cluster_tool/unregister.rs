@@ -1,10 +1,11 @@
 //! `ottla cluster unregister`.
 
+use client::cluster::Cluster;
 use kafka_protocol::messages::{BrokerId, UnregisterBrokerRequest};
 use model::ErrorCode;
 
 use crate::changes::Changes;
-use crate::cluster::Cluster;
+use crate::connect::command_line;
 use crate::error::{self, ToolError};
 use crate::partition::state;
 use crate::report::{Report, note};
@@ -37,7 +38,7 @@ async fn try_unregister(cluster: &mut Cluster, args: &UnregisterArgs) -> Result<
     }
     let replicas = partitions.iter().filter(|partition| partition.replicas.contains(&id)).count();
     if replicas > 0 {
-        let drain = cluster.command_line(&format!("broker drain {id}"));
+        let drain = command_line(cluster, &format!("broker drain {id}"));
         note(format!("warning: broker {id} has replicas of {replicas} partitions; `{drain}` moves them"));
     }
     if !args.dry_run {

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use client::cluster::Cluster;
 use config::{Default, Scope};
 use kafka_protocol::messages::describe_configs_response::DescribeConfigsResourceResult;
 use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::{DEFAULT_CONFIG, Resource, ResourceType, describe_all, source, text};
-use crate::cluster::Cluster;
 use crate::error::ToolError;
 use crate::report::{Report, Table};
 
@@ -149,7 +149,7 @@ mod tests {
     use kafka_protocol::messages::describe_configs_response::DescribeConfigsSynonym;
 
     use super::*;
-    use crate::protocol::string;
+    use client::protocol::string;
 
     #[test]
     fn a_key_missing_on_one_side_is_a_difference() {

@@ -3,15 +3,15 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use client::cluster::Cluster;
+use client::protocol::string;
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::describe_configs_response::{DescribeConfigsResourceResult, DescribeConfigsResult};
 use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use kafka_protocol::messages::{DescribeConfigsRequest, IncrementalAlterConfigsRequest};
 use model::ErrorCode;
 
-use crate::cluster::Cluster;
 use crate::error::{self, ToolError};
-use crate::protocol::string;
 
 /// The maximum number of resources per DescribeConfigs request.
 const RESOURCES_PER_REQUEST: usize = 500;
@@ -137,7 +137,7 @@ pub async fn describe_each(
     for (id, response) in cluster.call_brokers(requests.iter().map(|(id, it)| (*id, it)).collect()).await {
         match response {
             Ok(response) => results.extend(response.results),
-            Err(error) => drop(errors.insert(id, error)),
+            Err(error) => drop(errors.insert(id, ToolError::from(error))),
         }
     }
     let results: BTreeMap<(i8, &str), &DescribeConfigsResult> =

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, PoisonError};
 
+use client::consumer::ConsumedRecord;
 use decoding::{SchemaError, SchemaRegistry};
 
-use super::format::ConsumedRecord;
 use crate::report::note;
 
 /// The maximum number of notes about what could not be decoded.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use model::batch::Record;
+use client::consumer::ConsumedRecord;
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -13,17 +13,6 @@ use super::decoder::Decoder;
 use crate::escapes::unescape;
 use crate::printable::printable_lines;
 use crate::report::Report;
-
-/// A record with its topic, partition and offset.
-#[derive(Clone, Copy, Debug)]
-pub struct ConsumedRecord<'a> {
-    pub topic: &'a str,
-    pub partition: i32,
-    pub offset: i64,
-    /// Milliseconds since the Unix epoch.
-    pub timestamp: i64,
-    pub record: Record<'a>,
-}
 
 /// How to print a record.
 #[derive(Clone, Debug)]

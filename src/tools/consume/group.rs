@@ -1,192 +1,60 @@
-//! `ottla consume --group`: reads as a member of a group (KIP-848, `AsyncKafkaConsumer`).
-//!
-//! Offsets are committed after their records are printed, and before partitions are revoked. Delivery is at least once:
-//! after a crash, the last records are printed again.
+//! `ottla consume --group`.
 
-mod member;
-mod membership;
-
-use std::collections::{BTreeMap, BTreeSet};
-
-use host::clock::{Instant, monotonic};
+use client::consumer::{ConsumedRecord, GroupConsumer, Sink};
 use host::signals::Stop;
-use model::TopicPartition;
+use model::ErrorCode;
 
-use super::fetcher::Fetcher;
-use super::format::{ConsumedRecord, Format};
-use super::position::Position;
-use crate::cluster::RETRY_INTERVAL;
+use super::format::Format;
 use crate::error::ToolError;
-use crate::group::offsets;
 use crate::report::{Report, write_stdout};
-pub use member::Member;
-use membership::Assignment;
-pub use membership::Membership;
 
-/// Time between commits, in milliseconds (`auto.commit.interval.ms`).
-const COMMIT_INTERVAL_MS: u64 = 5_000;
-/// The time limit for retries when the start positions of newly assigned partitions cannot be looked up.
-const RETRY_TIMEOUT_MS: u64 = 120_000;
-
-/// A consumer in a group.
-pub struct GroupConsumer {
-    group: String,
-    member: Member,
-    fetcher: Fetcher,
-    /// The start position for partitions without a committed offset.
-    from: Position,
-    is_read_committed: bool,
-    /// The number of times the member had been fenced at its last assignment (`Assignment::term`). If a new assignment
-    /// has a higher term, the member has lost its partitions, so `positions` must not be committed.
-    term: u32,
-    /// The offset of the next record to print, for each partition that this member owns.
-    positions: BTreeMap<TopicPartition, i64>,
-    committed: BTreeMap<TopicPartition, i64>,
-    committed_at: Instant,
+/// Runs until `max_records` records have been printed, stdout is closed, or a signal arrives. Then commits the offsets
+/// and leaves the group. A signal during this cleanup aborts it.
+///
+/// # Errors
+/// The group or a partition cannot be read, or the last offsets cannot be committed.
+pub async fn run(mut consumer: GroupConsumer, max_records: u64, format: &Format) -> Result<Report, ToolError> {
+    let mut stop =
+        Stop::listen().map_err(|error| ToolError::Usage(format!("cannot install signal handlers: {error}")))?;
+    let mut printer = Printer { format, out: Vec::new() };
+    let consumed = tokio::select! {
+        biased;
+        _ = stop.requested() => Ok(()),
+        consumed = consumer.consume(max_records, &mut printer) => consumed,
+    };
+    let left = tokio::select! {
+        biased;
+        _ = stop.requested() => Err(ToolError::Connection("interrupted before the offsets were committed".to_owned())),
+        left = consumer.leave() => left.map_err(ToolError::from),
+    };
+    consumed.and(left).map(|()| format.report()).map_err(explain)
 }
 
-impl GroupConsumer {
-    /// Creates a consumer. The fetcher has no partitions yet.
-    pub fn new(group: String, member: Member, mut fetcher: Fetcher, from: Position, is_read_committed: bool) -> Self {
-        fetcher.set_restart(from);
-        Self {
-            group,
-            member,
-            fetcher,
-            from,
-            is_read_committed,
-            term: 0,
-            positions: BTreeMap::new(),
-            committed: BTreeMap::new(),
-            committed_at: monotonic(),
-        }
+/// Prints records to stdout.
+struct Printer<'a> {
+    format: &'a Format,
+    out: Vec<u8>,
+}
+
+impl Sink for Printer<'_> {
+    type Error = ToolError;
+
+    fn write(&mut self, record: ConsumedRecord<'_>) {
+        self.format.write(record, &mut self.out);
     }
 
-    /// Runs until `max_records` records have been printed, stdout is closed, or a signal arrives. Then commits the
-    /// offsets and leaves the group. A signal during this cleanup aborts it.
-    ///
-    /// # Errors
-    /// The group or a partition cannot be read, or the last offsets cannot be committed.
-    pub async fn run(mut self, max_records: u64, format: &Format) -> Result<Report, ToolError> {
-        let mut stop =
-            Stop::listen().map_err(|error| ToolError::Usage(format!("cannot install signal handlers: {error}")))?;
-        let consumed = tokio::select! {
-            biased;
-            _ = stop.requested() => Ok(()),
-            consumed = self.consume(max_records, format) => consumed,
-        };
-        let left = tokio::select! {
-            biased;
-            _ = stop.requested() => Err(ToolError::Connection("interrupted before the offsets were committed".to_owned())),
-            left = self.leave() => left,
-        };
-        consumed.and(left).map(|()| format.report())
-    }
-
-    /// Prints records. Cancel safe: a record counts as read only after it was printed.
-    async fn consume(&mut self, mut remaining: u64, format: &Format) -> Result<(), ToolError> {
-        let mut out = Vec::new();
-        while remaining > 0 {
-            let mut next_offsets = Vec::new();
-            let visit = |record: ConsumedRecord<'_>| {
-                if remaining > 0 {
-                    remaining -= 1;
-                    format.write(record, &mut out);
-                    advance(&mut next_offsets, &record);
-                }
-            };
-            tokio::select! {
-                biased;
-                assignment = self.member.assigned() => {
-                    self.reconcile(assignment?).await?;
-                    continue;
-                }
-                progress = self.fetcher.next(visit), if !self.positions.is_empty() => progress?,
-            };
-            if !write_stdout(&out)? {
-                return Ok(());
-            }
-            out.clear();
-            // Prefer the fetcher's positions, because they advance past transaction markers. Once `--max-messages` is
-            // reached, the fetcher may be ahead of the output, so advance only past the printed records.
-            if remaining > 0 {
-                self.positions = self.fetcher.positions()
-            } else {
-                self.positions.extend(next_offsets)
-            }
-            if self.committed_at.elapsed_ms() >= COMMIT_INTERVAL_MS {
-                self.commit().await?;
-            }
-        }
-        Ok(())
-    }
-
-    /// Applies a new assignment: commits, drops the revoked partitions, and starts fetching the added ones.
-    async fn reconcile(&mut self, assignment: Assignment) -> Result<(), ToolError> {
-        if assignment.term == self.term {
-            self.commit().await?;
-        } else {
-            self.term = assignment.term;
-            self.positions.clear();
-            self.committed.clear();
-        }
-        self.positions.retain(|partition, _| assignment.partitions.contains(partition));
-        let mut new = assignment.partitions.clone();
-        new.retain(|partition| !self.positions.contains_key(partition));
-        let started_at = monotonic();
-        while !new.is_empty() {
-            match self.starts(&new).await {
-                Ok(starts) => {
-                    self.positions.extend(starts);
-                    new.clear();
-                }
-                // Retry transient errors, such as a leader election or a pending transactional offset commit.
-                Err(error) if error.is_transient() && started_at.elapsed_ms() < RETRY_TIMEOUT_MS => {
-                    host::task::sleep(RETRY_INTERVAL).await;
-                }
-                Err(error) => return Err(error),
-            }
-        }
-        self.fetcher.seek(&self.positions);
-        self.member.own(assignment).await?;
-        // Commit the start positions now. Otherwise a restart after a crash would resolve `latest` again, and skip the
-        // records written in between.
-        self.commit().await
-    }
-
-    /// Returns where to start in each partition: at its committed offset, or at `self.from` if it has none.
-    async fn starts(&mut self, new: &BTreeSet<TopicPartition>) -> Result<BTreeMap<TopicPartition, i64>, ToolError> {
-        let cluster = self.fetcher.cluster();
-        let mut starts = offsets::stable(cluster, &self.group, new).await?;
-        let others = new.iter().filter(|partition| !starts.contains_key(*partition)).cloned().collect();
-        starts.extend(self.from.resolve(cluster, &others, self.is_read_committed).await?);
-        Ok(starts)
-    }
-
-    async fn commit(&mut self) -> Result<(), ToolError> {
-        if self.committed != self.positions {
-            self.member.commit(self.term, self.positions.clone()).await?;
-            self.committed.clone_from(&self.positions);
-        }
-        self.committed_at = monotonic();
-        Ok(())
-    }
-
-    async fn leave(&mut self) -> Result<(), ToolError> {
-        let committed = self.commit().await;
-        let left = self.member.leave().await;
-        committed.and(left)
+    fn flush(&mut self) -> Result<bool, ToolError> {
+        let is_open = write_stdout(&self.out)?;
+        self.out.clear();
+        Ok(is_open)
     }
 }
 
-/// Updates the partition's entry in `next_offsets` to point past `record`. Records arrive grouped by
-/// partition, so an existing entry for the partition is always the last in the list.
-fn advance(next_offsets: &mut Vec<(TopicPartition, i64)>, record: &ConsumedRecord<'_>) {
-    let next = record.offset + 1;
-    match next_offsets.last_mut() {
-        Some((partition, offset)) if *partition.topic == *record.topic && partition.partition.0 == record.partition => {
-            *offset = next;
-        }
-        _ => next_offsets.push((TopicPartition::new(record.topic, record.partition), next)),
+/// A broker that serves ConsumerGroupHeartbeat serves all other requests of a consumer.
+fn explain(error: ToolError) -> ToolError {
+    if !error.is(ErrorCode::UnsupportedVersion) {
+        return error;
     }
+    let message = "--group needs brokers with the consumer protocol (KIP-848), such as Apache Kafka 4.0";
+    ToolError::kafka(ErrorCode::UnsupportedVersion, message)
 }

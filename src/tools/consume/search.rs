@@ -11,16 +11,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bytes::Bytes;
+use client::ClientError;
+use client::cluster::Cluster;
+use client::consumer::{ConsumedRecord, Fetcher, Position};
+use client::leaders::{self, EARLIEST, LATEST};
 use host::clock::monotonic;
 use memchr::memmem::Finder;
 use model::TopicPartition;
 
-use super::fetcher::Fetcher;
-use super::format::ConsumedRecord;
-use super::position::Position;
-use crate::cluster::Cluster;
 use crate::error::ToolError;
-use crate::leaders::{self, EARLIEST, LATEST, TopicPartitions};
+use crate::selection::{self, TopicPartitions};
 pub use cursor::{Cursor, Origin};
 use matches::Matches;
 pub use outcomes::Outcome;
@@ -122,7 +122,7 @@ pub async fn search<T>(
     search: &Search,
     turn: impl Future<Output = Result<T, ToolError>>,
 ) -> Result<SearchResult, ToolError> {
-    let selected = leaders::select(&mut cluster, std::slice::from_ref(&search.partitions)).await?;
+    let selected = selection::select(&mut cluster, std::slice::from_ref(&search.partitions)).await?;
     let Bounds { starts, origins, ends } = bounds(&mut cluster, search, &selected).await?;
     let _turn = turn.await?;
     // A fetcher that gave up on a partition would look as if it had read it. The deadline limits the wait instead.
@@ -213,7 +213,7 @@ async fn offsets(
     time: i64,
 ) -> Result<Offsets, ToolError> {
     let results = leaders::list_offsets(cluster, &leaders::at(partitions, time), false).await?;
-    let results = results.into_iter().filter(|(_, result)| !result.as_ref().is_err_and(ToolError::is_transient));
+    let results = results.into_iter().filter(|(_, result)| !result.as_ref().is_err_and(ClientError::is_transient));
     results.map(|(partition, offset)| Ok((partition, offset?))).collect()
 }
 

@@ -1,5 +1,8 @@
 //! `ottla group delete` and `ottla group delete-offsets`.
 
+use client::cluster::{Cluster, CoordinatorType};
+use client::leaders::by_topic;
+use client::protocol::{string, topic_name};
 use kafka_protocol::messages::offset_delete_request::{OffsetDeleteRequestPartition, OffsetDeleteRequestTopic};
 use kafka_protocol::messages::{DeleteGroupsRequest, GroupId, OffsetDeleteRequest};
 use model::acl::AclOperation;
@@ -7,13 +10,11 @@ use model::{ErrorCode, TopicPartition};
 
 use super::{describe, list};
 use crate::changes::Changes;
-use crate::cluster::{Cluster, CoordinatorType};
 use crate::completion;
 use crate::error::{self, ToolError};
-use crate::leaders::{self, TopicPartitions, by_topic};
-use crate::protocol::{string, topic_name};
 use crate::report::Report;
 use crate::rights;
+use crate::selection::{self, TopicPartitions};
 
 /// The options of `ottla group delete`.
 #[derive(Debug, clap::Args)]
@@ -52,7 +53,7 @@ pub async fn delete(cluster: &mut Cluster, args: &DeleteArgs) -> Result<Report, 
             response.results.first().map_or(0, |result| result.error_code)
         };
         let response = cluster.call_coordinator(CoordinatorType::Group, group, &request, code).await;
-        changes.add(group, response.and_then(|response| error::check(code(&response), None)));
+        changes.add(group, response.map_err(ToolError::from).and_then(|response| error::check(code(&response), None)));
     }
     Ok(changes.report("deleted"))
 }
@@ -68,7 +69,7 @@ async fn check_delete(cluster: &mut Cluster, group: &str) -> Result<(), ToolErro
 }
 
 pub async fn delete_offsets(cluster: &mut Cluster, args: &DeleteOffsetsArgs) -> Result<Report, ToolError> {
-    let selected = leaders::select(cluster, &args.partitions).await?;
+    let selected = selection::select(cluster, &args.partitions).await?;
     let mut changes = Changes::new(args.dry_run);
     if args.dry_run {
         let groups = describe::groups(cluster, std::slice::from_ref(&args.group)).await?;

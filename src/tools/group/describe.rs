@@ -2,6 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use client::cluster::{Cluster, CoordinatorType};
+use client::consumer::offsets;
+use client::leaders::{self, LATEST};
+use client::protocol::string;
 use groups::protocol::ConsumerProtocolAssignment;
 use kafka_protocol::messages::{
     ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse, DescribeGroupsRequest, DescribeGroupsResponse, GroupId,
@@ -12,12 +16,8 @@ use serde::Serialize;
 
 use super::events::{self, GroupEvent};
 use super::list::{self, ListedGroup};
-use super::offsets;
-use crate::cluster::{Cluster, CoordinatorType};
 use crate::completion;
 use crate::error::{self, ToolError};
-use crate::leaders::{self, LATEST};
-use crate::protocol::string;
 use crate::report::{Report, Table, lines};
 
 /// The options of `ottla group describe`.

@@ -1,14 +1,14 @@
 //! The rebalance history of a group. Only Ottla's coordinators record it.
 
+use client::cluster::Cluster;
+use client::protocol::string;
 use kafka_protocol::messages::{ConsumerGroupDescribeRequest, DescribeGroupsRequest, GroupId};
 use schemars::JsonSchema;
 use serde::Serialize;
 use wire::own_fields::{self, GroupHistory};
 
 use super::describe::DescribedGroup;
-use crate::cluster::Cluster;
 use crate::error::{self, ToolError};
-use crate::protocol::string;
 use crate::report::Table;
 use crate::time::format_datetime;
 

@@ -3,6 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use client::ClientError;
+use client::cluster::Cluster;
+use client::consumer::offsets::{committed, offsets_of};
+use client::consumer::{ConsumedRecord, Fetcher, Progress};
+use client::leaders::{self, LATEST};
+use client::protocol::string;
 use kafka_protocol::messages::offset_fetch_request::OffsetFetchRequestGroup;
 use kafka_protocol::messages::offset_fetch_response::OffsetFetchResponseGroup;
 use kafka_protocol::messages::{GroupId, OffsetFetchRequest};
@@ -10,13 +16,7 @@ use model::{ErrorCode, TopicPartition};
 
 use super::describe::PartitionOffset;
 use super::list::ListedGroup;
-use super::offsets::{committed, offsets_of};
-use crate::cluster::Cluster;
-use crate::consume::fetcher::{Fetcher, Progress};
-use crate::consume::format::ConsumedRecord;
 use crate::error::ToolError;
-use crate::leaders::{self, LATEST};
-use crate::protocol::string;
 
 /// The fetch size per partition when only one record is needed. It equals the producer's default `batch.size`.
 const FIRST_RECORD_BYTES: i32 = 16 << 10;
@@ -42,7 +42,7 @@ pub async fn lags(
             }
             Err(error) if error.is_transient() => {
                 let what = format!("the lag of the groups of broker {}", group.coordinator);
-                cluster.tolerate::<()>(what, Err(error))?;
+                cluster.tolerate::<(), _>(what, Err(error))?;
                 // Whether the group reads `topic` is unknown too.
                 lags.extend(topic.is_none().then(|| (group.name.clone(), None)));
             }
@@ -64,7 +64,7 @@ pub async fn lags(
 async fn committed_offsets<'a>(
     cluster: &mut Cluster,
     groups: &[&'a ListedGroup],
-) -> Vec<(&'a ListedGroup, Result<BTreeMap<TopicPartition, i64>, ToolError>)> {
+) -> Vec<(&'a ListedGroup, Result<BTreeMap<TopicPartition, i64>, ClientError>)> {
     let mut requests = BTreeMap::<i32, OffsetFetchRequest>::new();
     for group in groups {
         let requested =

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use client::cluster::{Cluster, CoordinatorType};
+use client::protocol::string;
 use kafka_protocol::messages::{
     DescribeGroupsRequest, DescribeGroupsResponse, GroupId, ListGroupsRequest, ListGroupsResponse,
 };
@@ -9,10 +11,8 @@ use model::ErrorCode;
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use crate::cluster::{Cluster, CoordinatorType};
 use crate::error::{self, ToolError};
 use crate::options::is_selected;
-use crate::protocol::string;
 use crate::report::{Report, Table};
 
 /// The options of `ottla group list`.

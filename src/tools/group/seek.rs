@@ -5,18 +5,20 @@ mod target;
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use client::cluster::Cluster;
+use client::consumer::offsets;
+use client::leaders;
 use model::acl::AclOperation;
 use model::{ErrorCode, TopicPartition};
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use super::{list, offsets};
-use crate::cluster::Cluster;
+use super::list;
 use crate::completion;
 use crate::error::{ErrorReport, ToolError};
-use crate::leaders::{self, TopicPartitions};
 use crate::report::{Report, Table};
 use crate::rights;
+use crate::selection::{self, TopicPartitions};
 use target::Target;
 
 /// The options of `ottla group seek`.
@@ -70,7 +72,7 @@ pub async fn seek(cluster: &mut Cluster, args: &SeekArgs) -> Result<Report, Tool
     let committed = offsets::committed(cluster, &args.group).await?;
     let selected = match args.partitions.as_slice() {
         [] => None,
-        arguments => Some(leaders::select(cluster, arguments).await?),
+        arguments => Some(selection::select(cluster, arguments).await?),
     };
     let new = args.target.offsets(cluster, &args.group, selected, &committed).await?;
     if new.is_empty() {

@@ -10,6 +10,8 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use client::cluster::Cluster;
+use client::protocol::{joined, topic_name};
 use host::clock::monotonic;
 use kafka_protocol::messages::elect_leaders_request::TopicPartitions;
 use kafka_protocol::messages::{DescribeLogDirsRequest, DescribeLogDirsResponse, ElectLeadersRequest};
@@ -21,10 +23,8 @@ use super::execute::{ExecuteArgs, METADATA_DELAY, POLL_INTERVAL, execute};
 use super::outcome::{Key, Moves};
 use super::plan::{Brokers, Move};
 use super::state::{self, PartitionState};
-use crate::cluster::Cluster;
 use crate::configs::{self, Resource};
 use crate::error::{self, ToolError};
-use crate::protocol::{joined, topic_name};
 use crate::report::{Report, Table, lines, note};
 use planner::{Partition, Tolerance};
 

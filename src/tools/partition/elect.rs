@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use client::cluster::Cluster;
+use client::protocol::topic_name;
 use kafka_protocol::messages::elect_leaders_request::TopicPartitions;
 use kafka_protocol::messages::{ElectLeadersRequest, ElectLeadersResponse};
 use model::ErrorCode;
@@ -9,9 +11,7 @@ use model::ErrorCode;
 use super::Selection;
 use super::state::PartitionState;
 use crate::changes::Changes;
-use crate::cluster::Cluster;
 use crate::error::{self, ToolError};
-use crate::protocol::topic_name;
 use crate::report::Report;
 use crate::rights;
 

@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use client::cluster::Cluster;
+use client::protocol::{joined, topic_name};
 use host::clock::monotonic;
 use kafka_protocol::messages::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
 use kafka_protocol::messages::{AlterPartitionReassignmentsRequest, BrokerId};
@@ -14,9 +16,8 @@ use super::plan::{Move, Plan};
 use super::progress::Progress;
 use super::state;
 use super::throttle::{self, PreviousRates};
-use crate::cluster::Cluster;
+use crate::connect::command_line;
 use crate::error::{self, ToolError};
-use crate::protocol::{joined, topic_name};
 use crate::report::Report;
 
 /// The options of commands that move replicas. The move continues if the command is interrupted.
@@ -192,7 +193,7 @@ pub async fn finish_throttle(cluster: &mut Cluster, previous: &PreviousRates) ->
     if state::reassignments(cluster).await?.is_empty() {
         return throttle::remove(cluster, previous).await;
     }
-    let command = cluster.command_line("partition move --wait");
+    let command = command_line(cluster, "partition move --wait");
     crate::report::note(format!("other moves are in progress: `{command}` removes the throttle when they finish"));
     previous.note(cluster, true);
     Ok(())

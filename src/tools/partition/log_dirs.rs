@@ -3,15 +3,15 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use client::cluster::Cluster;
+use client::protocol::{string, topic_name};
 use host::clock::monotonic;
 use kafka_protocol::messages::alter_replica_log_dirs_request::{AlterReplicaLogDir, AlterReplicaLogDirTopic};
 use kafka_protocol::messages::describe_log_dirs_request::DescribableLogDirTopic;
 use kafka_protocol::messages::{AlterReplicaLogDirsRequest, DescribeLogDirsRequest};
 use model::ErrorCode;
 
-use crate::cluster::Cluster;
 use crate::error::{self, ToolError};
-use crate::protocol::{string, topic_name};
 
 /// The move of a replica to another log directory.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use client::protocol::joined;
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -9,7 +10,6 @@ use super::log_dirs::DirMove;
 use super::plan::Move;
 use super::reassignment_file::ReassignmentFile;
 use crate::error::{ErrorReport, ToolError};
-use crate::protocol::joined;
 use crate::report::{Report, Table};
 
 /// The output of a move.

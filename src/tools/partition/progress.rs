@@ -3,13 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{IsTerminal as _, stderr};
 
+use client::cluster::Cluster;
+use client::protocol::topic_name;
 use kafka_protocol::messages::DescribeLogDirsRequest;
 use kafka_protocol::messages::describe_log_dirs_request::DescribableLogDirTopic;
 
 use super::plan::Move;
 use super::state::PartitionState;
-use crate::cluster::Cluster;
-use crate::protocol::topic_name;
 use crate::report;
 
 /// The progress of a plan.

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
+use client::cluster::Cluster;
 use kafka_protocol::messages::MetadataRequest;
 use kafka_protocol::messages::metadata_response::MetadataResponseBroker;
 
@@ -12,7 +13,6 @@ use super::plan::{self, Brokers, Move, Plan};
 use super::reassignment_file::ReassignmentFile;
 use super::state::PartitionState;
 use super::{Selection, state, throttle};
-use crate::cluster::Cluster;
 use crate::error::ToolError;
 use crate::report::Report;
 

@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
+use client::cluster::Cluster;
+use client::protocol::{node_ids, topic_name};
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::{ListPartitionReassignmentsRequest, MetadataRequest};
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use crate::cluster::Cluster;
 use crate::error::{self, ToolError};
-use crate::protocol::{node_ids, topic_name};
 
 /// A partition.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, JsonSchema)]

@@ -7,15 +7,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use client::cluster::Cluster;
+use client::leaders;
+use client::protocol::joined;
 use model::ErrorCode;
 
 use super::plan::Move;
 use super::state;
-use crate::cluster::Cluster;
 use crate::configs::{self, Configs, Resource};
+use crate::connect::command_line;
 use crate::error::ToolError;
-use crate::leaders;
-use crate::protocol::joined;
 use crate::report::note;
 
 const RATES: [&str; 2] = ["leader.replication.throttled.rate", "follower.replication.throttled.rate"];
@@ -36,7 +37,7 @@ impl PreviousRates {
         let when = if is_left { "after the move" } else { "if this command is interrupted" };
         for (id, rates) in self.0.iter().filter(|(_, rates)| !rates.is_empty()) {
             let rates = rates.iter().map(|(key, value)| format!("{key}={value}")).collect::<Vec<_>>().join(" ");
-            let command = cluster.command_line(&format!("config set --broker {id} {rates}"));
+            let command = command_line(cluster, &format!("config set --broker {id} {rates}"));
             note(format!("broker {id} had a throttle of its own; {when}, restore it with `{command}`"));
         }
     }
@@ -95,7 +96,7 @@ pub async fn remove(cluster: &mut Cluster, previous: &PreviousRates) -> Result<(
     let ids: BTreeSet<i32> = marked_brokers(&lists).into_iter().chain(previous.0.keys().copied()).collect();
     for id in ids {
         if !running.contains(&id) {
-            let command = cluster.command_line(&format!("config unset --broker {id} {}", RATES.join(" ")));
+            let command = command_line(cluster, &format!("config unset --broker {id} {}", RATES.join(" ")));
             note(format!("broker {id} is down, and keeps its throttle until you run `{command}`"));
             continue;
         }
@@ -124,7 +125,7 @@ pub async fn note_remaining(cluster: &mut Cluster) -> Result<(), ToolError> {
     let ids = cluster.broker_ids().await?;
     for (id, rates) in rates(cluster, &ids).await?.into_iter().filter(|(_, rates)| !rates.is_empty()) {
         let keys = rates.into_keys().collect::<Vec<_>>().join(" ");
-        let command = cluster.command_line(&format!("config unset --broker {id} {keys}"));
+        let command = command_line(cluster, &format!("config unset --broker {id} {keys}"));
         note(format!("broker {id} keeps a throttle that is not marked as a move's; `{command}` removes it"));
     }
     Ok(())
@@ -188,13 +189,14 @@ fn replicas(plan: &[Move]) -> BTreeMap<&str, [Vec<String>; 2]> {
 
 #[cfg(test)]
 mod tests {
+    use client::mock::{Respond, encode, mock};
     use std::sync::atomic::{AtomicUsize, Ordering};
 
     use kafka_protocol::messages::incremental_alter_configs_response::AlterConfigsResourceResponse;
     use kafka_protocol::messages::{ApiKey, IncrementalAlterConfigsResponse};
 
     use super::*;
-    use crate::tests::{Respond, encode, mock, topic_configs};
+    use crate::tests::topic_configs;
 
     #[test]
     fn only_new_replicas_are_throttled_as_followers() {

@@ -2,12 +2,11 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use client::producer::NewRecord;
 use model::Timestamp;
 use model::batch::Header;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
-
-use super::lines::NewRecord;
 
 /// A record as a line of JSON. Only `value` is required, so that a misspelled field cannot make a tombstone.
 #[derive(Debug, Deserialize)]

@@ -1,7 +1,7 @@
 //! Parses lines into records (Kafka's `LineMessageReader`).
 
 use bytes::Bytes;
-use model::Timestamp;
+use client::producer::NewRecord;
 use model::batch::Header;
 
 use super::ProduceArgs;
@@ -25,17 +25,6 @@ pub struct LineReader {
     ended_with_return: bool,
     /// The number of complete lines read so far.
     line: u64,
-}
-
-/// A record that has not been assigned to a partition yet.
-#[derive(Debug, PartialEq, Eq)]
-pub struct NewRecord<'a> {
-    pub key: Option<&'a [u8]>,
-    pub value: Option<&'a [u8]>,
-    pub headers: Vec<Header<'a>>,
-    /// The partition and the timestamp of a record that is copied.
-    pub partition: Option<i32>,
-    pub timestamp: Option<Timestamp>,
 }
 
 impl LineReader {

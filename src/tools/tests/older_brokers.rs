@@ -1,11 +1,15 @@
 //! Commands against a broker with the API versions of Apache Kafka 2.8 and ZooKeeper.
 
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, AtomicI32, Ordering};
 
+use client::mock::mock_with_versions;
+use client::protocol::topic_name;
 use kafka_protocol::messages::delete_topics_response::DeletableTopicResult;
 use kafka_protocol::messages::list_offsets_response::{ListOffsetsPartitionResponse, ListOffsetsTopicResponse};
 use kafka_protocol::messages::offset_fetch_response::{OffsetFetchResponsePartition, OffsetFetchResponseTopic};
-use kafka_protocol::messages::{DeleteTopicsResponse, ListOffsetsResponse, OffsetFetchResponse};
+use kafka_protocol::messages::{
+    DeleteTopicsResponse, FindCoordinatorResponse, ListOffsetsResponse, MetadataRequest, OffsetFetchResponse,
+};
 
 use super::*;
 

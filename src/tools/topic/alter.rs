@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use client::cluster::Cluster;
+use client::protocol::{string, topic_name};
 use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
 use kafka_protocol::messages::delete_topics_request::DeleteTopicState;
 use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
@@ -11,11 +13,9 @@ use model::acl::AclOperation;
 
 use super::describe::TOPIC_RESOURCE;
 use crate::changes::Changes;
-use crate::cluster::Cluster;
 use crate::completion;
 use crate::configs::{self, Resource};
 use crate::error::{self, ToolError};
-use crate::protocol::{string, topic_name};
 use crate::report::Report;
 use crate::rights;
 

@@ -3,6 +3,9 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use client::cluster::Cluster;
+use client::leaders::{self, EARLIEST, LATEST, Results};
+use client::protocol::{string, topic_name};
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::describe_log_dirs_request::DescribableLogDirTopic;
 use kafka_protocol::messages::metadata_response::{MetadataResponsePartition, MetadataResponseTopic};
@@ -12,11 +15,8 @@ use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::producers::{self, TopicProducer};
-use crate::cluster::Cluster;
 use crate::completion;
 use crate::error::{self, ToolError};
-use crate::leaders::{self, EARLIEST, LATEST, Results};
-use crate::protocol::{string, topic_name};
 use crate::report::{Report, Table, lines};
 
 /// `ConfigResource.Type.TOPIC`.
@@ -203,7 +203,7 @@ pub async fn sizes(cluster: &mut Cluster, partitions: Vec<TopicPartition>) -> Re
         });
         results.collect()
     };
-    leaders::call_leaders(cluster, partitions, request, results).await
+    Ok(leaders::call_leaders(cluster, partitions, request, results).await?)
 }
 
 fn text(topic: &DescribedTopic) -> String {

@@ -2,6 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use client::cluster::Cluster;
+use client::leaders;
+use client::protocol::topic_name;
 use kafka_protocol::messages::describe_producers_request::TopicRequest;
 use kafka_protocol::messages::{DescribeProducersRequest, DescribeProducersResponse};
 use model::{TopicName, TopicPartition};
@@ -10,10 +13,7 @@ use serde::Serialize;
 use wire::own_fields::{self, TopicProducers};
 
 use super::describe::DescribedTopic;
-use crate::cluster::Cluster;
 use crate::error::ToolError;
-use crate::leaders;
-use crate::protocol::topic_name;
 use crate::report::Table;
 use crate::time::format_datetime;
 
@@ -60,7 +60,7 @@ pub async fn producers(cluster: &mut Cluster, topic: &DescribedTopic) -> Result<
             Ok(reported) => reported.into_iter().for_each(|producer| add(&mut clients, producer)),
             // Skip a partition whose leader is unavailable at the moment.
             Err(error) if error.is_transient() => {}
-            Err(error) => return Err(error),
+            Err(error) => return Err(error.into()),
         }
     }
     let mut clients: Vec<TopicProducer> = clients.into_values().collect();

@@ -3,6 +3,10 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+use client::ClientError;
+use client::cluster::Cluster;
+use client::leaders::{self, LATEST};
+use client::protocol::topic_name;
 use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
 use kafka_protocol::messages::{DeleteRecordsRequest, DeleteRecordsResponse};
 use model::acl::AclOperation;
@@ -10,14 +14,12 @@ use model::{ErrorCode, TopicName, TopicPartition};
 use serde::Deserialize;
 
 use crate::changes::Changes;
-use crate::cluster::Cluster;
 use crate::completion;
 use crate::configs::{self, Resource};
 use crate::error::ToolError;
-use crate::leaders::{self, LATEST, Results, TopicPartitions};
-use crate::protocol::topic_name;
 use crate::report::Report;
 use crate::rights;
+use crate::selection::{self, TopicPartitions};
 
 /// In a DeleteRecords request, this offset stands for the high watermark.
 const HIGH_WATERMARK: i64 = -1;
@@ -60,7 +62,7 @@ pub async fn trim(cluster: &mut Cluster, args: &TrimArgs) -> Result<Report, Tool
     let offsets = match &args.offset_json_file {
         Some(file) => read(file)?,
         None => {
-            let selected = leaders::select(cluster, &args.partitions).await?;
+            let selected = selection::select(cluster, &args.partitions).await?;
             leaders::at(&selected, args.to_offset.unwrap_or(HIGH_WATERMARK))
         }
     };
@@ -93,18 +95,21 @@ pub async fn trim(cluster: &mut Cluster, args: &TrimArgs) -> Result<Report, Tool
         results.collect()
     };
     let results = leaders::call_leaders(cluster, offsets.keys().cloned(), build_request, parse_response).await?;
-    results.into_iter().for_each(|(partition, result)| changes.add(partition.to_string(), result));
+    results.into_iter().for_each(|(partition, result)| changes.add(partition.to_string(), result.map_err(Into::into)));
     Ok(changes.report("trimmed"))
 }
 
 /// Returns what DeleteRecords would answer for each partition.
-async fn check(cluster: &mut Cluster, offsets: &BTreeMap<TopicPartition, i64>) -> Result<Results<()>, ToolError> {
+async fn check(
+    cluster: &mut Cluster,
+    offsets: &BTreeMap<TopicPartition, i64>,
+) -> Result<BTreeMap<TopicPartition, Result<(), ToolError>>, ToolError> {
     let mut topics = BTreeMap::new();
     for topic in leaders::by_topic(offsets.keys()).into_keys() {
         topics.insert(topic.clone(), check_topic(cluster, &topic).await);
     }
     let ends = leaders::list_offsets(cluster, &leaders::at(offsets.keys(), LATEST), false).await?;
-    let check = |partition: &TopicPartition, end: Result<i64, ToolError>| {
+    let check = |partition: &TopicPartition, end: Result<i64, ClientError>| {
         topics.get(&partition.topic).cloned().transpose()?;
         let (offset, end) = (offsets.get(partition).copied().unwrap_or_default(), end?);
         match (HIGH_WATERMARK..=end).contains(&offset) {

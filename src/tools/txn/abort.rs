@@ -2,6 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use client::cluster::{Cluster, CoordinatorType};
+use client::leaders;
+use client::protocol::string;
 use kafka_protocol::messages::{InitProducerIdRequest, TransactionalId};
 use model::{ErrorCode, PartitionIndex, ProducerEpoch, ProducerId, TopicName, TopicPartition};
 use wire::txn_markers::{WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest, WriteTxnMarkersResponse};
@@ -9,10 +12,7 @@ use wire::txn_markers::{WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarke
 use super::list;
 use super::producers;
 use crate::changes::Changes;
-use crate::cluster::{Cluster, CoordinatorType};
 use crate::error::{self, ToolError};
-use crate::leaders;
-use crate::protocol::string;
 use crate::report::Report;
 
 /// InitProducerId needs a valid `transaction.timeout.ms`, although no transaction follows.
@@ -85,7 +85,7 @@ pub async fn abort(cluster: &mut Cluster, args: &AbortArgs) -> Result<Report, To
         results.collect()
     };
     for (partition, result) in leaders::call_leaders(cluster, [partition], request, results).await? {
-        changes.add(partition.to_string(), result);
+        changes.add(partition.to_string(), result.map_err(Into::into));
     }
     Ok(changes.report("aborted"))
 }

@@ -2,17 +2,19 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use client::ClientError;
+use client::cluster::Cluster;
+use client::leaders::{self, LATEST};
 use model::TopicPartition;
 use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::hanging::MIN_AGE_MS;
 use super::producers::{self, Producer};
-use crate::cluster::Cluster;
 use crate::completion;
 use crate::error::ToolError;
-use crate::leaders::{self, LATEST, TopicPartitions};
 use crate::report::{Report, Table};
+use crate::selection::{self, TopicPartitions};
 use crate::time::format_datetime;
 
 /// The options of `ottla txn blocking`.
@@ -86,13 +88,13 @@ pub async fn list(cluster: &mut Cluster, args: &BlockingArgs) -> Result<Report, 
 pub async fn blocking(cluster: &mut Cluster, arguments: &[TopicPartitions]) -> Result<BlockingTransactions, ToolError> {
     let selected: BTreeSet<TopicPartition> = match arguments {
         [] => leaders::topics(cluster, &[]).await?.iter().flat_map(leaders::partitions_of).collect(),
-        arguments => leaders::select(cluster, arguments).await?,
+        arguments => selection::select(cluster, arguments).await?,
     };
     let latest_queries = leaders::at(&selected, LATEST);
     let last_stable_offsets = leaders::list_offsets(cluster, &latest_queries, true).await?;
     let high_watermarks = leaders::list_offsets(cluster, &latest_queries, false).await?;
     let failures = leaders::failures(&last_stable_offsets).into_iter().chain(leaders::failures(&high_watermarks));
-    let failures: BTreeMap<&TopicPartition, &ToolError> = failures.collect();
+    let failures: BTreeMap<&TopicPartition, &ClientError> = failures.collect();
     let unchecked = failures.keys().map(ToString::to_string).collect();
     cluster.missing().add_partitions("the transactions", false, failures);
     // Keep the partitions whose last stable offset is below the high watermark.

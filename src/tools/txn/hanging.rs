@@ -1,14 +1,15 @@
 //! `ottla txn hanging` (`kafka-transactions find-hanging`).
 
+use client::cluster::Cluster;
+use client::leaders;
 use host::clock::now;
 use model::TopicPartition;
 
 use super::producers::{self, Producer};
-use crate::cluster::Cluster;
 use crate::completion;
 use crate::error::ToolError;
-use crate::leaders::{self, TopicPartitions};
 use crate::report::Report;
+use crate::selection::{self, TopicPartitions};
 use crate::time::parse_duration;
 
 /// How long a transaction must be idle before it can count as hanging. Matches the default
@@ -32,7 +33,7 @@ pub async fn list(cluster: &mut Cluster, args: &HangingArgs) -> Result<Report, T
     cluster.accept_partial_results();
     let selected: Vec<TopicPartition> = match args.partitions.as_slice() {
         [] => leaders::topics(cluster, &[]).await?.iter().flat_map(leaders::partitions_of).collect(),
-        arguments => leaders::select(cluster, arguments).await?.into_iter().collect(),
+        arguments => selection::select(cluster, arguments).await?.into_iter().collect(),
     };
     let cutoff_ms = now().0 - args.max_transaction_timeout;
     Ok(producers::report(find(cluster, selected, cutoff_ms).await?))

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use client::cluster::{Cluster, CoordinatorType};
+use client::protocol::string;
 use kafka_protocol::messages::{
     DescribeTransactionsRequest, DescribeTransactionsResponse, ListTransactionsRequest, TransactionalId,
 };
@@ -9,10 +11,8 @@ use model::TopicPartition;
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use crate::cluster::{Cluster, CoordinatorType};
 use crate::error::{self, ToolError};
 use crate::options::is_selected;
-use crate::protocol::string;
 use crate::report::{Report, Table};
 use crate::time::{format_datetime, parse_duration};
 

@@ -2,6 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use client::ClientError;
+use client::cluster::Cluster;
+use client::leaders;
+use client::protocol::topic_name;
 use kafka_protocol::messages::describe_producers_request::TopicRequest;
 use kafka_protocol::messages::{DescribeProducersRequest, DescribeProducersResponse, ListTransactionsRequest};
 use model::{ErrorCode, TopicName, TopicPartition};
@@ -9,12 +13,10 @@ use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::list;
-use crate::cluster::Cluster;
 use crate::completion;
 use crate::error::ToolError;
-use crate::leaders::{self, TopicPartitions};
-use crate::protocol::topic_name;
 use crate::report::{Report, Table};
+use crate::selection::{self, TopicPartitions};
 use crate::time::format_datetime;
 
 /// The options of `ottla txn producers`.
@@ -54,7 +56,7 @@ pub struct Producer {
 
 pub async fn list(cluster: &mut Cluster, args: &ProducersArgs) -> Result<Report, ToolError> {
     cluster.accept_partial_results();
-    let selected = leaders::select(cluster, &args.partitions).await?;
+    let selected = selection::select(cluster, &args.partitions).await?;
     Ok(report(producers(cluster, selected).await?))
 }
 
@@ -122,7 +124,7 @@ async fn read(
     let mut producers = Vec::new();
     let mut results = leaders::call_leaders(cluster, partitions, request, results).await?;
     // A topic may have been deleted after it was listed.
-    let is_skipped = |error: &ToolError| {
+    let is_skipped = |error: &ClientError| {
         error.is(ErrorCode::UnknownTopicOrPartition)
             || (!fails_if_unauthorized && error.is(ErrorCode::TopicAuthorizationFailed))
     };

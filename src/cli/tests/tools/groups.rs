@@ -9,7 +9,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process};
-use tools::queries::{Cluster, Options, described_groups};
+use tools::queries::{Options, described_groups};
 
 /// Time limit for each state that a test waits for.
 const TIMEOUT_MS: u64 = 60_000;
@@ -66,7 +66,7 @@ impl Test {
     /// Waits until the members' partition counts, in ascending order, equal `expected`.
     async fn wait_for_shares(&self, expected: &[usize]) {
         let options = Options { bootstrap_server: vec![self.address.clone()], ..Options::default() };
-        let mut cluster = Cluster::connect(&options).await.unwrap();
+        let mut cluster = tools::queries::connect(&options).await.unwrap();
         wait("the assignment", async || {
             let groups = described_groups(&mut cluster, &["readers".to_owned()]).await;
             let members = groups.into_iter().flatten().flat_map(|group| group.members);

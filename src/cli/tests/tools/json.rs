@@ -12,7 +12,7 @@ use kafka_protocol::protocol::StrBytes;
 use model::batch::{BatchBuilder, BatchSettings};
 use model::{ProducerEpoch, ProducerId, Sequence, Timestamp};
 use serde_json::{Value, json};
-use tools::queries::{Cluster, Options};
+use tools::queries::Options;
 
 use super::start;
 
@@ -161,7 +161,7 @@ fn reject_unknown_fields(schema: &mut Value) {
 
 /// Leaves a transaction open, with a record in a partition.
 async fn begin_transaction(options: &Options) {
-    let mut cluster = Cluster::connect(options).await.unwrap();
+    let mut cluster = tools::queries::connect(options).await.unwrap();
     let id = TransactionalId(StrBytes::from_static_str("copier"));
     // Send FindCoordinator to create `__transaction_state`, and retry InitProducerId until the coordinator is ready.
     let find = FindCoordinatorRequest::default().with_key_type(1).with_coordinator_keys(vec![id.0.clone()]);

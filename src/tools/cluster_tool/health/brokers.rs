@@ -1,11 +1,11 @@
 //! Problems of brokers and their disks.
 
+use client::ClientError;
 use kafka_protocol::messages::DescribeLogDirsResponse;
 
 use super::problem::Severity::{Degraded, Outage, Risk};
 use super::problem::{Problem, problem};
 use super::topics::{BELOW_MIN_ISR, UNDER_REPLICATED};
-use crate::error::ToolError;
 use crate::partition::state::PartitionState;
 
 /// Returns the problem of a broker that is down, with its consequences. `unregister` is the command that removes it.
@@ -33,7 +33,7 @@ pub fn down(id: i32, partitions: &[PartitionState], topic_problems: &[Problem], 
 }
 
 /// Returns the problem of a broker that does not respond although it is not fenced.
-pub fn silent(id: i32, error: &ToolError, partitions: &[PartitionState]) -> Problem {
+pub fn silent(id: i32, error: &ClientError, partitions: &[PartitionState]) -> Problem {
     let led = partitions.iter().filter(|partition| partition.leader == Some(id)).count();
     let message = format!("does not respond, and leads {led} partitions ({error})");
     let severity = if led > 0 { Outage } else { Degraded };

@@ -1,10 +1,11 @@
 //! Problems of topics and their partitions.
 
+use client::protocol::joined;
+
 use super::problem::Severity::{Degraded, Outage, Risk};
 use super::problem::{Problem, problem};
 use crate::configs::Configs;
 use crate::partition::state::PartitionState;
-use crate::protocol::joined;
 
 /// The topic configuration keys that the checks need.
 pub const CONFIGS: [&str; 2] = ["min.insync.replicas", "unclean.leader.election.enable"];

@@ -1,9 +1,10 @@
 //! Finds hanging transactions: those that are still open on a partition but that no coordinator will end (KIP-664).
 
+use client::cluster::Cluster;
 use model::{ErrorCode, TopicPartition};
 
 use super::problem::{Problem, Severity, problem};
-use crate::cluster::Cluster;
+use crate::connect::command_line;
 use crate::escapes::shell_word;
 use crate::partition::state::PartitionState;
 use crate::txn::hanging::{self, MIN_AGE_MS};
@@ -38,7 +39,7 @@ pub async fn hanging(cluster: &mut Cluster, partitions: &[PartitionState], reach
         let partition = format!("partition {}-{}", producer.topic, producer.partition);
         let (topic, offset) = (shell_word(&producer.topic), producer.start_offset.unwrap_or_default());
         let command =
-            cluster.command_line(&format!("txn abort {topic} {} --start-offset {offset}", producer.partition));
+            command_line(cluster, &format!("txn abort {topic} {} --start-offset {offset}", producer.partition));
         problem(Severity::Outage, partition, message, format!("abort it with `{command}`"))
     });
     hanging.collect()

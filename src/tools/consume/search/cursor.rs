@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::str::FromStr;
 
-use crate::consume::position::Position;
+use client::consumer::Position;
+
+use crate::consume::position;
 
 /// An offset for each partition, written as `0.120_1.87`. A partition that is left out is at its start.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -52,6 +54,6 @@ impl FromStr for Origin {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        text.parse().map(Self::Cursor).or_else(|_| text.parse().map(Self::Position))
+        text.parse().map(Self::Cursor).or_else(|_| position::parse(text).map(Self::Position))
     }
 }

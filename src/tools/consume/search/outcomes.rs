@@ -2,6 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use client::cluster::Cluster;
+use client::consumer::{ConsumedRecord, Fetched};
+use client::leaders;
+use client::protocol::topic_name;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::fetch_response::PartitionData;
 use kafka_protocol::messages::{FetchRequest, FetchResponse};
@@ -9,12 +13,7 @@ use model::batch::Batches;
 use model::{TopicName, TopicPartition};
 
 use super::FoundRecord;
-use crate::cluster::Cluster;
-use crate::consume::fetched::Fetched;
-use crate::consume::format::ConsumedRecord;
 use crate::error::ToolError;
-use crate::leaders;
-use crate::protocol::topic_name;
 
 /// The fetch size per partition. The first batch may exceed it.
 const PARTITION_BYTES: i32 = 64 << 10;

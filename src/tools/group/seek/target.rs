@@ -3,14 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
+use client::cluster::Cluster;
+use client::consumer::offsets;
+use client::leaders::{self, EARLIEST, LATEST};
 use host::clock::now;
 use model::TopicPartition;
 
-use super::super::offsets;
 use super::read_file;
-use crate::cluster::Cluster;
 use crate::error::ToolError;
-use crate::leaders::{self, EARLIEST, LATEST};
 use crate::time::{parse_datetime, parse_duration};
 
 /// The options that choose the new offsets, modelled on `kafka-consumer-groups --reset-offsets`.

@@ -113,8 +113,9 @@ fn ten_thousand_partitions_are_balanced() {
 
 #[test]
 fn a_broker_without_a_usable_log_directory_takes_no_replicas() {
-    let dir =
-        |name, code| DescribeLogDirsResult::default().with_log_dir(crate::protocol::string(name)).with_error_code(code);
+    let dir = |name, code| {
+        DescribeLogDirsResult::default().with_log_dir(client::protocol::string(name)).with_error_code(code)
+    };
     let dirs = DescribeLogDirsResponse::default().with_results(vec![dir("/a", 0), dir("/b", 0), dir("/failed", 56)]);
     let taken = ["", "/a", "/a, /b/", "*"].map(|cordoned| super::takes_replicas(&dirs, cordoned));
     assert_eq!(taken, [true, true, false, false]);

@@ -1,41 +1,29 @@
-//! Writes a single record, for front ends such as the console.
+//! Writes a single record.
 
 use host::clock::{monotonic, now};
 use kafka_protocol::messages::ProduceRequest;
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use model::ErrorCode;
-use model::batch::{BatchBuilder, BatchSettings, Header};
+use model::batch::{BatchBuilder, BatchSettings};
 
+use super::NewRecord;
 use super::partitioner::partition_for_key;
 use crate::cluster::{Cluster, RETRY_INTERVAL};
-use crate::error::{self, ToolError};
+use crate::error::{self, ClientError};
 use crate::leaders;
 use crate::protocol::topic_name;
 
 /// How long the leader waits for the in-sync replicas, and how long a missing leader is waited for.
 const TIMEOUT_MS: i32 = 10_000;
 
-/// A record to write.
-#[derive(Debug)]
-pub struct NewRecord<'a> {
-    /// The partition; `None` chooses it by the key as Kafka's Java client does, or at random without a key.
-    pub partition: Option<i32>,
-    /// The key, or null.
-    pub key: Option<&'a [u8]>,
-    /// The value; `None` for a tombstone.
-    pub value: Option<&'a [u8]>,
-    /// The headers.
-    pub headers: Vec<Header<'a>>,
-}
-
 /// Writes a record with acks=all, and returns its partition and offset. It is sent again only if it was not appended.
 ///
 /// # Errors
 /// The topic or partition does not exist, the leader does not respond, or it rejects the record.
-pub async fn produce(cluster: &mut Cluster, topic: &str, record: &NewRecord<'_>) -> Result<(i32, i64), ToolError> {
+pub async fn produce(cluster: &mut Cluster, topic: &str, record: &NewRecord<'_>) -> Result<(i32, i64), ClientError> {
     let mut batch = BatchBuilder::new(BatchSettings::default());
-    batch.append(record.key, record.value, &record.headers, now());
-    let batch = batch.build().map_err(|error| ToolError::Usage(error.to_string()))?;
+    batch.append(record.key, record.value, &record.headers, record.timestamp.unwrap_or_else(now));
+    let batch = batch.build().map_err(|error| ClientError::Invalid(error.to_string()))?;
     let started = monotonic();
     loop {
         let found = leaders::topics(cluster, &[topic.to_owned()]).await?.pop().unwrap_or_default();
@@ -45,10 +33,12 @@ pub async fn produce(cluster: &mut Cluster, topic: &str, record: &NewRecord<'_>)
             None => host::random::below(count as u64) as i32,
         });
         let partition = found.partitions.iter().find(|partition| partition.partition_index == index);
-        let leader =
-            partition.ok_or_else(|| ToolError::Usage(format!("topic {topic} has no partition {index}")))?.leader_id.0;
+        let leader = partition
+            .ok_or_else(|| ClientError::Invalid(format!("topic {topic} has no partition {index}")))?
+            .leader_id
+            .0;
         if leader < 0 {
-            return Err(ToolError::kafka(ErrorCode::LeaderNotAvailable, format!("partition {index} has no leader")));
+            return Err(ClientError::kafka(ErrorCode::LeaderNotAvailable, format!("partition {index} has no leader")));
         }
         let data = PartitionProduceData::default().with_index(index).with_records(Some(batch.clone()));
         let data = TopicProduceData::default()
@@ -58,7 +48,7 @@ pub async fn produce(cluster: &mut Cluster, topic: &str, record: &NewRecord<'_>)
         let request = ProduceRequest::default().with_acks(-1).with_timeout_ms(TIMEOUT_MS).with_topic_data(vec![data]);
         let response = cluster.call_broker(leader, &request).await?;
         let result = response.responses.into_iter().flat_map(|topic| topic.partition_responses).next();
-        let result = result.ok_or_else(|| ToolError::Connection(format!("broker {leader} sent no result")))?;
+        let result = result.ok_or_else(|| ClientError::Connection(format!("broker {leader} sent no result")))?;
         // The leader of a new topic may not know it yet.
         let is_too_early = [ErrorCode::UnknownTopicId, ErrorCode::UnknownTopicOrPartition].map(ErrorCode::code);
         if !is_too_early.contains(&result.error_code) || started.elapsed_ms() > TIMEOUT_MS as u64 {

@@ -2,9 +2,10 @@
 
 use std::path::PathBuf;
 
+use client::cluster::{Address, Dialer};
 use config::{Scope, Settings};
 
-use super::{Address, Dialer, channel};
+use super::channel;
 use crate::error::ToolError;
 use crate::input;
 use crate::options::Options;
@@ -23,9 +24,8 @@ type Variables<'a> = &'a dyn Fn(&str) -> Option<String>;
 #[derive(Debug)]
 pub struct Target {
     pub addresses: Vec<Address>,
+    /// Its `origin` has the options that name the same file for another command, such as `--profile prod`.
     pub dialer: Dialer,
-    /// The options that name the same file for another command.
-    pub security_options: Vec<String>,
 }
 
 /// Reads the settings. The addresses come from the first of `-b`, `-X`, the file or profile, and the environment.
@@ -74,7 +74,8 @@ pub fn read(options: &Options, variables: Variables<'_>) -> Result<Target, ToolE
     let java_options = variable("KAFKA_OPTS").unwrap_or_default();
     let mut dialer = Dialer::new(channel::build(settings, &java_options).map_err(invalid)?);
     dialer.client_id = client_id.unwrap_or(dialer.client_id);
-    Ok(Target { addresses, dialer, security_options })
+    dialer.origin = security_options;
+    Ok(Target { addresses, dialer })
 }
 
 /// Returns the file of a profile: `NAME.properties` in `~/.config/ottla`.
@@ -110,7 +111,7 @@ mod tests {
     use clap::Parser as _;
 
     use super::*;
-    use crate::protocol::joined;
+    use client::protocol::joined;
 
     #[derive(clap::Parser)]
     struct Line {

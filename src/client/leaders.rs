@@ -1,4 +1,4 @@
-//! The partitions that a command works on, and requests to their leaders.
+//! The metadata of topics, and requests to the leaders of their partitions.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +11,7 @@ use model::{ErrorCode, TopicName, TopicPartition};
 use wire::client::ClientRequest;
 
 use crate::cluster::Cluster;
-use crate::error::{self, ToolError};
+use crate::error::{self, ClientError};
 use crate::protocol::topic_name;
 
 /// The ListOffsets timestamp that requests the high watermark, or the last stable offset with `read_committed`.
@@ -19,38 +19,11 @@ pub const LATEST: i64 = -1;
 /// The ListOffsets timestamp that requests the log start offset.
 pub const EARLIEST: i64 = -2;
 
-/// All or some partitions of a topic, as an argument: `TOPIC` or `TOPIC:0,2`.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct TopicPartitions {
-    pub(crate) topic: String,
-    /// The partition numbers; `None` means all partitions.
-    partitions: Option<Vec<i32>>,
-}
-
-impl std::str::FromStr for TopicPartitions {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        let Some((topic, partitions)) = text.split_once(':') else {
-            return Ok(Self { topic: text.to_owned(), partitions: None });
-        };
-        let number = |text: &str| text.parse().map_err(|_| format!("{text:?} is not a partition number"));
-        let partitions = partitions.split(',').map(number).collect::<Result<_, _>>()?;
-        Ok(Self { topic: topic.to_owned(), partitions: Some(partitions) })
-    }
-}
-
-/// Returns the topics named in `arguments`; `None` if any argument lists specific partitions.
-pub fn whole_topics(arguments: &[TopicPartitions]) -> Option<Vec<String>> {
-    let topic = |argument: &TopicPartitions| argument.partitions.is_none().then(|| argument.topic.clone());
-    arguments.iter().map(topic).collect::<Option<BTreeSet<_>>>().map(|topics| topics.into_iter().collect())
-}
-
 /// Returns the metadata of the named topics, or of all topics if `names` is empty.
 ///
 /// # Errors
 /// A topic does not exist, or the client may not see it.
-pub async fn topics(cluster: &mut Cluster, names: &[String]) -> Result<Vec<MetadataResponseTopic>, ToolError> {
+pub async fn topics(cluster: &mut Cluster, names: &[String]) -> Result<Vec<MetadataResponseTopic>, ClientError> {
     let topic = |name: &String| MetadataRequestTopic::default().with_name(Some(topic_name(name)));
     let requested = (!names.is_empty()).then(|| names.iter().map(topic).collect());
     let request = MetadataRequest::default().with_topics(requested).with_allow_auto_topic_creation(false);
@@ -73,35 +46,6 @@ pub fn name(topic: &MetadataResponseTopic) -> TopicName {
     topic.name.as_ref().map_or_else(|| "".into(), |name| name.as_str().into())
 }
 
-/// Resolves `TOPIC[:PARTITION,...]` arguments to partitions.
-///
-/// # Errors
-/// A topic or partition does not exist.
-pub async fn select(
-    cluster: &mut Cluster,
-    arguments: &[TopicPartitions],
-) -> Result<BTreeSet<TopicPartition>, ToolError> {
-    let names: BTreeSet<String> = arguments.iter().map(|argument| argument.topic.clone()).collect();
-    if names.is_empty() {
-        return Ok(BTreeSet::new());
-    }
-    let topics = topics(cluster, &names.into_iter().collect::<Vec<_>>()).await?;
-    let mut selected = BTreeSet::new();
-    for TopicPartitions { topic, partitions } in arguments {
-        let found = topics.iter().filter(|found| *name(found) == **topic).flat_map(|found| &found.partitions);
-        let existing: Vec<i32> = found.map(|partition| partition.partition_index).collect();
-        for partition in partitions.as_ref().unwrap_or(&existing) {
-            let partition = TopicPartition::new(topic.as_str(), *partition);
-            if !existing.contains(&partition.partition.0) {
-                let message = format!("partition {partition} does not exist");
-                return Err(ToolError::kafka(ErrorCode::UnknownTopicOrPartition, message));
-            }
-            selected.insert(partition);
-        }
-    }
-    Ok(selected)
-}
-
 /// Groups partition indexes by topic.
 pub fn by_topic<'a>(partitions: impl IntoIterator<Item = &'a TopicPartition>) -> BTreeMap<TopicName, Vec<i32>> {
     let mut topics = BTreeMap::<TopicName, Vec<i32>>::new();
@@ -112,7 +56,7 @@ pub fn by_topic<'a>(partitions: impl IntoIterator<Item = &'a TopicPartition>) ->
 }
 
 /// The result for each partition of a request.
-pub type Results<T> = BTreeMap<TopicPartition, Result<T, ToolError>>;
+pub type Results<T> = BTreeMap<TopicPartition, Result<T, ClientError>>;
 
 /// Sends a request to the leader of each partition, and retries after leader changes. `request` builds the request for
 /// one leader's partitions; `results` extracts their error codes and results from a response.
@@ -124,7 +68,7 @@ pub async fn call_leaders<R: ClientRequest, T>(
     partitions: impl IntoIterator<Item = TopicPartition>,
     request: impl Fn(BTreeMap<TopicName, Vec<i32>>) -> R,
     results: impl Fn(R::Response) -> Vec<(TopicPartition, i16, T)>,
-) -> Result<Results<T>, ToolError> {
+) -> Result<Results<T>, ClientError> {
     let mut pending: BTreeSet<TopicPartition> = partitions.into_iter().collect();
     let (now, retries) = (monotonic(), cluster.patience.start_retries());
     if !pending.iter().all(|partition| cluster.leaders.is_fresh(partition, now)) {
@@ -138,7 +82,7 @@ pub async fn call_leaders<R: ClientRequest, T>(
                 Some(leader) if leader >= 0 => by_leader.entry(leader).or_default().push(partition),
                 Some(_) => drop(done.insert(partition, Err(no_leader()))),
                 None => {
-                    let error = ToolError::kafka(ErrorCode::UnknownTopicOrPartition, "no such partition");
+                    let error = ClientError::kafka(ErrorCode::UnknownTopicOrPartition, "no such partition");
                     done.insert(partition, Err(error));
                 }
             }
@@ -148,7 +92,7 @@ pub async fn call_leaders<R: ClientRequest, T>(
         // The partitions that a retry may help, each with the leader that was asked.
         let (mut failed, mut unreachable) = (Vec::new(), Vec::new());
         for ((leader, response), partitions) in responses.into_iter().zip(by_leader.into_values()) {
-            if let Err(error @ ToolError::Connection(_)) = &response {
+            if let Err(error @ ClientError::Connection(_)) = &response {
                 unreachable.push((leader, error.clone()));
             }
             let entry = |(partition, code, result)| (partition, (code, result));
@@ -156,7 +100,7 @@ pub async fn call_leaders<R: ClientRequest, T>(
             for partition in partitions {
                 let (may_retry, result) = match found.as_mut().map(|found| found.remove(&partition)) {
                     Ok(Some((code, result))) => (error::is_transient(code), error::check(code, None).map(|()| result)),
-                    Ok(None) => (false, Err(ToolError::Connection(format!("broker {leader} sent no result")))),
+                    Ok(None) => (false, Err(ClientError::Connection(format!("broker {leader} sent no result")))),
                     Err(error) => (error.is_transient(), Err(error.clone())),
                 };
                 failed.extend(may_retry.then(|| (partition.clone(), leader)));
@@ -181,12 +125,12 @@ pub async fn call_leaders<R: ClientRequest, T>(
 }
 
 /// Returns the error of a partition that is offline.
-pub fn no_leader() -> ToolError {
-    ToolError::kafka(ErrorCode::LeaderNotAvailable, "no leader")
+pub fn no_leader() -> ClientError {
+    ClientError::kafka(ErrorCode::LeaderNotAvailable, "no leader")
 }
 
 /// Returns the partitions that failed, with their errors. Partitions of deleted topics are not among them.
-pub fn failures<T>(results: &Results<T>) -> Vec<(&TopicPartition, &ToolError)> {
+pub fn failures<T>(results: &Results<T>) -> Vec<(&TopicPartition, &ClientError)> {
     let failures = results.iter().filter_map(|(partition, result)| Some((partition, result.as_ref().err()?)));
     failures.filter(|(_, error)| !error.is(ErrorCode::UnknownTopicOrPartition)).collect()
 }
@@ -200,7 +144,7 @@ pub fn tolerate<T>(
     cluster: &Cluster,
     what: &str,
     results: Results<T>,
-) -> Result<BTreeMap<TopicPartition, T>, ToolError> {
+) -> Result<BTreeMap<TopicPartition, T>, ClientError> {
     let (mut values, mut missing) = (BTreeMap::new(), BTreeMap::new());
     for (partition, result) in results {
         match result {
@@ -208,9 +152,9 @@ pub fn tolerate<T>(
             Err(error) if cluster.patience.is_partial() && error.is_transient() => {
                 missing.insert(partition, error);
             }
-            Err(ToolError::Kafka { code, message }) => {
+            Err(ClientError::Kafka { code, message }) => {
                 let cause = message.map(|message| format!(": {message}")).unwrap_or_default();
-                return Err(ToolError::Kafka { code, message: Some(format!("partition {partition}{cause}")) });
+                return Err(ClientError::Kafka { code, message: Some(format!("partition {partition}{cause}")) });
             }
             Err(error) => return Err(error),
         }
@@ -219,7 +163,7 @@ pub fn tolerate<T>(
     Ok(values)
 }
 
-async fn refresh_leaders(cluster: &mut Cluster, partitions: &BTreeSet<TopicPartition>) -> Result<(), ToolError> {
+async fn refresh_leaders(cluster: &mut Cluster, partitions: &BTreeSet<TopicPartition>) -> Result<(), ClientError> {
     let topics = by_topic(partitions).into_keys();
     let topics = topics.map(|name| MetadataRequestTopic::default().with_name(Some(topic_name(&name)))).collect();
     let request = MetadataRequest::default().with_topics(Some(topics)).with_allow_auto_topic_creation(false);
@@ -235,7 +179,7 @@ pub async fn list_offsets(
     cluster: &mut Cluster,
     timestamps: &BTreeMap<TopicPartition, i64>,
     is_read_committed: bool,
-) -> Result<Results<i64>, ToolError> {
+) -> Result<Results<i64>, ClientError> {
     let request = |topics: BTreeMap<TopicName, Vec<i32>>| {
         let topic = |(topic, partitions): (TopicName, Vec<i32>)| {
             let partition = |partition: i32| {
@@ -270,19 +214,4 @@ pub fn at<'a>(
     timestamp: i64,
 ) -> BTreeMap<TopicPartition, i64> {
     partitions.into_iter().map(|partition| (partition.clone(), timestamp)).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn an_argument_names_all_or_some_partitions() {
-        let all = TopicPartitions { topic: "orders".into(), partitions: None };
-        assert_eq!("orders".parse(), Ok(all));
-        let some = TopicPartitions { topic: "orders".into(), partitions: Some(vec![0, 2]) };
-        assert_eq!("orders:0,2".parse(), Ok(some));
-        assert!("orders:".parse::<TopicPartitions>().is_err());
-        assert!("orders:a".parse::<TopicPartitions>().is_err());
-    }
 }

@@ -1,4 +1,4 @@
-//! How long a command waits for nodes in trouble (`--timeout`).
+//! How long a client waits for nodes in trouble.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -6,13 +6,13 @@ use std::time::Duration;
 use host::clock::{Instant, monotonic};
 
 use super::RETRY_INTERVAL;
-use crate::error::ToolError;
+use crate::error::ClientError;
 
-/// The time limits of a command.
+/// The time limits of a client.
 ///
-/// A command that needs complete results waits the whole timeout for each step. One that accepts partial results waits
+/// A client that needs complete results waits the whole timeout for each step. One that accepts partial results waits
 /// a third of what is left of it, so that the healthy nodes are still asked after a frozen one. Only waits in vain use
-/// up the timeout: a long command on a healthy cluster is never cut short.
+/// up the timeout: long work on a healthy cluster is never cut short.
 #[derive(Debug)]
 pub struct Patience {
     timeout: Duration,
@@ -21,7 +21,7 @@ pub struct Patience {
     /// The end of the last wait in vain. Nested waits are counted once.
     spent_until: Instant,
     /// The brokers that are not asked again until the given time, with the error that they caused.
-    given_up: BTreeMap<i32, (Instant, ToolError)>,
+    given_up: BTreeMap<i32, (Instant, ClientError)>,
 }
 
 /// A series of retries.
@@ -32,20 +32,22 @@ pub struct Retries {
 }
 
 impl Patience {
-    /// Returns the limits of a command that needs complete results.
+    /// Returns the limits of a client that needs complete results.
     pub fn new(timeout: Duration) -> Self {
         Self { timeout, left: None, spent_until: monotonic(), given_up: BTreeMap::new() }
     }
 
-    /// Returns the limits of a command that accepts partial results.
+    /// Returns the limits of a client that accepts partial results.
     pub fn partial(timeout: Duration) -> Self {
         Self { left: Some(timeout), ..Self::new(timeout) }
     }
 
+    /// Returns the whole timeout.
     pub fn timeout(&self) -> Duration {
         self.timeout
     }
 
+    /// Returns true if partial results are accepted.
     pub fn is_partial(&self) -> bool {
         self.left.is_some()
     }
@@ -59,6 +61,7 @@ impl Patience {
         self.left.map_or(self.timeout, |left| left / 3)
     }
 
+    /// Starts a series of retries.
     pub fn start_retries(&self) -> Retries {
         let started = monotonic();
         Retries { started, deadline: started.plus(self.for_retries()) }
@@ -82,14 +85,14 @@ impl Patience {
     }
 
     /// If partial results are accepted, makes further requests to a broker fail at once with `error`.
-    pub fn give_up_on(&mut self, broker: i32, error: &ToolError) {
+    pub fn give_up_on(&mut self, broker: i32, error: &ClientError) {
         if self.is_partial() && self.given_up(broker).is_none() {
             self.given_up.insert(broker, (monotonic().plus(self.timeout), error.clone()));
         }
     }
 
     /// Returns the error of a broker that is not asked again.
-    pub fn given_up(&self, broker: i32) -> Option<ToolError> {
+    pub fn given_up(&self, broker: i32) -> Option<ClientError> {
         self.given_up.get(&broker).filter(|(until, _)| monotonic() < *until).map(|(_, error)| error.clone())
     }
 }

@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bytes::Bytes;
-use client::Connection;
 use host::clock::{Instant, monotonic};
 use host::task::{BoxFuture, JoinSet};
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
@@ -13,11 +12,11 @@ use kafka_protocol::messages::{FetchRequest, FetchResponse};
 use model::batch::{BatchError, Batches};
 use model::{ErrorCode, TopicName, TopicPartition, Uuid};
 
-use super::fetched::{Fetched, damaged};
-use super::format::ConsumedRecord;
+use super::fetched::{ConsumedRecord, Fetched, damaged};
 use super::position::Position;
+use crate::Connection;
 use crate::cluster::{self, Cluster, RETRY_INTERVAL};
-use crate::error::{self, ToolError};
+use crate::error::{self, ClientError};
 use crate::leaders::{self, EARLIEST, LATEST};
 use crate::protocol::topic_name;
 
@@ -27,7 +26,7 @@ const MAX_WAIT_MS: i32 = 500;
 const MAX_BYTES: i32 = 16 << 20;
 /// The default fetch size per partition.
 const MAX_PARTITION_BYTES: i32 = 4 << 20;
-/// The time for which failed fetches are retried before the command fails.
+/// The time for which failed fetches are retried before the fetcher fails.
 const RETRY_TIMEOUT_MS: u64 = 120_000;
 /// The number of empty responses in a row after which the rest of a partition may be taken for compacted.
 const EMPTY_FETCHES: u32 = 3;
@@ -69,12 +68,14 @@ struct Partition {
 /// The state of a [`Fetcher`] after a response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Progress {
+    /// More records may follow.
     Continues,
+    /// All partitions have been read to their end offsets.
     Ended,
 }
 
 /// A completed fetch: the leader's node id, and the connection with the response, or the error.
-struct Event(i32, Result<(Connection, FetchResponse), ToolError>);
+struct Event(i32, Result<(Connection, FetchResponse), ClientError>);
 
 impl Fetcher {
     /// Creates a fetcher that reads from the offsets in `starts` up to those in `ends`.
@@ -145,7 +146,7 @@ impl Fetcher {
     ///
     /// # Errors
     /// The client is not authorized, records are corrupt, or the fetches of a partition have failed for two minutes.
-    pub async fn next(&mut self, mut visit: impl FnMut(ConsumedRecord<'_>)) -> Result<Progress, ToolError> {
+    pub async fn next(&mut self, mut visit: impl FnMut(ConsumedRecord<'_>)) -> Result<Progress, ClientError> {
         if self.partitions.is_empty() {
             return Ok(Progress::Ended);
         }
@@ -158,7 +159,7 @@ impl Fetcher {
             host::task::sleep(RETRY_INTERVAL).await;
             return Ok(Progress::Continues);
         };
-        let Event(leader, response) = event.map_err(|error| ToolError::Connection(error.to_string()))?;
+        let Event(leader, response) = event.map_err(|error| ClientError::Connection(error.to_string()))?;
         self.busy.remove(&leader);
         let fetched = match response {
             Ok((connection, response)) => {
@@ -170,7 +171,7 @@ impl Fetcher {
                 Vec::new()
             }
         };
-        // Prefetch, so that the leader reads the next records while these are printed.
+        // Prefetch, so that the leader reads the next records while these are visited.
         self.send().await?;
         for fetched in fetched {
             fetched.visit(&mut visit)?;
@@ -179,7 +180,7 @@ impl Fetcher {
     }
 
     /// Sends a fetch to each leader that has none in flight.
-    async fn send(&mut self) -> Result<(), ToolError> {
+    async fn send(&mut self) -> Result<(), ClientError> {
         if self.is_stale
             && let Err(error) = self.find_leaders().await
         {
@@ -230,7 +231,7 @@ impl Fetcher {
         self.partitions.keys().filter(|key| self.leader(key) == leader).cloned().collect()
     }
 
-    async fn find_leaders(&mut self) -> Result<(), ToolError> {
+    async fn find_leaders(&mut self) -> Result<(), ClientError> {
         let names: BTreeSet<&TopicName> = self.partitions.keys().map(|partition| &partition.topic).collect();
         let names: Vec<String> = names.into_iter().map(TopicName::to_string).collect();
         for topic in leaders::topics(&mut self.cluster, &names).await? {
@@ -270,7 +271,7 @@ impl Fetcher {
     }
 
     /// Advances the fetch offsets of the partitions in a response, and returns their records.
-    async fn accept(&mut self, leader: i32, response: FetchResponse) -> Result<Vec<Fetched>, ToolError> {
+    async fn accept(&mut self, leader: i32, response: FetchResponse) -> Result<Vec<Fetched>, ClientError> {
         error::check(response.error_code, None).or_else(|error| self.retry(self.led_by(leader), error))?;
         let topics = response.responses.into_iter().flat_map(|topic| {
             let name = self.name(&topic);
@@ -352,7 +353,7 @@ impl Fetcher {
 
     /// Handles OFFSET_OUT_OF_RANGE. A fetch offset that is too low is reset to the log start offset. One that is too
     /// high is reset to the position given to [`Fetcher::set_restart`].
-    async fn reset(&mut self, key: &TopicPartition) -> Result<(), ToolError> {
+    async fn reset(&mut self, key: &TopicPartition) -> Result<(), ClientError> {
         let mut bounds = Vec::new();
         for timestamp in [EARLIEST, LATEST] {
             let offsets = leaders::list_offsets(&mut self.cluster, &leaders::at([key], timestamp), false).await?;
@@ -381,7 +382,7 @@ impl Fetcher {
     ///
     /// # Errors
     /// Returns `error` if it is not retriable or the retry timeout of a partition has expired.
-    fn retry(&mut self, failed: Vec<TopicPartition>, error: ToolError) -> Result<(), ToolError> {
+    fn retry(&mut self, failed: Vec<TopicPartition>, error: ClientError) -> Result<(), ClientError> {
         if !error.is_transient() {
             return Err(error);
         }
@@ -414,7 +415,7 @@ mod tests {
     use kafka_protocol::messages::{ApiKey, ListOffsetsResponse};
 
     use super::*;
-    use crate::tests::{Respond, encode, mock};
+    use crate::mock::{Respond, encode, mock};
 
     /// Returns a fetcher of two partitions. Partition 0 always fails with a retriable error.
     async fn partly_failing() -> Fetcher {

@@ -6,7 +6,7 @@ use model::ErrorCode;
 use wire::client::ClientRequest;
 
 use super::{Address, Cluster};
-use crate::error::{self, ToolError};
+use crate::error::{self, ClientError};
 use crate::protocol::{string, topic_name};
 
 /// A kind of coordinator (`FindCoordinatorRequest.CoordinatorType`).
@@ -47,20 +47,20 @@ impl Cluster {
         key: &str,
         request: &R,
         code: impl Fn(&R::Response) -> i16,
-    ) -> Result<R::Response, ToolError> {
+    ) -> Result<R::Response, ClientError> {
         self.call_coordinator_resending(true, kind, key, request, code).await.map(|(_, response)| response)
     }
 
     /// Works like [`Cluster::call_coordinator`], and also returns the node id of the coordinator. Sends the request
     /// again after a connection error only if `may_resend` is true.
-    pub(crate) async fn call_coordinator_resending<R: ClientRequest>(
+    pub async fn call_coordinator_resending<R: ClientRequest>(
         &mut self,
         may_resend: bool,
         kind: CoordinatorType,
         key: &str,
         request: &R,
         code: impl Fn(&R::Response) -> i16,
-    ) -> Result<(i32, R::Response), ToolError> {
+    ) -> Result<(i32, R::Response), ClientError> {
         let retries = self.patience.start_retries();
         let mut has_extra_attempt = true;
         loop {
@@ -70,7 +70,7 @@ impl Cluster {
             if error::is_transient(response.as_ref().map_or(0, &code)) && self.patience.backs_off(retries).await {
                 continue;
             }
-            if let Err(error @ ToolError::Connection(_)) = &response
+            if let Err(error @ ClientError::Connection(_)) = &response
                 && may_resend
                 && !was_given_up
             {
@@ -91,14 +91,14 @@ impl Cluster {
     ///
     /// # Errors
     /// No coordinator is available before the timeout, or the client is not authorized.
-    pub async fn coordinator(&mut self, kind: CoordinatorType, key: &str) -> Result<i32, ToolError> {
+    pub async fn coordinator(&mut self, kind: CoordinatorType, key: &str) -> Result<i32, ClientError> {
         let request =
             FindCoordinatorRequest::default().with_key_type(kind as i8).with_coordinator_keys(vec![string(key)]);
         let retries = self.patience.start_retries();
         loop {
             let response = self.call(&request).await?;
             let found = response.coordinators.first();
-            let found = found.ok_or_else(|| ToolError::Connection("the response has no coordinator".into()))?;
+            let found = found.ok_or_else(|| ClientError::Connection("the response has no coordinator".into()))?;
             if found.error_code != ErrorCode::CoordinatorNotAvailable.code() {
                 error::check(found.error_code, found.error_message.as_deref())?;
                 self.brokers.insert(found.node_id.0, Address::advertised(&found.host, found.port)?);
@@ -107,7 +107,7 @@ impl Cluster {
             if !self.patience.backs_off(retries).await {
                 let (noun, topic) = (kind.noun(), kind.topic());
                 let message = format!("{noun} {key} has no coordinator: its partition of {topic} has no leader");
-                return Err(ToolError::kafka(ErrorCode::CoordinatorNotAvailable, message));
+                return Err(ClientError::kafka(ErrorCode::CoordinatorNotAvailable, message));
             }
         }
     }
@@ -118,13 +118,13 @@ impl Cluster {
     /// # Errors
     /// A response has an error code. Unless partial results are accepted: a broker does not respond, or a partition of
     /// the coordinators' topic has no leader, so that nobody lists its entries.
-    pub(crate) async fn call_coordinators<R: ClientRequest>(
+    pub async fn call_coordinators<R: ClientRequest>(
         &mut self,
         kind: CoordinatorType,
         what: &str,
         request: &R,
         code: fn(&R::Response) -> i16,
-    ) -> Result<Vec<(i32, R::Response)>, ToolError> {
+    ) -> Result<Vec<(i32, R::Response)>, ClientError> {
         let metadata = self.coordinator_metadata(kind).await?;
         let ids: Vec<i32> = metadata.brokers.iter().map(|broker| broker.node_id.0).collect();
         let partitions = metadata.topics.iter().flat_map(|topic| &topic.partitions);
@@ -132,8 +132,8 @@ impl Cluster {
         if offline > 0 {
             let message =
                 format!("no leader for {offline} of the {} partitions of {}", partitions.count(), kind.topic());
-            let error = ToolError::kafka(ErrorCode::CoordinatorNotAvailable, message);
-            self.tolerate::<()>(format!("the {what} whose coordinator is offline"), Err(error))?;
+            let error = ClientError::kafka(ErrorCode::CoordinatorNotAvailable, message);
+            self.tolerate::<(), _>(format!("the {what} whose coordinator is offline"), Err(error))?;
         }
         let mut responses = Vec::new();
         for (id, response) in self.call_each(ids, request, code).await {
@@ -143,12 +143,12 @@ impl Cluster {
     }
 
     /// Returns false if the coordinators' topic does not exist yet. Unlike FindCoordinator, does not create it.
-    pub(crate) async fn has_coordinators(&mut self, kind: CoordinatorType) -> Result<bool, ToolError> {
+    pub async fn has_coordinators(&mut self, kind: CoordinatorType) -> Result<bool, ClientError> {
         let topics = self.coordinator_metadata(kind).await?.topics;
         Ok(!topics.iter().any(|topic| topic.error_code == ErrorCode::UnknownTopicOrPartition.code()))
     }
 
-    async fn coordinator_metadata(&mut self, kind: CoordinatorType) -> Result<MetadataResponse, ToolError> {
+    async fn coordinator_metadata(&mut self, kind: CoordinatorType) -> Result<MetadataResponse, ClientError> {
         let topic = MetadataRequestTopic::default().with_name(Some(topic_name(kind.topic())));
         self.metadata(&MetadataRequest::default().with_topics(Some(vec![topic])).with_allow_auto_topic_creation(false))
             .await

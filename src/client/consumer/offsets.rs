@@ -12,7 +12,7 @@ use kafka_protocol::protocol::StrBytes;
 use model::{ErrorCode, TopicPartition};
 
 use crate::cluster::{Cluster, CoordinatorType};
-use crate::error::{self, ToolError};
+use crate::error::{self, ClientError};
 use crate::leaders::{Results, by_topic};
 use crate::protocol::{string, topic_name};
 
@@ -20,7 +20,7 @@ use crate::protocol::{string, topic_name};
 ///
 /// # Errors
 /// The coordinator cannot be reached, or the client may not see the group.
-pub async fn committed(cluster: &mut Cluster, group: &str) -> Result<BTreeMap<TopicPartition, i64>, ToolError> {
+pub async fn committed(cluster: &mut Cluster, group: &str) -> Result<BTreeMap<TopicPartition, i64>, ClientError> {
     fetch(cluster, group, None).await
 }
 
@@ -32,7 +32,7 @@ pub async fn stable(
     cluster: &mut Cluster,
     group: &str,
     partitions: &BTreeSet<TopicPartition>,
-) -> Result<BTreeMap<TopicPartition, i64>, ToolError> {
+) -> Result<BTreeMap<TopicPartition, i64>, ClientError> {
     fetch(cluster, group, Some(partitions)).await
 }
 
@@ -40,7 +40,7 @@ async fn fetch(
     cluster: &mut Cluster,
     group: &str,
     partitions: Option<&BTreeSet<TopicPartition>>,
-) -> Result<BTreeMap<TopicPartition, i64>, ToolError> {
+) -> Result<BTreeMap<TopicPartition, i64>, ClientError> {
     let topic = |(name, partitions): (model::TopicName, Vec<i32>)| {
         OffsetFetchRequestTopics::default().with_name(topic_name(&name)).with_partition_indexes(partitions)
     };
@@ -61,7 +61,7 @@ async fn fetch(
 ///
 /// # Errors
 /// The entry has an error code.
-pub fn offsets_of(group: OffsetFetchResponseGroup) -> Result<BTreeMap<TopicPartition, i64>, ToolError> {
+pub fn offsets_of(group: OffsetFetchResponseGroup) -> Result<BTreeMap<TopicPartition, i64>, ClientError> {
     error::check(group.error_code, None)?;
     let mut offsets = BTreeMap::new();
     for topic in group.topics {
@@ -86,7 +86,7 @@ pub async fn commit(
     group: &str,
     member: Option<(StrBytes, i32)>,
     offsets: &BTreeMap<TopicPartition, i64>,
-) -> Result<Results<()>, ToolError> {
+) -> Result<Results<()>, ClientError> {
     let topic = |(topic, partitions): (model::TopicName, Vec<i32>)| {
         let partition = |partition: i32| {
             let offset = offsets.get(&TopicPartition::new(topic.clone(), partition)).copied().unwrap_or_default();

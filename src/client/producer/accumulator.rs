@@ -6,19 +6,19 @@ use bytes::Bytes;
 use model::batch::{BatchBuilder, BatchError, BatchSettings, Compression};
 use model::{ProducerEpoch, ProducerId, Sequence, Timestamp};
 
-use super::lines::NewRecord;
+use super::NewRecord;
 use super::partitioner::partition_for_key;
 
 /// The maximum size of a record excluding key, value and headers, in bytes.
 const RECORD_OVERHEAD: usize = 32;
 
-/// The batches of all partitions. Call [`Accumulator::append`] for each record, [`Accumulator::take`] when no request
-/// to a partition's leader is in flight, and [`Accumulator::put_back`] if the batch must be sent again.
+/// The batches of all partitions. The sender calls `append` for each record, `take` when no request to a partition's
+/// leader is in flight, and `put_back` if the batch must be sent again.
 #[derive(Debug)]
 pub struct Accumulator {
     settings: BatchSettings,
     batch_size: usize,
-    /// The partition for all records, if `--partition` is given.
+    /// The partition for all records, if the caller has chosen one.
     fixed: Option<usize>,
     /// The partition for records without a key. Once this partition's batch is full or sent, such records go to the
     /// partition with the next index.
@@ -28,7 +28,7 @@ pub struct Accumulator {
 
 /// A batch that is ready to be sent.
 #[derive(Clone, Debug)]
-pub struct ReadyBatch {
+pub(super) struct ReadyBatch {
     pub bytes: Bytes,
     pub records: u64,
 }
@@ -48,6 +48,8 @@ impl std::fmt::Debug for Partition {
 }
 
 impl Accumulator {
+    /// Creates an accumulator for batches of at most `batch_size` bytes before compression. With `partition`, all
+    /// records go there.
     pub fn new(compression: Compression, batch_size: usize, partition: Option<i32>) -> Self {
         Self {
             settings: BatchSettings { compression, ..BatchSettings::default() },
@@ -59,7 +61,12 @@ impl Accumulator {
     }
 
     /// Sets the partition count, the initial sticky partition, and the producer id and epoch, if any.
-    pub fn start(&mut self, partition_count: usize, sticky: usize, producer: Option<(ProducerId, ProducerEpoch)>) {
+    pub(super) fn start(
+        &mut self,
+        partition_count: usize,
+        sticky: usize,
+        producer: Option<(ProducerId, ProducerEpoch)>,
+    ) {
         self.partitions.resize_with(partition_count, Partition::default);
         self.sticky = sticky;
         if let Some((producer_id, producer_epoch)) = producer {
@@ -71,7 +78,7 @@ impl Accumulator {
     ///
     /// # Errors
     /// Compressing a full batch fails.
-    pub fn append(&mut self, record: &NewRecord<'_>, timestamp: Timestamp) -> Result<(), BatchError> {
+    pub(super) fn append(&mut self, record: &NewRecord<'_>, timestamp: Timestamp) -> Result<(), BatchError> {
         let header_sizes =
             record.headers.iter().map(|header| header.key.len() + header.value.map_or(0, <[u8]>::len) + 10);
         let size =
@@ -97,13 +104,13 @@ impl Accumulator {
         Ok(())
     }
 
-    /// Returns the partition given with `--partition`, if any.
-    pub fn fixed(&self) -> Option<i32> {
+    /// Returns the partition for all records, if any.
+    pub(super) fn fixed(&self) -> Option<i32> {
         self.fixed.and_then(|partition| i32::try_from(partition).ok())
     }
 
     /// Returns true if a partition has a batch, full or not.
-    pub fn has_records(&self, partition: i32) -> bool {
+    pub(super) fn has_records(&self, partition: i32) -> bool {
         let at = usize::try_from(partition).unwrap_or(usize::MAX);
         self.partitions.get(at).is_some_and(|partition| !partition.ready.is_empty() || partition.open.is_some())
     }
@@ -113,7 +120,7 @@ impl Accumulator {
     ///
     /// # Errors
     /// Compressing the batch fails.
-    pub fn take(&mut self, partition: i32) -> Result<Option<ReadyBatch>, BatchError> {
+    pub(super) fn take(&mut self, partition: i32) -> Result<Option<ReadyBatch>, BatchError> {
         let at = usize::try_from(partition).unwrap_or(usize::MAX);
         let count = self.partitions.len();
         let Some(partition) = self.partitions.get_mut(at) else { return Ok(None) };
@@ -128,7 +135,7 @@ impl Accumulator {
     }
 
     /// Re-enqueues a failed batch at the front of its partition's queue.
-    pub fn put_back(&mut self, partition: i32, batch: ReadyBatch) {
+    pub(super) fn put_back(&mut self, partition: i32, batch: ReadyBatch) {
         let at = usize::try_from(partition).unwrap_or(usize::MAX);
         if let Some(partition) = self.partitions.get_mut(at) {
             partition.ready.push_front(batch);
@@ -136,7 +143,7 @@ impl Accumulator {
     }
 
     /// Returns the total size of all batches. Open batches are counted at their uncompressed size.
-    pub fn buffered(&self) -> usize {
+    pub(super) fn buffered(&self) -> usize {
         self.partitions.iter().map(Partition::buffered).sum()
     }
 }

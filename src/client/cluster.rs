@@ -1,4 +1,4 @@
-//! The broker connections that a command uses.
+//! A client's view of a cluster: its brokers, leaders and coordinators, and the connections to them.
 //!
 //! A [`Cluster`] starts out strict: a query fails if a node that it needs does not respond, so that no change is based
 //! on half of the facts. After [`Cluster::accept_partial_results`], queries return what can be known within the
@@ -6,33 +6,29 @@
 
 mod address;
 mod brokers;
-mod channel;
 mod coordinator;
 mod dialer;
 mod leader_cache;
 mod missing;
 mod patience;
-mod settings;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use client::{ChannelBuilder, Connection};
 use host::clock::monotonic;
 use kafka_protocol::messages::{MetadataRequest, MetadataResponse};
 use wire::client::ClientRequest;
 
-use crate::error::ToolError;
-use crate::options::Options;
-pub use address::Address;
+use crate::error::{ClientError, Failure};
+use crate::{ChannelBuilder, Connection};
+pub use address::{Address, AddressError};
 pub use coordinator::CoordinatorType;
-use dialer::Dialer;
-pub use dialer::call;
+pub use dialer::{Dialer, call};
 use leader_cache::LeaderCache;
 pub use missing::{Missing, MissingList};
-use patience::Patience;
+pub use patience::{Patience, Retries};
 
-/// The default of `--timeout`.
+/// The default time to wait for nodes that do not respond.
 pub const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 /// The retry backoff while the cluster elects a leader or a coordinator.
 pub const RETRY_INTERVAL: Duration = Duration::from_millis(50);
@@ -41,10 +37,8 @@ pub const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 #[derive(Debug)]
 pub struct Cluster {
     dialer: Dialer,
-    /// The addresses of `--bootstrap-server`.
+    /// `bootstrap.servers`.
     addresses: Vec<Address>,
-    /// The options that make another command use the same security settings, such as `--profile prod`.
-    security_options: Vec<String>,
     /// The broker that gets the requests that any broker can serve.
     bootstrap: (Address, Connection),
     /// The addresses of the brokers, by node id.
@@ -52,30 +46,21 @@ pub struct Cluster {
     connections: BTreeMap<i32, Connection>,
     /// The cached partition leaders, updated by [`Cluster::metadata`].
     pub(crate) leaders: LeaderCache,
-    pub(crate) patience: Patience,
+    /// The time limits of requests and retries.
+    pub patience: Patience,
     missing: MissingList,
 }
 
 impl Cluster {
-    /// Connects to the cluster that the options, the profile or the environment name.
-    ///
-    /// # Errors
-    /// No broker is reachable, or an address or a setting is invalid.
-    pub async fn connect(options: &Options) -> Result<Self, ToolError> {
-        let target = settings::read(options, &|name| std::env::var(name).ok())?;
-        let cluster = Self::start(target.addresses, target.dialer, options.timeout.unwrap_or(DEFAULT_TIMEOUT)).await?;
-        Ok(Self { security_options: target.security_options, ..cluster })
-    }
-
     /// Connects to the first `HOST:PORT` in `addresses` that responds.
     ///
     /// # Errors
     /// No broker is reachable, or the login is rejected.
-    pub async fn open(addresses: Vec<String>, channel: ChannelBuilder) -> Result<Self, ToolError> {
+    pub async fn open(addresses: Vec<String>, channel: ChannelBuilder) -> Result<Self, ClientError> {
         Self::open_within(addresses, channel, DEFAULT_TIMEOUT).await
     }
 
-    /// Connects as [`Cluster::open`] does, with a `--timeout`.
+    /// Connects as [`Cluster::open`] does, with another timeout.
     ///
     /// # Errors
     /// As for [`Cluster::open`].
@@ -83,17 +68,21 @@ impl Cluster {
         addresses: Vec<String>,
         channel: ChannelBuilder,
         timeout: Duration,
-    ) -> Result<Self, ToolError> {
-        let addresses = Address::parse_list(&addresses.join(",")).map_err(ToolError::Usage)?;
+    ) -> Result<Self, ClientError> {
+        let addresses =
+            Address::parse_list(&addresses.join(",")).map_err(|error| ClientError::Invalid(error.to_string()))?;
         Self::start(addresses, Dialer::new(channel), timeout).await
     }
 
-    async fn start(addresses: Vec<Address>, dialer: Dialer, timeout: Duration) -> Result<Self, ToolError> {
+    /// Connects as [`Cluster::open_within`] does, with all settings.
+    ///
+    /// # Errors
+    /// As for [`Cluster::open`].
+    pub async fn start(addresses: Vec<Address>, dialer: Dialer, timeout: Duration) -> Result<Self, ClientError> {
         let bootstrap = dialer.connect_to_any(&addresses, timeout).await?;
         Ok(Self {
             dialer,
             addresses,
-            security_options: Vec::new(),
             bootstrap,
             brokers: BTreeMap::new(),
             connections: BTreeMap::new(),
@@ -124,9 +113,9 @@ impl Cluster {
     ///
     /// # Errors
     /// Any other error in `result`.
-    pub fn tolerate<T>(&self, what: impl Into<String>, result: Result<T, ToolError>) -> Result<Option<T>, ToolError> {
+    pub fn tolerate<T, E: Failure>(&self, what: impl Into<String>, result: Result<T, E>) -> Result<Option<T>, E> {
         match result {
-            Err(error) if self.patience.is_partial() && error.is_transient() => {
+            Err(error) if self.patience.is_partial() && error.may_pass() => {
                 self.missing.add_entries(what, &error);
                 Ok(None)
             }
@@ -140,31 +129,34 @@ impl Cluster {
     }
 
     /// Returns true if the bootstrap broker serves this version of an API.
-    pub(crate) fn supports(&self, key: i16, version: i16) -> bool {
+    pub fn supports(&self, key: i16, version: i16) -> bool {
         self.bootstrap.1.serves(key, version)
     }
 
-    /// Returns the shell command that runs `ottla ARGUMENTS` against this cluster. `arguments` is not quoted.
-    pub fn command_line(&self, arguments: &str) -> String {
-        let addresses = ["-b".to_owned(), crate::protocol::joined(&self.addresses)];
-        let options = addresses.iter().chain(&self.security_options).map(|word| crate::escapes::shell_word(word));
-        format!("ottla {arguments} {}", options.collect::<Vec<_>>().join(" "))
+    /// Returns the bootstrap addresses.
+    pub fn addresses(&self) -> &[Address] {
+        &self.addresses
+    }
+
+    /// Returns the settings of new connections.
+    pub fn dialer(&self) -> &Dialer {
+        &self.dialer
     }
 
     /// Sends a request to the bootstrap broker, or to the controller if that broker does not forward it.
     ///
     /// # Errors
     /// No broker is reachable, the request times out, or the client and the broker share no version of the API.
-    pub async fn call<R: ClientRequest>(&mut self, request: &R) -> Result<R::Response, ToolError> {
+    pub async fn call<R: ClientRequest>(&mut self, request: &R) -> Result<R::Response, ClientError> {
         self.call_controller(request, R::needs_controller).await
     }
 
     /// Works like [`Cluster::call`]. `needs_controller` tells whether a broker has refused the request.
-    pub(crate) async fn call_controller<R: ClientRequest>(
+    pub async fn call_controller<R: ClientRequest>(
         &mut self,
         request: &R,
         needs_controller: fn(&R::Response) -> bool,
-    ) -> Result<R::Response, ToolError> {
+    ) -> Result<R::Response, ClientError> {
         let mut response = self.call_bootstrap(request).await?;
         let retries = self.patience.start_retries();
         while needs_controller(&response) && self.patience.backs_off(retries).await {
@@ -178,12 +170,12 @@ impl Cluster {
 
     /// If the connection fails, reconnects to any broker. A request that timed out is sent again only if partial
     /// results are accepted, because a change may have been applied.
-    async fn call_bootstrap<R: ClientRequest>(&mut self, request: &R) -> Result<R::Response, ToolError> {
+    async fn call_bootstrap<R: ClientRequest>(&mut self, request: &R) -> Result<R::Response, ClientError> {
         let mut is_first = true;
         loop {
             let (started, timeout) = (monotonic(), self.patience.for_response());
             let reason = match call(&mut self.bootstrap.1, request, timeout).await {
-                Err(ToolError::Connection(reason)) => format!("{}: {reason}", self.bootstrap.0),
+                Err(ClientError::Connection(reason)) => format!("{}: {reason}", self.bootstrap.0),
                 response => return response,
             };
             let has_timed_out = monotonic() >= started.plus(timeout);
@@ -197,11 +189,11 @@ impl Cluster {
                 continue;
             }
             let hint = if has_timed_out { None } else { self.dialer.login_hint(&self.bootstrap.0, timeout).await };
-            return Err(ToolError::Connection(hint.unwrap_or(reason)));
+            return Err(ClientError::Connection(hint.unwrap_or(reason)));
         }
     }
 
-    async fn reconnect(&mut self) -> Result<(), ToolError> {
+    async fn reconnect(&mut self) -> Result<(), ClientError> {
         let failed = &self.bootstrap.0;
         let mut addresses: Vec<Address> = Vec::new();
         for address in self.addresses.iter().chain(self.brokers.values()) {
@@ -218,7 +210,7 @@ impl Cluster {
     ///
     /// # Errors
     /// As for [`Cluster::call`].
-    pub async fn metadata(&mut self, request: &MetadataRequest) -> Result<MetadataResponse, ToolError> {
+    pub async fn metadata(&mut self, request: &MetadataRequest) -> Result<MetadataResponse, ClientError> {
         let response = self.call_bootstrap(request).await?;
         for broker in &response.brokers {
             self.brokers.insert(broker.node_id.0, Address::advertised(&broker.host, broker.port)?);
@@ -228,7 +220,7 @@ impl Cluster {
     }
 
     /// Returns the id of the bootstrap broker, or of any broker if it was reached by a name that is not advertised.
-    pub(crate) async fn bootstrap_id(&mut self) -> Result<Option<i32>, ToolError> {
+    pub async fn bootstrap_id(&mut self) -> Result<Option<i32>, ClientError> {
         let ids = self.broker_ids().await?;
         Ok(ids.iter().find(|id| self.brokers.get(id) == Some(&self.bootstrap.0)).or(ids.first()).copied())
     }
@@ -237,7 +229,7 @@ impl Cluster {
     ///
     /// # Errors
     /// No broker can be reached.
-    pub async fn broker_ids(&mut self) -> Result<Vec<i32>, ToolError> {
+    pub async fn broker_ids(&mut self) -> Result<Vec<i32>, ClientError> {
         Ok(self.metadata(&without_topics()).await?.brokers.iter().map(|broker| broker.node_id.0).collect())
     }
 }

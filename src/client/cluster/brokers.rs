@@ -1,22 +1,22 @@
 //! Requests to particular brokers, side by side.
 
-use client::Connection;
 use futures_util::future::join_all;
 use host::clock::monotonic;
 use wire::client::ClientRequest;
 
 use super::{Address, Cluster, call};
-use crate::error::{self, ToolError};
+use crate::Connection;
+use crate::error::{self, ClientError};
 
 /// The response of each broker, with its node id.
-pub type Responses<R> = Vec<(i32, Result<R, ToolError>)>;
+pub type Responses<R> = Vec<(i32, Result<R, ClientError>)>;
 
 impl Cluster {
     /// Sends a request to a broker. If the cached connection is broken, reconnects and retries once.
     ///
     /// # Errors
     /// The cluster has no such broker, or the request fails for a reason listed in [`Cluster::call`].
-    pub async fn call_broker<R: ClientRequest>(&mut self, id: i32, request: &R) -> Result<R::Response, ToolError> {
+    pub async fn call_broker<R: ClientRequest>(&mut self, id: i32, request: &R) -> Result<R::Response, ClientError> {
         let response = self.call_brokers(vec![(id, request)]).await.pop();
         response.map_or_else(|| Err(unavailable(id)), |(_, response)| response)
     }
@@ -42,18 +42,18 @@ impl Cluster {
                 Ok((connection, response))
             });
         }
-        let outcomes: Vec<Result<(Connection, _), ToolError>> = join_all(calls).await;
+        let outcomes: Vec<Result<(Connection, _), ClientError>> = join_all(calls).await;
         let has_timed_out = monotonic() >= started.plus(timeout);
         let mut responses = Vec::new();
         for (id, outcome) in ids.into_iter().zip(outcomes) {
             let response = outcome.and_then(|(connection, response)| match response {
-                Err(ToolError::Connection(reason)) => Err(ToolError::Connection(format!("broker {id}: {reason}"))),
+                Err(ClientError::Connection(reason)) => Err(ClientError::Connection(format!("broker {id}: {reason}"))),
                 response => {
                     self.connections.insert(id, connection);
                     response
                 }
             });
-            if let Err(error @ ToolError::Connection(_)) = &response {
+            if let Err(error @ ClientError::Connection(_)) = &response {
                 // The broker may restart with a different address.
                 self.brokers.remove(&id);
                 if has_timed_out {
@@ -76,7 +76,7 @@ impl Cluster {
         id: i32,
         request: &R,
         code: impl Fn(&R::Response) -> i16,
-    ) -> Result<R::Response, ToolError> {
+    ) -> Result<R::Response, ClientError> {
         let retries = self.patience.start_retries();
         loop {
             let response = self.call_broker(id, request).await?;
@@ -115,7 +115,7 @@ impl Cluster {
     ///
     /// # Errors
     /// The cluster has no such broker, or it cannot be reached.
-    pub async fn connect_to(&mut self, id: i32) -> Result<Connection, ToolError> {
+    pub async fn connect_to(&mut self, id: i32) -> Result<Connection, ClientError> {
         self.start_connecting(id).await.await
     }
 
@@ -123,7 +123,7 @@ impl Cluster {
     pub(crate) async fn start_connecting(
         &mut self,
         id: i32,
-    ) -> impl Future<Output = Result<Connection, ToolError>> + Send + use<> {
+    ) -> impl Future<Output = Result<Connection, ClientError>> + Send + use<> {
         // The broker may have restarted with a different address.
         self.brokers.remove(&id);
         let address = self.addresses_of(&[id]).await.pop().unwrap_or_else(|| Err(unavailable(id)));
@@ -132,7 +132,7 @@ impl Cluster {
     }
 
     /// Returns the address of each broker, or the reason not to connect to it.
-    async fn addresses_of(&mut self, ids: &[i32]) -> Vec<Result<Address, ToolError>> {
+    async fn addresses_of(&mut self, ids: &[i32]) -> Vec<Result<Address, ClientError>> {
         let is_unknown = |id: &i32| !self.brokers.contains_key(id) && self.patience.given_up(*id).is_none();
         let lookup = if ids.iter().any(is_unknown) { self.broker_ids().await.map(drop) } else { Ok(()) };
         let address = |id: &i32| match (self.patience.given_up(*id), self.brokers.get(id)) {
@@ -144,6 +144,6 @@ impl Cluster {
     }
 }
 
-fn unavailable(id: i32) -> ToolError {
-    ToolError::Connection(format!("broker {id} is not available"))
+fn unavailable(id: i32) -> ClientError {
+    ClientError::Connection(format!("broker {id} is not available"))
 }

@@ -3,7 +3,6 @@
 use std::io::{self, ErrorKind};
 use std::time::Duration;
 
-use client::{ChannelBuilder, Connection};
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use host::clock::monotonic;
 use kafka_protocol::messages::{ApiKey, SaslHandshakeRequest};
@@ -11,7 +10,8 @@ use model::ErrorCode;
 use wire::client::ClientRequest;
 
 use super::Address;
-use crate::error::ToolError;
+use crate::error::ClientError;
+use crate::{ChannelBuilder, Connection};
 
 /// The head start that an address gets before the next one is tried too.
 const HEAD_START: Duration = Duration::from_millis(250);
@@ -19,13 +19,18 @@ const HEAD_START: Duration = Duration::from_millis(250);
 /// The settings of new connections.
 #[derive(Clone, Debug)]
 pub struct Dialer {
+    /// TLS and SASL.
     pub channel: ChannelBuilder,
+    /// `client.id`.
     pub client_id: String,
+    /// Where the settings came from, in the caller's words and for the caller's messages.
+    pub origin: Vec<String>,
 }
 
 impl Dialer {
+    /// Returns settings with the default client id.
     pub fn new(channel: ChannelBuilder) -> Self {
-        Self { channel, client_id: "ottla".to_owned() }
+        Self { channel, client_id: "ottla".to_owned(), origin: Vec::new() }
     }
 
     /// Connects to the first address that responds. A frozen broker accepts connections, so the others do not wait for
@@ -37,7 +42,7 @@ impl Dialer {
         &self,
         addresses: &[Address],
         timeout: Duration,
-    ) -> Result<(Address, Connection), ToolError> {
+    ) -> Result<(Address, Connection), ClientError> {
         let (mut attempts, mut failures) = (FuturesUnordered::new(), Vec::new());
         let (mut untried, started) = (addresses.iter(), monotonic());
         loop {
@@ -48,9 +53,9 @@ impl Dialer {
             let head_start = if untried.len() > 0 { HEAD_START.min(timeout / 10) } else { timeout };
             match host::task::timeout(head_start, attempts.next()).await {
                 Ok(Some((address, Ok(connection)))) => return Ok((address.clone(), connection)),
-                Ok(Some((_, Err(error @ ToolError::Login(_))))) => return Err(error),
+                Ok(Some((_, Err(error @ ClientError::Login(_))))) => return Err(error),
                 Ok(Some((_, Err(error)))) => failures.push(error.to_string()),
-                Ok(None) => return Err(ToolError::Connection(failures.join("; "))),
+                Ok(None) => return Err(ClientError::Connection(failures.join("; "))),
                 Err(_) => {}
             }
         }
@@ -60,7 +65,7 @@ impl Dialer {
     ///
     /// # Errors
     /// The broker does not respond in time, or rejects the login.
-    pub async fn connect(&self, address: &Address, timeout: Duration) -> Result<Connection, ToolError> {
+    pub async fn connect(&self, address: &Address, timeout: Duration) -> Result<Connection, ClientError> {
         let (Address { host, port }, deadline) = (address, monotonic().plus(timeout));
         let connected = async {
             let client_id = self.client_id.clone();
@@ -70,13 +75,13 @@ impl Dialer {
         connected.await.map_err(|error| self.explain(address, &error, timeout))
     }
 
-    fn explain(&self, address: &Address, error: &io::Error, timeout: Duration) -> ToolError {
+    fn explain(&self, address: &Address, error: &io::Error, timeout: Duration) -> ClientError {
         let hint = match self.channel.tls {
             None => "if its listener uses TLS, set security.protocol to SSL or SASL_SSL",
             Some(_) => "its listener may not use TLS, or may require a client certificate: check security.protocol",
         };
-        ToolError::Connection(match error.kind() {
-            ErrorKind::PermissionDenied => return ToolError::Login(error.to_string()),
+        ClientError::Connection(match error.kind() {
+            ErrorKind::PermissionDenied => return ClientError::Login(error.to_string()),
             _ if is_closed(error) => format!("{address} closed the connection; {hint}"),
             ErrorKind::InvalidData if self.channel.tls.is_none() => {
                 format!("{address} did not respond like a Kafka broker: {error}; {hint}")
@@ -115,19 +120,19 @@ pub async fn call<R: ClientRequest>(
     connection: &mut Connection,
     request: &R,
     timeout: Duration,
-) -> Result<R::Response, ToolError> {
+) -> Result<R::Response, ClientError> {
     connection.call(request, monotonic().plus(timeout)).await.map_err(|error| call_error(R::KEY, &error, timeout))
 }
 
-fn call_error(key: i16, error: &io::Error, timeout: Duration) -> ToolError {
+fn call_error(key: i16, error: &io::Error, timeout: Duration) -> ClientError {
     match error.kind() {
         ErrorKind::Unsupported => {
             let api = ApiKey::try_from(key).map_or_else(|()| format!("API {key}"), |key| format!("{key:?}"));
-            ToolError::kafka(ErrorCode::UnsupportedVersion, format!("the broker cannot serve this {api}: {error}"))
+            ClientError::kafka(ErrorCode::UnsupportedVersion, format!("the broker cannot serve this {api}: {error}"))
         }
         // The request cannot be encoded, for example because a name is too long. A retry would not help.
-        ErrorKind::InvalidInput => ToolError::Usage(error.to_string()),
-        _ => ToolError::Connection(reason(error, timeout)),
+        ErrorKind::InvalidInput => ClientError::Invalid(error.to_string()),
+        _ => ClientError::Connection(reason(error, timeout)),
     }
 }
 

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::str::FromStr;
 
-use crate::error::ToolError;
+use crate::error::ClientError;
 
 /// The host and port of a broker.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -14,30 +14,41 @@ pub struct Address {
     pub port: u16,
 }
 
+/// Why a list of addresses is invalid.
+#[derive(Clone, Debug, thiserror::Error)]
+pub enum AddressError {
+    /// The list is empty.
+    #[error("there is no address")]
+    Empty,
+    /// This entry is no address.
+    #[error("{0} is not HOST:PORT")]
+    Malformed(String),
+}
+
 impl Address {
     /// Parses addresses that are separated by commas or blanks.
     ///
     /// # Errors
     /// An address is invalid, or there is none.
-    pub fn parse_list(text: &str) -> Result<Vec<Self>, String> {
+    pub fn parse_list(text: &str) -> Result<Vec<Self>, AddressError> {
         let entries = text.split(|c: char| c == ',' || c.is_whitespace()).filter(|entry| !entry.is_empty());
         let addresses = entries.map(str::parse).collect::<Result<Vec<_>, _>>()?;
-        if addresses.is_empty() { Err("there is no address".to_owned()) } else { Ok(addresses) }
+        if addresses.is_empty() { Err(AddressError::Empty) } else { Ok(addresses) }
     }
 
     /// Returns the address in a response.
-    pub(super) fn advertised(host: &str, port: i32) -> Result<Self, ToolError> {
-        let invalid = |_| ToolError::Connection(format!("a broker advertises the invalid port {port}"));
+    pub(super) fn advertised(host: &str, port: i32) -> Result<Self, ClientError> {
+        let invalid = |_| ClientError::Connection(format!("a broker advertises the invalid port {port}"));
         Ok(Self { host: host.to_owned(), port: u16::try_from(port).map_err(invalid)? })
     }
 }
 
 /// Parses `HOST:PORT`. As in Kafka, a listener name in front, such as `PLAINTEXT://`, is allowed and means nothing.
 impl FromStr for Address {
-    type Err = String;
+    type Err = AddressError;
 
-    fn from_str(text: &str) -> Result<Self, String> {
-        let invalid = || format!("{text} is not HOST:PORT");
+    fn from_str(text: &str) -> Result<Self, AddressError> {
+        let invalid = || AddressError::Malformed(text.to_owned());
         let address = text.split_once("://").map_or(text, |(_, address)| address);
         let (host, port) = address.rsplit_once(':').ok_or_else(invalid)?;
         let host = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host);
@@ -64,7 +75,7 @@ mod tests {
 
     #[test]
     fn addresses_are_read_as_kafkas_tools_read_them() {
-        let parse = |text| Address::parse_list(text).map(joined);
+        let parse = |text| Address::parse_list(text).map(joined).map_err(|error| error.to_string());
         assert_eq!(parse(" PLAINTEXT://a:1, SASL_SSL://[::1]:2 ,b_c.d:3,").unwrap(), "a:1,[::1]:2,b_c.d:3");
         assert_eq!(parse(":9092 ::1:9093").unwrap(), "localhost:9092,[::1]:9093");
         for invalid in ["a", "a:", "a:65536", "SSL://a", "a/b:1", "[::1]"] {

@@ -5,21 +5,37 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use kafka_protocol::messages::fetch_response::AbortedTransaction;
-use model::batch::{Batch, BatchError, Batches, EndTransactionMarker, TimestampType, for_each_record};
+use model::batch::{Batch, BatchError, Batches, EndTransactionMarker, Record, TimestampType, for_each_record};
 use model::{ProducerId, TopicPartition};
 
-use super::format::ConsumedRecord;
-use crate::error::ToolError;
+use crate::error::ClientError;
 
 /// The maximum decompressed size of a batch.
 const MAX_BATCH_BYTES: usize = 1 << 30;
 
-/// Records of a partition that were fetched but not yet printed.
+/// A record with its topic, partition and offset.
+#[derive(Clone, Copy, Debug)]
+pub struct ConsumedRecord<'a> {
+    /// The topic's name.
+    pub topic: &'a str,
+    /// The partition's index.
+    pub partition: i32,
+    /// The record's offset.
+    pub offset: i64,
+    /// Milliseconds since the Unix epoch.
+    pub timestamp: i64,
+    /// The key, the value and the headers.
+    pub record: Record<'a>,
+}
+
+/// Records of a partition that were fetched but not yet visited.
 #[derive(Debug)]
 pub struct Fetched {
+    /// The partition.
     pub partition: TopicPartition,
-    /// The offsets to print. Batches may extend beyond this range at either end.
+    /// The offsets to visit. Batches may extend beyond this range at either end.
     pub range: Range<i64>,
+    /// The batches, of which the last may be cut off.
     pub records: Bytes,
     /// The aborted transactions among the records, for `read_committed`.
     pub aborted: Vec<AbortedTransaction>,
@@ -30,7 +46,7 @@ impl Fetched {
     ///
     /// # Errors
     /// The records are corrupt.
-    pub fn visit(self, visit: &mut impl FnMut(ConsumedRecord<'_>)) -> Result<(), ToolError> {
+    pub fn visit(self, visit: &mut impl FnMut(ConsumedRecord<'_>)) -> Result<(), ClientError> {
         let Self { partition, range, records, aborted } = self;
         let mut aborted = AbortedTransactions::new(aborted);
         for batch in Batches::new(&records) {
@@ -42,7 +58,7 @@ impl Fetched {
             if aborted.contains(&batch) || batch.is_control() {
                 continue;
             }
-            let visit_in_range = |record: model::batch::Record<'_>| {
+            let visit_in_range = |record: Record<'_>| {
                 let offset = batch.base_offset().0 + i64::from(record.offset_delta);
                 if range.contains(&offset) {
                     let timestamp = match batch.timestamp_type() {
@@ -62,8 +78,8 @@ impl Fetched {
 }
 
 /// Returns the error for corrupt records.
-pub fn damaged(partition: &TopicPartition, error: BatchError) -> ToolError {
-    ToolError::Connection(format!("partition {partition}: {error}"))
+pub fn damaged(partition: &TopicPartition, error: BatchError) -> ClientError {
+    ClientError::Connection(format!("partition {partition}: {error}"))
 }
 
 /// The aborted transactions of a partition.

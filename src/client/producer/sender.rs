@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
-use client::Connection;
 use host::clock::{Instant, monotonic, now};
 use host::task::JoinSet;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
@@ -12,30 +11,61 @@ use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProdu
 use kafka_protocol::messages::{InitProducerIdRequest, MetadataRequest, ProduceRequest, ProduceResponse};
 use model::{ErrorCode, ProducerEpoch, ProducerId};
 
-use super::ProducedPartition;
+use super::NewRecord;
 use super::accumulator::{Accumulator, ReadyBatch};
-use super::lines::LineReader;
-use super::source::Source;
+use crate::Connection;
 use crate::cluster::{self, Cluster, RETRY_INTERVAL};
-use crate::error::{self, ToolError};
+use crate::error::{self, ClientError};
 use crate::protocol::topic_name;
 
 /// No more input is read while at least this many bytes are buffered.
 const MAX_BUFFERED: usize = 64 << 20;
 /// No more batches are added to a request once it exceeds this size.
 const MAX_REQUEST: usize = 8 << 20;
-/// How long batches are retried before the command fails (`delivery.timeout.ms`).
+/// How long batches are retried before the sender fails (`delivery.timeout.ms`).
 const DELIVERY_TIMEOUT_MS: u64 = 120_000;
 /// How long to wait for the broker to auto-create the topic.
 const TOPIC_TIMEOUT_MS: u64 = 10_000;
 
+/// The source of the records of a [`Sender`].
+pub trait Input: Send + 'static {
+    /// The error with which sending ends.
+    type Error: From<ClientError>;
+
+    /// Blocks until there is more input, or the input has ended. Runs on a thread that may block.
+    ///
+    /// # Errors
+    /// The input cannot be read.
+    fn fill(&mut self) -> io::Result<()>;
+
+    /// Calls `visit` for the records that [`Input::fill`] has completed. Returns false if the input has ended. A record
+    /// that names a partition must name one below `partition_count`.
+    ///
+    /// # Errors
+    /// A record is invalid. `visit` has already been called for the earlier ones.
+    fn drain(&mut self, partition_count: usize, visit: impl FnMut(NewRecord<'_>)) -> Result<bool, Self::Error>;
+}
+
+/// The records that were written to a partition.
+#[derive(Clone, Copy, Debug)]
+pub struct Written {
+    /// The partition's index.
+    pub partition: i32,
+    /// The number of records.
+    pub records: u64,
+    /// The offset of the first record.
+    pub first_offset: i64,
+}
+
 /// Reads records and sends them. At most one request per leader and one batch per partition are in flight, so the
 /// records of a partition stay in order.
-pub struct Sender {
+pub struct Sender<I> {
     cluster: Cluster,
     topic: String,
     acks: i16,
     accumulator: Accumulator,
+    /// The number of partitions when the sender started.
+    partition_count: usize,
     /// The leader of each partition; -1 while there is none.
     leaders: BTreeMap<i32, i32>,
     /// Idle connections to leaders.
@@ -44,24 +74,24 @@ pub struct Sender {
     busy: BTreeSet<i32>,
     /// The partitions with a batch in flight, perhaps to a former leader.
     in_flight: BTreeSet<i32>,
-    tasks: JoinSet<Event>,
+    tasks: JoinSet<Event<I>>,
     /// When the current series of failures began. An acknowledged batch resets it to `None`.
     failing_since: Option<Instant>,
     is_retry_scheduled: bool,
-    written: BTreeMap<i32, ProducedPartition>,
+    written: BTreeMap<i32, Written>,
 }
 
 /// The result of a background task.
-enum Event {
+enum Event<I> {
     /// Input was read.
-    Read(Source, io::Result<Vec<u8>>),
+    Read(io::Result<I>),
     /// A Produce request completed: the leader's node id, the connection, the batches by partition, and the result.
-    Responded(i32, Box<Connection>, BTreeMap<i32, ReadyBatch>, Result<ProduceResponse, ToolError>),
+    Responded(i32, Box<Connection>, BTreeMap<i32, ReadyBatch>, Result<ProduceResponse, ClientError>),
     /// The retry backoff has elapsed: refresh the leaders and send again.
     Retry,
 }
 
-impl Sender {
+impl<I: Input> Sender<I> {
     /// Looks up the partition leaders and creates the sender. With acks=all, also gets a producer id for idempotence.
     ///
     /// # Errors
@@ -71,10 +101,10 @@ impl Sender {
         topic: &str,
         acks: i16,
         mut accumulator: Accumulator,
-    ) -> Result<Self, ToolError> {
+    ) -> Result<Self, ClientError> {
         let leaders = leaders(&find_topic(&mut cluster, topic).await?);
         if let Some(partition) = accumulator.fixed().filter(|fixed| !leaders.contains_key(fixed)) {
-            return Err(ToolError::Usage(format!("topic {topic} has no partition {partition}")));
+            return Err(ClientError::Invalid(format!("topic {topic} has no partition {partition}")));
         }
         let producer = if acks == -1 { Some(producer_id(&mut cluster).await?) } else { None };
         let first_partition = usize::try_from(host::random::below(leaders.len() as u64)).unwrap_or_default();
@@ -84,6 +114,7 @@ impl Sender {
             topic: topic.to_owned(),
             acks,
             accumulator,
+            partition_count: leaders.len(),
             leaders,
             idle: BTreeMap::new(),
             busy: BTreeSet::new(),
@@ -98,32 +129,23 @@ impl Sender {
     /// Sends all records of the input.
     ///
     /// # Errors
-    /// A line is invalid (the records before it are still sent), a broker rejects a batch, or delivery times out.
-    pub async fn run(mut self, source: Source, mut lines: LineReader) -> Result<Vec<ProducedPartition>, ToolError> {
-        lines.partition_count = self.leaders.len();
-        let mut source = Some(source);
-        let mut is_reading = false;
-        let mut line_error = None;
+    /// The input is invalid (the records before that are still sent), a broker rejects a batch, or delivery times out.
+    pub async fn run(mut self, input: I) -> Result<Vec<Written>, I::Error> {
+        let (mut idle_input, mut input_error) = (Some(input), None);
         loop {
-            if !is_reading
-                && self.accumulator.buffered() < MAX_BUFFERED
-                && let Some(source) = source.take()
-            {
-                is_reading = true;
-                self.tasks.spawn(read(source));
+            if let Some(input) = idle_input.take_if(|_| self.accumulator.buffered() < MAX_BUFFERED) {
+                self.tasks.spawn(read(input));
             }
             self.send().await?;
             match self.tasks.join_next().await {
                 // Stop: nothing is left to read, to send or to wait for.
                 None => break,
-                Some(Ok(Event::Read(from, input))) => {
-                    is_reading = false;
-                    let input =
-                        input.map_err(|error| ToolError::Usage(format!("the input cannot be read: {error}")))?;
-                    match self.append(&mut lines, &input)? {
-                        Ok(()) if input.is_empty() => {}
-                        Ok(()) => source = Some(from),
-                        Err(reason) => line_error = Some(ToolError::Usage(reason)),
+                Some(Ok(Event::Read(read))) => {
+                    let mut input =
+                        read.map_err(|error| ClientError::Invalid(format!("the input cannot be read: {error}")))?;
+                    match self.append(&mut input)? {
+                        Ok(has_more) => idle_input = has_more.then_some(input),
+                        Err(error) => input_error = Some(error),
                     }
                 }
                 Some(Ok(Event::Responded(leader, connection, batches, response))) => {
@@ -138,27 +160,27 @@ impl Sender {
                         Err(error) => self.retry(error)?,
                     }
                 }
-                Some(Err(error)) => return Err(ToolError::Connection(error.to_string())),
+                Some(Err(error)) => return Err(ClientError::Connection(error.to_string()).into()),
             }
         }
-        line_error.map_or(Ok(self.written.into_values().collect()), Err)
+        input_error.map_or(Ok(self.written.into_values().collect()), Err)
     }
 
-    /// Parses `input` and adds its records to the accumulator. The inner error reports an invalid line.
-    fn append(&mut self, lines: &mut LineReader, input: &[u8]) -> Result<Result<(), String>, ToolError> {
+    /// Adds the records that `input` has read to the accumulator. The inner result is that of [`Input::drain`].
+    fn append(&mut self, input: &mut I) -> Result<Result<bool, I::Error>, ClientError> {
         let timestamp = now();
         let mut append_result = Ok(());
-        let read = lines.read(input, |record| {
+        let drained = input.drain(self.partition_count, |record| {
             if append_result.is_ok() {
                 append_result = self.accumulator.append(&record, timestamp);
             }
         });
-        append_result.map_err(|error| ToolError::Usage(error.to_string()))?;
-        Ok(read)
+        append_result.map_err(|error| ClientError::Invalid(error.to_string()))?;
+        Ok(drained)
     }
 
     /// Sends the next batches to all idle leaders. Does nothing during a retry backoff.
-    async fn send(&mut self) -> Result<(), ToolError> {
+    async fn send(&mut self) -> Result<(), ClientError> {
         if self.is_retry_scheduled {
             return Ok(());
         }
@@ -175,7 +197,7 @@ impl Sender {
             let connection = match self.idle.remove(&leader) {
                 Some(connection) => Ok(connection),
                 None if leader < 0 => {
-                    Err(ToolError::Kafka { code: ErrorCode::LeaderNotAvailable.code(), message: None })
+                    Err(ClientError::Kafka { code: ErrorCode::LeaderNotAvailable.code(), message: None })
                 }
                 None => self.cluster.connect_to(leader).await,
             };
@@ -189,7 +211,7 @@ impl Sender {
             let (mut batches, mut size) = (BTreeMap::new(), 0);
             for partition in partitions {
                 let batch = if size < MAX_REQUEST { self.accumulator.take(partition) } else { Ok(None) };
-                if let Some(batch) = batch.map_err(|error| ToolError::Usage(error.to_string()))? {
+                if let Some(batch) = batch.map_err(|error| ClientError::Invalid(error.to_string()))? {
                     size += batch.bytes.len();
                     self.in_flight.insert(partition);
                     batches.insert(partition, batch);
@@ -225,8 +247,8 @@ impl Sender {
         leader: i32,
         connection: Connection,
         mut batches: BTreeMap<i32, ReadyBatch>,
-        response: Result<ProduceResponse, ToolError>,
-    ) -> Result<(), ToolError> {
+        response: Result<ProduceResponse, ClientError>,
+    ) -> Result<(), ClientError> {
         let mut outcome = Ok(());
         match response {
             Ok(response) => {
@@ -240,7 +262,7 @@ impl Sender {
                     } else if let Some(batch) = batches.remove(&result.index) {
                         self.failing_since = None;
                         let (partition, first_offset) = (result.index, result.base_offset);
-                        let written = ProducedPartition { partition, records: 0, first_offset };
+                        let written = Written { partition, records: 0, first_offset };
                         self.written.entry(partition).or_insert(written).records += batch.records;
                     }
                 }
@@ -255,7 +277,7 @@ impl Sender {
     ///
     /// # Errors
     /// Returns `error` if it is not retriable or the delivery timeout has expired.
-    fn retry(&mut self, error: ToolError) -> Result<(), ToolError> {
+    fn retry(&mut self, error: ClientError) -> Result<(), ClientError> {
         let since = *self.failing_since.get_or_insert_with(monotonic);
         if !error.is_transient() || since.elapsed_ms() > DELIVERY_TIMEOUT_MS {
             return Err(error);
@@ -271,24 +293,18 @@ impl Sender {
     }
 }
 
-async fn read(mut source: Source) -> Event {
-    let read = host::task::blocking(move || {
-        let input = source.read();
-        (source, input)
-    });
-    match read.await {
-        Ok((source, input)) => Event::Read(source, input),
-        Err(error) => Event::Read(Source::empty(), Err(io::Error::other(error))),
-    }
+async fn read<I: Input>(mut input: I) -> Event<I> {
+    let read = host::task::blocking(move || input.fill().map(|()| input)).await;
+    Event::Read(read.unwrap_or_else(|error| Err(io::Error::other(error))))
 }
 
-async fn produce(
+async fn produce<I>(
     leader: i32,
     mut connection: Connection,
     request: ProduceRequest,
     batches: BTreeMap<i32, ReadyBatch>,
     timeout: std::time::Duration,
-) -> Event {
+) -> Event<I> {
     let response = cluster::call(&mut connection, &request, timeout).await;
     Event::Responded(leader, Box::new(connection), batches, response)
 }
@@ -298,7 +314,7 @@ fn leaders(topic: &MetadataResponseTopic) -> BTreeMap<i32, i32> {
 }
 
 /// Returns the metadata of the topic. Waits if the broker has to auto-create the topic first.
-async fn find_topic(cluster: &mut Cluster, name: &str) -> Result<MetadataResponseTopic, ToolError> {
+async fn find_topic(cluster: &mut Cluster, name: &str) -> Result<MetadataResponseTopic, ClientError> {
     let topic = MetadataRequestTopic::default().with_name(Some(topic_name(name)));
     let request = MetadataRequest::default().with_topics(Some(vec![topic])).with_allow_auto_topic_creation(true);
     let since = monotonic();
@@ -312,7 +328,7 @@ async fn find_topic(cluster: &mut Cluster, name: &str) -> Result<MetadataRespons
     }
 }
 
-async fn producer_id(cluster: &mut Cluster) -> Result<(ProducerId, ProducerEpoch), ToolError> {
+async fn producer_id(cluster: &mut Cluster) -> Result<(ProducerId, ProducerEpoch), ClientError> {
     let request = InitProducerIdRequest::default()
         .with_transactional_id(None)
         .with_transaction_timeout_ms(i32::MAX)

@@ -1,4 +1,4 @@
-//! The task that keeps a member in its group: heartbeats continue while records are printed
+//! The task that keeps a member in its group: heartbeats continue while records are delivered
 //! (`ConsumerHeartbeatRequestManager`).
 
 use std::collections::BTreeMap;
@@ -11,11 +11,11 @@ use tokio::sync::{mpsc, oneshot, watch};
 
 use super::membership::{Assignment, Membership};
 use crate::cluster::{Cluster, CoordinatorType, RETRY_INTERVAL};
-use crate::error::{self, ToolError};
-use crate::group::offsets;
+use crate::consumer::offsets;
+use crate::error::{self, ClientError};
 use crate::leaders;
 
-/// The time for which failed heartbeats are retried before the command fails.
+/// The time for which failed heartbeats are retried before the member fails.
 const RETRY_TIMEOUT_MS: u64 = 120_000;
 /// The retry interval for resolving assigned topic ids to names.
 const TOPICS_INTERVAL: Duration = Duration::from_millis(500);
@@ -25,11 +25,11 @@ pub struct Member {
     requests: mpsc::Sender<Request>,
     assignments: watch::Receiver<Assignment>,
     /// Receives the error if the task fails.
-    failure: Option<oneshot::Receiver<ToolError>>,
+    failure: Option<oneshot::Receiver<ClientError>>,
 }
 
 /// A request to the task, with the channel for its result.
-struct Request(Action, oneshot::Sender<Result<(), ToolError>>);
+struct Request(Action, oneshot::Sender<Result<(), ClientError>>);
 
 enum Action {
     /// Commits offsets. The fields are the arguments of [`Member::commit`].
@@ -47,7 +47,7 @@ impl Member {
         let mut task = Task { cluster, membership, publisher, failing_since: None };
         host::task::spawn(async move {
             if let Err(error) = task.run(received).await {
-                // Ignore a send error: the receiver is gone if the command has already ended.
+                // Ignore a send error: the receiver is gone if the consumer has already ended.
                 let _ = failed.send(error);
             }
         });
@@ -58,7 +58,7 @@ impl Member {
     ///
     /// # Errors
     /// The coordinator rejects the member, or has not responded for two minutes.
-    pub async fn assigned(&mut self) -> Result<Assignment, ToolError> {
+    pub async fn assigned(&mut self) -> Result<Assignment, ClientError> {
         match self.assignments.changed().await {
             Ok(()) => Ok(self.assignments.borrow_and_update().clone()),
             Err(_) => Err(self.failure().await),
@@ -72,7 +72,7 @@ impl Member {
     ///
     /// # Errors
     /// The offsets cannot be committed.
-    pub async fn commit(&mut self, term: u32, offsets: BTreeMap<TopicPartition, i64>) -> Result<(), ToolError> {
+    pub async fn commit(&mut self, term: u32, offsets: BTreeMap<TopicPartition, i64>) -> Result<(), ClientError> {
         self.call(Action::Commit(term, offsets)).await
     }
 
@@ -80,7 +80,7 @@ impl Member {
     ///
     /// # Errors
     /// As for [`Member::assigned`].
-    pub async fn own(&mut self, assignment: Assignment) -> Result<(), ToolError> {
+    pub async fn own(&mut self, assignment: Assignment) -> Result<(), ClientError> {
         self.call(Action::Own(assignment)).await
     }
 
@@ -88,11 +88,11 @@ impl Member {
     ///
     /// # Errors
     /// The coordinator does not respond.
-    pub async fn leave(&mut self) -> Result<(), ToolError> {
+    pub async fn leave(&mut self) -> Result<(), ClientError> {
         self.call(Action::Leave).await
     }
 
-    async fn call(&mut self, action: Action) -> Result<(), ToolError> {
+    async fn call(&mut self, action: Action) -> Result<(), ClientError> {
         let (reply, result) = oneshot::channel();
         if self.requests.send(Request(action, reply)).await.is_ok()
             && let Ok(result) = result.await
@@ -102,12 +102,12 @@ impl Member {
         Err(self.failure().await)
     }
 
-    async fn failure(&mut self) -> ToolError {
+    async fn failure(&mut self) -> ClientError {
         let error = match self.failure.take() {
             Some(failure) => failure.await.ok(),
             None => None,
         };
-        error.unwrap_or_else(|| ToolError::Connection("the member has left the group".to_owned()))
+        error.unwrap_or_else(|| ClientError::Connection("the member has left the group".to_owned()))
     }
 }
 
@@ -121,7 +121,7 @@ struct Task {
 
 impl Task {
     /// Sends heartbeat and commit requests one at a time, so that each commit carries the current member epoch.
-    async fn run(&mut self, mut requests: mpsc::Receiver<Request>) -> Result<(), ToolError> {
+    async fn run(&mut self, mut requests: mpsc::Receiver<Request>) -> Result<(), ClientError> {
         self.find_topics().await?;
         let mut next = monotonic();
         loop {
@@ -149,11 +149,11 @@ impl Task {
     }
 
     /// Sends a heartbeat, and returns the time until the next one.
-    async fn heartbeat(&mut self) -> Result<Duration, ToolError> {
+    async fn heartbeat(&mut self) -> Result<Duration, ClientError> {
         let request = self.membership.heartbeat();
         let response = match self.send(&request).await {
             Ok(response) => response,
-            Err(ToolError::Kafka { code, .. }) if is_removed(code) && self.membership.has_joined() => {
+            Err(ClientError::Kafka { code, .. }) if is_removed(code) && self.membership.has_joined() => {
                 self.membership.lose();
                 self.publish();
                 return Ok(Duration::ZERO);
@@ -178,9 +178,9 @@ impl Task {
         Ok(interval.min(TOPICS_INTERVAL))
     }
 
-    async fn leave(&mut self) -> Result<(), ToolError> {
+    async fn leave(&mut self) -> Result<(), ClientError> {
         match self.send(&self.membership.leave()).await {
-            Err(ToolError::Kafka { code, .. }) if is_removed(code) => Ok(()),
+            Err(ClientError::Kafka { code, .. }) if is_removed(code) => Ok(()),
             response => response.map(drop),
         }
     }
@@ -188,21 +188,19 @@ impl Task {
     async fn send(
         &mut self,
         request: &ConsumerGroupHeartbeatRequest,
-    ) -> Result<ConsumerGroupHeartbeatResponse, ToolError> {
+    ) -> Result<ConsumerGroupHeartbeatResponse, ClientError> {
         let group = self.membership.group();
         let code = |response: &ConsumerGroupHeartbeatResponse| response.error_code;
         // Do not retry after a connection error. A response may have been lost, so the next
         // heartbeat must carry all fields, and this one may omit some. The caller builds the new heartbeat.
         let response =
             self.cluster.call_coordinator_resending(false, CoordinatorType::Group, group, request, code).await;
-        let checked = response.and_then(|(_, response)| {
-            error::check(response.error_code, response.error_message.as_deref())?;
-            Ok(response)
-        });
-        checked.map_err(explain)
+        let (_, response) = response?;
+        error::check(response.error_code, response.error_message.as_deref())?;
+        Ok(response)
     }
 
-    async fn find_topics(&mut self) -> Result<(), ToolError> {
+    async fn find_topics(&mut self) -> Result<(), ClientError> {
         match leaders::topics(&mut self.cluster, self.membership.topics()).await {
             Ok(topics) => {
                 self.membership.set_ids(topics.iter().map(|it| (leaders::name(it), Uuid(it.topic_id))).collect());
@@ -226,7 +224,7 @@ impl Task {
         });
     }
 
-    async fn commit(&mut self, term: u32, offsets: &BTreeMap<TopicPartition, i64>) -> Result<(), ToolError> {
+    async fn commit(&mut self, term: u32, offsets: &BTreeMap<TopicPartition, i64>) -> Result<(), ClientError> {
         let deadline = monotonic().plus(self.cluster.patience.timeout());
         while term == self.membership.assignment().term {
             let (id, epoch) = self.membership.identity();
@@ -242,14 +240,14 @@ impl Task {
             let failed = results.into_values().filter_map(Result::err);
             // Ignore the errors for deleted topics, which need no committed offsets.
             let is_deleted = |code: i16| code == ErrorCode::UnknownTopicOrPartition.code();
-            let mut failed = failed.filter(|it| !matches!(it, ToolError::Kafka { code, .. } if is_deleted(*code)));
+            let mut failed = failed.filter(|it| !matches!(it, ClientError::Kafka { code, .. } if is_deleted(*code)));
             match failed.next() {
                 None => return Ok(()),
                 // The member was removed from the group, so give up on the commit. The next heartbeat gets the same
                 // error, which makes the member rejoin.
-                Some(ToolError::Kafka { code, .. }) if is_removed(code) => return Ok(()),
+                Some(ClientError::Kafka { code, .. }) if is_removed(code) => return Ok(()),
                 // The heartbeat response with the current member epoch was lost. Send a heartbeat to learn the epoch.
-                Some(ToolError::Kafka { code, .. })
+                Some(ClientError::Kafka { code, .. })
                     if code == ErrorCode::StaleMemberEpoch.code() && monotonic() < deadline =>
                 {
                     self.membership.repeat();
@@ -268,14 +266,4 @@ impl Task {
 /// Returns true if the error means that the member must rejoin.
 fn is_removed(code: i16) -> bool {
     [ErrorCode::UnknownMemberId, ErrorCode::FencedMemberEpoch].iter().any(|error| error.code() == code)
-}
-
-fn explain(error: ToolError) -> ToolError {
-    match error {
-        ToolError::Kafka { code, .. } if code == ErrorCode::UnsupportedVersion.code() => {
-            let message = "--group needs brokers with the consumer protocol (KIP-848), such as Apache Kafka 4.0";
-            ToolError::kafka(ErrorCode::UnsupportedVersion, message)
-        }
-        error => error,
-    }
 }

@@ -6,16 +6,12 @@ use std::sync::Arc;
 
 use model::TopicPartition;
 use parking_lot::Mutex;
-use schemars::JsonSchema;
-use serde::Serialize;
-
-use crate::error::ToolError;
 
 /// The number of names that a message lists before it counts the rest.
 const MAX_NAMES: usize = 5;
 
 /// A part of a result that could not be found out.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Missing {
     /// The part, such as `the groups of broker 2`.
     pub what: String,
@@ -49,7 +45,7 @@ impl MissingList {
     }
 
     /// Returns a number that grows whenever a query leaves something out.
-    pub(crate) fn gaps(&self) -> usize {
+    pub fn gaps(&self) -> usize {
         self.0.lock().added
     }
 
@@ -64,11 +60,11 @@ impl MissingList {
     }
 
     /// Records that `what` is unknown for the partitions that failed, with one item for each cause.
-    pub fn add_partitions<'a>(
+    pub fn add_partitions<'a, E: Display + 'a>(
         &self,
         what: &str,
         is_detail: bool,
-        failures: impl IntoIterator<Item = (&'a TopicPartition, &'a ToolError)>,
+        failures: impl IntoIterator<Item = (&'a TopicPartition, &'a E)>,
     ) {
         let mut by_reason = BTreeMap::<String, Vec<&TopicPartition>>::new();
         for (partition, error) in failures {

@@ -1,0 +1,83 @@
+//! A mock broker, for tests of failures that are hard to bring about in a real cluster.
+
+use std::io::{Read as _, Write as _};
+use std::net::{TcpListener, TcpStream};
+
+use kafka_protocol::messages::api_versions_response::ApiVersion;
+use kafka_protocol::messages::metadata_response::{
+    MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
+};
+use kafka_protocol::messages::{ApiKey, ApiVersionsResponse, BrokerId, MetadataResponse, ResponseHeader};
+use kafka_protocol::protocol::{Encodable, HeaderVersion};
+
+use crate::ChannelBuilder;
+use crate::cluster::Cluster;
+use crate::protocol::{string, topic_name};
+
+/// Returns the response for an API key and version, encoded with [`encode`].
+pub type Respond = fn(ApiKey, i16) -> Vec<u8>;
+
+/// Starts mock broker 1 and connects to it. The broker has one topic, `orders`. `leaders` holds the leader id of each
+/// partition. `respond` handles all requests except ApiVersions and Metadata.
+pub async fn mock(leaders: &'static [i32], respond: Respond) -> Cluster {
+    mock_with_versions(leaders, &[], respond).await
+}
+
+/// Starts a [`mock`] whose newest versions of some APIs are those in `newest`. With -1, it lacks the API.
+pub async fn mock_with_versions(
+    leaders: &'static [i32],
+    newest: &'static [(ApiKey, i16)],
+    respond: Respond,
+) -> Cluster {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = listener.local_addr().unwrap();
+    let accept = move || {
+        for stream in listener.incoming() {
+            host::task::spawn_thread("connection", move || serve(stream.unwrap(), leaders, newest, respond)).unwrap();
+        }
+    };
+    host::task::spawn_thread("broker", accept).unwrap();
+    Cluster::open(vec![address.to_string()], ChannelBuilder::default()).await.unwrap()
+}
+
+/// Encodes a response with its header.
+pub fn encode<R: Encodable + HeaderVersion>(response: &R, version: i16) -> Vec<u8> {
+    let mut bytes = bytes::BytesMut::new();
+    ResponseHeader::default().encode(&mut bytes, R::header_version(version)).unwrap();
+    response.encode(&mut bytes, version).unwrap();
+    bytes.to_vec()
+}
+
+fn serve(mut stream: TcpStream, leaders: &[i32], newest: &[(ApiKey, i16)], respond: Respond) -> std::io::Result<()> {
+    loop {
+        let mut length = [0; 4];
+        stream.read_exact(&mut length)?;
+        let mut request = vec![0_u8; u32::from_be_bytes(length) as usize];
+        stream.read_exact(&mut request)?;
+        let [key, version] = [0_usize, 2].map(|at| i16::from_be_bytes([request[at], request[at + 1]]));
+        let response = match ApiKey::try_from(key).unwrap() {
+            ApiKey::ApiVersions => {
+                let newest = |key| newest.iter().find(|it| it.0 as i16 == key).map_or(i16::MAX, |it| it.1);
+                let apis = (0..100).map(|key| ApiVersion::default().with_api_key(key).with_max_version(newest(key)));
+                encode(&ApiVersionsResponse::default().with_api_keys(apis.collect()), version)
+            }
+            ApiKey::Metadata => encode(&metadata(stream.local_addr()?.port(), leaders), version),
+            key => respond(key, version),
+        };
+        let (length, correlation_id) = ((response.len() as u32).to_be_bytes(), &request[4..8]);
+        stream.write_all(&[&length[..], correlation_id, &response[4..]].concat())?;
+    }
+}
+
+fn metadata(port: u16, leaders: &[i32]) -> MetadataResponse {
+    let broker = MetadataResponseBroker::default()
+        .with_node_id(BrokerId(1))
+        .with_host(string("127.0.0.1"))
+        .with_port(port.into());
+    let partitions = leaders.iter().zip(0..).map(|(leader, index)| {
+        MetadataResponsePartition::default().with_partition_index(index).with_leader_id(BrokerId(*leader))
+    });
+    let topic =
+        MetadataResponseTopic::default().with_name(Some(topic_name("orders"))).with_partitions(partitions.collect());
+    MetadataResponse::default().with_brokers(vec![broker]).with_topics(vec![topic]).with_controller_id(BrokerId(1))
+}

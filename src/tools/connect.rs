@@ -1,0 +1,27 @@
+//! Connects a command to the cluster that its options name.
+
+mod channel;
+mod settings;
+
+use client::cluster::{Cluster, DEFAULT_TIMEOUT};
+use client::protocol::joined;
+
+use crate::error::ToolError;
+use crate::escapes::shell_word;
+use crate::options::Options;
+
+/// Connects to the cluster that the options, the profile or the environment name.
+///
+/// # Errors
+/// No broker is reachable, or an address or a setting is invalid.
+pub async fn connect(options: &Options) -> Result<Cluster, ToolError> {
+    let target = settings::read(options, &|name| std::env::var(name).ok())?;
+    Ok(Cluster::start(target.addresses, target.dialer, options.timeout.unwrap_or(DEFAULT_TIMEOUT)).await?)
+}
+
+/// Returns the shell command that runs `ottla ARGUMENTS` against the same cluster. `arguments` is not quoted.
+pub fn command_line(cluster: &Cluster, arguments: &str) -> String {
+    let addresses = ["-b".to_owned(), joined(cluster.addresses())];
+    let options = addresses.iter().chain(&cluster.dialer().origin).map(|word| shell_word(word));
+    format!("ottla {arguments} {}", options.collect::<Vec<_>>().join(" "))
+}
