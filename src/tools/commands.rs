@@ -31,7 +31,7 @@ enum Command {
     #[command(subcommand)]
     Acl(acl::Command),
     #[command(subcommand)]
-    Cluster(crate::cluster_tool::Command),
+    Cluster(crate::cluster::Command),
 }
 
 /// Runs a command, such as `group seek billing --to-earliest`, with the credentials of `cluster`. The command runs to

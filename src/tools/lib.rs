@@ -13,7 +13,7 @@ mod arguments;
 mod broker;
 mod changes;
 mod check_config;
-mod cluster_tool;
+mod cluster;
 mod commands;
 mod completion;
 mod configs;
@@ -75,7 +75,7 @@ pub enum Tool {
     /// Lists and describes transactions, and aborts hanging ones.
     Txn(WithOptions<txn::Command>),
     /// Checks the health of a cluster, and manages its quorum, features and registered brokers.
-    Cluster(WithOptions<cluster_tool::Command>),
+    Cluster(WithOptions<cluster::Command>),
     /// Shows and changes the configurations of topics, brokers, groups and client metrics.
     Config(WithOptions<configs::Command>),
     /// Lists partitions, reassigns their replicas, and elects leaders.

@@ -4,8 +4,8 @@
 
 pub use crate::acl::{ListedAcl, acls};
 pub use crate::broker::{ListedBroker, brokers};
-pub use crate::cluster_tool::health::{Health, Problem, Severity, check as health};
-pub use crate::cluster_tool::quorum::{Quorum, QuorumNode, Role, read as quorum};
+pub use crate::cluster::health::{Health, Problem, Severity, check as health};
+pub use crate::cluster::quorum::{Quorum, QuorumNode, Role, read as quorum};
 pub use crate::commands::{run, run_while_awaited};
 pub use crate::configs::{ComparedConfig, Resource, ResourceType as ConfigResourceType, compared as compared_configs};
 pub use crate::connect::connect;

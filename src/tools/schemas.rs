@@ -12,7 +12,7 @@ use schemars::{JsonSchema, Schema};
 use serde::Serialize;
 
 use crate::changes::Changes;
-use crate::{acl, broker, check_config, cluster_tool, configs, consume, error, group, log, partition, produce, quota};
+use crate::{acl, broker, check_config, cluster, configs, consume, error, group, log, partition, produce, quota};
 use crate::{token, topic, txn, user};
 
 /// The contents of `docs/json-schemas.json`. Definitions are referred to as `#/$defs/NAME`.
@@ -47,11 +47,11 @@ const COMMANDS: &[(&str, Generate)] = &[
     ("check-config", schema::<check_config::ConfigCheck>),
     ("cluster balance", schema::<partition::balance::Balanced>),
     ("cluster features downgrade", schema::<Changes>),
-    ("cluster features list", schema::<cluster_tool::features::FeatureList>),
+    ("cluster features list", schema::<cluster::features::FeatureList>),
     ("cluster features upgrade", schema::<Changes>),
-    ("cluster health", schema::<cluster_tool::health::Health>),
-    ("cluster id", schema::<cluster_tool::ClusterId>),
-    ("cluster quorum", schema::<cluster_tool::quorum::Quorum>),
+    ("cluster health", schema::<cluster::health::Health>),
+    ("cluster id", schema::<cluster::ClusterId>),
+    ("cluster quorum", schema::<cluster::quorum::Quorum>),
     ("cluster unregister", schema::<Changes>),
     ("config diff", schema::<configs::diff::ConfigDiff>),
     ("config get", schema::<configs::ConfigList>),

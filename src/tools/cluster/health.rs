@@ -11,7 +11,7 @@ use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::broker::{ListedBroker, log_dirs, registered};
-use crate::cluster_tool::quorum::{self, Role};
+use crate::cluster::quorum::{self, Role};
 use crate::configs::{self, Resource};
 use crate::connect::command_line;
 use crate::error::ToolError;
