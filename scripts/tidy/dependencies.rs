@@ -172,7 +172,7 @@ pub fn violations() -> Result<Vec<String>> {
     Ok(violations)
 }
 
-/// The dependency graph by package name. Two versions of a package count as one.
+/// The dependency graph. An external package is named `NAME@VERSION`: its versions may differ in their effects.
 struct Graph {
     /// The crates of the workspace with all direct dependencies, including those of tests and build scripts.
     ours: BTreeMap<String, BTreeSet<String>>,
@@ -184,17 +184,19 @@ impl Graph {
     fn read(metadata: &Value) -> Option<Self> {
         let mut names = BTreeMap::new();
         for package in metadata["packages"].as_array()? {
-            names.insert(package["id"].as_str()?, package["name"].as_str()?);
+            let (name, version) = (package["name"].as_str()?, package["version"].as_str()?);
+            let name = if package["source"].is_null() { name.to_owned() } else { format!("{name}@{version}") };
+            names.insert(package["id"].as_str()?, name);
         }
         let members: BTreeSet<&str> =
             metadata["workspace_members"].as_array()?.iter().filter_map(Value::as_str).collect();
         let (mut ours, mut runtime) = (BTreeMap::new(), BTreeMap::<_, BTreeSet<_>>::new());
         for node in metadata["resolve"]["nodes"].as_array()? {
             let id = node["id"].as_str()?;
-            let name = (*names.get(id)?).to_owned();
+            let name = names.get(id)?.clone();
             let mut all = BTreeSet::new();
             for dependency in node["deps"].as_array()? {
-                let dependency_name = (*names.get(dependency["pkg"].as_str()?)?).to_owned();
+                let dependency_name = names.get(dependency["pkg"].as_str()?)?.clone();
                 if dependency["dep_kinds"].as_array()?.iter().any(|kind| kind["kind"].is_null()) {
                     runtime.entry(name.clone()).or_default().insert(dependency_name.clone());
                 }
@@ -218,7 +220,7 @@ impl Graph {
                 }
                 seen.insert(next, current);
                 to_visit.push(next);
-                if EFFECTS.contains(&next.as_str()) {
+                if next.split_once('@').is_some_and(|(name, _)| EFFECTS.contains(&name)) {
                     violations.push(format!("`{name}` is pure and must not depend on `{next}` (through `{current}`)"));
                 }
             }
