@@ -23,8 +23,9 @@ pub const ROOT: &str = "root";
 /// The name of the audit log.
 pub(crate) const AUTHORIZER: &str = "kafka.authorizer.logger";
 /// The crates that log.
-const CRATES: [&str; 14] = [
+const CRATES: [&str; 15] = [
     "broker",
+    "channels",
     "client",
     "console",
     "controller_server",
