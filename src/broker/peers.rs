@@ -10,7 +10,6 @@ use host::task::BoxFuture;
 use metadata::Image;
 use model::NodeId;
 use replicas::MetadataCache;
-use tokio::sync::watch;
 use wire::client::ClientRequest;
 
 /// This broker's handler of one API, called without a connection.
@@ -35,15 +34,13 @@ impl Connector {
 }
 
 /// The reason why a request got no response.
-#[derive(Debug, thiserror::Error)]
 pub enum PeerError {
-    #[error("the broker is fenced, stopping, or has no inter-broker listener")]
+    /// The broker is fenced, is stopping, or has no inter-broker listener.
     Absent,
-    /// The request may still arrive. The channel closes when it is answered or times out.
-    #[error("the broker was fenced before it responded")]
-    Fenced(watch::Receiver<()>),
-    #[error(transparent)]
-    Unreachable(#[from] io::Error),
+    /// The broker was fenced before it responded, and the request may still arrive. The future ends when it is answered
+    /// or times out; dropping it closes the connection.
+    Fenced(BoxFuture<'static, ()>),
+    Unreachable(io::Error),
 }
 
 /// Sends requests of one API, over connections of their own.
@@ -77,14 +74,9 @@ impl<R: ClientRequest<Response: Send> + Send + Sync + 'static> Peers<R> {
             Box::pin(async move { pool.call(&Address { node: to, host, port }, &request, timeout).await });
         tokio::select! {
             biased;
-            response = &mut calling => return Ok(response?),
+            response = &mut calling => return response.map_err(PeerError::Unreachable),
             _ = controllers.until_applied(is_fenced) => {}
         }
-        let (in_flight, unanswered) = watch::channel(());
-        host::task::spawn(async move {
-            let _ = calling.await;
-            drop(in_flight);
-        });
-        Err(PeerError::Fenced(unanswered))
+        Err(PeerError::Fenced(Box::pin(async { drop(calling.await) })))
     }
 }

@@ -26,7 +26,7 @@ use model::{BrokerEpoch, ClusterId};
 use net::{Server, SharedLimits};
 use quorum::{AppliedImage, ChangeHistory, Observer, Quorum, Status};
 use replicas::{MetadataCache, Published};
-use requests::UserListener;
+use channels::UserListener;
 use storage::manager::LogManager;
 use telemetry::ChannelMetrics;
 use telemetry::clients::ClientReport;
@@ -175,7 +175,7 @@ impl Running {
             let applied = running.metadata.watch().0.borrow().clone();
             let published = Published { image: metadata::Image::clone(&applied.image), offset: applied.end.0 - 1 };
             let controllers = Controllers::new(config.node_id, local_node, running.metadata.watch(), request_timeout);
-            let channel = requests::inter_broker_channel(&shared_config).map_err(anyhow::Error::msg)?;
+            let channel = channels::inter_broker_channel(&shared_config)?;
             let metadata = Arc::new(MetadataCache::new(cluster_id.0, shared_config, published));
             let parts = broker::Parts { metadata, logs, controllers: Arc::new(controllers), channel, listener_tls };
             let images = running.metadata.watch().0;
@@ -231,7 +231,7 @@ impl Running {
             let mut listeners = self.config.listeners.broker().zip(&self.addresses);
             listeners.find(|(listener, _)| listener.name == name).map(|(_, address)| *address)
         };
-        UserListener::new(metadata.shared_config(), |name| metadata.address_of(metadata.id(), name).zip(bound(name)))
+        UserListener::new(metadata.shared_config(), |name| metadata.address_of(metadata.id(), name).zip(bound(name))).map_err(|error| error.to_string())
     }
 
     /// Starts to sample the traffic of the cluster, and returns the history that the samples go to.

@@ -170,6 +170,12 @@ impl<M: CoordinatorShard> Coordinators<M> {
     }
 }
 
+impl<M: CoordinatorShard> Drop for Coordinators<M> {
+    fn drop(&mut self) {
+        self.resign();
+    }
+}
+
 /// Loads and runs a coordinator until its leadership ends.
 async fn run<M: CoordinatorShard>(
     runtime: Arc<Runtime<M>>,

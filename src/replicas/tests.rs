@@ -66,7 +66,7 @@ impl TestBroker {
         let mut image = before.image.clone();
         records.into_iter().for_each(|record| image.replay(&record));
         let delta = Delta::between(&before.image, &image);
-        self.replicas.apply_delta(Published { image, offset: before.offset + 1 }, &delta, false);
+        self.replicas.apply_delta(Published { image, offset: before.offset + 1 }, &delta, false, || {});
     }
 
     /// Creates a topic with one partition, which broker 1 leads.

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use channels::{LoginSettings, principal_of_certificate};
 use config::NodeConfig;
 use model::SecurityProtocol;
 use net::{PeerInfo, RequestOutcome, Response};
@@ -11,9 +12,8 @@ use tracing::{debug, error, info};
 use wire::{Api, Chunk, Context, Header, InvalidRequest, Session};
 
 use crate::authentication::Authenticator;
-use crate::principal::principal_of_certificate;
 use crate::write_order::WriteOrder;
-use crate::{CredentialStore, FileSlice, LoginSettings};
+use crate::{CredentialStore, FileSlice};
 
 /// State of one connection.
 pub struct Connection {
@@ -47,8 +47,8 @@ impl Connection {
         if let (SecurityProtocol::Ssl, Some(certificate)) = (protocol, &peer.certificate) {
             match principal_of_certificate(&logins.mapper(config, &peer.listener), certificate) {
                 Ok(name) => session.principal.name = name,
-                Err(reason) => {
-                    info!(peer = %peer.peer, reason, "authentication failed");
+                Err(error) => {
+                    info!(peer = %peer.peer, reason = error.to_string(), "authentication failed");
                     is_rejected = true;
                 }
             }

@@ -1,8 +1,8 @@
 //! Lets other front ends, such as the web console, run `ottla` commands on behalf of their users.
 
 use clap::Parser as _;
+use client::cluster::Cluster;
 
-use crate::cluster::Cluster;
 use crate::error::ToolError;
 use crate::options::ClusterCommand;
 use crate::report::Report;
@@ -31,7 +31,7 @@ enum Command {
     #[command(subcommand)]
     Acl(acl::Command),
     #[command(subcommand)]
-    Cluster(crate::cluster_tool::Command),
+    Cluster(crate::cluster::Command),
 }
 
 /// Runs a command, such as `group seek billing --to-earliest`, with the credentials of `cluster`. The command runs to

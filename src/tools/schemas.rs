@@ -12,7 +12,7 @@ use schemars::{JsonSchema, Schema};
 use serde::Serialize;
 
 use crate::changes::Changes;
-use crate::{acl, broker, check_config, cluster_tool, configs, consume, error, group, log, partition, produce, quota};
+use crate::{acl, broker, check_config, cluster, configs, consume, error, group, log, partition, produce, quota};
 use crate::{token, topic, txn, user};
 
 /// The contents of `docs/json-schemas.json`. Definitions are referred to as `#/$defs/NAME`.
@@ -47,11 +47,11 @@ const COMMANDS: &[(&str, Generate)] = &[
     ("check-config", schema::<check_config::ConfigCheck>),
     ("cluster balance", schema::<partition::balance::Balanced>),
     ("cluster features downgrade", schema::<Changes>),
-    ("cluster features list", schema::<cluster_tool::features::FeatureList>),
+    ("cluster features list", schema::<cluster::features::FeatureList>),
     ("cluster features upgrade", schema::<Changes>),
-    ("cluster health", schema::<cluster_tool::health::Health>),
-    ("cluster id", schema::<cluster_tool::ClusterId>),
-    ("cluster quorum", schema::<cluster_tool::quorum::Quorum>),
+    ("cluster health", schema::<cluster::health::Health>),
+    ("cluster id", schema::<cluster::ClusterId>),
+    ("cluster quorum", schema::<cluster::quorum::Quorum>),
     ("cluster unregister", schema::<Changes>),
     ("config diff", schema::<configs::diff::ConfigDiff>),
     ("config get", schema::<configs::ConfigList>),
@@ -115,7 +115,7 @@ fn the_documented_schemas_are_up_to_date() {
     let mut generator = SchemaSettings::draft2020_12().for_serialize().into_generator();
     let commands = COMMANDS.iter().map(|(command, schema)| (*command, schema(&mut generator))).collect();
     let error = schema::<error::FailedCommand>(&mut generator);
-    let mut missing = schema::<Vec<crate::cluster::Missing>>(&mut generator).to_value();
+    let mut missing = schema::<Vec<crate::report::MissingPart>>(&mut generator).to_value();
     missing["description"] = "What could not be found out; absent if the result is complete.".into();
     let mut definitions: BTreeMap<_, _> = generator.take_definitions(true).into_iter().collect();
     // `Report::with_missing` adds this field to the output of commands that accept partial results.

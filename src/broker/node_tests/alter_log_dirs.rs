@@ -147,7 +147,7 @@ async fn a_lost_directory_assignment_is_sent_again_even_while_records_are_append
     assert_eq!(alter(&pair.follower, TOPIC, 0, &other_log_dir(&pair.follower, 0)).await, ErrorCode::None);
     let future = replica.future().unwrap();
     until("the directory assignment is requested", || future.directory().is_some()).await;
-    // Simulate a lost directory assignment by removing it from `pending_assignments`. Meanwhile, keep waking the task
+    // Simulate a lost directory assignment by removing it from `assignments.pending`. Meanwhile, keep waking the task
     // that moves the replica, as appends do.
     let has_retried = AtomicBool::new(false);
     let appends = async {

@@ -104,7 +104,7 @@ impl Publisher {
         if delta.configs.iter().any(|resource| resource.kind == ResourceType::CLIENT_METRICS) {
             self.metrics.set_subscriptions(&image);
         }
-        self.replicas.apply_delta(Published { image: Image::clone(&image), offset }, &delta, has_new_defaults);
+        self.replicas.apply_delta(Published { image: Image::clone(&image), offset }, &delta, has_new_defaults, || {
         // Update the quotas only after publishing: the housekeeping task reacts to the update by reloading the per-IP
         // quotas from the published image.
         if delta.client_quotas {
@@ -115,6 +115,7 @@ impl Publisher {
             // report the published offset, so send a heartbeat right away.
             self.lifecycle.wake();
         }
+});
         self.groups.on_metadata(&self.replicas, &before.image, &image, Some(&delta));
         self.transactions.on_metadata(&self.replicas, &image);
         self.controllers.set_published(Offset(offset).plus(1));

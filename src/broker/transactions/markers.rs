@@ -170,8 +170,16 @@ impl Channel {
             let request = WriteTxnMarkersRequest { markers, ..Default::default() };
             let (mut by_producer, unanswered) = match peers.send(to, request).await {
                 Ok(response) => (by_producer(response), None),
-                Err(PeerError::Fenced(unanswered)) => (BTreeMap::new(), Some(unanswered)),
-                Err(error) => {
+                Err(PeerError::Fenced(calling)) => {
+                    let (in_flight, unanswered) = watch::channel(());
+                    host::task::spawn(async move {
+                        calling.await;
+                        drop(in_flight);
+                    });
+                    (BTreeMap::new(), Some(unanswered))
+                }
+                Err(PeerError::Absent) => (BTreeMap::new(), None),
+                Err(PeerError::Unreachable(error)) => {
                     tracing::debug!(broker = %to, %error, "transaction markers could not be sent");
                     (BTreeMap::new(), None)
                 }

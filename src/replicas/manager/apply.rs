@@ -43,8 +43,9 @@ impl ReplicaManager {
 
     /// Applies `delta`, the changes from the published metadata to `next`, and publishes `next`. Also tries again to
     /// open logs that failed to open. `has_new_defaults` says that the broker's configuration has changed, from which
-    /// all topics inherit. Blocks on the disk.
-    pub fn apply_delta(&self, next: Published, delta: &Delta, has_new_defaults: bool) {
+    /// all topics inherit. `on_published` does not wait for the logs of removed replicas to be deleted. Blocks on the
+    /// disk.
+    pub fn apply_delta(&self, next: Published, delta: &Delta, has_new_defaults: bool, on_published: impl FnOnce()) {
         let (before, image) = (self.metadata.published(), next.image.clone());
         if self.brokers.update(&image) {
             self.partitions.all().iter().for_each(|partition| partition.on_brokers_changed());
@@ -64,6 +65,7 @@ impl ReplicaManager {
         // Start fetching only now, because fetchers look up the leaders' addresses in the published image.
         self.fetchers.add_partitions(&to_fetch);
         self.moves.metadata_watchers.wake();
+        on_published();
         self.remove_stopped_replicas(&before.image, &image, delta);
     }
 

@@ -107,7 +107,8 @@ pub enum Found {
 /// The reason why a partition cannot be read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReadFailure {
-    /// The fetch offset is below this offset, the first one on this broker's disk.
+    /// The fetch offset is below this offset, the first one on this broker's disk. That is the log start offset
+    /// as long as a log has no other tier.
     BelowLocalStart(Offset),
     /// Any other reason.
     Error(ErrorCode),

@@ -61,9 +61,7 @@ impl Slice {
     /// Returns the boundaries of the batches, from their headers. Blocks on the disk.
     pub fn boundaries(&self) -> io::Result<Vec<Boundary>> {
         let Some(file) = &self.file else { return Ok(Vec::new()) };
-        // All offsets of a segment are within 31 bits of each other.
-        let lowest = self.next_offset.plus(-1 - i64::from(i32::MAX)).max(Offset(0));
-        let mut headers = BatchHeaders::new(file, lowest, self.position, self.position + u64::from(self.len));
+        let mut headers = BatchHeaders::of_any_segment(file, self.position, self.position + u64::from(self.len));
         let within = |position: u64| (position - self.position) as usize;
         let boundary = |it: BatchHeader| Boundary {
             offsets: it.base_offset..=it.last_offset,

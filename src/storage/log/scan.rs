@@ -57,6 +57,11 @@ impl<'f> BatchHeaders<'f> {
         Self { file, min_offset: base, max_offset, position, limit, window: Vec::new(), window_at: 0 }
     }
 
+    /// As [`BatchHeaders::new`], without a bound on the offsets.
+    pub(super) fn of_any_segment(file: &'f File, position: u64, limit: u64) -> Self {
+        Self { max_offset: Offset(i64::MAX - 1), ..Self::new(file, Offset(0), position, limit) }
+    }
+
     /// Returns the next header; `None` at the limit.
     ///
     /// # Errors

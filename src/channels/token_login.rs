@@ -1,0 +1,68 @@
+//! Reads the configuration of this node's OAUTHBEARER login (`OAuthBearerLoginModule`).
+
+use std::collections::BTreeMap;
+
+use client::{TokenLogin, TokenSource};
+use config::{NodeConfig, Value};
+use security::Mechanism;
+use security::bearer_login::{RefreshRules, TokenRequest, UnsecuredTokens};
+
+use crate::sasl_listener::{login_module, oauthbearer_value};
+use crate::{SaslProblem, SettingsError};
+
+/// The configuration key for the class that retrieves tokens. Ottla cannot load Java classes, so it
+/// accepts only the names of Kafka's built-in handlers.
+const CALLBACK_HANDLER: &str = "sasl.login.callback.handler.class";
+const PACKAGE: &str = "org.apache.kafka.common.security.oauthbearer";
+/// The configuration keys for logging in with a signed JWT assertion, which is not supported.
+const ASSERTIONS: [&str; 2] = ["assertion.file", "assertion.claim.iss"];
+
+/// Returns the token source and refresh rules with which this node authenticates to other nodes on `listener`.
+///
+/// # Errors
+/// A value is missing, invalid, or not supported.
+pub(crate) fn token_login(config: &NodeConfig, listener: &str) -> Result<TokenLogin, SettingsError> {
+    let invalid = |problem: SaslProblem| problem.on(listener);
+    let module = login_module(config, listener, Mechanism::OAuthBearer)?;
+    let handler = config.own_listener_value(listener, &format!("oauthbearer.{CALLBACK_HANDLER}"));
+    let handler = handler.and_then(Value::as_str).map(|class| class.strip_prefix(PACKAGE).unwrap_or(class));
+    let source = match handler {
+        None | Some(".internals.unsecured.OAuthBearerUnsecuredLoginCallbackHandler") => TokenSource::Unsecured(
+            UnsecuredTokens::new(&module.options).map_err(SaslProblem::Options).map_err(invalid)?,
+        ),
+        Some(".OAuthBearerLoginCallbackHandler" | ".secured.OAuthBearerLoginCallbackHandler") => {
+            source(config, listener, &module.options).map_err(invalid)?
+        }
+        Some(class) => return Err(invalid(SaslProblem::TokenRetriever(class.to_owned()))),
+    };
+    let refresh_value = |key: &str| config.listener_value(listener, &format!("sasl.login.refresh.{key}"));
+    let rules = RefreshRules {
+        window_factor: refresh_value("window.factor").and_then(Value::as_f64).unwrap_or_default(),
+        window_jitter: refresh_value("window.jitter").and_then(Value::as_f64).unwrap_or_default(),
+        min_period_seconds: refresh_value("min.period.seconds").and_then(Value::as_i64).unwrap_or_default(),
+        buffer_seconds: refresh_value("buffer.seconds").and_then(Value::as_i64).unwrap_or_default(),
+    };
+    Ok(TokenLogin::new(source, rules))
+}
+
+/// Returns the file or token endpoint named by `sasl.oauthbearer.token.endpoint.url` (`DefaultJwtRetriever`).
+fn source(config: &NodeConfig, listener: &str, options: &BTreeMap<String, String>) -> Result<TokenSource, SaslProblem> {
+    let text = |key: &str| oauthbearer_value(config, listener, key).and_then(Value::as_str);
+    let url = text("token.endpoint.url").ok_or(SaslProblem::NoTokenSetting("token.endpoint.url"))?;
+    if let Some(path) = url.strip_prefix("file:") {
+        return Ok(TokenSource::File(path.trim_start_matches("//").to_owned()));
+    }
+    if let Some(key) = ASSERTIONS.into_iter().find(|key| text(key).is_some()) {
+        return Err(SaslProblem::Assertion(key));
+    }
+    // Fall back to the login module's options, where older configurations set these values.
+    let value = |key: &str, option: &str| text(key).or_else(|| options.get(option).map(String::as_str));
+    let required = |key: &'static str, option: &str| {
+        let value = value(key, option).filter(|value| !value.trim().is_empty());
+        value.ok_or(SaslProblem::NoTokenSetting(key))
+    };
+    let id = required("client.credentials.client.id", "clientId")?;
+    let secret = required("client.credentials.client.secret", "clientSecret")?;
+    let request = TokenRequest::new(id, secret, value("scope", "scope"));
+    Ok(TokenSource::Endpoint(url.to_owned(), request))
+}

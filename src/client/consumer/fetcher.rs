@@ -1,0 +1,475 @@
+//! Fetches from the leaders of all partitions in parallel (`Fetcher`).
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use bytes::Bytes;
+use host::clock::{Instant, monotonic};
+use host::task::{BoxFuture, JoinSet};
+use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
+use kafka_protocol::messages::fetch_response::{FetchableTopicResponse, PartitionData};
+use kafka_protocol::messages::{FetchRequest, FetchResponse};
+use model::batch::{BatchError, Batches};
+use model::{ErrorCode, TopicName, TopicPartition, Uuid};
+
+use super::fetched::{ConsumedRecord, Fetched, damaged};
+use super::position::Position;
+use crate::Connection;
+use crate::cluster::{self, Cluster, RETRY_INTERVAL};
+use crate::error::{self, ClientError};
+use crate::leaders::{self, EARLIEST, LATEST};
+use crate::protocol::topic_name;
+
+/// Time that a leader waits for new records, in milliseconds.
+const MAX_WAIT_MS: i32 = 500;
+/// The maximum size of a response. The first batch may exceed it.
+const MAX_BYTES: i32 = 16 << 20;
+/// The default fetch size per partition.
+const MAX_PARTITION_BYTES: i32 = 4 << 20;
+/// The time for which failed fetches are retried before the fetcher fails.
+const RETRY_TIMEOUT_MS: u64 = 120_000;
+/// The number of empty responses in a row after which the rest of a partition may be taken for compacted.
+const EMPTY_FETCHES: u32 = 3;
+/// The ListOffsets timestamp that requests the start of the local log (KIP-405).
+const EARLIEST_LOCAL: i64 = -4;
+
+/// Fetches records from partition leaders. Call [`Fetcher::next`] until it returns [`Progress::Ended`].
+pub struct Fetcher {
+    cluster: Cluster,
+    is_read_committed: bool,
+    /// The fetch size per partition, in bytes.
+    max_partition_bytes: i32,
+    /// The partitions that have not been read to their end offset yet.
+    partitions: BTreeMap<TopicPartition, Partition>,
+    /// The leader of each partition; -1 if it has none.
+    leaders: BTreeMap<TopicPartition, i32>,
+    ids: BTreeMap<TopicName, Uuid>,
+    idle: BTreeMap<i32, Connection>,
+    busy: BTreeSet<i32>,
+    tasks: JoinSet<Event>,
+    /// True if the leaders must be looked up before the next request.
+    is_stale: bool,
+    /// The position to reset to when the fetch offset is beyond the end of a partition.
+    restart: Position,
+}
+
+/// The fetch state of a partition.
+#[derive(Clone, Copy, Debug)]
+struct Partition {
+    next_offset: i64,
+    /// The offset to stop at; `None` for no end.
+    end_offset: Option<i64>,
+    /// When fetches began to fail. Cleared by a successful fetch.
+    failing_since: Option<Instant>,
+    /// The number of responses in a row that had no records although the log is readable up to `end_offset`.
+    empty_fetches: u32,
+}
+
+/// The state of a [`Fetcher`] after a response.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Progress {
+    /// More records may follow.
+    Continues,
+    /// All partitions have been read to their end offsets.
+    Ended,
+}
+
+/// A completed fetch: the leader's node id, and the connection with the response, or the error.
+struct Event(i32, Result<(Connection, FetchResponse), ClientError>);
+
+impl Fetcher {
+    /// Creates a fetcher that reads from the offsets in `starts` up to those in `ends`.
+    pub fn new(
+        cluster: Cluster,
+        starts: BTreeMap<TopicPartition, i64>,
+        ends: Option<BTreeMap<TopicPartition, i64>>,
+        is_read_committed: bool,
+    ) -> Self {
+        let partition = |(partition, next_offset): (TopicPartition, i64)| {
+            let end_offset = ends.as_ref().and_then(|ends| ends.get(&partition)).copied();
+            (partition, Partition { next_offset, end_offset, failing_since: None, empty_fetches: 0 })
+        };
+        let partitions = starts.into_iter().map(partition).filter(|(_, partition)| !partition.has_ended()).collect();
+        Self {
+            cluster,
+            is_read_committed,
+            max_partition_bytes: MAX_PARTITION_BYTES,
+            partitions,
+            leaders: BTreeMap::new(),
+            ids: BTreeMap::new(),
+            idle: BTreeMap::new(),
+            busy: BTreeSet::new(),
+            tasks: JoinSet::new(),
+            is_stale: true,
+            restart: Position::Latest,
+        }
+    }
+
+    /// Sets the fetch size per partition (`max.partition.fetch.bytes`). The first batch may exceed it.
+    pub fn with_max_partition_bytes(self, max_partition_bytes: i32) -> Self {
+        Self { max_partition_bytes, ..self }
+    }
+
+    /// Stops fetching the partitions for which `is_needed` returns false.
+    pub fn retain(&mut self, is_needed: impl Fn(&TopicPartition) -> bool) {
+        self.partitions.retain(|partition, _| is_needed(partition));
+    }
+
+    /// Stops fetching and returns the cluster, so that the caller can send other requests.
+    pub fn into_cluster(self) -> Cluster {
+        self.cluster
+    }
+
+    /// Returns the cluster, so that the caller can send other requests.
+    pub fn cluster(&mut self) -> &mut Cluster {
+        &mut self.cluster
+    }
+
+    /// Returns, for each partition, the offset of the first record that [`Fetcher::next`] has not visited yet.
+    pub fn positions(&self) -> BTreeMap<TopicPartition, i64> {
+        self.partitions.iter().map(|(key, partition)| (key.clone(), partition.next_offset)).collect()
+    }
+
+    /// Replaces the set of partitions to fetch. Each is read from its offset in `positions`, with no end offset.
+    /// Discards all in-flight fetches.
+    pub fn seek(&mut self, positions: &BTreeMap<TopicPartition, i64>) {
+        let partition = |(key, offset): (&TopicPartition, &i64)| {
+            (key.clone(), Partition { next_offset: *offset, end_offset: None, failing_since: None, empty_fetches: 0 })
+        };
+        self.partitions = positions.iter().map(partition).collect();
+        self.tasks = JoinSet::new();
+        self.busy.clear();
+        self.is_stale = true;
+    }
+
+    /// Waits for the next response and calls `visit` for its records.
+    ///
+    /// # Errors
+    /// The client is not authorized, records are corrupt, or the fetches of a partition have failed for two minutes.
+    pub async fn next(&mut self, mut visit: impl FnMut(ConsumedRecord<'_>)) -> Result<Progress, ClientError> {
+        if self.partitions.is_empty() {
+            return Ok(Progress::Ended);
+        }
+        self.send().await?;
+        if self.partitions.is_empty() {
+            return Ok(Progress::Ended);
+        }
+        let Some(event) = self.tasks.join_next().await else {
+            // No request could be sent, because no partition has a leader. Back off.
+            host::task::sleep(RETRY_INTERVAL).await;
+            return Ok(Progress::Continues);
+        };
+        let Event(leader, response) = event.map_err(|error| ClientError::Connection(error.to_string()))?;
+        self.busy.remove(&leader);
+        let fetched = match response {
+            Ok((connection, response)) => {
+                self.idle.insert(leader, connection);
+                self.accept(leader, response).await?
+            }
+            Err(error) => {
+                self.retry(self.led_by(leader), error)?;
+                Vec::new()
+            }
+        };
+        // Prefetch, so that the leader reads the next records while these are visited.
+        self.send().await?;
+        for fetched in fetched {
+            fetched.visit(&mut visit)?;
+        }
+        Ok(if self.partitions.is_empty() { Progress::Ended } else { Progress::Continues })
+    }
+
+    /// Sends a fetch to each leader that has none in flight.
+    async fn send(&mut self) -> Result<(), ClientError> {
+        if self.is_stale
+            && let Err(error) = self.find_leaders().await
+        {
+            let all = self.partitions.keys().cloned().collect();
+            return self.retry(all, error);
+        }
+        let mut by_leader = BTreeMap::<i32, Vec<&TopicPartition>>::new();
+        for partition in self.partitions.keys() {
+            by_leader.entry(self.leader(partition)).or_default().push(partition);
+        }
+        let requests: Vec<(i32, FetchRequest)> = by_leader
+            .into_iter()
+            .filter(|(leader, _)| !self.busy.contains(leader))
+            .map(|(leader, partitions)| (leader, self.request(&partitions)))
+            .collect();
+        for (leader, request) in requests {
+            let connection: BoxFuture<'static, _> = match self.idle.remove(&leader) {
+                Some(connection) => Box::pin(std::future::ready(Ok(connection))),
+                None if leader < 0 => {
+                    self.retry(self.led_by(leader), leaders::no_leader())?;
+                    continue;
+                }
+                None => Box::pin(self.cluster.start_connecting(leader).await),
+            };
+            self.busy.insert(leader);
+            let is_retry =
+                self.partitions.iter().any(|(key, it)| it.failing_since.is_some() && self.leader(key) == leader);
+            let timeout = self.cluster.patience.for_response() + Duration::from_millis(MAX_WAIT_MS as u64);
+            // Back off and connect inside the task, so that fetches from other leaders are not delayed.
+            let fetch = async move {
+                if is_retry {
+                    host::task::sleep(RETRY_INTERVAL).await;
+                }
+                let mut connection: Connection = connection.await?;
+                let response = cluster::call(&mut connection, &request, timeout).await?;
+                Ok((connection, response))
+            };
+            self.tasks.spawn(async move { Event(leader, fetch.await) });
+        }
+        Ok(())
+    }
+
+    fn leader(&self, key: &TopicPartition) -> i32 {
+        self.leaders.get(key).copied().unwrap_or(-1)
+    }
+
+    fn led_by(&self, leader: i32) -> Vec<TopicPartition> {
+        self.partitions.keys().filter(|key| self.leader(key) == leader).cloned().collect()
+    }
+
+    async fn find_leaders(&mut self) -> Result<(), ClientError> {
+        let names: BTreeSet<&TopicName> = self.partitions.keys().map(|partition| &partition.topic).collect();
+        let names: Vec<String> = names.into_iter().map(TopicName::to_string).collect();
+        for topic in leaders::topics(&mut self.cluster, &names).await? {
+            let name = leaders::name(&topic);
+            for partition in &topic.partitions {
+                let key = TopicPartition::new(name.clone(), partition.partition_index);
+                self.leaders.insert(key, partition.leader_id.0);
+            }
+            self.ids.insert(name, Uuid(topic.topic_id));
+        }
+        self.is_stale = false;
+        Ok(())
+    }
+
+    fn request(&self, partitions: &[&TopicPartition]) -> FetchRequest {
+        let topic = |(name, indexes): (TopicName, Vec<i32>)| {
+            let partition = |index: i32| {
+                let state = self.partitions.get(&TopicPartition::new(name.clone(), index));
+                FetchPartition::default()
+                    .with_partition(index)
+                    .with_fetch_offset(state.map_or(0, |state| state.next_offset))
+                    .with_partition_max_bytes(self.max_partition_bytes)
+            };
+            FetchTopic::default()
+                .with_topic(topic_name(&name))
+                .with_topic_id(self.ids.get(&name).map_or_else(Default::default, |id| id.0))
+                .with_partitions(indexes.into_iter().map(partition).collect())
+        };
+        FetchRequest::default()
+            .with_replica_id((-1).into())
+            .with_max_wait_ms(MAX_WAIT_MS)
+            .with_min_bytes(1)
+            .with_max_bytes(MAX_BYTES)
+            .with_isolation_level(i8::from(self.is_read_committed))
+            .with_session_epoch(-1)
+            .with_topics(leaders::by_topic(partitions.iter().copied()).into_iter().map(topic).collect())
+    }
+
+    /// Advances the fetch offsets of the partitions in a response, and returns their records.
+    async fn accept(&mut self, leader: i32, response: FetchResponse) -> Result<Vec<Fetched>, ClientError> {
+        error::check(response.error_code, None).or_else(|error| self.retry(self.led_by(leader), error))?;
+        let topics = response.responses.into_iter().flat_map(|topic| {
+            let name = self.name(&topic);
+            topic
+                .partitions
+                .into_iter()
+                .map(move |data| (TopicPartition::new(name.clone(), data.partition_index), data))
+        });
+        let responses: Vec<(TopicPartition, PartitionData)> = topics.collect();
+        let is_empty = responses.iter().all(|(_, data)| data.records.as_ref().is_none_or(Bytes::is_empty));
+        let (mut fetched, mut stuck) = (Vec::new(), Vec::new());
+        for (key, data) in responses {
+            if data.error_code == ErrorCode::OffsetOutOfRange.code() {
+                self.reset(&key).await?;
+                continue;
+            }
+            if let Err(error) = error::check(data.error_code, Some(&format!("partition {key}"))) {
+                self.retry(vec![key], error)?;
+                continue;
+            }
+            let Some(partition) = self.partitions.get_mut(&key) else { continue };
+            partition.failing_since = None;
+            let start = partition.next_offset;
+            let aborted = data.aborted_transactions.unwrap_or_default();
+            let records = data.records.unwrap_or_default();
+            for batch in Batches::new(&records) {
+                match batch {
+                    Ok(batch) => partition.next_offset = batch.next_offset().0.max(start),
+                    // The fetch size limit may cut off the last batch. Leave that batch for the next fetch.
+                    Err(BatchError::Truncated) => break,
+                    Err(error) => return Err(damaged(&key, error)),
+                }
+            }
+            let readable_end = if self.is_read_committed { data.last_stable_offset } else { data.high_watermark };
+            let is_stuck = is_empty && partition.end_offset.is_some_and(|end| end <= readable_end);
+            partition.empty_fetches = if is_stuck { partition.empty_fetches + 1 } else { 0 };
+            if partition.empty_fetches >= EMPTY_FETCHES {
+                partition.empty_fetches = 0;
+                stuck.push(key.clone());
+            }
+            let end = partition.end_offset.unwrap_or(i64::MAX);
+            if partition.has_ended() {
+                self.partitions.remove(&key);
+            }
+            fetched.push(Fetched { partition: key, range: start..end, records, aborted });
+        }
+        self.end_compacted(&stuck).await;
+        Ok(fetched)
+    }
+
+    /// Ends the partitions whose fetches stay empty below their end because compaction has removed the last records.
+    /// A broker also sends empty responses while a quota holds back its reads from remote storage (KIP-956), so this
+    /// holds only for offsets in the local log.
+    async fn end_compacted(&mut self, stuck: &[TopicPartition]) {
+        let local_starts = leaders::list_offsets(&mut self.cluster, &leaders::at(stuck, EARLIEST_LOCAL), false).await;
+        for (key, local_start) in local_starts.unwrap_or_default() {
+            let is_local = |partition: &Partition| match local_start {
+                Ok(start) => partition.next_offset >= start,
+                // The broker has no remote storage.
+                Err(error) => error.is(ErrorCode::UnsupportedVersion),
+            };
+            if self.partitions.get(&key).is_some_and(is_local) {
+                self.partitions.remove(&key);
+            }
+        }
+    }
+
+    /// Returns the name of a topic. From Fetch v13 on, responses carry only the topic id.
+    fn name(&self, topic: &FetchableTopicResponse) -> TopicName {
+        let by_id = self.ids.iter().find(|(_, id)| id.0 == topic.topic_id && topic.topic.is_empty());
+        by_id.map_or_else(|| topic.topic.as_str().into(), |(name, _)| name.clone())
+    }
+
+    /// Sets where to resume if the fetch offset is beyond the end of a partition. That happens when the topic is
+    /// recreated, or the log is truncated after a leader change. The default is [`Position::Latest`].
+    pub fn set_restart(&mut self, position: Position) {
+        self.restart = position;
+    }
+
+    /// Handles OFFSET_OUT_OF_RANGE. A fetch offset that is too low is reset to the log start offset. One that is too
+    /// high is reset to the position given to [`Fetcher::set_restart`].
+    async fn reset(&mut self, key: &TopicPartition) -> Result<(), ClientError> {
+        let mut bounds = Vec::new();
+        for timestamp in [EARLIEST, LATEST] {
+            let offsets = leaders::list_offsets(&mut self.cluster, &leaders::at([key], timestamp), false).await?;
+            bounds.extend(offsets.into_values().collect::<Result<Vec<_>, _>>()?);
+        }
+        let is_beyond = |partition: &Partition| bounds.last().is_some_and(|end| partition.next_offset > *end);
+        let is_too_high = self.partitions.get(key).is_some_and(is_beyond);
+        if is_too_high {
+            let at =
+                self.restart.resolve(&mut self.cluster, &BTreeSet::from([key.clone()]), self.is_read_committed).await?;
+            if let (Some(partition), Some(at)) = (self.partitions.get_mut(key), at.get(key)) {
+                partition.next_offset = *at;
+            }
+        }
+        if let (Some(partition), [start, end]) = (self.partitions.get_mut(key), bounds.as_slice()) {
+            partition.next_offset = partition.next_offset.min(*end).max(*start);
+            if partition.has_ended() {
+                self.partitions.remove(key);
+            }
+        }
+        Ok(())
+    }
+
+    /// Schedules a retry of the `failed` partitions, with a backoff and a metadata refresh before the next request.
+    /// If the cluster accepts partial results, drops the partitions that have failed for half of its timeout.
+    ///
+    /// # Errors
+    /// Returns `error` if it is not retriable or the retry timeout of a partition has expired.
+    fn retry(&mut self, failed: Vec<TopicPartition>, error: ClientError) -> Result<(), ClientError> {
+        if !error.is_transient() {
+            return Err(error);
+        }
+        let (patience, mut lost) = (&self.cluster.patience, Vec::new());
+        for key in failed {
+            let Some(partition) = self.partitions.get_mut(&key) else { continue };
+            let since = *partition.failing_since.get_or_insert_with(monotonic);
+            if patience.is_partial() && monotonic() >= since.plus(patience.timeout() / 2) {
+                self.partitions.remove(&key);
+                lost.push(key);
+            } else if since.elapsed_ms() > RETRY_TIMEOUT_MS {
+                return Err(error);
+            }
+        }
+        self.cluster.missing().add_partitions("the remaining records", false, lost.iter().map(|key| (key, &error)));
+        self.is_stale = true;
+        Ok(())
+    }
+}
+
+impl Partition {
+    fn has_ended(&self) -> bool {
+        self.end_offset.is_some_and(|end| self.next_offset >= end)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kafka_protocol::messages::list_offsets_response::{ListOffsetsPartitionResponse, ListOffsetsTopicResponse};
+    use kafka_protocol::messages::{ApiKey, ListOffsetsResponse};
+
+    use super::*;
+    use crate::mock::{Respond, encode, mock};
+
+    /// Returns a fetcher of two partitions. Partition 0 always fails with a retriable error.
+    async fn partly_failing() -> Fetcher {
+        let respond: Respond = |_, version| {
+            let failing = PartitionData::default().with_error_code(ErrorCode::KafkaStorageError.code());
+            let healthy = PartitionData::default().with_partition_index(1);
+            let topic = FetchableTopicResponse::default().with_partitions(vec![failing, healthy]);
+            encode(&FetchResponse::default().with_responses(vec![topic]), version)
+        };
+        let starts = [0, 1].map(|index: i32| (TopicPartition::new("orders", index), 0));
+        Fetcher::new(mock(&[1, 1], respond).await, BTreeMap::from(starts), None, false)
+    }
+
+    /// Responds like a leader whose local log starts at `LOCAL_START`, and which sends no records.
+    fn without_records<const LOCAL_START: i64>(key: ApiKey, version: i16) -> Vec<u8> {
+        if key == ApiKey::ListOffsets {
+            let partitions = vec![ListOffsetsPartitionResponse::default().with_offset(LOCAL_START)];
+            let topic = ListOffsetsTopicResponse::default().with_name(topic_name("orders")).with_partitions(partitions);
+            return encode(&ListOffsetsResponse::default().with_topics(vec![topic]), version);
+        }
+        let partitions = vec![PartitionData::default().with_high_watermark(20)];
+        let topic = FetchableTopicResponse::default().with_partitions(partitions);
+        encode(&FetchResponse::default().with_responses(vec![topic]), version)
+    }
+
+    #[tokio::test]
+    async fn empty_fetches_end_a_partition_only_in_its_local_log() {
+        let cases: [(Respond, bool); 2] = [(without_records::<0>, true), (without_records::<18>, false)];
+        for (respond, should_end) in cases {
+            let at = |offset| BTreeMap::from([(TopicPartition::new("orders", 0), offset)]);
+            let mut fetcher = Fetcher::new(mock(&[1], respond).await, at(2), Some(at(20)), false);
+            assert_eq!(fetcher.next(|_| {}).await.unwrap(), Progress::Continues);
+            for _ in 0..EMPTY_FETCHES * 3 {
+                fetcher.next(|_| {}).await.unwrap();
+            }
+            assert_eq!(fetcher.partitions.is_empty(), should_end);
+        }
+    }
+
+    #[tokio::test]
+    async fn a_failing_partition_is_retried_after_a_backoff() {
+        let mut fetcher = partly_failing().await;
+        let started = monotonic();
+        for _ in 0..6 {
+            fetcher.next(|_| {}).await.unwrap();
+        }
+        assert!(monotonic() >= started.plus(RETRY_INTERVAL * 5));
+    }
+
+    #[tokio::test]
+    async fn a_healthy_partition_does_not_reset_the_retry_timeout_of_another() {
+        let mut fetcher = partly_failing().await;
+        fetcher.next(|_| {}).await.unwrap();
+        let failing: Vec<bool> = fetcher.partitions.values().map(|it| it.failing_since.is_some()).collect();
+        assert_eq!(failing, [true, false]);
+    }
+}

@@ -1,0 +1,125 @@
+//! Committed offsets.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use kafka_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
+use kafka_protocol::messages::offset_fetch_request::{OffsetFetchRequestGroup, OffsetFetchRequestTopics};
+use kafka_protocol::messages::offset_fetch_response::OffsetFetchResponseGroup;
+use kafka_protocol::messages::{
+    GroupId, OffsetCommitRequest, OffsetCommitResponse, OffsetFetchRequest, OffsetFetchResponse,
+};
+use kafka_protocol::protocol::StrBytes;
+use model::{ErrorCode, TopicPartition};
+
+use crate::cluster::{Cluster, CoordinatorType};
+use crate::error::{self, ClientError};
+use crate::leaders::{Results, by_topic};
+use crate::protocol::{string, topic_name};
+
+/// Returns all committed offsets of a group. A group that does not exist has none.
+///
+/// # Errors
+/// The coordinator cannot be reached, or the client may not see the group.
+pub async fn committed(cluster: &mut Cluster, group: &str) -> Result<BTreeMap<TopicPartition, i64>, ClientError> {
+    fetch(cluster, group, None).await
+}
+
+/// Returns the committed offsets of `partitions`. Waits for pending transactional offset commits first (KIP-447).
+///
+/// # Errors
+/// As for [`committed`], or a transactional offset commit is still pending after the timeout.
+pub async fn stable(
+    cluster: &mut Cluster,
+    group: &str,
+    partitions: &BTreeSet<TopicPartition>,
+) -> Result<BTreeMap<TopicPartition, i64>, ClientError> {
+    fetch(cluster, group, Some(partitions)).await
+}
+
+async fn fetch(
+    cluster: &mut Cluster,
+    group: &str,
+    partitions: Option<&BTreeSet<TopicPartition>>,
+) -> Result<BTreeMap<TopicPartition, i64>, ClientError> {
+    let topic = |(name, partitions): (model::TopicName, Vec<i32>)| {
+        OffsetFetchRequestTopics::default().with_name(topic_name(&name)).with_partition_indexes(partitions)
+    };
+    let topics = partitions.map(|partitions| by_topic(partitions).into_iter().map(topic).collect());
+    let requested = OffsetFetchRequestGroup::default().with_group_id(GroupId(string(group))).with_topics(topics);
+    let request = OffsetFetchRequest::default().with_groups(vec![requested]).with_require_stable(partitions.is_some());
+    let code = |response: &OffsetFetchResponse| {
+        let groups = response.groups.iter();
+        let partitions = groups.clone().flat_map(|group| &group.topics).flat_map(|topic| &topic.partitions);
+        let mut codes = groups.map(|group| group.error_code).chain(partitions.map(|partition| partition.error_code));
+        codes.find(|code| *code != 0).unwrap_or(0)
+    };
+    let response = cluster.call_coordinator(CoordinatorType::Group, group, &request, code).await?;
+    response.groups.into_iter().next().map_or_else(|| Ok(BTreeMap::new()), offsets_of)
+}
+
+/// Returns the committed offsets in one group's entry of an OffsetFetch response.
+///
+/// # Errors
+/// The entry has an error code.
+pub fn offsets_of(group: OffsetFetchResponseGroup) -> Result<BTreeMap<TopicPartition, i64>, ClientError> {
+    error::check(group.error_code, None)?;
+    let mut offsets = BTreeMap::new();
+    for topic in group.topics {
+        for partition in topic.partitions {
+            error::check(partition.error_code, None)?;
+            if partition.committed_offset >= 0 {
+                let key = TopicPartition::new(topic.name.as_str(), partition.partition_index);
+                offsets.insert(key, partition.committed_offset);
+            }
+        }
+    }
+    Ok(offsets)
+}
+
+/// Commits offsets. `member` is the id and epoch of the committing member. Pass `None` to commit as an admin client,
+/// which requires the group to be empty.
+///
+/// # Errors
+/// The coordinator cannot be reached.
+pub async fn commit(
+    cluster: &mut Cluster,
+    group: &str,
+    member: Option<(StrBytes, i32)>,
+    offsets: &BTreeMap<TopicPartition, i64>,
+) -> Result<Results<()>, ClientError> {
+    let topic = |(topic, partitions): (model::TopicName, Vec<i32>)| {
+        let partition = |partition: i32| {
+            let offset = offsets.get(&TopicPartition::new(topic.clone(), partition)).copied().unwrap_or_default();
+            OffsetCommitRequestPartition::default()
+                .with_partition_index(partition)
+                .with_committed_offset(offset)
+                .with_committed_metadata(Some(string("")))
+        };
+        let partitions = partitions.into_iter().map(partition).collect();
+        OffsetCommitRequestTopic::default().with_name(topic_name(&topic)).with_partitions(partitions)
+    };
+    let is_member = member.is_some();
+    let code = |response: &OffsetCommitResponse| {
+        let first = response.topics.first().and_then(|topic| topic.partitions.first());
+        let code = first.map_or(0, |partition| partition.error_code);
+        // `call_coordinator` retries UNKNOWN_TOPIC_OR_PARTITION, in case the topic was just created. But a member has
+        // already read from the topic, so for a member this error means that the topic was deleted. Return 0 to prevent
+        // the retry.
+        if is_member && code == ErrorCode::UnknownTopicOrPartition.code() { 0 } else { code }
+    };
+    let (id, epoch) = member.unwrap_or((StrBytes::default(), -1));
+    let request = OffsetCommitRequest::default()
+        .with_group_id(GroupId(string(group)))
+        .with_member_id(id)
+        .with_generation_id_or_member_epoch(epoch)
+        .with_topics(by_topic(offsets.keys()).into_iter().map(topic).collect());
+    let response = cluster.call_coordinator(CoordinatorType::Group, group, &request, code).await?;
+    let results = response.topics.into_iter().flat_map(|topic| {
+        let partitions = topic.partitions.into_iter();
+        partitions.map(move |partition| {
+            let key = TopicPartition::new(topic.name.as_str(), partition.partition_index);
+            (key, error::check(partition.error_code, None))
+        })
+    });
+    Ok(results.collect())
+}

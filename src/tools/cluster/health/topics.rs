@@ -1,0 +1,136 @@
+//! Problems of topics and their partitions.
+
+use client::protocol::joined;
+
+use super::problem::Severity::{Degraded, Outage, Risk};
+use super::problem::{Problem, problem};
+use crate::configs::Configs;
+use crate::partition::state::PartitionState;
+
+/// The topic configuration keys that the checks need.
+pub const CONFIGS: [&str; 2] = ["min.insync.replicas", "unclean.leader.election.enable"];
+
+/// The replication factor that internal topics should have, given enough brokers.
+const INTERNAL_REPLICAS: usize = 3;
+
+/// The words that tell the two problems of lagging replicas apart.
+pub const BELOW_MIN_ISR: &str = "below min.insync.replicas";
+pub const UNDER_REPLICATED: &str = "under-replicated";
+
+/// What the checks of a topic need to know about its cluster.
+pub struct Context<'a> {
+    /// The number of brokers.
+    pub brokers: usize,
+    /// The brokers that are down.
+    pub down: &'a [i32],
+    /// Returns the command line for some arguments.
+    pub command: &'a dyn Fn(&str) -> String,
+}
+
+/// Returns the problems of a topic.
+pub fn problems(partitions: &[PartitionState], configs: &Configs, context: &Context<'_>) -> Vec<Problem> {
+    let Some(first) = partitions.first() else { return Vec::new() };
+    let (topic, brokers) = (first.topic.as_str(), context.brokers);
+    let subject = format!("topic {topic}");
+    let mut problems = Vec::new();
+    let mut add = |severity, affected: &[&PartitionState], message: &str, absent: Vec<i32>, more_advice: &str| {
+        if !affected.is_empty() {
+            let ids = joined(affected.iter().map(|partition| partition.partition));
+            let noun = if affected.len() == 1 { "partition" } else { "partitions" };
+            let advice = format!("start brokers {}{more_advice}", joined(&absent));
+            let found = problem(severity, &subject, format!("{noun} {ids}: {message}"), advice);
+            let caused_by: Vec<i32> = absent.iter().copied().filter(|id| context.down.contains(id)).collect();
+            // A replica that lags on a running broker is a problem of its own, which no summary may hide.
+            let is_explained = severity == Outage || caused_by == absent;
+            problems.push(if is_explained { Problem { caused_by, ..found } } else { found });
+        }
+    };
+    let select = |is_affected: &dyn Fn(&PartitionState) -> bool| -> Vec<&PartitionState> {
+        partitions.iter().filter(|partition| is_affected(partition)).collect()
+    };
+
+    let offline = select(&|partition| partition.leader.is_none());
+    add(Outage, &offline, "no leader", brokers_of(&offline, |it| it.replicas.clone()), "");
+
+    let min_isr: usize = configs.get("min.insync.replicas").and_then(|value| value.parse().ok()).unwrap_or(1);
+    let select_lagging = |is_below_min_isr: bool| {
+        select(&|partition| {
+            // Cap min.insync.replicas at the number of replicas, as brokers do.
+            let required = min_isr.min(partition.replicas.len());
+            partition.leader.is_some()
+                && !partition.lagging().is_empty()
+                && (partition.isr.len() < required) == is_below_min_isr
+        })
+    };
+    let below_message = format!("{BELOW_MIN_ISR}={min_isr}, so acks=all is rejected");
+    for (severity, message) in [(Outage, below_message.as_str()), (Degraded, UNDER_REPLICATED)] {
+        let affected = select_lagging(severity == Outage);
+        add(severity, &affected, message, brokers_of(&affected, PartitionState::lagging), ", or check why they lag");
+    }
+
+    if configs.get("unclean.leader.election.enable").is_some_and(|value| value == "true") {
+        let advice = "set unclean.leader.election.enable=false, unless availability matters more";
+        problems.push(problem(Risk, &subject, "an unclean leader election may lose records", advice));
+    }
+    let expected = INTERNAL_REPLICAS.min(brokers);
+    if model::TopicName::from(topic).is_internal() && first.target().len() < expected {
+        let message = format!("only {} replicas, although there are {brokers} brokers", first.target().len());
+        let command = (context.command)(&format!("partition move --topic {topic} --replication-factor {expected}"));
+        problems.push(problem(Risk, &subject, message, format!("run `{command}`")));
+    }
+    problems
+}
+
+/// Returns distinct broker ids, sorted. The closure `of` supplies the ids for each partition.
+fn brokers_of(partitions: &[&PartitionState], of: impl Fn(&PartitionState) -> Vec<i32>) -> Vec<i32> {
+    let mut ids: Vec<i32> = partitions.iter().flat_map(|partition| of(partition)).collect();
+    ids.sort_unstable();
+    ids.dedup();
+    ids
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn partition(partition: i32, leader: Option<i32>, replicas: &[i32], isr: &[i32]) -> PartitionState {
+        let (replicas, isr) = (replicas.to_vec(), isr.to_vec());
+        PartitionState { topic: "orders".to_owned(), partition, leader, replicas, isr, ..PartitionState::default() }
+    }
+
+    fn text(partitions: &[PartitionState], min_isr: &str) -> String {
+        let configs = Configs::from([("min.insync.replicas".to_owned(), min_isr.to_owned())]);
+        let problems = problems(partitions, &configs, &Context { brokers: 3, down: &[], command: &str::to_owned });
+        problems.iter().map(|problem| format!("{problem}\n")).collect()
+    }
+
+    #[test]
+    fn each_partition_is_reported_with_its_worst_state() {
+        let partitions = [
+            partition(0, Some(1), &[1, 2, 3], &[1, 2, 3]),
+            partition(1, Some(1), &[1, 2, 3], &[1, 2]),
+            partition(2, Some(1), &[1, 2, 3], &[1]),
+            partition(3, None, &[2, 3], &[2]),
+        ];
+        let expected = "\
+topic orders: partition 3: no leader; start brokers 2,3
+topic orders: partition 2: below min.insync.replicas=2, so acks=all is rejected; start brokers 2,3, or check why they lag
+topic orders: partition 1: under-replicated; start brokers 3, or check why they lag
+";
+        assert_eq!(text(&partitions, "2"), expected);
+    }
+
+    #[test]
+    fn replicas_that_a_reassignment_adds_do_not_count_as_lagging() {
+        let mut moving = partition(0, Some(1), &[1, 2], &[1]);
+        moving.adding = vec![2];
+        assert_eq!(text(&[moving], "1"), "");
+    }
+
+    #[test]
+    fn min_insync_replicas_is_capped_at_the_number_of_replicas() {
+        assert_eq!(text(&[partition(0, Some(1), &[1], &[1])], "2"), "");
+        let lagging = text(&[partition(0, Some(1), &[1, 2], &[1])], "3");
+        assert!(lagging.contains("acks=all is rejected; start brokers 2,"), "{lagging}");
+    }
+}
