@@ -64,7 +64,7 @@ fn main() -> ExitCode {
         }
         Some(Command::Run(mut run)) => {
             run.overrides.splice(0..0, with_pages(args.overrides, args.metrics, args.console));
-            match run::run(&run) {
+            match run::run(&run, args.log_format) {
                 Ok(code) => return code,
                 Err(failure) => Err(failure),
             }

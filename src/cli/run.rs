@@ -19,6 +19,7 @@ use std::process::ExitCode;
 use anyhow::{Context, anyhow};
 use host::signals::Stop;
 
+use crate::args::LogFormat;
 use crate::{Failure, serve};
 use cluster::Cluster;
 use command::End;
@@ -54,7 +55,7 @@ pub struct Run {
 }
 
 /// Starts the cluster, runs the command, and removes the cluster.
-pub fn run(args: &Run) -> Result<ExitCode, Failure> {
+pub fn run(args: &Run, log_format: LogFormat) -> Result<ExitCode, Failure> {
     let overrides = settings::overrides(&args.overrides)?;
     let runtime = host::task::runtime().context("the runtime cannot be started")?;
     let outcome = runtime.block_on(async {
@@ -71,7 +72,9 @@ pub fn run(args: &Run) -> Result<ExitCode, Failure> {
             tracing::info!("the console of node {id} is at {url}");
         }
         if !args.command.is_empty() {
-            let end = command::run(&args.command, &cluster.bootstrap_servers(), janitor.directory(), &mut stop).await?;
+            let end =
+                command::run(&args.command, &cluster.bootstrap_servers(), janitor.directory(), log_format, &mut stop)
+                    .await?;
             cluster.report_exits();
             return Ok(end);
         }

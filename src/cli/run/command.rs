@@ -9,6 +9,7 @@ use anyhow::Context;
 use host::signals::{self, Kind, Stop};
 
 use super::{BOOTSTRAP_SERVERS, launcher};
+use crate::args::LogFormat;
 
 /// A shell adds this to the number of the signal that ended a command.
 const SIGNALLED: i32 = 128;
@@ -47,10 +48,11 @@ pub(super) async fn run(
     words: &[OsString],
     bootstrap_servers: &str,
     directory: &Path,
+    log_format: LogFormat,
     stop: &mut Stop,
 ) -> anyhow::Result<End> {
-    let started =
-        launcher::prepare(directory, words).and_then(|mut it| it.env(BOOTSTRAP_SERVERS, bootstrap_servers).spawn());
+    let started = launcher::prepare(directory, words, log_format)
+        .and_then(|mut it| it.env(BOOTSTRAP_SERVERS, bootstrap_servers).spawn());
     let mut process = started.context("the command cannot be started")?;
     let pid = process.id();
     let mut exited = std::pin::pin!(host::task::blocking(move || process.wait()));

@@ -10,6 +10,8 @@ use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 
+use crate::args::LogFormat;
+
 const PERMIT: &str = "command";
 /// A shell's exit codes for a command that is not executable, or does not exist.
 const NOT_EXECUTABLE: u8 = 126;
@@ -24,9 +26,12 @@ pub struct Args {
 }
 
 /// Permits one start, and returns the launcher that makes it.
-pub(super) fn prepare(directory: &Path, words: &[OsString]) -> io::Result<Command> {
+pub(super) fn prepare(directory: &Path, words: &[OsString], log_format: LogFormat) -> io::Result<Command> {
     File::create(directory.join(PERMIT))?;
     let mut command = Command::new(std::env::current_exe()?);
+    if let LogFormat::Json = log_format {
+        command.arg("--log-format=json");
+    }
     command.arg("run-launcher").arg(directory).arg("--").args(words);
     Ok(command)
 }

@@ -77,7 +77,8 @@ fn the_exit_code_is_that_of_a_shell() {
     let place = Place::new();
     assert_eq!(place.output("", Some("exit 7")), (Some(7), String::new()));
     assert_eq!(place.output("", Some("kill -9 $$")).0, Some(137));
-    assert_eq!(place.output("-- no-such-program", None).0, Some(127));
+    let (code, log) = place.output("--log-format json -- no-such-program", None);
+    assert!(code == Some(127) && serde_json::from_str::<Value>(&log).is_ok(), "{code:?}: {log}");
     assert_eq!(place.output("-- /dev/null", None).0, Some(126));
     assert_eq!(place.spawn("", Some("kill -INT $$")).wait().unwrap().signal(), Some(Signal::INT.as_raw()));
 }
