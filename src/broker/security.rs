@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
+use channels::{JsonWebKeys, LoginSettings};
 use metadata::Image;
 use model::acl::AclOperation;
 use replicas::MetadataCache;
 use requests::own_requests::own_session;
 use requests::{Authorization, CredentialStore, DelegationTokens, authorizer};
-use channels::{JsonWebKeys, LoginSettings};
 use security::Authorizer;
 use tls::ServerTls;
 use wire::{Context, Session};

@@ -16,6 +16,7 @@ use std::time::Duration;
 
 use anyhow::{Context, bail};
 use arc_swap::ArcSwap;
+use channels::UserListener;
 use config::NodeConfig;
 use controller::{Controller, ControllerConfig};
 use controller_server::{
@@ -26,7 +27,6 @@ use model::{BrokerEpoch, ClusterId};
 use net::{Server, SharedLimits};
 use quorum::{AppliedImage, ChangeHistory, Observer, Quorum, Status};
 use replicas::{MetadataCache, Published};
-use channels::UserListener;
 use storage::manager::LogManager;
 use telemetry::ChannelMetrics;
 use telemetry::clients::ClientReport;
@@ -231,7 +231,8 @@ impl Running {
             let mut listeners = self.config.listeners.broker().zip(&self.addresses);
             listeners.find(|(listener, _)| listener.name == name).map(|(_, address)| *address)
         };
-        UserListener::new(metadata.shared_config(), |name| metadata.address_of(metadata.id(), name).zip(bound(name))).map_err(|error| error.to_string())
+        UserListener::new(metadata.shared_config(), |name| metadata.address_of(metadata.id(), name).zip(bound(name)))
+            .map_err(|error| error.to_string())
     }
 
     /// Starts to sample the traffic of the cluster, and returns the history that the samples go to.

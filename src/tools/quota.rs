@@ -12,6 +12,7 @@ use crate::changes::Changes;
 use crate::error::{self, ToolError};
 use crate::options::{self, ClusterCommand};
 use crate::report::{Report, Table};
+use crate::units;
 
 /// The commands of `ottla quota`.
 #[derive(Debug, clap::Subcommand)]
@@ -26,7 +27,8 @@ pub enum Command {
         #[command(flatten)]
         entity: EntityArgs,
         /// The quotas. Users and client ids accept producer_byte_rate, consumer_byte_rate, request_percentage and
-        /// controller_mutation_rate. IP addresses accept connection_creation_rate.
+        /// controller_mutation_rate. IP addresses accept connection_creation_rate. A byte rate may have a unit, as in
+        /// 10MiB.
         #[arg(value_name = "KEY=VALUE", value_parser = options::key_value, required = true)]
         quotas: Vec<(String, String)>,
         /// Only checks whether the quotas could be set.
@@ -88,9 +90,7 @@ impl ClusterCommand for Command {
             Self::List { entity } => list(cluster, &entity).await,
             Self::Set { entity, quotas, dry_run } => {
                 let quota = |(key, value): (String, String)| {
-                    let number = value
-                        .parse()
-                        .map_err(|_| ToolError::Usage(format!("the value of {key} is not a number: {value}")))?;
+                    let number = units::quota_value(&key, &value)?;
                     Ok(OpData::default().with_key(string(&key)).with_value(number))
                 };
                 let quotas = quotas.into_iter().map(quota).collect::<Result<_, ToolError>>()?;

@@ -61,6 +61,16 @@ pub fn config_value(key: &str, value: &str) -> Result<String, ToolError> {
     number.map(|number: i64| number.to_string()).map_err(|reason| ToolError::Usage(format!("{key}: {reason}")))
 }
 
+/// Parses the value of a quota. A byte rate may have a unit.
+///
+/// # Errors
+/// The value is no such number.
+pub fn quota_value(key: &str, value: &str) -> Result<f64, ToolError> {
+    let size = || parse_size::<i64>(value).ok().filter(|_| key.ends_with("_byte_rate")).map(|bytes| bytes as f64);
+    let number = value.parse().ok().or_else(size);
+    number.ok_or_else(|| ToolError::Usage(format!("the value of {key} is not a number: {value}")))
+}
+
 /// Parses a `KEY=VALUE` argument for a configuration, as [`config_value`] does.
 ///
 /// # Errors

@@ -190,7 +190,7 @@ async function addAConsumer () {
   }
   await open('/quotas')
   await click('Set a quota')
-  await fill({ User: 'carol', Limit: '10485760' })
+  await fill({ User: 'carol', Limit: '10MiB' })
   await click('Preview')
   await confirm('Set the quota')
   await click('Go to Quotas')

@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use anyhow::anyhow;
 use arc_swap::ArcSwap;
+use channels::{SaslListener, principal_mapper};
 use config::NodeConfig;
 use host::task::BoxFuture;
 use replicas::replica_selector;
-use channels::{SaslListener, principal_mapper};
 use tls::{ServerTls, SharedConfig};
 
 use crate::metrics;

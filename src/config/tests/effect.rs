@@ -9,7 +9,8 @@ const SCOPES: [Scope; 4] = [Scope::Broker, Scope::Topic, Scope::Group, Scope::Cl
 
 /// The crates that make up a node, apart from `config`. Those that cannot depend on `config` get their settings from
 /// these.
-const NODE: [&str; 8] = ["broker", "channels", "controller", "controller_server", "quorum", "replicas", "requests", "tls"];
+const NODE: [&str; 8] =
+    ["broker", "channels", "controller", "controller_server", "quorum", "replicas", "requests", "tls"];
 
 /// The files of `config` that turn keys into behaviour. The others only declare, validate and describe keys.
 const READERS: [&str; 4] = ["node.rs", "listeners.rs", "providers.rs", "topic.rs"];

@@ -86,7 +86,7 @@ pub async fn set_quota(visit: &mut Visit<'_>) -> Result<Action, Failure> {
         (entity("ip", "IP address", "Each address without a quota"))
         div.pair {
             (forms::choice(request, "key", "Quota", &QUOTAS))
-            (forms::field(request, "value", "Limit", "such as 1048576"))
+            (forms::field(request, "value", "Limit", "such as 10MiB or 50"))
         }
     };
     let mut action = Action { fields: Some(fields), ..Action::new("Set the quota", "Quotas", ("Quotas", "/quotas")) };

@@ -2,8 +2,10 @@
 //! only this broker has. The broker runs those checks first, and may reject some resources. It forwards the rest
 //! to the controller (`ConfigAdminManager`). Dynamic configurations take effect before the response is sent.
 
+use channels::SaslListener;
 use config::{NodeConfig, Settings};
 use controller::{ConfigChange, altered_configs};
+use host::environment::ProcessEnvironment;
 use kafka_protocol::messages::alter_configs_request::AlterConfigsResource as WholeConfigsResource;
 use kafka_protocol::messages::alter_configs_response::AlterConfigsResourceResponse;
 use kafka_protocol::messages::incremental_alter_configs_request::AlterConfigsResource;
@@ -18,8 +20,6 @@ use model::acl::AclOperation;
 use requests::FileSlice;
 use requests::describe_configs::{ConfigError, settings};
 use requests::text::text_or_null;
-use channels::SaslListener;
-use host::environment::ProcessEnvironment;
 use tracing::warn;
 use wire::{Context, Handle, HandlerResponse};
 

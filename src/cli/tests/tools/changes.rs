@@ -125,6 +125,40 @@ async fn files_may_be_pipes_and_come_from_any_editor() {
     assert_eq!(shell.ok("ottla group seek g --from-file - --export < offsets.csv"), "t,0,2\nt,1,1\n");
     shell.write("trim.json", "\u{feff}{\"partitions\": [{\"topic\": \"t\", \"partition\": 0, \"offset\": 1}]}");
     assert_eq!(shell.ok("ottla topic trim --offset-json-file <(cat trim.json)"), "t-0: trimmed\n");
+    shell.write("dump.json", "\u{feff}{\"value\": \"e\"}\r\n");
+    assert_eq!(shell.ok("ottla produce t --from-json < dump.json"), "t: 1 records written\n");
     shell.fails("ottla group seek g t --by-duration P1M", "no months");
+    shell.running.stop().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_broker_that_this_client_cannot_reach_does_not_count_as_stopped() {
+    let unreachable = host::net::ReservedPort::new().unwrap();
+    let shell = Shell::start(&[("advertised.listeners", &format!("PLAINTEXT://{}", unreachable.address()))]).await;
+    shell.fails("ottla cluster unregister 1 --timeout 5s", "it is running");
+    shell.running.stop().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_byte_rates_of_quotas_have_units() {
+    let shell = Shell::start(&[]).await;
+    shell.fails("ottla quota set --user a request_percentage=1kB", "not a number");
+    shell.ok("ottla quota set --user a producer_byte_rate=10MiB consumer_byte_rate=2e3");
+    shell.until("ottla quota list --json", |it| it.contains("10485760") && it.contains("2000"));
+    shell.running.stop().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn health_needs_only_the_right_to_describe() {
+    let shell = Shell::start(&[
+        ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
+        ("allow.everyone.if.no.acl.found", "true"),
+    ])
+    .await;
+    shell.ok("echo x | ottla produce t");
+    let allow = "ottla acl add --allow-principal User:ANONYMOUS --operation Describe";
+    shell.ok(&format!("{allow} --topic t && {allow} --operation ClusterAction --cluster"));
+    shell.until("ottla acl list", |it| it.contains("CLUSTER_ACTION"));
+    shell.ok("ottla cluster health --max-disk-usage 100");
     shell.running.stop().await.unwrap();
 }
