@@ -12,7 +12,7 @@ use model::{ErrorCode, NodeId, Uuid};
 use quorum::LastingWait;
 use requests::text::text;
 
-use crate::controllers::{ControllerError, Controllers};
+use crate::channel::{ControllerError, Controllers};
 
 /// The registration task. Start it once the controller's listener accepts requests. The task exits when the
 /// registration appears in the metadata.

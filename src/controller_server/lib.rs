@@ -7,12 +7,12 @@
 //! - [`VoterTransport`] and [`MetadataFetcher`] are the quorum's connections to other controllers.
 //! - [`Addresses`] holds the controllers' addresses, both configured and learned at run time.
 
-mod controller;
+mod channel;
 mod controller_registration;
-mod controllers;
 mod liveness;
+mod server;
 
-pub use crate::controller::{ControllerNode, ControllerService, is_forwardable};
+pub use channel::{Addresses, ControllerChannel, ControllerError, Controllers, MetadataFetcher, VoterTransport};
 pub use controller_registration::ControllerRegistration;
-pub use controllers::{Addresses, ControllerChannel, ControllerError, Controllers, MetadataFetcher, VoterTransport};
 pub use liveness::BrokerLivenessMonitor;
+pub use server::{ControllerNode, ControllerService, is_forwardable};

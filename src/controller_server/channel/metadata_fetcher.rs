@@ -1,0 +1,242 @@
+//! Fetches the metadata log on a broker-only node, by sending Fetch and FetchSnapshot to the active controller
+//! (KIP-595, KIP-630). To find the active controller, the fetcher asks the configured controllers in turn.
+
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use client::Connection;
+use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ReplicaState};
+use kafka_protocol::messages::fetch_response::{LeaderIdAndEpoch, NodeEndpoint, PartitionData};
+use kafka_protocol::messages::fetch_snapshot_request::{
+    PartitionSnapshot, SnapshotId as RequestedSnapshotId, TopicSnapshot,
+};
+use kafka_protocol::messages::{BrokerId, FetchRequest, FetchResponse, FetchSnapshotRequest};
+use model::{DirectoryId, ErrorCode, LeaderEpoch, NodeId, Offset, Uuid};
+use parking_lot::Mutex;
+use quorum::{Fetched, MetadataFetch, MetadataFetchResponse, MetadataSource, SnapshotChunk, SnapshotId, SourceFuture};
+use requests::text::text;
+
+use super::Addresses;
+
+/// `max_wait_ms` of fetches (`KafkaRaftClient.MAX_FETCH_WAIT_MS`).
+const MAX_WAIT_MS: i32 = 500;
+/// After this many redirects to another leader, the fetch fails and is retried later.
+const MAX_REDIRECTS: usize = 3;
+
+/// Source of the metadata log for an observer of the quorum.
+pub struct MetadataFetcher {
+    node_id: NodeId,
+    directory: DirectoryId,
+    cluster_id: String,
+    addresses: Arc<Addresses>,
+    /// `controller.quorum.request.timeout.ms`.
+    request_timeout: Duration,
+    state: Mutex<LeaderState>,
+}
+
+#[derive(Default)]
+struct LeaderState {
+    leader: Option<NodeId>,
+    epoch: LeaderEpoch,
+    /// Round-robin counter that selects a configured controller while no leader is known.
+    next: usize,
+    connection: Option<(Target, Connection)>,
+}
+
+type Target = (String, u16);
+
+impl MetadataFetcher {
+    /// Creates the source for the observer `node_id`. `directory` is the id of its metadata log directory.
+    pub fn new(
+        (node_id, directory): (NodeId, DirectoryId),
+        cluster_id: String,
+        addresses: Arc<Addresses>,
+        request_timeout: Duration,
+    ) -> Self {
+        Self { node_id, directory, cluster_id, addresses, request_timeout, state: Mutex::default() }
+    }
+
+    /// The address to send the next request to: the leader's, or a configured controller's while no leader is known.
+    fn target(&self) -> io::Result<Target> {
+        let mut state = self.state.lock();
+        if let Some(address) = state.leader.and_then(|leader| self.addresses.of(leader)) {
+            return Ok(address);
+        }
+        let all = self.addresses.bootstrap();
+        state.next = state.next.wrapping_add(1);
+        let at = state.next.checked_rem(all.len()).unwrap_or(0);
+        all.get(at).cloned().ok_or_else(|| io::Error::other("no controller is configured"))
+    }
+
+    async fn call<R: wire::client::ClientRequest>(&self, request: &R) -> io::Result<R::Response> {
+        let target = self.target()?;
+        let cached = self.state.lock().connection.take().filter(|(to, _)| *to == target);
+        let response = async {
+            let mut connection = match cached {
+                Some((_, connection)) => connection,
+                None => {
+                    let name = format!("raft-client-{}", self.node_id);
+                    let deadline = host::clock::monotonic().plus(self.request_timeout);
+                    Connection::connect(&target.0, target.1, &self.addresses.raft_channel(), -1, name, deadline).await?
+                }
+            };
+            let limit = self.request_timeout + Duration::from_millis(MAX_WAIT_MS.unsigned_abs().into());
+            // Use an idle timeout, so that a large response may take longer than `limit` if bytes keep arriving.
+            let response = connection.call_with_idle_timeout(request, limit).await?;
+            self.state.lock().connection = Some((target.clone(), connection));
+            Ok(response)
+        };
+        let response: io::Result<R::Response> = response.await;
+        response.map_err(|error| {
+            // Forget the leader, so that the next request goes to the next configured controller.
+            self.state.lock().leader = None;
+            io::Error::new(error.kind(), format!("{}:{}: {error}", target.0, target.1))
+        })
+    }
+
+    /// Records the leader from a response, unless its epoch is stale. Returns true if the leader or the epoch changed.
+    fn update_leader(&self, leader: NodeId, epoch: LeaderEpoch, endpoint: Option<(String, u16)>) -> bool {
+        if let (true, Some(address)) = (leader.0 >= 0, endpoint) {
+            self.addresses.learn(leader, address);
+        }
+        let mut state = self.state.lock();
+        if epoch < state.epoch {
+            return false;
+        }
+        let leader = (leader.0 >= 0).then_some(leader);
+        let changed = (state.leader, state.epoch) != (leader, epoch);
+        (state.leader, state.epoch) = (leader, epoch);
+        changed
+    }
+
+    fn request(&self, from: Offset, last_epoch: LeaderEpoch, max_bytes: usize) -> FetchRequest {
+        let partition = FetchPartition::default()
+            .with_partition(0)
+            .with_current_leader_epoch(self.state.lock().epoch.0)
+            .with_fetch_offset(from.0)
+            .with_last_fetched_epoch(last_epoch.0)
+            .with_partition_max_bytes(i32::try_from(max_bytes).unwrap_or(i32::MAX))
+            .with_replica_directory_id(self.directory.0);
+        FetchRequest::default()
+            .with_cluster_id(Some(text(self.cluster_id.clone())))
+            .with_replica_state(
+                ReplicaState::default().with_replica_id(BrokerId(self.node_id.0)).with_replica_epoch(-1),
+            )
+            .with_max_wait_ms(MAX_WAIT_MS)
+            .with_max_bytes(i32::try_from(max_bytes).unwrap_or(i32::MAX))
+            .with_topics(vec![
+                FetchTopic::default().with_topic_id(Uuid::METADATA_TOPIC.0).with_partitions(vec![partition]),
+            ])
+    }
+
+    async fn fetch_once(&self, request: &FetchRequest) -> io::Result<Result<MetadataFetchResponse, Redirect>> {
+        let response: FetchResponse = self.call(request).await?;
+        if response.error_code != 0 {
+            return Err(self.to_error(response.error_code));
+        }
+        let FetchResponse { responses, node_endpoints, .. } = response;
+        let partition = responses.into_iter().flat_map(|topic| topic.partitions).next();
+        let Some(partition) = partition else { return Err(io::ErrorKind::InvalidData.into()) };
+        let LeaderIdAndEpoch { leader_id, leader_epoch, .. } = partition.current_leader;
+        let leader = NodeId(leader_id.0);
+        let endpoint = node_endpoints.iter().find(|endpoint| endpoint.node_id == leader_id).and_then(address);
+        let code = ErrorCode::from_code(partition.error_code).unwrap_or(ErrorCode::UnknownServerError);
+        let is_new = self.update_leader(leader, LeaderEpoch(leader_epoch), endpoint);
+        match code {
+            ErrorCode::None => Ok(Ok(self.to_response(partition))),
+            ErrorCode::NotLeaderOrFollower | ErrorCode::FencedLeaderEpoch | ErrorCode::UnknownLeaderEpoch if is_new => {
+                Ok(Err(Redirect))
+            }
+            _ => {
+                self.state.lock().leader = None;
+                Err(self.to_error(partition.error_code))
+            }
+        }
+    }
+
+    fn to_response(&self, partition: PartitionData) -> MetadataFetchResponse {
+        let (log_start, high_watermark) = (Offset(partition.log_start_offset), Offset(partition.high_watermark));
+        let fetched = if partition.diverging_epoch.epoch >= 0 {
+            let diverging = partition.diverging_epoch;
+            Fetched::Diverging { epoch: LeaderEpoch(diverging.epoch), end: Offset(diverging.end_offset) }
+        } else if partition.snapshot_id.epoch >= 0 {
+            let id = partition.snapshot_id;
+            Fetched::Snapshot(SnapshotId { epoch: LeaderEpoch(id.epoch), end: Offset(id.end_offset) })
+        } else {
+            Fetched::Batches(partition.records.unwrap_or_default())
+        };
+        let state = self.state.lock();
+        MetadataFetchResponse {
+            leader: state.leader,
+            epoch: state.epoch,
+            fetch: MetadataFetch { fetched, log_start, high_watermark },
+        }
+    }
+
+    fn to_error(&self, code: i16) -> io::Error {
+        let name = ErrorCode::from_code(code).map_or("an unknown error", ErrorCode::name);
+        io::Error::other(format!("the controller rejected the fetch of the metadata log: {name}"))
+    }
+}
+
+/// The fetch must be retried with the new leader or epoch.
+struct Redirect;
+
+fn address(endpoint: &NodeEndpoint) -> Option<(String, u16)> {
+    let port = u16::try_from(endpoint.port).ok()?;
+    Some((endpoint.host.to_string(), port))
+}
+
+impl MetadataSource for MetadataFetcher {
+    fn fetch(
+        &self,
+        from: Offset,
+        last_epoch: LeaderEpoch,
+        max_bytes: usize,
+    ) -> SourceFuture<'_, MetadataFetchResponse> {
+        Box::pin(async move {
+            for _ in 0..MAX_REDIRECTS {
+                let request = self.request(from, last_epoch, max_bytes);
+                if let Ok(response) = self.fetch_once(&request).await? {
+                    return Ok(response);
+                }
+            }
+            Err(io::Error::other("too many redirects: the controllers do not agree on the active one"))
+        })
+    }
+
+    fn snapshot(&self, id: SnapshotId, position: u64, max_bytes: usize) -> SourceFuture<'_, SnapshotChunk> {
+        Box::pin(async move {
+            let snapshot_id = RequestedSnapshotId::default().with_epoch(id.epoch.0).with_end_offset(id.end.0);
+            let partition = PartitionSnapshot::default()
+                .with_partition(0)
+                .with_current_leader_epoch(self.state.lock().epoch.0)
+                .with_snapshot_id(snapshot_id)
+                .with_position(i64::try_from(position).map_err(io::Error::other)?)
+                .with_replica_directory_id(self.directory.0);
+            let topic = TopicSnapshot::default()
+                .with_name(text(crate::server::METADATA_TOPIC).into())
+                .with_partitions(vec![partition]);
+            let request = FetchSnapshotRequest::default()
+                .with_cluster_id(Some(text(self.cluster_id.clone())))
+                .with_replica_id(BrokerId(self.node_id.0))
+                .with_max_bytes(i32::try_from(max_bytes).unwrap_or(i32::MAX))
+                .with_topics(vec![topic]);
+            let response = self.call(&request).await?;
+            let chunk = response.topics.into_iter().flat_map(|topic| topic.partitions).next();
+            match chunk {
+                Some(chunk) if response.error_code == 0 && chunk.error_code == 0 => Ok(SnapshotChunk {
+                    size: u64::try_from(chunk.size).map_err(io::Error::other)?,
+                    bytes: chunk.unaligned_records,
+                }),
+                other => {
+                    // Forget the leader, so that the next fetch rediscovers it.
+                    self.state.lock().leader = None;
+                    Err(self
+                        .to_error(other.map_or(response.error_code, |chunk| chunk.error_code.max(response.error_code))))
+                }
+            }
+        })
+    }
+}

@@ -1,0 +1,173 @@
+//! The controller of a node (`ControllerServer`, `ControllerApis`). It handles the requests that arrive on the
+//! controller's listeners, and the requests that the node's own broker sends.
+
+mod apis;
+mod handlers;
+mod observers;
+mod partition_quota;
+mod service;
+#[cfg(test)]
+mod tests;
+
+use std::sync::{Arc, Weak};
+
+use config::NodeConfig;
+use controller::{Event, Reply};
+use kafka_protocol::messages::ApiKey;
+use metadata::Image;
+use model::acl::AclOperation;
+use model::{ClusterId, NodeId};
+use parking_lot::Mutex;
+use quorum::{AppliedImage, Quorum, Status, SubmitError};
+use requests::own_requests::{handle_own, own_session};
+use requests::{Admission, Authorization, DelegationTokens, FileSlice, JsonWebKeys, LoginSettings, authorizer};
+use security::Authorizer;
+use tokio::sync::watch;
+use wire::client::ClientRequest;
+use wire::{Context, Handle, ServeResult, Session, Work};
+
+use crate::channel::Addresses;
+pub use apis::is_forwardable;
+pub use handlers::{APPLIED, METADATA_TOPIC};
+use observers::Observers;
+pub use service::ControllerService;
+
+/// This node's controller. Unless it is the active controller, it rejects metadata changes with NOT_CONTROLLER.
+/// A broker-only node has a `ControllerNode` too, but that one is never active.
+pub struct ControllerNode {
+    me: Weak<Self>,
+    /// `None` on a broker-only node, which never becomes the active controller.
+    quorum: Option<Arc<Quorum>>,
+    /// The metadata that this node has applied.
+    images: watch::Receiver<AppliedImage>,
+    status: watch::Receiver<Status>,
+    config: Arc<NodeConfig>,
+    pub(crate) addresses: Arc<Addresses>,
+    cluster_id: ClusterId,
+    observers: Mutex<Observers>,
+    admission: Admission,
+    /// `None` if no authorizer is configured: every request is allowed.
+    authorizer: Option<Arc<Authorizer>>,
+    logins: LoginSettings,
+    tokens: DelegationTokens,
+    json_web_keys: JsonWebKeys,
+    /// The session used for requests from this node's own broker.
+    own_session: Arc<Session>,
+}
+
+impl ControllerNode {
+    /// Creates this node's controller. `quorum` is `None` on a broker-only node.
+    pub fn new(
+        quorum: Option<Arc<Quorum>>,
+        (images, status): (watch::Receiver<AppliedImage>, watch::Receiver<Status>),
+        config: Arc<NodeConfig>,
+        addresses: Arc<Addresses>,
+        cluster_id: ClusterId,
+    ) -> Arc<Self> {
+        let listener = config.listeners.controller_names.first().map_or("", String::as_str);
+        let own_session = own_session(&config.listeners, listener);
+        Arc::new_cyclic(|me| Self {
+            me: me.clone(),
+            quorum,
+            images,
+            status,
+            // The authorizer config was validated at startup. If creating the authorizer still fails, deny everything.
+            authorizer: authorizer(&config).unwrap_or_else(|_| Some(Arc::default())),
+            logins: LoginSettings::default(),
+            tokens: DelegationTokens::new(&config),
+            json_web_keys: JsonWebKeys::default(),
+            config,
+            addresses,
+            cluster_id,
+            observers: Mutex::default(),
+            admission: Admission::default(),
+            own_session,
+        })
+    }
+
+    /// Submits an event to the controller's state machine, and returns its reply once the records are committed.
+    pub async fn submit(&self, event: Event) -> Result<Reply, SubmitError> {
+        match &self.quorum {
+            Some(quorum) => quorum.submit(event).await,
+            None => Err(SubmitError::NotController { leader: self.status.borrow().leader }),
+        }
+    }
+
+    /// Handles a request from the node's own broker. Returns `None` if there is no response.
+    pub async fn handle_own<R: ClientRequest>(&self, request: R) -> Option<R::Response>
+    where
+        Self: Handle<R>,
+    {
+        handle_own(self, &self.own_session, request).await
+    }
+
+    /// Returns true if this node is a voter of the quorum.
+    pub fn is_voter(&self) -> bool {
+        self.quorum.is_some()
+    }
+
+    /// Returns true if this node is the active controller.
+    pub fn is_active(&self) -> bool {
+        self.status.borrow().active
+    }
+
+    /// The newest applied metadata.
+    pub(crate) fn image(&self) -> Arc<Image> {
+        self.images.borrow().image.clone()
+    }
+
+    /// Returns true if this node has caught up with the quorum since it started.
+    fn is_caught_up(&self) -> bool {
+        self.status.borrow().caught_up
+    }
+
+    /// The metadata whose ACLs and credentials count. It is empty until this node has caught up, because those on its
+    /// disk may have been revoked while it was down. Only super users have rights until then (KIP-801).
+    fn trusted_image(&self) -> Arc<Image> {
+        if self.is_caught_up() { self.image() } else { Arc::default() }
+    }
+
+    /// Returns the permissions of the client that sent a request.
+    fn authorization(&self, context: &Context) -> Authorization {
+        Authorization::new(self.authorizer.as_ref(), &self.trusted_image(), context)
+    }
+
+    /// Returns true if the session's client is authorized to send Raft messages. The stored ACLs count even before this
+    /// node has caught up: it catches up through these messages.
+    fn is_voter_session(&self, session: &Session) -> bool {
+        let permissions = Authorization::of_session(self.authorizer.as_ref(), &self.image(), session, ApiKey::Vote);
+        permissions.cluster(AclOperation::ClusterAction)
+    }
+
+    /// `node.id`.
+    fn id(&self) -> NodeId {
+        self.config.node_id
+    }
+
+    /// Returns a controller's address. Looks first among the configured and discovered addresses, then in the quorum's
+    /// voter records, then in the controller's registration.
+    pub fn address_of(&self, controller: NodeId) -> Option<(String, u16)> {
+        if let Some(address) = self.addresses.of(controller) {
+            return Some(address);
+        }
+        let listener = &*self.own_session.listener;
+        let recorded = self.quorum.iter().flat_map(|quorum| quorum.dynamic_voters());
+        let recorded = recorded.filter(|voter| voter.id == controller).flat_map(|voter| &voter.endpoints);
+        let mut recorded = recorded.filter(|endpoint| endpoint.listener == listener);
+        if let Some(endpoint) = recorded.next() {
+            return Some((endpoint.host.clone(), endpoint.port));
+        }
+        let image = self.image();
+        let registered = &image.controllers.get(&controller)?.end_points;
+        let endpoint = registered.iter().find(|endpoint| endpoint.name == listener)?;
+        Some((endpoint.host.clone(), endpoint.port))
+    }
+}
+
+impl wire::ApiRequestHandler for ControllerNode {
+    type Slice = FileSlice;
+
+    async fn run(&self, api: ApiKey, entries: usize, work: Work<'_, FileSlice>) -> ServeResult<FileSlice> {
+        self.admission.run(api, entries, work).await
+    }
+}

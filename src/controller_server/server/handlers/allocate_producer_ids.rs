@@ -1,0 +1,33 @@
+//! AllocateProducerIds v0: allocates a block of producer ids to a broker (KIP-730).
+
+use controller::{AllocateProducerIds, Event, Reply};
+use kafka_protocol::messages::{AllocateProducerIdsRequest, AllocateProducerIdsResponse};
+use model::acl::AclOperation;
+use model::{BrokerEpoch, ErrorCode, NodeId};
+use requests::FileSlice;
+use wire::{Context, Handle, HandlerResponse};
+
+use crate::server::ControllerNode;
+
+impl Handle<AllocateProducerIdsRequest> for ControllerNode {
+    async fn handle(
+        &self,
+        context: &Context,
+        request: AllocateProducerIdsRequest,
+    ) -> HandlerResponse<AllocateProducerIdsResponse, FileSlice> {
+        if let Err(error) = self.authorization(context).check_cluster(AclOperation::ClusterAction) {
+            return AllocateProducerIdsResponse::default().with_error_code(error.code.code()).into();
+        }
+        let event =
+            AllocateProducerIds { broker: NodeId(request.broker_id.0), epoch: BrokerEpoch(request.broker_epoch) };
+        let response = AllocateProducerIdsResponse::default();
+        match self.submit(Event::AllocateProducerIds(event)).await {
+            Ok(Reply::AllocateProducerIds(Ok(block))) => {
+                response.with_producer_id_start(block.first.0.into()).with_producer_id_len(block.count)
+            }
+            Ok(Reply::AllocateProducerIds(Err(error))) => response.with_error_code(error.code.code()),
+            _ => response.with_error_code(ErrorCode::NotController.code()),
+        }
+        .into()
+    }
+}

@@ -1,0 +1,86 @@
+//! AlterClientQuotas v0 to v1: sets and removes quotas of users, client ids and IP addresses (KIP-546).
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+
+use controller::{AlterClientQuotas, ApiError, Event, QuotaAlteration, Reply};
+use host::task::JoinSet;
+use kafka_protocol::messages::alter_client_quotas_response::{EntityData, EntryData};
+use kafka_protocol::messages::{AlterClientQuotasRequest, AlterClientQuotasResponse};
+use metadata::QuotaEntity;
+use model::ErrorCode;
+use model::acl::AclOperation;
+use requests::FileSlice;
+use requests::text::{text, text_or_null};
+use wire::{Context, Handle, HandlerResponse};
+
+use super::submit_error;
+use crate::server::ControllerNode;
+
+/// The maximum number of DNS lookups per request; any further hosts are treated as unknown.
+const MAX_LOOKUPS: usize = 100;
+
+impl Handle<AlterClientQuotasRequest> for ControllerNode {
+    async fn handle(
+        &self,
+        context: &Context,
+        request: AlterClientQuotasRequest,
+    ) -> HandlerResponse<AlterClientQuotasResponse, FileSlice> {
+        let alterations = request.entries.into_iter().map(|entry| QuotaAlteration {
+            entity: entry
+                .entity
+                .into_iter()
+                .map(|part| (part.entity_type.to_string(), part.entity_name.map(|name| name.to_string())))
+                .collect(),
+            quotas: entry.ops.into_iter().map(|op| (op.key.to_string(), (!op.remove).then_some(op.value))).collect(),
+        });
+        let alterations: Vec<QuotaAlteration> = alterations.collect();
+        let entities: Vec<QuotaEntity> = alterations.iter().map(|alteration| alteration.entity.clone()).collect();
+        let reject = |entities: Vec<QuotaEntity>, error: ApiError| {
+            entities.into_iter().map(|entity| (entity, Err(error.clone()))).collect()
+        };
+        let results = if !self.authorization(context).cluster(AclOperation::AlterConfigs) {
+            let message = "Cluster authorization failed.";
+            reject(entities, ApiError::new(ErrorCode::ClusterAuthorizationFailed, message))
+        } else {
+            let unknown_hosts = unknown_hosts(&entities).await;
+            let event = AlterClientQuotas { alterations, unknown_hosts, validate_only: request.validate_only };
+            match self.submit(Event::AlterClientQuotas(event)).await {
+                Ok(Reply::AlterClientQuotas(results)) => results,
+                other => reject(entities, submit_error(context, &other)),
+            }
+        };
+        let entries = results.into_iter().map(|(entity, result)| {
+            let entity = entity.into_iter().map(|(kind, name)| {
+                EntityData::default().with_entity_type(text(kind)).with_entity_name(text_or_null(name))
+            });
+            let (error, message) = match result {
+                Ok(()) => (ErrorCode::None, None),
+                Err(error) => (error.code, error.message),
+            };
+            EntryData::default()
+                .with_entity(entity.collect())
+                .with_error_code(error.code())
+                .with_error_message(text_or_null(message))
+        });
+        AlterClientQuotasResponse::default().with_entries(entries.collect()).into()
+    }
+}
+
+/// Returns the invalid names of `ip` entities. A valid name is an IP address or a resolvable host name.
+async fn unknown_hosts(entities: &[QuotaEntity]) -> BTreeSet<String> {
+    let names = entities.iter().filter_map(|entity| entity.get("ip")?.as_deref());
+    let hosts: BTreeSet<&str> = names.filter(|name| name.parse::<IpAddr>().is_err()).collect();
+    let mut unknown: BTreeSet<String> = hosts.into_iter().map(str::to_owned).collect();
+    let mut lookups = JoinSet::new();
+    for host in unknown.iter().take(MAX_LOOKUPS).cloned() {
+        lookups
+            .spawn(async move { host::net::resolve(&host, 0).await.is_ok_and(|all| !all.is_empty()).then_some(host) });
+    }
+    while let Some(lookup) = lookups.join_next().await {
+        if let Ok(Some(known)) = lookup {
+            unknown.remove(&known);
+        }
+    }
+    unknown
+}

@@ -1,0 +1,62 @@
+//! AlterUserScramCredentials v0: creates, replaces and deletes the SCRAM credentials of users (KIP-554).
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use controller::{AlterScramCredentials, ApiError, Event, Reply, ScramDeletion, ScramUpsertion};
+use kafka_protocol::messages::alter_user_scram_credentials_response::AlterUserScramCredentialsResult;
+use kafka_protocol::messages::{AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse};
+use model::acl::AclOperation;
+use requests::FileSlice;
+use requests::text::{text, text_or_null};
+use security::scram::SaltedPassword;
+use wire::{Context, Handle, HandlerResponse};
+
+use super::submit_error;
+use crate::server::ControllerNode;
+
+impl Handle<AlterUserScramCredentialsRequest> for ControllerNode {
+    async fn handle(
+        &self,
+        context: &Context,
+        request: AlterUserScramCredentialsRequest,
+    ) -> HandlerResponse<AlterUserScramCredentialsResponse, FileSlice> {
+        let users = request.deletions.iter().map(|it| &it.name).chain(request.upsertions.iter().map(|it| &it.name));
+        let users: BTreeSet<String> = users.map(|name| name.to_string()).collect();
+        let event = AlterScramCredentials {
+            deletions: request
+                .deletions
+                .iter()
+                .map(|it| ScramDeletion { user: it.name.to_string(), mechanism: it.mechanism })
+                .collect(),
+            upsertions: request
+                .upsertions
+                .iter()
+                .map(|it| ScramUpsertion {
+                    user: it.name.to_string(),
+                    mechanism: it.mechanism,
+                    iterations: it.iterations,
+                    // Copy the salt, so that the metadata image does not keep the whole request buffer alive.
+                    salt: Bytes::copy_from_slice(&it.salt),
+                    password: SaltedPassword(it.salted_password.clone()),
+                })
+                .collect(),
+        };
+        let reject_all = |error: ApiError| users.into_iter().map(|user| (user, Err(error.clone()))).collect();
+        let results = match self.authorization(context).check_cluster(AclOperation::Alter) {
+            Err(error) => reject_all(error),
+            Ok(()) => match self.submit(Event::AlterScramCredentials(event)).await {
+                Ok(Reply::AlterScramCredentials(results)) => results,
+                other => reject_all(submit_error(context, &other)),
+            },
+        };
+        let results = results.into_iter().map(|(user, result)| {
+            let entry = AlterUserScramCredentialsResult::default().with_user(text(user)).with_error_message(None);
+            match result {
+                Ok(()) => entry,
+                Err(error) => entry.with_error_code(error.code.code()).with_error_message(text_or_null(error.message)),
+            }
+        });
+        AlterUserScramCredentialsResponse::default().with_results(results.collect()).into()
+    }
+}

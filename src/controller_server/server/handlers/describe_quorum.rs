@@ -1,0 +1,100 @@
+//! DescribeQuorum v0 to v2: the leader, voters and observers of the metadata quorum, and their progress (KIP-595,
+//! KIP-836, KIP-853).
+
+use kafka_protocol::messages::describe_quorum_request::TopicData as RequestedTopic;
+use kafka_protocol::messages::describe_quorum_response::{Listener, Node, PartitionData, ReplicaState, TopicData};
+use kafka_protocol::messages::{BrokerId, DescribeQuorumRequest, DescribeQuorumResponse};
+use model::acl::AclOperation;
+use model::{DirectoryId, ErrorCode, LeaderEpoch, NodeId, Offset, Timestamp};
+use quorum::Description;
+use requests::FileSlice;
+use requests::text::text;
+use wire::{Context, Handle, HandlerResponse};
+
+use crate::server::ControllerNode;
+
+/// The topic name of the metadata log. No other topic has a Raft quorum.
+pub const METADATA_TOPIC: &str = "__cluster_metadata";
+const DENIED: &str = "Cluster authorization failed.";
+const NO_TOPIC: &str = "This server does not host this topic-partition.";
+const NO_LEADER: &str = "For requests intended only for the leader, this error indicates that the broker is not the current leader. For requests intended for any replica, this error indicates that the broker is not a replica of the topic partition.";
+
+impl Handle<DescribeQuorumRequest> for ControllerNode {
+    async fn handle(
+        &self,
+        context: &Context,
+        request: DescribeQuorumRequest,
+    ) -> HandlerResponse<DescribeQuorumResponse, FileSlice> {
+        let has_v2_fields = context.has_quorum_nodes();
+        let response = DescribeQuorumResponse::default();
+        if !self.authorization(context).cluster(AclOperation::Describe) {
+            let response = response.with_error_code(ErrorCode::ClusterAuthorizationFailed.code());
+            return if has_v2_fields { response.with_error_message(Some(text(DENIED))) } else { response }.into();
+        }
+        if !is_the_quorum(&request.topics) {
+            let unknown_topic = |topic: RequestedTopic| {
+                let partitions = topic.partitions.into_iter().map(|partition| {
+                    let response = PartitionData::default()
+                        .with_partition_index(partition.partition_index)
+                        .with_error_code(ErrorCode::UnknownTopicOrPartition.code());
+                    if has_v2_fields { response.with_error_message(Some(text(NO_TOPIC))) } else { response }
+                });
+                TopicData::default().with_topic_name(topic.topic_name).with_partitions(partitions.collect())
+            };
+            return response.with_topics(request.topics.into_iter().map(unknown_topic).collect()).into();
+        }
+        let Some(quorum) = self.quorum.as_ref().and_then(|quorum| quorum.describe()) else {
+            let error = ErrorCode::NotLeaderOrFollower;
+            let response = response.with_error_code(error.code());
+            return if has_v2_fields { response.with_error_message(Some(text(NO_LEADER))) } else { response }.into();
+        };
+        let partition = self.describe(&quorum, has_v2_fields);
+        let topic = TopicData::default().with_topic_name(text(METADATA_TOPIC).into()).with_partitions(vec![partition]);
+        let nodes = match has_v2_fields {
+            true => quorum.voters.iter().map(|voter| self.quorum_node(voter.id)).collect(),
+            false => Vec::new(),
+        };
+        response.with_topics(vec![topic]).with_nodes(nodes).into()
+    }
+}
+
+fn is_the_quorum(topics: &[RequestedTopic]) -> bool {
+    matches!(topics, [topic] if topic.topic_name.as_str() == METADATA_TOPIC
+        && matches!(topic.partitions.as_slice(), [partition] if partition.partition_index == 0))
+}
+
+impl ControllerNode {
+    fn describe(&self, quorum: &Description, with_directories: bool) -> PartitionData {
+        let state = |(id, directory): (NodeId, DirectoryId), end: Offset, fetched: Timestamp, caught_up: Timestamp| {
+            let response = ReplicaState::default()
+                .with_replica_id(BrokerId(id.0))
+                .with_log_end_offset(end.0)
+                .with_last_fetch_timestamp(fetched.0)
+                .with_last_caught_up_timestamp(caught_up.0);
+            if with_directories { response.with_replica_directory_id(directory.0) } else { response }
+        };
+        let voters = quorum
+            .voters
+            .iter()
+            .map(|voter| state((voter.id, voter.directory_id), voter.log_end, voter.last_fetch, voter.last_caught_up));
+        let observers = self.observers.lock();
+        let observers = observers
+            .list(quorum.epoch, host::clock::now())
+            .map(|(key, observer)| state(*key, observer.end, observer.fetched, observer.caught_up));
+        PartitionData::default()
+            .with_partition_index(0)
+            .with_leader_id(BrokerId(quorum.leader.0))
+            .with_leader_epoch(LeaderEpoch(quorum.epoch.0).0)
+            .with_high_watermark(quorum.high_watermark.0)
+            .with_current_voters(voters.collect())
+            .with_observers(observers.collect())
+    }
+
+    fn quorum_node(&self, id: NodeId) -> Node {
+        let listener = self.address_of(id).map(|(host, port)| {
+            let name = text(self.own_session.listener.to_string());
+            Listener::default().with_name(name).with_host(text(host)).with_port(port)
+        });
+        Node::default().with_node_id(BrokerId(id.0)).with_listeners(listener.into_iter().collect())
+    }
+}

@@ -1,0 +1,73 @@
+//! ElectLeaders v0 to v2: runs preferred or unclean leader elections (KIP-183, KIP-460).
+
+use controller::{ApiError, ElectLeaders, ElectionKind, Event, Reply};
+use kafka_protocol::messages::elect_leaders_response::{PartitionResult, ReplicaElectionResult};
+use kafka_protocol::messages::{ElectLeadersRequest, ElectLeadersResponse};
+use model::acl::AclOperation;
+use model::{ErrorCode, PartitionIndex};
+use requests::FileSlice;
+use requests::text::{text, text_or_null};
+use wire::{Context, Handle, HandlerResponse};
+
+use super::submit_error;
+use crate::server::ControllerNode;
+
+impl Handle<ElectLeadersRequest> for ControllerNode {
+    async fn handle(
+        &self,
+        context: &Context,
+        request: ElectLeadersRequest,
+    ) -> HandlerResponse<ElectLeadersResponse, FileSlice> {
+        if let Err(error) = self.authorization(context).check_cluster(AclOperation::Alter) {
+            return reject(context, request, &error).into();
+        }
+        let kind = match request.election_type {
+            0 => ElectionKind::Preferred,
+            1 => ElectionKind::Unclean,
+            other => {
+                let error = ApiError::new(ErrorCode::InvalidRequest, format!("Unknown election type {other}"));
+                let is_empty = request.topic_partitions.as_ref().is_some_and(Vec::is_empty);
+                let response = reject(context, request, &error);
+                return if is_empty { response.with_error_code(0) } else { response }.into();
+            }
+        };
+        let partitions = request.topic_partitions.clone().map(|topics| {
+            let indexes = |indexes: Vec<i32>| indexes.into_iter().map(PartitionIndex).collect();
+            topics.into_iter().map(|topic| (topic.topic.to_string(), indexes(topic.partitions))).collect()
+        });
+        let results = match self.submit(Event::ElectLeaders(ElectLeaders { kind, partitions })).await {
+            Ok(Reply::ElectLeaders(results)) => results,
+            other => return reject(context, request, &submit_error(context, &other)).into(),
+        };
+        let results = results.into_iter().map(|topic| {
+            let partitions = topic.partitions.into_iter().map(|(index, result)| {
+                let response = PartitionResult::default().with_partition_id(index.0);
+                match result {
+                    Ok(()) => response,
+                    Err(error) => {
+                        response.with_error_code(error.code.code()).with_error_message(text_or_null(error.message))
+                    }
+                }
+            });
+            ReplicaElectionResult::default()
+                .with_topic(text(topic.topic).into())
+                .with_partition_result(partitions.collect())
+        });
+        ElectLeadersResponse::default().with_replica_election_results(results.collect()).into()
+    }
+}
+
+/// Returns a response with the same error for every requested partition. From v1 on, the response also has this error
+/// at the top level.
+fn reject(context: &Context, request: ElectLeadersRequest, error: &ApiError) -> ElectLeadersResponse {
+    let (code, message) = (error.code.code(), text_or_null(error.message.clone()));
+    let results = request.topic_partitions.unwrap_or_default().into_iter().map(|topic| {
+        let partitions = topic.partitions.into_iter().map(|index| {
+            let result = PartitionResult::default().with_partition_id(index);
+            result.with_error_code(code).with_error_message(message.clone())
+        });
+        ReplicaElectionResult::default().with_topic(topic.topic).with_partition_result(partitions.collect())
+    });
+    let response = ElectLeadersResponse::default().with_replica_election_results(results.collect());
+    if context.has_election_error() { response.with_error_code(code) } else { response }
+}
