@@ -11,53 +11,40 @@
 //! on the active controller. Committed records are appended to `__cluster_metadata-0` in Kafka's format, so that Apache
 //! Kafka and Ottla can each start on a directory that the other wrote. Every controller appends the same bytes. After
 //! the append, the new image is published, and then the caller of [`Quorum::submit`] gets its reply.
+//!
+//! The folders build on each other: `files` has the formats on disk, `state` the metadata that is replayed from them,
+//! and `voter` and `observer` are the two ways to keep that state up to date.
 
-mod activation;
-mod active_controller;
-mod batches;
-mod change_history;
-mod cleaner;
-mod codec;
-mod control;
-mod describe;
-mod driver;
-mod features;
-mod foreign_log;
-mod format;
-mod handle;
+mod error;
+mod fetch;
+mod files;
 mod lasting_wait;
-mod log;
-mod metadata_state_machine;
 mod observer;
-mod publisher;
-mod quorum_state;
-mod raft;
-mod raft_instance;
-mod read;
 mod settings;
-mod snapshot;
-mod snapshot_download;
-mod start;
+mod state;
+mod status;
 #[cfg(test)]
 mod tests;
-mod transport;
+mod voter;
 
-pub use batches::Damaged;
-pub use change_history::ChangeHistory;
-pub use codec::Malformed;
-pub use control::{Endpoint, Voter};
-pub use describe::{Description, VoterState};
-pub use features::{Feature, SUPPORTED};
-pub use format::{BOOTSTRAP_FILE, Format, FormatError, Levels, METADATA_DIR, format};
-pub use handle::{Quorum, Status, SubmitError};
+pub use error::StartError;
+pub use fetch::{Fetched, MetadataFetch, SnapshotChunk};
+pub use files::batches::Damaged;
+pub use files::codec::Malformed;
+pub use files::control::{Endpoint, Voter};
+pub use files::features::{Feature, SUPPORTED};
+pub use files::format::{BOOTSTRAP_FILE, Format, FormatError, Levels, METADATA_DIR, format};
+pub use files::log::LogError;
+pub use files::quorum_state::QuorumState;
+pub use files::snapshot::{SnapshotError, SnapshotId};
 pub use lasting_wait::LastingWait;
-pub use log::LogError;
-pub use metadata_state_machine::AppliedImage;
 pub use observer::{MetadataFetchResponse, MetadataSource, Observer, ObserverConfig, SourceFuture};
-pub use quorum_state::QuorumState;
-pub use raft::MessageError;
-pub use read::{FetchError, Fetched, MetadataFetch, SnapshotChunk};
 pub use settings::{ElectionConfig, MetadataLogConfig, QuorumConfig};
-pub use snapshot::{SnapshotError, SnapshotId};
-pub use start::StartError;
-pub use transport::{Channel, ResponseFuture, StandaloneTransport, Transport};
+pub use state::change_history::ChangeHistory;
+pub use state::metadata_state_machine::AppliedImage;
+pub use status::Status;
+pub use voter::describe::{Description, VoterState};
+pub use voter::handle::{Quorum, SubmitError};
+pub use voter::raft::MessageError;
+pub use voter::read::FetchError;
+pub use voter::transport::{Channel, ResponseFuture, StandaloneTransport, Transport};

@@ -19,14 +19,14 @@ use parking_lot::Mutex;
 use storage::dirs::DirLock;
 use tokio::sync::{oneshot, watch};
 
-use crate::change_history::ChangeHistory;
-use crate::handle::Status;
-use crate::metadata_state_machine::AppliedImage;
-use crate::publisher::ImagePublisher;
-use crate::read::{MetadataFetch, SnapshotChunk};
+use crate::error::StartError;
+use crate::fetch::{MetadataFetch, SnapshotChunk};
+use crate::files::snapshot::SnapshotId;
 use crate::settings::MetadataLogConfig;
-use crate::snapshot::SnapshotId;
-use crate::start::StartError;
+use crate::state::change_history::ChangeHistory;
+use crate::state::metadata_state_machine::AppliedImage;
+use crate::state::publisher::ImagePublisher;
+use crate::status::Status;
 
 use fetcher::Fetcher;
 use replica::LogReplica;

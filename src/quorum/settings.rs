@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use model::NodeId;
 
-use crate::control::Endpoint;
+use crate::files::control::Endpoint;
 
 /// Configuration of a voter.
 #[derive(Clone, Debug)]

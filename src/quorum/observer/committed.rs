@@ -8,7 +8,7 @@ use std::path::Path;
 
 use model::{LeaderEpoch, Offset};
 
-use crate::raft::OffsetAndEpoch;
+use crate::files::position::OffsetAndEpoch;
 
 const FILE: &str = "raft-committed";
 

@@ -9,13 +9,13 @@ use tokio::sync::{oneshot, watch};
 
 use super::replica::{ApplyError, BatchIdentity, LogReplica};
 use super::{MetadataFetchResponse, MetadataSource, ObserverConfig};
-use crate::cleaner::{self, HOUSEKEEPING_MS};
-use crate::handle::Status;
+use crate::fetch::{Fetched, SnapshotChunk};
+use crate::files::position::OffsetAndEpoch;
+use crate::files::snapshot::SnapshotId;
 use crate::lasting_wait::LastingWait;
-use crate::raft::OffsetAndEpoch;
-use crate::read::{Fetched, SnapshotChunk};
-use crate::snapshot::SnapshotId;
-use crate::snapshot_download::SnapshotDownload;
+use crate::state::cleaner::{self, HOUSEKEEPING_MS};
+use crate::state::snapshot_download::SnapshotDownload;
+use crate::status::Status;
 
 /// Backoff after failures: initial and maximum.
 const BACKOFF_MS: (u64, u64) = (50, 1_000);

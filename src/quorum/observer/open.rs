@@ -6,13 +6,15 @@ use std::path::Path;
 use model::Timestamp;
 
 use super::ObserverConfig;
-use crate::cleaner::Snapshots;
-use crate::log::MetadataLog;
-use crate::metadata_state_machine::{LoadedState, MetadataStateMachine};
-use crate::quorum_state::QuorumState;
-use crate::raft::{Mark, OffsetAndEpoch};
-use crate::snapshot::SnapshotId;
-use crate::start::{self, Replayed, StartError};
+use crate::error::StartError;
+use crate::files::log::MetadataLog;
+use crate::files::mark::Mark;
+use crate::files::position::OffsetAndEpoch;
+use crate::files::quorum_state::QuorumState;
+use crate::files::snapshot::SnapshotId;
+use crate::state::cleaner::Snapshots;
+use crate::state::load::{self, Replayed};
+use crate::state::metadata_state_machine::{LoadedState, MetadataStateMachine};
 
 /// Opens the replica, or creates it on a new node. Removes a partly written batch from the end of the log. Returns the
 /// state machine and the content of `quorum-state`, if that file exists. Does blocking disk I/O.
@@ -20,9 +22,9 @@ pub(super) fn open(
     config: &ObserverConfig,
     now: Timestamp,
 ) -> Result<(MetadataStateMachine, Option<QuorumState>), StartError> {
-    let (_, dir) = start::check_dir(&config.dir, config.node_id)?;
+    let (_, dir) = load::check_dir(&config.dir, config.node_id)?;
     let log = MetadataLog::open(&dir, &config.log, now)?;
-    let snapshots = start::usable_snapshots(&dir, &log, now)?;
+    let snapshots = load::usable_snapshots(&dir, &log, now)?;
     let latest = snapshots.last().copied();
     if let Some(id) = latest.filter(|id| !continues_snapshot(&log, *id)) {
         log.restart_at(id.end, now)?;
@@ -45,7 +47,7 @@ fn load(
 ) -> Result<MetadataStateMachine, StartError> {
     let latest = snapshots.last().copied();
     let Replayed { image, kraft_state, voters_offset, bytes, last_timestamp, history } =
-        start::replay_snapshot(dir, latest)?;
+        load::replay_snapshot(dir, latest)?;
     let position = latest.map_or_else(OffsetAndEpoch::default, |id| OffsetAndEpoch { end: id.end, epoch: id.epoch });
     let snapshots = Snapshots::new(dir, &config.log, snapshots, host::clock::monotonic());
     let mark = Mark { position, ..Mark::default() };

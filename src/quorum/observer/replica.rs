@@ -10,14 +10,15 @@ use model::{DirectoryId, LeaderEpoch, NodeId, Offset, Timestamp};
 use parking_lot::Mutex;
 
 use super::{MetadataFetchResponse, committed};
-use crate::cleaner;
-use crate::metadata_state_machine::{MetadataStateMachine, StateMachineError, uncommitted};
-use crate::publisher::ImagePublisher;
-use crate::quorum_state::QuorumState;
-use crate::raft::{Mark, OffsetAndEpoch};
-use crate::read::Fetched;
-use crate::snapshot::SnapshotId;
-use crate::snapshot_download::SnapshotDownload;
+use crate::fetch::Fetched;
+use crate::files::mark::Mark;
+use crate::files::position::OffsetAndEpoch;
+use crate::files::quorum_state::QuorumState;
+use crate::files::snapshot::SnapshotId;
+use crate::state::cleaner;
+use crate::state::metadata_state_machine::{MetadataStateMachine, StateMachineError, uncommitted};
+use crate::state::publisher::ImagePublisher;
+use crate::state::snapshot_download::SnapshotDownload;
 
 /// Failure to apply a response.
 #[derive(Debug)]
@@ -130,7 +131,7 @@ impl LogReplica {
         // records below the leader's high watermark are therefore committed.
         let has_applied = state_machine.commit_upto(committed).map_err(|error| {
             // An unsupported feature level allows records that cannot be decoded, so name the feature if there is one.
-            let levels = crate::start::check_levels(state_machine.image());
+            let levels = crate::state::load::check_levels(state_machine.image());
             ApplyError::Fatal(levels.map_or_else(|unsupported| unsupported.to_string(), |()| error.to_string()))
         })?;
         let applied = has_applied.then(|| state_machine.applied());

@@ -6,7 +6,8 @@ use metadata::records::FeatureLevelRecord;
 use model::Timestamp;
 
 use super::*;
-use crate::snapshot::KraftState;
+use crate::files::snapshot::KraftState;
+use crate::state::metadata_state_machine;
 
 /// A bootstrap snapshot written by Apache Kafka 4.4.0 with `kafka-storage format --standalone --release-version 4.3`.
 const SNAPSHOT: &[u8] = include_bytes!("../testdata/kafka-4.4.0-bootstrap.checkpoint");
@@ -31,7 +32,8 @@ async fn the_first_leader_writes_the_bootstrap_records_to_the_log() {
     assert_eq!(image.metadata_version(), Some(MetadataVersion::LATEST));
     quorum.shutdown().await;
 
-    let log = crate::log::MetadataLog::open(&node.metadata_dir(), &MetadataLogConfig::default(), host::clock::now());
+    let log =
+        crate::files::log::MetadataLog::open(&node.metadata_dir(), &MetadataLogConfig::default(), host::clock::now());
     let mut replayed = Image::default();
     log.unwrap()
         .for_each(Offset(0), |at, _, entry| {
@@ -71,9 +73,9 @@ fn a_voter_without_an_address_is_reported_at_startup() {
     let state = KraftState { kraft_version: 1, voters: Some(vec![voter(NODE), voter(NodeId(8))]) };
     let now = host::clock::now();
     snapshot::write(&node.metadata_dir(), SnapshotId::BOOTSTRAP, (now, now), &state, []).unwrap();
-    let error = crate::start::start(&node.config, now).err().unwrap().to_string();
+    let error = crate::voter::start::start(&node.config, now).err().unwrap().to_string();
     assert!(error.starts_with("voter 8 is missing from controller.quorum.voters"), "{error}");
 
     node.config.static_voters = vec![NODE, NodeId(8)];
-    assert!(crate::start::start(&node.config, now).is_ok());
+    assert!(crate::voter::start::start(&node.config, now).is_ok());
 }

@@ -387,7 +387,7 @@ async fn an_observer_fetch_returns_batches_or_a_diverging_epoch() {
 
 #[tokio::test(start_paused = true)]
 async fn invalid_messages_are_rejected() {
-    use crate::raft::{Envelope, Message, raft_id};
+    use crate::voter::raft::{Envelope, Message, raft_id};
     let cluster = Cluster::started().await;
     let leader = cluster.leader().await;
     let envelope = Envelope {

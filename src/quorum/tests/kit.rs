@@ -11,7 +11,7 @@ use host::task::{self, JoinSet};
 use parking_lot::Mutex;
 
 use super::*;
-use crate::transport::{Channel, ResponseFuture, Transport};
+use crate::voter::transport::{Channel, ResponseFuture, Transport};
 
 pub(super) const ONE: NodeId = NodeId(1);
 pub(super) const TWO: NodeId = NodeId(2);

@@ -241,7 +241,7 @@ async fn with_snapshot() -> (Node, Arc<Quorum>) {
 
 /// Returns the image in a snapshot.
 fn image_in_snapshot(dir: &Path, id: SnapshotId) -> Image {
-    start::replay_snapshot(dir, Some(id)).unwrap().image
+    crate::state::load::replay_snapshot(dir, Some(id)).unwrap().image
 }
 
 #[tokio::test(start_paused = true)]

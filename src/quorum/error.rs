@@ -1,0 +1,112 @@
+//! The reasons why a voter or an observer does not start.
+
+use std::io;
+use std::path::PathBuf;
+
+use model::batch::BatchError;
+use model::{DirectoryId, NodeId, Offset};
+use storage::dirs::LockError;
+use storage::meta_properties::MetaPropertiesError;
+
+use crate::files::batches::Damaged;
+use crate::files::log::LogError;
+use crate::files::snapshot::SnapshotError;
+use crate::state::metadata_state_machine::StateMachineError;
+
+/// Failure to start a quorum.
+#[derive(Debug, thiserror::Error)]
+pub enum StartError {
+    /// A file cannot be read or written.
+    #[error(transparent)]
+    Io(#[from] io::Error),
+    /// The directory is in use.
+    #[error(transparent)]
+    Lock(#[from] LockError),
+    /// The directory is not formatted.
+    #[error("{} is not formatted: run `ottla format` first", .0.display())]
+    NotFormatted(PathBuf),
+    /// The directory's `meta.properties` is unreadable.
+    #[error(transparent)]
+    MetaProperties(#[from] MetaPropertiesError),
+    /// The directory belongs to another node.
+    #[error("{path} belongs to node {node}: use its node.id or another directory", path = .0.display(), node = .1)]
+    OtherNode(PathBuf, NodeId),
+    /// The metadata log cannot be opened or written.
+    #[error(transparent)]
+    Log(#[from] LogError),
+    /// A snapshot cannot be read.
+    #[error(transparent)]
+    Snapshot(#[from] SnapshotError),
+    /// The log has damage other than a torn batch at its end.
+    #[error("the metadata log is damaged: {0}")]
+    Damaged(#[from] Damaged),
+    /// The log starts after offset 0, and no snapshot contains the earlier records.
+    #[error("the metadata log starts at offset {0}, and no snapshot contains the earlier records")]
+    NoSnapshot(Offset),
+    /// This node is a controller, but not a voter.
+    #[error("node {0} is not a voter of this quorum; the voters are {1:?}")]
+    NotAVoter(NodeId, Vec<NodeId>),
+    /// The log lost records that were on disk.
+    #[error(
+        "the metadata log ends at offset {end}, but had reached {expected} earlier: this voter lost committed records; \
+         restore the log, or remove it to fetch everything from the other voters"
+    )]
+    Short {
+        /// The log end offset.
+        end: Offset,
+        /// The offset that the log is known to have reached earlier.
+        expected: Offset,
+    },
+    /// openraft failed to start.
+    #[error("the quorum failed to start: {0}")]
+    Raft(String),
+    /// The VotersRecord has a different directory id for this voter: the disk was wiped or replaced.
+    #[error("voter {node} is registered with directory id {expected}, but its metadata directory has id {found}")]
+    OtherDirectory {
+        /// The voter.
+        node: NodeId,
+        /// The directory id in the VotersRecord.
+        expected: DirectoryId,
+        /// The id of this directory.
+        found: DirectoryId,
+    },
+    /// The voters are not configured.
+    #[error("no voters are known: set controller.quorum.voters, or format the directory with --standalone")]
+    NoVoters,
+    /// The metadata log names another voter whose address is not configured.
+    #[error("voter {0} is missing from controller.quorum.voters: list all voters there, even for a dynamic quorum")]
+    NoAddress(NodeId),
+    /// The cluster uses a feature level from a newer Apache Kafka release.
+    #[error(
+        "{feature} is at level {level}, and this version of Ottla supports it up to level {max}: format the directory \
+         with `--release-version 4.3`, or downgrade the feature with `kafka-features` first"
+    )]
+    NewerFeature {
+        /// The feature.
+        feature: String,
+        /// Its level in this cluster.
+        level: i16,
+        /// The highest level that this version supports; 0 if it does not support the feature.
+        max: i16,
+    },
+    /// A bootstrap record cannot be encoded.
+    #[error("the bootstrap records cannot be encoded: {0}")]
+    Encode(String),
+}
+
+impl From<StateMachineError> for StartError {
+    fn from(error: StateMachineError) -> Self {
+        match error {
+            StateMachineError::Log(error) => error.into(),
+            StateMachineError::Snapshot(error) => error.into(),
+            StateMachineError::Io(error) => error.into(),
+            StateMachineError::Damaged(error) => error.into(),
+        }
+    }
+}
+
+impl From<BatchError> for StartError {
+    fn from(error: BatchError) -> Self {
+        Self::Encode(error.to_string())
+    }
+}

@@ -1,0 +1,106 @@
+//! Random operations on a journal, which is reopened after every step, sometimes after a torn write.
+
+use model::{LeaderEpoch, Offset};
+use openraft::EntryPayload;
+
+use super::*;
+use crate::files::entry::{log_id, term};
+use crate::tests::Dice;
+
+/// The expected journal: the last purged entry, and the entries after it.
+#[derive(Clone, Debug, Default, PartialEq)]
+struct Model {
+    base: Option<LogId>,
+    entries: Vec<LogId>,
+}
+
+impl Model {
+    fn of(journal: &Journal) -> Self {
+        let entries = journal.read(.., usize::MAX).into_iter().map(|entry| entry.log_id).collect();
+        Self { base: journal.base().0, entries }
+    }
+
+    fn last(&self) -> Option<LogId> {
+        self.entries.last().copied().or(self.base)
+    }
+
+    fn base(&self) -> (Option<LogId>, OffsetAndEpoch) {
+        (self.base, OffsetAndEpoch { end: Offset(0), epoch: LeaderEpoch(0) })
+    }
+}
+
+/// Returns the last file of a journal, and its length.
+fn last_file(dir: &Path) -> Option<(std::path::PathBuf, u64)> {
+    let (_, path) = files::names(dir).unwrap().pop()?;
+    let len = host::fs::metadata_len(&path).unwrap();
+    Some((path, len))
+}
+
+fn history(seed: u64) {
+    let mut dice = Dice(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1);
+    let dir = tempfile::tempdir().unwrap();
+    let roll_bytes = 1 + dice.below(300);
+    let mut model = Model::default();
+    let mut current_term = 1;
+    for step in 0..60 {
+        let journal = Journal::open_rolling(dir.path(), model.base(), roll_bytes).unwrap();
+        assert_eq!(Model::of(&journal), model, "seed {seed}, step {step}, files of {roll_bytes} bytes");
+        let (before, file) = (model.clone(), last_file(dir.path()));
+        match dice.below(8) {
+            0 if !model.entries.is_empty() => {
+                let keep = dice.below(model.entries.len() as u64) as usize;
+                journal.truncate(model.entries[keep].index).unwrap();
+                model.entries.truncate(keep);
+                current_term += 1;
+            }
+            1 if !model.entries.is_empty() => {
+                let upto = dice.below(model.entries.len() as u64) as usize;
+                model.base = Some(model.entries[upto]);
+                model.entries.drain(..=upto);
+                journal.purge_upto((model.base.unwrap(), OffsetAndEpoch::default())).unwrap();
+                continue;
+            }
+            2 if dice.below(3) == 0 => {
+                // Install a snapshot that ends beyond the journal's last entry.
+                current_term += 1;
+                let base = log_id(current_term, model.last().map_or(0, |id| id.index) + 1 + dice.below(50));
+                model = Model { base: Some(base), entries: vec![] };
+                journal.purge_upto((base, OffsetAndEpoch::default())).unwrap();
+                continue;
+            }
+            2 if dice.below(3) == 0 => {
+                current_term += 1;
+                let index = model.last().map_or(0, |id| id.index) + 1 + dice.below(50);
+                model = Model { base: Some(log_id(current_term, index)), entries: vec![] };
+                journal.restart(model.base()).unwrap();
+                continue;
+            }
+            _ => {
+                current_term += dice.below(2);
+                let term = current_term.max(model.last().map_or(0, |id| term(&id)));
+                let next = model.last().map_or(0, |id| id.index + 1);
+                let ids: Vec<LogId> = (next..=next + dice.below(6)).map(|index| log_id(term, index)).collect();
+                let entry = |id: &LogId| Entry { log_id: *id, payload: EntryPayload::Blank };
+                journal.append(ids.iter().map(entry).collect()).unwrap();
+                model.entries.extend(ids);
+            }
+        }
+        drop(journal);
+        // Simulate a power cut: keep only a prefix of what this step wrote. Reopening should then discard the step.
+        if dice.below(4) == 0 {
+            let (path, len) = last_file(dir.path()).unwrap();
+            let old_len = file.filter(|(old_path, _)| *old_path == path).map_or(0, |(_, len)| len);
+            let torn = host::fs::File::open_rw(&path).unwrap();
+            torn.set_len(old_len + dice.below(len - old_len)).unwrap();
+            model = before;
+        }
+    }
+}
+
+#[test]
+fn a_reopened_journal_has_the_expected_entries_after_random_operations() {
+    for seed in seed::series(40) {
+        eprintln!("seed {seed}");
+        history(seed);
+    }
+}

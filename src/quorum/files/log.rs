@@ -1,0 +1,158 @@
+//! The metadata log `__cluster_metadata-0`, stored like any partition's log (`KafkaRaftLog`).
+
+use std::path::Path;
+
+use bytes::Bytes;
+use model::batch::{Batch, BatchError, Batches};
+use model::{LeaderEpoch, Offset, Timestamp, Uuid};
+use storage::log::{AppendError, Log, LogConfig, OpenError, OpenOptions, ReadError, StorageError};
+
+use super::batches::{self, Damaged, Entry};
+use crate::settings::MetadataLogConfig;
+
+/// Bytes read at a time.
+const READ: usize = 4 * 1024 * 1024;
+
+/// Failure of the metadata log.
+#[derive(Debug, thiserror::Error)]
+pub enum LogError {
+    /// The log cannot be opened.
+    #[error(transparent)]
+    Open(#[from] OpenError),
+    /// Appending failed.
+    #[error(transparent)]
+    Append(#[from] AppendError),
+    /// The log cannot be read.
+    #[error(transparent)]
+    Read(#[from] ReadError),
+    /// The disk failed.
+    #[error(transparent)]
+    Storage(#[from] StorageError),
+}
+
+/// The metadata log of this node.
+pub(crate) struct MetadataLog {
+    log: Log,
+}
+
+impl MetadataLog {
+    /// Opens the log, or creates an empty one. Truncates a torn batch that a crash left at the end.
+    pub(crate) fn open(dir: &Path, config: &MetadataLogConfig, now: Timestamp) -> Result<Self, LogError> {
+        let config = LogConfig {
+            segment_bytes: config.segment_bytes.into(),
+            segment_ms: config.segment_ms,
+            // Disable retention: records may be deleted only after a snapshot contains them.
+            retention_bytes: -1,
+            retention_ms: -1,
+            ..LogConfig::default()
+        };
+        // With the default options, recovery validates every batch, as Kafka does. This is worth the cost: the log is
+        // short, and the whole cluster depends on it.
+        let options = OpenOptions { topic_id: Some(Uuid::METADATA_TOPIC), ..OpenOptions::new(dir, config) };
+        let log = Log::open(options, now)?;
+        log.set_high_watermark(log.end_offset());
+        Ok(Self { log })
+    }
+
+    pub(crate) fn start(&self) -> Offset {
+        self.log.start_offset()
+    }
+
+    pub(crate) fn end(&self) -> Offset {
+        self.log.end_offset()
+    }
+
+    pub(crate) fn size(&self) -> u64 {
+        self.log.size()
+    }
+
+    /// Returns the epoch of the last record; 0 if there is none.
+    pub(crate) fn last_epoch(&self) -> LeaderEpoch {
+        self.log.latest_epoch().unwrap_or(LeaderEpoch(0))
+    }
+
+    /// Appends a batch whose offset and epoch are already assigned. It is on disk after [`MetadataLog::flush`].
+    pub(crate) fn append(&self, batch: Bytes) -> Result<(), LogError> {
+        // Pass the maximum epoch to bypass the leader epoch check.
+        self.log.append_as_follower(&batch, LeaderEpoch(i32::MAX), host::clock::now())?;
+        Ok(())
+    }
+
+    /// Sets the high watermark to the log's end: everything is committed.
+    pub(crate) fn publish_end(&self) {
+        self.publish(self.log.end_offset());
+    }
+
+    /// Raises the high watermark to `upto`.
+    pub(crate) fn publish(&self, upto: Offset) {
+        self.log.set_high_watermark(upto);
+    }
+
+    /// Flushes the log.
+    pub(crate) fn flush(&self) -> Result<(), LogError> {
+        self.log.flush(self.log.end_offset())?;
+        Ok(())
+    }
+
+    /// Truncates the log to `offset`.
+    pub(crate) fn truncate(&self, offset: Offset, now: Timestamp) -> Result<(), LogError> {
+        self.log.truncate_to(offset, now)?;
+        Ok(())
+    }
+
+    /// Returns the underlying log, for reading.
+    pub(crate) fn reader(&self) -> &Log {
+        &self.log
+    }
+
+    /// Reads whole batches, starting with the one that contains `from` and ending at or before `upto`. The result may
+    /// be empty.
+    pub(crate) fn chunk(&self, from: Offset, upto: Offset) -> Result<Bytes, LogError> {
+        Ok(self.log.read(from, READ, upto, true).and_then(|slice| Ok(slice.read_all()?))?)
+    }
+
+    /// Calls `each` with every record at or after `from`. Returns the number of bytes read.
+    pub(crate) fn for_each(
+        &self,
+        from: Offset,
+        mut each: impl FnMut(Offset, &Batch<'_>, Entry<'_>) -> Result<(), Damaged>,
+    ) -> Result<u64, crate::StartError> {
+        let (mut next, end, mut total) = (from, self.log.end_offset(), 0);
+        while next < end {
+            let bytes = self.chunk(next, end)?;
+            batches::for_each::<Damaged>(&bytes, next, &mut each)?;
+            total += bytes.len() as u64;
+            match Batches::new(&bytes).filter_map(Result::ok).last() {
+                Some(last) if last.next_offset() > next => next = last.next_offset(),
+                _ => return Err(Damaged::Batch(next, BatchError::Truncated).into()),
+            }
+        }
+        Ok(total)
+    }
+
+    /// Deletes all records and restarts the log at `offset`.
+    pub(crate) fn restart_at(&self, offset: Offset, now: Timestamp) -> Result<(), LogError> {
+        self.log.truncate_fully_and_start_at(offset, now)?;
+        self.log.set_high_watermark(offset);
+        Ok(())
+    }
+
+    /// Raises the log start offset, and deletes the segments before it.
+    pub(crate) fn delete_before(&self, offset: Offset, now: Timestamp) -> Result<(), LogError> {
+        self.log.increment_log_start_offset(offset)?;
+        self.log.enforce_retention(now)?;
+        Ok(())
+    }
+
+    /// Removes the files of deleted segments whose deletion delay has passed.
+    pub(crate) fn tick(&self, now: Timestamp) -> Result<(), LogError> {
+        self.log.remove_due_files(now)?;
+        Ok(())
+    }
+
+    /// Closes the log.
+    pub(crate) fn close(&self) -> Result<(), LogError> {
+        self.log.close()?;
+        Ok(())
+    }
+}

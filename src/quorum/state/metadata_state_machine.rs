@@ -1,0 +1,456 @@
+//! The metadata state machine: applies committed Raft entries to the metadata log and to the image. Together with
+//! [`crate::state::publisher`], which publishes the images, it corresponds to Kafka's `MetadataLoader`.
+//!
+//! All controllers apply the same entries in the same order. The entries already contain the record timestamps, so the
+//! metadata logs are byte-for-byte identical.
+//!
+//! Order of use: [`MetadataStateMachine::apply`] for each committed entry, then [`MetadataStateMachine::applied`] for
+//! the new image. [`MetadataStateMachine::install`] replaces the state with a snapshot. An observer, which appends
+//! records before they are committed, uses [`uncommitted`] instead of `apply`.
+
+pub(crate) mod uncommitted;
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use bytes::Bytes;
+use metadata::history::History;
+use metadata::{Image, MetadataVersion, Record};
+use model::batch::{Batch, Batches};
+use model::{LeaderEpoch, Offset, Timestamp};
+use parking_lot::Mutex;
+
+use super::change_history::ChangeHistory;
+use super::cleaner::Snapshots;
+use super::foreign_log;
+use crate::files::batches::{self, Damaged, Entry};
+use crate::files::control::Control;
+use crate::files::entry::Members;
+use crate::files::log::{LogError, MetadataLog};
+use crate::files::mark::{Mark, Marks};
+use crate::files::position::{ApplyResult, OffsetAndEpoch};
+use crate::files::snapshot::{self, KraftState, SnapshotError, SnapshotId};
+
+/// The metadata image at an offset of the log. It reflects only committed records.
+#[derive(Clone, Debug)]
+pub struct AppliedImage {
+    /// The image.
+    pub image: Arc<Image>,
+    /// The offset after the last record in the image.
+    pub end: Offset,
+    /// The epoch of the last record in the image.
+    pub epoch: LeaderEpoch,
+    /// The level of `kraft.version`: 1 if the log stores the voters (a dynamic quorum, KIP-853), else 0. It comes from
+    /// a control record, so it is not among the features in `image`.
+    pub kraft_version: i16,
+}
+
+/// Fatal failure of the state machine.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum StateMachineError {
+    #[error(transparent)]
+    Log(#[from] LogError),
+    #[error(transparent)]
+    Snapshot(#[from] SnapshotError),
+    #[error(transparent)]
+    Io(#[from] io::Error),
+    /// A committed record is corrupt, or not supported by this version.
+    #[error(transparent)]
+    Damaged(#[from] Damaged),
+}
+
+/// An in-memory snapshot of the state machine as of a Raft entry.
+#[derive(Clone, Debug)]
+pub(crate) struct MetadataSnapshot {
+    pub(crate) mark: Mark,
+    pub(crate) image: Arc<Image>,
+    pub(crate) kraft_state: KraftState,
+    /// The timestamp of the last log record that the snapshot includes.
+    pub(crate) last_contained: Timestamp,
+}
+
+/// The metadata log, and the state that results from replaying its committed records.
+pub(crate) struct MetadataStateMachine {
+    dir: PathBuf,
+    log: Arc<MetadataLog>,
+    image: Image,
+    /// The last applied entry, and the end of the log after it.
+    mark: Mark,
+    kraft_state: KraftState,
+    /// Offset of the latest VotersRecord; -1 if none was ever written to the log. If the voters were loaded from a
+    /// snapshot, this is the snapshot's last offset.
+    voters_offset: Offset,
+    /// Bytes appended since the latest snapshot.
+    bytes_since_snapshot: u64,
+    last_timestamp: Timestamp,
+    history: ChangeHistory,
+    pub(crate) snapshots: Snapshots,
+    /// Serializes snapshot writers, so that two of them never write the same file.
+    writing: Arc<Mutex<()>>,
+    latest_snapshot: Option<MetadataSnapshot>,
+    /// Set while the end of the log may be uncommitted.
+    unconfirmed: Option<Unconfirmed>,
+}
+
+/// The state of a log that was inherited from Apache Kafka and may have an uncommitted tail; see
+/// [`crate::state::foreign_log`].
+pub(crate) struct Unconfirmed {
+    /// The image that is known to be committed: that of the latest local snapshot.
+    pub(crate) confirmed: AppliedImage,
+    /// True if the unconfirmed state came from the leader as a snapshot, not from the local log. That snapshot replaces
+    /// the local log once a later Raft entry is committed.
+    pub(crate) replaces_log: bool,
+}
+
+/// The state as loaded from disk.
+pub(crate) struct LoadedState {
+    pub(crate) log: MetadataLog,
+    pub(crate) image: Image,
+    pub(crate) mark: Mark,
+    pub(crate) kraft_state: KraftState,
+    pub(crate) voters_offset: Offset,
+    pub(crate) bytes_since_snapshot: u64,
+    pub(crate) last_timestamp: Timestamp,
+    pub(crate) history: History,
+    pub(crate) snapshots: Snapshots,
+    pub(crate) unconfirmed: Option<Unconfirmed>,
+}
+
+impl MetadataStateMachine {
+    pub(crate) fn new(dir: &Path, loaded: LoadedState) -> Self {
+        let LoadedState {
+            log,
+            image,
+            mark,
+            kraft_state,
+            voters_offset,
+            bytes_since_snapshot,
+            last_timestamp,
+            history,
+            snapshots,
+            unconfirmed,
+        } = loaded;
+        let log = Arc::new(log);
+        Self {
+            dir: dir.to_owned(),
+            log,
+            image,
+            mark,
+            kraft_state,
+            voters_offset,
+            bytes_since_snapshot,
+            last_timestamp,
+            history: ChangeHistory::new(history),
+            snapshots,
+            writing: Arc::default(),
+            latest_snapshot: None,
+            unconfirmed,
+        }
+    }
+
+    /// Replaces this state machine with a newly loaded one. Existing [`ChangeHistory`] handles show the new history.
+    pub(crate) fn replace_with(&mut self, loaded: Self) {
+        std::mem::swap(&mut *self.history.lock(), &mut *loaded.history.lock());
+        *self = Self { history: self.history.clone(), ..loaded };
+    }
+
+    /// Marks the log inherited from Apache Kafka as committed. If that log came from the leader, it now replaces the
+    /// local log. Call this method when the first Raft entry after the inherited log is committed. Returns true if the
+    /// log was unconfirmed until now.
+    pub(crate) fn confirm(&mut self, now: Timestamp) -> Result<bool, StateMachineError> {
+        let Some(unconfirmed) = self.unconfirmed.take() else { return Ok(false) };
+        if unconfirmed.replaces_log {
+            foreign_log::replace_log(&self.dir, &self.log, now)?;
+            let id = self.mark.position.id();
+            if id.end > Offset(0) {
+                self.snapshots.add(id);
+            }
+            self.snapshots.remove_others(&self.dir, id)?;
+        }
+        self.log.publish_end();
+        tracing::info!(end = self.mark.position.end.0, "the metadata log inherited from Apache Kafka is committed");
+        Ok(true)
+    }
+
+    /// Returns true if the end of the log may be uncommitted.
+    pub(crate) fn is_unconfirmed(&self) -> bool {
+        self.unconfirmed.is_some()
+    }
+
+    /// Applies the next Raft entry without flushing the metadata log. The journal (openraft's log) keeps the entry
+    /// until the metadata log is flushed.
+    pub(crate) fn apply(&mut self, entry: &crate::files::entry::Entry) -> Result<ApplyResult, StateMachineError> {
+        let (after, result) = self.mark.position.after(entry);
+        if let (ApplyResult::Appended(_), openraft::EntryPayload::Normal(proposal)) = (result, &entry.payload) {
+            self.append(&proposal.bytes)?;
+        }
+        if let openraft::EntryPayload::Membership(members) = &entry.payload {
+            self.mark.members = Members::new(Some(entry.log_id), members.clone());
+        }
+        self.mark.position = after;
+        self.mark.id = Some(entry.log_id);
+        Ok(result)
+    }
+
+    fn append(&mut self, bytes: &Bytes) -> Result<(), StateMachineError> {
+        self.append_to_log(bytes)?;
+        self.log.publish_end();
+        self.replay(bytes)
+    }
+
+    /// Appends batches to the log without applying them.
+    fn append_to_log(&self, bytes: &Bytes) -> Result<(), StateMachineError> {
+        for batch in Batches::new(bytes) {
+            let batch = batch.map_err(|e| Damaged::Batch(self.log.end(), e))?;
+            self.log.append(bytes.slice_ref(batch.bytes()))?;
+        }
+        Ok(())
+    }
+
+    /// Replays committed batches of the log into the state.
+    fn replay(&mut self, bytes: &[u8]) -> Result<(), StateMachineError> {
+        let (image, kraft_state, voters_offset) = (&mut self.image, &mut self.kraft_state, &mut self.voters_offset);
+        let last_timestamp = &mut self.last_timestamp;
+        let mut history = self.history.lock();
+        batches::for_each::<Damaged>(bytes, Offset(0), |offset, batch, entry| {
+            *last_timestamp = batch.max_timestamp();
+            replay_record((offset, batch), entry, image, kraft_state, voters_offset, &mut history)
+        })?;
+        drop(history);
+        self.bytes_since_snapshot += bytes.len() as u64;
+        Ok(())
+    }
+
+    /// Returns the committed image.
+    pub(crate) fn applied(&self) -> AppliedImage {
+        if let Some(unconfirmed) = &self.unconfirmed {
+            return unconfirmed.confirmed.clone();
+        }
+        let image = Arc::new(self.image.visible().clone());
+        let OffsetAndEpoch { end, epoch } = self.mark.position;
+        AppliedImage { image, end, epoch, kraft_version: self.kraft_state.kraft_version }
+    }
+
+    /// Returns the end offset and epoch of the published image.
+    pub(crate) fn published_position(&self) -> OffsetAndEpoch {
+        self.unconfirmed.as_ref().map_or(self.mark.position, |unconfirmed| OffsetAndEpoch {
+            end: unconfirmed.confirmed.end,
+            epoch: unconfirmed.confirmed.epoch,
+        })
+    }
+
+    /// Returns the last applied entry's id, the log position after it, and the voters.
+    pub(crate) fn mark(&self) -> &Mark {
+        &self.mark
+    }
+
+    /// Returns the latest changes of leaders, ISRs and brokers.
+    pub(crate) fn history(&self) -> ChangeHistory {
+        self.history.clone()
+    }
+
+    /// Returns the latest image, including the records of an open metadata transaction (KIP-868).
+    pub(crate) fn image(&self) -> &Image {
+        &self.image
+    }
+
+    /// Returns the KRaft state (`kraft.version` and the voters) and the offset of the latest VotersRecord.
+    pub(crate) fn kraft_state(&self) -> (&KraftState, Offset) {
+        (&self.kraft_state, self.voters_offset)
+    }
+
+    pub(crate) fn log(&self) -> &Arc<MetadataLog> {
+        &self.log
+    }
+
+    pub(crate) fn dir(&self) -> &Path {
+        &self.dir
+    }
+
+    /// Returns the bytes appended since the latest snapshot, and the timestamp of the last record.
+    pub(crate) fn since_snapshot(&self) -> (u64, Timestamp) {
+        (self.bytes_since_snapshot, self.last_timestamp)
+    }
+
+    /// Resets the byte count. Call it when a snapshot of the current state is being written.
+    pub(crate) fn reset_bytes_since_snapshot(&mut self) {
+        self.bytes_since_snapshot = 0;
+    }
+
+    /// Returns true if a metadata transaction is open: the published image excludes its records until it ends.
+    pub(crate) fn in_transaction(&self) -> bool {
+        self.image.in_transaction()
+    }
+
+    /// Takes an in-memory snapshot, and keeps it for voters that lag too far behind. This is cheap: images share their
+    /// structure, and the file is written only when a voter needs it.
+    pub(crate) fn take_snapshot(&mut self) -> MetadataSnapshot {
+        let snapshot = self.to_snapshot();
+        self.latest_snapshot = Some(snapshot.clone());
+        snapshot
+    }
+
+    /// Returns an in-memory snapshot of the current state, without keeping it as the latest.
+    pub(crate) fn to_snapshot(&self) -> MetadataSnapshot {
+        MetadataSnapshot {
+            mark: self.mark.clone(),
+            image: Arc::new(self.image.visible().clone()),
+            kraft_state: self.kraft_state.clone(),
+            last_contained: self.last_timestamp,
+        }
+    }
+
+    /// Returns the latest in-memory snapshot.
+    pub(crate) fn latest_snapshot(&self) -> Option<MetadataSnapshot> {
+        self.latest_snapshot.clone()
+    }
+
+    /// Replaces the state with a newer snapshot. The whole snapshot is written to disk before the log is deleted, so a
+    /// crash leaves either the old state or the new one.
+    pub(crate) fn install(&mut self, from: MetadataSnapshot, now: Timestamp) -> Result<(), StateMachineError> {
+        let id = from.mark.position.id();
+        if id > self.mark.position.id() {
+            if !self.snapshots.has(id) {
+                from.write(&self.dir, now)?;
+                self.snapshots.add(id);
+            }
+            self.log.restart_at(id.end, now)?;
+            self.snapshots.remove_before(&self.dir, id)?;
+            self.image = Image::clone(&from.image);
+            self.kraft_state = from.kraft_state.clone();
+            self.voters_offset = id.end.plus(-1);
+            self.bytes_since_snapshot = 0;
+            self.last_timestamp = from.last_contained;
+        }
+        self.mark = from.mark.clone();
+        self.latest_snapshot = Some(from);
+        Ok(())
+    }
+
+    /// Returns the end offset and last epoch of the log on disk; see [`log_end`].
+    pub(crate) fn end_on_disk(&self) -> OffsetAndEpoch {
+        log_end(&self.log, self.snapshots.latest())
+    }
+
+    /// Flushes the log. Afterwards the journal (openraft's log) may purge the applied entries.
+    pub(crate) fn flush(&self) -> Result<(), StateMachineError> {
+        Ok(self.log.flush()?)
+    }
+}
+
+impl MetadataSnapshot {
+    /// Writes a snapshot file and returns its size in bytes. Blocks on the disk.
+    fn write(&self, dir: &Path, now: Timestamp) -> io::Result<u64> {
+        let (id, encoded) = (self.id(), self.encode()?);
+        let count = encoded.len();
+        let len = snapshot::write(dir, id, (self.last_contained, now), &self.kraft_state, encoded)?;
+        tracing::info!(snapshot = id.file_name(), bytes = len, records = count, "took a snapshot");
+        Ok(len)
+    }
+
+    /// Writes a snapshot of an unconfirmed log to `path`, to be sent to other voters. `path` must not be the path of a
+    /// regular snapshot, because regular snapshots count as committed.
+    fn write_offer(&self, path: &Path, now: Timestamp) -> io::Result<u64> {
+        let times = (self.last_contained, now);
+        snapshot::write_file(path, self.id().epoch, times, &self.kraft_state, self.encode()?)
+    }
+
+    fn encode(&self) -> io::Result<Vec<Bytes>> {
+        let invalid = |e: String| io::Error::new(io::ErrorKind::InvalidData, e);
+        let version = self.image.metadata_version().unwrap_or(MetadataVersion::LATEST);
+        let encode = |record: &Record| record.encode(version).map_err(|e| invalid(e.to_string()));
+        self.image.to_records().iter().map(encode).collect()
+    }
+
+    /// Reads a snapshot file from the leader. `mark` identifies the last Raft entry that it includes.
+    pub(crate) fn read(path: &Path, mark: Mark) -> Result<Self, SnapshotError> {
+        let mut image = Image::default();
+        let head = snapshot::read(path, |at, bytes| {
+            image.replay(&decode(at, bytes)?);
+            Ok(())
+        })?;
+        Ok(Self { mark, image: Arc::new(image), kraft_state: head.kraft_state, last_contained: head.last_contained })
+    }
+
+    /// Returns the snapshot's id.
+    pub(crate) fn id(&self) -> SnapshotId {
+        self.mark.position.id()
+    }
+}
+
+/// Writes a snapshot file unless it exists, and returns its path. A snapshot of an unconfirmed log is written to
+/// [`foreign_log::offer_path`] instead of the regular path. Blocks on the disk, but without holding the state
+/// machine's lock.
+pub(crate) fn write_snapshot(
+    state_machine: &Mutex<MetadataStateMachine>,
+    snapshot: &MetadataSnapshot,
+    now: Timestamp,
+) -> io::Result<PathBuf> {
+    let (dir, writing) = {
+        let state_machine = state_machine.lock();
+        (state_machine.dir.clone(), state_machine.writing.clone())
+    };
+    let _guard = writing.lock();
+    if !snapshot.mark.is_confirmed() {
+        let path = foreign_log::offer_path(&dir, snapshot.id());
+        if !host::fs::exists(&path) {
+            snapshot.write_offer(&path, now)?;
+        }
+        return Ok(path);
+    }
+    let exists = state_machine.lock().snapshots.has(snapshot.id());
+    if !exists {
+        snapshot.write(&dir, now)?;
+        state_machine.lock().snapshots.add(snapshot.id());
+    }
+    Ok(dir.join(snapshot.id().file_name()))
+}
+
+/// Persists the [`Mark`] of a snapshot that is about to replace the log. Crash recovery needs it to find the last Raft
+/// entry that the snapshot includes.
+pub(crate) fn note_incoming(dir: &Path, incoming: &Mark) -> io::Result<()> {
+    let marks = Marks::read(dir)?.unwrap_or_default();
+    Marks { incoming: Some(incoming.clone()), ..marks }.write(dir)
+}
+
+/// Returns the log end offset and last epoch. If no record follows the latest snapshot, uses the snapshot's epoch.
+pub(crate) fn log_end(log: &MetadataLog, latest: Option<SnapshotId>) -> OffsetAndEpoch {
+    let snapshot_epoch = latest.filter(|id| id.end == log.end()).map_or(LeaderEpoch(0), |id| id.epoch);
+    OffsetAndEpoch { end: log.end(), epoch: log.last_epoch().max(snapshot_epoch) }
+}
+
+/// Replays one record of the log into the state.
+pub(crate) fn replay_record(
+    (offset, batch): (Offset, &Batch<'_>),
+    entry: Entry<'_>,
+    image: &mut Image,
+    kraft_state: &mut KraftState,
+    voters_offset: &mut Offset,
+    history: &mut History,
+) -> Result<(), Damaged> {
+    match entry {
+        Entry::Record(bytes) => {
+            let record = decode(offset, bytes)?;
+            history.replay(image, &record);
+            image.replay(&record);
+        }
+        Entry::Control(Control::LeaderChange { leader, .. }) => {
+            history.add_active_controller(batch.max_timestamp(), leader, batch.leader_epoch());
+        }
+        Entry::Control(Control::KraftVersion(version)) => kraft_state.kraft_version = version,
+        Entry::Control(Control::Voters(voters)) => {
+            kraft_state.voters = Some(voters);
+            *voters_offset = offset;
+        }
+        Entry::Control(_) => {}
+    }
+    if offset == batch.last_offset() {
+        history.end_batch(batch.max_timestamp());
+    }
+    Ok(())
+}
+
+pub(crate) fn decode(at: Offset, bytes: &[u8]) -> Result<Record, Damaged> {
+    Record::decode(&Bytes::copy_from_slice(bytes)).map_err(|e| Damaged::Record(at, e.to_string()))
+}

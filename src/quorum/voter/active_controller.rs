@@ -1,0 +1,192 @@
+//! The active controller of one leader epoch (`QuorumController`). It processes events against a metadata image that
+//! already includes the records that it has proposed, even if they are not committed yet.
+//!
+//! A *proposal* holds the record batches of one Raft entry. [`ActiveController::decide`] returns proposals. The event
+//! loop submits each to openraft, and passes the resulting future to [`ActiveController::proposed`].
+//! [`ActiveController::next_commit`] waits for these futures in order, and sends the replies.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+
+use bytes::Bytes;
+use controller::{Controller, Effect, Event, Reply, Request, Token};
+use host::clock::{Instant, monotonic};
+use machine::Shard;
+use metadata::{MetadataVersion, Record};
+use model::{LeaderEpoch, Offset, Timestamp};
+use openraft::raft::ClientWriteResult;
+use parking_lot::Mutex;
+use telemetry::Histogram;
+use tokio::sync::oneshot;
+
+use super::handle::SubmitError;
+use super::raft::Types;
+use crate::files::batches::{self, MAX_BATCH};
+use crate::files::entry::Proposal;
+use crate::files::position::ApplyResult;
+
+/// A submitted event, and the channel for its reply.
+pub(crate) struct Submission {
+    pub(crate) event: Event,
+    pub(crate) reply: oneshot::Sender<Result<Reply, SubmitError>>,
+}
+
+/// The future result of a proposal that was given to openraft.
+pub(crate) type PendingWrite =
+    <openraft::impls::OneshotResponder<Types> as openraft::raft::responder::Responder<Types>>::Receiver;
+
+/// Once a proposal has reached this many bytes, the next event starts a new proposal. Several small proposals reach the
+/// other voters sooner than one large proposal.
+const PROPOSAL_BYTES: usize = 256 * 1024;
+/// Maximum number of proposals in flight. Events that arrive while this many are in flight are batched into the next
+/// proposal and share one flush.
+const MAX_IN_FLIGHT: usize = 2;
+
+/// The state of the active controller in one leader epoch.
+pub(crate) struct ActiveController {
+    epoch: LeaderEpoch,
+    shard: Shard<Controller>,
+    pending: BTreeMap<u64, oneshot::Sender<Result<Reply, SubmitError>>>,
+    next_token: u64,
+    /// The uncommitted proposals, each with its end offset and the time at which it was made.
+    in_flight: VecDeque<(Offset, Instant, PendingWrite)>,
+    commit_times: Arc<Mutex<Histogram>>,
+}
+
+impl ActiveController {
+    /// Starts to process events. `image` and `end` (the log end offset) already include the activation records, which a
+    /// new leader writes at the start of its epoch. The commit latency of each proposal is added to `commit_times`.
+    pub(crate) fn begin(
+        epoch: LeaderEpoch,
+        controller: Controller,
+        image: metadata::Image,
+        end: Offset,
+        commit_times: Arc<Mutex<Histogram>>,
+    ) -> Self {
+        let shard = Shard::resume(controller, image, end);
+        Self { epoch, shard, pending: BTreeMap::new(), next_token: 0, in_flight: VecDeque::new(), commit_times }
+    }
+
+    pub(crate) fn epoch(&self) -> LeaderEpoch {
+        self.epoch
+    }
+
+    /// Returns true if another proposal may be made now.
+    pub(crate) fn has_capacity(&self) -> bool {
+        self.in_flight.len() < MAX_IN_FLIGHT
+    }
+
+    /// Returns true if any proposal is still uncommitted.
+    pub(crate) fn has_in_flight(&self) -> bool {
+        !self.in_flight.is_empty()
+    }
+
+    /// Processes submitted events. Returns their records as proposals; the records of one event stay in one proposal.
+    /// Submit the proposals to openraft in order, and call [`ActiveController::proposed`] for each. An event gets its
+    /// reply at once if it produces no records and the reply depends on nothing uncommitted.
+    pub(crate) fn decide(&mut self, submissions: Vec<Submission>, now: Timestamp) -> Vec<Proposal> {
+        let (mut proposals, mut bytes) = (Vec::new(), Vec::new());
+        for Submission { event, reply } in submissions {
+            let to = Token(self.next_token);
+            self.next_token += 1;
+            self.pending.insert(to.0, reply);
+            // Read the metadata version first: the event may change the version, but the event's records are encoded at
+            // the old version.
+            let version = self.shard.latest().metadata_version().unwrap_or(MetadataVersion::LATEST);
+            let step = self.shard.on_event(now, Request { to, event });
+            self.respond(step.effects);
+            let Some(append) = step.append else { continue };
+            match encode(append.base, &append.records, append.atomic, self.epoch, version, now) {
+                Ok(batches) => {
+                    batches.iter().for_each(|batch| bytes.extend_from_slice(batch));
+                    if bytes.len() >= PROPOSAL_BYTES {
+                        proposals.extend(Proposal::new(std::mem::take(&mut bytes).into()));
+                    }
+                }
+                Err(error) => {
+                    match &error {
+                        SubmitError::Failed(reason) => {
+                            tracing::error!(%reason, "the metadata records of a controller event cannot be encoded")
+                        }
+                        _ => tracing::warn!(%error, "rejecting a controller event"),
+                    }
+                    let effects = self.shard.on_append_rejected(now, &append);
+                    self.reject(effects, &error);
+                }
+            }
+        }
+        if !bytes.is_empty() {
+            proposals.extend(Proposal::new(bytes.into()));
+        }
+        proposals
+    }
+
+    /// Tracks a proposal that was submitted to openraft. `end` is the offset after its last record.
+    pub(crate) fn proposed(&mut self, end: Offset, write: PendingWrite) {
+        self.in_flight.push_back((end, monotonic(), write));
+    }
+
+    /// Waits for the oldest proposal to be committed. Never returns if there is none. Returns false if the proposal was
+    /// not applied, which means that this node is no longer the active controller.
+    pub(crate) async fn next_commit(&mut self) -> bool {
+        let Some((end, proposed_at, write)) = self.in_flight.front_mut() else { return std::future::pending().await };
+        let result: Option<ClientWriteResult<Types>> = write.await.ok();
+        let end = *end;
+        self.commit_times.lock().record(monotonic().duration_since(*proposed_at));
+        self.in_flight.pop_front();
+        match result {
+            Some(Ok(response)) if response.data == ApplyResult::Appended(end) => {
+                let effects = self.shard.on_committed(end);
+                self.respond(effects);
+                true
+            }
+            _ => false,
+        }
+    }
+
+    /// Fails all pending events; their records may or may not be committed.
+    pub(crate) fn fail_pending(&mut self, error: &SubmitError) {
+        for (_, reply) in std::mem::take(&mut self.pending) {
+            let _ = reply.send(Err(error.clone()));
+        }
+    }
+
+    fn respond(&mut self, effects: Vec<Effect>) {
+        for Effect::Reply { to, body } in effects {
+            if let Some(reply) = self.pending.remove(&to.0) {
+                // Ignore a send error: the caller has stopped waiting, but the event still takes effect.
+                let _ = reply.send(Ok(body));
+            }
+        }
+    }
+
+    fn reject(&mut self, effects: Vec<Effect>, error: &SubmitError) {
+        for Effect::Reply { to, .. } in effects {
+            if let Some(reply) = self.pending.remove(&to.0) {
+                let _ = reply.send(Err(error.clone()));
+            }
+        }
+    }
+}
+
+/// Encodes the records of one event. They are split into as many batches as needed, unless they are `atomic`: atomic
+/// records that do not fit into one batch are rejected. Decisions that must not fail, such as fencing a broker, are
+/// therefore never atomic.
+fn encode(
+    base: Offset,
+    records: &[Record],
+    atomic: bool,
+    epoch: LeaderEpoch,
+    version: MetadataVersion,
+    now: Timestamp,
+) -> Result<Vec<Bytes>, SubmitError> {
+    let failed = |reason: String| SubmitError::Failed(reason.into());
+    let encoded = records.iter().map(|record| record.encode(version).map_err(|e| failed(e.to_string())));
+    let encoded: Vec<Bytes> = encoded.collect::<Result<_, _>>()?;
+    let batches =
+        batches::record_batches(base, epoch, now, encoded, (MAX_BATCH, i32::MAX)).map_err(|e| failed(e.to_string()))?;
+    if (atomic && batches.len() > 1) || batches.iter().any(|batch| batch.len() > MAX_BATCH) {
+        return Err(SubmitError::TooLarge);
+    }
+    Ok(batches)
+}

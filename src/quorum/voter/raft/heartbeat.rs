@@ -1,0 +1,97 @@
+//! The leader's heartbeats. They use a separate connection from replication, so that large transfers do not delay them.
+//! They also keep each voter's commit index up to date.
+//!
+//! A heartbeat is an empty AppendEntries request. Before each round of heartbeats, the leader asks openraft (the Raft
+//! library) for the commit index. That call does not return while the disk hangs. A leader with a hung disk therefore
+//! sends no heartbeats, and the other voters elect a leader that can write.
+//!
+//! A voter denies pre-votes as long as it receives heartbeats. A leader that has lost its majority may still reach some
+//! voters, and its heartbeats would keep them from electing a successor. Such a leader therefore alternates between
+//! sending heartbeats and pausing long enough for an election. It never stops for good, because it needs the responses
+//! to learn when a majority is reachable again.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use host::clock;
+use host::task::{self, JoinSet};
+use model::NodeId;
+use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
+
+use super::{Message, Peers, Raft, raft_id};
+use crate::files::journal::Journal;
+
+/// The leader stops sending heartbeats while at least `UNANSWERED * voters` of them are in flight.
+const UNANSWERED: usize = 32;
+
+/// Sends heartbeats while this voter is the leader.
+pub(crate) struct Heartbeats {
+    peers: Arc<Peers>,
+    journal: Arc<Journal>,
+    resigned: AtomicBool,
+}
+
+impl Heartbeats {
+    pub(crate) fn new(peers: Arc<Peers>, journal: Arc<Journal>) -> Self {
+        Self { peers, journal, resigned: AtomicBool::new(false) }
+    }
+
+    /// Stops the heartbeats, so that the other voters may vote for a new leader.
+    pub(crate) fn resign(&self) {
+        self.resigned.store(true, Ordering::Relaxed);
+    }
+
+    /// Runs until openraft stops.
+    pub(crate) async fn run(&self, raft: &Raft) {
+        let me = raft_id(self.peers.me);
+        let mut metrics = raft.server_metrics();
+        loop {
+            let leads = metrics.wait_for(|seen| seen.current_leader == Some(me) && seen.vote.committed).await;
+            let Ok(vote) = leads.map(|seen| seen.vote) else { return };
+            let mut beats: JoinSet<()> = JoinSet::new();
+            let mut next = clock::monotonic();
+            let mut had_majority_at = next;
+            while raft.server_metrics().borrow().vote == vote {
+                let Ok(committed) = raft.with_raft_state(|state| state.committed).await else { return };
+                while beats.try_join_next().is_some() {}
+                let now = clock::monotonic();
+                if self.peers.majority_within(now, self.peers.majority_ms()) {
+                    had_majority_at = now;
+                }
+                let period = self.peers.election.longest_election_ms();
+                let is_paused = now.ms_since(had_majority_at) % (2 * period) >= period;
+                let is_silent = is_paused || self.resigned.load(Ordering::Relaxed);
+                if !is_silent && beats.len() < UNANSWERED * self.peers.voters.len() {
+                    let beat =
+                        AppendEntriesRequest { vote, prev_log_id: None, entries: vec![], leader_commit: committed };
+                    for target in self.peers.others() {
+                        let (peers, journal) = (self.peers.clone(), self.journal.clone());
+                        beats.spawn(send(peers, journal, raft.clone(), target, beat.clone()));
+                    }
+                }
+                next = next.plus_ms(self.peers.election.heartbeat_ms()).max(clock::monotonic());
+                task::sleep_until(next).await;
+            }
+        }
+    }
+}
+
+async fn send(
+    peers: Arc<Peers>,
+    journal: Arc<Journal>,
+    raft: Raft,
+    target: NodeId,
+    beat: AppendEntriesRequest<super::Types>,
+) {
+    let (sent_at, last) = (clock::monotonic(), journal.last());
+    match peers.request(target, &Message::Append(beat), peers.timeout_ms(target)).await {
+        // Another election has taken place. openraft does not see this response, because these heartbeats bypass it.
+        // Make openraft send a heartbeat of its own, so that it gets the same response and steps down.
+        Ok(Message::AppendResponse(AppendEntriesResponse::HigherVote(_))) => {
+            let _ = raft.trigger().heartbeat().await;
+        }
+        Ok(Message::AppendResponse(_)) => peers.note_response(target, sent_at, None, last),
+        Ok(_) => {}
+        Err(error) => tracing::debug!(target = target.0, %error, "a heartbeat got no response"),
+    }
+}

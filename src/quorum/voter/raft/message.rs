@@ -1,0 +1,536 @@
+//! The messages between voters, and their versioned encoding.
+
+use bytes::Bytes;
+use model::{ClusterId, DirectoryId, NodeId, Uuid};
+use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest, VoteResponse};
+
+use super::history::{Account, Verdict};
+use super::{Types, Vote};
+use crate::files::codec::{Malformed, Reader, Writer};
+use crate::files::entry::{self, Entry, LogId};
+use crate::files::journal::Point;
+use crate::files::mark::Mark;
+use crate::files::position::OffsetAndEpoch;
+use crate::voter::transport::Channel;
+
+/// The version of the message format. Messages of any other version are rejected.
+const VERSION: u8 = 1;
+
+/// The reason for rejecting another voter's message. The connection that carried the message must be closed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum MessageError {
+    /// The message cannot be decoded.
+    #[error(transparent)]
+    Malformed(#[from] Malformed),
+    /// The message has an unsupported version.
+    #[error("the message has version {0}, and only {VERSION} is supported")]
+    Version(u8),
+    /// The sender belongs to another cluster.
+    #[error("the message is from another cluster")]
+    OtherCluster,
+    /// The message is for another node.
+    #[error("the message is for another node")]
+    OtherNode,
+    /// The sender is not a voter, or its directory id differs from the one in the VotersRecord.
+    #[error("the sender is not a voter")]
+    NotAVoter,
+    /// The message's term is implausibly high. Terms must fit in Kafka's 31-bit leader epochs, so accepting such a term
+    /// could leave no terms for future elections.
+    #[error("term {term} is too far ahead of the latest known term, {known}")]
+    TermTooHigh {
+        /// The term of the message.
+        term: u64,
+        /// The latest term known here.
+        known: u64,
+    },
+    /// The sender may not lead this voter: it cannot be reached, or its log diverges.
+    #[error("the sender cannot be reached, or its metadata log diverges")]
+    Refused,
+    /// Another voter leads the sender's term. Only a voter that has forgotten its vote can cause this.
+    #[error("the sender's term has another leader")]
+    SecondLeader,
+    /// This voter has failed or is shutting down.
+    #[error("this voter is not available")]
+    Unavailable,
+}
+
+/// Sender and receiver of a message.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Envelope {
+    pub(crate) cluster: ClusterId,
+    pub(crate) from: NodeId,
+    /// The directory id of the sender's metadata log.
+    pub(crate) directory: DirectoryId,
+    pub(crate) to: NodeId,
+}
+
+/// A request or response between voters.
+#[derive(Debug)]
+pub(crate) enum Message {
+    /// Asks whether the receiver would grant a vote, without starting a term (KIP-996).
+    PreVote {
+        term: u64,
+        last: Option<LogId>,
+    },
+    /// Says whether the vote would be granted.
+    PreVoteResponse {
+        granted: bool,
+    },
+    Vote(VoteRequest<u64>),
+    VoteResponse(VoteResponse<u64>),
+    Append(AppendEntriesRequest<Types>),
+    AppendResponse(AppendEntriesResponse<u64>),
+    /// A chunk of a snapshot, from byte `at` on.
+    Snapshot {
+        vote: Vote,
+        mark: Mark,
+        at: u64,
+        bytes: Bytes,
+        done: bool,
+    },
+    /// The responder's latest vote (its term and leader), and the number of snapshot bytes received. The number is
+    /// `u64::MAX` once the snapshot is installed.
+    SnapshotResponse {
+        vote: Vote,
+        received: u64,
+    },
+    /// Announces that the leader resigns, and asks the receiver to start an election (Kafka's EndQuorumEpoch, Raft's
+    /// TimeoutNow).
+    EndQuorumEpoch {
+        term: u64,
+    },
+    EndQuorumEpochResponse,
+    /// Rejects an `Append`: the follower's log was written by Apache Kafka and diverges from the leader's log. The
+    /// leader must send its whole log instead (see the `foreign_log` module).
+    DivergingLog,
+    /// One part of a message that is too large to send at once. `at` is the part's byte position, and `total` is the
+    /// size of the message. All parts of a message have the same random `transfer` id. The last part is answered with
+    /// the response to the whole message.
+    Part {
+        vote: Vote,
+        transfer: u64,
+        at: u64,
+        total: u64,
+        bytes: Bytes,
+    },
+    /// The responder's latest vote, and the number of message bytes that it has received.
+    PartResponse {
+        vote: Vote,
+        received: u64,
+    },
+    /// Asks for a response; see [`super::probes`]. It is encoded as a pre-vote for term 0, which no candidate sends, so
+    /// a voter of an earlier release responds with a `PreVoteResponse`.
+    Probe,
+    /// Shows that the responder understands `Compare`, and describes its log.
+    ProbeResponse {
+        /// True if the responder counts the sender among the voters.
+        is_voter: bool,
+        has_records: bool,
+        last: Option<LogId>,
+    },
+    /// Asks the receiver to compare the sender's log with its own.
+    Compare(Account),
+    CompareResponse(Verdict),
+}
+
+impl Message {
+    /// Returns the term of a request; `None` for responses.
+    pub(crate) fn term(&self) -> Option<u64> {
+        match self {
+            Self::PreVote { term, .. } | Self::EndQuorumEpoch { term } => Some(*term),
+            Self::Vote(request) => Some(request.vote.leader_id.term),
+            Self::Append(request) => Some(request.vote.leader_id.term),
+            Self::Part { vote, .. } | Self::Snapshot { vote, .. } => Some(vote.leader_id.term),
+            _ => None,
+        }
+    }
+
+    /// Returns the responder's vote, if the message is a response that has one.
+    pub(crate) fn responder_vote(&mut self) -> Option<&mut Vote> {
+        match self {
+            Self::VoteResponse(VoteResponse { vote, .. })
+            | Self::AppendResponse(AppendEntriesResponse::HigherVote(vote))
+            | Self::SnapshotResponse { vote, .. }
+            | Self::PartResponse { vote, .. } => Some(vote),
+            _ => None,
+        }
+    }
+
+    /// Returns the channel that the message is sent on.
+    pub(crate) fn channel(&self) -> Channel {
+        match self {
+            Self::Append(request) if request.entries.is_empty() => Channel::Control,
+            Self::Append(_) | Self::Part { .. } | Self::Snapshot { .. } => Channel::Replication,
+            _ => Channel::Control,
+        }
+    }
+
+    pub(crate) fn encode(&self, envelope: &Envelope) -> Bytes {
+        let mut out = Writer::default();
+        out.bytes(&[VERSION, self.kind()]);
+        out.string(&envelope.cluster.0);
+        out.i32(envelope.from.0);
+        out.bytes(envelope.directory.as_bytes());
+        out.i32(envelope.to.0);
+        self.encode_body(&mut out);
+        out.0.into()
+    }
+
+    pub(crate) fn decode(bytes: &[u8]) -> Result<(Envelope, Self), MessageError> {
+        let mut reader = Reader(bytes);
+        match reader.u8()? {
+            VERSION => {}
+            other => return Err(MessageError::Version(other)),
+        }
+        let kind = reader.u8()?;
+        let envelope = Envelope {
+            cluster: ClusterId(reader.string()?),
+            from: NodeId(reader.i32()?),
+            directory: Uuid::from_bytes(reader.uuid()?),
+            to: NodeId(reader.i32()?),
+        };
+        let message = Self::decode_body(kind, &mut reader)?;
+        if reader.0.is_empty() { Ok((envelope, message)) } else { Err(Malformed.into()) }
+    }
+
+    fn kind(&self) -> u8 {
+        match self {
+            Self::PreVote { .. } | Self::Probe => 0,
+            Self::PreVoteResponse { .. } => 1,
+            Self::Vote(_) => 2,
+            Self::VoteResponse(_) => 3,
+            Self::Append(_) => 4,
+            Self::AppendResponse(_) => 5,
+            Self::Snapshot { .. } => 6,
+            Self::SnapshotResponse { .. } => 7,
+            Self::EndQuorumEpoch { .. } => 8,
+            Self::EndQuorumEpochResponse => 9,
+            Self::DivergingLog => 10,
+            Self::Part { .. } => 11,
+            Self::PartResponse { .. } => 12,
+            Self::ProbeResponse { .. } => 13,
+            Self::Compare(_) => 14,
+            Self::CompareResponse(_) => 15,
+        }
+    }
+
+    fn encode_body(&self, out: &mut Writer) {
+        match self {
+            Self::PreVote { term, last } => {
+                out.u64(*term);
+                entry::encode_optional_id(last.as_ref(), out);
+            }
+            Self::Probe => Self::PreVote { term: 0, last: None }.encode_body(out),
+            Self::ProbeResponse { is_voter, has_records, last } => {
+                out.bytes(&[(*is_voter).into(), (*has_records).into()]);
+                entry::encode_optional_id(last.as_ref(), out);
+            }
+            Self::Compare(Account { term, committed, tail }) => {
+                out.u64(*term);
+                encode_points(committed.as_slice(), out);
+                encode_points(tail, out);
+            }
+            Self::CompareResponse(Verdict { diverges, committed, led_term, is_established }) => {
+                out.bytes(&[(*diverges).into(), (*is_established).into()]);
+                out.u64(*led_term);
+                encode_points(committed.as_slice(), out);
+            }
+            Self::PreVoteResponse { granted } => out.bytes(&[(*granted).into()]),
+            Self::Vote(VoteRequest { vote, last_log_id }) => {
+                encode_vote(vote, out);
+                entry::encode_optional_id(last_log_id.as_ref(), out);
+            }
+            Self::VoteResponse(VoteResponse { vote, vote_granted, last_log_id }) => {
+                encode_vote(vote, out);
+                out.bytes(&[(*vote_granted).into()]);
+                entry::encode_optional_id(last_log_id.as_ref(), out);
+            }
+            Self::Append(AppendEntriesRequest { vote, prev_log_id, entries, leader_commit }) => {
+                encode_vote(vote, out);
+                entry::encode_optional_id(prev_log_id.as_ref(), out);
+                entry::encode_optional_id(leader_commit.as_ref(), out);
+                out.length(entries.len());
+                entries.iter().for_each(|one| entry::encode(one, out));
+            }
+            Self::AppendResponse(response) => match response {
+                AppendEntriesResponse::Success => out.bytes(&[0]),
+                AppendEntriesResponse::PartialSuccess(upto) => {
+                    out.bytes(&[1]);
+                    entry::encode_optional_id(upto.as_ref(), out);
+                }
+                AppendEntriesResponse::Conflict => out.bytes(&[2]),
+                AppendEntriesResponse::HigherVote(vote) => {
+                    out.bytes(&[3]);
+                    encode_vote(vote, out);
+                }
+            },
+            Self::Snapshot { vote, mark, at, bytes, done } => {
+                encode_vote(vote, out);
+                encode_mark(mark, out);
+                out.u64(*at);
+                out.bytes(&[(*done).into()]);
+                out.blob(bytes);
+            }
+            Self::SnapshotResponse { vote, received } => {
+                encode_vote(vote, out);
+                out.u64(*received);
+            }
+            Self::EndQuorumEpoch { term } => out.u64(*term),
+            Self::EndQuorumEpochResponse | Self::DivergingLog => {}
+            Self::Part { vote, transfer, at, total, bytes } => {
+                encode_vote(vote, out);
+                out.u64(*transfer);
+                out.u64(*at);
+                out.u64(*total);
+                out.blob(bytes);
+            }
+            Self::PartResponse { vote, received } => {
+                encode_vote(vote, out);
+                out.u64(*received);
+            }
+        }
+    }
+
+    fn decode_body(kind: u8, from: &mut Reader<'_>) -> Result<Self, Malformed> {
+        Ok(match kind {
+            0 => match (from.u64()?, entry::decode_optional_id(from)?) {
+                (0, _) => Self::Probe,
+                (term, last) => Self::PreVote { term, last },
+            },
+            1 => Self::PreVoteResponse { granted: boolean(from)? },
+            2 => Self::Vote(VoteRequest { vote: decode_vote(from)?, last_log_id: entry::decode_optional_id(from)? }),
+            3 => Self::VoteResponse(VoteResponse {
+                vote: decode_vote(from)?,
+                vote_granted: boolean(from)?,
+                last_log_id: entry::decode_optional_id(from)?,
+            }),
+            4 => {
+                let vote = decode_vote(from)?;
+                let (prev_log_id, leader_commit) = (entry::decode_optional_id(from)?, entry::decode_optional_id(from)?);
+                let entries = from.array(entry::decode)?;
+                check_sequence(prev_log_id.as_ref(), &entries)?;
+                Self::Append(AppendEntriesRequest { vote, prev_log_id, entries, leader_commit })
+            }
+            5 => Self::AppendResponse(match from.u8()? {
+                0 => AppendEntriesResponse::Success,
+                1 => AppendEntriesResponse::PartialSuccess(entry::decode_optional_id(from)?),
+                2 => AppendEntriesResponse::Conflict,
+                3 => AppendEntriesResponse::HigherVote(decode_vote(from)?),
+                _ => return Err(Malformed),
+            }),
+            6 => Self::Snapshot {
+                vote: decode_vote(from)?,
+                mark: decode_mark(from)?,
+                at: from.u64()?,
+                done: boolean(from)?,
+                bytes: Bytes::copy_from_slice(from.blob()?),
+            },
+            7 => Self::SnapshotResponse { vote: decode_vote(from)?, received: from.u64()? },
+            8 => Self::EndQuorumEpoch { term: from.u64()? },
+            9 => Self::EndQuorumEpochResponse,
+            10 => Self::DivergingLog,
+            11 => Self::Part {
+                vote: decode_vote(from)?,
+                transfer: from.u64()?,
+                at: from.u64()?,
+                total: from.u64()?,
+                bytes: Bytes::copy_from_slice(from.blob()?),
+            },
+            12 => Self::PartResponse { vote: decode_vote(from)?, received: from.u64()? },
+            13 => Self::ProbeResponse {
+                is_voter: boolean(from)?,
+                has_records: boolean(from)?,
+                last: entry::decode_optional_id(from)?,
+            },
+            14 => Self::Compare(Account {
+                term: from.u64()?,
+                committed: from.array(decode_point)?.pop(),
+                tail: from.array(decode_point)?,
+            }),
+            15 => Self::CompareResponse(Verdict {
+                diverges: boolean(from)?,
+                is_established: boolean(from)?,
+                led_term: from.u64()?,
+                committed: from.array(decode_point)?.pop(),
+            }),
+            _ => return Err(Malformed),
+        })
+    }
+}
+
+/// Checks that the entries are contiguous, and that their terms never decrease.
+fn check_sequence(prev: Option<&LogId>, entries: &[Entry]) -> Result<(), Malformed> {
+    let mut previous = prev.copied();
+    for entry in entries {
+        let expected_index = previous.map_or(0, |id| id.index.saturating_add(1));
+        if entry.log_id.index != expected_index || previous.is_some_and(|id| entry.log_id.leader_id < id.leader_id) {
+            return Err(Malformed);
+        }
+        previous = Some(entry.log_id);
+    }
+    Ok(())
+}
+
+fn boolean(from: &mut Reader<'_>) -> Result<bool, Malformed> {
+    match from.u8()? {
+        0 => Ok(false),
+        1 => Ok(true),
+        _ => Err(Malformed),
+    }
+}
+
+pub(super) fn encode_vote(vote: &Vote, out: &mut Writer) {
+    out.u64(vote.leader_id.term);
+    match vote.leader_id.voted_for {
+        None => out.bytes(&[0]),
+        Some(node) => {
+            out.bytes(&[if vote.committed { 2 } else { 1 }]);
+            out.u64(node);
+        }
+    }
+}
+
+fn decode_vote(from: &mut Reader<'_>) -> Result<Vote, Malformed> {
+    let term = from.u64()?;
+    // Terms are used as Kafka leader epochs, so reject a term that does not fit in 31 bits.
+    if i32::try_from(term).is_err() {
+        return Err(Malformed);
+    }
+    Ok(match from.u8()? {
+        0 => Vote { leader_id: openraft::LeaderId { term, voted_for: None }, committed: false },
+        1 => Vote::new(term, from.u64()?),
+        2 => Vote::new_committed(term, from.u64()?),
+        _ => return Err(Malformed),
+    })
+}
+
+fn encode_points(points: &[Point], out: &mut Writer) {
+    out.length(points.len());
+    for Point { id, position, timestamp } in points {
+        entry::encode_id(id, out);
+        out.i64(position.end.0);
+        out.i32(position.epoch.0);
+        out.i64(timestamp.0);
+    }
+}
+
+fn decode_point(from: &mut Reader<'_>) -> Result<Point, Malformed> {
+    let id = entry::decode_id(from)?;
+    let position = OffsetAndEpoch { end: model::Offset(from.i64()?), epoch: model::LeaderEpoch(from.i32()?) };
+    Ok(Point { id, position, timestamp: model::Timestamp(from.i64()?) })
+}
+
+fn encode_mark(mark: &Mark, out: &mut Writer) {
+    entry::encode_optional_id(mark.id.as_ref(), out);
+    out.i64(mark.position.end.0);
+    out.i32(mark.position.epoch.0);
+    entry::encode_members(&mark.members, out);
+}
+
+fn decode_mark(from: &mut Reader<'_>) -> Result<Mark, Malformed> {
+    let id = entry::decode_optional_id(from)?;
+    let position = OffsetAndEpoch { end: model::Offset(from.i64()?), epoch: model::LeaderEpoch(from.i32()?) };
+    if position.end.0 < 0 || position.epoch.0 < 0 {
+        return Err(Malformed);
+    }
+    Ok(Mark { id, position, members: entry::decode_members(from)? })
+}
+
+#[cfg(test)]
+mod tests {
+    use model::{LeaderEpoch, Offset};
+    use openraft::EntryPayload;
+
+    use super::*;
+    use crate::files::entry::log_id;
+    use crate::voter::raft::members;
+
+    fn envelope() -> Envelope {
+        Envelope {
+            cluster: ClusterId("c".into()),
+            from: NodeId(1),
+            directory: Uuid::from_bytes([7; 16]),
+            to: NodeId(2),
+        }
+    }
+
+    fn all() -> Vec<Message> {
+        let vote = Vote::new_committed(3, 1);
+        let entries = vec![
+            Entry { log_id: log_id(3, 6), payload: EntryPayload::Blank },
+            Entry { log_id: log_id(3, 7), payload: EntryPayload::Blank },
+        ];
+        let prev_log_id = Some(log_id(2, 5));
+        let mark = Mark {
+            id: prev_log_id,
+            position: OffsetAndEpoch { end: Offset(9), epoch: LeaderEpoch(2) },
+            members: members(&[NodeId(1), NodeId(2)]),
+        };
+        let point = Point { id: log_id(2, 5), position: mark.position, timestamp: model::Timestamp(77) };
+        vec![
+            Message::PreVote { term: 4, last: prev_log_id },
+            Message::PreVoteResponse { granted: true },
+            Message::Vote(VoteRequest { vote: Vote::new(4, 2), last_log_id: None }),
+            Message::VoteResponse(VoteResponse { vote: Vote::default(), vote_granted: true, last_log_id: prev_log_id }),
+            Message::Append(AppendEntriesRequest { vote, prev_log_id, entries, leader_commit: prev_log_id }),
+            Message::AppendResponse(AppendEntriesResponse::Success),
+            Message::AppendResponse(AppendEntriesResponse::PartialSuccess(None)),
+            Message::AppendResponse(AppendEntriesResponse::Conflict),
+            Message::AppendResponse(AppendEntriesResponse::HigherVote(vote)),
+            Message::Snapshot { vote, mark, at: 17, bytes: Bytes::from_static(b"abc"), done: true },
+            Message::SnapshotResponse { vote, received: 20 },
+            Message::EndQuorumEpoch { term: 3 },
+            Message::EndQuorumEpochResponse,
+            Message::DivergingLog,
+            Message::Part { vote, transfer: 7, at: 3, total: 99, bytes: Bytes::from_static(b"abc") },
+            Message::PartResponse { vote, received: 6 },
+            Message::Probe,
+            Message::ProbeResponse { is_voter: true, has_records: false, last: prev_log_id },
+            Message::Compare(Account { term: 3, committed: None, tail: vec![point, point] }),
+            Message::CompareResponse(Verdict {
+                diverges: true,
+                committed: Some(point),
+                led_term: 3,
+                is_established: false,
+            }),
+        ]
+    }
+
+    #[test]
+    fn a_probe_is_a_pre_vote_to_earlier_releases() {
+        assert_eq!(Message::Probe.encode(&envelope()), Message::PreVote { term: 0, last: None }.encode(&envelope()));
+    }
+
+    #[test]
+    fn complete_messages_are_decoded_but_truncated_ones_are_rejected() {
+        for message in all() {
+            let bytes = message.encode(&envelope());
+            let (decoded_envelope, decoded) = Message::decode(&bytes).unwrap();
+            assert_eq!((decoded_envelope, format!("{decoded:?}")), (envelope(), format!("{message:?}")));
+            for cut in 0..bytes.len() {
+                assert!(Message::decode(&bytes[..cut]).is_err(), "{message:?} cut at byte {cut} should be rejected");
+            }
+            assert!(Message::decode(&[&bytes[..], &[0]].concat()).is_err(), "{message:?} plus a byte should fail");
+        }
+    }
+
+    #[test]
+    fn corrupt_messages_cause_no_panic() {
+        let good = all().remove(4).encode(&envelope());
+        for at in 0..good.len() {
+            for flip in [0x01, 0x80, 0xff] {
+                let mut bytes = good.to_vec();
+                bytes[at] ^= flip;
+                // Ignore the result: the corrupt bytes may still be a valid message. Only a panic fails the test.
+                let _ = Message::decode(&bytes);
+            }
+        }
+        let gap = vec![Entry { log_id: log_id(3, 8), payload: EntryPayload::Blank }];
+        let vote = Vote::new_committed(3, 1);
+        let gap = AppendEntriesRequest { vote, prev_log_id: Some(log_id(2, 5)), entries: gap, leader_commit: None };
+        assert!(Message::decode(&Message::Append(gap).encode(&envelope())).is_err());
+        let mut newer = good.to_vec();
+        newer[0] = 2;
+        assert_eq!(Message::decode(&newer).unwrap_err(), MessageError::Version(2));
+    }
+}

@@ -1,0 +1,271 @@
+//! openraft's network: sends Raft messages to the other voters, and records each voter's progress.
+
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use host::clock;
+use host::task::JoinSet;
+use model::NodeId;
+use openraft::error::{Fatal, NetworkError, RPCError, RaftError, ReplicationClosed, StreamingError, Unreachable};
+use openraft::network::{Backoff, RPCOption, RaftNetwork, RaftNetworkFactory};
+use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, VoteRequest, VoteResponse};
+use openraft::storage::Snapshot;
+use openraft::{AnyError, EmptyNode, OptionalSend, StorageIOError};
+use parking_lot::Mutex;
+
+use super::transfer::MAX_TRIES;
+use super::{Message, Peers, Types, Vote, node_id};
+use crate::files::journal::Journal;
+use crate::state::metadata_state_machine::{self, MetadataSnapshot, MetadataStateMachine};
+
+/// The slowest rate at which a voter is expected to install a snapshot, in bytes per millisecond. The timeout of the
+/// last chunk includes the time to install the whole snapshot at this rate.
+const INSTALL_RATE: u64 = 1024;
+
+type Rpc<E> = RPCError<u64, EmptyNode, RaftError<u64, E>>;
+
+/// Creates openraft's client for each voter.
+#[derive(Clone)]
+pub(crate) struct Network {
+    peers: Arc<Peers>,
+    journal: Arc<Journal>,
+    state_machine: Arc<Mutex<MetadataStateMachine>>,
+}
+
+/// openraft's client for one other voter.
+pub(crate) struct PeerClient {
+    network: Network,
+    target: NodeId,
+    /// The task, if any, that is sending a snapshot to this voter because the voter's log diverges.
+    log_transfer: JoinSet<()>,
+    /// True unless the latest entries or snapshot were accepted: openraft has more to send.
+    is_behind: bool,
+}
+
+impl Network {
+    pub(crate) fn new(
+        peers: Arc<Peers>,
+        journal: Arc<Journal>,
+        state_machine: Arc<Mutex<MetadataStateMachine>>,
+    ) -> Self {
+        Self { peers, journal, state_machine }
+    }
+}
+
+impl RaftNetworkFactory<Types> for Network {
+    type Network = PeerClient;
+
+    async fn new_client(&mut self, target: u64, _: &EmptyNode) -> PeerClient {
+        PeerClient { network: self.clone(), target: node_id(target), log_transfer: JoinSet::new(), is_behind: true }
+    }
+}
+
+impl PeerClient {
+    /// Sends the whole log, in the form of a snapshot of the current metadata. Does nothing if a transfer is already in
+    /// progress. Losing the leadership cancels the transfer.
+    fn send_whole_log(&mut self, vote: Vote) {
+        while self.log_transfer.try_join_next().is_some() {}
+        if !self.log_transfer.is_empty() {
+            return;
+        }
+        let client =
+            Self { network: self.network.clone(), target: self.target, log_transfer: JoinSet::new(), is_behind: true };
+        let snapshot = self.network.state_machine.lock().to_snapshot();
+        self.log_transfer.spawn(async move {
+            let target = client.target.0;
+            match client.send(vote, snapshot).await {
+                Ok(_) => tracing::info!(target, "sent a metadata snapshot to a voter with a diverging log"),
+                Err(SendError::Local(error) | SendError::Remote(error)) => {
+                    tracing::warn!(target, %error, "sending a metadata snapshot to a voter failed");
+                }
+            }
+        });
+    }
+
+    /// Sends a snapshot chunk by chunk. Each response says where the next chunk must start. Returns the receiver's
+    /// vote (its term and leader), which is higher than `vote` if the receiver knows of a newer leader.
+    async fn send(&self, vote: Vote, snapshot: MetadataSnapshot) -> Result<Vote, SendError> {
+        let (state_machine, to_write) = (self.network.state_machine.clone(), snapshot.clone());
+        let file =
+            host::task::blocking(move || snapshot_file(&state_machine, &to_write)).await.map_err(io::Error::other);
+        let file = Arc::new(file.and_then(|file| file).map_err(SendError::Local)?);
+        let (peers, target) = (&self.network.peers, self.target);
+        let (mut at, mut failures) = (0, 0);
+        loop {
+            let (source, max_bytes) = (file.clone(), peers.link(target).message_bytes());
+            let chunk = host::task::blocking(move || chunk(source.as_ref().as_ref(), at, max_bytes)).await;
+            let (bytes, done) = chunk.map_err(io::Error::other).and_then(|chunk| chunk).map_err(SendError::Local)?;
+            let len = bytes.len();
+            let message = Message::Snapshot { vote, mark: snapshot.mark.clone(), at, bytes, done };
+            let install_ms = if done { (at + len as u64) / INSTALL_RATE } else { 0 };
+            let sent_at = clock::monotonic();
+            match peers.request(target, &message, peers.transfer_ms(len) + install_ms).await {
+                // Stop sending if the voter knows a newer leader, or has installed the snapshot (`u64::MAX`).
+                Ok(Message::SnapshotResponse { vote: theirs, received }) if theirs > vote || received == u64::MAX => {
+                    return Ok(theirs);
+                }
+                Ok(Message::SnapshotResponse { received, .. }) => {
+                    failures = if received > at { 0 } else { failures + 1 };
+                    peers.update_link(target, |link| link.on_transfer(len, sent_at.elapsed_ms()));
+                    at = received;
+                }
+                Ok(_) => return Err(SendError::Remote(unexpected_response())),
+                Err(error) if failures + 1 >= MAX_TRIES || error.kind() == io::ErrorKind::ConnectionRefused => {
+                    return Err(SendError::Remote(error));
+                }
+                Err(_) => {
+                    failures += 1;
+                    peers.update_link(target, |link| link.on_lost_transfer());
+                }
+            }
+            if failures >= MAX_TRIES {
+                return Err(SendError::Remote(io::Error::other("the snapshot transfer to the other voter stalled")));
+            }
+        }
+    }
+}
+
+/// Failure to send a snapshot, either local or remote.
+enum SendError {
+    Local(io::Error),
+    Remote(io::Error),
+}
+
+/// Writes a snapshot to a file if necessary, and opens the file. Returns `None` for the snapshot of an empty log.
+fn snapshot_file(
+    state_machine: &Mutex<MetadataStateMachine>,
+    snapshot: &MetadataSnapshot,
+) -> io::Result<Option<host::fs::File>> {
+    if snapshot.id().end.0 == 0 {
+        return Ok(None);
+    }
+    let path = metadata_state_machine::write_snapshot(state_machine, snapshot, clock::now())?;
+    host::fs::File::open_read(path).map(Some)
+}
+
+/// Reads at most `max_bytes` from `at` on. Returns the bytes, and true if they are the last chunk.
+fn chunk(file: Option<&host::fs::File>, at: u64, max_bytes: usize) -> io::Result<(Bytes, bool)> {
+    let Some(file) = file else { return Ok((Bytes::new(), true)) };
+    let rest = file.len()?.checked_sub(at).ok_or(io::ErrorKind::InvalidInput)?;
+    let len = usize::try_from(rest).unwrap_or(max_bytes).min(max_bytes);
+    let mut bytes = vec![0; len];
+    file.read_exact_at(&mut bytes, at)?;
+    Ok((bytes.into(), len as u64 == rest))
+}
+
+fn rpc_error<E: std::error::Error>(error: &io::Error) -> Rpc<E> {
+    match error.kind() {
+        io::ErrorKind::TimedOut => RPCError::Network(NetworkError::new(error)),
+        _ => RPCError::Unreachable(Unreachable::new(error)),
+    }
+}
+
+fn unexpected_response() -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, "the response does not match the request")
+}
+
+impl RaftNetwork<Types> for PeerClient {
+    async fn append_entries(
+        &mut self,
+        rpc: AppendEntriesRequest<Types>,
+        _: RPCOption,
+    ) -> Result<AppendEntriesResponse<u64>, Rpc<openraft::error::Infallible>> {
+        let (vote, sent_at) = (rpc.vote, clock::monotonic());
+        let last_sent = rpc.entries.last().map(|entry| entry.log_id).or(rpc.prev_log_id);
+        // Read the log end before sending: the voter counts as caught up if it acknowledges this position.
+        let log_end = self.network.journal.last();
+        let (peers, target, is_empty) = (&self.network.peers, self.target, rpc.entries.is_empty());
+        let message = Message::Append(rpc);
+        let response = match is_empty {
+            true => peers.request(target, &message, peers.timeout_ms(target)).await,
+            false => peers.send_entries(target, vote, &message).await,
+        };
+        if !is_empty {
+            self.is_behind = !matches!(response, Ok(Message::AppendResponse(AppendEntriesResponse::Success)));
+        }
+        match response.map_err(|error| rpc_error(&error))? {
+            // A higher vote ends openraft's replication task, and openraft fails if it hands a snapshot to a task that
+            // has ended. So leave it to the entries or the snapshot that follow to find the higher vote.
+            Message::AppendResponse(AppendEntriesResponse::HigherVote(_)) if is_empty && self.is_behind => {
+                Err(RPCError::Network(NetworkError::new(&io::Error::other("the voter knows a newer term"))))
+            }
+            Message::AppendResponse(response) => {
+                let matched = match &response {
+                    AppendEntriesResponse::Success => last_sent,
+                    AppendEntriesResponse::PartialSuccess(upto) => *upto,
+                    AppendEntriesResponse::Conflict | AppendEntriesResponse::HigherVote(_) => None,
+                };
+                if !matches!(response, AppendEntriesResponse::HigherVote(_)) {
+                    self.network.peers.note_response(self.target, sent_at, matched, log_end);
+                }
+                Ok(response)
+            }
+            Message::DivergingLog => {
+                self.network.peers.note_response(self.target, sent_at, None, log_end);
+                self.send_whole_log(vote);
+                let error = io::Error::other("the voter's log diverges; sending it a snapshot");
+                Err(RPCError::Unreachable(Unreachable::new(&error)))
+            }
+            _ => Err(RPCError::Unreachable(Unreachable::new(&unexpected_response()))),
+        }
+    }
+
+    async fn vote(
+        &mut self,
+        rpc: VoteRequest<u64>,
+        _: RPCOption,
+    ) -> Result<VoteResponse<u64>, Rpc<openraft::error::Infallible>> {
+        let (requested, peers) = (rpc.vote, &self.network.peers);
+        let response = peers.request(self.target, &Message::Vote(rpc), peers.vote_ms(self.target)).await;
+        match response.map_err(|error| rpc_error(&error))? {
+            Message::VoteResponse(response) => {
+                if response.vote_granted && response.vote == requested {
+                    peers.note_grant(requested.leader_id.term, self.target);
+                }
+                Ok(response)
+            }
+            _ => Err(RPCError::Unreachable(Unreachable::new(&unexpected_response()))),
+        }
+    }
+
+    async fn full_snapshot(
+        &mut self,
+        vote: Vote,
+        snapshot: Snapshot<Types>,
+        cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
+        _: RPCOption,
+    ) -> Result<SnapshotResponse<u64>, StreamingError<Types, Fatal<u64>>> {
+        let matched = snapshot.meta.last_log_id;
+        self.is_behind = true;
+        tokio::select! {
+            biased;
+            closed = cancel => Err(closed.into()),
+            sent = self.send(vote, *snapshot.snapshot) => match sent {
+                Ok(theirs) => {
+                    if theirs <= vote {
+                        self.is_behind = false;
+                        self.network.peers.note_response(
+                            self.target,
+                            clock::monotonic(),
+                            matched,
+                            self.network.journal.last(),
+                        );
+                    }
+                    Ok(SnapshotResponse::new(theirs))
+                }
+                Err(SendError::Remote(error)) => Err(Unreachable::new(&error).into()),
+                Err(SendError::Local(error)) => {
+                    let error = StorageIOError::read_snapshot(None, AnyError::new(&error));
+                    Err(openraft::StorageError::from(error).into())
+                }
+            },
+        }
+    }
+
+    fn backoff(&self) -> Backoff {
+        let pause = Duration::from_millis(self.network.peers.election.heartbeat_ms());
+        Backoff::new(std::iter::repeat(pause))
+    }
+}

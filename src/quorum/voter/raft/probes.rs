@@ -1,0 +1,296 @@
+//! Probes the other voters, and decides which leaders this voter follows.
+//!
+//! Apache Kafka's followers fetch, so each fetch proves that the leader can be reached, and lets the leader check the
+//! follower's log. Raft's leader pushes, which proves neither. A voter therefore does both itself:
+//!
+//! - It probes every other voter twice a second. It neither follows nor elects a voter whose requests arrive while the
+//!   probes fail, because brokers could not reach such a leader either.
+//! - Before it processes the first request of a leader, it has the leader compare their logs ([`super::history`]). If
+//!   they diverge, it neither follows nor elects that voter. If that leader has a majority without this voter, this
+//!   voter stops, with its log unchanged. Refusing alone decides nothing, so a returning voter cannot stop a working
+//!   quorum.
+//!
+//! To a voter of an earlier release a probe is a pre-vote, which it denies. It is never asked to compare logs.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::Arc;
+
+use host::{clock, task};
+use model::{LeaderEpoch, NodeId, Offset};
+use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
+use parking_lot::Mutex;
+use tokio::sync::{Mutex as AsyncMutex, watch};
+
+use super::contact::Peer;
+use super::history::{Account, History, Verdict};
+use super::{Message, MessageError, Peers, Vote, raft_id, serve};
+use crate::files::batches;
+use crate::files::control::Control;
+use crate::files::entry::{LogId, Proposal};
+use crate::lasting_wait::LastingWait;
+
+/// Time between two probes of a voter.
+const INTERVAL_MS: u64 = 500;
+/// Number of probes between two attempts to restart the replication to a follower that makes no progress.
+const NUDGE_EVERY: u32 = 4;
+
+/// What a leader's request would do to the journal.
+#[derive(Clone, Copy)]
+pub(crate) enum Change {
+    /// Nothing, or nothing yet.
+    None,
+    /// Entries follow the given one.
+    After(Option<LogId>),
+    /// A snapshot replaces the entries.
+    Replace,
+}
+
+/// A leader whose log was compared with this voter's.
+#[derive(Clone, Copy)]
+struct Admitted {
+    vote: Vote,
+    at: clock::Instant,
+    /// The last entry that the leader has sent since.
+    sent: Option<LogId>,
+}
+
+/// The prober of the other voters, and the gate for leaders.
+pub(crate) struct Probes {
+    peers: Arc<Peers>,
+    history: History,
+    admitted: Mutex<BTreeMap<NodeId, Admitted>>,
+    /// Held during a voter's admission, so that its concurrent requests share one comparison. Holds the time at which
+    /// the latest admission failed.
+    admitting: BTreeMap<NodeId, AsyncMutex<Option<clock::Instant>>>,
+    /// Held while a leader's vote is checked and stored.
+    accepting: AsyncMutex<()>,
+    /// The reason why this voter must stop.
+    diverged: watch::Sender<Option<String>>,
+}
+
+impl Probes {
+    pub(crate) fn new(peers: Arc<Peers>, history: History) -> Self {
+        let admitting = peers.others().map(|node| (node, AsyncMutex::new(None))).collect();
+        let (admitted, accepting) = Default::default();
+        Self { peers, history, admitted, admitting, accepting, diverged: watch::Sender::new(None) }
+    }
+
+    /// Probes a voter, and logs lasting obstacles. Runs until the future is dropped.
+    pub(crate) async fn run(&self, node: NodeId) {
+        let (mut wait, mut behind) = (LastingWait::default(), None);
+        loop {
+            let next = clock::monotonic().plus_ms(INTERVAL_MS);
+            if let Ok(Some(last)) = self.probe(node).await {
+                behind = self.nudge(node, last, behind).await;
+                let leads = self.history.raft.server_metrics().borrow().current_leader == Some(raft_id(node));
+                if (leads || self.peers.contact(node, |contact| contact.diverges))
+                    && let Err(error) = self.compare_with(node).await
+                {
+                    tracing::debug!(voter = node.0, %error, "comparing metadata logs failed");
+                }
+            }
+            match self.obstacle(node) {
+                Some(reason) if wait.should_report(&reason) => {
+                    let address = self.peers.address(node);
+                    tracing::warn!(voter = node.0, address, reason, "this controller cannot work with another voter");
+                }
+                None if wait.end() => tracing::info!(voter = node.0, "this controller works with the voter again"),
+                _ => {}
+            }
+            task::sleep_until(next).await;
+        }
+    }
+
+    /// Says what keeps this voter from working with another one.
+    pub(crate) fn obstacle(&self, node: NodeId) -> Option<String> {
+        let is_new = self.history.journal.last().is_none() && !self.peers.hears_leader();
+        self.peers.contact(node, |contact| contact.obstacle(is_new))
+    }
+
+    /// Waits until this voter must stop because its log diverges from that of a working quorum, and returns the reason.
+    pub(crate) async fn diverged(&self) -> String {
+        let mut diverged = self.diverged.subscribe();
+        let reason = diverged.wait_for(Option::is_some).await.map(|reason| reason.clone());
+        reason.ok().flatten().unwrap_or_default()
+    }
+
+    /// Responds to a probe. `is_voter` says whether the sender is a voter of this quorum.
+    pub(crate) fn on_probe(&self, is_voter: bool) -> Result<Message, MessageError> {
+        if self.history.raft.metrics().borrow().running_state.is_err() {
+            return Err(MessageError::Unavailable);
+        }
+        let journal = &self.history.journal;
+        Ok(Message::ProbeResponse { is_voter, has_records: journal.end().end > Offset(0), last: journal.last() })
+    }
+
+    /// Responds to a voter that asks to compare logs.
+    pub(crate) async fn on_compare(&self, from: NodeId, theirs: &Account) -> Result<Message, MessageError> {
+        Ok(Message::CompareResponse(self.history.compare(theirs, self.peers.has_majority_without(from)).await?))
+    }
+
+    /// Decides whether a request of the leader `from` may be processed.
+    ///
+    /// A leader whose disk was restored can win the same term again. It then does not continue where it left off, so
+    /// any change that does not follow the leader's previous one needs a new comparison.
+    pub(crate) async fn admit(&self, from: NodeId, vote: Vote, change: Change) -> Result<(), MessageError> {
+        let is_admitted = || {
+            let admitted = self.admitted.lock().get(&from).copied().filter(|admitted| admitted.vote == vote);
+            admitted.is_some_and(|Admitted { at, sent, .. }| match (change, sent) {
+                (Change::None, _) => true,
+                (Change::After(previous), Some(_)) => previous == sent,
+                (Change::Replace, Some(_)) => false,
+                (_, None) => at.elapsed_ms() < self.peers.election.lease_ms(),
+            })
+        };
+        if is_admitted() {
+            return Ok(());
+        }
+        let arrived_at = clock::monotonic();
+        let mut failed_at = self.admitting.get(&from).ok_or(MessageError::NotAVoter)?.lock().await;
+        if is_admitted() {
+            return Ok(());
+        }
+        // Share a failure too. A waiting request postpones the election, so they must not time out one after another.
+        if failed_at.is_some_and(|at| at > arrived_at) {
+            return Err(MessageError::Refused);
+        }
+        self.compare_and_accept(from, vote).await.inspect_err(|_| *failed_at = Some(clock::monotonic()))
+    }
+
+    async fn compare_and_accept(&self, from: NodeId, vote: Vote) -> Result<(), MessageError> {
+        let compared = self.require_same_history(from, vote).await?;
+        self.accept(vote).await?;
+        // The previous leader may have changed the journal during the comparison. It cannot any more.
+        let account = self.history.account().await?;
+        if (account.committed, &account.tail) != (compared.committed, &compared.tail) {
+            self.require_same_history(from, vote).await?;
+        }
+        self.admitted.lock().insert(from, Admitted { vote, at: clock::monotonic(), sent: None });
+        Ok(())
+    }
+
+    /// Records that an admitted leader's entries up to `last` are in the journal.
+    pub(crate) fn note_appended(&self, from: NodeId, last: LogId) {
+        self.admitted.lock().entry(from).and_modify(|admitted| admitted.sent = Some(last));
+    }
+
+    /// Accepts a leader by persisting its `vote` (term and node id), without appending any entries. If this voter
+    /// already knows a newer vote, rejects the leader and returns that vote.
+    pub(crate) async fn accept(&self, vote: Vote) -> Result<Option<Vote>, MessageError> {
+        let _accepting = self.accepting.lock().await;
+        let (known, _) = self.history.state().await?;
+        // openraft panics if it compares the votes of two leaders of one term.
+        if known.committed && known.leader_id.term == vote.leader_id.term && known != vote {
+            return Err(MessageError::SecondLeader);
+        }
+        let empty = AppendEntriesRequest { vote, prev_log_id: None, entries: Vec::new(), leader_commit: None };
+        match self.history.raft.append_entries(empty).await.map_err(|_| MessageError::Unavailable)? {
+            AppendEntriesResponse::HigherVote(newer) => Ok(Some(newer)),
+            _ => Ok(None),
+        }
+    }
+
+    /// Fails unless a leader can be reached, and its log agrees with this voter's. Returns what was compared.
+    async fn require_same_history(&self, node: NodeId, vote: Vote) -> Result<Account, MessageError> {
+        let refuse_if = |is_refused: bool| if is_refused { Err(MessageError::Refused) } else { Ok(()) };
+        refuse_if(self.peers.refuses(node))?;
+        if !self.peers.contact(node, |contact| contact.compares_logs()) {
+            self.probe(node).await.map_err(|_| MessageError::Refused)?;
+            if !self.peers.contact(node, |contact| contact.compares_logs()) {
+                return self.history.account().await;
+            }
+        }
+        let (compared, verdict) = self.compare_with(node).await.map_err(|_| MessageError::Refused)?;
+        // A late request may come from a process that has ended. The log that responds now says nothing about it.
+        refuse_if(verdict.diverges || verdict.led_term != vote.leader_id.term)?;
+        Ok(compared)
+    }
+
+    /// Probes a voter. Returns its last entry if it compares logs.
+    async fn probe(&self, node: NodeId) -> io::Result<Option<Option<LogId>>> {
+        let response = self.peers.inquire(node, &Message::Probe).await;
+        let patience_ms = self.peers.election.leader_timeout_ms(u64::MAX) / 2;
+        self.peers.contact(node, |contact| match response {
+            Ok(Message::ProbeResponse { is_voter, has_records, last }) => {
+                contact.on_probe(if is_voter { Peer::Current } else { Peer::Stranger }, has_records);
+                Ok(is_voter.then_some(last))
+            }
+            Ok(_) => {
+                contact.on_probe(Peer::Older, false);
+                Ok(None)
+            }
+            Err(error) => {
+                contact.on_failed_probe(explain(&error), patience_ms);
+                Err(error)
+            }
+        })
+    }
+
+    /// Compares logs with a voter, and records the result. Returns what was compared, and the result.
+    async fn compare_with(&self, node: NodeId) -> io::Result<(Account, Verdict)> {
+        let own = self.history.account().await.map_err(io::Error::other)?;
+        let Message::CompareResponse(verdict) = self.peers.inquire(node, &Message::Compare(own.clone())).await? else {
+            return Err(io::ErrorKind::InvalidData.into());
+        };
+        // Only the voter that is ahead can find the other's last committed entry.
+        let theirs = Account { term: u64::MAX, committed: verdict.committed, tail: Vec::new() };
+        let diverges =
+            verdict.diverges || self.history.compare(&theirs, false).await.map_err(io::Error::other)?.diverges;
+        let was_known = self.peers.contact(node, |contact| std::mem::replace(&mut contact.diverges, diverges));
+        if !diverges {
+            return Ok((own, verdict));
+        }
+        let [here, there] = [own.committed, verdict.committed].map(|point| {
+            let position = point.map(|point| point.position).unwrap_or_default();
+            format!("offset {} in epoch {}", position.end, position.epoch)
+        });
+        let reason = format!(
+            "the metadata log diverges from that of voter {node} (committed up to {here} here, and up to {there} \
+             there): voters whose disks were replaced or restored have elected a leader that lacks records"
+        );
+        if verdict.is_established {
+            let dir = self.history.state_machine.lock().dir().display().to_string();
+            self.diverged.send_replace(Some(format!(
+                "{reason}. To follow that leader and give up those records, move {dir} away. To keep them, stop the \
+                 other controllers, move their metadata logs away, and start this one first"
+            )));
+        } else if !was_known {
+            tracing::error!(reason, "this controller refuses to follow another voter");
+        }
+        Ok((own, Verdict { diverges, ..verdict }))
+    }
+
+    /// Restarts the replication to a follower that stays behind. A follower that lost entries looks complete to
+    /// openraft until it rejects a new one, so the leader writes an entry that every voter skips.
+    ///
+    /// `behind` is the result of the previous call: the follower's last entry, and for how many probes it has been
+    /// that.
+    async fn nudge(&self, node: NodeId, last: Option<LogId>, behind: Option<Behind>) -> Option<Behind> {
+        if !serve::is_leader(&self.history.raft) || last >= self.history.journal.last() {
+            return None;
+        }
+        let probes = behind.filter(|(before, _)| *before == last).map_or(0, |(_, probes)| probes.wrapping_add(1));
+        if probes % NUDGE_EVERY == 1 {
+            self.peers.limit_matched(node, last);
+            // No term is 0, so this batch never matches the log.
+            let batch = batches::control_batch(Offset(0), LeaderEpoch(0), clock::now(), &[Control::SnapshotFooter]);
+            let _ = self.history.raft.client_write_ff(Proposal::new(batch.ok()?).ok()?).await;
+        }
+        Some((last, probes))
+    }
+}
+
+type Behind = (Option<LogId>, u32);
+
+/// Describes a failed probe for the operator.
+fn explain(error: &io::Error) -> String {
+    match error.kind() {
+        io::ErrorKind::TimedOut => "it does not respond".to_owned(),
+        io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset | io::ErrorKind::BrokenPipe => format!(
+            "it closes the connection ({error}): its listener may expect another security protocol, or this node's \
+             principal may lack CLUSTER_ACTION"
+        ),
+        _ => error.to_string(),
+    }
+}

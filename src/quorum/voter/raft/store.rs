@@ -1,0 +1,192 @@
+//! openraft's log storage. Raft entries are stored in the [`Journal`], and the vote in Kafka's `quorum-state` file.
+
+use std::fmt::Debug;
+use std::io;
+use std::ops::RangeBounds;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use model::{DirectoryId, NodeId};
+use openraft::storage::{LogFlushed, LogState, RaftLogStorage};
+use openraft::{AnyError, OptionalSend, RaftLogReader, StorageError, StorageIOError};
+use parking_lot::Mutex;
+
+use super::{Types, Vote, epoch_of, node_id, raft_id};
+use crate::files::entry::{Entry, LogId, term};
+use crate::files::journal::Journal;
+use crate::files::mark::{Mark, Marks};
+use crate::files::quorum_state::QuorumState;
+use crate::state::metadata_state_machine::MetadataStateMachine;
+
+type Failed = StorageError<u64>;
+
+/// Maximum bytes of entries read for one AppendEntries request. The first entry is always included.
+const MAX_READ: usize = 1024 * 1024;
+
+/// The entries and the vote of this voter. Clones share the state.
+#[derive(Clone)]
+pub(crate) struct Store {
+    dir: PathBuf,
+    journal: Arc<Journal>,
+    state_machine: Arc<Mutex<MetadataStateMachine>>,
+    votes: Arc<Mutex<Votes>>,
+}
+
+/// The vote in `quorum-state` and the latest vote in memory. The file may lag behind: if this voter's candidate wins
+/// the election, the file records the win only later, in [`Store::write_leader`].
+struct Votes {
+    static_voters: Option<Vec<NodeId>>,
+    written: Option<QuorumState>,
+    latest: Option<Vote>,
+}
+
+impl Store {
+    /// Creates the storage from the files of a directory. `static_voters` is the voter list to write to
+    /// `quorum-state`, or `None` for a dynamic quorum.
+    pub(crate) fn new(
+        dir: &Path,
+        journal: Journal,
+        state_machine: Arc<Mutex<MetadataStateMachine>>,
+        static_voters: Option<Vec<NodeId>>,
+    ) -> io::Result<Self> {
+        let written = QuorumState::read(dir)?;
+        // Start in the last entry's term or a later one, even if `quorum-state` is missing. Otherwise a
+        // second leader could be elected for a past term.
+        let floor = journal
+            .last()
+            .map(|id| Vote { leader_id: openraft::LeaderId { term: term(&id), voted_for: None }, committed: false });
+        let latest = match (written.as_ref().map(vote_of), floor) {
+            (Some(vote), Some(floor)) if floor.leader_id.term > vote.leader_id.term => Some(floor),
+            (vote, floor) => vote.or(floor.filter(|floor| floor.leader_id.term > 0)),
+        };
+        let votes = Arc::new(Mutex::new(Votes { static_voters, written, latest }));
+        Ok(Self { dir: dir.to_owned(), journal: Arc::new(journal), state_machine, votes })
+    }
+
+    pub(crate) fn journal(&self) -> &Arc<Journal> {
+        &self.journal
+    }
+
+    /// Writes the leader to `quorum-state`, for operators and for compatibility with Apache Kafka. Correctness does not
+    /// depend on this write, because a restarted voter does not assume that the stored leader still leads.
+    pub(crate) fn write_leader(&self) -> io::Result<()> {
+        let mut votes = self.votes.lock();
+        let Some(vote) = votes.latest else { return Ok(()) };
+        votes.write(&self.dir, &vote)
+    }
+
+    async fn blocking<T: Send + 'static>(
+        &self,
+        wrap: fn(AnyError) -> StorageIOError<u64>,
+        work: impl FnOnce(&Self) -> io::Result<T> + Send + 'static,
+    ) -> Result<T, Failed> {
+        let this = self.clone();
+        let done = host::task::blocking(move || work(&this)).await.map_err(io::Error::other);
+        done.and_then(|result| result).map_err(|error| wrap(AnyError::new(&error)).into())
+    }
+
+    fn purge_upto(&self, upto: LogId) -> io::Result<()> {
+        // Hold the state machine's lock while rewriting the `Marks` file, because receiving a snapshot also updates
+        // that file under this lock.
+        let state_machine = self.state_machine.lock();
+        let marks = Marks::read(&self.dir)?.unwrap_or_default();
+        let still_incoming = marks.incoming.clone().filter(|mark| mark.id > Some(upto));
+        let incoming = marks.incoming.filter(|mark| mark.id == Some(upto));
+        let known_position = self.journal.position_of(upto).or(incoming.as_ref().map(|mark| mark.position));
+        let position = known_position.unwrap_or(state_machine.mark().position);
+        let members = incoming.map_or_else(|| state_machine.mark().members.clone(), |mark| mark.members);
+        // Flush the metadata log first: after the purge it holds the only local copy of these entries' records.
+        state_machine.flush().map_err(io::Error::other)?;
+        let base = Mark { id: Some(upto), position, members };
+        Marks { base, incoming: still_incoming, replaces: marks.replaces }.write(&self.dir)?;
+        drop(state_machine);
+        self.journal.purge_upto((upto, position))
+    }
+}
+
+impl Votes {
+    fn write(&mut self, dir: &Path, vote: &Vote) -> io::Result<()> {
+        let node = vote.leader_id.voted_for.map_or(NodeId::NONE, node_id);
+        let state = QuorumState {
+            leader: if vote.committed { node } else { NodeId::NONE },
+            epoch: epoch_of(vote.leader_id.term),
+            voted: if vote.committed { NodeId::NONE } else { node },
+            voted_directory: DirectoryId::ZERO,
+            static_voters: self.static_voters.clone(),
+        };
+        if self.written.as_ref() != Some(&state) {
+            state.write(dir)?;
+            self.written = Some(state);
+        }
+        Ok(())
+    }
+}
+
+/// Restores this voter's vote from `quorum-state`. The leader in the file may no longer be the leader, so it is treated
+/// only as the candidate that this voter voted for.
+fn vote_of(state: &QuorumState) -> Vote {
+    let term = u64::try_from(state.epoch.0).unwrap_or(0);
+    let candidate = [state.leader, state.voted].into_iter().find(|node| *node != NodeId::NONE).map(raft_id);
+    Vote { leader_id: openraft::LeaderId { term, voted_for: candidate }, committed: false }
+}
+
+impl RaftLogReader<Types> for Store {
+    async fn try_get_log_entries<R: RangeBounds<u64> + Clone + Debug + OptionalSend>(
+        &mut self,
+        range: R,
+    ) -> Result<Vec<Entry>, Failed> {
+        Ok(self.journal.read(range, usize::MAX))
+    }
+
+    async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> Result<Vec<Entry>, Failed> {
+        Ok(self.journal.read(start..end, MAX_READ))
+    }
+}
+
+impl RaftLogStorage<Types> for Store {
+    type LogReader = Self;
+
+    async fn get_log_state(&mut self) -> Result<LogState<Types>, Failed> {
+        Ok(LogState { last_purged_log_id: self.journal.base().0, last_log_id: self.journal.last() })
+    }
+
+    async fn get_log_reader(&mut self) -> Self {
+        self.clone()
+    }
+
+    async fn save_vote(&mut self, vote: &Vote) -> Result<(), Failed> {
+        let vote = *vote;
+        let work = move |this: &Self| {
+            let mut votes = this.votes.lock();
+            let written_vote = votes.written.as_ref().map(|state| vote_of(state).leader_id);
+            votes.latest = Some(vote);
+            // Skip the write if `quorum-state` already has this term and candidate, and the only news is that the
+            // candidate has won.
+            if vote.committed && written_vote == Some(vote.leader_id) { Ok(()) } else { votes.write(&this.dir, &vote) }
+        };
+        self.blocking(StorageIOError::write_vote, work).await
+    }
+
+    async fn read_vote(&mut self) -> Result<Option<Vote>, Failed> {
+        Ok(self.votes.lock().latest)
+    }
+
+    async fn append<I>(&mut self, entries: I, callback: LogFlushed<Types>) -> Result<(), Failed>
+    where
+        I: IntoIterator<Item = Entry> + OptionalSend,
+        I::IntoIter: OptionalSend,
+    {
+        let entries: Vec<Entry> = entries.into_iter().collect();
+        self.blocking(StorageIOError::write_logs, move |this| this.journal.append(entries)).await?;
+        callback.log_io_completed(Ok(()));
+        Ok(())
+    }
+
+    async fn truncate(&mut self, since: LogId) -> Result<(), Failed> {
+        self.blocking(StorageIOError::write_logs, move |this| this.journal.truncate(since.index)).await
+    }
+
+    async fn purge(&mut self, upto: LogId) -> Result<(), Failed> {
+        self.blocking(StorageIOError::write_logs, move |this| this.purge_upto(upto)).await
+    }
+}

@@ -1,0 +1,262 @@
+//! Starts a voter from its disk: loads the metadata log, the latest snapshot and the journal of Raft entries
+//! (`KafkaRaftClient.initialize`).
+
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::sync::Arc;
+
+use metadata::Image;
+use metadata::history::History;
+use model::{ClusterId, DirectoryId, LeaderEpoch, NodeId, Offset, Timestamp};
+
+use super::{activation, raft};
+use crate::error::StartError;
+use crate::files::control::Voter;
+use crate::files::entry::term;
+use crate::files::format::KRAFT_VERSIONS;
+use crate::files::journal::Journal;
+use crate::files::log::MetadataLog;
+use crate::files::mark::{Mark, Marks};
+use crate::files::position::{ApplyResult, OffsetAndEpoch, synthetic_log_id};
+use crate::files::snapshot::{KraftState, SnapshotId};
+use crate::settings::QuorumConfig;
+use crate::state::cleaner::Snapshots;
+use crate::state::foreign_log;
+use crate::state::load::{Replayed, check_dir, check_levels, replay_snapshot, usable_snapshots};
+use crate::state::metadata_state_machine::{
+    self, AppliedImage, LoadedState, MetadataSnapshot, MetadataStateMachine, Unconfirmed,
+};
+
+/// A voter as loaded from disk, before it contacts other voters.
+pub(crate) struct LoadedVoter {
+    pub(crate) state_machine: MetadataStateMachine,
+    pub(crate) journal: Journal,
+    pub(crate) voters: VoterSet,
+    pub(crate) cluster: ClusterId,
+    pub(crate) directory: DirectoryId,
+}
+
+/// The voters of the quorum.
+#[derive(Clone, Debug)]
+pub(crate) struct VoterSet {
+    /// All voters, ordered by node id.
+    pub(crate) ids: Vec<NodeId>,
+    /// The dynamic voters with their directories; empty if voters are static. This node's entry has its current
+    /// directory and endpoints.
+    pub(crate) dynamic: Vec<Voter>,
+}
+
+impl VoterSet {
+    /// Returns the voters for the `quorum-state` file, which lists them only if they are static.
+    pub(crate) fn static_ids(&self) -> Option<Vec<NodeId>> {
+        self.dynamic.is_empty().then(|| self.ids.clone())
+    }
+}
+
+/// Loads a voter from a formatted directory. Blocks on the disk.
+pub(crate) fn start(config: &QuorumConfig, now: Timestamp) -> Result<LoadedVoter, StartError> {
+    let (meta, dir) = check_dir(&config.dir, config.node_id)?;
+    let log = MetadataLog::open(&dir, &config.log, now)?;
+    let marks = foreign_log::resume_replacement(&dir, &log, now)?;
+    let snapshots = usable_snapshots(&dir, &log, now)?;
+    let latest = snapshots.last().copied();
+    let is_replacing = marks
+        .as_ref()
+        .is_some_and(|marks| foreign_log::is_pending(marks, metadata_state_machine::log_end(&log, latest)));
+    let (journal, mut mark) = match marks {
+        Some(Marks { base, .. }) if is_replacing => (Journal::open(&dir, (base.id, base.position))?, base),
+        marks => reconcile(config, &dir, (&log, latest), marks, now)?,
+    };
+    let replayed = if is_replacing { replay_replacement(&dir, latest, &mark)? } else { replay(&dir, &log, latest)? };
+    if replayed.image.metadata_version().is_none() {
+        activation::bootstrap(&config.dir)?;
+    }
+    let unconfirmed = if mark.is_confirmed() { None } else { Some(unconfirmed(&dir, latest, is_replacing)?) };
+    let directory = meta.directory_id.unwrap_or(DirectoryId::ZERO);
+    let voters = check_voters(config, directory, &replayed.kraft_state)?;
+    if mark.members.log_id().is_none() {
+        mark.members = raft::members(&voters.ids);
+    }
+    let Replayed { image, kraft_state, voters_offset, bytes, last_timestamp, history } = replayed;
+    let snapshots = Snapshots::new(&dir, &config.log, snapshots, host::clock::monotonic());
+    let loaded = LoadedState {
+        log,
+        image,
+        mark,
+        kraft_state,
+        voters_offset,
+        bytes_since_snapshot: bytes,
+        last_timestamp,
+        history,
+        snapshots,
+        unconfirmed,
+    };
+    Ok(LoadedVoter {
+        state_machine: MetadataStateMachine::new(&dir, loaded),
+        journal,
+        voters,
+        cluster: meta.cluster_id,
+        directory,
+    })
+}
+
+/// Reconciles the journal (openraft's log) with the metadata log. Returns the journal and a [`Mark`]. The mark
+/// identifies the last journal entry whose records are all in the metadata log, and the log position after them. If the
+/// metadata log has only some of an entry's records, those records are truncated.
+///
+/// If the journal is missing, or the log has a newer epoch than the journal, then Apache Kafka was the log's last
+/// writer. A new journal then starts at the log's end, and the log is *unconfirmed*: its tail might be uncommitted.
+fn reconcile(
+    config: &QuorumConfig,
+    dir: &Path,
+    (log, latest): (&MetadataLog, Option<SnapshotId>),
+    marks: Option<Marks>,
+    now: Timestamp,
+) -> Result<(Journal, Mark), StartError> {
+    let log_end = metadata_state_machine::log_end(log, latest);
+    let restart_journal = |journal: Option<Journal>| {
+        let base = Mark { id: synthetic_log_id(log_end), position: log_end, ..Mark::default() };
+        if base.id.is_some() {
+            Marks { base: base.clone(), incoming: None, replaces: None }.write(dir)?;
+        }
+        let start = (base.id, base.position);
+        match journal {
+            None => Ok((Journal::open(dir, start)?, base)),
+            Some(journal) => {
+                journal.restart(start)?;
+                Ok((journal, base))
+            }
+        }
+    };
+    if marks.is_none() && !Journal::exists(dir)? {
+        return restart_journal(None);
+    }
+    let marks = marks.unwrap_or_default();
+    if marks.replaces.is_some() {
+        tracing::info!(end = log_end.end.0, epoch = log_end.epoch.0, "the metadata log was written by another program");
+        return restart_journal(Some(Journal::open(dir, (None, OffsetAndEpoch::default()))?));
+    }
+    let base = marks.incoming.filter(|incoming| incoming.position.id() <= log_end.id()).unwrap_or(marks.base);
+    let journal = Journal::open(dir, (base.id, base.position))?;
+    let journal_end = journal.end();
+    let raft_epoch = journal.last().map_or(LeaderEpoch(0), |id| raft::epoch_of(term(&id))).max(journal_end.epoch);
+    if log_end.epoch > raft_epoch || log_end.end > journal_end.end && is_only_voter(config, dir, log, latest)? {
+        tracing::info!(end = log_end.end.0, epoch = log_end.epoch.0, "the metadata log was written by another program");
+        return restart_journal(Some(journal));
+    }
+    if log_end.end > journal_end.end {
+        tracing::warn!(
+            end = log_end.end.0,
+            journal_end = journal_end.end.0,
+            "truncated metadata records that are not in the Raft journal"
+        );
+        log.truncate(journal_end.end, now)?;
+    }
+    if log_end.end < base.position.end {
+        return Err(StartError::Short { end: log_end.end, expected: base.position.end });
+    }
+    let mut mark = base;
+    for stored in journal.entries() {
+        let openraft::EntryPayload::Normal(proposal) = &stored.entry.payload else { continue };
+        match stored.result {
+            ApplyResult::Appended(end) if end <= log.end() => {
+                (mark.id, mark.position) = (Some(stored.entry.log_id), stored.after)
+            }
+            ApplyResult::Appended(_) => {
+                // The log lacks some or all of this entry's records, so truncate it to the entry's base offset.
+                log.truncate(proposal.base, now)?;
+                break;
+            }
+            ApplyResult::Skipped => {}
+        }
+    }
+    Ok((journal, mark))
+}
+
+/// Returns true if this node is the only voter, in which case its whole log is committed.
+fn is_only_voter(
+    config: &QuorumConfig,
+    dir: &Path,
+    log: &MetadataLog,
+    latest: Option<SnapshotId>,
+) -> Result<bool, StartError> {
+    let kraft_state = replay(dir, log, latest)?.kraft_state;
+    let dynamic = kraft_state.voters.unwrap_or_default();
+    let mut ids = dynamic.iter().map(|voter| voter.id).chain(config.static_voters.iter().copied());
+    Ok(ids.all(|voter| voter == config.node_id))
+}
+
+fn replay(dir: &Path, log: &MetadataLog, latest: Option<SnapshotId>) -> Result<Replayed, StartError> {
+    let mut replayed = replay_snapshot(dir, latest)?;
+    let Replayed { image, kraft_state, voters_offset, last_timestamp, history, .. } = &mut replayed;
+    let bytes = log.for_each(latest.map_or(Offset(0), |id| id.end), |offset, batch, entry| {
+        *last_timestamp = batch.max_timestamp();
+        metadata_state_machine::replay_record((offset, batch), entry, image, kraft_state, voters_offset, history)
+    });
+    // Check the feature levels before reporting a replay error. An unsupported level may allow records that Ottla
+    // cannot decode, and those records would be reported as corrupt.
+    check_levels(image)?;
+    replayed.bytes = bytes?;
+    Ok(replayed)
+}
+
+/// Loads the snapshot that the leader sent to replace the local log. If the leader's log was empty, loads the latest
+/// local snapshot instead.
+fn replay_replacement(dir: &Path, latest: Option<SnapshotId>, mark: &Mark) -> Result<Replayed, StartError> {
+    let Some(MetadataSnapshot { image, kraft_state, last_contained, .. }) = foreign_log::read_replacement(dir, mark)?
+    else {
+        return replay_snapshot(dir, latest);
+    };
+    let image = Image::clone(&image);
+    let voters_offset = mark.position.end.plus(-1);
+    Ok(Replayed {
+        image,
+        kraft_state,
+        voters_offset,
+        bytes: 0,
+        last_timestamp: last_contained,
+        history: History::default(),
+    })
+}
+
+/// Returns the state to publish while the log's tail may be uncommitted: the state in the latest snapshot.
+fn unconfirmed(dir: &Path, latest: Option<SnapshotId>, replaces_log: bool) -> Result<Unconfirmed, StartError> {
+    let snapshot = replay_snapshot(dir, latest)?;
+    let (image, kraft_version) = (Arc::new(snapshot.image), snapshot.kraft_state.kraft_version);
+    let (end, epoch) = latest.map_or_else(Default::default, |id| (id.end, id.epoch));
+    Ok(Unconfirmed { confirmed: AppliedImage { image, end, epoch, kraft_version }, replaces_log })
+}
+
+/// Returns the voters, and checks that this node is one of them.
+fn check_voters(config: &QuorumConfig, found: DirectoryId, kraft_state: &KraftState) -> Result<VoterSet, StartError> {
+    let node = config.node_id;
+    let in_order = |ids: &mut dyn Iterator<Item = NodeId>| ids.collect::<BTreeSet<_>>().into_iter().collect::<Vec<_>>();
+    if kraft_state.kraft_version == 0 {
+        let ids = in_order(&mut config.static_voters.iter().copied());
+        return match ids.as_slice() {
+            [] => Err(StartError::NoVoters),
+            ids if !ids.contains(&node) => Err(StartError::NotAVoter(node, ids.to_vec())),
+            _ => Ok(VoterSet { ids, dynamic: Vec::new() }),
+        };
+    }
+    let mut dynamic = kraft_state.voters.clone().unwrap_or_default();
+    let ids = in_order(&mut dynamic.iter().map(|voter| voter.id));
+    if ids.is_empty() {
+        return Err(StartError::NoVoters);
+    }
+    let Some(own) = dynamic.iter_mut().find(|voter| voter.id == node) else {
+        return Err(StartError::NotAVoter(node, ids));
+    };
+    // Accept any directory if the recorded id is zero: such a voter predates directory ids.
+    let expected = own.directory_id;
+    if expected != found && !expected.is_zero() {
+        return Err(StartError::OtherDirectory { node, expected, found });
+    }
+    // Require a configured address for every other voter: the addresses in the metadata log are not used to connect.
+    if let Some(other) = ids.iter().copied().find(|id| *id != node && !config.static_voters.contains(id)) {
+        return Err(StartError::NoAddress(other));
+    }
+    let endpoints = config.endpoints.clone();
+    *own = Voter { id: node, directory_id: found, endpoints, kraft_versions: KRAFT_VERSIONS };
+    Ok(VoterSet { ids, dynamic })
+}
