@@ -3,6 +3,7 @@
 //! observer, KIP-595, KIP-630).
 
 mod committed;
+mod error;
 mod fetcher;
 mod open;
 mod replica;
@@ -28,6 +29,7 @@ use crate::state::metadata_state_machine::AppliedImage;
 use crate::state::publisher::ImagePublisher;
 use crate::status::Status;
 
+use error::ObserverFailure;
 use fetcher::Fetcher;
 use replica::LogReplica;
 
@@ -138,7 +140,8 @@ impl Observer {
         let mut fetcher = Fetcher::new(&config, source, Arc::new(replica), status.clone());
         let task = task::spawn(async move {
             let ended = task::catch_future_panic(fetcher.run(stopped)).await;
-            if let Err(reason) = ended.unwrap_or_else(|panic| Err(format!("a panic: {panic}"))) {
+            if let Err(failure) = ended.unwrap_or_else(|panic| Err(ObserverFailure::Panic(panic))) {
+                let reason = failure.to_string();
                 tracing::error!(reason, "the observer failed; the metadata is no longer updated");
                 status.send_modify(|status| status.failure = Some(reason.into()));
             }

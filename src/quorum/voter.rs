@@ -9,6 +9,7 @@ pub(crate) mod activation;
 mod active_controller;
 pub(crate) mod describe;
 mod driver;
+mod failure;
 pub(crate) mod handle;
 pub(crate) mod raft;
 mod raft_instance;

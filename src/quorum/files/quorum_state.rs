@@ -49,6 +49,17 @@ struct VoterJson {
     voter_id: i32,
 }
 
+/// The file is not in Kafka's format.
+#[derive(Debug, thiserror::Error)]
+enum ParseError {
+    #[error(transparent)]
+    Json(#[from] serde_json::Error),
+    #[error("data_version {0} is not supported")]
+    Version(i16),
+    #[error(transparent)]
+    Directory(<DirectoryId as std::str::FromStr>::Err),
+}
+
 impl QuorumState {
     /// Reads the file. Returns `None` if it does not exist, and an `InvalidData` error if it is not in Kafka's format.
     pub fn read(dir: &Path) -> io::Result<Option<Self>> {
@@ -67,10 +78,10 @@ impl QuorumState {
         host::fs::write_atomically(dir.join(FILE_NAME), self.to_text()?.as_bytes())
     }
 
-    fn parse(text: &str) -> Result<Self, String> {
-        let json: Json = serde_json::from_str(text).map_err(|e| e.to_string())?;
+    fn parse(text: &str) -> Result<Self, ParseError> {
+        let json: Json = serde_json::from_str(text)?;
         if !(0..=1).contains(&json.data_version) {
-            return Err(format!("data_version {} is not supported", json.data_version));
+            return Err(ParseError::Version(json.data_version));
         }
         let voted_directory = json.voted_directory_id.as_deref().map_or(Ok(DirectoryId::ZERO), str::parse);
         let voters = json.current_voters.unwrap_or_default().into_iter().map(|v| NodeId(v.voter_id)).collect();
@@ -78,7 +89,7 @@ impl QuorumState {
             leader: NodeId(json.leader_id),
             epoch: LeaderEpoch(json.leader_epoch),
             voted: NodeId(json.voted_id),
-            voted_directory: voted_directory.map_err(|e| e.to_string())?,
+            voted_directory: voted_directory.map_err(ParseError::Directory)?,
             static_voters: (json.data_version == 0).then_some(voters),
         })
     }

@@ -7,7 +7,8 @@ use host::clock::{self, Instant};
 use host::{random, task};
 use tokio::sync::{oneshot, watch};
 
-use super::replica::{ApplyError, BatchIdentity, LogReplica};
+use super::error::{ApplyError, BadResponse, ObserverFailure};
+use super::replica::{BatchIdentity, LogReplica};
 use super::{MetadataFetchResponse, MetadataSource, ObserverConfig};
 use crate::fetch::{Fetched, SnapshotChunk};
 use crate::files::position::OffsetAndEpoch;
@@ -84,7 +85,7 @@ impl Fetcher {
     }
 
     /// Runs until it is stopped. An error is fatal: the observer cannot continue.
-    pub(super) async fn run(&mut self, mut stopped: oneshot::Receiver<()>) -> Result<(), String> {
+    pub(super) async fn run(&mut self, mut stopped: oneshot::Receiver<()>) -> Result<(), ObserverFailure> {
         self.doubt_last_batch().await;
         loop {
             let source = self.source.clone();
@@ -106,14 +107,14 @@ impl Fetcher {
                 Ok(Response::FetchSnapshot(chunk)) => self.on_snapshot_chunk(chunk).await,
                 Err(error) => {
                     self.doubt_last_batch().await;
-                    Err(ApplyError::BadResponse(error.to_string()))
+                    Err(BadResponse::Io(error).into())
                 }
             };
             match applied {
                 Ok(()) if self.incoming.is_none() => self.recovered(),
                 // Do not reset the backoff until the snapshot download is complete.
                 Ok(()) => {}
-                Err(ApplyError::BadResponse(reason)) => self.back_off(&reason),
+                Err(ApplyError::BadResponse(reason)) => self.back_off(&reason.to_string()),
                 Err(ApplyError::Fatal(reason)) => {
                     // Ignore a second failure: the first one says more.
                     let replica = self.replica.clone();
@@ -153,9 +154,7 @@ impl Fetcher {
         let (leader, epoch) = (response.leader, response.epoch);
         let known = self.status.borrow().epoch;
         if epoch < known {
-            return Err(ApplyError::BadResponse(format!(
-                "the controller responded with stale leader epoch {epoch}; the latest known epoch is {known}"
-            )));
+            return Err(BadResponse::StaleEpoch { epoch, known }.into());
         }
         self.status.send_if_modified(|status| {
             let changed = status.leader != leader || status.epoch != epoch;
@@ -192,13 +191,8 @@ impl Fetcher {
         let is_size_consistent = incoming.size.is_none_or(|size| size == chunk.size) && received <= chunk.size;
         if !is_size_consistent || chunk.bytes.is_empty() || chunk.bytes.len() > self.snapshot_max_bytes {
             // Earlier chunks may be corrupt too. Return without putting `incoming` back, so the download starts over.
-            return Err(ApplyError::BadResponse(format!(
-                "invalid chunk of {} bytes at position {} of snapshot {} (total size {} bytes)",
-                chunk.bytes.len(),
-                incoming.download.received(),
-                incoming.id.file_name(),
-                chunk.size
-            )));
+            let (id, at) = (incoming.id, incoming.download.received());
+            return Err(BadResponse::Chunk { id, at, len: chunk.bytes.len(), size: chunk.size }.into());
         }
         incoming.size = Some(chunk.size);
         incoming.download.append(chunk.bytes).await.map_err(failure)?;
@@ -232,15 +226,15 @@ impl Fetcher {
         }
     }
 
-    async fn housekeeping(&mut self) -> Result<(), String> {
+    async fn housekeeping(&mut self) -> Result<(), ObserverFailure> {
         self.next_housekeeping = clock::monotonic().plus_ms(HOUSEKEEPING_MS);
         let replica = self.replica.clone();
-        task::blocking(move || replica.flush_and_clean()).await.map_err(|e| e.to_string())?
+        task::blocking(move || replica.flush_and_clean()).await?
     }
 
-    async fn finish(&mut self) -> Result<(), String> {
+    async fn finish(&mut self) -> Result<(), ObserverFailure> {
         let replica = self.replica.clone();
-        task::blocking(move || replica.close()).await.map_err(|e| e.to_string())?
+        task::blocking(move || replica.close()).await?
     }
 }
 
@@ -267,9 +261,9 @@ async fn send(
 async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, ApplyError> + Send + 'static,
 ) -> Result<T, ApplyError> {
-    task::blocking(work).await.map_err(|e| ApplyError::Fatal(e.to_string()))?
+    task::blocking(work).await.map_err(ObserverFailure::Task)?
 }
 
 fn failure(error: io::Error) -> ApplyError {
-    ApplyError::Fatal(error.to_string())
+    ApplyError::Fatal(error.into())
 }

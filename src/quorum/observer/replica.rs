@@ -9,6 +9,7 @@ use model::batch::Batch;
 use model::{DirectoryId, LeaderEpoch, NodeId, Offset, Timestamp};
 use parking_lot::Mutex;
 
+use super::error::{ApplyError, BadResponse, ObserverFailure};
 use super::{MetadataFetchResponse, committed};
 use crate::fetch::Fetched;
 use crate::files::mark::Mark;
@@ -16,24 +17,9 @@ use crate::files::position::OffsetAndEpoch;
 use crate::files::quorum_state::QuorumState;
 use crate::files::snapshot::SnapshotId;
 use crate::state::cleaner;
-use crate::state::metadata_state_machine::{MetadataStateMachine, StateMachineError, uncommitted};
+use crate::state::metadata_state_machine::{MetadataStateMachine, uncommitted};
 use crate::state::publisher::ImagePublisher;
 use crate::state::snapshot_download::SnapshotDownload;
-
-/// Failure to apply a response.
-#[derive(Debug)]
-pub(super) enum ApplyError {
-    /// The response is invalid; the next one may be valid.
-    BadResponse(String),
-    /// The replica cannot continue.
-    Fatal(String),
-}
-
-impl From<StateMachineError> for ApplyError {
-    fn from(error: StateMachineError) -> Self {
-        Self::Fatal(error.to_string())
-    }
-}
 
 /// What identifies a batch: controllers that have lost their log use the same offsets and epochs again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -106,7 +92,7 @@ impl LogReplica {
         response: MetadataFetchResponse,
         requested: OffsetAndEpoch,
     ) -> Result<Option<SnapshotId>, ApplyError> {
-        self.write_leader(response.leader, response.epoch).map_err(|e| ApplyError::Fatal(e.to_string()))?;
+        self.write_leader(response.leader, response.epoch).map_err(ObserverFailure::Io)?;
         match response.fetch.fetched {
             Fetched::Batches(bytes) => {
                 self.append(&bytes, requested, response.epoch, response.fetch.high_watermark).map(|()| None)
@@ -123,8 +109,7 @@ impl LogReplica {
         epoch: LeaderEpoch,
         committed: Offset,
     ) -> Result<(), ApplyError> {
-        let batches = uncommitted::check_batches(bytes, requested, epoch)
-            .map_err(|invalid| ApplyError::BadResponse(invalid.to_string()))?;
+        let batches = uncommitted::check_batches(bytes, requested, epoch).map_err(BadResponse::Batches)?;
         let mut state_machine = self.state_machine.lock();
         state_machine.append_uncommitted(&batches)?;
         // The leader found no divergence at the fetch position, so the local log matches the leader's. All local
@@ -132,7 +117,7 @@ impl LogReplica {
         let has_applied = state_machine.commit_upto(committed).map_err(|error| {
             // An unsupported feature level allows records that cannot be decoded, so name the feature if there is one.
             let levels = crate::state::load::check_levels(state_machine.image());
-            ApplyError::Fatal(levels.map_or_else(|unsupported| unsupported.to_string(), |()| error.to_string()))
+            levels.map_or_else(ObserverFailure::Unsupported, |()| error.into())
         })?;
         let applied = has_applied.then(|| state_machine.applied());
         drop(state_machine);
@@ -150,9 +135,7 @@ impl LogReplica {
             return Err(ApplyError::Fatal(diverged(&state_machine, committed, new_end)));
         }
         if new_end >= log_end.end {
-            let what =
-                format!("nothing to truncate: diverging epoch {epoch} ends at {end}, and the local log ends at ");
-            return Err(ApplyError::BadResponse(format!("{what}{} in epoch {}", log_end.end, log_end.epoch)));
+            return Err(BadResponse::NothingToTruncate { epoch, end, log_end }.into());
         }
         tracing::info!(from = new_end.0, end = log_end.end.0, "truncated uncommitted metadata");
         Ok(state_machine.truncate_to(new_end, host::clock::now())?)
@@ -165,12 +148,12 @@ impl LogReplica {
     }
 
     /// Records on disk how much of the log is committed.
-    pub(super) fn record_committed(&self) -> Result<(), String> {
+    pub(super) fn record_committed(&self) -> Result<(), ObserverFailure> {
         let state_machine = self.state_machine.lock();
         let position = self.committed(&state_machine);
         if position != *self.recorded.lock() {
-            state_machine.flush().map_err(|e| e.to_string())?;
-            committed::write(state_machine.dir(), position).map_err(|e| e.to_string())?;
+            state_machine.flush()?;
+            committed::write(state_machine.dir(), position)?;
             *self.recorded.lock() = position;
         }
         Ok(())
@@ -181,7 +164,7 @@ impl LogReplica {
         let state_machine = self.state_machine.lock();
         let applied = state_machine.mark().position;
         if id.end.0 < 0 || id.epoch.0 < 0 {
-            return Err(ApplyError::BadResponse(format!("invalid snapshot id {id:?}")));
+            return Err(BadResponse::SnapshotId(id).into());
         }
         // Epochs never decrease in a log. So if the snapshot's epoch is below that of the last applied record, the logs
         // have diverged, even if the snapshot ends at a higher offset.
@@ -201,8 +184,7 @@ impl LogReplica {
 
     /// Replaces the log with a fully downloaded snapshot.
     pub(super) fn install(&self, download: SnapshotDownload) -> Result<(), ApplyError> {
-        let snapshot =
-            download.finish(&self.state_machine, |_, _| Ok(())).map_err(|e| ApplyError::BadResponse(e.to_string()))?;
+        let snapshot = download.finish(&self.state_machine, |_, _| Ok(())).map_err(BadResponse::Io)?;
         let mut state_machine = self.state_machine.lock();
         state_machine.install(snapshot, host::clock::now())?;
         let applied = state_machine.applied();
@@ -237,23 +219,17 @@ impl LogReplica {
     }
 
     /// Flushes the log, and deletes old snapshots and segments.
-    pub(super) fn flush_and_clean(&self) -> Result<(), String> {
+    pub(super) fn flush_and_clean(&self) -> Result<(), ObserverFailure> {
         self.record_committed()?;
-        cleaner::flush_and_clean(&self.state_machine).map_err(|e| e.to_string())
+        Ok(cleaner::flush_and_clean(&self.state_machine)?)
     }
 
-    pub(super) fn close(&self) -> Result<(), String> {
+    pub(super) fn close(&self) -> Result<(), ObserverFailure> {
         self.record_committed()?;
-        cleaner::close(&self.state_machine).map_err(|e| e.to_string())
+        Ok(cleaner::close(&self.state_machine)?)
     }
 }
 
-fn diverged(state_machine: &MetadataStateMachine, committed: OffsetAndEpoch, at: Offset) -> String {
-    format!(
-        "the controllers' metadata log diverges at offset {at}, but everything before {applied} was committed here: \
-         their log was lost, or this directory belongs to another cluster; remove {dir} to fetch the log again, \
-         and to give up the topics that it lacks",
-        applied = committed.end,
-        dir = state_machine.dir().display()
-    )
+fn diverged(state_machine: &MetadataStateMachine, committed: OffsetAndEpoch, at: Offset) -> ObserverFailure {
+    ObserverFailure::Diverged { at, committed: committed.end, dir: state_machine.dir().to_owned() }
 }

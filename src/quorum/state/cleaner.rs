@@ -131,15 +131,12 @@ pub(crate) fn snapshot_if_due(state_machine: &Mutex<MetadataStateMachine>, now: 
 }
 
 /// Takes and writes a snapshot if one is due. Returns true if it did.
-pub(crate) async fn take_snapshot(
-    state_machine: &Arc<Mutex<MetadataStateMachine>>,
-    now: Instant,
-) -> Result<bool, String> {
+pub(crate) async fn take_snapshot(state_machine: &Arc<Mutex<MetadataStateMachine>>, now: Instant) -> io::Result<bool> {
     let Some(snapshot) = snapshot_if_due(state_machine, now) else { return Ok(false) };
     let state_machine = state_machine.clone();
     let written =
         task::blocking(move || metadata_state_machine::write_snapshot(&state_machine, &snapshot, clock::now()));
-    written.await.map_err(|e| e.to_string())?.map_err(|e| e.to_string())?;
+    written.await.map_err(io::Error::other)??;
     Ok(true)
 }
 

@@ -21,6 +21,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 
 use super::activation;
 use super::active_controller::{ActiveController, PendingWrite, Submission};
+use super::failure::VoterFailure;
 use super::handle::SubmitError;
 use super::raft::{self, Heartbeats, Peers, Raft, RestartRequest, Store};
 use super::start::VoterSet;
@@ -56,7 +57,7 @@ pub(crate) struct Driver {
     /// The pending write of the activation records (the first records of a new leader), and the term of that write.
     pub(crate) activation: Option<(u64, PendingWrite)>,
     /// The job that writes snapshots and applies retention, while it runs.
-    pub(crate) housekeeping: Option<task::JoinHandle<Result<(), String>>>,
+    pub(crate) housekeeping: Option<task::JoinHandle<Result<(), VoterFailure>>>,
     /// The wait for a leader.
     pub(crate) leaderless: LastingWait,
 }
@@ -80,7 +81,7 @@ impl Driver {
             &mut oneshot::Receiver<()>,
             &mut mpsc::Receiver<RestartRequest>,
         ),
-    ) -> Result<DriverExit, String> {
+    ) -> Result<DriverExit, VoterFailure> {
         let mut metrics = self.raft.metrics();
         let heartbeat_ms = self.peers.election.heartbeat_ms();
         let mut next_tick = clock::monotonic().plus_ms(heartbeat_ms);
@@ -106,7 +107,7 @@ impl Driver {
                 }
                 done = finished(&mut self.housekeeping) => done?,
                 committed = next_commit(&mut self.active_controller) => if !committed { self.resign() },
-                changed = metrics.changed() => if changed.is_err() { return Err("openraft stopped".to_owned()) },
+                changed = metrics.changed() => if changed.is_err() { return Err(VoterFailure::RaftStopped) },
                 count = submissions.recv_many(&mut events, MAX_GROUP), if takes_events => {
                     if count == 0 { break }
                     self.decide(events).await?;
@@ -128,8 +129,8 @@ impl Driver {
     }
 
     /// Updates this node's role after a change in openraft's state.
-    async fn on_metrics(&mut self, raft_state: &Metrics) -> Result<(), String> {
-        raft_state.running_state.as_ref().map_err(ToString::to_string)?;
+    async fn on_metrics(&mut self, raft_state: &Metrics) -> Result<(), VoterFailure> {
+        raft_state.running_state.clone()?;
         let leads = raft_state.state == ServerState::Leader && raft_state.current_leader == Some(raft_state.id);
         let epoch = raft::epoch_of(raft_state.current_term);
         if self.active_controller.as_ref().is_some_and(|active_controller| !leads || active_controller.epoch() != epoch)
@@ -172,7 +173,7 @@ impl Driver {
 
     /// Takes the next step towards making this node the active controller. The first call in a term proposes the
     /// activation records. A later call starts the controller, once those records are committed and published.
-    async fn become_active(&mut self, epoch: model::LeaderEpoch, term: u64) -> Result<(), String> {
+    async fn become_active(&mut self, epoch: model::LeaderEpoch, term: u64) -> Result<(), VoterFailure> {
         let position = { self.state_machine.lock().mark().position };
         if position.epoch == epoch && position.end != self.status.borrow().end {
             // Wait until the image with the activation records is published: anyone who sees this node as active must
@@ -188,8 +189,7 @@ impl Driver {
                 let voted_for_us = self.peers.granted(term);
                 activation::first_batches(&self.config, &state_machine, &self.voters, voted_for_us, epoch, clock::now())
             };
-            let activation = activation.map_err(|e| e.to_string())?;
-            self.activation = Some((term, self.raft.client_write_ff(activation).await.map_err(|e| e.to_string())?));
+            self.activation = Some((term, self.raft.client_write_ff(activation?).await?));
             return Ok(());
         }
         self.activation = None;
@@ -217,7 +217,7 @@ impl Driver {
         self.update_status(|status| status.active = false);
     }
 
-    async fn decide(&mut self, events: Vec<Submission>) -> Result<(), String> {
+    async fn decide(&mut self, events: Vec<Submission>) -> Result<(), VoterFailure> {
         let rejection = if !self.status.borrow().majority {
             Some(SubmitError::NoMajority)
         } else if self.active_controller.is_none() {
@@ -238,10 +238,10 @@ impl Driver {
             let proposals = active_controller.decide(events, clock::now());
             (active_controller, proposals)
         });
-        let (mut active_controller, proposals) = decided.await.map_err(|e| e.to_string())?;
+        let (mut active_controller, proposals) = decided.await?;
         for proposal in proposals {
             let end = proposal.end;
-            let write = self.raft.client_write_ff(proposal).await.map_err(|e| e.to_string())?;
+            let write = self.raft.client_write_ff(proposal).await?;
             active_controller.proposed(end, write);
         }
         self.active_controller = Some(active_controller);
@@ -274,7 +274,7 @@ impl Driver {
     }
 
     /// Purges the oldest applied entries once the journal exceeds [`JOURNAL_LIMITS`].
-    async fn purge_journal(&mut self, raft_state: &Metrics) -> Result<(), String> {
+    async fn purge_journal(&mut self, raft_state: &Metrics) -> Result<(), VoterFailure> {
         let journal = self.store.journal();
         let Some(upto) = journal.purgeable(JOURNAL_LIMITS.0, JOURNAL_LIMITS.1) else { return Ok(()) };
         let applied = raft_state.last_applied.map_or(0, |id| id.index);
@@ -292,7 +292,7 @@ impl Driver {
         } else {
             trigger.snapshot().await
         };
-        done.map_err(|e| e.to_string())
+        Ok(done?)
     }
 
     /// Starts a job that writes a snapshot if one is due, and removes old files. Returns false without starting it if
@@ -308,23 +308,22 @@ impl Driver {
         let (state_machine, store) = (self.state_machine.clone(), self.store.clone());
         let work = task::blocking(move || {
             if let Some(snapshot) = snapshot {
-                metadata_state_machine::write_snapshot(&state_machine, &snapshot, clock::now())
-                    .map_err(|e| e.to_string())?;
+                metadata_state_machine::write_snapshot(&state_machine, &snapshot, clock::now())?;
             }
-            store.write_leader().map_err(|e| e.to_string())?;
-            cleaner::flush_and_clean(&state_machine).map_err(|e| e.to_string())
+            store.write_leader()?;
+            Ok(cleaner::flush_and_clean(&state_machine)?)
         });
-        self.housekeeping = Some(task::spawn(async move { work.await.map_err(|e| e.to_string())? }));
+        self.housekeeping = Some(task::spawn(async move { work.await? }));
         true
     }
 
     /// Waits until the housekeeping job has ended.
-    pub(crate) async fn finish_housekeeping(&mut self) -> Result<(), String> {
+    pub(crate) async fn finish_housekeeping(&mut self) -> Result<(), VoterFailure> {
         if self.housekeeping.is_some() { finished(&mut self.housekeeping).await } else { Ok(()) }
     }
 
     /// Shuts down gracefully: transfers the leadership, and waits until the metadata log has all committed records.
-    async fn finish(&mut self) -> Result<(), String> {
+    async fn finish(&mut self) -> Result<(), VoterFailure> {
         let deadline = clock::monotonic().plus_ms(2_000);
         while self.active_controller.as_ref().is_some_and(ActiveController::has_in_flight)
             && self.status.borrow().majority
@@ -348,10 +347,10 @@ impl Driver {
         self.finish_housekeeping().await?;
         let (state_machine, store) = (self.state_machine.clone(), self.store.clone());
         let closed = task::blocking(move || {
-            store.write_leader().map_err(|e| e.to_string())?;
-            cleaner::close(&state_machine).map_err(|e| e.to_string())
+            store.write_leader()?;
+            Ok(cleaner::close(&state_machine)?)
         });
-        closed.await.map_err(|e| e.to_string())?
+        closed.await?
     }
 
     /// Asks the follower with the most complete log to become the leader, and waits until another voter leads.
@@ -419,9 +418,9 @@ async fn next_commit(active_controller: &mut Option<ActiveController>) -> bool {
 }
 
 /// Waits for the job to finish and clears it. Never returns if there is no job.
-async fn finished(job: &mut Option<task::JoinHandle<Result<(), String>>>) -> Result<(), String> {
+async fn finished(job: &mut Option<task::JoinHandle<Result<(), VoterFailure>>>) -> Result<(), VoterFailure> {
     let Some(running) = job else { return std::future::pending().await };
-    let done = running.await.map_err(|e| e.to_string());
+    let done = running.await;
     *job = None;
     done?
 }

@@ -14,6 +14,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 
 use super::active_controller::Submission;
 use super::driver::{Driver, DriverExit};
+use super::failure::VoterFailure;
 use super::raft::{MessageError, Peers, RestartRequest};
 use super::raft_instance::{RaftInstance, Shared};
 use super::start::{self, LoadedVoter};
@@ -199,7 +200,8 @@ impl Quorum {
         let task = task::spawn(async move {
             let ended =
                 task::catch_future_panic(run_voter(driver, &running_parts, (queue, stopped, restart_requests))).await;
-            if let Err(reason) = ended.unwrap_or_else(|panic| Err(format!("a panic: {panic}"))) {
+            if let Err(failure) = ended.unwrap_or_else(|panic| Err(VoterFailure::Panic(panic))) {
+                let reason = failure.to_string();
                 tracing::error!(reason, "the metadata log failed; nothing more can be committed");
                 status.send_modify(|status| status.failure = Some(reason.into()));
             }
@@ -219,7 +221,7 @@ impl Quorum {
         match elected.map(|status| status.failure.clone()) {
             Ok(None) => Ok(()),
             Ok(Some(reason)) => Err(failed(&reason)),
-            Err(_) => Err(failed("openraft stopped")),
+            Err(_) => Err(failed(&VoterFailure::RaftStopped.to_string())),
         }
     }
 
@@ -328,7 +330,7 @@ async fn run_voter(
         oneshot::Receiver<()>,
         mpsc::Receiver<RestartRequest>,
     ),
-) -> Result<(), String> {
+) -> Result<(), VoterFailure> {
     let is_only_voter = driver.voters.ids.len() == 1;
     loop {
         let running = parts.running();
@@ -346,15 +348,15 @@ async fn run_voter(
         // Poll the timers first, so that a timer's panic stops the node even if the voter restarts at the same time.
         let ended = tokio::select! {
             biased;
-            reason = failed(&mut timers) => Err(reason),
-            reason = running.probes.diverged() => Err(reason),
+            error = failed(&mut timers) => Err(error.into()),
+            reason = running.probes.diverged() => Err(reason.into()),
             ended = driver.run((&mut submissions, &mut stopped, &mut restarts)) => ended,
         };
         timers.shutdown().await;
         let housekeeping_result = driver.finish_housekeeping().await;
         let DriverExit::Restart(RestartRequest { vote, mark, done }) = ended? else { return Ok(()) };
         housekeeping_result?;
-        let next = running.restart(&parts.shared, vote, mark).await.map_err(|e| e.to_string())?;
+        let next = running.restart(&parts.shared, vote, mark).await?;
         (driver.raft, driver.store, driver.heartbeats) =
             (next.raft.clone(), next.store.clone(), next.heartbeats.clone());
         *parts.running.write() = Arc::new(next);
@@ -363,10 +365,10 @@ async fn run_voter(
 }
 
 /// Waits until one of the tasks panics, and returns the reason. Never returns if all of them exit normally.
-async fn failed(tasks: &mut task::JoinSet<()>) -> String {
+async fn failed(tasks: &mut task::JoinSet<()>) -> task::JoinError {
     while let Some(ended) = tasks.join_next().await {
         if let Err(error) = ended {
-            return error.to_string();
+            return error;
         }
     }
     std::future::pending().await

@@ -29,7 +29,7 @@ pub use message::MessageError;
 pub(crate) use message::{Envelope, Message};
 pub(crate) use network::Network;
 pub(crate) use peers::Peers;
-pub(crate) use probes::Probes;
+pub(crate) use probes::{Outvoted, Probes};
 pub(crate) use serve::{RestartRequest, Server};
 pub(crate) use state_machine::StateMachineAdapter;
 pub(crate) use store::Store;
@@ -52,6 +52,8 @@ openraft::declare_raft_types!(
 );
 
 pub(crate) type Raft = openraft::Raft<Types>;
+/// The failure that has stopped openraft.
+pub(crate) type Fatal = openraft::error::Fatal<u64>;
 /// openraft's election state: a term and the candidate voted for in it. `committed` means that the candidate has won.
 pub(crate) type Vote = openraft::Vote<u64>;
 
@@ -76,7 +78,7 @@ pub(crate) fn members(voters: &[NodeId]) -> Members {
 /// Returns openraft's configuration. openraft's own elections and heartbeats are disabled in favor of [`ElectionTimer`]
 /// and [`Heartbeats`], and openraft never purges the journal (the Raft log) by itself. openraft's message timeouts have
 /// no effect; see [`runtime::Runtime`].
-pub(crate) fn settings(election: &ElectionConfig) -> Result<openraft::Config, String> {
+pub(crate) fn settings(election: &ElectionConfig) -> Result<openraft::Config, Box<openraft::ConfigError>> {
     let heartbeat_interval = election.heartbeat_ms();
     let lease = election.lease_ms().max(heartbeat_interval + 2);
     let settings = openraft::Config {
@@ -93,5 +95,5 @@ pub(crate) fn settings(election: &ElectionConfig) -> Result<openraft::Config, St
         max_in_snapshot_log_to_keep: u64::MAX,
         ..openraft::Config::default()
     };
-    settings.validate().map_err(|e| e.to_string())
+    settings.validate().map_err(Box::new)
 }

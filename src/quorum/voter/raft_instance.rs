@@ -59,7 +59,7 @@ impl RaftInstance {
         let network = Network::new(peers.clone(), store.journal().clone(), state_machine.clone());
         let retired: Arc<AtomicBool> = Arc::default();
         let state_machine_adapter = StateMachineAdapter::new(state_machine.clone(), publisher.clone(), retired.clone());
-        let settings = Arc::new(raft::settings(&config.election).map_err(StartError::Raft)?);
+        let settings = Arc::new(raft::settings(&config.election).map_err(|e| StartError::Raft(e.to_string()))?);
         let raft =
             Raft::new(raft::raft_id(config.node_id), settings, network, store.clone(), state_machine_adapter).await;
         let raft = raft.map_err(|e| StartError::Raft(e.to_string()))?;

@@ -1,12 +1,14 @@
 //! What this voter knows about working with another one: whether it can be reached, and whether their logs agree.
 
+use std::io;
+
 use host::clock::Instant;
 
 /// The results of the latest probes of another voter; see [`super::probes`].
-#[derive(Clone, Debug, Default)]
+#[derive(Debug, Default)]
 pub(crate) struct Contact {
     /// The outcome of the latest probe; `None` before the first has ended.
-    probed: Option<Result<Peer, String>>,
+    probed: Option<Result<Peer, ProbeError>>,
     /// The arrival of the voter's first and latest Raft request since its latest response.
     heard: Option<(Instant, Instant)>,
     /// True if the voter's requests arrive, while this voter's get no response.
@@ -28,6 +30,31 @@ pub(crate) enum Peer {
     Stranger,
 }
 
+/// A failed probe, described for the operator.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum ProbeError {
+    #[error("it does not respond")]
+    TimedOut,
+    #[error(
+        "it closes the connection ({0}): its listener may expect another security protocol, or this node's principal \
+         may lack CLUSTER_ACTION"
+    )]
+    Closed(io::Error),
+    #[error(transparent)]
+    Other(io::Error),
+}
+
+impl From<io::Error> for ProbeError {
+    fn from(error: io::Error) -> Self {
+        use io::ErrorKind::{BrokenPipe, ConnectionReset, TimedOut, UnexpectedEof};
+        match error.kind() {
+            TimedOut => Self::TimedOut,
+            UnexpectedEof | ConnectionReset | BrokenPipe => Self::Closed(error),
+            _ => Self::Other(error),
+        }
+    }
+}
+
 impl Contact {
     /// Records a request for a vote, or a leader's request.
     pub(crate) fn on_request(&mut self, now: Instant) {
@@ -45,14 +72,14 @@ impl Contact {
     }
 
     /// Records a failed probe. The link is one-way if the voter's requests have kept arriving for `patience_ms`.
-    pub(crate) fn on_failed_probe(&mut self, reason: String, patience_ms: u64) {
+    pub(crate) fn on_failed_probe(&mut self, reason: ProbeError, patience_ms: u64) {
         self.is_one_way |= self.heard.is_some_and(|(first, latest)| latest.ms_since(first) >= patience_ms);
         (self.probed, self.diverges) = (Some(Err(reason)), false);
     }
 
     /// Returns true if the voter is known to compare logs.
     pub(crate) fn compares_logs(&self) -> bool {
-        self.probed == Some(Ok(Peer::Current))
+        matches!(self.probed, Some(Ok(Peer::Current)))
     }
 
     /// Returns true if this voter must neither follow nor elect the other one.
@@ -72,7 +99,7 @@ impl Contact {
             Some(Err(reason)) if self.is_one_way => {
                 Some(format!("its requests arrive, but it cannot be reached, so it may not lead: {reason}"))
             }
-            Some(Err(reason)) => Some(reason.clone()),
+            Some(Err(reason)) => Some(reason.to_string()),
             Some(Ok(Peer::Stranger)) => Some(
                 "this node is not in its controller.quorum.voters, or its dynamic quorum lacks this directory"
                     .to_owned(),

@@ -14,6 +14,7 @@
 
 use std::collections::BTreeMap;
 use std::io;
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use host::{clock, task};
@@ -28,6 +29,7 @@ use super::{Message, MessageError, Peers, Vote, raft_id, serve};
 use crate::files::batches;
 use crate::files::control::Control;
 use crate::files::entry::{LogId, Proposal};
+use crate::files::position::OffsetAndEpoch;
 use crate::lasting_wait::LastingWait;
 
 /// Time between two probes of a voter.
@@ -55,6 +57,32 @@ struct Admitted {
     sent: Option<LogId>,
 }
 
+/// The committed records of this voter and of another one, whose logs no history explains.
+#[derive(Clone, Debug, thiserror::Error)]
+#[error(
+    "the metadata log diverges from that of voter {voter} (committed up to offset {} in epoch {} here, and up to \
+     offset {} in epoch {} there): voters whose disks were replaced or restored have elected a leader that lacks \
+     records",
+    here.end, here.epoch, there.end, there.epoch
+)]
+struct Divergence {
+    voter: NodeId,
+    here: OffsetAndEpoch,
+    there: OffsetAndEpoch,
+}
+
+/// This voter's log diverges from that of a leader that has a majority without it.
+#[derive(Clone, Debug, thiserror::Error)]
+#[error(
+    "{divergence}. To follow that leader and give up those records, move {} away. To keep them, stop the other \
+     controllers, move their metadata logs away, and start this one first",
+    dir.display()
+)]
+pub(crate) struct Outvoted {
+    divergence: Divergence,
+    dir: PathBuf,
+}
+
 /// The prober of the other voters, and the gate for leaders.
 pub(crate) struct Probes {
     peers: Arc<Peers>,
@@ -66,7 +94,7 @@ pub(crate) struct Probes {
     /// Held while a leader's vote is checked and stored.
     accepting: AsyncMutex<()>,
     /// The reason why this voter must stop.
-    diverged: watch::Sender<Option<String>>,
+    diverged: watch::Sender<Option<Outvoted>>,
 }
 
 impl Probes {
@@ -109,10 +137,13 @@ impl Probes {
     }
 
     /// Waits until this voter must stop because its log diverges from that of a working quorum, and returns the reason.
-    pub(crate) async fn diverged(&self) -> String {
+    pub(crate) async fn diverged(&self) -> Outvoted {
         let mut diverged = self.diverged.subscribe();
         let reason = diverged.wait_for(Option::is_some).await.map(|reason| reason.clone());
-        reason.ok().flatten().unwrap_or_default()
+        match reason {
+            Ok(Some(reason)) => reason,
+            _ => std::future::pending().await,
+        }
     }
 
     /// Responds to a probe. `is_voter` says whether the sender is a voter of this quorum.
@@ -196,7 +227,7 @@ impl Probes {
         let refuse_if = |is_refused: bool| if is_refused { Err(MessageError::Refused) } else { Ok(()) };
         refuse_if(self.peers.refuses(node))?;
         if !self.peers.contact(node, |contact| contact.compares_logs()) {
-            self.probe(node).await.map_err(|_| MessageError::Refused)?;
+            self.probe(node).await?;
             if !self.peers.contact(node, |contact| contact.compares_logs()) {
                 return self.history.account().await;
             }
@@ -208,7 +239,7 @@ impl Probes {
     }
 
     /// Probes a voter. Returns its last entry if it compares logs.
-    async fn probe(&self, node: NodeId) -> io::Result<Option<Option<LogId>>> {
+    async fn probe(&self, node: NodeId) -> Result<Option<Option<LogId>>, MessageError> {
         let response = self.peers.inquire(node, &Message::Probe).await;
         let patience_ms = self.peers.election.leader_timeout_ms(u64::MAX) / 2;
         self.peers.contact(node, |contact| match response {
@@ -221,8 +252,8 @@ impl Probes {
                 Ok(None)
             }
             Err(error) => {
-                contact.on_failed_probe(explain(&error), patience_ms);
-                Err(error)
+                contact.on_failed_probe(error.into(), patience_ms);
+                Err(MessageError::Refused)
             }
         })
     }
@@ -241,22 +272,14 @@ impl Probes {
         if !diverges {
             return Ok((own, verdict));
         }
-        let [here, there] = [own.committed, verdict.committed].map(|point| {
-            let position = point.map(|point| point.position).unwrap_or_default();
-            format!("offset {} in epoch {}", position.end, position.epoch)
-        });
-        let reason = format!(
-            "the metadata log diverges from that of voter {node} (committed up to {here} here, and up to {there} \
-             there): voters whose disks were replaced or restored have elected a leader that lacks records"
-        );
+        let [here, there] =
+            [own.committed, verdict.committed].map(|point| point.map(|point| point.position).unwrap_or_default());
+        let divergence = Divergence { voter: node, here, there };
         if verdict.is_established {
-            let dir = self.history.state_machine.lock().dir().display().to_string();
-            self.diverged.send_replace(Some(format!(
-                "{reason}. To follow that leader and give up those records, move {dir} away. To keep them, stop the \
-                 other controllers, move their metadata logs away, and start this one first"
-            )));
+            let dir = self.history.state_machine.lock().dir().to_owned();
+            self.diverged.send_replace(Some(Outvoted { divergence, dir }));
         } else if !was_known {
-            tracing::error!(reason, "this controller refuses to follow another voter");
+            tracing::error!(reason = divergence.to_string(), "this controller refuses to follow another voter");
         }
         Ok((own, Verdict { diverges, ..verdict }))
     }
@@ -282,15 +305,3 @@ impl Probes {
 }
 
 type Behind = (Option<LogId>, u32);
-
-/// Describes a failed probe for the operator.
-fn explain(error: &io::Error) -> String {
-    match error.kind() {
-        io::ErrorKind::TimedOut => "it does not respond".to_owned(),
-        io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset | io::ErrorKind::BrokenPipe => format!(
-            "it closes the connection ({error}): its listener may expect another security protocol, or this node's \
-             principal may lack CLUSTER_ACTION"
-        ),
-        _ => error.to_string(),
-    }
-}
