@@ -20,6 +20,11 @@ pub(crate) fn term(id: &LogId) -> u64 {
     id.leader_id.term
 }
 
+/// Returns true if `next` can come right after `previous` in a log.
+pub(crate) fn follows(previous: &LogId, next: &LogId) -> bool {
+    next.index == previous.index.saturating_add(1) && term(next) >= term(previous)
+}
+
 pub(crate) fn log_id(term: u64, index: u64) -> LogId {
     LogId::new(openraft::CommittedLeaderId::new(term, 0), index)
 }

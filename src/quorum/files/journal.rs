@@ -114,6 +114,10 @@ impl Journal {
     /// Appends entries. They are on disk when this returns, unless this node is the only voter and none of them has
     /// records.
     pub(crate) fn append(&self, entries: Vec<Entry>) -> io::Result<()> {
+        debug_assert!(
+            entries.is_sorted_by(|one, next| entry::follows(&one.log_id, &next.log_id)),
+            "entries should have no gaps, and their terms should only rise"
+        );
         let mut files = self.files.lock();
         let all_blank = entries.iter().all(|entry| matches!(entry.payload, openraft::EntryPayload::Blank));
         if all_blank && self.only_voter.load(Ordering::Relaxed) {

@@ -17,7 +17,7 @@ use crate::files::position::OffsetAndEpoch;
 use crate::files::quorum_state::QuorumState;
 use crate::files::snapshot::SnapshotId;
 use crate::state::cleaner;
-use crate::state::metadata_state_machine::{MetadataStateMachine, uncommitted};
+use crate::state::metadata_state_machine::{AppliedImage, MetadataStateMachine, uncommitted};
 use crate::state::publisher::ImagePublisher;
 use crate::state::snapshot_download::SnapshotDownload;
 
@@ -122,7 +122,7 @@ impl LogReplica {
         let applied = has_applied.then(|| state_machine.applied());
         drop(state_machine);
         if let Some(applied) = applied {
-            self.publisher.publish(applied);
+            self.publish(applied);
         }
         Ok(())
     }
@@ -189,8 +189,13 @@ impl LogReplica {
         state_machine.install(snapshot, host::clock::now())?;
         let applied = state_machine.applied();
         drop(state_machine);
-        self.publisher.publish(applied);
+        self.publish(applied);
         Ok(())
+    }
+
+    fn publish(&self, applied: AppliedImage) {
+        debug_assert!(applied.end > self.publisher.watch().borrow().end, "each image should be newer than the last");
+        self.publisher.publish(applied);
     }
 
     /// Writes the leader to `quorum-state`, as Kafka's brokers do.
@@ -201,6 +206,7 @@ impl LogReplica {
             (state_machine.dir().to_owned(), state_machine.kraft_state().0.kraft_version > 0)
         };
         let mut state = self.state.lock();
+        debug_assert!(state.as_ref().is_none_or(|state| state.epoch <= epoch), "the epoch should only rise");
         let same_epoch = state.as_ref().filter(|state| state.epoch == epoch);
         let new = QuorumState {
             leader,

@@ -184,6 +184,8 @@ impl MetadataStateMachine {
         let (after, result) = self.mark.position.after(entry);
         if let (ApplyResult::Appended(_), openraft::EntryPayload::Normal(proposal)) = (result, &entry.payload) {
             self.append(&proposal.bytes)?;
+            debug_assert!(after.end > self.mark.position.end, "the committed offset should only rise");
+            debug_assert_eq!(after.end, self.log.end(), "a voter's log should end at the committed offset");
         }
         if let openraft::EntryPayload::Membership(members) = &entry.payload {
             self.mark.members = Members::new(Some(entry.log_id), members.clone());

@@ -6,6 +6,7 @@
 //! [`ActiveController::next_commit`] waits for these futures in order, and sends the replies.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -48,6 +49,8 @@ pub(crate) struct ActiveController {
     shard: Shard<Controller>,
     pending: BTreeMap<u64, oneshot::Sender<Result<Reply, SubmitError>>>,
     next_token: u64,
+    /// The log end offset once all proposals are committed.
+    proposed_end: Offset,
     /// The uncommitted proposals, each with its end offset and the time at which it was made.
     in_flight: VecDeque<(Offset, Instant, PendingWrite)>,
     commit_times: Arc<Mutex<Histogram>>,
@@ -64,7 +67,15 @@ impl ActiveController {
         commit_times: Arc<Mutex<Histogram>>,
     ) -> Self {
         let shard = Shard::resume(controller, image, end);
-        Self { epoch, shard, pending: BTreeMap::new(), next_token: 0, in_flight: VecDeque::new(), commit_times }
+        Self {
+            epoch,
+            shard,
+            pending: BTreeMap::new(),
+            next_token: 0,
+            proposed_end: end,
+            in_flight: VecDeque::new(),
+            commit_times,
+        }
     }
 
     pub(crate) fn epoch(&self) -> LeaderEpoch {
@@ -121,9 +132,11 @@ impl ActiveController {
         proposals
     }
 
-    /// Tracks a proposal that was submitted to openraft. `end` is the offset after its last record.
-    pub(crate) fn proposed(&mut self, end: Offset, write: PendingWrite) {
-        self.in_flight.push_back((end, monotonic(), write));
+    /// Tracks a proposal that was submitted to openraft. `offsets` are those of its records.
+    pub(crate) fn proposed(&mut self, offsets: Range<Offset>, write: PendingWrite) {
+        debug_assert_eq!(offsets.start, self.proposed_end, "a proposal should start where the previous one ends");
+        self.proposed_end = offsets.end;
+        self.in_flight.push_back((offsets.end, monotonic(), write));
     }
 
     /// Waits for the oldest proposal to be committed. Never returns if there is none. Returns false if the proposal was

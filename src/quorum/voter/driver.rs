@@ -86,10 +86,22 @@ impl Driver {
         let heartbeat_ms = self.peers.election.heartbeat_ms();
         let mut next_tick = clock::monotonic().plus_ms(heartbeat_ms);
         let mut next_housekeeping = clock::monotonic().plus_ms(HOUSEKEEPING_MS);
-        let mut running = true;
+        let (mut running, mut term) = (true, 0);
         loop {
             let raft_state = metrics.borrow_and_update().clone();
+            debug_assert!(raft_state.current_term >= term, "the term should only rise");
+            term = raft_state.current_term;
             self.on_metrics(&raft_state).await?;
+            debug_assert!(
+                self.active_controller
+                    .as_ref()
+                    .is_none_or(|active| self.leads && active.epoch() == raft::epoch_of(term)),
+                "only the leader of the current epoch should have an active controller"
+            );
+            debug_assert!(
+                !self.status.borrow().active || self.active_controller.is_some(),
+                "a node should report itself as active only while it has an active controller"
+            );
             // Take events only while the controller has capacity. The exception is a leader without a majority: its
             // proposals cannot be committed, so no capacity becomes free. It takes the events anyway, to reject them.
             let takes_events = !self.status.borrow().majority
@@ -240,9 +252,10 @@ impl Driver {
         });
         let (mut active_controller, proposals) = decided.await?;
         for proposal in proposals {
-            let end = proposal.end;
+            let (base, end) = (proposal.base, proposal.end);
+            debug_assert_eq!(proposal.epoch, active_controller.epoch(), "a leader should write in its own epoch");
             let write = self.raft.client_write_ff(proposal).await?;
-            active_controller.proposed(end, write);
+            active_controller.proposed(base..end, write);
         }
         self.active_controller = Some(active_controller);
         Ok(())

@@ -79,9 +79,17 @@ impl MetadataStateMachine {
             // Stop if no whole batch is left below `upto`. A later call applies the batch that contains `upto`.
             let Some(last) = Batches::new(&bytes).last() else { break };
             let last = last.map_err(|e| Damaged::Batch(next, e))?;
+            // A batch's checksum does not cover its base offset.
+            if last.next_offset() <= next || last.next_offset() > upto {
+                return Err(Damaged::Batch(next, BatchError::Truncated).into());
+            }
             self.replay(&bytes)?;
             self.mark.position = OffsetAndEpoch { end: last.next_offset(), epoch: last.leader_epoch() };
         }
+        debug_assert!(
+            self.mark.position == before || (before.end..=self.log.end()).contains(&self.mark.position.end),
+            "the committed offset should neither go back nor pass the log's end"
+        );
         self.log.publish(self.mark.position.end);
         Ok(self.mark.position != before)
     }

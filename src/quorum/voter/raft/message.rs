@@ -362,8 +362,7 @@ impl Message {
 fn check_sequence(prev: Option<&LogId>, entries: &[Entry]) -> Result<(), Malformed> {
     let mut previous = prev.copied();
     for entry in entries {
-        let expected_index = previous.map_or(0, |id| id.index.saturating_add(1));
-        if entry.log_id.index != expected_index || previous.is_some_and(|id| entry.log_id.leader_id < id.leader_id) {
+        if !previous.map_or(entry.log_id.index == 0, |id| entry::follows(&id, &entry.log_id)) {
             return Err(Malformed);
         }
         previous = Some(entry.log_id);

@@ -159,6 +159,11 @@ impl RaftLogStorage<Types> for Store {
         let work = move |this: &Self| {
             let mut votes = this.votes.lock();
             let written_vote = votes.written.as_ref().map(|state| vote_of(state).leader_id);
+            debug_assert!(
+                votes.latest.is_none_or(|latest| vote >= latest),
+                "a voter should neither return to an earlier term nor vote twice in one: {:?}, then {vote}",
+                votes.latest
+            );
             votes.latest = Some(vote);
             // Skip the write if `quorum-state` already has this term and candidate, and the only news is that the
             // candidate has won.
