@@ -16,4 +16,6 @@ pub(crate) mod log;
 pub(crate) mod mark;
 pub(crate) mod position;
 pub(crate) mod quorum_state;
+#[cfg(test)]
+mod released;
 pub(crate) mod snapshot;

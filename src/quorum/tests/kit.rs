@@ -39,6 +39,12 @@ impl Dice {
     }
 }
 
+/// Parses hexadecimal digits, which spaces may group.
+pub(crate) fn hex(text: &str) -> Vec<u8> {
+    let digits = text.replace(' ', "");
+    (0..digits.len()).step_by(2).map(|at| u8::from_str_radix(&digits[at..at + 2], 16).unwrap()).collect()
+}
+
 /// The network between the voters.
 pub(super) struct Network {
     online: Mutex<BTreeMap<NodeId, Weak<Quorum>>>,

@@ -1,5 +1,8 @@
 //! The messages between voters, and their versioned encoding.
 
+#[cfg(test)]
+mod tests;
+
 use bytes::Bytes;
 use model::{ClusterId, DirectoryId, NodeId, Uuid};
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest, VoteResponse};
@@ -433,103 +436,4 @@ fn decode_mark(from: &mut Reader<'_>) -> Result<Mark, Malformed> {
         return Err(Malformed);
     }
     Ok(Mark { id, position, members: entry::decode_members(from)? })
-}
-
-#[cfg(test)]
-mod tests {
-    use model::{LeaderEpoch, Offset};
-    use openraft::EntryPayload;
-
-    use super::*;
-    use crate::files::entry::log_id;
-    use crate::voter::raft::members;
-
-    fn envelope() -> Envelope {
-        Envelope {
-            cluster: ClusterId("c".into()),
-            from: NodeId(1),
-            directory: Uuid::from_bytes([7; 16]),
-            to: NodeId(2),
-        }
-    }
-
-    fn all() -> Vec<Message> {
-        let vote = Vote::new_committed(3, 1);
-        let entries = vec![
-            Entry { log_id: log_id(3, 6), payload: EntryPayload::Blank },
-            Entry { log_id: log_id(3, 7), payload: EntryPayload::Blank },
-        ];
-        let prev_log_id = Some(log_id(2, 5));
-        let mark = Mark {
-            id: prev_log_id,
-            position: OffsetAndEpoch { end: Offset(9), epoch: LeaderEpoch(2) },
-            members: members(&[NodeId(1), NodeId(2)]),
-        };
-        let point = Point { id: log_id(2, 5), position: mark.position, timestamp: model::Timestamp(77) };
-        vec![
-            Message::PreVote { term: 4, last: prev_log_id },
-            Message::PreVoteResponse { granted: true },
-            Message::Vote(VoteRequest { vote: Vote::new(4, 2), last_log_id: None }),
-            Message::VoteResponse(VoteResponse { vote: Vote::default(), vote_granted: true, last_log_id: prev_log_id }),
-            Message::Append(AppendEntriesRequest { vote, prev_log_id, entries, leader_commit: prev_log_id }),
-            Message::AppendResponse(AppendEntriesResponse::Success),
-            Message::AppendResponse(AppendEntriesResponse::PartialSuccess(None)),
-            Message::AppendResponse(AppendEntriesResponse::Conflict),
-            Message::AppendResponse(AppendEntriesResponse::HigherVote(vote)),
-            Message::Snapshot { vote, mark, at: 17, bytes: Bytes::from_static(b"abc"), done: true },
-            Message::SnapshotResponse { vote, received: 20 },
-            Message::EndQuorumEpoch { term: 3 },
-            Message::EndQuorumEpochResponse,
-            Message::DivergingLog,
-            Message::Part { vote, transfer: 7, at: 3, total: 99, bytes: Bytes::from_static(b"abc") },
-            Message::PartResponse { vote, received: 6 },
-            Message::Probe,
-            Message::ProbeResponse { is_voter: true, has_records: false, last: prev_log_id },
-            Message::Compare(Account { term: 3, committed: None, tail: vec![point, point] }),
-            Message::CompareResponse(Verdict {
-                diverges: true,
-                committed: Some(point),
-                led_term: 3,
-                is_established: false,
-            }),
-        ]
-    }
-
-    #[test]
-    fn a_probe_is_a_pre_vote_to_earlier_releases() {
-        assert_eq!(Message::Probe.encode(&envelope()), Message::PreVote { term: 0, last: None }.encode(&envelope()));
-    }
-
-    #[test]
-    fn complete_messages_are_decoded_but_truncated_ones_are_rejected() {
-        for message in all() {
-            let bytes = message.encode(&envelope());
-            let (decoded_envelope, decoded) = Message::decode(&bytes).unwrap();
-            assert_eq!((decoded_envelope, format!("{decoded:?}")), (envelope(), format!("{message:?}")));
-            for cut in 0..bytes.len() {
-                assert!(Message::decode(&bytes[..cut]).is_err(), "{message:?} cut at byte {cut} should be rejected");
-            }
-            assert!(Message::decode(&[&bytes[..], &[0]].concat()).is_err(), "{message:?} plus a byte should fail");
-        }
-    }
-
-    #[test]
-    fn corrupt_messages_cause_no_panic() {
-        let good = all().remove(4).encode(&envelope());
-        for at in 0..good.len() {
-            for flip in [0x01, 0x80, 0xff] {
-                let mut bytes = good.to_vec();
-                bytes[at] ^= flip;
-                // Ignore the result: the corrupt bytes may still be a valid message. Only a panic fails the test.
-                let _ = Message::decode(&bytes);
-            }
-        }
-        let gap = vec![Entry { log_id: log_id(3, 8), payload: EntryPayload::Blank }];
-        let vote = Vote::new_committed(3, 1);
-        let gap = AppendEntriesRequest { vote, prev_log_id: Some(log_id(2, 5)), entries: gap, leader_commit: None };
-        assert!(Message::decode(&Message::Append(gap).encode(&envelope())).is_err());
-        let mut newer = good.to_vec();
-        newer[0] = 2;
-        assert_eq!(Message::decode(&newer).unwrap_err(), MessageError::Version(2));
-    }
 }
