@@ -309,12 +309,13 @@ impl Cluster {
         while Arc::strong_count(&quorum.parts.publisher) > 1 {
             task::yield_now().await;
         }
+        // Wait for its other jobs too, such as the housekeeping: the paused clock stands still while any is running.
+        task::sleep(Duration::from_millis(1)).await;
     }
 
-    /// Kills a voter, and waits for its writes to the disk: the paused clock stands still while any is running.
+    /// Kills a voter, and returns its directory.
     async fn power_off(&mut self, node: NodeId) -> PathBuf {
         self.kill(node).await;
-        task::sleep(Duration::from_millis(1)).await;
         self.members[&node].dir.path().to_owned()
     }
 
