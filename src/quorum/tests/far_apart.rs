@@ -84,3 +84,29 @@ async fn creating_ten_thousand_partitions_over_slow_links_causes_no_election() {
     let image = cluster.stop_and_compare().await;
     assert_eq!(image.topic("large").unwrap().partitions.size(), MAX_PARTITIONS as usize);
 }
+
+/// A new leader must not search the journal for the last entry of a follower that has them all: each step of a search
+/// takes a round trip.
+#[tokio::test(start_paused = true)]
+async fn a_long_journal_does_not_slow_down_a_failover() {
+    let mut cluster = far_apart(FAST_BYTES_PER_MS).await;
+    let first = cluster.leader().await;
+    register(&first).await;
+    for topic in 0..100 {
+        create(&first, &format!("t{topic}")).await.unwrap();
+    }
+    drop(first);
+    // Take the fastest of several failovers, because a split vote may delay any one of them.
+    let mut fastest_ms = u64::MAX;
+    for _ in 0..3 {
+        task::sleep(Duration::from_secs(5)).await;
+        let node = cluster.leader().await.node();
+        cluster.kill(node).await;
+        let killed_at = clock::monotonic();
+        cluster.leader_among(&other_than(node)).await;
+        fastest_ms = fastest_ms.min(killed_at.elapsed_ms());
+        cluster.start(node).await;
+    }
+    assert!(fastest_ms < 2_100, "the fastest failover took {fastest_ms} ms");
+    cluster.stop_and_compare().await;
+}
