@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use seed::Dice;
 
 use super::*;
-use crate::transport::{Channel, ResponseFuture, Transport};
+use crate::voter::transport::{Channel, ResponseFuture, Transport};
 
 pub(super) const ONE: NodeId = NodeId(1);
 pub(super) const TWO: NodeId = NodeId(2);
@@ -26,6 +26,12 @@ pub(super) const LONG: Duration = Duration::from_secs(60);
 pub(super) fn start_time(node: NodeId) -> Timestamp {
     const WEEK_MS: i64 = 7 * 86_400_000;
     Timestamp(1_900_000_000_000 + i64::from(node.0) * WEEK_MS)
+}
+
+/// Parses hexadecimal digits, which spaces may group.
+pub(crate) fn hex(text: &str) -> Vec<u8> {
+    let digits = text.replace(' ', "");
+    (0..digits.len()).step_by(2).map(|at| u8::from_str_radix(&digits[at..at + 2], 16).unwrap()).collect()
 }
 
 /// The network between the voters.
@@ -292,12 +298,13 @@ impl Cluster {
         while Arc::strong_count(&quorum.parts.publisher) > 1 {
             task::yield_now().await;
         }
+        // Wait for its other jobs too, such as the housekeeping: the paused clock stands still while any is running.
+        task::sleep(Duration::from_millis(1)).await;
     }
 
-    /// Kills a voter, and waits for its writes to the disk: the paused clock stands still while any is running.
+    /// Kills a voter, and returns its directory.
     async fn power_off(&mut self, node: NodeId) -> PathBuf {
         self.kill(node).await;
-        task::sleep(Duration::from_millis(1)).await;
         self.members[&node].dir.path().to_owned()
     }
 
