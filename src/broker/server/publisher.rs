@@ -105,14 +105,14 @@ impl Publisher {
             self.metrics.set_subscriptions(&image);
         }
         self.replicas.apply_delta(Published { image: Image::clone(&image), offset }, &delta, has_new_defaults, || {
-            // Update the quotas only after publishing: the housekeeping task reacts to the update by reloading the per-IP
-            // quotas from the published image.
+            // Update the quotas only after publishing: the housekeeping task reacts to the update by reloading the
+            // per-IP quotas from the published image.
             if delta.client_quotas {
                 self.quotas.update(&image);
             }
             if !delta.brokers.is_empty() {
-                // Another broker may be in controlled shutdown, waiting for this broker to see the new leaders. Heartbeats
-                // report the published offset, so send a heartbeat right away.
+                // Another broker may be in controlled shutdown, waiting for this broker to see the new leaders.
+                // Heartbeats report the published offset, so send a heartbeat right away.
                 self.lifecycle.wake();
             }
         });

@@ -2,6 +2,20 @@
 
 use super::shell::Shell;
 
+/// Starts a broker whose user may only describe it and its topic `t`.
+async fn only_describing() -> Shell {
+    let shell = Shell::start(&[
+        ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
+        ("allow.everyone.if.no.acl.found", "true"),
+    ])
+    .await;
+    shell.ok("echo x | ottla produce t");
+    let allow = "ottla acl add --allow-principal User:ANONYMOUS --operation Describe";
+    shell.ok(&format!("{allow} --topic t && {allow} --operation ClusterAction --cluster"));
+    shell.until("ottla acl list", |it| it.contains("CLUSTER_ACTION"));
+    shell
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn output_that_cannot_be_written_is_a_failure() {
     let shell = Shell::start(&[]).await;
@@ -68,15 +82,7 @@ async fn a_preview_fails_where_the_change_does() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_preview_fails_without_the_right_to_make_the_change() {
-    let shell = Shell::start(&[
-        ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
-        ("allow.everyone.if.no.acl.found", "true"),
-    ])
-    .await;
-    shell.ok("echo x | ottla produce t");
-    let allow = "ottla acl add --allow-principal User:ANONYMOUS --operation Describe";
-    shell.ok(&format!("{allow} --topic t && {allow} --operation ClusterAction --cluster"));
-    shell.until("ottla acl list", |it| it.contains("CLUSTER_ACTION"));
+    let shell = only_describing().await;
     for line in
         ["topic delete t", "topic trim t --all", "user set a --password x", "partition elect", "acl remove --topic t"]
     {
@@ -150,15 +156,7 @@ async fn only_byte_rates_of_quotas_have_units() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn health_needs_only_the_right_to_describe() {
-    let shell = Shell::start(&[
-        ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
-        ("allow.everyone.if.no.acl.found", "true"),
-    ])
-    .await;
-    shell.ok("echo x | ottla produce t");
-    let allow = "ottla acl add --allow-principal User:ANONYMOUS --operation Describe";
-    shell.ok(&format!("{allow} --topic t && {allow} --operation ClusterAction --cluster"));
-    shell.until("ottla acl list", |it| it.contains("CLUSTER_ACTION"));
+    let shell = only_describing().await;
     shell.ok("ottla cluster health --max-disk-usage 100");
     shell.running.stop().await.unwrap();
 }
