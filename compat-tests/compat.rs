@@ -21,6 +21,7 @@ mod kills;
 mod manual;
 mod metrics;
 mod node_logins;
+mod open_files;
 mod page;
 mod quotas;
 mod releases;
@@ -108,6 +109,7 @@ fn selected(options: &Options) -> Result<Vec<Entry>> {
         groups::entries(),
         replication::entries(),
         command_line::entries(),
+        open_files::entries(),
         replicas::entries(),
         applications::entries(),
         suites::entries()?,

@@ -6,8 +6,8 @@ use std::sync::LazyLock;
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-/// Raises the soft limit on open files to the hard limit, and returns the resulting soft limit. Every partition needs
-/// several files and every client needs a socket, so the usual 1,024 is soon used up.
+/// Raises the soft limit on open files to the hard limit, and returns the resulting soft limit. Every client needs
+/// a socket, so the usual 1,024 is soon used up.
 pub fn raise_open_files() -> u64 {
     let limit = getrlimit(Resource::Nofile);
     // macOS reports an unlimited hard limit, but refuses a soft limit above `kern.maxfilesperproc`, so try lower ones.
@@ -18,6 +18,11 @@ pub fn raise_open_files() -> u64 {
         .chain(lower)
         .take_while(|count| *count > limit.current.unwrap_or(u64::MAX))
         .find(|count| setrlimit(Resource::Nofile, Rlimit { current: Some(*count), ..limit }).is_ok());
+    open_files()
+}
+
+/// Returns the soft limit on open files.
+pub fn open_files() -> u64 {
     getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX)
 }
 

@@ -21,6 +21,7 @@ mod invariants;
 mod lifecycle;
 mod offset_index;
 mod open;
+mod open_files;
 mod producers;
 mod read;
 mod rebuild;
@@ -57,6 +58,7 @@ pub use copy::{CopyError, CopyStep};
 pub use error::{AppendError, OpenError, ReadError, StorageError};
 pub use files::read_topic_id;
 pub use open::OpenOptions;
+pub use open_files::are_files_scarce;
 pub use read::{Boundary, Slice};
 pub use txn_index::AbortedTxn;
 

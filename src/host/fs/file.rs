@@ -4,6 +4,7 @@ use std::io::{self, ErrorKind, IoSlice};
 use std::os::fd::{AsFd, BorrowedFd};
 use std::os::unix::fs::FileExt;
 use std::path::Path;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use rustix::fs::FlockOperation;
 use rustix::io::Errno;
@@ -16,15 +17,34 @@ use crate::os::{self, Durable};
 /// Maximum number of buffers per system call (`IOV_MAX`).
 const MAX_SLICES: usize = 1024;
 
+/// The number of [`File`]s in this process.
+static OPEN: AtomicUsize = AtomicUsize::new(0);
+
 /// An open file. Reads and writes take a position and `&self`, and may block on the disk.
 #[derive(Debug)]
 pub struct File(pub(crate) std::fs::File);
 
+impl Drop for File {
+    fn drop(&mut self) {
+        OPEN.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
 impl File {
+    fn counted(file: std::fs::File) -> Self {
+        OPEN.fetch_add(1, Ordering::Relaxed);
+        Self(file)
+    }
+
+    /// Returns how many files of this type the process has open.
+    pub fn open_count() -> usize {
+        OPEN.load(Ordering::Relaxed)
+    }
+
     /// Opens an existing file for reading.
     pub fn open_read(path: impl AsRef<Path>) -> io::Result<Self> {
         let path = path.as_ref();
-        std::fs::File::open(path).map(Self).map_err(|e| with_path(path, e))
+        std::fs::File::open(path).map(Self::counted).map_err(|e| with_path(path, e))
     }
 
     /// Opens a file for reading and writing; creates an empty one if it does not exist, and keeps existing content.
@@ -34,13 +54,13 @@ impl File {
         options.read(true).write(true).create(true).truncate(false);
         let file = options.open(path).map_err(|e| with_path(path, e))?;
         record(|| Change::Open(path, &file));
-        Ok(Self(file))
+        Ok(Self::counted(file))
     }
 
     /// Opens an existing file for reading and writing; `NotFound` if it does not exist.
     pub fn open_rw(path: impl AsRef<Path>) -> io::Result<Self> {
         let path = path.as_ref();
-        std::fs::OpenOptions::new().read(true).write(true).open(path).map(Self).map_err(|e| with_path(path, e))
+        std::fs::OpenOptions::new().read(true).write(true).open(path).map(Self::counted).map_err(|e| with_path(path, e))
     }
 
     /// Creates a file for reading and writing; `AlreadyExists` if it exists.
@@ -48,7 +68,7 @@ impl File {
         let path = path.as_ref();
         let file = std::fs::File::create_new(path).map_err(|e| with_path(path, e))?;
         record(|| Change::Open(path, &file));
-        Ok(Self(file))
+        Ok(Self::counted(file))
     }
 
     /// Reads some bytes at a position; returns how many, 0 at the end of the file.

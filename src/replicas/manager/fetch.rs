@@ -97,6 +97,8 @@ pub enum Found {
         /// The producer and first offset of each aborted transaction among them; empty unless only committed records
         /// are read.
         aborted: Vec<(ProducerId, Offset)>,
+        /// True if the batches end a segment, and the next segment has more.
+        ends_segment: bool,
     },
     /// The consumer should read from this replica, which is closer to it (KIP-392).
     CloserReplica(NodeId),

@@ -71,7 +71,7 @@ impl ReplicaManager {
             }
             match read.as_ref().map(|read| &read.found) {
                 Ok(Found::Nothing) => {}
-                Ok(Found::Batches { batches, .. }) => {
+                Ok(Found::Batches { batches, ends_segment, .. }) => {
                     result.bytes += batches.size();
                     if matches!(params.reader, Reader::Follower(..)) && replica.is_ok_and(|it| it.is_leader_throttled())
                     {
@@ -79,7 +79,7 @@ impl ReplicaManager {
                     }
                     // Respond at once if the read stopped at the end of a segment and the next segment has more records. A
                     // read never spans segments, so waiting would add no records (`DelayedFetch.tryComplete`, case F).
-                    result.urgent |= matches!(batches, Batches::File(slice) if slice.ends_at_roll);
+                    result.urgent |= *ends_segment;
                 }
                 Ok(Found::CloserReplica(_) | Found::Diverging(..)) | Err(_) => result.urgent = true,
             }
@@ -164,7 +164,12 @@ impl ReplicaManager {
         }
         let aborted = if params.committed_only { log.aborted_in(&slice).map_err(failed)? } else { Vec::new() };
         let aborted = aborted.into_iter().map(|txn| (txn.producer_id, txn.first_offset)).collect();
-        found(Found::Batches { batches: Batches::File(slice), aborted })
+        let ends_segment = slice.ends_at_roll;
+        // A response holds its files until it is sent, and may have more partitions than the process may open.
+        // If the copy fails, as after a truncation, the response fails when it is sent.
+        let copy = storage::log::are_files_scarce().then(|| slice.read_all().ok()).flatten();
+        let batches = copy.map_or(Batches::File(slice), Batches::Memory);
+        found(Found::Batches { batches, aborted, ends_segment })
     }
 }
 

@@ -13,6 +13,7 @@ use super::error::is_corruption;
 use super::files::{self, INDEX, LOG, PartitionDir, TIME_INDEX, TXN_INDEX};
 use super::index::{Entry, Index};
 use super::offset_index::OffsetEntry;
+use super::open_files::CachedFile;
 use super::scan::{BatchHeader, BatchHeaders};
 use super::segment_files::SegmentFiles;
 use super::time_index::TimeEntry;
@@ -25,7 +26,7 @@ pub(super) struct Segment {
     pub(super) base: Offset,
     files: SegmentFiles,
     /// The `.log` file, opened on demand.
-    file: Mutex<Option<Arc<File>>>,
+    file: CachedFile,
     /// The size of all complete batches, in bytes.
     size: AtomicU64,
     offsets: RwLock<Index<OffsetEntry>>,
@@ -93,7 +94,7 @@ impl Segment {
         }
         let segment = Self::with_indexes(files, base, 0, (Index::empty(base), Index::empty(base)), false, now);
         segment.set_dirty();
-        *segment.file.lock() = Some(Arc::new(file));
+        segment.file.get_or_open(|| Ok(Arc::new(file)))?;
         Ok(segment)
     }
 
@@ -121,7 +122,7 @@ impl Segment {
         let none = TimeEntry { timestamp: Timestamp::NONE, offset: base };
         Self {
             base,
-            file: Mutex::new(None),
+            file: CachedFile::default(),
             size: AtomicU64::new(size),
             max_timestamp_so_far: Mutex::new(times.last().unwrap_or(none)),
             offsets: RwLock::new(offsets),
@@ -155,29 +156,22 @@ impl Segment {
 
     /// Returns whether the `.log` file is open.
     pub(super) fn is_open(&self) -> bool {
-        self.file.lock().is_some()
+        self.file.get().is_some()
     }
 
-    /// Returns the `.log` file, and keeps it open.
+    /// Returns the `.log` file, and keeps it open while there is room.
     pub(super) fn file(&self) -> io::Result<Arc<File>> {
-        let mut file = self.file.lock();
-        if let Some(open) = &*file {
-            return Ok(open.clone());
-        }
-        let opened = self.files.open(LOG, File::open_rw)?;
-        *file = Some(opened.clone());
-        Ok(opened)
+        self.file.get_or_open(|| self.files.open(LOG, File::open_rw))
     }
 
     /// Closes the `.log` file. Readers that hold it are not affected.
     pub(super) fn close_file(&self) {
-        *self.file.lock() = None;
+        self.file.close();
     }
 
     /// Returns the `.log` file without keeping it open, for a single scan.
     pub(super) fn file_uncached(&self) -> io::Result<Arc<File>> {
-        let open = self.file.lock().clone();
-        open.map_or_else(|| self.files.open(LOG, File::open_read), Ok)
+        self.file.get().map_or_else(|| self.files.open(LOG, File::open_read), Ok)
     }
 
     fn open(&self, suffix: &str) -> io::Result<Arc<File>> {

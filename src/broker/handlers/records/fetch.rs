@@ -313,7 +313,7 @@ impl Node {
             Found::Nothing => empty,
             Found::CloserReplica(closer) => fetch::Partition { preferred_read_replica: closer, aborted: None, ..empty },
             Found::Diverging(epoch, end) => fetch::Partition { diverging: Some((epoch, end)), ..empty },
-            Found::Batches { batches, aborted } => {
+            Found::Batches { batches, aborted, .. } => {
                 let records = match batches {
                     Batches::File(slice) => Chunk::Slice(FileSlice(slice)),
                     Batches::Memory(bytes) => Chunk::Bytes(bytes),

@@ -1,0 +1,119 @@
+//! Keeps segment files open between uses, but no more than the process may have, so that a broker can have more
+//! partitions than file descriptors.
+//!
+//! A third of the limit is for this cache. Reads that hold files until their response is sent may fill up to one half.
+//! The rest is for sockets, and for files that are open for a moment.
+
+use std::collections::VecDeque;
+use std::io;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::{Arc, LazyLock, Weak};
+
+use host::fs::File;
+use parking_lot::Mutex;
+
+/// The limit on open files when the first log was used. A node has raised it by then.
+static LIMIT: LazyLock<usize> = LazyLock::new(|| usize::try_from(host::limits::open_files()).unwrap_or(usize::MAX));
+/// Every slot with an open file, in the order of eviction. It may also have slots that were closed or dropped.
+static QUEUE: Mutex<VecDeque<Weak<Slot>>> = Mutex::new(VecDeque::new());
+
+/// Returns true if a read should be copied to memory, so that it does not hold its file.
+pub fn are_files_scarce() -> bool {
+    File::open_count() > *LIMIT / 2
+}
+
+/// A file that is opened on demand, and may be closed at any time. Those who hold it are not affected.
+#[derive(Debug, Default)]
+pub(super) struct CachedFile(Arc<Slot>);
+
+#[derive(Debug, Default)]
+struct Slot {
+    state: Mutex<State>,
+    /// True if the file was used since it was last considered for eviction.
+    was_used: AtomicBool,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    file: Option<Arc<File>>,
+    is_queued: bool,
+}
+
+impl CachedFile {
+    /// Returns the file if it is open.
+    pub(super) fn get(&self) -> Option<Arc<File>> {
+        self.0.state.lock().file.clone()
+    }
+
+    /// Returns the file, and keeps it open. That may close the file of another segment.
+    pub(super) fn get_or_open(&self, open: impl FnOnce() -> io::Result<Arc<File>>) -> io::Result<Arc<File>> {
+        let mut state = self.0.state.lock();
+        if let Some(file) = &state.file {
+            self.0.was_used.store(true, Relaxed);
+            return Ok(file.clone());
+        }
+        let file = state.file.insert(open()?).clone();
+        if !std::mem::replace(&mut state.is_queued, true) {
+            drop(state);
+            let evicted = enqueue(&mut QUEUE.lock(), &self.0, (*LIMIT / 3).max(1));
+            // Close it only now that the queue is unlocked.
+            drop(evicted);
+        }
+        Ok(file)
+    }
+
+    pub(super) fn close(&self) {
+        self.0.state.lock().file = None;
+    }
+}
+
+/// Adds a slot. If the queue is full, takes out one that was not used lately, and returns its file.
+fn enqueue(queue: &mut VecDeque<Weak<Slot>>, new: &Arc<Slot>, capacity: usize) -> Option<Arc<File>> {
+    // Purge dropped slots only when the queue would grow, to amortize the cost.
+    if queue.len() == queue.capacity() {
+        queue.retain(|slot| slot.strong_count() > 0);
+        queue.reserve(queue.len());
+    }
+    let evicted = if queue.len() < capacity { None } else { evict(queue) };
+    queue.push_back(Arc::downgrade(new));
+    evicted
+}
+
+fn evict(queue: &mut VecDeque<Weak<Slot>>) -> Option<Arc<File>> {
+    /// A slot is passed over if it is in use. This bounds the search when all are.
+    const PASSED_OVER: usize = 16;
+    for passed in 0..2 * PASSED_OVER {
+        let slot = queue.pop_front()?.upgrade()?;
+        // Do not wait for a slot's lock: its holder may be waiting for a disk.
+        if (passed >= PASSED_OVER || !slot.was_used.swap(false, Relaxed))
+            && let Some(mut state) = slot.state.try_lock()
+        {
+            return std::mem::take(&mut *state).file;
+        }
+        queue.push_back(Arc::downgrade(&slot));
+    }
+    None
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_file_in_use_stays_open_while_others_come_and_go() {
+        let mut queue = VecDeque::new();
+        let mut open = || {
+            let state = State { file: Some(Arc::new(File::open_read("/dev/null").unwrap())), is_queued: true };
+            let slot = Arc::new(Slot { state: state.into(), was_used: false.into() });
+            enqueue(&mut queue, &slot, 3);
+            CachedFile(slot)
+        };
+        let (busy, mut others) = (open(), Vec::new());
+        for _ in 0..10 {
+            busy.get_or_open(|| panic!("the file should still be open")).unwrap();
+            others.push(open());
+        }
+        let is_open: Vec<bool> = others.iter().map(|file| file.get().is_some()).collect();
+        assert_eq!(is_open, [[false; 8].as_slice(), &[true; 2]].concat());
+    }
+}
