@@ -11,7 +11,7 @@ use super::{Entry, Tier};
 use crate::kit::broker::Node;
 use crate::kit::{Kind, Layout, Stopwatch, paths, programs};
 
-const TOPICS: usize = 5;
+const TOPICS: usize = 10;
 
 pub fn entries() -> Vec<Entry> {
     vec![
