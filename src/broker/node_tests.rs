@@ -9,6 +9,7 @@ mod controller_configs;
 mod damage;
 mod delete_records;
 mod describe;
+mod fetchers;
 mod follower_fetching;
 mod following;
 mod from_controller;

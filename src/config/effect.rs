@@ -70,7 +70,6 @@ const IGNORED: &[(&str, &str)] = &[
     ("queued.max.requests", NO_POOLS),
     ("group.coordinator.threads", NO_POOLS),
     ("group.coordinator.background.threads", NO_POOLS),
-    ("num.replica.fetchers", "a follower always uses one connection per leader"),
     ("compression.lz4.level", "lz4 always uses its fast mode"),
     ("security.providers", NO_JAVA),
     ("metric.reporters", NO_JAVA),

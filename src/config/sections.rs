@@ -96,6 +96,7 @@ sections! {
         lag_time_max_ms: i64 = "replica.lag.time.max.ms",
         socket_timeout_ms: i32 = "replica.socket.timeout.ms",
         socket_receive_buffer_bytes: i32 = "replica.socket.receive.buffer.bytes",
+        fetchers: i32 = "num.replica.fetchers",
         fetch_max_bytes: i32 = "replica.fetch.max.bytes",
         fetch_wait_max_ms: i32 = "replica.fetch.wait.max.ms",
         fetch_backoff_ms: i32 = "replica.fetch.backoff.ms",

@@ -1,5 +1,5 @@
-//! Replica fetchers: one task and one connection for each leader that this broker follows (`ReplicaFetcherManager`,
-//! `ReplicaFetcherThread`).
+//! Replica fetchers: up to `num.replica.fetchers` tasks, each with a connection, for each leader that this broker
+//! follows (`ReplicaFetcherManager`, `ReplicaFetcherThread`).
 //!
 //! The replica manager calls [`Fetchers::add_partitions`] and [`Fetchers::remove_partition`].
 //! `replication::follower` decides what to do with each response.
@@ -25,10 +25,10 @@ use crate::partition::{FollowerError, Partition};
 use crate::partitions::Partitions;
 use crate::throttles::Throttles;
 
-/// The fetchers of this broker, by leader.
+/// The fetchers of this broker, by leader and number.
 pub struct Fetchers {
     local: Arc<LocalReplicas>,
-    by_leader: Mutex<BTreeMap<NodeId, FetcherTask>>,
+    tasks: Mutex<BTreeMap<(NodeId, u32), FetcherTask>>,
 }
 
 /// The parts of this broker that its fetchers use.
@@ -59,68 +59,83 @@ pub struct FollowerPartition {
 /// The fetch state for one leader, shared with the task that fetches from that leader.
 struct LeaderFetcher {
     node: NodeId,
+    /// Tells the fetchers of one leader apart.
+    number: u32,
     fetcher: Mutex<Fetcher>,
+    /// Held while a response is applied to a log. Lock it before `fetcher`.
+    applying: Mutex<()>,
     /// Notified when partitions are added, to interrupt the pending fetch.
     changed: Notify,
 }
 
 impl Fetchers {
     pub(crate) fn new(local: LocalReplicas) -> Self {
-        Self { local: Arc::new(local), by_leader: Mutex::default() }
+        Self { local: Arc::new(local), tasks: Mutex::default() }
     }
 
     /// Fetches these partitions from their leaders from now on (`addFetcherForPartitions`). Partitions that are already
     /// fetched from the same leader in the same epoch are unaffected.
     pub(crate) fn add_partitions(&self, followed: &[FollowerPartition]) {
         let local = &self.local;
-        let mut by_leader = self.by_leader.lock();
+        let count = local.metadata.config().replication.fetchers.unsigned_abs().max(1);
+        let mut tasks = self.tasks.lock();
         let mut changed = BTreeSet::new();
         for FollowerPartition { partition, leader, epoch } in followed {
             let key = (partition.topic_id, partition.id.partition);
-            for (other, fetcher) in by_leader.iter().filter(|(other, _)| *other != leader) {
-                fetcher.leader.remove(key, *other);
-            }
+            let id = (*leader, number_of(key, count));
+            tasks.iter().filter(|(other, _)| **other != id).for_each(|(_, task)| task.leader.remove(key));
             if *leader == NodeId::NONE || *leader == local.metadata.id() {
                 continue;
             }
-            let fetcher = by_leader.entry(*leader).or_insert_with(|| {
-                let state =
-                    Arc::new(LeaderFetcher { node: *leader, fetcher: Mutex::default(), changed: Notify::new() });
+            let task = tasks.entry(id).or_insert_with(|| {
+                let (fetcher, applying, changed) = Default::default();
+                let state = Arc::new(LeaderFetcher { node: id.0, number: id.1, fetcher, applying, changed });
                 let (weak, task_state) = (Arc::downgrade(local), state.clone());
                 let run = move |_| fetcher_task::run(weak.clone(), task_state.clone());
                 FetcherTask { leader: state, worker: Worker::restarted("fetcher", run) }
             });
-            if fetcher.leader.add(local, partition, *epoch) {
-                changed.insert(*leader);
+            if task.leader.add(local, partition, *epoch) {
+                changed.insert(id);
             }
         }
-        // Interrupt each leader's pending fetch once, not once per partition.
-        for (_, fetcher) in by_leader.iter().filter(|(leader, _)| changed.contains(leader)) {
-            fetcher.leader.changed.notify_one();
-        }
+        // Interrupt each pending fetch once, not once per partition.
+        changed.iter().filter_map(|id| tasks.get(id)).for_each(|task| task.leader.changed.notify_one());
+    }
+
+    /// Moves partitions to the fetchers that `num.replica.fetchers` gives them (`resizeThreadPool`).
+    pub(crate) fn redistribute(&self) {
+        let followed = self.local.partitions.all().into_iter().filter_map(|partition| {
+            let (leader, epoch) = self.followed((partition.topic_id, partition.id.partition)).pop()?;
+            Some(FollowerPartition { partition, leader, epoch })
+        });
+        self.add_partitions(&followed.collect::<Vec<_>>());
     }
 
     /// Stops fetching the partition (`removeFetcherForPartitions`).
     pub(crate) fn remove_partition(&self, topic: TopicId, index: PartitionIndex) {
-        for (leader, fetcher) in self.by_leader.lock().iter() {
-            fetcher.leader.remove((topic, index), *leader);
-        }
+        self.tasks.lock().values().for_each(|task| task.leader.remove((topic, index)));
     }
 
     /// Returns the leaders that a partition is fetched from, with their epochs. More than one leader would be a bug.
     pub fn followed(&self, key: TopicIdPartition) -> Vec<(NodeId, LeaderEpoch)> {
-        let by_leader = self.by_leader.lock();
+        let tasks = self.tasks.lock();
         let epoch = |fetcher: &FetcherTask| fetcher.leader.fetcher.lock().follower(key).map(Follower::leader_epoch);
-        by_leader.iter().filter_map(|(leader, fetcher)| Some((*leader, epoch(fetcher)?))).collect()
+        tasks.iter().filter_map(|((leader, _), fetcher)| Some((*leader, epoch(fetcher)?))).collect()
     }
 
     /// Stops all fetchers, and waits until their tasks have ended.
     pub async fn stop(&self) {
-        let fetchers = std::mem::take(&mut *self.by_leader.lock());
+        let fetchers = std::mem::take(&mut *self.tasks.lock());
         for fetcher in fetchers.into_values() {
             fetcher.worker.cancel().await;
         }
     }
+}
+
+/// Returns the number of a partition's fetcher. Consecutive partitions of a topic take turns.
+fn number_of((topic, index): TopicIdPartition, count: u32) -> u32 {
+    let [.., high, low] = *topic.as_bytes();
+    (u32::from(u16::from_be_bytes([high, low])) + index.0.unsigned_abs()) % count
 }
 
 impl LeaderFetcher {
@@ -137,10 +152,14 @@ impl LeaderFetcher {
         true
     }
 
-    fn remove(&self, key: TopicIdPartition, leader: NodeId) {
-        let mut fetcher = self.fetcher.lock();
-        if fetcher.remove(key) {
-            tracing::debug!(topic = %key.0, partition = %key.1, %leader, "partition is no longer fetched from this leader");
+    /// On return, this fetcher no longer changes the partition's log, so another one may take over in the same epoch.
+    fn remove(&self, key: TopicIdPartition) {
+        if self.fetcher.lock().follower(key).is_none() {
+            return;
+        }
+        let _applying = self.applying.lock();
+        if self.fetcher.lock().remove(key) {
+            tracing::debug!(topic = %key.0, partition = %key.1, leader = %self.node, "partition is no longer fetched from this leader");
         }
     }
 

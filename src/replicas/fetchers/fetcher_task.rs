@@ -10,7 +10,7 @@ use client::Connection;
 use host::clock::Instant;
 use kafka_protocol::messages::fetch_response::PartitionData;
 use kafka_protocol::messages::{FetchRequest, FetchResponse, ListOffsetsRequest};
-use model::{ErrorCode, LeaderEpoch, NodeId, Offset, Timestamp};
+use model::{ErrorCode, LeaderEpoch, Offset, Timestamp};
 use replication::follower::{FollowerStep, PartitionResponse, SessionStatus, TopicIdPartition};
 
 use super::{LeaderFetcher, LocalReplicas, request};
@@ -51,7 +51,7 @@ pub async fn run(local: Weak<LocalReplicas>, leader: Arc<LeaderFetcher>) {
         let is_short_poll = connection.is_none() || is_interrupted;
         let round_trip = async {
             if connection.is_none() {
-                connection = Some(connect(&local, leader.node).await?);
+                connection = Some(connect(&local, &leader).await?);
             }
             let Some(connection) = &mut connection else { return Err(io::ErrorKind::NotConnected.into()) };
             let ready_ms = if is_short_poll { Some(0) } else { wake.map(|wake| wake.ms_since(now)) };
@@ -110,11 +110,11 @@ async fn idle(leader: &LeaderFetcher, wake: Option<Timestamp>) {
     }
 }
 
-async fn connect(local: &LocalReplicas, leader: NodeId) -> io::Result<Connection> {
+async fn connect(local: &LocalReplicas, leader: &LeaderFetcher) -> io::Result<Connection> {
     let config = local.metadata.config();
-    let address = local.metadata.address_of(leader, &config.listeners.inter_broker);
+    let address = local.metadata.address_of(leader.node, &config.listeners.inter_broker);
     let (host, port) = address.ok_or_else(|| io::Error::other("the metadata has no address for the leader"))?;
-    let client_id = format!("broker-{}-fetcher-0", local.metadata.id());
+    let client_id = format!("broker-{}-fetcher-{}", local.metadata.id(), leader.number);
     // Set the receive buffer size only if it is configured explicitly: a fixed size turns off the kernel's autotuning,
     // and Kafka's default is small.
     let is_configured = config.settings().contains_key("replica.socket.receive.buffer.bytes");
@@ -165,6 +165,7 @@ impl LeaderFetcher {
         data: &PartitionData,
     ) -> Option<(TopicIdPartition, LeaderEpoch)> {
         let partition = local.partitions.get(key.0, key.1)?;
+        let _applying = self.applying.lock();
         let response = request::partition_response(data);
         let backoff = local.metadata.backoff();
         let log = partition.log();
@@ -244,6 +245,7 @@ impl LeaderFetcher {
             partition = %partition.id, leader = %self.node, leader_start = %start, leader_end = %end,
             own_end = %partition.log().end_offset(), "the follower's log end offset is outside of the leader's log"
         );
+        let _applying = self.applying.lock();
         let log = partition.log();
         let step =
             self.fetcher.lock().update(key, epoch, log.start_offset(), |it| it.on_leader_offsets(start, end, &*log));

@@ -64,6 +64,9 @@ impl ReplicaManager {
         self.metadata.publish(next);
         // Start fetching only now, because fetchers look up the leaders' addresses in the published image.
         self.fetchers.add_partitions(&to_fetch);
+        if has_new_defaults {
+            self.fetchers.redistribute();
+        }
         self.moves.metadata_watchers.wake();
         on_published();
         self.remove_stopped_replicas(&before.image, &image, delta);

@@ -137,12 +137,12 @@ fn a_node_with_tls_refuses_to_skip_the_revocation_checks_of_java() {
 
 #[test]
 fn settings_without_effect_are_logged_in_one_line_with_the_reason() {
-    let setup = Setup::new("metric.reporters=com.example.Own\nnum.replica.fetchers=4\nnum.io.threads=8\n");
+    let setup = Setup::new("metric.reporters=com.example.Own\nssl.provider=Own\nnum.io.threads=8\n");
     let node = setup.start().unwrap();
     let log = setup.log();
     let lines: Vec<&str> = log.lines().filter(|line| line.contains("without effect")).collect();
     let expected = "metric.reporters (Java classes cannot be loaded); \
-                    num.replica.fetchers (a follower always uses one connection per leader)";
+                    ssl.provider (TLS does not use Java's security providers)";
     assert!(matches!(lines[..], [line] if line.ends_with(expected) && !line.contains("num.io.threads")), "{log}");
 
     let create = ["topic", "create", "t", "--config", "compression.lz4.level=3", "-b", &node.address];
