@@ -33,8 +33,9 @@ impl Kdc {
             "[libdefaults]\ndefault_realm = EXAMPLE.COM\ndns_lookup_kdc = false\nudp_preference_limit = 1\n\
              [realms]\nEXAMPLE.COM = {{\nkdc = 127.0.0.1:{port}\n}}\n"
         );
+        // Listen on TCP only: `port` reserves the UDP port of the same number.
         let server = format!(
-            "[kdcdefaults]\nkdc_listen = 127.0.0.1:{port}\nkdc_tcp_listen = 127.0.0.1:{port}\n\
+            "[kdcdefaults]\nkdc_listen = \"\"\nkdc_tcp_listen = 127.0.0.1:{port}\n\
              [realms]\nEXAMPLE.COM = {{\ndatabase_name = {path}/principal\nkey_stash_file = {path}/stash\n}}\n"
         );
         std::fs::write(folder.join("krb5.conf"), client)?;
