@@ -62,8 +62,8 @@ struct LeaderFetcher {
     /// Tells the fetchers of one leader apart.
     number: u32,
     fetcher: Mutex<Fetcher>,
-    /// Held while a response is applied to a log. Lock it before `fetcher`.
-    applying: Mutex<()>,
+    /// Held while a response is applied to a log; counts the partitions that were removed. Lock it before `fetcher`.
+    applying: Mutex<u64>,
     /// Notified when partitions are added, to interrupt the pending fetch.
     changed: Notify,
 }
@@ -77,7 +77,7 @@ impl Fetchers {
     /// fetched from the same leader in the same epoch are unaffected.
     pub(crate) fn add_partitions(&self, followed: &[FollowerPartition]) {
         let local = &self.local;
-        let count = local.metadata.config().replication.fetchers.unsigned_abs().max(1);
+        let count = self.count();
         let mut tasks = self.tasks.lock();
         let mut changed = BTreeSet::new();
         for FollowerPartition { partition, leader, epoch } in followed {
@@ -91,7 +91,7 @@ impl Fetchers {
                 let (fetcher, applying, changed) = Default::default();
                 let state = Arc::new(LeaderFetcher { node: id.0, number: id.1, fetcher, applying, changed });
                 let (weak, task_state) = (Arc::downgrade(local), state.clone());
-                let run = move |_| fetcher_task::run(weak.clone(), task_state.clone());
+                let run = move |stop| fetcher_task::run(weak.clone(), task_state.clone(), stop);
                 FetcherTask { leader: state, worker: Worker::restarted("fetcher", run) }
             });
             if task.leader.add(local, partition, *epoch) {
@@ -109,6 +109,12 @@ impl Fetchers {
             Some(FollowerPartition { partition, leader, epoch })
         });
         self.add_partitions(&followed.collect::<Vec<_>>());
+        let count = self.count();
+        self.tasks.lock().retain(|(_, number), _| *number < count);
+    }
+
+    fn count(&self) -> u32 {
+        self.local.metadata.config().replication.fetchers.unsigned_abs().max(1)
     }
 
     /// Stops fetching the partition (`removeFetcherForPartitions`).
@@ -157,7 +163,8 @@ impl LeaderFetcher {
         if self.fetcher.lock().follower(key).is_none() {
             return;
         }
-        let _applying = self.applying.lock();
+        let mut removals = self.applying.lock();
+        *removals += 1;
         if self.fetcher.lock().remove(key) {
             tracing::debug!(topic = %key.0, partition = %key.1, leader = %self.node, "partition is no longer fetched from this leader");
         }

@@ -27,5 +27,7 @@ async fn partitions_change_fetchers_under_load() {
         let (first, second, ()) = tokio::join!(produce(0), produce(1), set_fetchers(1 + round % 2));
         assert_eq!([first, second], [(ErrorCode::None, round); 2]);
     }
+    set_fetchers(1).await;
+    until("the second fetcher has disconnected", || has(1)).await;
     pair.stop().await;
 }

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use client::Connection;
 use host::clock::Instant;
+use host::task::StopSignal;
 use kafka_protocol::messages::fetch_response::PartitionData;
 use kafka_protocol::messages::{FetchRequest, FetchResponse, ListOffsetsRequest};
 use model::{ErrorCode, LeaderEpoch, Offset, Timestamp};
@@ -16,8 +17,16 @@ use replication::follower::{FollowerStep, PartitionResponse, SessionStatus, Topi
 use super::{LeaderFetcher, LocalReplicas, request};
 use crate::partition::{FetchedRecords, Partition};
 
-/// Fetches until the fetchers are dropped.
-pub async fn run(local: Weak<LocalReplicas>, leader: Arc<LeaderFetcher>) {
+/// Fetches until the task is stopped or dropped.
+pub async fn run(local: Weak<LocalReplicas>, leader: Arc<LeaderFetcher>, stop: StopSignal) {
+    tokio::select! {
+        biased;
+        () = stop.wait() => {}
+        () = fetch(local, leader) => {}
+    }
+}
+
+async fn fetch(local: Weak<LocalReplicas>, leader: Arc<LeaderFetcher>) {
     let mut connection = None;
     let (mut is_logged, mut errors) = (false, 0u32);
     let mut is_interrupted = false;
@@ -230,7 +239,14 @@ impl LeaderFetcher {
     ) {
         let Some(partition) = local.partitions.get(key.0, key.1) else { return };
         let backoff = local.metadata.backoff();
-        let leader_offsets = match self.leader_offsets(local, connection, &partition, epoch).await {
+        let removals = *self.applying.lock();
+        let mut answer = self.leader_offsets(local, connection, &partition, epoch).await;
+        let applying = self.applying.lock();
+        if *applying != removals {
+            // Another fetcher may have had the partition meanwhile, and appended past the end in the answer.
+            answer = Err(io::Error::other("the fetcher's partitions have changed"));
+        }
+        let leader_offsets = match answer {
             Ok(leader_offsets) => leader_offsets,
             Err(error) => {
                 tracing::warn!(partition = %partition.id, leader = %self.node, %error, "cannot fetch the leader's log start and end offsets");
@@ -245,7 +261,6 @@ impl LeaderFetcher {
             partition = %partition.id, leader = %self.node, leader_start = %start, leader_end = %end,
             own_end = %partition.log().end_offset(), "the follower's log end offset is outside of the leader's log"
         );
-        let _applying = self.applying.lock();
         let log = partition.log();
         let step =
             self.fetcher.lock().update(key, epoch, log.start_offset(), |it| it.on_leader_offsets(start, end, &*log));

@@ -13,6 +13,9 @@ use crate::partition::Partition;
 use crate::purgatory::{DelayedFetch, FetchIsolation};
 use crate::replica_selector::ReplicaSelector;
 
+/// The size of a response whose records are copied to memory. Its first batch may be larger.
+const COPIED_BYTES: usize = 4 << 20;
+
 impl ReplicaManager {
     /// Reads the partitions, waiting up to `max_wait_ms` for `min_bytes`. `is_replaced` returns true if the fetch is
     /// from a follower that has since opened a new fetch session. Such a follower will ignore this response, so the
@@ -57,8 +60,11 @@ impl ReplicaManager {
             params.client_rack.as_ref().map(|client_rack| self.metadata.with_image(|it| client_rack.selector(it)));
         for (at, requested) in requested.iter().enumerate() {
             let delayed = delayed.map(|delayed| (delayed, at));
-            let context = ReadContext { params, selector: selector.as_ref(), delayed };
-            let max_bytes = params.max_bytes.saturating_sub(result.bytes);
+            // A response holds its files until it is sent, and may have more partitions than the process may open.
+            let copies = storage::log::are_files_scarce();
+            let context = ReadContext { params, selector: selector.as_ref(), delayed, copies };
+            let limit = if copies { params.max_bytes.min(COPIED_BYTES) } else { params.max_bytes };
+            let max_bytes = limit.saturating_sub(result.bytes);
             let replica = self.find_replica(requested, params);
             let read = replica
                 .as_ref()
@@ -106,7 +112,7 @@ impl ReplicaManager {
         &self,
         partition: &Partition,
         requested: &FetchPartition,
-        ReadContext { params, selector, delayed }: ReadContext<'_>,
+        ReadContext { params, selector, delayed, copies }: ReadContext<'_>,
         max_bytes: usize,
         min_one_batch: bool,
     ) -> Result<PartitionRead, ReadFailure> {
@@ -165,9 +171,8 @@ impl ReplicaManager {
         let aborted = if params.committed_only { log.aborted_in(&slice).map_err(failed)? } else { Vec::new() };
         let aborted = aborted.into_iter().map(|txn| (txn.producer_id, txn.first_offset)).collect();
         let ends_segment = slice.ends_at_roll;
-        // A response holds its files until it is sent, and may have more partitions than the process may open.
         // If the copy fails, as after a truncation, the response fails when it is sent.
-        let copy = storage::log::are_files_scarce().then(|| slice.read_all().ok()).flatten();
+        let copy = copies.then(|| slice.read_all().ok()).flatten();
         let batches = copy.map_or(Batches::File(slice), Batches::Memory);
         found(Found::Batches { batches, aborted, ends_segment })
     }
@@ -181,6 +186,8 @@ struct ReadContext<'a> {
     /// The parked fetch (one that waits for records) and the partition's position in it; `None` if the fetch is not
     /// parked.
     delayed: Option<(&'a DelayedFetch, usize)>,
+    /// True if the batches are read into memory.
+    copies: bool,
 }
 
 /// Returns true for errors that count as failed fetch requests in the metrics.

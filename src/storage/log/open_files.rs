@@ -1,8 +1,8 @@
 //! Keeps segment files open between uses, but no more than the process may have, so that a broker can have more
 //! partitions than file descriptors.
 //!
-//! A third of the limit is for this cache. Reads that hold files until their response is sent may fill up to one half.
-//! The rest is for sockets, and for files that are open for a moment.
+//! A third of the limit is for this cache. Responses hold files until they are sent, and may fill up to one half, at
+//! the cache's expense. The rest is for sockets, and for files that are open for a moment.
 
 use std::collections::VecDeque;
 use std::io;
@@ -11,6 +11,9 @@ use std::sync::{Arc, LazyLock, Weak};
 
 use host::fs::File;
 use parking_lot::Mutex;
+
+/// How many cached files are closed to make room for one that fails to open.
+const RETRIES: usize = 32;
 
 /// The limit on open files when the first log was used. A node has raised it by then.
 static LIMIT: LazyLock<usize> = LazyLock::new(|| usize::try_from(host::limits::open_files()).unwrap_or(usize::MAX));
@@ -46,13 +49,21 @@ impl CachedFile {
     }
 
     /// Returns the file, and keeps it open. That may close the file of another segment.
-    pub(super) fn get_or_open(&self, open: impl FnOnce() -> io::Result<Arc<File>>) -> io::Result<Arc<File>> {
+    pub(super) fn get_or_open(&self, open: impl Fn() -> io::Result<Arc<File>>) -> io::Result<Arc<File>> {
         let mut state = self.0.state.lock();
         if let Some(file) = &state.file {
             self.0.was_used.store(true, Relaxed);
             return Ok(file.clone());
         }
-        let file = state.file.insert(open()?).clone();
+        while are_files_scarce() && close_one() {}
+        let mut retries = 0..RETRIES;
+        let file = loop {
+            match open() {
+                // Sockets may have taken more than their half.
+                Err(error) if error.kind() != io::ErrorKind::NotFound && retries.next().is_some() && close_one() => {}
+                opened => break state.file.insert(opened?).clone(),
+            }
+        };
         if !std::mem::replace(&mut state.is_queued, true) {
             drop(state);
             let evicted = enqueue(&mut QUEUE.lock(), &self.0, (*LIMIT / 3).max(1));
@@ -65,6 +76,16 @@ impl CachedFile {
     pub(super) fn close(&self) {
         self.0.state.lock().file = None;
     }
+}
+
+/// Takes a slot out of the queue, and closes its file. Returns false if there is none to take.
+fn close_one() -> bool {
+    let mut queue = QUEUE.lock();
+    let before = queue.len();
+    let (evicted, after) = (evict(&mut queue), queue.len());
+    drop(queue);
+    drop(evicted);
+    after < before
 }
 
 /// Adds a slot. If the queue is full, takes out one that was not used lately, and returns its file.

@@ -94,7 +94,8 @@ impl Segment {
         }
         let segment = Self::with_indexes(files, base, 0, (Index::empty(base), Index::empty(base)), false, now);
         segment.set_dirty();
-        segment.file.get_or_open(|| Ok(Arc::new(file)))?;
+        let file = Arc::new(file);
+        segment.file.get_or_open(|| Ok(file.clone()))?;
         Ok(segment)
     }
 

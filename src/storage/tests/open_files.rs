@@ -82,3 +82,25 @@ fn recovery_needs_few_open_files() {
         assert_eq!(log.end_offset(), Offset(0));
     });
 }
+
+#[test]
+fn readers_that_hold_their_files_take_half_of_the_limit() {
+    with_few_open_files(|_| {
+        let dirs: Vec<_> = (0..SEGMENTS).map(|_| tempfile::tempdir().unwrap()).collect();
+        let logs: Vec<_> = dirs.iter().map(filled).collect();
+        let read = |log: &Arc<Log>| log.read(Offset(0), 1 << 20, log.end_offset(), true).unwrap();
+        let held: Vec<_> = logs.iter().map(read).filter(|_| !storage::log::are_files_scarce()).collect();
+        logs.iter().for_each(|log| drop(read(log)));
+        assert!(held.len() > SEGMENTS / 3 && host::fs::File::open_count() <= SEGMENTS / 2 + 1);
+    });
+}
+
+#[test]
+fn a_file_is_reopened_when_others_have_taken_all_descriptors() {
+    with_few_open_files(|log| {
+        let read = |offset| log.read(Offset(offset), 1 << 20, log.end_offset(), true).map(drop);
+        read(0).unwrap();
+        let _others: Vec<_> = std::iter::from_fn(|| std::fs::File::open("/dev/null").ok()).collect();
+        read(1).unwrap();
+    });
+}
