@@ -40,8 +40,8 @@ pub fn run(config: NodeConfig, on_ready: impl FnOnce()) -> Result<(), Failure> {
     }
     let (has_console, schema_registry) = (config.console_enable, config.schema_registry_url.clone());
     let node_id = config.node_id.0;
-    let runtime = host::task::runtime().context("the runtime cannot be started")?;
-    let outcome = runtime.block_on(async {
+    let runtime = host::task::node_runtime(config.log_dirs.len()).context("the runtime cannot be started")?;
+    runtime.block_on(async {
         let mut stop = Stop::listen().context("signal handlers cannot be installed")?;
         let mut node = start(config).await?;
         if has_console {
@@ -77,12 +77,7 @@ pub fn run(config: NodeConfig, on_ready: impl FnOnce()) -> Result<(), Failure> {
             outcome = node.stop() => Ok(outcome?),
             _ = stop.requested() => Err(anyhow!("stopped by a second signal before all logs were closed; the next start recovers them").into()),
         }
-    });
-    if outcome.is_err() {
-        // Exit without waiting for blocking tasks: I/O on a failed disk may never return.
-        runtime.shutdown_background();
-    }
-    outcome
+    })
 }
 
 /// Starts the node. After SIGTERM or Ctrl-C, waits at most [`STARTUP_GRACE`] for startup to finish.

@@ -4,8 +4,8 @@
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use host::sync::Mutex;
 use model::Timestamp;
-use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 use super::coordinator::CoordinatorResult;

@@ -20,9 +20,9 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use host::clock;
+use host::sync::{Mutex, MutexGuard};
 use machine::{Clocks, Shard};
 use model::{ErrorCode, LeaderEpoch, Offset, Timestamp};
-use parking_lot::{Mutex, MutexGuard};
 use replicas::Partition;
 use tokio::sync::{Notify, oneshot};
 
@@ -35,6 +35,9 @@ use super::writer::{WriteError, Writer};
 /// How long a request waits for the state machine's lock. After that, the request is queued in the backlog. Cheap
 /// decisions hold the lock for only microseconds, so a longer wait suggests that an expensive decision is running.
 const LOCK_TIMEOUT: Duration = Duration::from_millis(1);
+
+/// The state machine's lock, and a turn to write the records of a decision.
+type Locked<'a, M> = (MutexGuard<'a, Core<M>>, host::task::Turn);
 
 /// The reply of a coordinator, or the error of the request.
 pub type CoordinatorResult<M> = Result<<M as CoordinatorShard>::Reply, ErrorCode>;
@@ -178,7 +181,7 @@ impl<M: CoordinatorShard> Coordinator<M> {
     pub(crate) fn send(self: &Arc<Self>, request: M::Request) -> Result<PendingReply<M>, ErrorCode> {
         let token = self.last_token.fetch_add(1, Ordering::Relaxed) + 1;
         let event = M::request_event(token, request);
-        let Some(mut core) = self.lock_if_idle(&event)? else {
+        let Some((mut core, _turn)) = self.lock_if_idle(&event)? else {
             let (sender, receiver) = oneshot::channel();
             self.enqueue(Job::Event(event, Some((token, sender))));
             return Ok(PendingReply::Later(receiver));
@@ -198,7 +201,7 @@ impl<M: CoordinatorShard> Coordinator<M> {
     /// because the `initial_events` of [`Coordinator::load`] bring the state machine up to date afterwards.
     pub fn notify(self: &Arc<Self>, event: M::Event) {
         match self.lock_if_idle(&event) {
-            Ok(Some(mut core)) => self.handle_event(&mut core, event),
+            Ok(Some((mut core, _turn))) => self.handle_event(&mut core, event),
             Ok(None) => self.enqueue(Job::Event(event, None)),
             Err(_) => {}
         }
@@ -233,9 +236,9 @@ impl<M: CoordinatorShard> Coordinator<M> {
         if self.has_resigned() { Offset(0) } else { high_watermark }
     }
 
-    /// Locks the state machine if it is idle and the event is cheap; otherwise returns `None`, and the caller must
-    /// queue the event.
-    fn lock_if_idle(&self, event: &M::Event) -> Result<Option<MutexGuard<'_, Core<M>>>, ErrorCode> {
+    /// Locks the state machine if it is idle, the event is cheap and the disk keeps up; otherwise returns `None`, and
+    /// the caller must queue the event.
+    fn lock_if_idle(&self, event: &M::Event) -> Result<Option<Locked<'_, M>>, ErrorCode> {
         if self.has_resigned() {
             return Err(ErrorCode::NotCoordinator);
         }
@@ -245,7 +248,7 @@ impl<M: CoordinatorShard> Coordinator<M> {
         let Some(core) = self.core.try_lock_for(LOCK_TIMEOUT) else { return Ok(None) };
         core.check_serving()?;
         let is_cheap = !M::is_heavy(core.shard.machine(), core.shard.latest(), event);
-        Ok(is_cheap.then_some(core))
+        Ok(is_cheap.then(|| self.partition.try_write_turn()).flatten().map(|turn| (core, turn)))
     }
 
     fn enqueue(self: &Arc<Self>, job: Job<M>) {

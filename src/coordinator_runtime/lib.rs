@@ -20,10 +20,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use host::sync::RwLock;
 use metadata::Image;
 use model::batch::Compression;
 use model::{BrokerEpoch, ErrorCode, NodeId, PartitionIndex, TopicPartition};
-use parking_lot::RwLock;
 use replicas::ReplicaManager;
 use tokio::sync::Semaphore;
 
@@ -106,6 +106,7 @@ impl<M: CoordinatorShard> Coordinators<M> {
             let own = topic.partitions.iter().filter(|(_, partition)| partition.leader == replicas.metadata.id());
             led.extend(own.filter_map(|(index, _)| Some((*index, replicas.partitions.get(topic.id, *index)?))));
         }
+        led.retain(|_, partition| !partition.is_suspended());
         let mut serving = self.serving.write();
         serving.partitions = topic.map_or(0, |topic| topic.partitions.size());
         serving.led.retain(|index, coordinator| {

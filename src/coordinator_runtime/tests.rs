@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use bytes::BytesMut;
+use host::sync::Mutex;
 use machine::{EventContext, Machine, Outcome, Scope};
 use model::batch::{Batch, BatchSettings, Compression, Record};
 use model::{
     BrokerEpoch, ErrorCode, LeaderEpoch, NodeId, Offset, PartitionEpoch, PartitionIndex, Timestamp, TopicPartition,
 };
-use parking_lot::Mutex;
 use replicas::Partition;
 use replication::leader::{FollowerFetch, PartitionLeadership};
 use replication::validate::Rules;

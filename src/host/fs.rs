@@ -1,4 +1,5 @@
-//! Files and directories. Most errors include the path.
+//! Files and directories. Most errors include the path. Every call that may wait for a disk goes through
+//! [`may_block`](crate::task::may_block).
 
 mod dir;
 mod file;
@@ -10,7 +11,7 @@ pub use dir::{
     metadata_len, read, read_to_string, remove_dir_all, remove_file, rename, replace, stamp, sync_dir,
     total_and_usable_space, write_atomically, write_whole,
 };
-pub use file::File;
+pub use file::{File, only_cached};
 
 /// Prefixes the error message with the path, and preserves the error kind.
 fn with_path(path: &std::path::Path, error: std::io::Error) -> std::io::Error {

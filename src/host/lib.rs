@@ -14,6 +14,7 @@ pub mod process;
 pub mod random;
 pub mod service;
 pub mod signals;
+pub mod sync;
 pub mod system;
 pub mod task;
 pub mod terminal;

@@ -33,7 +33,12 @@ impl Default for SocketOptions {
 /// Returns the addresses of a host name or IP literal, in the resolver's order. The list is never empty.
 pub async fn resolve(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
     let add_context = |e: io::Error| io::Error::new(e.kind(), format!("{host}:{port}: {e}"));
-    let found: Vec<SocketAddr> = tokio::net::lookup_host((host, port)).await.map_err(add_context)?.collect();
+    if let Ok(ip) = host.parse() {
+        return Ok(vec![SocketAddr::new(ip, port)]);
+    }
+    let name = (host.to_owned(), port);
+    let look_up = crate::task::blocking(move || std::net::ToSocketAddrs::to_socket_addrs(&name));
+    let found: Vec<SocketAddr> = look_up.await.map_err(io::Error::other).flatten().map_err(add_context)?.collect();
     if found.is_empty() {
         return Err(add_context(io::Error::new(io::ErrorKind::NotFound, "the name has no address")));
     }

@@ -9,21 +9,25 @@ mod condition;
 mod cpu_bound;
 mod essential;
 mod join_set;
+mod reserve;
+mod turns;
 mod worker;
 
 use std::io;
 use std::num::NonZeroUsize;
 use std::pin::Pin;
-use std::sync::Mutex;
+use std::sync::{LazyLock, Mutex};
 use std::time::Duration;
 
-pub use background::background;
+pub use background::{background, blocking};
 pub use condition::{wait_for, wait_for_until};
 pub use cpu_bound::{TimeSlice, cpu_bound};
 pub use essential::{Essential, Failure, catch_future_panic, catch_panic, restart_on_panic};
 pub use join_set::JoinSet;
+pub use reserve::{Runtime, may_block};
 pub use tokio::task::{JoinError, JoinHandle, coop::consume_budget, yield_now};
 pub use tokio::time::{Interval, MissedTickBehavior, Sleep, Timeout, error::Elapsed, interval, sleep, timeout};
+pub use turns::{Turn, Turns};
 pub use worker::{StopSignal, Worker};
 
 use crate::clock::{Instant, monotonic};
@@ -33,9 +37,23 @@ use crate::system;
 /// only once, in the crate that defines it, return it as a `BoxFuture` from a non-generic function.
 pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
-/// Builds the program's runtime: one thread per processor for tasks, and a pool for calls that block.
+/// Builds the runtime of a tool: one thread per processor.
 pub fn runtime() -> io::Result<tokio::runtime::Runtime> {
     tokio::runtime::Builder::new_multi_thread().enable_all().thread_name("ottla").build()
+}
+
+/// Builds the runtime of a node: one thread per processor, and enough in reserve for all reads and writes of `disks`
+/// disks to wait at once.
+pub fn node_runtime(disks: usize) -> io::Result<Runtime> {
+    /// For long computations, and for the few calls that take no turn.
+    const OTHERS: usize = 8;
+    const MAX_RESERVE: usize = 1024;
+    Runtime::new(processors(), (disks * 2 * Turns::per_disk() + processors() / 2 + OTHERS).min(MAX_RESERVE))
+}
+
+fn processors() -> usize {
+    static COUNT: LazyLock<usize> = LazyLock::new(|| std::thread::available_parallelism().map_or(1, NonZeroUsize::get));
+    *COUNT
 }
 
 /// Returns the total busy time of each worker thread of the current runtime.
@@ -55,19 +73,7 @@ where
     tokio::spawn(system::inherit(future))
 }
 
-/// Runs a blocking call, such as disk I/O, on the runtime's blocking pool, and awaits its result. An error means that
-/// the call panicked or the runtime is shutting down.
-#[allow(clippy::disallowed_methods, reason = "this wrapper passes the caller's `System` on to the thread")]
-pub async fn blocking<T, F>(call: F) -> Result<T, JoinError>
-where
-    T: Send + 'static,
-    F: FnOnce() -> T + Send + 'static,
-{
-    let call: Box<dyn FnOnce() -> T + Send> = Box::new(call);
-    tokio::task::spawn_blocking(system::inherit_call(call)).await
-}
-
-/// Creates a future with `make` and runs it on the runtime's blocking pool. The future runs to completion even if the
+/// Creates a future with `make` and runs it on a thread for blocking calls. The future runs to completion even if the
 /// caller stops waiting. Unlike a task, the future need not be [`Send`]. An error means that the future panicked or the
 /// runtime is shutting down.
 pub async fn detached<T, F, M>(make: M) -> Result<T, JoinError>

@@ -11,6 +11,7 @@ use host::clock::monotonic;
 use host::fs::File;
 use host::net::Shutdown;
 use telemetry::RequestMetrics;
+use tokio::sync::Semaphore;
 
 use crate::Chunk;
 use crate::connection::Shared;
@@ -176,12 +177,19 @@ async fn read_part(file: &Arc<File>, position: u64, len: u32) -> io::Result<Byte
     }
     let file = Arc::clone(file);
     let read = move || file.read_exact_at(&mut bytes, position).map(|()| bytes);
-    host::task::blocking(read).await.map_err(io::Error::other)?.map(Bytes::from)
+    on_other_thread(read).await?.map(Bytes::from)
 }
 
 /// Loads a part of a file into the page cache on another thread.
 async fn load(file: Arc<File>, position: u64, len: u64) -> io::Result<()> {
-    host::task::blocking(move || file.load(position, len)).await.map_err(io::Error::other)
+    on_other_thread(move || file.load(position, len)).await
+}
+
+async fn on_other_thread<T: Send + 'static>(read: impl FnOnce() -> T + Send + 'static) -> io::Result<T> {
+    /// Readers of a stalled disk must leave threads for the metadata log.
+    static COLD_READS: Semaphore = Semaphore::const_new(256);
+    let permit = COLD_READS.acquire().await;
+    host::task::blocking(move || (read(), permit).0).await.map_err(io::Error::other)
 }
 
 /// Returns the error for a file that was truncated while being sent. The response cannot be completed, so the

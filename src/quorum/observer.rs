@@ -13,10 +13,10 @@ use std::path::PathBuf;
 use std::pin::Pin;
 use std::sync::Arc;
 
+use host::sync::Mutex;
 use host::task;
 use metadata::Image;
 use model::{LeaderEpoch, NodeId, Offset};
-use parking_lot::Mutex;
 use storage::dirs::DirLock;
 use tokio::sync::{oneshot, watch};
 

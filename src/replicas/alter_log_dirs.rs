@@ -9,9 +9,9 @@ mod task;
 
 use std::sync::Arc;
 
+use host::sync::Mutex;
 use host::task::JoinHandle;
 use model::{ErrorCode, TopicPartition};
-use parking_lot::Mutex;
 use storage::manager::{LogManager, is_too_long_to_move};
 use tokio::sync::{Semaphore, watch};
 use tracing::{error, info, warn};

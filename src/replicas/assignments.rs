@@ -3,13 +3,14 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
+use host::sync::Mutex;
 use indexmap::IndexMap;
 use kafka_protocol::messages::assign_replicas_to_dirs_request::{DirectoryData, PartitionData, TopicData};
 use kafka_protocol::messages::{AssignReplicasToDirsRequest, BrokerId};
 use metadata::{MetadataVersion, Partition as PartitionRegistration};
 use model::{DirectoryId, ErrorCode, PartitionIndex, TopicId};
-use parking_lot::Mutex;
 use replication::alter_log_dirs::AssignedDirectory;
 use storage::manager::LogManager;
 
@@ -54,12 +55,23 @@ impl Assignments {
     /// it is the move's target.
     pub(crate) fn report_if_changed(&self, partition: &Partition, registered: &PartitionRegistration) {
         let Some(dir) = self.logs.dir_of(&partition.id) else { return };
-        let directory = match partition.log().is_corrupt() && registered.replicas.len() > 1 {
-            // Report a damaged replica as lost even though its directory works, so that another broker becomes leader.
+        let is_unusable = partition.log().is_corrupt() || partition.is_given_up.load(Ordering::Acquire);
+        let directory = match is_unusable && registered.replicas.len() > 1 {
+            // Report the replica as lost even though its directory is online, so that another broker becomes leader.
             true => DirectoryId::LOST_DIR,
             false => partition.future().and_then(|future| future.directory()).unwrap_or(dir.id()),
         };
         if registered.directory(self.metadata.id()) != Some(directory) && !directory.is_zero() {
+            self.add(partition.topic_id, partition.id.partition, directory);
+        }
+    }
+
+    /// Has the controller take a replica for offline, or for online again.
+    pub(crate) fn set_given_up(&self, partition: &Partition, is_given_up: bool) {
+        partition.is_given_up.store(is_given_up, Ordering::Release);
+        // Queue it whatever the metadata shows: the opposite report may be queued, or on its way.
+        if let Some(dir) = self.logs.dir_of(&partition.id) {
+            let directory = if is_given_up { DirectoryId::LOST_DIR } else { dir.id() };
             self.add(partition.topic_id, partition.id.partition, directory);
         }
     }

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use config::NodeConfig;
 use host::clock::Instant;
+use host::sync::Mutex;
 use host::task::{Essential, StopSignal, Worker};
-use parking_lot::Mutex;
 use storage::log::CleanerConfig;
 use storage::manager::LogManager;
 use tracing::warn;

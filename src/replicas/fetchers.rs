@@ -1,5 +1,6 @@
 //! Replica fetchers: up to `num.replica.fetchers` tasks, each with a connection, for each leader that this broker
-//! follows (`ReplicaFetcherManager`, `ReplicaFetcherThread`).
+//! follows (`ReplicaFetcherManager`, `ReplicaFetcherThread`). Each log directory has its own, so that a stalled disk
+//! holds up no other.
 //!
 //! The replica manager calls [`Fetchers::add_partitions`] and [`Fetchers::remove_partition`].
 //! `replication::follower` decides what to do with each response.
@@ -11,9 +12,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use client::ChannelBuilder;
+use host::sync::Mutex;
 use host::task::Worker;
 use model::{LeaderEpoch, NodeId, PartitionIndex, TopicId};
-use parking_lot::Mutex;
 use replication::follower::{Fetcher, Follower, FollowerStep, TopicIdPartition};
 use storage::log::AppendError;
 use tokio::sync::Notify;
@@ -82,7 +83,10 @@ impl Fetchers {
         let mut changed = BTreeSet::new();
         for FollowerPartition { partition, leader, epoch } in followed {
             let key = (partition.topic_id, partition.id.partition);
-            let id = (*leader, number_of(key, count));
+            let id = (
+                *leader,
+                local.partitions.dir_number(partition).wrapping_mul(count).wrapping_add(number_of(key, count)),
+            );
             tasks.iter().filter(|(other, _)| **other != id).for_each(|(_, task)| task.leader.remove(key));
             if *leader == NodeId::NONE || *leader == local.metadata.id() {
                 continue;
@@ -109,7 +113,8 @@ impl Fetchers {
             Some(FollowerPartition { partition, leader, epoch })
         });
         self.add_partitions(&followed.collect::<Vec<_>>());
-        let count = self.count();
+        let dirs = u32::try_from(self.local.metadata.config().log_dirs.len()).unwrap_or(u32::MAX);
+        let count = self.count().saturating_mul(dirs);
         self.tasks.lock().retain(|(_, number), _| *number < count);
     }
 

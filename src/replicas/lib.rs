@@ -18,6 +18,7 @@ mod partition;
 mod partitions;
 mod purgatory;
 pub mod replica_selector;
+mod stalls;
 #[cfg(test)]
 mod tests;
 mod throttles;
@@ -32,3 +33,4 @@ pub use metrics::ReplicaMetrics;
 pub use partition::{LeaderAppend, LeaderAppendError, Partition};
 pub use partitions::Partitions;
 pub use purgatory::{DelayedFetchLimit, FetchIsolation};
+pub use stalls::StallWatch;

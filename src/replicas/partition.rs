@@ -8,10 +8,12 @@ mod tests;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI32, Ordering};
+use std::time::Duration;
 
 use arc_swap::{ArcSwap, ArcSwapOption};
+use host::sync::{Mutex, RwLock};
+use host::task::Turn;
 use model::{ErrorCode, LeaderEpoch, NodeId, Offset, Timestamp, TopicId, TopicPartition};
-use parking_lot::{Mutex, RwLock};
 use replication::leader::{
     FollowerFetch, IsrChange, IsrChangeResult, IsrConfig, Leader, LeaderEffects, PartitionLeadership,
 };
@@ -23,6 +25,9 @@ use crate::brokers::Brokers;
 use crate::purgatory::{DelayedFetches, Watchers};
 pub use following::{FetchedRecords, FollowerError};
 pub use future_replica::{FutureReplica, ReplaceLogError};
+
+/// How often a request that waits for a stalled disk checks whether the leadership has moved.
+const LEADERSHIP_CHECK: Duration = Duration::from_millis(100);
 
 /// This broker's replica of a partition. It holds the log and the role (leader or follower).
 ///
@@ -57,6 +62,10 @@ pub struct Partition {
     pub was_last_leader: AtomicBool,
     /// True once the leader has reported that records this follower needs are in tiered storage.
     pub is_behind_tiered_storage: AtomicBool,
+    /// True while the controller is to take this replica for offline, because its disk has stalled.
+    pub is_given_up: AtomicBool,
+    /// True while `role` is outdated, and cannot be changed because a write to a stalled disk may hold it.
+    is_suspended: AtomicBool,
     /// Appends hold the read lock, so that no append is in progress when the role changes or the log is replaced.
     role: RwLock<Role>,
     log: ArcSwap<Log>,
@@ -94,7 +103,7 @@ pub struct LeaderAppend {
     pub leader_term: u64,
 }
 
-/// The error of an append by the leader; nothing was appended.
+/// The error of an append by the leader; nothing was appended, unless the leadership ended during the write.
 pub enum LeaderAppendError {
     /// This broker does not lead the partition, or the ISR is smaller than `min.insync.replicas`.
     Rejected(ErrorCode),
@@ -119,6 +128,8 @@ impl Partition {
             rules: ArcSwap::from_pointee(rules),
             was_last_leader: AtomicBool::new(false),
             is_behind_tiered_storage: AtomicBool::new(false),
+            is_given_up: AtomicBool::new(false),
+            is_suspended: AtomicBool::new(false),
             role: RwLock::new(Role::Follower { last_term: 0 }),
             brokers,
             leader_epoch: AtomicI32::new(LeaderEpoch::NONE.0),
@@ -145,21 +156,26 @@ impl Partition {
         lag_max_ms: i64,
     ) -> Result<(), StorageError> {
         let now = host::clock::uptime();
+        let (epoch, isr_config) = (leadership.leader_epoch, self.isr_config(lag_max_ms));
+        let update = |leader: &mut Leader, leadership| {
+            let config_effects = leader.on_config(isr_config, now, &*self.brokers);
+            let effects = leader.on_metadata(leadership, now, &*self.brokers);
+            LeaderEffects { high_watermark: effects.high_watermark.or(config_effects.high_watermark), ..effects }
+        };
+        if self.has_role(true, epoch) {
+            // Do not wait for appends, which may go on within an epoch.
+            let _ = self.decide(|leader, _| Ok(update(leader, leadership)));
+            self.delayed_deletes.wake();
+            return Ok(());
+        }
         let mut role = self.role.write();
-        let epoch = leadership.leader_epoch;
         if epoch > self.leader_epoch() || matches!(*role, Role::Follower { .. }) {
             // Start the epoch now, not with its first record, so that OffsetForLeaderEpoch can return where the
             // previous epoch ended.
             self.log().begin_epoch(epoch)?;
         }
-        let isr_config = self.isr_config(lag_max_ms);
         let effects = match &mut *role {
-            Role::Leader { leader, .. } => {
-                let leader = leader.get_mut();
-                let config_effects = leader.on_config(isr_config, now, &*self.brokers);
-                let effects = leader.on_metadata(leadership, now, &*self.brokers);
-                LeaderEffects { high_watermark: effects.high_watermark.or(config_effects.high_watermark), ..effects }
-            }
+            Role::Leader { leader, .. } => update(leader.get_mut(), leadership),
             Role::Follower { last_term } => {
                 let (end, high_watermark) = (self.log().end_offset(), self.log().high_watermark());
                 let (leader, effects) =
@@ -169,6 +185,7 @@ impl Partition {
             }
         };
         self.leader_epoch.store(epoch.0, Ordering::Release);
+        self.is_suspended.store(false, Ordering::Release);
         // Update the high watermark before unlocking the role. Once the role is unlocked, a move to another log
         // directory may replace the log, and the new log would miss the update.
         self.apply_effects(&self.log(), &effects);
@@ -180,13 +197,58 @@ impl Partition {
 
     /// Makes this broker a follower (`makeFollower`). Also called when the partition has no leader.
     pub fn become_follower(&self, epoch: LeaderEpoch) {
+        if self.has_role(false, epoch) {
+            return self.wake();
+        }
         let mut role = self.role.write();
         if let Role::Leader { leader_term, .. } = *role {
             *role = Role::Follower { last_term: leader_term };
         }
         self.leader_epoch.store(epoch.0, Ordering::Release);
+        self.is_suspended.store(false, Ordering::Release);
         drop(role);
         self.wake();
+    }
+
+    /// Returns true if this broker leads, or follows, in `epoch` already.
+    pub(crate) fn has_role(&self, leads: bool, epoch: LeaderEpoch) -> bool {
+        !self.is_suspended() && self.is_leader() == leads && self.leader_epoch() == epoch
+    }
+
+    /// Stops serving as the leader until the next change of the role, without waiting for appends in progress.
+    pub(crate) fn suspend(&self) {
+        if !self.is_suspended.swap(true, Ordering::AcqRel) {
+            self.wake();
+        }
+    }
+
+    /// Returns true if a change of the role is waiting for a stalled disk.
+    pub fn is_suspended(&self) -> bool {
+        self.is_suspended.load(Ordering::Acquire)
+    }
+
+    /// Waits for a turn at the log's disk. A task holds it while it changes the log as the leader. Returns `None` if
+    /// the leadership ends first, so that the change is rejected.
+    pub async fn write_turn(&self) -> Option<Turn> {
+        if let Some(turn) = self.try_write_turn() {
+            return Some(turn);
+        }
+        let writes = self.log().disk().writes.clone();
+        Box::pin(async {
+            let mut turn = std::pin::pin!(writes.take());
+            while self.is_leader() {
+                if let Ok(turn) = host::task::timeout(LEADERSHIP_CHECK, &mut turn).await {
+                    return Some(turn);
+                }
+            }
+            None
+        })
+        .await
+    }
+
+    /// Takes a turn at the log's disk if one is free.
+    pub fn try_write_turn(&self) -> Option<Turn> {
+        self.log.load().disk().writes.try_take()
     }
 
     /// As the leader, appends records from a client or a coordinator (`Partition.appendRecordsToLeader`). With
@@ -207,7 +269,7 @@ impl Partition {
             return Err(LeaderAppendError::Rejected(ErrorCode::NotLeaderOrFollower));
         };
         let current = self.leader_epoch();
-        if epoch.is_some_and(|epoch| epoch != current) {
+        if self.is_suspended() || epoch.is_some_and(|epoch| epoch != current) {
             return Err(LeaderAppendError::Rejected(ErrorCode::NotLeaderOrFollower));
         }
         if acks_all {
@@ -220,6 +282,10 @@ impl Partition {
         let effects = leader.on_appended(end, host::clock::uptime(), &*self.brokers);
         let acknowledged = leader.acknowledged(appended.last_offset.plus(1));
         drop(leader);
+        if self.is_suspended() {
+            // The write has outlasted the leadership. Not even acks=1 may be acknowledged, as the log will be truncated.
+            return Err(LeaderAppendError::Rejected(ErrorCode::NotLeaderOrFollower));
+        }
         self.apply_effects(&log, &effects);
         self.follower_fetches.on_new_records(&log);
         self.log_dir_move.wake();
@@ -230,7 +296,7 @@ impl Partition {
     /// being replicated.
     pub fn acknowledged(&self, end_offset: Offset, leader_term: u64) -> Option<Result<(), ErrorCode>> {
         match &*self.role.read() {
-            Role::Leader { leader, leader_term: current } if *current == leader_term => {
+            Role::Leader { leader, leader_term: current } if *current == leader_term && !self.is_suspended() => {
                 leader.lock().acknowledged(end_offset)
             }
             _ => Some(Err(ErrorCode::NotLeaderOrFollower)),
@@ -271,7 +337,7 @@ impl Partition {
 
     /// Returns true if this broker leads the partition.
     pub fn is_leader(&self) -> bool {
-        matches!(*self.role.read(), Role::Leader { .. })
+        !self.is_suspended() && matches!(*self.role.read(), Role::Leader { .. })
     }
 
     /// Returns the newest leader epoch that this broker knows of.

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use host::sync::{Mutex, RwLock};
 use model::{ErrorCode, PartitionIndex, TopicId, TopicPartition};
-use parking_lot::{Mutex, RwLock};
 use storage::log::{ReadError, StorageError};
 use storage::manager::LogManager;
 
@@ -16,13 +16,13 @@ pub struct Partitions {
     metadata: Arc<MetadataCache>,
     logs: Arc<LogManager>,
     hosted: RwLock<BTreeMap<(TopicId, PartitionIndex), Arc<Partition>>>,
-    /// Assigned partitions whose logs could not be opened. The metadata publisher retries opening them.
-    unopened: Mutex<BTreeSet<(TopicId, PartitionIndex)>>,
+    /// Assigned partitions whose logs could not be opened, or whose disks have stalled. The metadata publisher retries.
+    postponed: Mutex<BTreeSet<(TopicId, PartitionIndex)>>,
 }
 
 impl Partitions {
     pub(crate) fn new(metadata: Arc<MetadataCache>, logs: Arc<LogManager>) -> Self {
-        Self { metadata, logs, hosted: RwLock::default(), unopened: Mutex::default() }
+        Self { metadata, logs, hosted: RwLock::default(), postponed: Mutex::default() }
     }
 
     /// Returns a partition that this broker leads.
@@ -94,6 +94,12 @@ impl Partitions {
         self.hosted.read().get(&(topic, partition)).cloned()
     }
 
+    /// Returns the position in `log.dirs` of the directory that a replica is in, or is moving to.
+    pub(crate) fn dir_number(&self, partition: &Partition) -> u32 {
+        let log = partition.future().map_or_else(|| partition.log(), |future| future.log.clone());
+        (0..).zip(self.logs.dirs()).find(|(_, dir)| Arc::ptr_eq(dir.disk(), log.disk())).map_or(0, |(number, _)| number)
+    }
+
     /// Adds a partition whose log is open.
     pub(crate) fn insert(&self, partition: Partition) -> Arc<Partition> {
         let partition = Arc::new(partition);
@@ -101,19 +107,19 @@ impl Partitions {
         partition
     }
 
-    /// Adds a partition whose log could not be opened, so that it is tried again.
-    pub(crate) fn add_unopened(&self, topic: TopicId, partition: PartitionIndex) {
-        self.unopened.lock().insert((topic, partition));
+    /// Adds a partition to which the metadata could not be applied, so that it is tried again.
+    pub(crate) fn postpone(&self, topic: TopicId, partition: PartitionIndex) {
+        self.postponed.lock().insert((topic, partition));
     }
 
-    /// Removes and returns the partitions whose logs failed to open, for a retry.
-    pub(crate) fn take_unopened(&self) -> BTreeSet<(TopicId, PartitionIndex)> {
-        std::mem::take(&mut *self.unopened.lock())
+    /// Removes and returns the postponed partitions, for a retry.
+    pub(crate) fn take_postponed(&self) -> BTreeSet<(TopicId, PartitionIndex)> {
+        std::mem::take(&mut *self.postponed.lock())
     }
 
-    /// Returns true if any log failed to open and awaits a retry.
-    pub fn has_unopened(&self) -> bool {
-        !self.unopened.lock().is_empty()
+    /// Returns true if any partition awaits a retry.
+    pub fn has_postponed(&self) -> bool {
+        !self.postponed.lock().is_empty()
     }
 
     /// Removes a partition. Also makes its replica a follower, which wakes the requests that are waiting on it.

@@ -32,7 +32,7 @@ pub struct TestBroker {
 
 pub struct TestController {
     isr_changes: (mpsc::UnboundedSender<IsrChange>, Mutex<mpsc::UnboundedReceiver<IsrChange>>),
-    pub assignments: parking_lot::Mutex<Vec<AssignReplicasToDirsRequest>>,
+    pub assignments: host::sync::Mutex<Vec<AssignReplicasToDirsRequest>>,
     pub pauses: AtomicUsize,
 }
 

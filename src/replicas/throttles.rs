@@ -2,8 +2,8 @@
 //! directories (`ReplicationQuotaManager`).
 
 use config::NodeConfig;
+use host::sync::Mutex;
 use model::{PartitionIndex, Timestamp};
-use parking_lot::Mutex;
 use replication::throttle::{Throttle, Throttled};
 
 /// The throttles of this broker.

@@ -8,6 +8,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use host::task::Failure;
 use model::{BrokerEpoch, DirectoryId};
 
+use crate::disk::Disk;
+
 /// The lock file: locked while a broker uses the directory.
 pub const LOCK_FILE: &str = ".lock";
 /// The clean shutdown marker (`CleanShutdownFileHandler`).
@@ -43,17 +45,23 @@ pub struct LogDir {
     id: DirectoryId,
     failure: Failure,
     cordoned: AtomicBool,
+    disk: Arc<Disk>,
 }
 
 impl LogDir {
     /// Returns an online directory. `path` should be absolute, since tools display it.
     pub fn new(path: PathBuf, id: DirectoryId) -> Arc<Self> {
-        Arc::new(Self { path, id, failure: Failure::default(), cordoned: AtomicBool::new(false) })
+        Arc::new(Self { path, id, failure: Failure::default(), cordoned: AtomicBool::new(false), disk: Arc::default() })
     }
 
     /// The directory's path.
     pub fn path(&self) -> &Path {
         &self.path
+    }
+
+    /// The disk that the directory's logs share.
+    pub fn disk(&self) -> &Arc<Disk> {
+        &self.disk
     }
 
     /// The directory id in the cluster metadata (KIP-858).
@@ -90,6 +98,7 @@ impl LogDir {
     pub fn fail(&self, reason: impl ToString) -> bool {
         let first = self.failure.set(reason);
         if first {
+            self.disk.note_change();
             tracing::error!(dir = %self.path.display(), reason = self.failure(), "log directory failed and is offline");
         }
         first

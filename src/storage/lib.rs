@@ -16,6 +16,7 @@
 
 pub mod checkpoints;
 pub mod dirs;
+pub mod disk;
 pub mod log;
 pub mod manager;
 pub mod meta_properties;

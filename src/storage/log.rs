@@ -46,8 +46,8 @@ use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use arc_swap::ArcSwap;
+use host::sync::{Mutex, RwLock};
 use model::{LeaderEpoch, Offset, Timestamp, TopicId, TopicPartition};
-use parking_lot::{Mutex, RwLock};
 use replication::epochs::EpochCache;
 use replication::producers::Producers;
 
@@ -63,6 +63,7 @@ pub use read::{Boundary, Slice};
 pub use txn_index::AbortedTxn;
 
 use crate::checkpoints::DirCheckpoints;
+use crate::disk::Disk;
 use files::{DeletedFiles, PartitionDir};
 use flush::Unsynced;
 use segment::Segment;
@@ -70,11 +71,12 @@ use snapshots::Snapshots;
 
 /// The log of one partition. All methods take `&self` and may be called from any thread.
 ///
-/// Lock order: `flushing`, `writer`, `checkpoints`, `segments`, then `epochs` or `log_end`. Only the first three are
-/// held during slow disk I/O.
+/// Lock order: `flushing`, `writer`, `checkpoints`, `producers`, `segments`, then `epochs` or `log_end`. Only the first
+/// three are held during slow disk I/O.
 #[derive(Debug)]
 pub struct Log {
     partition_dir: Arc<PartitionDir>,
+    disk: Arc<Disk>,
     topic_id: Option<TopicId>,
     config: ArcSwap<LogConfig>,
     /// Sorted by base offset, never empty. The last one is the active segment.
@@ -91,6 +93,8 @@ pub struct Log {
     /// the epochs that the file lacks have no records yet, so no replica needs them.
     epochs_unwritten: AtomicBool,
     writer: Mutex<Writer>,
+    /// Changed under `writer` too, except when the high watermark advances, which must not wait for a write.
+    producers: Mutex<Producers>,
     /// Serializes flushes, so that one flush cannot advance the recovery point while another is still syncing.
     flushing: Mutex<()>,
     /// True if a sealed (no longer active) segment has unsynced files, for example its indexes.
@@ -141,7 +145,6 @@ struct LogEnd {
 /// State that only appends, rolls, truncations and deletions use.
 #[derive(Debug)]
 struct Writer {
-    producers: Producers,
     snapshots: Snapshots,
     bytes_since_index: u64,
     roll_jitter_ms: i64,
@@ -162,6 +165,11 @@ impl Log {
     /// The partition's directory.
     pub fn dir(&self) -> PathBuf {
         self.partition_dir.dir()
+    }
+
+    /// The disk of the log's directory.
+    pub fn disk(&self) -> &Arc<Disk> {
+        &self.disk
     }
 
     /// The topic id in `partition.metadata`.
@@ -228,14 +236,15 @@ impl Log {
     pub fn set_high_watermark(&self, offset: Offset) {
         {
             let log_end = self.log_end.read();
-            self.high_watermark.fetch_max(offset.min(log_end.end).0, Ordering::AcqRel);
+            let offset = offset.min(log_end.end).0;
+            if self.high_watermark.fetch_max(offset, Ordering::SeqCst) < offset {
+                self.disk.has_new_high_watermarks.set();
+            }
         }
-        // Update the first unstable offset. To avoid taking the writer lock needlessly, do so only while a transaction
+        // Update the first unstable offset. To avoid taking a lock needlessly, do so only while a transaction
         // is open or its marker is not replicated yet.
         if self.first_unstable.load(Ordering::Acquire) != i64::MAX {
-            let mut writer = self.writer.lock();
-            writer.producers.on_high_watermark(self.high_watermark());
-            self.publish_unstable(&writer);
+            self.change_producers(|producers| producers.on_high_watermark(self.high_watermark()));
         }
     }
 
@@ -293,15 +302,20 @@ impl Log {
         self.segments.read().first().map_or(Offset(0), |segment| segment.base)
     }
 
-    fn publish_unstable(&self, writer: &Writer) {
-        let unstable = writer.producers.first_unstable_offset().map_or(i64::MAX, |offset| offset.0);
+    /// Changes the producer state, and publishes its first unstable offset.
+    fn change_producers<T>(&self, change: impl FnOnce(&mut Producers) -> T) -> T {
+        let mut producers = self.producers.lock();
+        let result = change(&mut producers);
+        let unstable = producers.first_unstable_offset().map_or(i64::MAX, |offset| offset.0);
         self.first_unstable.store(unstable, Ordering::Release);
+        result
     }
 
     /// Takes the log offline after a change failed midway: neither reads nor appends are possible any more.
     fn fail(&self, error: std::io::Error) -> StorageError {
         let failure = Failure { reason: error.to_string(), is_corruption: error::is_corruption(&error) };
         if self.failure.set(failure).is_ok() {
+            self.disk.note_change();
             tracing::error!(dir = %self.dir().display(), %error, "the log failed and is now offline");
         }
         error.into()

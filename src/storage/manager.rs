@@ -23,8 +23,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
+use host::sync::{Mutex, RwLock};
 use model::{BrokerEpoch, ClusterId, DirectoryId, NodeId, Timestamp, TopicPartition};
-use parking_lot::{Mutex, RwLock};
 
 use crate::checkpoints::DirCheckpoints;
 use crate::dirs::{CleanShutdown, DirLock, LogDir};
@@ -103,7 +103,6 @@ pub struct LogManager {
     deleted: Mutex<Vec<Deleted>>,
     /// Logs that could not be opened. Their files are not touched.
     unopened: Mutex<BTreeMap<TopicPartition, Unopened>>,
-    schedule: Mutex<Schedule>,
 }
 
 /// A log directory, and its runtime state.
@@ -119,9 +118,7 @@ struct Directory {
     loaded: AtomicBool,
     /// True if logs were created or deleted since the directory was last synced.
     changed: AtomicBool,
-    /// True if `cleaner-offset-checkpoint` must be rewritten, because a log was truncated below its checkpointed
-    /// offset.
-    cleaner_checkpoint_stale: AtomicBool,
+    schedule: Mutex<Schedule>,
     /// True if logs were deleted, or moved into or out of this directory: the checkpoints must be rewritten.
     checkpoints_stale: AtomicBool,
     checkpoints: Arc<DirCheckpoints>,

@@ -48,7 +48,7 @@ pub struct RunningBroker {
     pub connector: Connector,
     heartbeats: Worker,
     publishing: Worker,
-    housekeeping: [Worker; 2],
+    housekeeping: Vec<Worker>,
     cleaner: Cleaner,
     isr_changes: Worker,
 }

@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use host::task::{Essential, StopSignal, Worker};
 use net::SharedLimits;
-use replicas::ReplicaManager;
+use replicas::{ReplicaManager, StallWatch};
+use storage::dirs::LogDir;
 use storage::manager::LogManager;
 use tracing::warn;
 
@@ -32,14 +33,16 @@ pub struct Housekeeping {
 
 impl Housekeeping {
     /// Starts the tasks. They stop once the work in progress is done.
-    pub fn start(self, tasks: &Essential) -> [Worker; 2] {
+    pub fn start(self, tasks: &Essential) -> Vec<Worker> {
         let logs = self.replicas.logs.clone();
+        let mut watches: Vec<_> = logs.dirs().cloned().map(StallWatch::new).collect();
         let task = Worker::essential(tasks, "housekeeping", |stop| async move {
             // Report the replicas' log directories to the controller in a separate loop, so that an unresponsive
-            // controller does not delay log maintenance.
+            // controller does not delay the other tasks.
             let assigning = async {
                 loop {
                     host::task::sleep(TICK).await;
+                    watches.iter_mut().for_each(|watch| watch.check(&self.replicas));
                     self.replicas.assignments.send().await;
                 }
             };
@@ -49,7 +52,13 @@ impl Housekeeping {
                 () = assigning => {}
             }
         });
-        [task, Worker::essential(tasks, "flushes of sealed segments", |stop| flush(logs, stop))]
+        let of_dir = |dir: &Arc<LogDir>| {
+            [
+                Worker::essential(tasks, "log maintenance", |stop| maintain(logs.clone(), dir.clone(), stop)),
+                Worker::essential(tasks, "flushes of sealed segments", |stop| flush(logs.clone(), dir.clone(), stop)),
+            ]
+        };
+        logs.dirs().flat_map(of_dir).chain([task]).collect()
     }
 
     async fn tick(&self, stop: StopSignal) {
@@ -63,10 +72,6 @@ impl Housekeeping {
         loop {
             if !stop.sleep(TICK).await {
                 return;
-            }
-            let task_logs = logs.clone();
-            if let Err(error) = host::task::blocking(move || task_logs.tick(host::clock::now())).await {
-                warn!(%error, "periodic log maintenance failed");
             }
             let (config, quotas) = (metadata.config(), self.quotas.version());
             if !applied.is_some_and(|(previous, version)| Arc::ptr_eq(&config, &previous) && version == quotas) {
@@ -96,11 +101,23 @@ impl Housekeeping {
     }
 }
 
-/// Flushes sealed (rolled) segments. Runs as a separate task, so that a slow flush does not delay checkpoints.
-async fn flush(logs: Arc<LogManager>, stop: StopSignal) {
+/// Applies retention, writes checkpoints and removes deleted files in one log directory.
+async fn maintain(logs: Arc<LogManager>, dir: Arc<LogDir>, stop: StopSignal) {
     while stop.sleep(TICK).await {
-        let logs = logs.clone();
-        if let Err(error) = host::task::blocking(move || logs.flush_sealed()).await {
+        let (logs, dir) = (logs.clone(), dir.clone());
+        if let Err(error) = host::task::blocking(move || logs.maintain(&dir, host::clock::now())).await {
+            warn!(%error, "periodic log maintenance failed");
+        }
+    }
+}
+
+/// Flushes sealed (rolled) segments. Runs as a separate task, so that a slow flush does not delay checkpoints.
+async fn flush(logs: Arc<LogManager>, dir: Arc<LogDir>, stop: StopSignal) {
+    while stop.sleep(TICK).await {
+        let (logs, dir) = (logs.clone(), dir.clone());
+        if logs.may_have_unflushed(&dir)
+            && let Err(error) = host::task::blocking(move || logs.flush_sealed_in(&dir)).await
+        {
             warn!(%error, "sealed segments could not be flushed");
         }
     }

@@ -27,7 +27,7 @@ use crate::lifecycle::BrokerLifecycle;
 use crate::metrics::BrokerMetrics;
 use crate::transactions::TransactionCoordinators;
 
-/// Time after which logs that could not be opened are tried again.
+/// Time after which postponed partitions are tried again.
 const OPEN_RETRY: Duration = Duration::from_secs(1);
 
 /// The parts of a broker that follow the metadata.
@@ -79,19 +79,19 @@ impl Publisher {
         })
     }
 
-    /// Applies the newest image if it is newer than the published one, and retries logs that failed to open. Returns
-    /// false if some logs still need a retry. Blocks on the disk.
+    /// Applies the newest image if it is newer than the published one, and retries postponed partitions. Returns
+    /// false if some still need a retry. Blocks on the disk.
     fn apply_newest_image(&self, newest: &AppliedImage) -> bool {
         let published = self.replicas.metadata.published();
         let offset = newest.end.0 - 1;
         if offset > published.offset {
             self.apply_metadata(newest.image.clone(), offset);
-        } else if self.replicas.partitions.has_unopened() {
+        } else if self.replicas.partitions.has_postponed() {
             self.apply_metadata(Arc::new(published.image.clone()), published.offset);
         } else {
             self.controllers.set_published(Offset(published.offset).plus(1));
         }
-        !self.replicas.partitions.has_unopened()
+        !self.replicas.partitions.has_postponed()
     }
 
     /// Applies the changes from the published image to `image`. On return, the changes are in effect on this broker and

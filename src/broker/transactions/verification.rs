@@ -43,11 +43,16 @@ impl Verifier {
             return append.partitions.iter().map(|_| Ok(TransactionCheck::EpochOnly)).collect();
         }
         let now = host::clock::now();
-        let start = |(partition, sequence): &(Arc<Partition>, Sequence)| {
+        let start = async |(partition, sequence): &(Arc<Partition>, Sequence)| {
+            // The verification waits for any append to the log.
+            let _turn = partition.write_turn().await.ok_or(ErrorCode::NotLeaderOrFollower)?;
             let started = partition.log().start_verification(append.producer, *sequence, adds_partitions, now);
             started.map_err(|error| error.code())
         };
-        let mut results: VerificationResults = append.partitions.iter().map(start).collect();
+        let mut results = VerificationResults::with_capacity(append.partitions.len());
+        for entry in &append.partitions {
+            results.push(start(entry).await);
+        }
         // At this point, `Verified` only means that verification has started: the coordinator must still confirm it.
         let unverified = append.partitions.iter().zip(&results);
         let unverified = unverified.filter(|(_, result)| matches!(result, Ok(TransactionCheck::Verified(_))));
@@ -70,7 +75,7 @@ impl Verifier {
                 // old guard, and the previous transaction's marker may have arrived during the call to the coordinator.
                 // Using a new guard without asking the coordinator again is safe: if the current transaction had ended
                 // too, its marker would have bumped the producer epoch, so `start` would fail.
-                None if adds_partitions => *result = start(entry),
+                None if adds_partitions => *result = start(entry).await,
                 None => {}
                 Some(ErrorCode::ProducerFenced) => *result = Err(ErrorCode::InvalidProducerEpoch),
                 Some(ErrorCode::TransactionAbortable) if !context.knows_transaction_abortable() => {

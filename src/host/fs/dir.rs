@@ -7,6 +7,7 @@ use std::time::SystemTime;
 
 use super::{Change, record, with_path};
 use crate::os::{self, Durable};
+use crate::task::may_block;
 
 /// One entry of a directory.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -24,7 +25,7 @@ pub struct DirEntryInfo {
 /// Creates a directory and its parents; does nothing if it exists.
 pub fn create_dir_all(path: impl AsRef<Path>) -> io::Result<()> {
     let path = path.as_ref();
-    std::fs::create_dir_all(path).map_err(|e| with_path(path, e))?;
+    may_block(|| std::fs::create_dir_all(path)).map_err(|e| with_path(path, e))?;
     record(|| Change::Directory(path));
     Ok(())
 }
@@ -32,7 +33,7 @@ pub fn create_dir_all(path: impl AsRef<Path>) -> io::Result<()> {
 /// Creates a directory whose parent exists. Returns false if the directory already exists.
 pub fn create_dir(path: impl AsRef<Path>) -> io::Result<bool> {
     let path = path.as_ref();
-    match std::fs::create_dir(path) {
+    match may_block(|| std::fs::create_dir(path)) {
         Ok(()) => {
             record(|| Change::Directory(path));
             Ok(true)
@@ -45,7 +46,7 @@ pub fn create_dir(path: impl AsRef<Path>) -> io::Result<bool> {
 /// Creates a hard link. Not every file system supports it.
 pub fn hard_link(from: impl AsRef<Path>, to: impl AsRef<Path>) -> io::Result<()> {
     let (from, to) = (from.as_ref(), to.as_ref());
-    std::fs::hard_link(from, to)
+    may_block(|| std::fs::hard_link(from, to))
         .map_err(|e| io::Error::new(e.kind(), format!("{} -> {}: {e}", from.display(), to.display())))?;
     record(|| Change::Link(from, to));
     Ok(())
@@ -54,13 +55,13 @@ pub fn hard_link(from: impl AsRef<Path>, to: impl AsRef<Path>) -> io::Result<()>
 /// Reads a whole file.
 pub fn read(path: impl AsRef<Path>) -> io::Result<Vec<u8>> {
     let path = path.as_ref();
-    std::fs::read(path).map_err(|e| with_path(path, e))
+    may_block(|| std::fs::read(path)).map_err(|e| with_path(path, e))
 }
 
 /// Reads a whole file as text; `InvalidData` if it is not UTF-8.
 pub fn read_to_string(path: impl AsRef<Path>) -> io::Result<String> {
     let path = path.as_ref();
-    std::fs::read_to_string(path).map_err(|e| with_path(path, e))
+    may_block(|| std::fs::read_to_string(path)).map_err(|e| with_path(path, e))
 }
 
 /// Writes a file so that a crash leaves the old content or the new one, never a mixture
@@ -87,7 +88,7 @@ fn write(path: &Path, bytes: &[u8], sync: bool) -> io::Result<()> {
     let mut temporary = path.as_os_str().to_owned();
     temporary.push(".tmp");
     let temporary = PathBuf::from(temporary);
-    (|| {
+    may_block(|| {
         let mut file = std::fs::File::create(&temporary)?;
         record(|| Change::Open(&temporary, &file));
         record(|| Change::Length(&file, 0));
@@ -98,7 +99,7 @@ fn write(path: &Path, bytes: &[u8], sync: bool) -> io::Result<()> {
             record(|| Change::Sync(&file));
         }
         Ok(())
-    })()
+    })
     .map_err(|e| with_path(&temporary, e))?;
     rename(&temporary, path)
 }
@@ -106,7 +107,7 @@ fn write(path: &Path, bytes: &[u8], sync: bool) -> io::Result<()> {
 /// Renames a file or directory, replacing an existing file. Durable only after [`sync_dir`] of the parent.
 pub fn rename(from: impl AsRef<Path>, to: impl AsRef<Path>) -> io::Result<()> {
     let (from, to) = (from.as_ref(), to.as_ref());
-    std::fs::rename(from, to)
+    may_block(|| std::fs::rename(from, to))
         .map_err(|e| io::Error::new(e.kind(), format!("{} -> {}: {e}", from.display(), to.display())))?;
     record(|| Change::Rename(from, to));
     Ok(())
@@ -115,7 +116,7 @@ pub fn rename(from: impl AsRef<Path>, to: impl AsRef<Path>) -> io::Result<()> {
 /// Removes a file; `NotFound` if it does not exist.
 pub fn remove_file(path: impl AsRef<Path>) -> io::Result<()> {
     let path = path.as_ref();
-    std::fs::remove_file(path).map_err(|e| with_path(path, e))?;
+    may_block(|| std::fs::remove_file(path)).map_err(|e| with_path(path, e))?;
     record(|| Change::Remove(path));
     Ok(())
 }
@@ -123,14 +124,17 @@ pub fn remove_file(path: impl AsRef<Path>) -> io::Result<()> {
 /// Removes a directory with its content; `NotFound` if it does not exist.
 pub fn remove_dir_all(path: impl AsRef<Path>) -> io::Result<()> {
     let path = path.as_ref();
-    std::fs::remove_dir_all(path).map_err(|e| with_path(path, e))?;
+    may_block(|| std::fs::remove_dir_all(path)).map_err(|e| with_path(path, e))?;
     record(|| Change::Remove(path));
     Ok(())
 }
 
 /// Returns the entries of a directory, sorted by name. Skips entries that are deleted during the listing.
 pub fn list_dir(path: impl AsRef<Path>) -> io::Result<Vec<DirEntryInfo>> {
-    let path = path.as_ref();
+    may_block(|| entries_of(path.as_ref()))
+}
+
+fn entries_of(path: &Path) -> io::Result<Vec<DirEntryInfo>> {
     let mut entries = Vec::new();
     for entry in std::fs::read_dir(path).map_err(|e| with_path(path, e))? {
         let entry = entry.map_err(|e| with_path(path, e))?;
@@ -153,7 +157,8 @@ pub fn list_dir(path: impl AsRef<Path>) -> io::Result<Vec<DirEntryInfo>> {
 /// Makes creations, renames and removals in a directory durable.
 pub fn sync_dir(path: impl AsRef<Path>) -> io::Result<()> {
     let path = path.as_ref();
-    std::fs::File::open(path).and_then(|dir| os::sync(&dir, Durable::All)).map_err(|e| with_path(path, e))?;
+    may_block(|| std::fs::File::open(path).and_then(|dir| os::sync(&dir, Durable::All)))
+        .map_err(|e| with_path(path, e))?;
     record(|| Change::SyncDirectory(path));
     Ok(())
 }
@@ -165,7 +170,7 @@ pub fn absolute(path: impl AsRef<Path>) -> io::Result<PathBuf> {
 
 /// Returns whether the path exists; false if that cannot be determined.
 pub fn exists(path: impl AsRef<Path>) -> bool {
-    path.as_ref().exists()
+    may_block(|| path.as_ref().exists())
 }
 
 /// A file's modification time and length, used to detect that it has changed.
@@ -177,25 +182,25 @@ pub struct FileStamp {
 
 /// Returns the stamp of a file.
 pub fn stamp(path: impl AsRef<Path>) -> io::Result<FileStamp> {
-    let metadata = std::fs::metadata(path)?;
+    let metadata = may_block(|| std::fs::metadata(path))?;
     Ok(FileStamp { modified: metadata.modified()?, len: metadata.len() })
 }
 
 /// Returns true if a file is world-readable.
 pub fn is_public(path: impl AsRef<Path>) -> bool {
-    std::fs::metadata(path).is_ok_and(|metadata| metadata.permissions().mode() & 0o004 != 0)
+    may_block(|| std::fs::metadata(path)).is_ok_and(|metadata| metadata.permissions().mode() & 0o004 != 0)
 }
 
 /// Returns the length of a file in bytes.
 pub fn metadata_len(path: impl AsRef<Path>) -> io::Result<u64> {
     let path = path.as_ref();
-    std::fs::metadata(path).map(|m| m.len()).map_err(|e| with_path(path, e))
+    may_block(|| std::fs::metadata(path)).map(|m| m.len()).map_err(|e| with_path(path, e))
 }
 
 /// Returns the size of the volume that holds a path, and the bytes that an unprivileged user may still write (KIP-827).
 pub fn total_and_usable_space(path: impl AsRef<Path>) -> io::Result<(u64, u64)> {
     let path = path.as_ref();
-    let volume = rustix::fs::statvfs(path).map_err(|e| with_path(path, e.into()))?;
+    let volume = may_block(|| rustix::fs::statvfs(path)).map_err(|e| with_path(path, e.into()))?;
     Ok((volume.f_blocks.saturating_mul(volume.f_frsize), volume.f_bavail.saturating_mul(volume.f_frsize)))
 }
 

@@ -1,5 +1,6 @@
 //! An open file with positional reads and writes, so that many threads can share one handle.
 
+use std::cell::Cell;
 use std::io::{self, ErrorKind, IoSlice};
 use std::os::fd::{AsFd, BorrowedFd};
 use std::os::unix::fs::FileExt;
@@ -13,12 +14,30 @@ use model::Timestamp;
 
 use super::{Change, record, since_epoch, with_path};
 use crate::os::{self, Durable};
+use crate::task::may_block;
 
 /// Maximum number of buffers per system call (`IOV_MAX`).
 const MAX_SLICES: usize = 1024;
 
 /// The number of [`File`]s in this process.
 static OPEN: AtomicUsize = AtomicUsize::new(0);
+
+thread_local! {
+    static IS_ONLY_CACHED: Cell<bool> = const { Cell::new(false) };
+}
+
+/// Calls `read`, in which reading from a [`File`] fails with `WouldBlock` instead of waiting for the disk. Where the
+/// system cannot tell, it waits.
+pub fn only_cached<T>(read: impl FnOnce() -> T) -> T {
+    struct Restore(bool);
+    impl Drop for Restore {
+        fn drop(&mut self) {
+            IS_ONLY_CACHED.set(self.0);
+        }
+    }
+    let _restore = Restore(IS_ONLY_CACHED.replace(true));
+    read()
+}
 
 /// An open file. Reads and writes take a position and `&self`, and may block on the disk.
 #[derive(Debug)]
@@ -44,7 +63,7 @@ impl File {
     /// Opens an existing file for reading.
     pub fn open_read(path: impl AsRef<Path>) -> io::Result<Self> {
         let path = path.as_ref();
-        std::fs::File::open(path).map(Self::counted).map_err(|e| with_path(path, e))
+        may_block(|| std::fs::File::open(path)).map(Self::counted).map_err(|e| with_path(path, e))
     }
 
     /// Opens a file for reading and writing; creates an empty one if it does not exist, and keeps existing content.
@@ -52,7 +71,7 @@ impl File {
         let path = path.as_ref();
         let mut options = std::fs::OpenOptions::new();
         options.read(true).write(true).create(true).truncate(false);
-        let file = options.open(path).map_err(|e| with_path(path, e))?;
+        let file = may_block(|| options.open(path)).map_err(|e| with_path(path, e))?;
         record(|| Change::Open(path, &file));
         Ok(Self::counted(file))
     }
@@ -60,35 +79,42 @@ impl File {
     /// Opens an existing file for reading and writing; `NotFound` if it does not exist.
     pub fn open_rw(path: impl AsRef<Path>) -> io::Result<Self> {
         let path = path.as_ref();
-        std::fs::OpenOptions::new().read(true).write(true).open(path).map(Self::counted).map_err(|e| with_path(path, e))
+        may_block(|| std::fs::OpenOptions::new().read(true).write(true).open(path))
+            .map(Self::counted)
+            .map_err(|e| with_path(path, e))
     }
 
     /// Creates a file for reading and writing; `AlreadyExists` if it exists.
     pub fn create_new(path: impl AsRef<Path>) -> io::Result<Self> {
         let path = path.as_ref();
-        let file = std::fs::File::create_new(path).map_err(|e| with_path(path, e))?;
+        let file = may_block(|| std::fs::File::create_new(path)).map_err(|e| with_path(path, e))?;
         record(|| Change::Open(path, &file));
         Ok(Self::counted(file))
     }
 
     /// Reads some bytes at a position; returns how many, 0 at the end of the file.
     pub fn read_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
-        loop {
-            match self.0.read_at(buffer, position) {
-                Err(error) if error.kind() == ErrorKind::Interrupted => {}
-                result => return result,
-            }
+        if IS_ONLY_CACHED.get() {
+            return self.read_cached_at(buffer, position)?.ok_or_else(|| ErrorKind::WouldBlock.into());
         }
+        Ok(may_block(|| rustix::io::retry_on_intr(|| rustix::io::pread(&self.0, &mut *buffer, position)))?)
     }
 
     /// Fills the buffer from a position; `UnexpectedEof` if the file ends first.
     pub fn read_exact_at(&self, buffer: &mut [u8], position: u64) -> io::Result<()> {
-        self.0.read_exact_at(buffer, position)
+        let mut filled = 0;
+        while let Some(rest @ [_, ..]) = buffer.get_mut(filled..) {
+            match self.read_at(rest, position + filled as u64)? {
+                0 => return Err(io::Error::new(ErrorKind::UnexpectedEof, "failed to fill whole buffer")),
+                read => filled += read,
+            }
+        }
+        Ok(())
     }
 
     /// Writes all bytes at a position. After an error the write may be partial.
     pub fn write_all_at(&self, bytes: &[u8], position: u64) -> io::Result<()> {
-        self.0.write_all_at(bytes, position)?;
+        may_block(|| self.0.write_all_at(bytes, position))?;
         record(|| Change::Write(&self.0, position, bytes.to_vec()));
         Ok(())
     }
@@ -103,7 +129,7 @@ impl File {
             // Skip leading empty slices: a write of 0 bytes would look like a full disk.
             IoSlice::advance_slices(&mut rest, 0);
             while !rest.is_empty() {
-                match rustix::io::pwritev(&self.0, rest, position) {
+                match may_block(|| rustix::io::pwritev(&self.0, rest, position)) {
                     Ok(0) => return Err(ErrorKind::WriteZero.into()),
                     Ok(written) => {
                         position += written as u64;
@@ -120,21 +146,21 @@ impl File {
 
     /// Makes the content durable, along with the metadata needed to read it (fdatasync).
     pub fn sync_data(&self) -> io::Result<()> {
-        os::sync(&self.0, Durable::Data)?;
+        may_block(|| os::sync(&self.0, Durable::Data))?;
         record(|| Change::Sync(&self.0));
         Ok(())
     }
 
     /// Makes the content and all its metadata durable (fsync).
     pub fn sync_all(&self) -> io::Result<()> {
-        os::sync(&self.0, Durable::All)?;
+        may_block(|| os::sync(&self.0, Durable::All))?;
         record(|| Change::Sync(&self.0));
         Ok(())
     }
 
     /// Truncates or extends the file to a length; new bytes read as zeros.
     pub fn set_len(&self, len: u64) -> io::Result<()> {
-        self.0.set_len(len)?;
+        may_block(|| self.0.set_len(len))?;
         record(|| Change::Length(&self.0, len));
         Ok(())
     }
@@ -153,7 +179,7 @@ impl File {
     /// Sets the modification time, for a copy that must look as old as its original.
     pub fn set_modified(&self, at: Timestamp) -> io::Result<()> {
         let since = std::time::Duration::from_millis(u64::try_from(at.0).unwrap_or(0));
-        self.0.set_modified(std::time::UNIX_EPOCH + since)
+        may_block(|| self.0.set_modified(std::time::UNIX_EPOCH + since))
     }
 
     /// Extends the file to a length (`log.preallocate`); never truncates it. As in Kafka, the file is sparse, so no

@@ -13,6 +13,7 @@ use super::SocketOptions;
 use super::listener::canonical;
 use crate::fs::File;
 use crate::os;
+use crate::task::may_block;
 
 /// Maximum bytes per `sendfile` call, so that one connection does not block a thread of the runtime for long.
 const MAX_SENDFILE: u64 = 512 << 10;
@@ -134,7 +135,7 @@ impl WriteHalf {
             return Ok(Some(0));
         }
         let socket: &TcpStream = self.inner.as_ref();
-        let send = || os::send_file(socket, &file.0, offset, len.min(MAX_SENDFILE) as usize);
+        let send = || may_block(|| os::send_file(socket, &file.0, offset, len.min(MAX_SENDFILE) as usize));
         Ok(socket.async_io(Interest::WRITABLE, send).await?.map(|sent| sent as u64))
     }
 

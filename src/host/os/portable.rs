@@ -28,7 +28,7 @@ pub(super) fn sync(file: &File, _: Durable) -> io::Result<()> {
 }
 
 pub(super) fn read_cached_at(file: &File, buffer: &mut [u8], position: u64) -> io::Result<Option<usize>> {
-    Ok(Some(retry_on_intr(|| rustix::io::pread(file, &mut *buffer, position))?))
+    Ok(Some(crate::task::may_block(|| retry_on_intr(|| rustix::io::pread(file, &mut *buffer, position)))?))
 }
 
 /// A write to a closed connection raises SIGPIPE, because there is no `MSG_NOSIGNAL`. Rust's runtime ignores that

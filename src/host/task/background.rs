@@ -1,46 +1,60 @@
-//! Runs long computations on threads with a lower priority, so that requests get a processor first.
+//! Runs calls that block or compute for long on other threads than the runtime's.
 
 use std::sync::LazyLock;
 
 use tokio::runtime::{Builder, Handle, Runtime, RuntimeFlavor};
 use tokio::task::JoinError;
 
-use super::blocking;
 use crate::{os, system};
 
-/// The threads' nice value. A background thread still gets about 25% of a CPU that it shares with a normal thread.
+/// The nice value of background threads, which still get about 25% of a CPU that they share with a normal thread.
 const NICE: i32 = 5;
-/// Maximum number of threads. Further calls are queued.
-const MAX_THREADS: usize = 64;
+/// Maximum number of threads of a pool. Further calls are queued. Each coordinator on a stalled disk may hold one.
+const MAX_THREADS: usize = 512;
 
 /// A runtime that is used only for its blocking pool. `None` if it cannot be started.
-static POOL: LazyLock<Option<Runtime>> = LazyLock::new(|| {
-    let mut builder = Builder::new_multi_thread();
-    builder.worker_threads(1).max_blocking_threads(MAX_THREADS).thread_name("background");
-    builder.on_thread_start(|| os::lower_thread_priority(NICE)).build().ok()
-});
+type Pool = LazyLock<Option<Runtime>>;
 
-/// Runs a CPU-heavy or blocking call and awaits its result. The call may start tasks on the caller's runtime. An error
-/// means that the call panicked.
-#[allow(clippy::disallowed_methods, reason = "`inherit_call` passes on the caller's clocks and random numbers")]
+static BLOCKING: Pool = LazyLock::new(|| pool("blocking").build().ok());
+static BACKGROUND: Pool =
+    LazyLock::new(|| pool("background").on_thread_start(|| os::lower_thread_priority(NICE)).build().ok());
+
+fn pool(name: &str) -> Builder {
+    let mut builder = Builder::new_current_thread();
+    builder.max_blocking_threads(MAX_THREADS).thread_name(name);
+    builder
+}
+
+/// Runs a blocking call, such as disk I/O, and awaits its result. The call may start tasks on the caller's runtime. An
+/// error means that the call panicked or the runtime is shutting down.
+pub async fn blocking<T, F>(call: F) -> Result<T, JoinError>
+where
+    T: Send + 'static,
+    F: FnOnce() -> T + Send + 'static,
+{
+    run_in(&BLOCKING, Box::new(call)).await
+}
+
+/// As [`blocking`], for a CPU-heavy call. It has a lower priority, so that requests get a processor first.
 pub async fn background<T, F>(call: F) -> Result<T, JoinError>
 where
     T: Send + 'static,
     F: FnOnce() -> T + Send + 'static,
 {
-    let runtime = Handle::current();
-    match &*POOL {
-        // Use `POOL` only from a multi-threaded runtime. A single-threaded one may have a paused clock, as in tests.
-        // If such a runtime used `POOL`, it would look idle during the call, and Tokio would auto-advance its clock.
-        Some(pool) if runtime.runtime_flavor() != RuntimeFlavor::CurrentThread => {
-            let call = system::inherit_call(call);
-            pool.spawn_blocking(move || {
-                let _entered = runtime.enter();
-                call()
-            })
-            .await
-        }
-        _ => blocking(call).await,
+    run_in(&BACKGROUND, Box::new(call)).await
+}
+
+#[allow(clippy::disallowed_methods, reason = "`inherit_call` passes on the caller's clocks and random numbers")]
+fn run_in<T: Send + 'static>(pool: &Pool, call: Box<dyn FnOnce() -> T + Send>) -> super::JoinHandle<T> {
+    let (runtime, call) = (Handle::current(), system::inherit_call(call));
+    // A single-threaded runtime may have a paused clock, as in tests. If it used another pool than its own, it would
+    // look idle during the call, and Tokio would advance its clock.
+    match (runtime.runtime_flavor() != RuntimeFlavor::CurrentThread).then(|| pool.as_ref()).flatten() {
+        Some(pool) => pool.spawn_blocking(move || {
+            let _entered = runtime.enter();
+            call()
+        }),
+        None => runtime.spawn_blocking(call),
     }
 }
 

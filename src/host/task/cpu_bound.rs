@@ -14,10 +14,7 @@ use tokio::task::yield_now;
 use crate::clock::{Instant, monotonic};
 
 /// Permits for long computations: one for every two processors, so that half the processors stay free for short tasks.
-static PERMITS: LazyLock<Semaphore> = LazyLock::new(|| {
-    let processors = std::thread::available_parallelism().map_or(1, std::num::NonZeroUsize::get);
-    Semaphore::new(processors.div_ceil(2))
-});
+static PERMITS: LazyLock<Semaphore> = LazyLock::new(|| Semaphore::new(super::processors().div_ceil(2)));
 
 thread_local! {
     /// True while this thread is polling a future passed to [`cpu_bound`].
@@ -57,7 +54,7 @@ fn compute<T>(work: impl FnOnce() -> T) -> T {
     match Handle::current().runtime_flavor() {
         // Run inline: there is no other thread to hand the runtime's tasks to.
         RuntimeFlavor::CurrentThread => work(),
-        _ => tokio::task::block_in_place(work),
+        _ => super::reserve::blocks(work),
     }
 }
 

@@ -11,9 +11,9 @@ use std::ops::RangeBounds;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use host::sync::{Mutex, RwLock};
 use model::Timestamp;
 use model::batch::Batches;
-use parking_lot::{Mutex, RwLock};
 
 use super::entry::{self, Entry, LogId};
 use super::position::{ApplyResult, OffsetAndEpoch};

@@ -5,9 +5,9 @@ use std::io;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use host::sync::Mutex;
 use model::batch::Batch;
 use model::{DirectoryId, LeaderEpoch, NodeId, Offset, Timestamp};
-use parking_lot::Mutex;
 
 use super::error::{ApplyError, BadResponse, ObserverFailure};
 use super::{MetadataFetchResponse, committed};

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
+use host::sync::{Mutex, MutexGuard};
 use metadata::history::{Change, History};
-use parking_lot::{Mutex, MutexGuard};
 
 /// The latest changes to partition leaders, ISRs and brokers. The history holds at most 2,000 changes, and none from
 /// before the snapshot that this node started from. Clones share the history.

@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use host::clock::{self, Instant};
+use host::sync::Mutex;
 use host::task;
 use model::{Offset, Timestamp};
-use parking_lot::Mutex;
 
 use super::metadata_state_machine::{self, MetadataSnapshot, MetadataStateMachine};
 use crate::files::log::{LogError, MetadataLog};

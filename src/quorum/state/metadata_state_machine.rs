@@ -15,11 +15,11 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use host::sync::Mutex;
 use metadata::history::History;
 use metadata::{Image, MetadataVersion, Record};
 use model::batch::{Batch, Batches};
 use model::{LeaderEpoch, Offset, Timestamp};
-use parking_lot::Mutex;
 
 use super::change_history::ChangeHistory;
 use super::cleaner::Snapshots;

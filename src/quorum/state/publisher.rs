@@ -3,8 +3,8 @@
 
 use std::sync::Arc;
 
+use host::sync::Mutex;
 use model::Offset;
-use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::metadata_state_machine::{AppliedImage, MetadataStateMachine};

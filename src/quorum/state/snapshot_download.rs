@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use parking_lot::Mutex;
+use host::sync::Mutex;
 
 use super::metadata_state_machine::{MetadataSnapshot, MetadataStateMachine};
 use crate::files::mark::Mark;

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use config::NodeConfig;
+use host::sync::Mutex;
 use host::task::{self, JoinSet};
-use parking_lot::Mutex;
 use seed::Dice;
 
 use super::*;

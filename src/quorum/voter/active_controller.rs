@@ -12,11 +12,11 @@ use std::sync::Arc;
 use bytes::Bytes;
 use controller::{Controller, Effect, Event, Reply, Request, Token};
 use host::clock::{Instant, monotonic};
+use host::sync::Mutex;
 use machine::Shard;
 use metadata::{MetadataVersion, Record};
 use model::{LeaderEpoch, Offset, Timestamp};
 use openraft::raft::ClientWriteResult;
-use parking_lot::Mutex;
 use telemetry::Histogram;
 use tokio::sync::oneshot;
 

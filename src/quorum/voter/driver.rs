@@ -12,10 +12,10 @@ use std::time::Duration;
 
 use controller::Controller;
 use host::clock::{self, Instant};
+use host::sync::Mutex;
 use host::task;
 use model::NodeId;
 use openraft::ServerState;
-use parking_lot::Mutex;
 use telemetry::Histogram;
 use tokio::sync::{mpsc, oneshot, watch};
 

@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use controller::{Controller, Event, Reply};
+use host::sync::{Mutex, RwLock};
 use host::task::{self, BoxFuture};
 use metadata::Image;
 use model::NodeId;
-use parking_lot::{Mutex, RwLock};
 use storage::dirs::DirLock;
 use telemetry::Histogram;
 use tokio::sync::{mpsc, oneshot, watch};

@@ -5,8 +5,8 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use host::sync::Mutex;
 use host::{clock, task};
-use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
 use super::raft::{

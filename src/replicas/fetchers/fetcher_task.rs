@@ -77,7 +77,7 @@ async fn fetch(local: Weak<LocalReplicas>, leader: Arc<LeaderFetcher>) {
         match outcome {
             Some(Ok(response)) => {
                 (is_logged, errors) = (false, 0);
-                let out_of_range = leader.handle_response(&local, response);
+                let out_of_range = leader.handle_response(&local, response).await;
                 if let Some(connection) = &mut connection {
                     for (key, epoch) in out_of_range {
                         leader.fetch_leader_offsets(&local, connection, key, epoch).await;
@@ -139,15 +139,23 @@ fn deadline(local: &LocalReplicas) -> Instant {
 impl LeaderFetcher {
     /// Handles a fetch response. Returns the partitions whose fetch offset is out of range, with their leader epochs.
     /// The caller must fetch the leader's start and end offsets for these partitions.
-    fn handle_response(&self, local: &LocalReplicas, response: FetchResponse) -> Vec<(TopicIdPartition, LeaderEpoch)> {
+    async fn handle_response(
+        &self,
+        local: &LocalReplicas,
+        response: FetchResponse,
+    ) -> Vec<(TopicIdPartition, LeaderEpoch)> {
         let status = SessionStatus { error: request::error(response.error_code), session_id: response.session_id };
         if let Err(error) = self.fetcher.lock().on_response(status) {
             tracing::debug!(leader = %self.node, error = error.name(), "the leader rejected the fetch; a new fetch session starts");
             return Vec::new();
         }
-        request::partitions(response)
-            .filter_map(|(key, data)| self.handle_partition_guarded(local, key, &data))
-            .collect()
+        let mut out_of_range = Vec::new();
+        for (key, data) in request::partitions(response) {
+            let Some(partition) = local.partitions.get(key.0, key.1) else { continue };
+            let _turn = partition.log().disk().writes.take().await;
+            out_of_range.extend(self.handle_partition_guarded(local, key, &data));
+        }
+        out_of_range
     }
 
     /// Handles the data of one partition. If that panics, this partition backs off and the other partitions continue.

@@ -142,6 +142,8 @@ pub struct FetchResult {
     pub(super) throttled: usize,
     /// True if the response must be sent at once, for example because a partition has an error.
     pub(super) urgent: bool,
+    /// True if a partition has records that were left out because its disk is busy.
+    pub(super) is_disk_busy: bool,
 }
 
 impl FetchResult {

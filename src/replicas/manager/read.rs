@@ -1,10 +1,13 @@
 //! Reads partitions for fetch requests, and waits for `fetch.min.bytes` (`ReplicaManager.fetchMessages`).
 
+use std::cell::Cell;
 use std::sync::Arc;
+use std::time::Duration;
 
+use host::clock::monotonic;
 use model::{ErrorCode, LeaderEpoch, Offset};
 use replication::leader::FollowerFetch;
-use storage::log::ReadError;
+use storage::log::{AbortedTxn, Log, ReadError, Slice};
 
 use super::ReplicaManager;
 use super::batches::Batches;
@@ -15,6 +18,8 @@ use crate::replica_selector::ReplicaSelector;
 
 /// The size of a response whose records are copied to memory. Its first batch may be larger.
 const COPIED_BYTES: usize = 4 << 20;
+/// Time after which a read is tried again that found its disk busy.
+const DISK_RETRY: Duration = Duration::from_millis(10);
 
 impl ReplicaManager {
     /// Reads the partitions, waiting up to `max_wait_ms` for `min_bytes`. `is_replaced` returns true if the fetch is
@@ -24,9 +29,9 @@ impl ReplicaManager {
         &self,
         requested: &[FetchPartition],
         params: &FetchParams,
-        is_replaced: impl Fn() -> bool,
+        is_replaced: impl Fn() -> bool + Sync,
     ) -> FetchResult {
-        let deadline = host::clock::monotonic().plus_ms(params.max_wait_ms);
+        let deadline = monotonic().plus_ms(params.max_wait_ms);
         let delayed = DelayedFetch::new(params.isolation(), requested.len());
         for (at, requested) in requested.iter().enumerate() {
             let Some(partition) = self.partitions.get(requested.topic, requested.index) else { continue };
@@ -40,13 +45,20 @@ impl ReplicaManager {
             // append that happens during this read.
             delayed.begin();
             let result = self.read(requested, params, Some(&delayed));
-            if result.is_enough(params) {
+            if result.is_enough(params) || result.is_disk_busy {
                 return Some(result);
             }
             delayed.set_missing(params.min_bytes - result.bytes);
             is_replaced().then(FetchResult::default)
         };
-        delayed.wait_for(deadline, read).await.unwrap_or_else(|| self.read_now(requested, params))
+        loop {
+            match delayed.wait_for(deadline, &read).await {
+                None => return self.read_now(requested, params),
+                Some(result) if result.is_disk_busy && !result.is_enough(params) && monotonic() < deadline => {}
+                Some(result) => return result,
+            }
+            host::task::sleep(DISK_RETRY).await;
+        }
     }
 
     /// Reads the partitions without waiting.
@@ -58,11 +70,13 @@ impl ReplicaManager {
         let mut result = FetchResult { partitions: Vec::with_capacity(requested.len()), ..FetchResult::default() };
         let selector =
             params.client_rack.as_ref().map(|client_rack| self.metadata.with_image(|it| client_rack.selector(it)));
+        let is_disk_busy = Cell::new(false);
         for (at, requested) in requested.iter().enumerate() {
             let delayed = delayed.map(|delayed| (delayed, at));
             // A response holds its files until it is sent, and may have more partitions than the process may open.
             let copies = storage::log::are_files_scarce();
-            let context = ReadContext { params, selector: selector.as_ref(), delayed, copies };
+            let context =
+                ReadContext { params, selector: selector.as_ref(), delayed, copies, is_disk_busy: &is_disk_busy };
             let limit = if copies { params.max_bytes.min(COPIED_BYTES) } else { params.max_bytes };
             let max_bytes = limit.saturating_sub(result.bytes);
             let replica = self.find_replica(requested, params);
@@ -91,7 +105,7 @@ impl ReplicaManager {
             }
             result.partitions.push(read);
         }
-        result
+        FetchResult { is_disk_busy: is_disk_busy.get(), ..result }
     }
 
     fn find_replica(&self, requested: &FetchPartition, params: &FetchParams) -> Result<Arc<Partition>, ErrorCode> {
@@ -112,7 +126,7 @@ impl ReplicaManager {
         &self,
         partition: &Partition,
         requested: &FetchPartition,
-        ReadContext { params, selector, delayed, copies }: ReadContext<'_>,
+        ReadContext { params, selector, delayed, copies, is_disk_busy }: ReadContext<'_>,
         max_bytes: usize,
         min_one_batch: bool,
     ) -> Result<PartitionRead, ReadFailure> {
@@ -141,7 +155,19 @@ impl ReplicaManager {
             ReadError::OutOfRange { offset, start, .. } if offset < start => ReadFailure::BelowLocalStart(start),
             error => self.partitions.read_failed(&partition.id, &error).into(),
         };
-        let slice = log.read(requested.fetch_offset, max, end, min_one_batch).map_err(failed)?;
+        let read_upto = |end| {
+            let slice = log.read(requested.fetch_offset, max, end, min_one_batch)?;
+            LogRead::of(&log, slice, params.committed_only, copies)
+        };
+        let read = match requested.fetch_offset < end {
+            true => read_from_disk(&log, || read_upto(end)),
+            false => read_upto(end),
+        };
+        let read = read.or_else(|error| {
+            is_disk_busy.set(is_disk_busy.get() || error.would_block());
+            if error.would_block() { read_upto(requested.fetch_offset) } else { Err(error) }
+        });
+        let LogRead { slice, aborted, copy } = read.map_err(failed)?;
         if let Some((delayed, at)) = delayed {
             // Tell the parked fetch how many more bytes this partition can contribute. That is 0 if the read hit a limit,
             // because later appends then cannot add to the response.
@@ -168,11 +194,8 @@ impl ReplicaManager {
         if slice.len == 0 {
             return found(Found::Nothing);
         }
-        let aborted = if params.committed_only { log.aborted_in(&slice).map_err(failed)? } else { Vec::new() };
         let aborted = aborted.into_iter().map(|txn| (txn.producer_id, txn.first_offset)).collect();
         let ends_segment = slice.ends_at_roll;
-        // If the copy fails, as after a truncation, the response fails when it is sent.
-        let copy = copies.then(|| slice.read_all().ok()).flatten();
         let batches = copy.map_or(Batches::File(slice), Batches::Memory);
         found(Found::Batches { batches, aborted, ends_segment })
     }
@@ -188,6 +211,33 @@ struct ReadContext<'a> {
     delayed: Option<(&'a DelayedFetch, usize)>,
     /// True if the batches are read into memory.
     copies: bool,
+    /// Set if a partition is left out because too many reads wait for its disk.
+    is_disk_busy: &'a Cell<bool>,
+}
+
+/// All that a fetch needs from a disk.
+struct LogRead {
+    slice: Slice,
+    aborted: Vec<AbortedTxn>,
+    copy: Option<bytes::Bytes>,
+}
+
+impl LogRead {
+    fn of(log: &Log, slice: Slice, with_aborted: bool, copies: bool) -> Result<Self, ReadError> {
+        let aborted = if with_aborted && slice.len > 0 { log.aborted_in(&slice)? } else { Vec::new() };
+        // If the copy fails, as after a truncation, the response fails when it is sent.
+        let copy = (copies && slice.len > 0).then(|| slice.read_all().ok()).flatten();
+        Ok(Self { slice, aborted, copy })
+    }
+}
+
+/// Calls `read` in a turn at the log's disk. If none is free, it gets only what is in the page cache, so readers of the
+/// newest records never wait for readers of old ones.
+fn read_from_disk<T>(log: &Log, read: impl FnOnce() -> T) -> T {
+    match log.disk().reads.try_take() {
+        Some(_turn) => read(),
+        None => host::fs::only_cached(read),
+    }
 }
 
 /// Returns true for errors that count as failed fetch requests in the metrics.

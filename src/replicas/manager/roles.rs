@@ -20,8 +20,8 @@ use crate::topic_settings::TopicSettings;
 /// Changed partitions by topic.
 type Changed = BTreeMap<TopicId, BTreeSet<PartitionIndex>>;
 
-/// Partitions whose logs failed to open earlier.
-type Unopened = BTreeSet<(TopicId, PartitionIndex)>;
+/// Partitions whose logs failed to open earlier, or whose disks had stalled.
+type Postponed = BTreeSet<(TopicId, PartitionIndex)>;
 
 /// A partition that needs its log opened.
 struct LogToOpen<'a> {
@@ -33,14 +33,14 @@ struct LogToOpen<'a> {
 
 impl ReplicaManager {
     /// Makes this broker the leader or a follower of each `changed` partition, and opens missing logs. Also retries the
-    /// logs in `unopened`, which failed to open earlier. Returns the partitions to fetch from their leaders.
+    /// partitions in `postponed`. Returns the partitions to fetch from their leaders.
     pub(super) fn apply_topics(
         &self,
         image: &Image,
         mut changed: Changed,
-        unopened: &Unopened,
+        postponed: &Postponed,
     ) -> Vec<FollowerPartition> {
-        for (topic, index) in unopened {
+        for (topic, index) in postponed {
             changed.entry(*topic).or_default().insert(*index);
         }
         let (mut to_open, mut followers) = (Vec::new(), Vec::new());
@@ -61,7 +61,14 @@ impl ReplicaManager {
                     continue;
                 }
                 if let Some(partition) = hosted {
-                    followers.extend(self.apply_role(&partition, registered));
+                    let leads = registered.leader == self.metadata.id();
+                    if partition.log().disk().is_stalled() && !partition.has_role(leads, registered.leader_epoch) {
+                        // A new role waits for the writes of the old one. The rest of the metadata must not.
+                        partition.suspend();
+                        self.partitions.postpone(id, index);
+                    } else {
+                        followers.extend(self.apply_role(&partition, registered));
+                    }
                     self.assignments.report_if_changed(&partition, registered);
                     continue;
                 }
@@ -69,11 +76,11 @@ impl ReplicaManager {
                 to_open.push(LogToOpen { topic, index, registered, settings: settings.clone() });
             }
         }
-        self.open(to_open, unopened, &mut followers);
+        self.open(to_open, postponed, &mut followers);
         followers
     }
 
-    fn open(&self, to_open: Vec<LogToOpen<'_>>, unopened: &Unopened, followers: &mut Vec<FollowerPartition>) {
+    fn open(&self, to_open: Vec<LogToOpen<'_>>, postponed: &Postponed, followers: &mut Vec<FollowerPartition>) {
         if to_open.is_empty() {
             return;
         }
@@ -88,7 +95,7 @@ impl ReplicaManager {
             let at = TopicPartition { topic: it.topic.name.clone(), partition: it.index };
             match log {
                 Ok(log) => followers.extend(self.add_partition(at, &it, log)),
-                Err(error) => self.log_not_opened(&at, &it, &error, unopened),
+                Err(error) => self.log_not_opened(&at, &it, &error, postponed),
             }
         }
     }
@@ -108,14 +115,14 @@ impl ReplicaManager {
     }
 
     /// Handles a log that cannot be opened: its partition is offline.
-    fn log_not_opened(&self, at: &TopicPartition, it: &LogToOpen<'_>, error: &CreateError, unopened: &Unopened) {
+    fn log_not_opened(&self, at: &TopicPartition, it: &LogToOpen<'_>, error: &CreateError, postponed: &Postponed) {
         let id = it.topic.id;
         // Do not retry if the directory has failed or the log is damaged: only a new directory assignment can help.
         // Retry after any other error.
         if !matches!(error, CreateError::Offline(_) | CreateError::Corrupt(_)) {
-            self.partitions.add_unopened(id, at.partition);
+            self.partitions.postpone(id, at.partition);
         }
-        if unopened.contains(&(id, at.partition)) {
+        if postponed.contains(&(id, at.partition)) {
             debug!(partition = %at, %error, "the partition's log still cannot be opened");
         } else {
             warn!(partition = %at, %error, "the partition's log cannot be opened; the partition is offline");

@@ -3,8 +3,8 @@
 
 use std::sync::Arc;
 
+use host::sync::Mutex;
 use model::{DirectoryId, Timestamp};
-use parking_lot::Mutex;
 use replication::alter_log_dirs::{AssignedDirectory, Promotion, PromotionStep};
 use storage::dirs::LogDir;
 use storage::log::{CopyError, CopyStep, Log, StorageError};

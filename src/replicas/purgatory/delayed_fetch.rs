@@ -11,8 +11,8 @@ use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32, Ordering, fence};
 use std::sync::{Arc, Weak};
 
 use host::clock::Instant;
+use host::sync::Mutex;
 use model::Offset;
-use parking_lot::Mutex;
 use storage::log::Log;
 use tokio::sync::Notify;
 

@@ -5,7 +5,7 @@
 use std::sync::atomic::{AtomicBool, Ordering, fence};
 use std::sync::{Arc, Weak};
 
-use parking_lot::Mutex;
+use host::sync::Mutex;
 use tokio::sync::Notify;
 
 /// The operations that are parked on one partition (`DelayedOperationPurgatory.Watchers`).

@@ -10,8 +10,8 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::PathBuf;
 
+use host::sync::Mutex;
 use model::{Offset, TopicPartition};
-use parking_lot::Mutex;
 
 use super::{ALL, CheckpointError, Offsets, RECOVERY_POINT};
 
@@ -56,6 +56,16 @@ impl DirCheckpoints {
         super::write(&self.dir, name, &offsets)?;
         on_disk.insert(name, offsets);
         Ok(())
+    }
+
+    /// Writes, syncs and removes the temporary file of a checkpoint, to find out whether the disk works.
+    pub fn try_writing(&self) -> io::Result<()> {
+        let _on_disk = self.on_disk.lock();
+        let path = self.dir.join(format!("{}.tmp", super::HIGH_WATERMARK));
+        let file = host::fs::File::open_append_rw(&path)?;
+        file.write_all_at(b"0\n", 0)?;
+        file.sync_data()?;
+        host::fs::remove_file(&path)
     }
 
     /// Returns whether a recovery point of the log is on disk.

@@ -68,9 +68,8 @@ impl Log {
         let mut writer = self.writer.lock();
         self.check(&writer)?;
         for info in &validated.batches {
-            if let BatchCheck::Duplicate(written) =
-                writer.producers.check(info, validated.origin, validated.transaction)?
-            {
+            let check = self.producers.lock().check(info, validated.origin, validated.transaction)?;
+            if let BatchCheck::Duplicate(written) = check {
                 return Ok(LogAppendInfo {
                     first_offset: written.first_offset(),
                     last_offset: written.last_offset,
@@ -201,9 +200,8 @@ impl Log {
         active.set_size(position + bytes);
         let end = last.last().plus(1);
         writer.next_offset = end;
-        // Publish the first unstable offset before the log end offset. In the opposite order, a follower's fetch could
-        // advance the high watermark in between, which would move the last stable offset into an open transaction.
-        self.publish_unstable(writer);
+        // The first unstable offset is published by now. Otherwise a follower's fetch could advance the high watermark
+        // first, which would move the last stable offset into an open transaction.
         *self.log_end.write() = LogEnd { end, base: active.base, size: position + bytes };
         self.assert_invariants(writer);
         Ok(self.appended(first.base, last.last(), append_time))
@@ -221,7 +219,7 @@ impl Log {
             }
             position += batch.info.len as u64;
             writer.bytes_since_index += batch.info.len as u64;
-            if let Some(ended) = writer.producers.append(&batch.info, batch.base)
+            if let Some(ended) = self.change_producers(|producers| producers.append(&batch.info, batch.base))
                 && ended.aborted
             {
                 active.add_aborted(AbortedTxn {

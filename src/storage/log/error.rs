@@ -161,6 +161,11 @@ impl From<io::Error> for ReadError {
 }
 
 impl ReadError {
+    /// Returns true if the read missed the page cache within [`host::fs::only_cached`]. The disk has not failed.
+    pub fn would_block(&self) -> bool {
+        matches!(self, Self::Storage(StorageError::Io(error)) if error.kind() == io::ErrorKind::WouldBlock)
+    }
+
     /// The error code in responses.
     pub fn code(&self) -> ErrorCode {
         match self {

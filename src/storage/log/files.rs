@@ -3,8 +3,8 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use host::sync::RwLock;
 use model::{Offset, Timestamp, TopicId};
-use parking_lot::RwLock;
 
 use super::error::OpenError;
 

@@ -9,8 +9,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use host::sync::MutexGuard;
 use model::{Offset, Timestamp};
-use parking_lot::MutexGuard;
 
 use super::segment::Segment;
 use super::{CleanError, Log, StorageError, Writer, files};

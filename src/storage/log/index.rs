@@ -8,6 +8,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use host::fs::File;
+use host::sync::RwLock;
 use model::Offset;
 
 /// The number of buffered entries that triggers a write.
@@ -87,26 +88,34 @@ impl<E: Entry> Index<E> {
         self.len() - self.written >= MAX_UNWRITTEN
     }
 
-    /// Writes the new entries, and keeps the newest ones cached, since most reads are near the end of the log.
-    pub(super) fn write_entries(&mut self, path: &Path) -> io::Result<()> {
-        if self.len() > self.written {
-            let mut bytes = Vec::new();
-            for entry in self.in_memory.iter().skip(self.written - self.in_memory_from) {
-                entry.write(self.base, &mut bytes);
-            }
-            File::open_append_rw(path)?.write_all_at(&bytes, (self.written * E::LEN) as u64)?;
-            self.written = self.len();
-        }
-        let surplus = self.in_memory.len().saturating_sub(MAX_UNWRITTEN);
-        self.in_memory.drain(..surplus);
-        self.in_memory_from += surplus;
+    /// Writes the new entries, and keeps the newest ones cached, since most reads are near the end of the log. Readers
+    /// do not wait for the disk meanwhile. The caller is the only one who changes the index.
+    pub(super) fn write_entries(index: &RwLock<Self>, path: &Path) -> io::Result<()> {
+        let (position, bytes) = index.read().unwritten();
+        write_at(path, position, &bytes)?;
+        let mut index = index.write();
+        index.written = index.len();
+        let surplus = index.in_memory.len().saturating_sub(MAX_UNWRITTEN);
+        index.in_memory.drain(..surplus);
+        index.in_memory_from += surplus;
         Ok(())
+    }
+
+    /// Returns the position and the bytes of the entries that are not in the file yet.
+    fn unwritten(&self) -> (u64, Vec<u8>) {
+        let mut bytes = Vec::new();
+        for entry in self.in_memory.iter().skip(self.written - self.in_memory_from) {
+            entry.write(self.base, &mut bytes);
+        }
+        ((self.written * E::LEN) as u64, bytes)
     }
 
     /// Writes the new entries and keeps none in memory. Called when the segment is rolled or closed, and before a
     /// truncation.
     pub(super) fn seal(&mut self, path: &Path) -> io::Result<()> {
-        self.write_entries(path)?;
+        let (position, bytes) = self.unwritten();
+        write_at(path, position, &bytes)?;
+        self.written = self.len();
         self.in_memory_from = self.len();
         self.in_memory = Vec::new();
         Ok(())
@@ -180,4 +189,8 @@ impl<E: Entry> Index<E> {
         file.read_exact_at(&mut bytes, (at * E::LEN) as u64)?;
         E::read(&bytes, self.base).ok_or_else(|| io::ErrorKind::InvalidData.into())
     }
+}
+
+fn write_at(path: &Path, position: u64, bytes: &[u8]) -> io::Result<()> {
+    if bytes.is_empty() { Ok(()) } else { File::open_append_rw(path)?.write_all_at(bytes, position) }
 }

@@ -7,7 +7,7 @@ use super::{Log, Writer};
 impl Log {
     /// Checks the log after a change has succeeded, in constant time. The caller holds the writer lock, so only the
     /// high watermark can move meanwhile, and only upwards.
-    pub(super) fn assert_invariants(&self, writer: &Writer) {
+    pub(super) fn assert_invariants(&self, _locked: &Writer) {
         if !cfg!(debug_assertions) {
             return;
         }
@@ -28,9 +28,10 @@ impl Log {
             "the last stable offset {stable} should lie between the log start offset {start} and the high watermark \
              {high_watermark}"
         );
+        let producers = self.producers.lock();
         debug_assert_eq!(
             self.first_unstable.load(Ordering::Acquire),
-            writer.producers.first_unstable_offset().map_or(i64::MAX, |offset| offset.0),
+            producers.first_unstable_offset().map_or(i64::MAX, |offset| offset.0),
             "readers should see the first unstable offset of the producer state"
         );
         debug_assert_eq!(

@@ -35,8 +35,7 @@ impl Log {
     fn finish(&self, writer: &mut Writer) -> io::Result<()> {
         let end = self.end_offset();
         self.write_epochs_if_changed(writer)?;
-        writer.producers.set_end_offset(end);
-        writer.snapshots.take(&self.partition_dir, &writer.producers)?;
+        self.snapshot_producers(writer, end)?;
         if let Some(active) = self.active() {
             active.complete_indexes()?;
             active.trim()?;

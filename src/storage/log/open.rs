@@ -6,14 +6,15 @@ use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64};
 use std::sync::{Arc, OnceLock};
 
 use arc_swap::ArcSwap;
+use host::sync::{Mutex, RwLock};
 use model::{Offset, Timestamp, TopicId, TopicPartition};
-use parking_lot::{Mutex, RwLock};
 
 use super::files::PartitionDir;
 use super::flush::Unsynced;
 use super::recovery::{LoadedLog, LogLoader};
 use super::{Log, LogConfig, LogEnd, OpenError, Writer, files};
 use crate::checkpoints::{DirCheckpoints, Limit};
+use crate::disk::Disk;
 
 /// Parameters for opening a log.
 #[derive(Clone, Debug)]
@@ -38,6 +39,8 @@ pub struct OpenOptions {
     /// each truncation, so that they cannot lie past the log end after a crash. `None` for a log without checkpoints,
     /// such as the metadata log, which is read in full at every startup.
     pub checkpoints: Option<(Arc<DirCheckpoints>, TopicPartition)>,
+    /// The disk of the log directory.
+    pub disk: Arc<Disk>,
 }
 
 impl OpenOptions {
@@ -54,6 +57,7 @@ impl OpenOptions {
             high_watermark: zero,
             cleaner_checkpoint: None,
             checkpoints: None,
+            disk: Arc::default(),
         }
     }
 
@@ -122,12 +126,11 @@ impl Log {
         now: Timestamp,
     ) -> Self {
         let high_watermark = options.high_watermark.min(loaded.end).max(loaded.start);
-        let mut producers = loaded.producers;
-        producers.on_high_watermark(high_watermark);
         let (base, size) = loaded.segments.last().map_or((loaded.end, 0), |active| (active.base, active.size()));
         let is_sealed_dirty = loaded.segments.iter().rev().skip(1).any(|segment| segment.is_dirty());
         let log = Self {
             partition_dir,
+            disk: options.disk,
             topic_id,
             segments: RwLock::new(loaded.segments),
             log_end: RwLock::new(LogEnd { end: loaded.end, base, size }),
@@ -137,8 +140,8 @@ impl Log {
             recovery_point: AtomicI64::new(loaded.recovery_point.0),
             epochs: RwLock::new(loaded.epochs),
             epochs_unwritten: AtomicBool::new(loaded.epochs_changed),
+            producers: Mutex::new(loaded.producers),
             writer: Mutex::new(Writer {
-                producers,
                 snapshots: loaded.snapshots,
                 bytes_since_index: 0,
                 roll_jitter_ms: options.config.random_jitter_ms(),
@@ -167,7 +170,7 @@ impl Log {
             config: ArcSwap::from_pointee(options.config),
         };
         let mut writer = log.writer.lock();
-        log.publish_unstable(&writer);
+        log.change_producers(|producers| producers.on_high_watermark(high_watermark));
         if options.recovery_point > log.recovery_checkpoint() {
             log.limit_checkpoints(Limit { recovery_point: log.recovery_checkpoint(), end: Offset(i64::MAX) });
             writer.has_pending_limit = true;

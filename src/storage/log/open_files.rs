@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, LazyLock, Weak};
 
 use host::fs::File;
-use parking_lot::Mutex;
+use host::sync::Mutex;
 
 /// How many cached files are closed to make room for one that fails to open.
 const RETRIES: usize = 32;

@@ -1,14 +1,14 @@
 //! Lists and expires a log's producers, and checks their transactions.
 
-use model::{ProducerIdAndEpoch, Sequence, Timestamp, TransactionCheck, VerificationGuard};
+use model::{Offset, ProducerIdAndEpoch, Sequence, Timestamp, TransactionCheck, VerificationGuard};
 use replication::producers::{ActiveProducer, ProducerError};
 
-use super::Log;
+use super::{Log, Writer};
 
 impl Log {
     /// Returns all active producers, for DescribeProducers (KIP-664).
     pub fn active_producers(&self) -> Vec<ActiveProducer> {
-        self.writer.lock().producers.active().collect()
+        self.producers.lock().active().collect()
     }
 
     /// Starts the verification of a producer's transaction (KIP-890), unless the transaction is already open in this
@@ -26,17 +26,25 @@ impl Log {
         now: Timestamp,
     ) -> Result<TransactionCheck, ProducerError> {
         let guard = VerificationGuard(u64::from_ne_bytes(host::random::bytes()));
-        self.writer.lock().producers.start_verification(producer, sequence, adds_partition, guard, now)
+        let _writer = self.writer.lock();
+        self.producers.lock().start_verification(producer, sequence, adds_partition, guard, now)
     }
 
     /// Returns true if the oldest open transaction has had no append for `max_transaction_ms` plus five minutes.
     pub fn has_late_transaction(&self, now: Timestamp, max_transaction_ms: i64) -> bool {
-        self.writer.lock().producers.has_late_transaction(now, max_transaction_ms)
+        self.producers.lock().has_late_transaction(now, max_transaction_ms)
     }
 
     /// Expires producers that have been idle for `producer.id.expiration.ms`. Returns how many expired.
     pub fn expire_producers(&self, now: Timestamp) -> usize {
         let expiration = self.config.load().producer_expiration_ms;
-        self.writer.lock().producers.expire(now, expiration)
+        let _writer = self.writer.lock();
+        self.producers.lock().expire(now, expiration)
+    }
+
+    /// Writes a snapshot of the producer state, which has reached `end`.
+    pub(super) fn snapshot_producers(&self, writer: &mut Writer, end: Offset) -> std::io::Result<()> {
+        self.producers.lock().set_end_offset(end);
+        writer.snapshots.take_with(&self.partition_dir, end, || self.producers.lock().to_snapshot())
     }
 }

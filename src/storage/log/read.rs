@@ -111,6 +111,7 @@ impl Log {
                 let _writer = self.writer.lock();
                 read()
             }
+            Err(error) if error.would_block() => Err(error),
             // A read of a deleted log fails because its files are gone. Do not report that as a disk failure.
             Err(ReadError::Storage(StorageError::Io(_))) if self.writer.lock().closed => {
                 Err(StorageError::Closed.into())

@@ -78,8 +78,8 @@ impl Log {
 
     /// Updates the producer state and the leader epochs after the log start offset was raised to `offset`.
     fn on_log_start(&self, writer: &mut Writer, offset: Offset) -> io::Result<()> {
-        writer.producers.on_log_start(offset);
-        self.publish_unstable(writer);
+        self.change_producers(|producers| producers.on_log_start(offset));
+        self.disk.has_new_high_watermarks.set();
         if self.epochs.write().truncate_from_start(offset) {
             self.write_epochs(writer)?;
         }
@@ -159,6 +159,7 @@ impl Log {
         self.recently_read.lock().retain(|cached| !Arc::ptr_eq(cached, &segment));
         segment.close_file();
         writer.unsynced.files = true;
+        self.disk.note_change();
         Ok(())
     }
 }

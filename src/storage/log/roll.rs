@@ -87,8 +87,7 @@ impl Log {
         old.trim()?;
         let allocate = config.preallocate.then_some(config.segment_bytes);
         let segment = Arc::new(Segment::create(&self.partition_dir, base, now, allocate)?);
-        writer.producers.set_end_offset(base);
-        writer.snapshots.take(&self.partition_dir, &writer.producers)?;
+        self.snapshot_producers(writer, base)?;
         writer.bytes_since_index = 0;
         writer.roll_jitter_ms = config.random_jitter_ms();
         writer.unsynced.files = true;
@@ -98,6 +97,7 @@ impl Log {
         *self.log_end.write() = LogEnd { end, base, size: 0 };
         self.assert_invariants(writer);
         self.keep_open(old);
+        self.disk.note_change();
         tracing::debug!(dir = %self.dir().display(), %base, "rolled a new segment");
         Ok(())
     }

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 
 use host::fs::File;
+use host::sync::{Mutex, RwLock};
 use model::{Offset, Timestamp};
-use parking_lot::{Mutex, RwLock};
 
 use super::error::is_corruption;
 use super::files::{self, INDEX, LOG, PartitionDir, TIME_INDEX, TXN_INDEX};
@@ -246,14 +246,17 @@ impl Segment {
     pub(super) fn add_to_indexes(&self, last_offset: Offset, position: u64) -> io::Result<()> {
         let mut offsets = self.offsets.write();
         offsets.push(OffsetEntry { last_offset, position });
-        if offsets.is_due() {
-            offsets.write_entries(&self.path(INDEX))?;
-        }
+        let is_due = offsets.is_due();
         drop(offsets);
+        if is_due {
+            Index::write_entries(&self.offsets, &self.path(INDEX))?;
+        }
         let mut times = self.times.write();
         times.push_if_larger(self.max_timestamp_so_far());
-        if times.is_due() {
-            times.write_entries(&self.path(TIME_INDEX))?;
+        let is_due = times.is_due();
+        drop(times);
+        if is_due {
+            Index::write_entries(&self.times, &self.path(TIME_INDEX))?;
         }
         Ok(())
     }
@@ -274,11 +277,13 @@ impl Segment {
 
     /// Adds the largest timestamp to the time index, then writes out both indexes. Appends may continue afterwards.
     pub(super) fn complete_indexes(&self) -> io::Result<()> {
-        let (mut offsets, mut times) = (self.offsets.write(), self.times.write());
-        times.push_if_larger(self.max_timestamp_so_far());
-        let has_unwritten = offsets.has_unwritten() || times.has_unwritten();
-        offsets.seal(&self.path(INDEX))?;
-        times.seal(&self.path(TIME_INDEX))?;
+        self.times.write().push_if_larger(self.max_timestamp_so_far());
+        let has_unwritten = self.offsets.read().has_unwritten() || self.times.read().has_unwritten();
+        let (offsets_path, times_path) = (self.path(INDEX), self.path(TIME_INDEX));
+        Index::write_entries(&self.offsets, &offsets_path)?;
+        Index::write_entries(&self.times, &times_path)?;
+        self.offsets.write().seal(&offsets_path)?;
+        self.times.write().seal(&times_path)?;
         if has_unwritten {
             self.set_dirty();
         }

@@ -8,8 +8,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use host::fs::File;
+use host::sync::RwLock;
 use model::{Offset, Timestamp};
-use parking_lot::RwLock;
 
 use super::files::{self, DELETED, LOG, OF_SEGMENT, PartitionDir};
 

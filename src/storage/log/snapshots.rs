@@ -36,11 +36,20 @@ impl Snapshots {
     /// Writes a snapshot, if the end offset of `producers` is above the latest snapshot (`takeSnapshot`). The next
     /// flush syncs it.
     pub(super) fn take(&mut self, partition_dir: &PartitionDir, producers: &Producers) -> io::Result<()> {
-        let offset = producers.end_offset();
+        self.take_with(partition_dir, producers.end_offset(), || producers.to_snapshot())
+    }
+
+    /// As [`Snapshots::take`], for the producer state at `offset` that `encode` returns.
+    pub(super) fn take_with(
+        &mut self,
+        partition_dir: &PartitionDir,
+        offset: Offset,
+        encode: impl FnOnce() -> bytes::Bytes,
+    ) -> io::Result<()> {
         if offset > self.latest().unwrap_or(Offset(0)) {
             let path = partition_dir.file(offset, SNAPSHOT);
             files::remove_if_there(&path)?;
-            File::create_new(&path)?.write_all_at(&producers.to_snapshot(), 0)?;
+            File::create_new(&path)?.write_all_at(&encode(), 0)?;
             self.0.insert(offset);
         }
         Ok(())

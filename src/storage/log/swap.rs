@@ -106,6 +106,7 @@ impl Log {
     pub(super) fn lower_cleaner_checkpoint(&self, offset: Offset) {
         if self.cleaner_checkpoint.fetch_min(offset.0, Ordering::AcqRel) > offset.0 {
             self.cleaner_checkpoint_lowered.store(true, Ordering::Release);
+            self.disk.note_change();
         }
     }
 

@@ -101,8 +101,8 @@ impl Log {
         self.epochs.write().clear();
         self.write_epochs(writer)?;
         writer.snapshots.remove(&self.partition_dir, |_| true)?;
-        writer.producers = replication::producers::Producers::starting_at(offset);
-        self.publish_unstable(writer);
+        self.change_producers(|state| *state = replication::producers::Producers::starting_at(offset));
+        self.disk.note_change();
         Ok(())
     }
 
@@ -141,8 +141,8 @@ impl Log {
         advance(&mut producers, &segments, end, |_| Ok(()))?;
         producers.on_high_watermark(self.high_watermark());
         writer.snapshots.take(&self.partition_dir, &producers)?;
-        writer.producers = producers;
-        self.publish_unstable(writer);
+        self.change_producers(|state| *state = producers);
+        self.disk.note_change();
         Ok(())
     }
 }

@@ -1,7 +1,6 @@
 //! Chooses the next log to compact, and writes `cleaner-offset-checkpoint` (`LogCleanerManager`).
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use host::clock::Instant;
 use model::{Timestamp, TopicPartition};
@@ -122,29 +121,11 @@ impl LogManager {
     }
 
     /// Returns the logs that may be compacted now.
-    fn compacted(&self) -> impl Iterator<Item = (TopicPartition, Hosted)> {
+    fn compacted(&self) -> Vec<(TopicPartition, Hosted)> {
         let may_compact = |log: &Log| log.config().compact && !log.is_cleaning_blocked() && !log.is_offline();
-        self.all_hosted().into_iter().filter(move |(_, hosted)| hosted.dir.is_online() && may_compact(&hosted.log))
-    }
-
-    /// Marks the cleaner checkpoint of a directory for a rewrite, after a log was truncated.
-    fn mark_cleaner_checkpoint_stale(&self, dir: &Arc<LogDir>) {
-        if let Some(directory) = self.directory(dir) {
-            directory.cleaner_checkpoint_stale.store(true, Ordering::Release);
-        }
-    }
-
-    /// Rewrites the cleaner checkpoints whose offsets are too high because a log was truncated.
-    pub(super) fn write_cleaner_checkpoints(&self) {
-        for (_, hosted) in self.all_hosted() {
-            if hosted.log.take_cleaner_checkpoint_lowered() {
-                self.mark_cleaner_checkpoint_stale(&hosted.dir);
-            }
-        }
-        for directory in &self.dirs {
-            if directory.cleaner_checkpoint_stale.swap(false, Ordering::AcqRel) && directory.dir.is_online() {
-                let _ = self.write_checkpoint(&directory.dir, checkpoints::CLEANED);
-            }
-        }
+        let is_usable = |dir: &LogDir| dir.is_online() && !dir.disk().is_stalled();
+        let logs = self.logs.read();
+        let chosen = logs.iter().filter(|(_, hosted)| may_compact(&hosted.log) && is_usable(&hosted.dir));
+        chosen.map(|(at, hosted)| (at.clone(), hosted.clone())).collect()
     }
 }

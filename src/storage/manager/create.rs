@@ -91,7 +91,7 @@ impl LogManager {
     ///
     /// A new log goes into its preferred directory ([`LogManager::set_preferred_dir`]), or else its assigned directory,
     /// or else the directory with the fewest logs. Offline directories are skipped. When the choice is by number of
-    /// logs, cordoned directories are avoided if possible. If a directory fails during the call, the same rules choose
+    /// logs, cordoned and stalled directories are avoided if possible. If a directory fails during the call, the same rules choose
     /// another directory.
     ///
     /// A stricter rule applies while any directory is offline: a log with an assigned directory is created only if that
@@ -188,7 +188,9 @@ impl LogManager {
         }
         let preferred = self.preferred_dirs.lock().remove(&spec.at).filter(|dir| dir.is_online());
         let online = self.dirs().zip(counts.iter()).filter(|(dir, _)| dir.is_online());
-        let least_used = || online.min_by_key(|(dir, count)| (dir.is_cordoned(), **count)).map(|(dir, _)| dir);
+        let least_used = || {
+            online.min_by_key(|(dir, count)| (dir.is_cordoned(), dir.disk().is_stalled(), **count)).map(|(dir, _)| dir)
+        };
         let dir = preferred.as_ref().or(assigned_dir).or_else(least_used)?.clone();
         let count = self.dirs().zip(counts).find(|(other, _)| Arc::ptr_eq(other, &dir));
         count.into_iter().for_each(|(_, count)| *count += 1);
@@ -232,6 +234,7 @@ impl LogManager {
             match made {
                 Ok(log) => {
                     logs.insert(spec.at, Hosted { log: log.clone(), dir });
+                    log.disk().note_change();
                     set(results, result, Ok(log));
                 }
                 Err(CreateError::Open(OpenError::Io(_))) => retries.push((result, spec)),
@@ -270,6 +273,7 @@ impl LogManager {
             }
             options.checkpoints = Some((directory.checkpoints.clone(), at.clone()));
         }
+        options.disk = dir.disk().clone();
         match Log::create(options, sibling, host::clock::now()) {
             Ok(log) => {
                 self.mark_changed(dir);

@@ -157,10 +157,12 @@ impl LogManager {
 
     /// Rewrites the checkpoints of each directory in which logs were deleted, moved in or moved out.
     pub fn write_stale_checkpoints(&self) {
-        for directory in &self.dirs {
-            if directory.checkpoints_stale.swap(false, Ordering::AcqRel) && directory.dir.is_online() {
-                self.write_checkpoints(&directory.dir);
-            }
+        self.dirs.iter().for_each(|directory| self.write_checkpoints_if_stale(directory));
+    }
+
+    pub(super) fn write_checkpoints_if_stale(&self, directory: &super::Directory) {
+        if directory.checkpoints_stale.swap(false, Ordering::AcqRel) && directory.dir.is_online() {
+            self.write_checkpoints(&directory.dir);
         }
     }
 
@@ -173,12 +175,14 @@ impl LogManager {
     pub(super) fn mark_checkpoints_stale(&self, dir: &Arc<LogDir>) {
         if let Some(directory) = self.directory(dir) {
             directory.checkpoints_stale.store(true, Ordering::Release);
+            dir.disk().note_change();
         }
     }
 
     pub(super) fn mark_changed(&self, dir: &Arc<LogDir>) {
         if let Some(directory) = self.directory(dir) {
             directory.changed.store(true, Ordering::Release);
+            dir.disk().note_change();
         }
     }
 }

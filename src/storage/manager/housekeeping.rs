@@ -1,15 +1,15 @@
-//! Periodic work: retention, flushes, checkpoints, removal of deleted files, and checks for failed disks.
+//! Periodic work: retention, flushes, checkpoints, removal of deleted files, and checks for failed disks. It is
+//! done for each log directory by itself, so that a stalled one delays no other.
 
-use std::num::NonZeroUsize;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use model::Timestamp;
+use model::{Timestamp, TopicPartition};
 
-use super::{LogManager, LogManagerConfig};
+use super::{Directory, Hosted, LogManager, LogManagerConfig};
 use crate::checkpoints;
 use crate::dirs::LogDir;
-use crate::log::StorageError;
+use crate::log::{Log, StorageError};
 
 /// The time at which each periodic task is next due.
 #[derive(Debug)]
@@ -47,134 +47,151 @@ fn is_due(next: &mut Timestamp, every_ms: i64, initial_delay_ms: i64, now: Times
 }
 
 impl LogManager {
-    /// Runs the tasks that are due. Called about once a second, from a thread that may block on the disk.
-    pub fn tick(&self, now: Timestamp) {
-        self.take_failed_dirs_offline();
+    /// Runs the tasks of a log directory that are due. Called about once a second, from a thread that may block on the
+    /// disk. Visits the logs only if one of them has changed, or for a task that is due.
+    pub fn maintain(&self, dir: &Arc<LogDir>, now: Timestamp) {
+        let Some(directory) = self.directory(dir) else { return };
         let config = &self.config;
         let due = |next: &mut Timestamp, every_ms: i64| is_due(next, every_ms, config.initial_task_delay_ms, now);
-        let (retention, flush, producers, checkpoints) = {
-            let mut schedule = self.schedule.lock();
-            let names = [
-                (due(&mut schedule.recovery_point, config.recovery_point_ms), checkpoints::RECOVERY_POINT),
-                (due(&mut schedule.log_start, config.log_start_ms), checkpoints::LOG_START),
-                (due(&mut schedule.high_watermark, config.high_watermark_ms), checkpoints::HIGH_WATERMARK),
-            ];
-            (
-                due(&mut schedule.retention, config.retention_check_ms),
-                due(&mut schedule.flush, config.flush_check_ms),
-                due(&mut schedule.producers, config.producer_expiration_check_ms),
-                names.into_iter().filter(|(due, _)| *due).map(|(_, name)| name),
-            )
-        };
-        self.sync_dirs();
-        self.write_cleaner_checkpoints();
-        self.write_stale_checkpoints();
-        if retention {
+        let mut schedule = directory.schedule.lock();
+        let has_chores = dir.disk().has_chores.take();
+        if has_chores {
+            self.take_offline_if_failed(dir);
+        }
+        if !dir.is_online() {
+            return;
+        }
+        if directory.changed.swap(false, Ordering::AcqRel) && dir.watch(host::fs::sync_dir(dir.path())).is_err() {
+            return self.take_logs_offline(dir);
+        }
+        if has_chores {
+            let lowered = self.logs_in(dir).into_iter().filter(|(_, it, _)| it.log.take_cleaner_checkpoint_lowered());
+            if lowered.count() > 0 {
+                let _ = self.write_checkpoint(dir, checkpoints::CLEANED);
+            }
+        }
+        self.write_checkpoints_if_stale(directory);
+        if due(&mut schedule.retention, config.retention_check_ms) {
             // Skip compacted logs, because a compaction may be reading their segments. The cleaner enforces retention
             // for those logs instead.
             // A future log takes its start offset from the current log, and only deletes segments below that offset.
-            self.for_each_log(|log, is_future| match () {
+            self.for_each_log(dir, |log, is_future| match () {
                 () if is_future => log.delete_before_start(now).map(drop),
                 () if log.config().compact => Ok(()),
                 () => log.enforce_retention(now).map(drop),
             });
         }
-        if flush {
-            self.for_each_log(|log, _| log.flush_if_due(now).map(drop));
+        if due(&mut schedule.flush, config.flush_check_ms) {
+            self.for_each_log(dir, |log, _| log.flush_if_due(now).map(drop));
         }
-        if producers {
-            self.for_each_log(|log, _| {
+        if due(&mut schedule.producers, config.producer_expiration_check_ms) {
+            self.for_each_log(dir, |log, _| {
                 log.expire_producers(now);
                 Ok(())
             });
         }
-        for name in checkpoints {
-            for dir in self.dirs().filter(|dir| dir.is_online()) {
+        for (is_due, name) in [
+            (due(&mut schedule.recovery_point, config.recovery_point_ms), checkpoints::RECOVERY_POINT),
+            (due(&mut schedule.log_start, config.log_start_ms), checkpoints::LOG_START),
+        ] {
+            if is_due && dir.is_online() {
                 let _ = self.write_checkpoint(dir, name);
             }
         }
-        self.remove_deleted(now);
+        if due(&mut schedule.high_watermark, config.high_watermark_ms) && dir.is_online() {
+            self.checkpoint_high_watermarks(dir);
+        }
+        if has_chores || dir.disk().has_chores.is_set() {
+            self.remove_deleted_segments(dir, now);
+        }
+        self.remove_deleted_logs(directory, now);
     }
 
-    /// Syncs the sealed (no longer active) segments of all logs, like Kafka's `flush-log` task. Called periodically,
-    /// from a separate thread that may block for a long time. Each directory is synced by just one thread, to avoid
+    /// Returns true if [`LogManager::flush_sealed_in`] may have something to do. Does not block.
+    pub fn may_have_unflushed(&self, dir: &LogDir) -> bool {
+        dir.disk().has_unflushed.is_set()
+    }
+
+    /// Syncs the sealed (no longer active) segments in a log directory, like Kafka's `flush-log` task. Called
+    /// periodically, from a separate thread that may block for a long time. One thread syncs them all, to avoid
     /// overloading the disk when many segments roll at once.
-    pub fn flush_sealed(&self) {
-        let all = self.all_hosted().into_iter().chain(self.all_future_logs());
-        let unflushed: Vec<_> = all.filter(|(_, hosted)| hosted.log.has_unflushed_segments()).collect();
-        let unflushed_in = |dir: &Arc<LogDir>| {
-            let logs = unflushed.iter().filter(|(_, hosted)| Arc::ptr_eq(dir, &hosted.dir));
-            logs.cloned().collect::<Vec<_>>()
-        };
-        let mut by_dir: Vec<_> = self.dirs().map(|dir| (dir, unflushed_in(dir))).collect();
-        by_dir.retain(|(_, logs)| !logs.is_empty());
-        let threads = NonZeroUsize::new(by_dir.len()).unwrap_or(NonZeroUsize::MIN);
-        host::task::parallel("log-flush", threads, by_dir, |(dir, logs)| {
-            for (partition, hosted) in logs {
-                if !dir.is_online() {
-                    return;
+    pub fn flush_sealed_in(&self, dir: &Arc<LogDir>) {
+        if dir.disk().has_unflushed.take() {
+            self.for_each_log(dir, |log, _| {
+                log.flush_sealed()?;
+                // A truncation during the flush makes it void.
+                if log.has_unflushed_segments() {
+                    dir.disk().has_unflushed.set();
                 }
-                if let Err(error) = hosted.log.flush_sealed() {
-                    self.handle_error(&partition, &hosted, &error);
-                }
-            }
-        });
+                Ok(())
+            });
+        }
     }
 
-    /// Calls `work` for each log in an online directory; the second argument of `work` is true for future logs. A disk
-    /// failure takes the affected directory offline.
-    fn for_each_log(&self, work: impl Fn(&crate::log::Log, bool) -> Result<(), StorageError>) {
-        let (current, future_logs) = (self.all_hosted(), self.all_future_logs());
-        let all = current.iter().map(|it| (it, false)).chain(future_logs.iter().map(|it| (it, true)));
-        for ((partition, hosted), is_future) in all.filter(|((_, hosted), _)| hosted.dir.is_online()) {
-            if let Err(error) = work(&hosted.log, is_future) {
+    /// Writes the high watermarks if they have changed. Otherwise only tests the disk, so that the failure of an idle
+    /// one is noticed as soon.
+    fn checkpoint_high_watermarks(&self, dir: &Arc<LogDir>) {
+        if dir.disk().has_new_high_watermarks.take() {
+            let _ = self.write_checkpoint(dir, checkpoints::HIGH_WATERMARK);
+        } else if let Some(directory) = self.directory(dir)
+            && dir.watch(directory.checkpoints.try_writing()).is_err()
+        {
+            self.take_logs_offline(dir);
+        }
+    }
+
+    /// Returns the logs of a directory, each with whether it is a future log.
+    fn logs_in(&self, dir: &Arc<LogDir>) -> Vec<(TopicPartition, Hosted, bool)> {
+        let (logs, future_logs) = (self.logs.read(), self.future_logs.read());
+        let all = logs.iter().map(|it| (it, false)).chain(future_logs.iter().map(|it| (it, true)));
+        let here = all.filter(|((_, hosted), _)| Arc::ptr_eq(&hosted.dir, dir));
+        here.map(|((at, hosted), is_future)| (at.clone(), hosted.clone(), is_future)).collect()
+    }
+
+    /// Calls `work` for each log in a directory, while it is online; the second argument of `work` is true for future
+    /// logs. A disk failure takes the directory offline.
+    fn for_each_log(&self, dir: &Arc<LogDir>, work: impl Fn(&Log, bool) -> Result<(), StorageError>) {
+        for (partition, hosted, is_future) in self.logs_in(dir).iter().take_while(|_| dir.is_online()) {
+            if let Err(error) = work(&hosted.log, *is_future) {
                 self.handle_error(partition, hosted, &error);
             }
         }
     }
 
-    /// Syncs the log directories in which logs were created or deleted.
-    fn sync_dirs(&self) {
-        for directory in &self.dirs {
-            let dir = &directory.dir;
-            if dir.is_online()
-                && directory.changed.swap(false, Ordering::AcqRel)
-                && dir.watch(host::fs::sync_dir(dir.path())).is_err()
-            {
-                self.take_logs_offline(dir);
+    fn remove_deleted_segments(&self, dir: &Arc<LogDir>, now: Timestamp) {
+        self.for_each_log(dir, |log, _| {
+            let removed = log.remove_due_files(now);
+            if log.files_to_remove() > 0 {
+                dir.disk().has_chores.set();
             }
-        }
+            removed.map(drop)
+        });
     }
 
-    fn remove_deleted(&self, now: Timestamp) {
-        self.for_each_log(|log, _| log.remove_due_files(now).map(drop));
-        let due: Vec<_> = self.deleted.lock().extract_if(.., |deleted| deleted.due <= now).collect();
-        for deleted in due.into_iter().filter(|deleted| deleted.dir.is_online()) {
+    fn remove_deleted_logs(&self, Directory { dir, .. }: &Directory, now: Timestamp) {
+        let due: Vec<_> = self.deleted.lock().extract_if(.., |it| it.due <= now && Arc::ptr_eq(&it.dir, dir)).collect();
+        for deleted in due.into_iter().take_while(|_| dir.is_online()) {
             let removed = match &deleted.log {
                 Some(log) => log.delete(),
                 None => host::fs::remove_dir_all(&deleted.path),
             };
-            match deleted.dir.watch(removed) {
+            match dir.watch(removed) {
                 Ok(()) => tracing::info!(path = %deleted.path.display(), "removed the files of a deleted log"),
-                Err(_) => self.take_logs_offline(&deleted.dir),
+                Err(_) => self.take_logs_offline(dir),
             }
         }
     }
 
-    /// Takes a directory offline if any of its logs had a disk failure.
+    /// Takes each directory offline in which a log had a disk failure.
     pub(super) fn take_failed_dirs_offline(&self) {
-        for (_, hosted) in self.all_hosted().into_iter().chain(self.all_future_logs()) {
-            if let Some(reason) = hosted.log.disk_failure()
-                && hosted.dir.is_online()
-            {
-                hosted.dir.fail(reason);
-            }
+        self.dirs().for_each(|dir| self.take_offline_if_failed(dir));
+    }
+
+    fn take_offline_if_failed(&self, dir: &Arc<LogDir>) {
+        if let Some(reason) = self.logs_in(dir).iter().find_map(|(_, hosted, _)| hosted.log.disk_failure()) {
+            dir.fail(reason);
         }
-        for dir in self.dirs() {
-            if !dir.is_online() {
-                self.take_logs_offline(dir);
-            }
-        }
+        self.take_logs_offline(dir);
     }
 
     /// Takes all logs of a failed directory offline.
@@ -185,5 +202,16 @@ impl LogManager {
                 hosted.log.take_offline(reason);
             }
         }
+    }
+}
+
+#[cfg(test)]
+impl LogManager {
+    pub(crate) fn tick(&self, now: Timestamp) {
+        self.dirs().for_each(|dir| self.maintain(dir, now));
+    }
+
+    pub(crate) fn flush_sealed(&self) {
+        self.dirs().for_each(|dir| self.flush_sealed_in(dir));
     }
 }

@@ -147,6 +147,7 @@ impl LogManager {
         }
         *self.logs.write() = logs;
         *self.future_logs.write() = future_logs;
+        self.dirs().for_each(|dir| dir.disk().note_change());
         self.take_failed_dirs_offline();
         let loaded = LoadSummary { logs: count, recovered, strays, future_logs: moving, took_ms: started.elapsed_ms() };
         tracing::info!(logs = count, recovered, strays, moving, took_ms = loaded.took_ms, "loaded all logs");
@@ -300,6 +301,7 @@ fn open(job: &Job<'_>, config: LogConfig, topic_id: Option<TopicId>, now: Timest
         high_watermark: offset_in(&job.offsets.high_watermark),
         cleaner_checkpoint: job.offsets.cleaned.get(&job.at).copied(),
         checkpoints: Some((job.directory.checkpoints.clone(), job.at.clone())),
+        disk: job.directory.dir.disk().clone(),
     };
     Log::open(options, now)
 }

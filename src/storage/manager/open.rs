@@ -4,8 +4,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use host::sync::{Mutex, RwLock};
 use model::{ClusterId, DirectoryId, NodeId, Timestamp};
-use parking_lot::{Mutex, RwLock};
 
 use super::housekeeping::Schedule;
 use super::{Directory, LogManager, LogManagerConfig};
@@ -83,7 +83,7 @@ impl LogManager {
         };
         let directories = locked.into_iter().map(|one| match one {
             Ok(one) => directory(one, &config, &cluster_id, now),
-            Err((path, error)) => Ok(offline(path, &error)),
+            Err((path, error)) => Ok(offline(path, &error, Schedule::new(&config, now))),
         });
         let dirs = directories.collect::<Result<Vec<_>, LogManagerError>>()?;
         if let Some(dir) = dirs.first()
@@ -92,7 +92,6 @@ impl LogManager {
             return Err(LogManagerError::AllFailed(dir.dir.failure().unwrap_or_default().to_owned()));
         }
         Ok(Self {
-            schedule: Mutex::new(Schedule::new(&config, now)),
             config,
             cluster_id,
             dirs,
@@ -159,20 +158,22 @@ fn directory(
         }
     }
     let clean = dir.watch(dirs::read_clean_shutdown(&locked.path)).ok().flatten();
-    let (loaded, changed, cleaner_checkpoint_stale, checkpoints_stale) = Default::default();
+    let (loaded, changed, checkpoints_stale) = Default::default();
+    let schedule = Mutex::new(Schedule::new(config, now));
     let checkpoints = DirCheckpoints::new(dir.path().to_owned()).into();
     let lock = Mutex::new(Some(locked.lock));
-    Ok(Directory { dir, lock, clean, loaded, changed, cleaner_checkpoint_stale, checkpoints_stale, checkpoints })
+    Ok(Directory { dir, lock, clean, loaded, changed, schedule, checkpoints_stale, checkpoints })
 }
 
-fn offline(path: PathBuf, error: &io::Error) -> Directory {
+fn offline(path: PathBuf, error: &io::Error, schedule: Schedule) -> Directory {
     let dir = LogDir::new(path, DirectoryId::ZERO);
     dir.fail(error);
     let dir: Arc<LogDir> = dir;
-    let (loaded, changed, cleaner_checkpoint_stale, checkpoints_stale) = Default::default();
+    let (loaded, changed, checkpoints_stale) = Default::default();
+    let schedule = Mutex::new(schedule);
     let checkpoints = DirCheckpoints::new(dir.path().to_owned()).into();
     let lock = Mutex::new(None);
-    Directory { dir, lock, clean: None, loaded, changed, cleaner_checkpoint_stale, checkpoints_stale, checkpoints }
+    Directory { dir, lock, clean: None, loaded, changed, schedule, checkpoints_stale, checkpoints }
 }
 
 fn paths(dirs: &[PathBuf]) -> String {

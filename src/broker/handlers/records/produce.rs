@@ -85,9 +85,16 @@ impl Handle<ProduceRequest> for Node {
                     None => {
                         let range = partition.records.as_deref().and_then(SequenceRange::of);
                         let key = (&topic.name, topic.topic_id, index);
+                        let topic_id = resolved.as_ref().map(|(_, id)| *id).map_err(|error| *error);
+                        let led = topic_id.and_then(|id| self.replicas.partitions.led(id, PartitionIndex(index)));
+                        let _turn = match &led {
+                            Ok(led) => led.write_turn().await,
+                            Err(_) => None,
+                        };
                         in_sequence(context, key, range, || {
-                            let (name, id) = resolved.as_ref().map_err(|error| *error)?;
-                            self.append(context, name, *id, acks, partition, verified.take(at)?)
+                            topic_id?;
+                            let transaction = verified.take(at)?;
+                            self.append(context, led?, acks, partition, transaction)
                         })
                     }
                 };
@@ -203,18 +210,15 @@ impl Node {
     fn append(
         &self,
         context: &Context,
-        name: &TopicName,
-        id: TopicId,
+        partition: Arc<Partition>,
         acks: i16,
         data: PartitionProduceData,
         transaction: TransactionCheck,
     ) -> Result<(Arc<Partition>, LeaderAppend), ProduceError> {
         // As in Kafka, only the client id `__admin_client` may write to internal topics.
-        if name.is_internal() && context.client_id() != "__admin_client" {
-            self.replicas.partitions.led(id, PartitionIndex(data.index))?;
+        if partition.id.topic.is_internal() && context.client_id() != "__admin_client" {
             return Err(ErrorCode::InvalidTopicException.into());
         }
-        let partition = self.replicas.partitions.led(id, PartitionIndex(data.index))?;
         let params = AppendParams { acks_all: acks == -1, allows_zstd: context.knows_zstd(), transaction };
         let append_result = self.replicas.append(&partition, &data.records.unwrap_or_default(), params)?;
         Ok((partition, append_result))

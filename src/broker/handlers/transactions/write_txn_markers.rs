@@ -51,7 +51,7 @@ impl Handle<WriteTxnMarkersRequest> for Node {
         }
         let (mut pending, mut results) = (PendingMarkers::default(), Vec::with_capacity(request.markers.len()));
         for marker in request.markers {
-            results.push(self.write_marker(results.len(), &marker, &mut pending));
+            results.push(self.write_marker(results.len(), &marker, &mut pending).await);
         }
         let mut response = WriteTxnMarkersResponse { markers: results, ..Default::default() };
         let timeout = Duration::from_millis(u64::try_from(self.config().server.request_timeout_ms).unwrap_or(0));
@@ -68,7 +68,7 @@ impl Handle<WriteTxnMarkersRequest> for Node {
 
 impl Node {
     /// Writes the marker at index `marker_at` of the request to its partitions.
-    fn write_marker(
+    async fn write_marker(
         &self,
         marker_at: usize,
         marker: &WritableTxnMarker,
@@ -76,8 +76,10 @@ impl Node {
     ) -> WritableTxnMarkerResult {
         let now = host::clock::now();
         let batch = control_batch(marker, now);
-        let topics = marker.topics.iter().enumerate().map(|(topic_at, topic)| {
-            let partitions = topic.partition_indexes.iter().enumerate().map(|(partition_at, index)| {
+        let mut topics = Vec::with_capacity(marker.topics.len());
+        for (topic_at, topic) in marker.topics.iter().enumerate() {
+            let mut partitions = Vec::with_capacity(topic.partition_indexes.len());
+            for (partition_at, index) in topic.partition_indexes.iter().enumerate() {
                 let at = (marker_at, topic_at, partition_at);
                 let error = match (self.replicas.partitions.replica_by_name(topic.name.as_str(), *index), &batch) {
                     // Report every lookup failure as UNKNOWN_TOPIC_OR_PARTITION, which the coordinator retries.
@@ -88,14 +90,16 @@ impl Node {
                         ErrorCode::None
                     }
                     (Ok(_), Err(_)) => ErrorCode::UnknownServerError,
-                    (Ok(partition), Ok(batch)) => self.append_marker(at, partition, batch, now, pending),
+                    (Ok(partition), Ok(batch)) => {
+                        let _turn = partition.write_turn().await;
+                        self.append_marker(at, partition, batch, now, pending)
+                    }
                 };
-                result(*index, error)
-            });
-            let partitions = partitions.collect();
-            WritableTxnMarkerTopicResult { name: topic.name.clone(), partitions, ..Default::default() }
-        });
-        WritableTxnMarkerResult { producer_id: marker.producer_id, topics: topics.collect(), ..Default::default() }
+                partitions.push(result(*index, error));
+            }
+            topics.push(WritableTxnMarkerTopicResult { name: topic.name.clone(), partitions, ..Default::default() });
+        }
+        WritableTxnMarkerResult { producer_id: marker.producer_id, topics, ..Default::default() }
     }
 
     fn append_marker(

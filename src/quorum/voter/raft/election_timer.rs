@@ -17,9 +17,9 @@
 use std::sync::Arc;
 
 use host::clock::{self, Instant};
+use host::sync::Mutex;
 use host::task::{self, JoinSet};
 use model::NodeId;
-use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use super::{Message, Peers, Raft, node_id, raft_id, serve};

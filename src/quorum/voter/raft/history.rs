@@ -6,9 +6,9 @@
 
 use std::sync::Arc;
 
+use host::sync::Mutex;
 use model::batch::Batch;
 use model::{Offset, Timestamp};
-use parking_lot::Mutex;
 
 use super::{MessageError, Raft, Vote};
 use crate::files::entry::{LogId, term};

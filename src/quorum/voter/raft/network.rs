@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use host::clock;
+use host::sync::Mutex;
 use host::task::JoinSet;
 use model::NodeId;
 use openraft::error::{Fatal, NetworkError, RPCError, RaftError, ReplicationClosed, StreamingError, Unreachable};
@@ -13,7 +14,6 @@ use openraft::network::{Backoff, RPCOption, RaftNetwork, RaftNetworkFactory};
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, VoteRequest, VoteResponse};
 use openraft::storage::Snapshot;
 use openraft::{AnyError, EmptyNode, OptionalSend, StorageIOError};
-use parking_lot::Mutex;
 
 use super::transfer::MAX_TRIES;
 use super::{Message, Peers, Types, Vote, node_id};

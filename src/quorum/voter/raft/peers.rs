@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use host::clock::{self, Instant};
+use host::sync::Mutex;
 use model::{ClusterId, DirectoryId, NodeId, Timestamp};
-use parking_lot::Mutex;
 
 use super::contact::Contact;
 use super::link_stats::{self, LinkStats};

@@ -17,10 +17,10 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use host::sync::Mutex;
 use host::{clock, task};
 use model::{LeaderEpoch, NodeId, Offset};
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
-use parking_lot::Mutex;
 use tokio::sync::{Mutex as AsyncMutex, watch};
 
 use super::contact::Peer;

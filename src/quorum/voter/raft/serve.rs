@@ -4,10 +4,10 @@ use std::io;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use host::sync::Mutex;
 use model::{DirectoryId, NodeId};
 use openraft::ServerState;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
-use parking_lot::Mutex;
 use tokio::sync::{Mutex as AsyncMutex, mpsc, oneshot};
 
 use super::peers::LeaderMessageGuard;

@@ -4,9 +4,9 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use host::sync::Mutex;
 use openraft::storage::{RaftStateMachine, Snapshot};
 use openraft::{AnyError, OptionalSend, RaftSnapshotBuilder, SnapshotMeta, StorageError, StorageIOError};
-use parking_lot::Mutex;
 
 use super::Types;
 use crate::files::entry::{Entry, LogId, Members};

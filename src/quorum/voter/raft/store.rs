@@ -6,10 +6,10 @@ use std::ops::RangeBounds;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use host::sync::Mutex;
 use model::{DirectoryId, NodeId};
 use openraft::storage::{LogFlushed, LogState, RaftLogStorage};
 use openraft::{AnyError, OptionalSend, RaftLogReader, StorageError, StorageIOError};
-use parking_lot::Mutex;
 
 use super::{Types, Vote, epoch_of, node_id, raft_id};
 use crate::files::entry::{Entry, LogId, term};

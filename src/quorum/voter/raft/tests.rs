@@ -3,10 +3,10 @@
 
 use std::sync::Arc;
 
+use host::sync::Mutex;
 use model::{LeaderEpoch, Offset, Timestamp};
 use openraft::testing::{StoreBuilder, Suite};
 use openraft::{EntryPayload, StorageError};
-use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::*;

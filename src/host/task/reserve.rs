@@ -1,0 +1,328 @@
+//! Threads in reserve, which take over the tasks of a worker thread that waits for a disk.
+//!
+//! A write to the page cache takes microseconds, less than it takes to pass it to another thread. But any write may
+//! take seconds, and nothing tells in advance. So [`may_block`] runs a call directly, and offers the worker's tasks to
+//! other threads meanwhile. That is `block_in_place`, which queues the offer for the runtime's blocking pool. All
+//! threads of that pool are parked here, so the offer wakes nobody, and the worker normally takes its tasks back. A
+//! watchdog releases a parked thread when a call lasts.
+//!
+//! Nothing else may use this pool: [`super::blocking`] has its own.
+
+use std::cell::OnceCell;
+use std::io;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed, Ordering::SeqCst};
+use std::sync::{Arc, OnceLock};
+use std::thread::{self, Thread};
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::runtime::{Builder, Handle};
+use tokio::task::block_in_place;
+
+/// A call that is in progress at two ticks in a row gets its worker replaced.
+const TICK: Duration = Duration::from_millis(4);
+/// The watchdog sleeps after this many ticks without a call.
+const IDLE_TICKS: u32 = 8;
+/// Offers that were taken back stay queued. A thread is released to discard them after this many calls.
+const STALE_OFFERS: u64 = 4096;
+
+thread_local! {
+    /// Set on the threads of a [`Runtime`].
+    static MEMBER: OnceCell<(Arc<Reserve>, Arc<Calls>)> = const { OnceCell::new() };
+}
+
+/// A runtime whose workers are replaced while they wait in [`may_block`].
+#[derive(Debug)]
+pub struct Runtime {
+    inner: Option<tokio::runtime::Runtime>,
+    handle: Handle,
+    reserve: Arc<Reserve>,
+}
+
+#[derive(Debug, Default)]
+struct Reserve {
+    state: Mutex<State>,
+    members: Mutex<Vec<Watched>>,
+    /// True while a call has outlasted a tick. Further calls will probably wait too, so they do not wait for a tick.
+    has_stuck: AtomicBool,
+    watchdog: OnceLock<Thread>,
+    is_watchdog_asleep: AtomicBool,
+}
+
+/// Each thread that is not a worker runs a job of the blocking pool that parks it. The jobs are numbered as they are
+/// queued.
+#[derive(Debug, Default)]
+struct State {
+    parked: Vec<Thread>,
+    next_job: u64,
+    /// A job with a lower number may be queued ahead of an offer that is due, so it must not park its thread.
+    parks_from: u64,
+    is_closed: bool,
+}
+
+/// Counts the starts and ends of one thread's calls, so it is odd during a call.
+#[derive(Debug, Default)]
+#[repr(align(128))]
+struct Calls(AtomicU64);
+
+#[derive(Debug)]
+struct Watched {
+    calls: Arc<Calls>,
+    /// The count at the last tick.
+    seen: u64,
+    /// The count of the last call for which a thread was released.
+    relieved: u64,
+}
+
+impl Runtime {
+    /// Starts `workers` threads for tasks, and `reserve` more. Tasks stop running only if more than `reserve` threads
+    /// wait at once.
+    pub fn new(workers: usize, reserve: usize) -> io::Result<Self> {
+        let (threads, reserve) = (reserve, Arc::new(Reserve::default()));
+        let joined = reserve.clone();
+        let inner = Builder::new_multi_thread()
+            .enable_all()
+            .thread_name("ottla")
+            .worker_threads(workers)
+            .max_blocking_threads(threads)
+            .on_thread_start(move || joined.join())
+            .build()?;
+        let runtime = Self { handle: inner.handle().clone(), inner: Some(inner), reserve: reserve.clone() };
+        let handle = runtime.handle.clone();
+        // Until the pool is full, an offer starts a thread that accepts it at once.
+        thread::Builder::new().name("watchdog".to_owned()).spawn(move || {
+            let _ = reserve.watchdog.set(thread::current());
+            for _ in 0..threads {
+                reserve.queue_job(&mut reserve.state.lock(), &handle);
+            }
+            reserve.watch();
+        })?;
+        Ok(runtime)
+    }
+
+    /// Runs a future on the calling thread, which is not replaced if it waits.
+    pub fn block_on<F: Future>(&self, future: F) -> F::Output {
+        self.handle.block_on(future)
+    }
+}
+
+/// Does not wait for the threads: one may be waiting for a disk that never answers.
+impl Drop for Runtime {
+    fn drop(&mut self) {
+        let mut state = self.reserve.state.lock();
+        state.is_closed = true;
+        state.parked.drain(..).for_each(|thread| thread.unpark());
+        drop(state);
+        self.reserve.watchdog.get().into_iter().for_each(Thread::unpark);
+        self.inner.take().into_iter().for_each(tokio::runtime::Runtime::shutdown_background);
+    }
+}
+
+/// Runs a call that is usually quick, but may wait for a disk, or for a lock whose holder does. If it lasts for a few
+/// milliseconds, another thread goes on with the other tasks. Callers bound the number of such calls with
+/// [`Turns`](super::Turns). Outside a [`Runtime`], only runs the call.
+pub fn may_block<T>(call: impl FnOnce() -> T) -> T {
+    match Call::begin() {
+        None => call(),
+        Some(_running) => block_in_place(|| {
+            with_reserve(|reserve| reserve.has_stuck.load(Relaxed).then(|| reserve.release()));
+            call()
+        }),
+    }
+}
+
+/// Runs a call that is known to last, while another thread goes on with the other tasks. Needs a runtime with several
+/// threads.
+pub(super) fn blocks<T>(call: impl FnOnce() -> T) -> T {
+    block_in_place(|| {
+        with_reserve(Reserve::release);
+        call()
+    })
+}
+
+fn with_reserve<T>(act: impl FnOnce(&Reserve) -> T) {
+    let _ = MEMBER.try_with(|member| member.get().map(|(reserve, _)| act(reserve)));
+}
+
+/// A call in progress on this thread.
+struct Call;
+
+impl Call {
+    /// Returns `None` if the thread is not watched, or is in a call already.
+    fn begin() -> Option<Self> {
+        let begin = |member: &OnceCell<(Arc<Reserve>, Arc<Calls>)>| {
+            let (reserve, calls) = member.get().filter(|(_, calls)| calls.0.load(Relaxed).is_multiple_of(2))?;
+            calls.0.fetch_add(1, SeqCst);
+            if reserve.is_watchdog_asleep.load(SeqCst) && reserve.is_watchdog_asleep.swap(false, SeqCst) {
+                reserve.watchdog.get().into_iter().for_each(Thread::unpark);
+            }
+            Some(Self)
+        };
+        MEMBER.try_with(begin).ok().flatten()
+    }
+}
+
+impl Drop for Call {
+    fn drop(&mut self) {
+        let _ = MEMBER.try_with(|member| member.get().map(|(_, calls)| calls.0.fetch_add(1, Relaxed)));
+    }
+}
+
+impl Reserve {
+    fn join(self: &Arc<Self>) {
+        let calls = Arc::new(Calls::default());
+        self.members.lock().push(Watched { calls: calls.clone(), seen: 0, relieved: 0 });
+        MEMBER.with(|member| drop(member.set((self.clone(), calls))));
+    }
+
+    #[allow(clippy::disallowed_methods, reason = "the job only parks its thread")]
+    fn queue_job(self: &Arc<Self>, state: &mut State, handle: &Handle) {
+        if state.is_closed {
+            return;
+        }
+        let (reserve, number) = (self.clone(), state.next_job);
+        state.next_job += 1;
+        drop(handle.spawn_blocking(move || reserve.stand_by(number)));
+    }
+
+    /// Parks this thread until it is released. It then works through the queue, up to an offer that is still open, or
+    /// else up to the job that it queues here.
+    fn stand_by(self: &Arc<Self>, job: u64) {
+        let me = thread::current();
+        let mut state = self.state.lock();
+        if job >= state.parks_from && !state.is_closed {
+            state.parked.push(me.clone());
+            while state.parked.iter().any(|parked| parked.id() == me.id()) {
+                parking_lot::MutexGuard::unlocked(&mut state, thread::park);
+            }
+        }
+        self.queue_job(&mut state, &Handle::current());
+    }
+
+    /// Has a thread look at all offers made so far. If none is parked, the next thread that ends its call does.
+    fn release(&self) {
+        let mut state = self.state.lock();
+        state.parks_from = state.next_job;
+        // Take the one that was parked last, so that few threads ever touch memory.
+        let thread = state.parked.pop();
+        drop(state);
+        thread.iter().for_each(Thread::unpark);
+    }
+
+    #[allow(clippy::disallowed_methods, reason = "the watchdog measures real time, on a thread of its own")]
+    fn watch(&self) {
+        let (mut idle_ticks, mut uncollected) = (0, 0);
+        while !self.state.lock().is_closed {
+            thread::sleep(TICK);
+            let (progress, has_stuck) = self.tick();
+            self.has_stuck.store(has_stuck, Relaxed);
+            uncollected += progress;
+            if uncollected >= 2 * STALE_OFFERS {
+                uncollected = 0;
+                self.release();
+            }
+            idle_ticks = if progress > 0 || has_stuck { 0 } else { idle_ticks + 1 };
+            if idle_ticks >= IDLE_TICKS {
+                // Either a thread that begins a call sees the flag, or this check sees the call.
+                self.is_watchdog_asleep.store(true, SeqCst);
+                if self.members.lock().iter().all(|member| member.calls.0.load(SeqCst) == member.seen) {
+                    thread::park();
+                }
+                self.is_watchdog_asleep.store(false, SeqCst);
+                idle_ticks = 0;
+            }
+        }
+    }
+
+    /// Releases a thread for each call that has lasted since the last tick. Returns the number of starts and ends of
+    /// calls since then, and whether any call has lasted.
+    fn tick(&self) -> (u64, bool) {
+        let (mut progress, mut has_stuck) = (0, false);
+        for member in &mut *self.members.lock() {
+            let count = member.calls.0.load(SeqCst);
+            let before = std::mem::replace(&mut member.seen, count);
+            progress += count - before;
+            if count == before && !count.is_multiple_of(2) {
+                has_stuck = true;
+                if std::mem::replace(&mut member.relieved, count) != count {
+                    self.release();
+                }
+            }
+        }
+        (progress, has_stuck)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::mpsc;
+
+    use tokio::sync::oneshot;
+
+    use super::super::{blocking, cpu_bound, sleep, spawn};
+    use super::*;
+
+    const LONG: Duration = Duration::from_secs(60);
+
+    #[test]
+    fn tasks_go_on_while_every_worker_waits_again_and_again() {
+        Runtime::new(1, 4).unwrap().block_on(async {
+            for _ in 0..20 {
+                let mut waiting = Vec::new();
+                for _ in 0..4 {
+                    let ((begin, begun), (end, ended)) = (oneshot::channel(), mpsc::channel::<()>());
+                    // The task that is woken here is next in line on the very worker that then waits.
+                    let woken = spawn(begun);
+                    let task = spawn(async move {
+                        begin.send(()).unwrap();
+                        may_block(|| ended.recv_timeout(LONG))
+                    });
+                    woken.await.unwrap().unwrap();
+                    waiting.push((end, task));
+                }
+                spawn(async { blocking(|| ()).await.unwrap() }).await.unwrap();
+                spawn(async { sleep(Duration::from_millis(1)).await }).await.unwrap();
+                for (end, task) in waiting {
+                    end.send(()).unwrap();
+                    assert_eq!(task.await.unwrap(), Ok(()));
+                }
+            }
+        });
+    }
+
+    #[test]
+    fn tasks_go_on_when_a_thread_returns_to_an_empty_reserve() {
+        Runtime::new(1, 1).unwrap().block_on(async {
+            let (begin, begun) = mpsc::channel();
+            let wait = || {
+                let (begin, (end, ended)) = (begin.clone(), mpsc::channel::<()>());
+                let task = spawn(async move { may_block(|| begin.send(()).map(|()| ended.recv_timeout(LONG))) });
+                begun.recv_timeout(LONG).unwrap();
+                (end, task)
+            };
+            let (first, second) = (wait(), wait());
+            first.0.send(()).unwrap();
+            spawn(async move { second.0.send(()) }).await.unwrap().unwrap();
+            assert_eq!(second.1.await.unwrap(), Ok(Ok(())));
+        });
+    }
+
+    #[test]
+    fn quick_calls_and_long_computations_mix() {
+        Runtime::new(2, 3).unwrap().block_on(async {
+            let count = |task: u64| async move {
+                let mut sum = 0;
+                for call in 0..3 * STALE_OFFERS {
+                    sum += may_block(|| may_block(|| 1));
+                    if call % 1000 == task {
+                        cpu_bound(async { may_block(thread::yield_now) }).await;
+                    }
+                }
+                sum
+            };
+            for task in (0..8).map(|task| spawn(count(task))).collect::<Vec<_>>() {
+                assert_eq!(task.await.unwrap(), 3 * STALE_OFFERS);
+            }
+        });
+    }
+}

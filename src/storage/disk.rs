@@ -1,0 +1,66 @@
+//! What the logs of one log directory share: turns at its disk, and hints that let idle logs go unvisited.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
+
+use host::task::Turns;
+
+/// A write that has lasted for this many milliseconds makes its disk count as stalled.
+const STALL_MS: i64 = 500;
+
+/// The disk of a log directory.
+#[derive(Debug)]
+pub struct Disk {
+    /// A task takes one of these before it changes a log.
+    pub writes: Arc<Turns>,
+    /// A task takes one of these before a read that may miss the page cache.
+    pub reads: Arc<Turns>,
+    /// A log may have failed, or have files to remove or a cleaner checkpoint to write.
+    pub(crate) has_chores: Hint,
+    /// A log may have sealed segments to flush.
+    pub(crate) has_unflushed: Hint,
+    /// The high watermarks may differ from their checkpoint.
+    pub(crate) has_new_high_watermarks: Hint,
+}
+
+impl Default for Disk {
+    fn default() -> Self {
+        let (has_chores, has_unflushed, has_new_high_watermarks) = Default::default();
+        let (writes, reads) = (Turns::new(Turns::per_disk()), Turns::new(Turns::per_disk()));
+        Self { writes, reads, has_chores, has_unflushed, has_new_high_watermarks }
+    }
+}
+
+impl Disk {
+    /// Returns true while a write has lasted for long.
+    pub fn is_stalled(&self) -> bool {
+        self.writes.longest_ms() >= STALL_MS
+    }
+
+    /// Has the periodic tasks visit all logs. Call it after any change of a log's segments or state, and after a log
+    /// has joined the directory.
+    pub(crate) fn note_change(&self) {
+        [&self.has_chores, &self.has_unflushed, &self.has_new_high_watermarks].into_iter().for_each(Hint::set);
+    }
+}
+
+/// A flag that is set after a change, and taken before looking for changes.
+#[derive(Debug, Default)]
+pub(crate) struct Hint(AtomicBool);
+
+impl Hint {
+    pub(crate) fn set(&self) {
+        // Appends on all processors call this, so write to the shared cache line only if necessary.
+        if !self.is_set() {
+            self.0.store(true, SeqCst);
+        }
+    }
+
+    pub(crate) fn is_set(&self) -> bool {
+        self.0.load(SeqCst)
+    }
+
+    pub(crate) fn take(&self) -> bool {
+        self.0.swap(false, SeqCst)
+    }
+}
