@@ -1,6 +1,7 @@
 //! `cargo x bench`: compares three contenders: Ottla, Apache Kafka and the floor (a minimal broker, which shows the
 //! least possible cost). They take turns in each round. The results are printed as a table of medians and ratios.
 
+mod beside;
 pub mod commits;
 pub mod compaction;
 pub mod contender;
@@ -9,9 +10,12 @@ mod java_tools;
 mod latency;
 mod members;
 mod offsets;
+mod page;
 mod replicated;
 mod rows;
+mod scale;
 mod sheet;
+pub mod stall;
 mod three;
 mod throttled;
 pub mod throughput;
@@ -46,6 +50,7 @@ pub fn bench(options: &Bench) -> Result<bool> {
         offsets: if quick { 50_000 } else { 1_000_000 },
         wide: options.wide.unwrap_or(if quick { 600 } else { 1000 }),
         keys: if quick { 300_000 } else { 5_000_000 },
+        scale: options.scale.unwrap_or(10_000),
     };
     let wanted = &options.only;
     let rows: Vec<Row> = Row::ALL
@@ -59,8 +64,13 @@ pub fn bench(options: &Bench) -> Result<bool> {
     let contenders = options.against.iter().map(|name| Contender::read(name)).collect::<Result<Vec<_>>>()?;
     let scratch = Scratch::new("bench")?;
     let mut sheet = Sheet::default();
-    rows::run(scratch.path(), &plan, &rows, &contenders, &mut sheet)?;
+    let outcome = rows::run(scratch.path(), &plan, &rows, &contenders, &mut sheet);
     show(&sheet.markdown());
+    outcome?;
+    if options.page {
+        let arguments: Vec<String> = std::env::args().skip(1).collect();
+        page::write(&crate::kit::paths::checkout()?.join("docs"), &sheet, &format!("cargo x {}", arguments.join(" ")))?;
+    }
     let json = match &options.json {
         Some(path) => path.clone(),
         None => crate::kit::paths::checkout()?.join("target/bench.json"),

@@ -31,6 +31,7 @@ mod schemas;
 mod script;
 mod scripts;
 mod secure_cluster;
+mod stalls;
 mod start;
 mod state;
 mod suites;
@@ -110,6 +111,7 @@ fn selected(options: &Options) -> Result<Vec<Entry>> {
         replication::entries(),
         command_line::entries(),
         open_files::entries(),
+        stalls::entries(),
         replicas::entries(),
         applications::entries(),
         suites::entries()?,

@@ -8,7 +8,7 @@ pub mod keyed;
 pub mod load;
 mod moves;
 pub mod node_failures;
-mod power;
+pub mod power;
 mod recovery;
 mod torn;
 mod verify;

@@ -37,7 +37,7 @@ const SOCKETS_LEFT: usize = 40;
 /// # Errors
 /// Invalid arguments, or a missing program.
 pub fn hostile(options: &Hostile) -> Result<bool> {
-    raise_open_files()?;
+    crate::kit::process::raise_open_files()?;
     if options.costly {
         return costly::costly(options);
     }
@@ -134,14 +134,6 @@ fn verify_sockets_closed(running: &Running) -> Result<String> {
         ensure!(since.left_of(Duration::from_secs(60)).is_some(), "{sockets} sockets are still open");
         pause::short();
     }
-}
-
-/// Raises the limit of open files, because thousands of idle connections exceed the default.
-fn raise_open_files() -> Result<()> {
-    use rustix::process::{Resource, getrlimit, setrlimit};
-    let mut limit = getrlimit(Resource::Nofile);
-    limit.current = limit.maximum;
-    Ok(setrlimit(Resource::Nofile, limit)?)
 }
 
 #[expect(clippy::print_stdout, reason = "the report is for the person at the terminal")]

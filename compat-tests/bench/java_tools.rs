@@ -6,15 +6,18 @@ use anyhow::{Context, Result, ensure};
 
 use crate::kit::jars;
 
-/// Runs `ProducerPerformance` with acks=all, 1 KiB records and additional properties. Returns its result in MB/s.
+/// The producer settings for the highest throughput.
+pub const LARGE_BATCHES: [&str; 3] = ["acks=all", "batch.size=524288", "linger.ms=5"];
+
+/// Runs `ProducerPerformance` with records of `size` bytes and these producer settings. Returns its result in MB/s.
 ///
 /// # Errors
 /// The tool fails.
-pub fn produce(address: &str, topic: &str, records: u64, properties: &[&str]) -> Result<f64> {
-    let count = records.to_string();
+pub fn produce(address: &str, topic: &str, (records, size): (u64, u64), properties: &[&str]) -> Result<f64> {
+    let (count, size) = (records.to_string(), size.to_string());
     let server = format!("bootstrap.servers={address}");
-    let args = ["--topic", topic, "--num-records", &count, "--record-size", "1024", "--throughput", "-1"];
-    let props = ["--producer-props", &server, "acks=all", "batch.size=524288", "linger.ms=5"];
+    let args = ["--topic", topic, "--num-records", &count, "--record-size", &size, "--throughput", "-1"];
+    let props = ["--producer-props", &server];
     let output = run("org.apache.kafka.tools.ProducerPerformance", &[&args[..], &props[..], properties].concat())?;
     let result_line = output.lines().rfind(|line| line.contains("MB/sec")).context("the tool printed no results")?;
     let throughput = result_line.split_once('(').and_then(|(_, rest)| rest.split_once(" MB/sec"));

@@ -12,7 +12,7 @@ use crate::pause;
 use crate::raw::{Connection, frames};
 
 /// Warm-up time, which lets caches fill and the JIT compiler run before the measurement starts.
-const WARM_UP_MS: u64 = 1000;
+pub const WARM_UP_MS: u64 = 1000;
 
 /// A produce workload: `rate` records per second, 1 KiB each, sent to one partition with acks=all.
 #[derive(Clone, Copy, Debug)]

@@ -21,7 +21,7 @@ use crate::raw::{Connection, admin};
 /// The JoinGroup version: the newest in which a member joins with a single request (before KIP-394).
 const JOIN: i16 = 3;
 const SYNC: i16 = 3;
-const HEARTBEAT: i16 = 3;
+pub const HEARTBEAT: i16 = 3;
 const REBALANCE_IN_PROGRESS: i16 = 27;
 /// Subscription (version 0) to one topic.
 const SUBSCRIPTION: &[u8] = b"\0\0\0\0\0\x01\0\x06joined\xff\xff\xff\xff";
@@ -92,6 +92,15 @@ impl Member {
             .with_generation_id(self.generation)
             .with_member_id(self.id.clone())
     }
+}
+
+/// Joins a new group as its only member. Returns the member's heartbeat.
+///
+/// # Errors
+/// The member is rejected.
+pub fn join_alone(connection: &mut Connection, group: &str) -> Result<HeartbeatRequest> {
+    let members = create_group(std::slice::from_mut(connection), group)?;
+    Ok(members.first().context("the group has no member")?.heartbeat_request())
 }
 
 /// Returns the time from the first join until `size` members have their assignments in the same generation. Each
@@ -235,7 +244,7 @@ fn on_threads<T: Send>(work: impl Fn(usize) -> Result<T> + Sync) -> Result<Vec<T
     })
 }
 
-/// Creates a stable group of three. The first member joins alone, and rejoins once the others are waiting for it.
+/// Creates a stable group with a member for each connection. The first member joins alone, and rejoins once the others are waiting for it.
 fn create_group(connections: &mut [Connection], group: &str) -> Result<Vec<Member>> {
     let mut members: Vec<Member> = (0..connections.len()).map(|_| Member::new(group)).collect();
     let [(leader_connection, leader), others @ ..] = &mut *connections.iter_mut().zip(&mut members).collect::<Vec<_>>()
@@ -247,7 +256,7 @@ fn create_group(connections: &mut [Connection], group: &str) -> Result<Vec<Membe
         connection.send(&mut frame(0, JOIN, &member.join_request())?)?;
     }
     let describe = DescribeGroupsRequest::default().with_groups(vec![admin::group(group)]);
-    while leader_connection.call(3, &describe)?.groups.first().is_none_or(|it| it.members.len() < GROUP_SIZE) {
+    while leader_connection.call(3, &describe)?.groups.first().is_none_or(|it| it.members.len() <= others.len()) {
         pause::short();
     }
     let join_response = leader.join(leader_connection)?;

@@ -11,8 +11,8 @@ use super::contender::{Contender, Running, Site};
 use super::latency::Pace;
 use super::sheet::{Aim, Sheet, Unit};
 use super::{
-    compaction, java_tools, latency, members, offsets, replicated, throttled, throughput, tls, transactions, waiting,
-    wide,
+    beside, compaction, java_tools, latency, members, offsets, replicated, scale, stall, throttled, throughput, tls,
+    transactions, waiting, wide,
 };
 use crate::kit::Stopwatch;
 use crate::pause;
@@ -22,7 +22,10 @@ use crate::raw::{Connection, admin, frames};
 pub const NOT_WORSE: Aim = Aim::AtLeast(1.0);
 pub const NOT_MORE: Aim = Aim::AtMost(1.0);
 const A_TENTH: Aim = Aim::AtMost(0.1);
-const A_TWENTIETH: Aim = Aim::AtMost(0.05);
+pub const A_TWENTIETH: Aim = Aim::AtMost(0.05);
+pub const A_QUARTER: Aim = Aim::AtMost(0.25);
+const A_FIFTH: Aim = Aim::AtMost(0.2);
+const THRICE: Aim = Aim::AtLeast(3.0);
 /// Number of clients in the measurement of concurrent offset commits.
 const MANY: usize = 32;
 /// Number of transactional producers in the measurement of concurrent transactions.
@@ -49,6 +52,8 @@ pub struct Plan {
     pub offsets: usize,
     /// Number of keys in a compacted log.
     pub keys: u64,
+    /// Number of partitions in the `scale` row.
+    pub scale: i32,
 }
 
 /// Rows that `--only` can select.
@@ -76,10 +81,13 @@ pub enum Row {
     Compaction,
     Replicated,
     Wide,
+    Stall,
+    Beside,
+    Scale,
 }
 
 impl Row {
-    pub const ALL: [Self; 18] = [
+    pub const ALL: [Self; 21] = [
         Self::One,
         Self::Twelve,
         Self::Slow,
@@ -98,6 +106,9 @@ impl Row {
         Self::Compaction,
         Self::Replicated,
         Self::Wide,
+        Self::Stall,
+        Self::Beside,
+        Self::Scale,
     ];
 
     pub fn name(self) -> &'static str {
@@ -120,6 +131,9 @@ impl Row {
             Self::Compaction => "compaction",
             Self::Replicated => "replicated",
             Self::Wide => "wide",
+            Self::Stall => "stall",
+            Self::Beside => "beside",
+            Self::Scale => "scale",
         }
     }
 }
@@ -130,7 +144,18 @@ impl Row {
 /// A contender fails. The run then stops, because that contender's figures would be meaningless.
 pub fn run(dir: &Path, plan: &Plan, rows: &[Row], contenders: &[Contender], sheet: &mut Sheet) -> Result<()> {
     // These rows start their own brokers. The other rows share one process per contender.
-    let standalone = [Row::Tls, Row::Start, Row::Groups, Row::Offsets, Row::Compaction, Row::Replicated, Row::Wide];
+    let standalone = [
+        Row::Tls,
+        Row::Start,
+        Row::Groups,
+        Row::Offsets,
+        Row::Compaction,
+        Row::Replicated,
+        Row::Wide,
+        Row::Stall,
+        Row::Beside,
+        Row::Scale,
+    ];
     let load_rows: Vec<Row> = rows.iter().copied().filter(|row| !standalone.contains(row)).collect();
     if !load_rows.is_empty() {
         under_load(dir, plan, &load_rows, contenders, sheet)?;
@@ -139,31 +164,32 @@ pub fn run(dir: &Path, plan: &Plan, rows: &[Row], contenders: &[Contender], shee
         contenders.iter().copied().filter(|contender| *contender != Contender::Floor).collect();
     for contender in brokers.iter().copied() {
         if rows.contains(&Row::Groups) {
+            sheet.begin(Row::Groups.name());
             small_groups(&dir.join("groups"), plan, contender, sheet).with_context(|| contender.text())?;
         }
         if rows.contains(&Row::Offsets) {
+            sheet.begin(Row::Offsets.name());
             let dir = dir.join("offsets");
             let aim = Aim::NoMoreAndUnder(3000.0);
             offsets::measure(&dir, plan.offsets, plan.rounds, contender, aim, sheet)
                 .with_context(|| contender.text())?;
         }
     }
-    if rows.contains(&Row::Tls) {
-        tls::rounds(&dir.join("tls"), plan, &brokers, sheet)?;
-    }
     if rows.contains(&Row::Compaction) {
+        sheet.begin(Row::Compaction.name());
         for contender in brokers.iter().copied() {
             compaction::passes(&dir.join("compaction"), plan.keys, plan.rounds, contender, sheet)
                 .with_context(|| contender.text())?;
         }
     }
-    if rows.contains(&Row::Replicated) {
-        replicated::rounds(&dir.join("replicated"), plan, &brokers, sheet)?;
-    }
-    if rows.contains(&Row::Wide) {
-        wide::rounds(&dir.join("wide"), plan, &brokers, sheet)?;
+    let in_rounds = [Row::Tls, Row::Replicated, Row::Wide, Row::Stall, Row::Beside, Row::Scale];
+    let rounds = [tls::rounds, replicated::rounds, wide::rounds, stall::rounds, beside::rounds, scale::rounds];
+    for (row, rounds) in in_rounds.into_iter().zip(rounds).filter(|(row, _)| rows.contains(row)) {
+        sheet.begin(row.name());
+        rounds(&dir.join(row.name()), plan, &brokers, sheet)?;
     }
     if rows.contains(&Row::Start) {
+        sheet.begin(Row::Start.name());
         for round in 0..plan.rounds {
             for contender in brokers.iter().copied() {
                 starts(&dir.join(format!("start-{round}")), plan, contender, sheet)
@@ -177,7 +203,9 @@ pub fn run(dir: &Path, plan: &Plan, rows: &[Row], contenders: &[Contender], shee
 fn under_load(dir: &Path, plan: &Plan, rows: &[Row], contenders: &[Contender], sheet: &mut Sheet) -> Result<()> {
     let mut running = Vec::new();
     for contender in contenders {
-        let it = Site::new(*contender, dir, &[])?.start().with_context(|| contender.text())?;
+        let it = Site::new(*contender, dir, &[("log.segment.delete.delay.ms", "0")])?
+            .start()
+            .with_context(|| contender.text())?;
         // Let the broker's threads and caches settle before its idle memory is measured.
         pause::until(it.process.started(), it.ready + Duration::from_secs(2));
         memory(&it, rows, "memory idle", sheet)?;
@@ -192,6 +220,7 @@ fn under_load(dir: &Path, plan: &Plan, rows: &[Row], contenders: &[Contender], s
     }
     for round in 0..plan.rounds {
         for row in rows {
+            sheet.begin(row.name());
             for it in &running {
                 // Flush now, so that the writeback of earlier rows does not disturb the next one.
                 rustix::fs::sync();
@@ -204,13 +233,14 @@ fn under_load(dir: &Path, plan: &Plan, rows: &[Row], contenders: &[Contender], s
     }
     for it in running {
         memory(&it, rows, "memory after load", sheet)?;
-        it.stop()?;
+        std::fs::remove_dir_all(it.stop()?.0.dir())?;
     }
     Ok(())
 }
 
 fn memory(it: &Running, rows: &[Row], title: &str, sheet: &mut Sheet) -> Result<()> {
     if rows.contains(&Row::Memory) {
+        sheet.begin(Row::Memory.name());
         let (resident_kib, _) = it.process.resident_kib()?;
         sheet.add(title, Unit::Mib, A_TENTH, it.site.name, resident_kib as f64 / 1024.0);
     }
@@ -243,6 +273,7 @@ fn one(it: &Running, row: Row, plan: &Plan, round: &str, sheet: &mut Sheet) -> R
         // Generate load here, so that "memory after load" is meaningful even if no other row is selected.
         Row::Memory => memory_load(it, plan, &topic, has_topics)?,
         Row::Tls | Row::Start | Row::Groups | Row::Offsets | Row::Compaction | Row::Replicated | Row::Wide => (),
+        Row::Stall | Row::Beside | Row::Scale => (),
         Row::Throttled => {
             let (alone, beside) = throttled::measure(&it.address(), &topic, plan.seconds)?;
             let title = "quiet client beside a throttled one, p99";
@@ -270,14 +301,28 @@ fn one(it: &Running, row: Row, plan: &Plan, round: &str, sheet: &mut Sheet) -> R
             let title = format!("a group of {} becomes stable", plan.members);
             sheet.add(&title, Unit::Milliseconds, NOT_MORE, it.site.name, took.as_secs_f64() * 1000.0);
         }
-        Row::Tools => {
-            let records = plan.mib << 10;
-            let produced = java_tools::produce(&it.address(), &topic, records, &[])?;
-            sheet.add("ProducerPerformance", Unit::MegabytesPerSecond, NOT_WORSE, it.site.name, produced);
-        }
+        Row::Tools => tools(it, &topic, plan.mib << 10, sheet)?,
     }
     if has_topics && row != Row::Memory {
         admin::delete(&mut Connection::open(&it.address())?, &topic)?;
+    }
+    Ok(())
+}
+
+/// Runs Kafka's own load generators with their default settings, and records of 1 KiB.
+fn tools(it: &Running, topic: &str, records: u64, sheet: &mut Sheet) -> Result<()> {
+    let no_settings = it.site.dir().join("client.properties");
+    std::fs::write(&no_settings, "")?;
+    let before = it.process.cpu()?;
+    let produced = java_tools::produce(&it.address(), topic, (records, 1024), &[])?;
+    let between = it.process.cpu()?;
+    let consumed = java_tools::consume(&it.address(), topic, records, &no_settings)?;
+    let after = it.process.cpu()?;
+    for (tool, speed, cpu) in [("producer", produced, between - before), ("consumer", consumed, after - between)] {
+        let title = format!("kafka-{tool}-perf-test");
+        sheet.add(&title, Unit::MegabytesPerSecond, NOT_WORSE, it.site.name, speed);
+        let cpu = cpu.as_secs_f64() / ((records << 10) as f64 / GIB);
+        sheet.add(&format!("{title}, CPU"), Unit::CpuSecondsPerGib, A_QUARTER, it.site.name, cpu);
     }
     Ok(())
 }
@@ -300,7 +345,7 @@ fn load(it: &Running, topic: &str, partitions: i32, bytes: u64, sheet: &mut Shee
         let title = format!("{what}, {partitions} partition{}", if partitions == 1 { "" } else { "s" });
         sheet.add(&title, Unit::MegabytesPerSecond, NOT_WORSE, contender, bytes / 1e6 / took.as_secs_f64());
         let cpu = cpu.as_secs_f64() / (bytes / GIB);
-        sheet.add(&format!("{title}, CPU"), Unit::CpuSecondsPerGib, NOT_MORE, contender, cpu);
+        sheet.add(&format!("{title}, CPU"), Unit::CpuSecondsPerGib, A_FIFTH, contender, cpu);
     };
     let before = it.process.cpu()?;
     let produced = throughput::produce(&it.address(), topic, partitions, bytes)?;
@@ -316,10 +361,12 @@ fn load(it: &Running, topic: &str, partitions: i32, bytes: u64, sheet: &mut Shee
 fn percentiles(it: &Running, topic: &str, rate: u64, seconds: u64, sheet: &mut Sheet) -> Result<()> {
     let pace = Pace { topic, partition: 0, rate, linger_ms: 1 };
     let histogram = latency::measure(&it.address(), pace, seconds)?;
-    for (name, quantile) in [("p50", 0.5), ("p99", 0.99), ("p99.9", 0.999)] {
-        let millis = histogram.value_at_quantile(quantile) as f64 / 1000.0;
-        sheet.add(&format!("{name} at {rate} rec/s"), Unit::Milliseconds, NOT_MORE, it.site.name, millis);
+    let millis = |quantile| histogram.value_at_quantile(quantile) as f64 / 1000.0;
+    for (name, quantile, aim) in [("p50", 0.5, NOT_MORE), ("p99", 0.99, A_QUARTER), ("p99.9", 0.999, A_QUARTER)] {
+        sheet.add(&format!("{name} at {rate} rec/s"), Unit::Milliseconds, aim, it.site.name, millis(quantile));
     }
+    let title = format!("p99.9 relative to p99 at {rate} rec/s");
+    sheet.add(&title, Unit::Times, Aim::Under(3.0), it.site.name, millis(0.999) / millis(0.99));
     Ok(())
 }
 
@@ -343,9 +390,10 @@ fn paces(it: &Running, topic: &str, seconds: u64, sheet: &mut Sheet) -> Result<(
                 measurement.add(&measure(it, topic, *what, clients)?)?;
             }
         }
-        for (_, operation, measurement) in &rows {
+        for (what, operation, measurement) in &rows {
             let title = format!("{operation}, {how}");
-            sheet.add(&title, Unit::PerSecond, NOT_WORSE, it.site.name, measurement.per_second());
+            let aim = if *what == Operation::Commit { THRICE } else { NOT_WORSE };
+            sheet.add(&title, Unit::PerSecond, aim, it.site.name, measurement.per_second());
             let p99 = measurement.latency.value_at_quantile(0.99) as f64 / 1000.0;
             sheet.add(&format!("{title}, p99"), Unit::Milliseconds, NOT_MORE, it.site.name, p99);
             sheet.add(&format!("{title}, CPU"), Unit::CpuMicroseconds, NOT_MORE, it.site.name, measurement.cpu_us());
@@ -365,7 +413,7 @@ fn transactional(it: &Running, topic: &str, seconds: u64, sheet: &mut Sheet) -> 
     for (producers, records) in [(1, 1), (1, 10), (1, 100), (TRANSACTIONAL, 10)] {
         let measurement = transactions::measure(it, topic, producers, records, time)?;
         let title = format!("transactions of {records}, {producers} producer{}", if producers == 1 { "" } else { "s" });
-        sheet.add(&title, Unit::PerSecond, NOT_WORSE, it.site.name, measurement.per_second);
+        sheet.add(&title, Unit::PerSecond, THRICE, it.site.name, measurement.per_second);
         let p99 = measurement.commit.value_at_quantile(0.99) as f64 / 1000.0;
         sheet.add(&format!("{title}, p99 of a commit"), Unit::Milliseconds, NOT_MORE, it.site.name, p99);
         sheet.add(&format!("{title}, CPU"), Unit::CpuMicroseconds, NOT_MORE, it.site.name, measurement.cpu_us);

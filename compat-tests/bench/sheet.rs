@@ -17,12 +17,13 @@ pub enum Unit {
     Mib,
     PerSecond,
     CpuMicroseconds,
+    PercentOfCore,
     /// Ratio of two figures of the same contender.
     Times,
 }
 
 impl Unit {
-    fn text(self) -> &'static str {
+    pub fn text(self) -> &'static str {
         match self {
             Self::MegabytesPerSecond => "MB/s",
             Self::CpuSecondsPerGib => "CPU s/GiB",
@@ -30,6 +31,7 @@ impl Unit {
             Self::Mib => "MiB",
             Self::PerSecond => "1/s",
             Self::CpuMicroseconds => "CPU us",
+            Self::PercentOfCore => "% of a core",
             Self::Times => "times",
         }
     }
@@ -48,25 +50,42 @@ pub enum Aim {
     Under(f64),
 }
 
+/// One figure of all contenders.
 #[derive(Debug)]
-struct Line {
-    title: String,
-    unit: Unit,
+pub struct Line {
+    /// The name that selects it in `--only`.
+    pub workload: &'static str,
+    pub title: String,
+    pub unit: Unit,
     aim: Aim,
-    samples: BTreeMap<Contender, Vec<f64>>,
+    pub samples: BTreeMap<Contender, Vec<f64>>,
 }
 
 /// All lines of the table, in the order of their first measurement.
 #[derive(Debug, Default)]
-pub struct Sheet(Vec<Line>);
+pub struct Sheet {
+    pub lines: Vec<Line>,
+    workload: &'static str,
+}
 
 impl Sheet {
+    /// Names the workload of the lines that follow.
+    pub fn begin(&mut self, workload: &'static str) {
+        self.workload = workload;
+    }
+
     pub fn add(&mut self, title: &str, unit: Unit, aim: Aim, contender: Contender, sample: f64) {
-        let at = self.0.iter().position(|line| line.title == title).unwrap_or_else(|| {
-            self.0.push(Line { title: title.to_owned(), unit, aim, samples: BTreeMap::new() });
-            self.0.len() - 1
+        let at = self.lines.iter().position(|line| line.title == title).unwrap_or_else(|| {
+            self.lines.push(Line {
+                workload: self.workload,
+                title: title.to_owned(),
+                unit,
+                aim,
+                samples: BTreeMap::new(),
+            });
+            self.lines.len() - 1
         });
-        if let Some(line) = self.0.get_mut(at) {
+        if let Some(line) = self.lines.get_mut(at) {
             line.samples.entry(contender).or_default().push(sample);
         }
     }
@@ -74,7 +93,7 @@ impl Sheet {
     /// Returns a table with medians, and the ratio of Ottla's median to that of each other contender.
     pub fn markdown(&self) -> String {
         let mut others = vec![Contender::Kafka, Contender::Floor];
-        let has_run = |contender: &Contender| self.0.iter().any(|line| line.samples.contains_key(contender));
+        let has_run = |contender: &Contender| self.lines.iter().any(|line| line.samples.contains_key(contender));
         others.extend([Contender::Metrics, Contender::Baseline].into_iter().filter(has_run));
         let cells =
             |cell: &dyn Fn(Contender) -> String| others.iter().copied().map(cell).collect::<Vec<_>>().join(" | ");
@@ -84,18 +103,10 @@ impl Sheet {
             cells(&|other| format!("ottla/{}", other.text())),
             "---:|".repeat(2 * others.len()),
         );
-        for line in &self.0 {
+        for line in &self.lines {
             let figure = |contender| line.median(contender).map_or("-".to_owned(), |value| format!("{value:.2}"));
             let ratio = |contender| line.ratio(contender).map_or("-".to_owned(), |value| format!("{value:.3}"));
-            let aim = match (line.aim, line.is_met()) {
-                (Aim::AtLeast(ratio), Some(met)) => format!(">= {ratio} {}", if met { "met" } else { "MISSED" }),
-                (Aim::AtMost(ratio), Some(met)) => format!("<= {ratio} {}", if met { "met" } else { "MISSED" }),
-                (Aim::NoMoreAndUnder(bound), Some(met)) => {
-                    format!("<= 1, < {bound} {}", if met { "met" } else { "MISSED" })
-                }
-                (Aim::Under(bound), Some(met)) => format!("< {bound} {}", if met { "met" } else { "MISSED" }),
-                (_, None) => "-".to_owned(),
-            };
+            let aim = line.verdict();
             // Writing to a String never fails, so ignore the result.
             let _ = writeln!(
                 text,
@@ -123,17 +134,17 @@ impl Sheet {
             json!({ "row": line.title, "unit": line.unit.text(), "figures": figures,
                 "ottla_to_kafka": line.ratio(Contender::Kafka), "aim_met": line.is_met() })
         };
-        Value::Array(self.0.iter().map(line).collect())
+        Value::Array(self.lines.iter().map(line).collect())
     }
 
     /// Returns the number of lines whose aim can be evaluated: those with figures for both Ottla and Kafka.
     pub fn aims(&self) -> usize {
-        self.0.iter().filter(|line| line.is_met().is_some()).count()
+        self.lines.iter().filter(|line| line.is_met().is_some()).count()
     }
 
     /// Returns a description of each line that misses its aim.
     pub fn missed(&self) -> Vec<String> {
-        let missed = self.0.iter().filter(|line| line.is_met() == Some(false));
+        let missed = self.lines.iter().filter(|line| line.is_met() == Some(false));
         missed
             .map(|line| {
                 format!(
@@ -148,13 +159,26 @@ impl Sheet {
 }
 
 impl Line {
-    fn median(&self, contender: Contender) -> Option<f64> {
+    pub fn median(&self, contender: Contender) -> Option<f64> {
         median(self.samples.get(&contender)?)
     }
 
-    fn ratio(&self, to: Contender) -> Option<f64> {
+    pub fn ratio(&self, to: Contender) -> Option<f64> {
         let to = self.median(to).filter(|value| *value > 0.0)?;
         Some(self.median(Contender::Ottla)? / to)
+    }
+
+    /// Returns the aim and whether it is met.
+    pub fn verdict(&self) -> String {
+        match (self.aim, self.is_met()) {
+            (Aim::AtLeast(ratio), Some(met)) => format!(">= {ratio} {}", if met { "met" } else { "MISSED" }),
+            (Aim::AtMost(ratio), Some(met)) => format!("<= {ratio} {}", if met { "met" } else { "MISSED" }),
+            (Aim::NoMoreAndUnder(bound), Some(met)) => {
+                format!("<= 1, < {bound} {}", if met { "met" } else { "MISSED" })
+            }
+            (Aim::Under(bound), Some(met)) => format!("< {bound} {}", if met { "met" } else { "MISSED" }),
+            (_, None) => "-".to_owned(),
+        }
     }
 
     fn is_met(&self) -> Option<bool> {

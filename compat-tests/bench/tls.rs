@@ -6,7 +6,7 @@ use anyhow::{Context, Result};
 
 use super::contender::{Contender, Site};
 use super::java_tools;
-use super::rows::{GIB, NOT_MORE, NOT_WORSE, Plan};
+use super::rows::{A_QUARTER, GIB, NOT_WORSE, Plan};
 use super::sheet::{Sheet, Unit};
 use crate::kit::Layout;
 use crate::kit::secure::{Login, SecureNode};
@@ -34,20 +34,22 @@ fn one(dir: &Path, plan: &Plan, contender: Contender, sheet: &mut Sheet) -> Resu
     let properties = ["security.protocol=SSL", "ssl.truststore.type=PEM", &truststore];
     let file = dir.join("client.properties");
     std::fs::write(&file, properties.join("\n"))?;
+    let properties = [properties, java_tools::LARGE_BATCHES].concat();
     // Each record is 1 KiB.
     let records = plan.mib << 10;
     let gib = (records << 10) as f64 / GIB;
     // Produce once without measuring, to warm up Apache Kafka's JVM.
-    java_tools::produce(&secure.address, "tls", records / 4, &properties)?;
+    java_tools::produce(&secure.address, "tls", (records / 4, 1024), &properties)?;
     let before = broker.process.cpu()?;
-    let produced = java_tools::produce(&secure.address, "tls", records, &properties)?;
+    let produced = java_tools::produce(&secure.address, "tls", (records, 1024), &properties)?;
     let between = broker.process.cpu()?;
     let consumed = java_tools::consume(&secure.address, "tls", records, &file)?;
     let after = broker.process.cpu()?;
     for (what, speed, cpu) in [("produce", produced, between - before), ("consume", consumed, after - between)] {
         sheet.add(&format!("{what} over TLS"), Unit::MegabytesPerSecond, NOT_WORSE, contender, speed);
         let cpu = cpu.as_secs_f64() / gib;
-        sheet.add(&format!("{what} over TLS, CPU"), Unit::CpuSecondsPerGib, NOT_MORE, contender, cpu);
+        sheet.add(&format!("{what} over TLS, CPU"), Unit::CpuSecondsPerGib, A_QUARTER, contender, cpu);
     }
-    broker.stop().map(drop)
+    broker.stop()?;
+    Ok(std::fs::remove_dir_all(dir)?)
 }

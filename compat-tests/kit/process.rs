@@ -199,6 +199,17 @@ pub fn machine_cpu() -> Result<Duration> {
     Ok(ticks(spent.map(|(_, field)| field.parse::<u64>()).sum::<Result<u64, _>>()?))
 }
 
+/// Raises this process's limit of open files, because thousands of connections exceed the default.
+///
+/// # Errors
+/// The system refuses.
+pub fn raise_open_files() -> Result<()> {
+    use rustix::process::{Resource, getrlimit, setrlimit};
+    let mut limit = getrlimit(Resource::Nofile);
+    limit.current = limit.maximum;
+    Ok(setrlimit(Resource::Nofile, limit)?)
+}
+
 fn ticks(count: u64) -> Duration {
     Duration::from_secs_f64(count as f64 / rustix::param::clock_ticks_per_second() as f64)
 }

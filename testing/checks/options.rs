@@ -123,6 +123,12 @@ pub struct Bench {
     /// The number of partitions in the benchmark `wide`, a multiple of 100
     #[arg(long, value_name = "N")]
     pub wide: Option<i32>,
+    /// The number of partitions in the benchmark `scale`, a multiple of 10,000 [default: 10000]
+    #[arg(long, value_name = "N")]
+    pub scale: Option<i32>,
+    /// Writes the results as docs/performance.md
+    #[arg(long, conflicts_with_all = ["only", "against", "json"])]
+    pub page: bool,
     /// Fails if a target is missed; without --only, also runs `compat --tight`
     #[arg(long)]
     pub assert: bool,

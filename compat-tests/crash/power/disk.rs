@@ -127,6 +127,15 @@ impl Disk {
         run(Command::new("perl").args(["-e", SHUTDOWN]).arg(&self.at)).context("FS_IOC_SHUTDOWN")
     }
 
+    /// Makes every write wait, until the result is dropped (`fsfreeze`).
+    ///
+    /// # Errors
+    /// The file system cannot be frozen.
+    pub fn freeze(&self) -> Result<Frozen<'_>> {
+        run(Command::new("fsfreeze").arg("--freeze").arg(&self.at))?;
+        Ok(Frozen(self))
+    }
+
     /// Remounts the file system after a power cut. Mounting replays the journal. No process may still be using the
     /// disk.
     ///
@@ -150,6 +159,16 @@ impl Disk {
 
     fn image(&self) -> PathBuf {
         self.at.with_extension("disk")
+    }
+}
+
+/// A disk on which every write waits.
+#[derive(Debug)]
+pub struct Frozen<'a>(&'a Disk);
+
+impl Drop for Frozen<'_> {
+    fn drop(&mut self) {
+        let _ = Command::new("fsfreeze").arg("--unfreeze").arg(&self.0.at).output();
     }
 }
 
