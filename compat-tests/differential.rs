@@ -34,6 +34,7 @@ pub mod requests;
 mod restart;
 mod rights;
 mod startup;
+mod streams_groups;
 mod three_nodes;
 mod topic_lifecycle;
 mod topics;
@@ -76,7 +77,7 @@ pub fn random_sequences(folder: &Path, judged: Kind) -> Result<String> {
 /// # Errors
 /// Records differ.
 pub fn records(folder: &Path, judged: Kind, tools: &Tools) -> Result<String> {
-    let (actual, expected) = run_both(folder, judged, layout(), |broker| records::run(broker, tools))?;
+    let (actual, expected) = run_both(folder, judged, streams_groups::layout(layout()), |broker| records::run(broker, tools))?;
     records::compare(&expected, &actual)
 }
 

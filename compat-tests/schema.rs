@@ -2,6 +2,7 @@
 //! independently of Ottla's codec.
 
 mod bytes;
+pub mod json;
 mod notation;
 mod random;
 mod read;

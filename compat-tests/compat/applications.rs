@@ -3,10 +3,10 @@
 mod connect;
 mod copier;
 mod copies;
-mod output;
+pub(super) mod output;
 mod program;
 mod trogdor;
-mod word_count;
+pub(super) mod word_count;
 
 use checks::Need;
 
@@ -17,6 +17,7 @@ use super::{Entry, Tier};
 pub fn entries() -> Vec<Entry> {
     let mut entries = vec![
         Entry::isolated("application Kafka Streams under kills", word_count::run),
+        Entry::isolated("application Kafka Streams in a streams group under kills", word_count::run).tier(Tier::All),
         Entry::isolated("application TransactionalMessageCopier under kills", copier::run),
         Entry::shared("application Trogdor", trogdor::run),
         Entry::shared("application Kafka Connect", connect::run).tier(Tier::All),

@@ -2,6 +2,7 @@
 //! it back.
 
 mod groups;
+mod streams;
 mod three;
 mod transactions;
 
@@ -26,6 +27,8 @@ pub fn entries(options: &Options) -> Vec<Entry> {
     let pairs = if ours == kafka { vec![(kafka, kafka)] } else { vec![(ours, kafka), (kafka, ours)] };
     let mut entries = Vec::new();
     for (writer, reader) in pairs {
+        let name = format!("directory with a streams group {} to {} and back", writer.name(), reader.name());
+        entries.push(Entry::isolated(name, streams::run).tier(Tier::All));
         for signal in ["SIGTERM", "SIGKILL"] {
             for quorum in ["dynamic", "static"] {
                 let name = check_name(writer, reader, quorum, signal);

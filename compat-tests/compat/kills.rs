@@ -23,12 +23,20 @@ const OUTAGE: Duration = Duration::from_secs(3);
 /// # Errors
 /// A node does not start.
 pub fn start(kind: Kind, dir: &Path) -> Result<Nodes> {
+    start_with(kind, dir, &[])
+}
+
+/// As [`start`], with more settings.
+///
+/// # Errors
+/// A node does not start.
+pub fn start_with(kind: Kind, dir: &Path, more: &[(&'static str, &'static str)]) -> Result<Nodes> {
     let settings = [
         ("transaction.state.log.replication.factor", "3"),
         ("transaction.state.log.min.isr", "2"),
         ("auto.create.topics.enable", "true"),
     ];
-    let mut nodes = Nodes::new(kind, dir, &settings)?;
+    let mut nodes = Nodes::new(kind, dir, &[&settings, more].concat())?;
     nodes.start(&nodes.ids())?;
     Ok(nodes)
 }

@@ -4,6 +4,7 @@
 //! - `produce TOPIC PARTITION COUNT [CODEC]`: produces records with kcat;
 //! - `transaction ID TOPIC END`: writes a transaction to partition 0. END is `commit`, `abort`, `open`,
 //!   or `hanging` (open, but the partition was never added to the transaction);
+//! - `request KEY VERSION JSON`: sends a request in a flexible version, and prints the response;
 //! - `ottla ARGS`: runs a command of `ottla` against the broker;
 //! - `file NAME TEXT`: writes a file. In later arguments, `{dir}` stands for the file's directory, and `{data}-0` and
 //!   `{data}-1` for the broker's log directories;
@@ -80,7 +81,7 @@ fn is_read_only(line: &str) -> bool {
         "member" | "ended" => false,
         // A consumer in a group commits offsets, so it must not be run again.
         "consume" => !line.contains("--group"),
-        "kill" | "stop" | "start" | "transaction" => false,
+        "kill" | "stop" | "start" | "transaction" | "request" => false,
         "ottla" if line.starts_with("ottla consume ") => !line.contains("--group"),
         "ottla" => {
             let verbs = [" list", " describe", " get", " diff", " why", " consume", " producers", " hanging"];

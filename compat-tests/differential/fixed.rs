@@ -33,6 +33,7 @@ pub const SCRIPTS: &[Script] = &[
         name: "groups in trouble",
         run: |kind, dir| groups::trouble::run(Cluster::start(kind, dir, &groups::trouble::layout(layout()))?),
     },
+    Script { name: "streams groups", run: |kind, dir| streams_groups::run(kind, dir, layout()) },
     Script { name: "controller", run: |kind, dir| controllers::run(Broker::start(kind, dir, layout())?) },
     Script { name: "rights", run: permissions },
     Script { name: "bearer tokens", run: logins_with_tokens },

@@ -8,7 +8,7 @@ use serde_json::Value;
 use super::client::Client;
 use super::compare::difference;
 use super::normalizer::Normalizer;
-use super::{consumer_groups, groups};
+use super::{consumer_groups, groups, streams_groups};
 use crate::kit::{Broker, Tools, dump_log};
 
 /// Fields whose values depend on the time or on random ids.
@@ -31,7 +31,7 @@ pub struct OffsetsRecord {
 /// The records of each partition, in order.
 pub type Partitions = BTreeMap<String, Vec<OffsetsRecord>>;
 
-/// Runs the consumer group scenarios, stops the broker, and decodes the records that it has written.
+/// Runs the scenarios of consumer and streams groups, stops the broker, and decodes the records that it has written.
 ///
 /// # Errors
 /// `DumpLogSegments` cannot decode the records.
@@ -42,6 +42,7 @@ pub fn run(broker: Broker, tools: &Tools) -> Result<Partitions> {
     // partition.
     groups::wait_for_coordinators(&mut client, &["", "a", "b", "c"])?;
     consumer_groups::run_reproducible(&mut client)?;
+    streams_groups::run_reproducible(&mut client)?;
     let (node, mut normalizer) = client.stop()?;
     let mut partitions = Partitions::new();
     for dir in node.log_dirs() {

@@ -118,15 +118,7 @@ const SETS: &[(&str, &[Row])] = &[
 /// # Errors
 /// The node does not start.
 pub fn run(kind: Kind, dir: &Path, layout: Layout) -> Result<(Vec<Step>, Vec<i16>)> {
-    let sasl_port = port::free()?;
-    let module = "org.apache.kafka.common.security.plain.PlainLoginModule";
-    let layout = layout
-        .with_listener("USERS", "SASL_PLAINTEXT", sasl_port)
-        .with("listener.name.users.sasl.enabled.mechanisms", "PLAIN")
-        .with("listener.name.users.plain.sasl.jaas.config", &format!("{module} required user_{USER}=\"secret\";"))
-        .with("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer")
-        .with("delegation.token.secret.key", "secret")
-        .with("super.users", "User:ANONYMOUS");
+    let (layout, sasl_port) = with_users(layout)?;
     let mut client = Client::new(Node::new(dir, layout)?.start(kind)?)?;
     let client = &mut client;
     client.name_port(sasl_port, "USERS_PORT")?;
@@ -147,6 +139,20 @@ pub fn run(kind: Kind, dir: &Path, layout: Layout) -> Result<(Vec<Step>, Vec<i16
     let served = client.advertised()?.into_iter().map(|(key, _, _)| key);
     let is_tried = |key: &i16| [generated::APIS, MORE_APIS, FREE_APIS].concat().contains(key);
     Ok((client.take_steps(), served.filter(|key| !is_tried(key)).collect()))
+}
+
+/// Adds an authorizer, and a listener on which [`USER`] logs in. Returns the port of that listener too.
+pub fn with_users(layout: Layout) -> Result<(Layout, u16)> {
+    let sasl_port = port::free()?;
+    let module = "org.apache.kafka.common.security.plain.PlainLoginModule";
+    let layout = layout
+        .with_listener("USERS", "SASL_PLAINTEXT", sasl_port)
+        .with("listener.name.users.sasl.enabled.mechanisms", "PLAIN")
+        .with("listener.name.users.plain.sasl.jaas.config", &format!("{module} required user_{USER}=\"secret\";"))
+        .with("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer")
+        .with("delegation.token.secret.key", "secret")
+        .with("super.users", "User:ANONYMOUS");
+    Ok((layout, sasl_port))
 }
 
 /// Creates, renews, describes and expires delegation tokens.

@@ -1,9 +1,11 @@
 //! DescribeConfigs: every config of a resource with its source and synonyms, in Kafka's order (`ConfigHelper`).
 
+use model::java_order as order;
+
 use crate::layers::{Resolved, Settings};
 use crate::synonyms::{broker_synonyms, group_synonym, topic_synonyms};
 use crate::topic::resolve_topic;
-use crate::{ConfigError, ConfigType, Key, NodeConfig, Scope, dynamic_only, key, keys, order, valid_overrides};
+use crate::{ConfigError, ConfigType, Key, NodeConfig, Scope, dynamic_only, key, keys, valid_overrides};
 
 /// The source of a value, with its number on the wire (`DescribeConfigsResponse.ConfigSource`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

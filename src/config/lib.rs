@@ -25,7 +25,6 @@ mod lint;
 mod listeners;
 mod node;
 mod number;
-mod order;
 pub mod preset;
 mod properties;
 mod providers;

@@ -9,6 +9,7 @@ mod api_error;
 pub mod batch;
 mod error;
 mod ids;
+pub mod java_order;
 mod numbers;
 mod security;
 mod text;

@@ -1,6 +1,7 @@
 // Counts words with Kafka Streams, exactly once. Every count is written to the output topic: 1, 2, 3, ... for each word.
 //
-// Arguments: bootstrap servers, input topic, output topic, state directory. It runs until SIGTERM; the exit status is 1 if it fails.
+// Arguments: bootstrap servers, input topic, output topic, state directory, group protocol.
+// It runs until SIGTERM; the exit status is 1 if it fails.
 
 import java.util.List;
 import java.util.Properties;
@@ -21,9 +22,12 @@ public class WordCount {
         config.put(StreamsConfig.DEFAULT_VALUE_SERDE_CLASS_CONFIG, Serdes.StringSerde.class);
         // A cache would skip counts.
         config.put(StreamsConfig.STATESTORE_CACHE_MAX_BYTES_CONFIG, 0);
-        // The partitions of a killed instance soon get another owner.
-        config.put(StreamsConfig.consumerPrefix("session.timeout.ms"), 6000);
-        config.put(StreamsConfig.consumerPrefix("heartbeat.interval.ms"), 1000);
+        config.put(StreamsConfig.GROUP_PROTOCOL_CONFIG, args[4]);
+        if (args[4].equals("classic")) {
+            // The partitions of a killed instance soon get another owner. For a streams group, the brokers set this.
+            config.put(StreamsConfig.consumerPrefix("session.timeout.ms"), 6000);
+            config.put(StreamsConfig.consumerPrefix("heartbeat.interval.ms"), 1000);
+        }
         config.put(StreamsConfig.consumerPrefix("auto.offset.reset"), "earliest");
 
         StreamsBuilder builder = new StreamsBuilder();

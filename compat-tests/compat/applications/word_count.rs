@@ -1,5 +1,6 @@
 //! Kafka Streams with `exactly_once_v2`: two instances count words. For each word, the output topic must contain the
-//! running counts 1, 2, 3, ... with no gaps or duplicates.
+//! running counts 1, 2, 3, ... with no gaps or duplicates. The instances form a classic group, or a streams group
+//! (KIP-1071) with one standby for each task.
 
 use std::collections::BTreeMap;
 use std::io::Write;
@@ -9,6 +10,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use seed::Dice;
+use serde_json::json;
 
 use super::super::harness::Harness;
 use super::super::kills;
@@ -18,6 +20,7 @@ use crate::kit::Stopwatch;
 use crate::kit::process::Process;
 use crate::pause;
 use crate::raw::Connection;
+use crate::schema::json::call;
 
 const PARTITIONS: i32 = 4;
 const STOP_TIMEOUT: Duration = Duration::from_secs(60);
@@ -25,17 +28,26 @@ const DELIVERY_TIMEOUT: Duration = Duration::from_secs(60);
 const LINES_PER_SECOND: u32 = 250;
 const WORDS_PER_LINE: usize = 4;
 const DIFFERENT_WORDS: u64 = 100;
+/// With these settings, the tasks of a killed instance soon move to their standbys.
+const STREAMS_GROUPS: &[(&str, &str)] = &[
+    ("group.streams.num.standby.replicas", "1"),
+    ("group.streams.min.session.timeout.ms", "15000"),
+    ("group.streams.session.timeout.ms", "15000"),
+    ("group.streams.min.heartbeat.interval.ms", "1000"),
+    ("group.streams.heartbeat.interval.ms", "1000"),
+];
 
 pub fn run(harness: &Harness, name: &str) -> Result<String> {
     let dir = harness.folder(name)?;
-    let mut nodes = kills::start(harness.options.against, &dir)?;
+    let protocol = if name.contains("streams group") { "streams" } else { "classic" };
+    let mut nodes = kills::start_with(harness.options.against, &dir, STREAMS_GROUPS)?;
     let addresses = nodes.addresses();
     let mut connection = Connection::open(addresses.first().context("no nodes")?)?;
     for topic in ["lines", "counts"] {
         state::create(&mut connection, topic, PARTITIONS)?;
     }
     let addresses = addresses.join(",");
-    let instance = |name: &str| start(&addresses, &dir, name);
+    let instance = |name: &str| start(&addresses, &dir, name, protocol);
     let first = instance("first")?;
     let second = instance("second")?;
     let duration = Duration::from_secs(if harness.options.all { 300 } else { 30 });
@@ -51,13 +63,40 @@ pub fn run(harness: &Harness, name: &str) -> Result<String> {
     let total: usize = expected.values().sum();
     let instances = [first, third];
     output::wait_for(&addresses, "counts", total, || instances.iter().try_for_each(Process::ensure_running))?;
+    if protocol == "streams" {
+        wait_for_standbys(&addresses)?;
+    }
     for instance in instances {
         let status = instance.terminate(STOP_TIMEOUT)?;
         // The JVM exits with code 143 after SIGTERM.
         ensure!(status.code() == Some(143), "an instance ended with {status}:\n{}", instance.log_tail());
     }
+    let counts = counts(&addresses)?;
+    ensure!(counts == expected, "counted {counts:?} instead of {expected:?}");
+    Ok(format!("counted {total} words while brokers were killed {kills} times"))
+}
+
+/// Waits until a coordinator describes a stable streams group in which two members have standby tasks.
+fn wait_for_standbys(addresses: &str) -> Result<()> {
+    let since = Stopwatch::start();
+    loop {
+        let mut lines = Vec::new();
+        for address in addresses.split(',') {
+            lines.extend(call(&mut Connection::open(address)?, 89, 0, &json!({"GroupIds": ["word-count"]}))?.lines());
+        }
+        let standbys = lines.iter().filter(|line| line.contains("].assignment.standbytasks[0].subtopologyid")).count();
+        if standbys == 2 && lines.iter().any(|line| line.ends_with("groupstate: \"Stable\"")) {
+            return Ok(());
+        }
+        ensure!(since.left_of(DELIVERY_TIMEOUT).is_some(), "the group has no standbys:\n{}", lines.join("\n"));
+        pause::short();
+    }
+}
+
+/// Returns the last count of each word. Fails unless each count is 1 more than the one before.
+pub fn counts(addresses: &str) -> Result<BTreeMap<String, usize>> {
     let mut counts: BTreeMap<String, usize> = BTreeMap::new();
-    for record in output::committed(&addresses, "counts")? {
+    for record in output::committed(addresses, "counts")? {
         let count = counts.entry(record.key.clone()).or_default();
         *count += 1;
         ensure!(
@@ -66,14 +105,13 @@ pub fn run(harness: &Harness, name: &str) -> Result<String> {
             *count - 1
         );
     }
-    ensure!(counts == expected, "counted {counts:?} instead of {expected:?}");
-    Ok(format!("counted {total} words while brokers were killed {kills} times"))
+    Ok(counts)
 }
 
-/// Starts an instance with an empty state directory.
-fn start(addresses: &str, dir: &Path, name: &str) -> Result<Process> {
+/// Starts an instance with an empty state directory. `protocol` is its `group.protocol`.
+pub fn start(addresses: &str, dir: &Path, name: &str, protocol: &str) -> Result<Process> {
     let mut java = program::word_count()?;
-    java.args([addresses, "lines", "counts"]).arg(dir.join(format!("{name}-state")));
+    java.args([addresses, "lines", "counts"]).arg(dir.join(format!("{name}-state"))).arg(protocol);
     Process::start(java, &dir.join(format!("{name}.txt")))
 }
 

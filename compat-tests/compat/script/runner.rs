@@ -14,6 +14,7 @@ use crate::kit::{Cluster, Output, Stopwatch, Tools, programs, stopwatch};
 use crate::raw::Connection;
 use crate::raw::record::{BatchOptions, Codec, NewRecord};
 use crate::raw::transaction::TransactionalProducer;
+use crate::schema;
 
 /// Kafka's tools: the name used in scripts, the main class, and the option for the broker's address.
 const TOOLS: &[(&str, &str, &str)] = &[
@@ -28,6 +29,7 @@ const TOOLS: &[(&str, &str, &str)] = &[
     ("consume", "org.apache.kafka.tools.consumer.ConsoleConsumer", "--bootstrap-server"),
     ("transactions", "org.apache.kafka.tools.TransactionsCommand", "--bootstrap-server"),
     ("groups", "org.apache.kafka.tools.consumer.group.ConsumerGroupCommand", "--bootstrap-server"),
+    ("streams-groups", "org.apache.kafka.tools.streams.StreamsGroupCommand", "--bootstrap-server"),
     ("all-groups", "org.apache.kafka.tools.GroupsCommand", "--bootstrap-server"),
     ("reassign", "org.apache.kafka.tools.reassign.ReassignPartitionsCommand", "--bootstrap-server"),
     ("acls", "org.apache.kafka.tools.AclCommand", "--bootstrap-server"),
@@ -189,6 +191,13 @@ impl<'a> ScriptRunner<'a> {
             "ottla" => {
                 let address = ["--bootstrap-server", self.target.address.as_str()];
                 programs::ottla(&rest.split_whitespace().chain(address).collect::<Vec<_>>(), b"")
+            }
+            "request" => {
+                let (key, rest) = name_and_rest()?;
+                let (version, json) = rest.split_once(' ').context("usage: request KEY VERSION JSON")?;
+                let connection = &mut Connection::open(&self.target.address)?;
+                let response = schema::json::call(connection, key.parse()?, version.parse()?, &serde_json::from_str(json)?)?;
+                Ok(Output { stdout: response.lines().join("\n"), ..silent })
             }
             "produce" => self.produce(rest),
             "transaction" => self.write_transaction(rest).map(|()| silent),

@@ -1,4 +1,5 @@
-//! The iteration order of Java's and Scala's hash maps. Kafka returns the configs of DescribeConfigs in this order.
+//! The iteration order of Java's and Scala's hash maps. Kafka returns the configs of DescribeConfigs in this order,
+//! and visits the subtopologies of a streams group in it.
 
 /// Returns `String.hashCode`, with the high bits mixed into the low bits as in `HashMap.hash` and Scala's
 /// `improveHash`.
@@ -16,7 +17,7 @@ fn sort_by_bucket<T>(items: &mut [T], buckets: usize, name: impl Fn(&T) -> &str)
 
 /// Sorts items in the order of a `java.util.HashMap` that was filled one entry at a time. Such a map doubles its
 /// buckets when it is more than three quarters full.
-pub(crate) fn java_map_filled<T>(items: &mut [T], map_size: usize, name: impl Fn(&T) -> &str) {
+pub fn java_map_filled<T>(items: &mut [T], map_size: usize, name: impl Fn(&T) -> &str) {
     let mut buckets = 16;
     while map_size * 4 > buckets * 3 {
         buckets *= 2;
@@ -25,13 +26,13 @@ pub(crate) fn java_map_filled<T>(items: &mut [T], map_size: usize, name: impl Fn
 }
 
 /// Sorts items in the order of a `java.util.HashMap` that was filled by a single `putAll`.
-pub(crate) fn java_map_copied<T>(items: &mut [T], map_size: usize, name: impl Fn(&T) -> &str) {
+pub fn java_map_copied<T>(items: &mut [T], map_size: usize, name: impl Fn(&T) -> &str) {
     sort_by_bucket(items, (map_size * 4 / 3 + 1).next_power_of_two(), name);
 }
 
 /// Sorts items in the order of a `scala.collection.mutable.HashMap`, which resizes one entry earlier than Java's map
 /// and sorts each bucket by hash.
-pub(crate) fn scala_map<T>(items: &mut [T], map_size: usize, name: impl Fn(&T) -> &str) {
+pub fn scala_map<T>(items: &mut [T], map_size: usize, name: impl Fn(&T) -> &str) {
     let mut buckets = 16;
     while map_size >= buckets * 3 / 4 {
         buckets *= 2;

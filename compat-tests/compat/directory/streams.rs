@@ -1,0 +1,63 @@
+//! Checks that a Kafka Streams application with `group.protocol=streams` runs on while Apache Kafka and Ottla take turns
+//! on one data directory: it stays the same member with the same tasks, and counts every word once.
+
+use std::time::Duration;
+
+use anyhow::{Result, ensure};
+use serde_json::json;
+
+use super::{create, same, writer_and_reader};
+use crate::compat::applications::{output, word_count};
+use crate::compat::harness::Harness;
+use crate::kit::{Broker, Layout, Stopwatch, programs};
+use crate::pause;
+use crate::raw::Connection;
+use crate::schema::json::call;
+
+const TIMEOUT: Duration = Duration::from_secs(120);
+const WORDS: [&str; 5] = ["to", "be", "or", "not", "so"];
+
+pub fn run(harness: &Harness, name: &str) -> Result<String> {
+    let (writer, reader) = writer_and_reader(name);
+    let dir = harness.folder(name)?;
+    let layout = Layout::default()
+        .with("offsets.topic.num.partitions", "1")
+        .with("transaction.state.log.num.partitions", "1")
+        .with("group.streams.min.heartbeat.interval.ms", "500")
+        .with("group.streams.heartbeat.interval.ms", "500");
+    let mut broker = Broker::start(writer, &dir.join("broker"), layout)?;
+    let address = broker.address();
+    for topic in ["lines", "counts"] {
+        create(harness, &broker, topic, &["--partitions", "2"])?;
+    }
+    let application = word_count::start(&address, &dir, "application", "streams")?;
+    let count = |round: usize| {
+        programs::kcat(&address, &["-P", "-t", "lines"], WORDS.join(" ").as_bytes())?.ok()?;
+        output::wait_for(&address, "counts", round * WORDS.len(), || application.ensure_running())?;
+        stable_group(&address)
+    };
+    let first = count(1)?;
+    for (round, next) in [(2, reader), (3, writer)] {
+        broker = broker.stop()?.start(next)?;
+        same(&first, &count(round)?, &format!("on {}", next.name()))?;
+    }
+    let counts = word_count::counts(&address)?;
+    ensure!(counts == WORDS.iter().map(|word| ((*word).to_owned(), 3)).collect(), "counted {counts:?}");
+    Ok(format!("{} lines of the group's description match after both exchanges", first.lines().count()))
+}
+
+/// Waits until the group is stable and its coordinator has had a heartbeat, which gives the internal topics their
+/// partition counts. Returns the description, without the offsets that members report now and then.
+fn stable_group(address: &str) -> Result<String> {
+    let since = Stopwatch::start();
+    loop {
+        let mut lines = call(&mut Connection::open(address)?, 89, 0, &json!({"GroupIds": ["word-count"]}))?.lines();
+        lines.retain(|line| !line.contains("offsets") && !line.contains("topicconfigs"));
+        let described = lines.join("\n");
+        if described.contains("groupstate: \"Stable\"") && described.contains("statechangelogtopics[0].partitions: 2") {
+            return Ok(described);
+        }
+        ensure!(since.left_of(TIMEOUT).is_some(), "the group is not stable:\n{described}");
+        pause::short();
+    }
+}
