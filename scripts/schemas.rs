@@ -1,6 +1,7 @@
 //! `cargo x schemas`: writes the layouts of messages and records from the JSON schemas in Apache Kafka's jars.
 //! [`choices`] says which ones, and with which Rust types.
 
+mod api_keys;
 mod choices;
 mod declarations;
 mod kafka;
@@ -63,15 +64,17 @@ fn changes(generated: Files, mut committed: Files) -> Vec<(String, Option<String
 }
 
 fn generate() -> Result<Files> {
-    let schemas = Schemas::new(checks::kafka::schemas()?);
+    let schemas = Schemas::new(checks::kafka::schemas(checks::kafka::SCHEMAS_VERSION)?);
     let mut files = Files::new();
     let mut add = |path: &str, doc: &str, code: &str| -> Result<()> {
-        let version = checks::kafka::VERSION;
+        let version = checks::kafka::SCHEMAS_VERSION;
         let mark = format!("{MARK} from the schemas of Apache Kafka {version}. Edit scripts/schemas/choices.rs.");
         let text = formatted(&format!("{mark}\n//! {doc}\n\n{code}")).with_context(|| path.to_owned())?;
         ensure!(files.insert(path.to_owned(), text).is_none(), "{path} is generated twice");
         Ok(())
     };
+
+    add("src/wire/api_key/keys.rs", "The keys of all of Kafka's APIs.", &api_keys::module(&schemas)?)?;
 
     // An API that is declared here as a whole also gets both of its shapes.
     let whole_apis = choices::MESSAGES.iter().map(|(name, _)| *name).filter(|name| !schemas.has(name));
@@ -98,15 +101,23 @@ fn generate() -> Result<Files> {
         add(&format!("src/wire/messages/{module}.rs"), &format!("{name}."), &code)?;
         modules += &format!("pub mod {module};\n");
     }
-    add("src/wire/messages.rs", "The requests and responses of which `kafka-protocol` lacks a version.", &modules)?;
+    add("src/wire/messages.rs", "The requests and responses that do not come from `kafka-protocol`.", &modules)?;
 
     for file in choices::RECORDS {
         let records = file.names.split_whitespace().map(|name| schemas.get(name, 0)).collect::<Result<Vec<_>>>()?;
-        add(file.path, file.doc, &declarations.module(&records, "wire")?)?;
+        let code = declarations.module(&records, "wire")?;
+        add(file.path, file.doc, &format!("{}\n{code}", submodules(file.path)))?;
     }
     let unused = declarations.unused_choices();
     ensure!(unused.is_empty(), "these entries of scripts/schemas/choices.rs match nothing: {}", unused.join(", "));
     Ok(files)
+}
+
+/// Returns the `mod` lines for the files of records that lie below the file at `path`.
+fn submodules(path: &str) -> String {
+    let folder = format!("{}/", path.trim_end_matches(".rs"));
+    let names = choices::RECORDS.iter().filter_map(|file| file.path.strip_prefix(&folder)?.strip_suffix(".rs"));
+    names.flat_map(|name| ["pub mod ", name, ";\n"]).collect()
 }
 
 fn formatted(code: &str) -> Result<String> {

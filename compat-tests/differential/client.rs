@@ -510,7 +510,7 @@ impl Client {
     }
 
     fn record(&mut self, label: &str, key: i16, version: i16, lines: Vec<String>) {
-        let api = kafka_protocol::messages::ApiKey::try_from(key).map_or("?".to_owned(), |key| format!("{key:?}"));
+        let api = wire::ApiKey::try_from(key).map_or("?".to_owned(), |key| format!("{key:?}"));
         self.push(&format!("{api} v{version} {label}"), Some((key, version)), lines);
     }
 

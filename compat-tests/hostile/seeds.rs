@@ -9,6 +9,7 @@ use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableT
 use kafka_protocol::messages::*;
 use kafka_protocol::protocol::{Request, StrBytes};
 use uuid::Uuid;
+use wire::ApiKey;
 
 use super::TOPIC;
 use crate::differential::{Names, one_of_each_named};

@@ -9,10 +9,9 @@ use std::sync::Arc;
 use std::task::{Context as Task, Poll, Waker};
 
 use bytes::Bytes;
-use kafka_protocol::messages::ApiKey;
 use kafka_protocol::protocol::Request;
 use model::SecurityProtocol;
-use wire::{ApiRequestHandler, Context, Handle, HandlerResponse, Header, ServeResult, Session, Slice, Work};
+use wire::{ApiKey, ApiRequestHandler, Context, Handle, HandlerResponse, Header, ServeResult, Session, Slice, Work};
 
 /// The broker's table of APIs, with handlers that do nothing.
 #[path = "../../src/broker/apis.rs"]

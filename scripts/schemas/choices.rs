@@ -1,7 +1,7 @@
 //! Which of Kafka's schemas are generated, and what Ottla adds to them. Run `cargo x schemas` after a change.
 
-/// The requests and responses of which `kafka-protocol` lacks a version, each with the first version to declare. Each
-/// becomes a module of `wire::messages`.
+/// The requests and responses that do not come from `kafka-protocol`, mostly because it lacks a version, each with the
+/// first version to declare. Each becomes a module of `wire::messages`.
 ///
 /// The name of an API gives both messages, the traits to serve and send them, and both shapes. The name of a single
 /// message gives only its type, for code that converts it to and from the type of `kafka-protocol`.
@@ -11,9 +11,31 @@ pub const MESSAGES: &[(&str, i16)] = &[
     ("OffsetCommitRequest", 10),    // v10: topic ids (KIP-848)
     ("OffsetFetchRequest", 10),     // v10: topic ids (KIP-848)
     ("WriteTxnMarkers", 1),         // v2: the transaction version (KIP-1228)
+    // Share groups (KIP-932).
+    ("AlterShareGroupOffsets", 0),
+    ("DeleteShareGroupOffsets", 0),
+    ("DeleteShareGroupState", 0),
+    ("DescribeShareGroupOffsets", 0),
+    ("InitializeShareGroupState", 0),
+    ("ReadShareGroupState", 0),
+    ("ReadShareGroupStateSummary", 0),
+    ("ShareAcknowledge", 0),
+    ("ShareFetch", 0),
+    ("ShareGroupDescribe", 0),
+    ("ShareGroupHeartbeat", 0),
+    ("WriteShareGroupState", 0),
+    // Streams groups (KIP-1071).
+    ("StreamsGroupDescribe", 0),
+    ("StreamsGroupHeartbeat", 0),
+    ("StreamsGroupTopologyDescriptionUpdate", 0),
+    // Changes to the set of controllers (KIP-853).
+    ("AddRaftVoter", 0),
+    ("RemoveRaftVoter", 0),
+    ("UnregisterController", 0),
+    ("UpdateRaftVoter", 0),
 ];
 
-/// A file of records.
+/// A file of records. It declares the files of records in the folder of its name as its modules.
 pub struct Records {
     pub path: &'static str,
     pub doc: &'static str,
@@ -43,6 +65,31 @@ pub const RECORDS: &[Records] = &[
             ConsumerGroupTargetAssignmentMemberKey ConsumerGroupTargetAssignmentMemberValue
             ConsumerGroupCurrentMemberAssignmentKey ConsumerGroupCurrentMemberAssignmentValue
             ConsumerGroupRegularExpressionKey ConsumerGroupRegularExpressionValue",
+    },
+    Records {
+        path: "src/groups/records/share.rs",
+        doc: "The keys and values of share groups in `__consumer_offsets`.",
+        names: "
+            ShareGroupMemberMetadataKey ShareGroupMemberMetadataValue ShareGroupMetadataKey ShareGroupMetadataValue
+            ShareGroupTargetAssignmentMetadataKey ShareGroupTargetAssignmentMetadataValue
+            ShareGroupTargetAssignmentMemberKey ShareGroupTargetAssignmentMemberValue
+            ShareGroupCurrentMemberAssignmentKey ShareGroupCurrentMemberAssignmentValue
+            ShareGroupStatePartitionMetadataKey ShareGroupStatePartitionMetadataValue",
+    },
+    Records {
+        path: "src/groups/records/share_state.rs",
+        doc: "The keys and values of `__share_group_state`.",
+        names: "ShareSnapshotKey ShareSnapshotValue ShareUpdateKey ShareUpdateValue",
+    },
+    Records {
+        path: "src/groups/records/streams.rs",
+        doc: "The keys and values of streams groups in `__consumer_offsets`.",
+        names: "
+            StreamsGroupMetadataKey StreamsGroupMetadataValue StreamsGroupMemberMetadataKey
+            StreamsGroupMemberMetadataValue StreamsGroupTargetAssignmentMetadataKey
+            StreamsGroupTargetAssignmentMetadataValue StreamsGroupTargetAssignmentMemberKey
+            StreamsGroupTargetAssignmentMemberValue StreamsGroupCurrentMemberAssignmentKey
+            StreamsGroupCurrentMemberAssignmentValue StreamsGroupTopologyKey StreamsGroupTopologyValue",
     },
     Records {
         path: "src/groups/protocol/messages.rs",
@@ -120,11 +167,12 @@ pub const SHAPES: &[Shapes] = &[
 ];
 
 /// The types of the `model` crate, each with the type of Kafka's that it stands for and the fields that get it. A field
-/// is selected by `name`, `Structure.name`, `*end_of_name` or `@entityType`.
+/// is selected by `name`, `Structure.name`, `*end_of_name` or `@entityType`. The first entry that selects it counts.
 pub const TYPES: &[(&str, &str, &str)] = &[
+    ("i32", "int32", "TopicInfo.partitions"), // A number of partitions.
     ("BrokerEpoch", "int64", "broker_epoch FenceBrokerRecord.epoch UnfenceBrokerRecord.epoch"),
     ("LeaderEpoch", "int32", "*leader_epoch"),
-    ("NodeId", "int32", "@brokerId controller_id isr"),
+    ("NodeId", "int32", "@brokerId controller_id isr leader_id voter_id"),
     ("Offset", "int64", "*offset"),
     ("PartitionEpoch", "int32", "partition_epoch"),
     ("PartitionIndex", "int32", "partition partitions partition_id partition_ids partition_index partition_indexes"),
@@ -133,6 +181,7 @@ pub const TYPES: &[(&str, &str, &str)] = &[
     ("Timestamp", "int64", "*timestamp *timestamp_ms"),
     ("TopicId", "uuid", "topic_id"),
     ("TopicName", "string", "@topicName topic topics topic_name subscribed_topic_names"),
+    ("TopicName", "string", "source_topics repartition_sink_topics TopicInfo.name"),
 ];
 
 /// Tagged fields that are null when they are absent, although Kafka reads an empty list. Both mean "not recorded".

@@ -81,10 +81,25 @@ impl Schemas {
         self.0.contains_key(name)
     }
 
+    /// Returns the names of the requests that have a valid version.
+    pub fn requests(&self) -> impl Iterator<Item = &str> {
+        let requests = self.0.iter().filter(|(_, json)| json["type"] == "request" && json["validVersions"] != "none");
+        requests.map(|(name, _)| name.as_str())
+    }
+
+    /// Returns what the header of a message depends on: its API key, and its first flexible version.
+    pub fn header(&self, name: &str) -> Result<(Option<i16>, Option<i16>)> {
+        let json = self.json(name)?;
+        Ok((number(&json["apiKey"])?, Versions::parse(&json["flexibleVersions"])?.map(|it| it.min)))
+    }
+
     /// Returns a message in its valid versions from `first` on, without the fields that none of these has.
     pub fn get(&self, name: &str, first: i16) -> Result<Message> {
-        let json = self.0.get(name).with_context(|| format!("Apache Kafka has no schema {name}"))?;
-        message(json, first).with_context(|| name.to_owned())
+        message(self.json(name)?, first).with_context(|| name.to_owned())
+    }
+
+    fn json(&self, name: &str) -> Result<&Json> {
+        self.0.get(name).with_context(|| format!("Apache Kafka has no schema {name}"))
     }
 }
 

@@ -51,6 +51,18 @@ shapes! {
 }
 
 #[test]
+fn apis_are_listed_by_key_without_those_that_were_removed() {
+    let request = |name, key, versions, flexible| json!({ "name": name, "type": "request", "apiKey": key, "validVersions": versions, "flexibleVersions": flexible });
+    let requests = vec![
+        request("AskRequest", 10, "0-1", "none"),
+        request("GoneRequest", 4, "none", "none"),
+        request("PingRequest", 9, "0-3", "2+"),
+    ];
+    let code = "super::api_keys! {\n    Ping = 9, flexible 2+;\n    Ask = 10, flexible 32767+;\n}\n";
+    assert_eq!(api_keys::module(&Schemas::new(requests)).unwrap(), code);
+}
+
+#[test]
 fn messages_share_a_structure_only_if_they_define_it_alike() {
     let with = |name, kind| {
         let inner = json!([{ "name": "Id", "type": kind, "versions": "0+" }]);

@@ -16,11 +16,10 @@ use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::time::Duration;
 
 use config::NodeConfig;
-use kafka_protocol::messages::ApiKey;
 use metadata::Image;
 use parking_lot::Mutex;
 use quotas::{Client, ClientQuotas, EntityPart, Limits, Window};
-use wire::{Context, ThrottleTime};
+use wire::{ApiKey, Context, ThrottleTime};
 
 pub use request_time::RequestTimer;
 

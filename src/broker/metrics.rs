@@ -26,7 +26,6 @@ use config::{METRICS_NAMING, NodeConfig};
 use host::clock::{Instant, monotonic};
 use host::net::{Listener, SocketOptions};
 use host::task::Worker;
-use kafka_protocol::messages::ApiKey;
 use model::NodeId;
 use net::ConnectionCounts;
 use parking_lot::Mutex;
@@ -36,7 +35,7 @@ use telemetry::clients::ClientTelemetry;
 use telemetry::{ChannelMetrics, Naming, Page, RequestMetrics};
 use tokio::sync::watch;
 use web::{PageFuture, StatusCode};
-use wire::Context;
+use wire::{ApiKey, Context};
 
 use crate::groups::GroupCoordinators;
 use crate::lifecycle::BrokerLifecycle;

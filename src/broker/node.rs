@@ -5,7 +5,6 @@ use std::sync::{Arc, Weak};
 use config::NodeConfig;
 use controller_server::{Controllers, is_forwardable};
 use host::task::BoxFuture;
-use kafka_protocol::messages::ApiKey;
 use model::NodeId;
 use replicas::{DelayedFetchLimit, MetadataCache, Published, ReplicaManager};
 use replication::fetch_sessions::FetchSessions;
@@ -13,7 +12,7 @@ use requests::admission::LONG_REQUEST_ENTRIES;
 use requests::own_requests::handle_own;
 use requests::{Admission, Authorization, FileSlice};
 use wire::client::ClientRequest;
-use wire::{ApiRequestHandler, Context, Handle, ServeResult, ThrottleTime, Work};
+use wire::{ApiKey, ApiRequestHandler, Context, Handle, ServeResult, ThrottleTime, Work};
 
 use crate::client_quotas::QuotaManagers;
 use crate::groups::GroupCoordinators;

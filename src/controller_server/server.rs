@@ -14,7 +14,6 @@ use std::sync::{Arc, Weak};
 use channels::{JsonWebKeys, LoginSettings};
 use config::NodeConfig;
 use controller::{Event, Reply};
-use kafka_protocol::messages::ApiKey;
 use metadata::Image;
 use model::acl::AclOperation;
 use model::{ClusterId, NodeId};
@@ -25,7 +24,7 @@ use requests::{Admission, Authorization, DelegationTokens, FileSlice, authorizer
 use security::Authorizer;
 use tokio::sync::watch;
 use wire::client::ClientRequest;
-use wire::{Context, Handle, ServeResult, Session, Work};
+use wire::{ApiKey, Context, Handle, ServeResult, Session, Work};
 
 use crate::channel::Addresses;
 pub use apis::is_forwardable;

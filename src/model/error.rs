@@ -1,10 +1,12 @@
-//! Kafka's error codes, each with its number and its name (`org.apache.kafka.common.protocol.Errors`, 4.3).
+//! Kafka's error codes, each with its number and its name (`org.apache.kafka.common.protocol.Errors`, 4.4).
+
+mod messages;
 
 use std::fmt;
 
 macro_rules! error_codes {
     ($( $code:literal $variant:ident $name:literal; )*) => {
-        /// An error code as sent to clients. There is no variant for codes that Kafka 4.3 does not define.
+        /// An error code as sent to clients. There is no variant for codes that Kafka 4.4 does not define.
         #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
         #[repr(i16)]
         #[allow(missing_docs)] // The variants are named after Kafka's errors.
@@ -23,7 +25,7 @@ macro_rules! error_codes {
                 }
             }
 
-            /// Returns the error with this number, if Kafka 4.3 has one.
+            /// Returns the error with this number, if Kafka 4.4 has one.
             pub const fn from_code(code: i16) -> Option<Self> {
                 match code {
                     $( $code => Some(Self::$variant), )*
@@ -189,4 +191,7 @@ error_codes! {
     131 StreamsInvalidTopologyEpoch "STREAMS_INVALID_TOPOLOGY_EPOCH";
     132 StreamsTopologyFenced "STREAMS_TOPOLOGY_FENCED";
     133 ShareSessionLimitReached "SHARE_SESSION_LIMIT_REACHED";
+    134 GroupDeletionFailed "GROUP_DELETION_FAILED";
+    135 StreamsTopologyDescriptionUpdateFailed "STREAMS_TOPOLOGY_DESCRIPTION_UPDATE_FAILED";
+    136 ControllerIdNotRegistered "CONTROLLER_ID_NOT_REGISTERED";
 }

@@ -1,9 +1,8 @@
 //! Admission of expensive requests: limits the total size of the large requests in flight, and moves long-running
 //! requests to separate threads.
 
-use kafka_protocol::messages::ApiKey;
 use tokio::sync::Semaphore;
-use wire::{EncodedResponse, ServeResult, Work};
+use wire::{ApiKey, EncodedResponse, ServeResult, Work};
 
 use crate::FileSlice;
 

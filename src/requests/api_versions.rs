@@ -2,10 +2,10 @@
 //! KIP-584).
 
 use kafka_protocol::messages::api_versions_response::{ApiVersion, FinalizedFeatureKey, SupportedFeatureKey};
-use kafka_protocol::messages::{ApiKey, ApiVersionsRequest, ApiVersionsResponse};
+use kafka_protocol::messages::{ApiVersionsRequest, ApiVersionsResponse};
 use metadata::Image;
 use model::ErrorCode;
-use wire::{Api, Context};
+use wire::{Api, ApiKey, Context};
 
 use crate::text::text;
 

@@ -11,15 +11,15 @@ use bytes::{BufMut, Bytes, BytesMut};
 use channels::SaslListener;
 use host::clock::{Instant, monotonic};
 use kafka_protocol::messages::{
-    ApiKey, ApiVersionsRequest, ApiVersionsResponse, SaslAuthenticateRequest, SaslAuthenticateResponse,
-    SaslHandshakeRequest, SaslHandshakeResponse,
+    ApiVersionsRequest, ApiVersionsResponse, SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest,
+    SaslHandshakeResponse,
 };
 use model::{ErrorCode, KafkaPrincipal};
 use net::RequestOutcome;
 use parking_lot::Mutex;
 use security::{AuthenticatedUser, Evaluation, Mechanism, SaslError};
 use tracing::{debug, info};
-use wire::{ApiRequestHandler, Context, Handle, HandlerResponse, Header, ServeResult, Session, Work};
+use wire::{ApiKey, ApiRequestHandler, Context, Handle, HandlerResponse, Header, ServeResult, Session, Work};
 
 use crate::connection::{close_after, to_net_outcome};
 use crate::credentials::{ClientVerifier, Exchange};

@@ -4,13 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use config::NodeConfig;
-use kafka_protocol::messages::ApiKey;
 use metadata::{Acls, Image, ResourceType as ConfigResourceType};
 use model::acl::{AclOperation, CLUSTER, ResourceType};
 use model::{ApiError, ErrorCode};
 use security::{Authorizer, Client, Rule};
 use tracing::{Level, debug, enabled, info, trace};
-use wire::{Context, Session};
+use wire::{ApiKey, Context, Session};
 
 /// Apache Kafka's class name for the only supported authorizer.
 const STANDARD_AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";

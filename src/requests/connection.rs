@@ -178,8 +178,8 @@ fn to_net_chunks(chunks: Vec<Chunk<FileSlice>>) -> Vec<net::Chunk> {
 #[cfg(test)]
 mod tests {
     use config::{NodeConfig, preset};
-    use kafka_protocol::messages::ApiKey;
     use model::KafkaPrincipal;
+    use wire::ApiKey;
 
     use super::*;
 

@@ -4,9 +4,8 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 
 use config::Listeners;
-use kafka_protocol::messages::ApiKey;
 use wire::client::ClientRequest;
-use wire::{Api, Context, Handle, HandlerResponse, Session};
+use wire::{Api, ApiKey, Context, Handle, HandlerResponse, Session};
 
 /// Returns the session for requests that a node sends to itself, as if they had arrived on `listener`.
 pub fn own_session(listeners: &Listeners, listener: &str) -> Arc<Session> {

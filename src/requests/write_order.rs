@@ -4,9 +4,9 @@
 //! includes the new records, and an OffsetFetch behind an OffsetCommit returns the new offset. Ottla handles the next
 //! request while a write is still being replicated. To keep Kafka's guarantee, only writes of the same API overlap.
 
-use kafka_protocol::messages::ApiKey;
 use net::RequestOutcome;
 use tokio::sync::watch;
+use wire::ApiKey;
 
 /// The unfinished writes of one connection.
 #[derive(Default)]

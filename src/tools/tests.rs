@@ -9,10 +9,11 @@ use client::protocol::string;
 use kafka_protocol::messages::describe_cluster_response::DescribeClusterBroker;
 use kafka_protocol::messages::describe_configs_response::DescribeConfigsResult;
 use kafka_protocol::messages::{
-    ApiKey, BrokerId, DescribeClusterResponse, DescribeConfigsResponse, DescribeLogDirsResponse,
-    DescribeQuorumResponse, ListPartitionReassignmentsResponse,
+    BrokerId, DescribeClusterResponse, DescribeConfigsResponse, DescribeLogDirsResponse, DescribeQuorumResponse,
+    ListPartitionReassignmentsResponse,
 };
 use model::ErrorCode;
+use wire::ApiKey;
 
 use crate::queries;
 

@@ -4,6 +4,7 @@
 //! version that [`PeerVersions::choose`] returns. Requests that are forwarded to the active controller (KIP-590) keep
 //! the client's version: see [`encode_forwarded_request`] and [`decode_forwarded_response`].
 
+mod generated;
 mod older_peers;
 mod peer_versions;
 

@@ -5,11 +5,10 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use kafka_protocol::messages::ApiKey;
 use model::ErrorCode;
 
 use crate::guard::Shape;
-use crate::{Header, Session};
+use crate::{ApiKey, Header, Session};
 
 /// Nullable fields of a Metadata request. Each discriminant is the first version in which the field may be null.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -14,8 +14,9 @@
 //!
 //! For requests that this node sends to other nodes, see [`client`].
 //!
-//! `cargo x schemas` generates [`messages`] and the modules of shapes from Kafka's JSON schemas.
+//! `cargo x schemas` generates [`ApiKey`], [`messages`] and the modules of shapes from Kafka's JSON schemas.
 
+mod api_key;
 pub mod client;
 pub mod committed_offsets;
 mod context;
@@ -40,6 +41,7 @@ mod throttling;
 pub mod tool_response_shapes;
 pub mod voter_rpc;
 
+pub use api_key::ApiKey;
 pub use context::{Context, MetadataNull};
 pub use guard::Malformed;
 pub use listing::Listing;

@@ -1,11 +1,11 @@
 //! Encodes a response that consists of one long list, one element at a time. Only the encoded bytes stay in memory.
 
 use bytes::{BufMut, Bytes, BytesMut};
-use kafka_protocol::messages::{ApiKey, ResponseHeader};
+use kafka_protocol::messages::ResponseHeader;
 use kafka_protocol::protocol::{Encodable, HeaderVersion};
 
 use crate::schema::write_varint;
-use crate::{Chunk, Context};
+use crate::{ApiKey, Chunk, Context};
 
 /// Buffer size at which a new chunk is started, in bytes.
 const PIECE: usize = 64 << 10;

@@ -7,12 +7,12 @@ use std::task::Poll;
 use std::time::Duration;
 
 use bytes::{BufMut, Bytes, BytesMut};
-use kafka_protocol::messages::{ApiKey, ResponseHeader};
+use kafka_protocol::messages::ResponseHeader;
 use kafka_protocol::protocol::{Encodable, HeaderVersion, Request};
 
 use crate::guard::{self, Malformed};
 use crate::throttling::{SetThrottleTime, encode_throttled};
-use crate::{Context, ThrottleTime};
+use crate::{ApiKey, Context, ThrottleTime};
 
 /// A range of a file that is sent without copying it into the process.
 pub trait Slice: Send + 'static {

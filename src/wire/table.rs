@@ -3,8 +3,8 @@
 use std::borrow::Cow;
 
 use bytes::{Buf, Bytes};
-use kafka_protocol::messages::ApiKey;
 
+use crate::ApiKey;
 use crate::guard::{MAX_ENTRIES, MAX_STRING, Shape};
 use crate::text;
 
@@ -151,7 +151,7 @@ macro_rules! apis {
         $(, throttle time $set:expr)?; )* }) => {
         /// All supported APIs and their versions.
         pub const APIS: &[$crate::Api] = &[$( $crate::Api {
-            key: ::kafka_protocol::messages::ApiKey::$api,
+            key: $crate::ApiKey::$api,
             min: $min,
             max: $max,
             shape: &$crate::request_shapes::$api,
@@ -164,7 +164,7 @@ macro_rules! apis {
             body: ::bytes::Bytes,
         ) -> Result<$crate::EncodedResponse<<$broker as $crate::ApiRequestHandler>::Slice>, $crate::InvalidRequest> {
             match context.key() {
-                $( ::kafka_protocol::messages::ApiKey::$api => {
+                $( $crate::ApiKey::$api => {
                     let newest_layout = [$($layout,)? $max][0];
                     let set_throttle_time = $crate::apis!(@throttle_time $request, $($set)?);
                     $crate::serve::<$request, $broker>(broker, context, newest_layout, body, set_throttle_time).await

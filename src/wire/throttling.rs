@@ -3,11 +3,10 @@
 use std::time::Duration;
 
 use bytes::BytesMut;
-use kafka_protocol::messages::ApiKey;
 use kafka_protocol::protocol::{Encodable, HeaderVersion};
 
 use crate::serve::encode_response;
-use crate::{Chunk, Context, EncodedResponse, HandlerResponse, Slice};
+use crate::{ApiKey, Chunk, Context, EncodedResponse, HandlerResponse, Slice};
 
 /// A callback that returns the throttle time of a request. Called once, when the response is ready. The argument is
 /// false if the client expects no response (`acks=0`).
@@ -112,7 +111,7 @@ mod tests {
     use model::SecurityProtocol;
 
     use super::*;
-    use crate::{ApiRequestHandler, Context, Handle, Header, ServeResult, Session, Work};
+    use crate::{ApiKey, ApiRequestHandler, Context, Handle, Header, ServeResult, Session, Work};
 
     const TIME: Duration = Duration::from_millis(700);
 

@@ -5,8 +5,8 @@
 //! never share a quorum with Ottla's.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use kafka_protocol::messages::ApiKey;
 
+use crate::ApiKey;
 use crate::client::{InvalidResponse, PeerVersions};
 use crate::guard::Malformed;
 

@@ -13,6 +13,9 @@ use crate::cache::{cached, run};
 /// The version that Ottla is compared with. Must match the version in `kafka/pom.xml`.
 pub const VERSION: &str = "4.3.1";
 
+/// The version from whose schemas the message layouts are generated.
+pub const SCHEMAS_VERSION: &str = "4.4.0";
+
 const POM: &str = include_str!("kafka/pom.xml");
 
 /// Returns the folder with the jars of a release. Fetches them with Maven if they are not in the cache.
@@ -35,12 +38,12 @@ fn pom(version: &str) -> String {
     POM.split_inclusive('\n').filter(is_published).collect::<String>().replace(VERSION, version)
 }
 
-/// Returns the JSON schemas of all messages and records of [`VERSION`], in no particular order.
+/// Returns the JSON schemas of all messages and records of a release, in no particular order.
 ///
 /// # Errors
 /// The jars cannot be fetched, or a jar or a schema is malformed.
-pub fn schemas() -> Result<Vec<Json>> {
-    let (libs, mut schemas) = (libs(VERSION).context("Apache Kafka's jars cannot be fetched")?, Vec::new());
+pub fn schemas(version: &str) -> Result<Vec<Json>> {
+    let (libs, mut schemas) = (libs(version).context("Apache Kafka's jars cannot be fetched")?, Vec::new());
     for entry in std::fs::read_dir(&libs)? {
         let path = entry?.path();
         let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();

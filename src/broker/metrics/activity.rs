@@ -9,11 +9,12 @@ use std::time::Duration;
 
 use client::{Address, Pool};
 use host::task::{JoinSet, Worker};
-use kafka_protocol::messages::{ApiKey, DescribeClusterRequest};
+use kafka_protocol::messages::DescribeClusterRequest;
 use model::{PartitionIndex, TopicName};
 use parking_lot::Mutex;
 use replicas::{MetadataCache, ReplicaManager};
 use telemetry::activity::{Activity, BrokerSample, GroupSample, INTERVAL_MS, Requests, Sample, TopicSample};
+use wire::ApiKey;
 use wire::own_fields::{self, OwnField};
 
 use super::{BrokerMetrics, BrokerSources, groups};

@@ -1,8 +1,8 @@
 //! The metrics of requests and connections (`RequestMetrics`, `SocketServer`).
 
-use kafka_protocol::messages::ApiKey;
 use net::ConnectionCounts;
 use telemetry::{Page, metrics};
+use wire::ApiKey;
 
 use super::BrokerSources;
 

@@ -7,11 +7,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use client::Connection;
+use kafka_protocol::messages::FetchRequest;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
-use kafka_protocol::messages::{ApiKey, FetchRequest};
 use model::KafkaPrincipal;
 use requests::own_requests::api_of;
-use wire::{ApiRequestHandler, Context, EncodedResponse, Header, Session};
+use wire::{ApiKey, ApiRequestHandler, Context, EncodedResponse, Header, Session};
 
 use super::{node, start};
 

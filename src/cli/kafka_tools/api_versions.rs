@@ -1,8 +1,9 @@
 //! `ottla kafka-broker-api-versions` (`BrokerApiVersionsCommand`). Health checks use it to see that a broker responds.
 
 use anyhow::Result;
-use kafka_protocol::messages::{ApiKey, ApiVersionsRequest, MetadataRequest};
+use kafka_protocol::messages::{ApiVersionsRequest, MetadataRequest};
 use kafka_protocol::protocol::StrBytes;
+use wire::ApiKey;
 
 use super::{connect, line};
 use crate::args::Bootstrap;

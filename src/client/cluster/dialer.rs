@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use host::clock::monotonic;
-use kafka_protocol::messages::{ApiKey, SaslHandshakeRequest};
+use kafka_protocol::messages::SaslHandshakeRequest;
 use model::ErrorCode;
+use wire::ApiKey;
 use wire::client::ClientRequest;
 
 use super::Address;

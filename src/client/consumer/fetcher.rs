@@ -411,8 +411,9 @@ impl Partition {
 
 #[cfg(test)]
 mod tests {
+    use kafka_protocol::messages::ListOffsetsResponse;
     use kafka_protocol::messages::list_offsets_response::{ListOffsetsPartitionResponse, ListOffsetsTopicResponse};
-    use kafka_protocol::messages::{ApiKey, ListOffsetsResponse};
+    use wire::ApiKey;
 
     use super::*;
     use crate::mock::{Respond, encode, mock};

@@ -5,9 +5,8 @@ use std::net::TcpListener;
 use std::sync::atomic::{AtomicI32, Ordering};
 
 use kafka_protocol::messages::find_coordinator_response::Coordinator;
-use kafka_protocol::messages::{
-    ApiKey, FindCoordinatorResponse, MetadataRequest, OffsetDeleteRequest, OffsetDeleteResponse,
-};
+use kafka_protocol::messages::{FindCoordinatorResponse, MetadataRequest, OffsetDeleteRequest, OffsetDeleteResponse};
+use wire::ApiKey;
 
 use crate::ChannelBuilder;
 use crate::cluster::{Cluster, CoordinatorType};

@@ -2,7 +2,7 @@
 
 use kafka_protocol::messages::{
     AllocateProducerIdsRequest, AlterClientQuotasRequest, AlterConfigsRequest, AlterPartitionReassignmentsRequest,
-    AlterPartitionRequest, AlterUserScramCredentialsRequest, ApiKey, ApiVersionsRequest, AssignReplicasToDirsRequest,
+    AlterPartitionRequest, AlterUserScramCredentialsRequest, ApiVersionsRequest, AssignReplicasToDirsRequest,
     BrokerRegistrationRequest, ControllerRegistrationRequest, CreateAclsRequest, CreateDelegationTokenRequest,
     CreatePartitionsRequest, CreateTopicsRequest, DeleteAclsRequest, DeleteTopicsRequest, DescribeAclsRequest,
     DescribeClusterRequest, DescribeConfigsRequest, DescribeQuorumRequest, DescribeUserScramCredentialsRequest,
@@ -10,6 +10,7 @@ use kafka_protocol::messages::{
     IncrementalAlterConfigsRequest, ListPartitionReassignmentsRequest, RenewDelegationTokenRequest,
     SaslAuthenticateRequest, SaslHandshakeRequest, UnregisterBrokerRequest, UpdateFeaturesRequest,
 };
+use wire::ApiKey;
 use wire::broker_heartbeat::BrokerHeartbeatRequest;
 
 use super::ControllerNode;

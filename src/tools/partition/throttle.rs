@@ -192,8 +192,9 @@ mod tests {
     use client::mock::{Respond, encode, mock};
     use std::sync::atomic::{AtomicUsize, Ordering};
 
+    use kafka_protocol::messages::IncrementalAlterConfigsResponse;
     use kafka_protocol::messages::incremental_alter_configs_response::AlterConfigsResourceResponse;
-    use kafka_protocol::messages::{ApiKey, IncrementalAlterConfigsResponse};
+    use wire::ApiKey;
 
     use super::*;
     use crate::tests::topic_configs;

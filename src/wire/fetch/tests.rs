@@ -2,12 +2,12 @@
 //! every version.
 
 use kafka_protocol::messages::fetch_response as codec;
-use kafka_protocol::messages::{ApiKey, FetchResponse, ResponseHeader};
+use kafka_protocol::messages::{FetchResponse, ResponseHeader};
 use kafka_protocol::protocol::{Encodable, HeaderVersion, StrBytes};
 use model::SecurityProtocol;
 
 use super::*;
-use crate::{Api, Header, Session};
+use crate::{Api, ApiKey, Header, Session};
 
 fn context(version: i16) -> Context {
     let api = Api { key: ApiKey::Fetch, min: 4, max: 18, shape: &crate::request_shapes::Fetch };

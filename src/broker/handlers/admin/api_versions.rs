@@ -2,10 +2,10 @@
 
 use std::sync::LazyLock;
 
-use kafka_protocol::messages::{ApiKey, ApiVersionsRequest, ApiVersionsResponse};
+use kafka_protocol::messages::{ApiVersionsRequest, ApiVersionsResponse};
 use requests::FileSlice;
 use requests::api_versions::{ListenerApis, api_versions_response};
-use wire::{Api, Context, Handle, HandlerResponse};
+use wire::{Api, ApiKey, Context, Handle, HandlerResponse};
 
 use crate::apis::APIS;
 use crate::node::Node;

@@ -377,7 +377,8 @@ fn status_of(partition: &fetch::Partition<FileSlice>) -> PartitionStatus {
 
 #[cfg(test)]
 mod tests {
-    use kafka_protocol::messages::{ApiKey, fetch_request};
+    use kafka_protocol::messages::fetch_request;
+    use wire::ApiKey;
     use wire::client::ClientRequest;
 
     use super::*;

@@ -124,8 +124,9 @@ fn without_length(chunks: Vec<Chunk<FileSlice>>) -> Option<Bytes> {
 
 #[cfg(test)]
 mod tests {
-    use kafka_protocol::messages::{ApiKey, CreateTopicsRequest};
+    use kafka_protocol::messages::CreateTopicsRequest;
     use model::{KafkaPrincipal, SecurityProtocol};
+    use wire::ApiKey;
 
     use super::*;
     use crate::channel::envelope;
