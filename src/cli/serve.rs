@@ -30,7 +30,6 @@ pub fn run(config: NodeConfig, on_ready: impl FnOnce()) -> Result<(), Failure> {
     for (key, hint) in config.unknown_keys() {
         match hint {
             Hint::Similar(similar) => tracing::warn!("unknown configuration key {key}; did you mean {similar}?"),
-            Hint::Newer => tracing::info!("configuration key {key} is from a newer Apache Kafka and has no effect"),
             Hint::None => tracing::warn!("unknown configuration key {key}"),
         }
     }

@@ -80,7 +80,6 @@ pub fn lint(pairs: &[(String, String)], environment: &dyn Environment) -> Vec<Fi
         } else if NodeConfig::is_unknown(name) {
             let message = match hint(name) {
                 Hint::Similar(similar) => format!("unknown; did you mean {similar}?"),
-                Hint::Newer => "this key is from a newer Apache Kafka".to_owned(),
                 Hint::None => "unknown".to_owned(),
             };
             add(FindingKind::Unknown, Some(name), message);

@@ -28,7 +28,6 @@ pub const CONSOLE_ENABLE: &str = "ottla.console.enable";
 
 /// The key for the URL of the schema registry that the console uses.
 pub const SCHEMA_REGISTRY_URL: &str = "ottla.schema.registry.url";
-const MAX_DECOMPRESSED_MESSAGE_BYTES: &str = "max.decompressed.message.bytes";
 
 /// The configuration of a node (`KafkaConfig`). Use [`Self::value`] for keys that have no field in this struct.
 #[derive(Clone, Debug)]
@@ -60,10 +59,6 @@ pub struct NodeConfig {
     pub schema_registry_url: Option<String>,
     /// `ottla.metrics.naming`: the metric naming scheme.
     pub metrics_naming: Option<String>,
-    /// `max.decompressed.message.bytes`, the size limit of a decompressed record. The key was added in Apache Kafka
-    /// 4.3.2, so it is not in the `table` module, which lists the keys of 4.3.1. In Ottla the limit is static and
-    /// applies to all topics.
-    pub max_decompressed_message_bytes: i32,
     /// `max.connections.per.ip.overrides`.
     pub max_connections_per_ip_overrides: BTreeMap<String, i32>,
     /// Sockets, connections, request queue.
@@ -176,7 +171,6 @@ impl NodeConfig {
             metrics_naming: r.raw.get(METRICS_NAMING).cloned(),
             console_enable: console_enable(r)?,
             schema_registry_url: r.raw.get(SCHEMA_REGISTRY_URL).filter(|url| !url.is_empty()).cloned(),
-            max_decompressed_message_bytes: max_decompressed_message_bytes(r)?,
             max_connections_per_ip_overrides: ip_overrides(r)?,
             socket: SocketConfig::read(r)?,
             server: ServerConfig::read(r)?,
@@ -286,11 +280,4 @@ fn console_enable(resolved: &Resolved) -> Result<bool, ConfigError> {
     let Some(value) = resolved.raw.get(CONSOLE_ENABLE) else { return Ok(false) };
     let parsed = value.trim().to_lowercase().parse();
     parsed.map_err(|_| ConfigError::Rule(format!("{CONSOLE_ENABLE}: {value} is neither true nor false")))
-}
-
-fn max_decompressed_message_bytes(resolved: &Resolved) -> Result<i32, ConfigError> {
-    // The default is Java's maximum array size.
-    let Some(value) = resolved.raw.get(MAX_DECOMPRESSED_MESSAGE_BYTES) else { return Ok(i32::MAX - 8) };
-    let parsed = value.trim().parse().ok().filter(|bytes| *bytes >= 0);
-    parsed.ok_or_else(|| ConfigError::Rule(format!("{MAX_DECOMPRESSED_MESSAGE_BYTES}: {value} is not a valid size")))
 }

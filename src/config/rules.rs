@@ -72,7 +72,9 @@ fn groups(r: &Resolved) -> Result<(), ConfigError> {
             )));
         }
     }
-    compare(r, "group.streams.num.standby.replicas", "<=", "group.streams.max.standby.replicas")
+    compare(r, "group.streams.num.standby.replicas", "<=", "group.streams.max.standby.replicas")?;
+    compare(r, "group.streams.task.offset.interval.ms", ">=", "group.streams.min.task.offset.interval.ms")?;
+    compare(r, "group.streams.num.warmup.replicas", "<=", "group.streams.max.warmup.replicas")
 }
 
 fn between(r: &Resolved, min: &str, max: &str, value: &str) -> Result<(), ConfigError> {
@@ -103,7 +105,8 @@ fn early_start(node: &NodeConfig) -> Result<(), ConfigError> {
 
 fn logs(node: &NodeConfig, r: &Resolved) -> Result<(), ConfigError> {
     if r.long("node.id") != r.long("broker.id") {
-        return Err(Rule("You must set `node.id` to the same value as `broker.id`.".into()));
+        let advice = "`broker.id` is deprecated, please use `node.id` instead.";
+        return Err(Rule(format!("`node.id` and `broker.id` must be set to the same value. {advice}")));
     }
     let or_hours =
         |ms: &str, hours: &str| r.long(ms).or_else(|| r.long(hours).map(|h| h * 3_600_000)).unwrap_or_default();

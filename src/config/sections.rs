@@ -202,6 +202,7 @@ sections! {
         retention_bytes: i64 = "retention.bytes",
         retention_ms: i64 = "retention.ms",
         max_message_bytes: i32 = "max.message.bytes",
+        max_decompressed_message_bytes: i32 = "max.decompressed.message.bytes",
         index_interval_bytes: i32 = "index.interval.bytes",
         delete_retention_ms: i64 = "delete.retention.ms",
         min_compaction_lag_ms: i64 = "min.compaction.lag.ms",

@@ -18,6 +18,7 @@ static TOPIC: &[(&str, &[(&str, i64)])] = &[
     ("retention.bytes", &[("log.retention.bytes", 1)]),
     ("retention.ms", &[("log.retention.ms", 1), ("log.retention.minutes", MINUTE), ("log.retention.hours", HOUR)]),
     ("max.message.bytes", &[("message.max.bytes", 1)]),
+    ("max.decompressed.message.bytes", &[("max.decompressed.message.bytes", 1)]),
     ("index.interval.bytes", &[("log.index.interval.bytes", 1)]),
     ("delete.retention.ms", &[("log.cleaner.delete.retention.ms", 1)]),
     ("min.compaction.lag.ms", &[("log.cleaner.min.compaction.lag.ms", 1)]),
@@ -37,6 +38,8 @@ static TOPIC: &[(&str, &[(&str, i64)])] = &[
     ("message.timestamp.after.max.ms", &[("log.message.timestamp.after.max.ms", 1)]),
     ("local.retention.ms", &[("log.local.retention.ms", 1)]),
     ("local.retention.bytes", &[("log.local.retention.bytes", 1)]),
+    ("remote.copy.lag.ms", &[("log.remote.copy.lag.ms", 1)]),
+    ("remote.copy.lag.bytes", &[("log.remote.copy.lag.bytes", 1)]),
 ];
 
 /// Each group key with the broker key that supplies its default (`GroupConfig.ALL_GROUP_CONFIG_SYNONYMS`).
@@ -44,17 +47,25 @@ static GROUP: &[(&str, &str)] = &[
     ("consumer.session.timeout.ms", "group.consumer.session.timeout.ms"),
     ("consumer.heartbeat.interval.ms", "group.consumer.heartbeat.interval.ms"),
     ("consumer.assignment.interval.ms", "group.consumer.assignment.interval.ms"),
+    ("consumer.assignor.offload.enable", "group.consumer.assignor.offload.enable"),
     ("share.session.timeout.ms", "group.share.session.timeout.ms"),
     ("share.heartbeat.interval.ms", "group.share.heartbeat.interval.ms"),
     ("share.record.lock.duration.ms", "group.share.record.lock.duration.ms"),
     ("share.delivery.count.limit", "group.share.delivery.count.limit"),
     ("share.partition.max.record.locks", "group.share.partition.max.record.locks"),
     ("share.assignment.interval.ms", "group.share.assignment.interval.ms"),
+    ("share.assignor.offload.enable", "group.share.assignor.offload.enable"),
     ("streams.session.timeout.ms", "group.streams.session.timeout.ms"),
     ("streams.heartbeat.interval.ms", "group.streams.heartbeat.interval.ms"),
     ("streams.num.standby.replicas", "group.streams.num.standby.replicas"),
     ("streams.initial.rebalance.delay.ms", "group.streams.initial.rebalance.delay.ms"),
     ("streams.assignment.interval.ms", "group.streams.assignment.interval.ms"),
+    ("streams.assignor.offload.enable", "group.streams.assignor.offload.enable"),
+    ("streams.task.offset.interval.ms", "group.streams.task.offset.interval.ms"),
+    ("streams.num.warmup.replicas", "group.streams.num.warmup.replicas"),
+    ("streams.rack.aware.assignment.tags", "group.streams.rack.aware.assignment.tags"),
+    ("streams.acceptable.recovery.lag", "group.streams.acceptable.recovery.lag"),
+    ("streams.assignor.name", "group.streams.assignors"),
 ];
 
 /// Each row lists broker keys that express the same setting in different units, highest priority first. A topic

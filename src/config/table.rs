@@ -1,4 +1,4 @@
-//! The table of all configuration keys of Apache Kafka 4.3, one module per subject. The order is that of Kafka's
+//! The table of all configuration keys of Apache Kafka 4.4, one module per subject. The order is that of Kafka's
 //! declarations.
 
 use std::collections::BTreeMap;
@@ -77,7 +77,7 @@ pub fn dynamic_only() -> impl Iterator<Item = &'static Key> {
     quotas::BROKER_DYNAMIC.iter()
 }
 
-/// Returns the broker keys that Apache Kafka 4.3 lacks. [`key`] does not find them.
+/// Returns the broker keys that Apache Kafka 4.4 lacks. [`key`] does not find them.
 pub fn own_keys() -> impl Iterator<Item = &'static Key> {
     own::ROWS.iter()
 }

@@ -68,3 +68,9 @@ fn check_local_retention(key: &str, local: i64, total_key: &str, total: i64) -> 
         _ => Ok(()),
     }
 }
+
+/// Returns true if an entry appears twice in the text of a list.
+fn has_duplicates(list: &str) -> bool {
+    let mut seen = std::collections::BTreeSet::new();
+    !list.split(',').all(|entry| seen.insert(entry.trim()))
+}

@@ -75,7 +75,7 @@ impl TopicSettings {
             after_max_ms: topic.message_timestamp_after_max_ms,
             max_message_bytes: topic.max_message_bytes.max(0) as usize,
             max_decompressed_bytes: node.socket.request_max_bytes.max(0) as usize,
-            max_decompressed_record_bytes: node.max_decompressed_message_bytes.max(0) as usize,
+            max_decompressed_record_bytes: topic.max_decompressed_message_bytes.max(0) as usize,
             zstd_allowed: true,
             origin: AppendOrigin::Client,
         };

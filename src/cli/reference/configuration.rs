@@ -17,7 +17,7 @@ pub(super) fn page() -> String {
     let mut out = HEAD.to_owned();
     for (title, mut keys) in [
         ("Nodes", config::keys(Scope::Broker).chain(config::dynamic_only()).collect::<Vec<_>>()),
-        ("Nodes: keys that Apache Kafka 4.3 lacks", config::own_keys().collect()),
+        ("Nodes: keys that Apache Kafka 4.4 lacks", config::own_keys().collect()),
         ("Topics", config::keys(Scope::Topic).collect()),
         ("Groups", config::keys(Scope::Group).collect()),
         ("Client metrics subscriptions", config::keys(Scope::ClientMetrics).collect()),

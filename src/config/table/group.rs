@@ -1,7 +1,7 @@
 //! Group configs (`GroupConfig`).
 
 use crate::key::keys;
-use crate::validator::{Validator, any, at_least};
+use crate::validator::{Validator, any, at_least, list};
 
 keys! {
     pub(crate) ROWS;
@@ -11,6 +11,8 @@ keys! {
         "Heartbeat interval of the members.";
     "consumer.assignment.interval.ms" Int "1000" at_least(0), Medium Resource,
         "Minimum time between assignment updates in this consumer group.";
+    "consumer.assignor.offload.enable" Boolean "true" any(), Medium Resource internal,
+        "Computes the assignments of consumer groups on background threads.";
     "share.session.timeout.ms" Int "45000" at_least(1), Medium Resource,
         "If a member sends no heartbeat for this long, it is removed from the share group.";
     "share.heartbeat.interval.ms" Int "5000" at_least(1), Medium Resource,
@@ -29,6 +31,8 @@ keys! {
         "Permits members to renew the lock on a record.";
     "share.assignment.interval.ms" Int "1000" at_least(0), Medium Resource,
         "Minimum time between assignment updates in this share group.";
+    "share.assignor.offload.enable" Boolean "true" any(), Medium Resource internal,
+        "Computes the assignments of share groups on background threads.";
     "streams.session.timeout.ms" Int "45000" at_least(1), Medium Resource,
         "If a member sends no heartbeat for this long, it is removed from the streams group.";
     "streams.heartbeat.interval.ms" Int "5000" at_least(1), Medium Resource,
@@ -39,4 +43,20 @@ keys! {
         "Time to wait for more members to join an empty streams group before its first rebalance.";
     "streams.assignment.interval.ms" Int "1000" at_least(0), Medium Resource,
         "Minimum time between assignment updates in this streams group.";
+    "streams.assignor.offload.enable" Boolean "true" any(), Medium Resource internal,
+        "Computes the assignments of streams groups on background threads.";
+    "streams.task.offset.interval.ms" Int "60000" at_least(1), Medium Resource internal,
+        "Interval at which members report the offsets of their tasks.";
+    "streams.num.warmup.replicas" Int "2" at_least(0), Medium Resource internal,
+        "Maximum number of warm-up tasks in a streams group.";
+    "streams.rack.aware.assignment.tags" List "" list(), Low Resource,
+        "The client tags over whose values standby tasks are spread.";
+    "streams.acceptable.recovery.lag" Long "10000" at_least(0), Medium Resource internal,
+        "A member whose state lags by at most this many records counts as caught up.";
+    "streams.assignor.name" String null any(), Medium Resource,
+        "The task assignor of this streams group: one of group.streams.assignors.";
+    "errors.deadletterqueue.topic.name" String "" any(), Medium Resource,
+        "The share group's dead letter queue; empty for none.";
+    "errors.deadletterqueue.copy.record.enable" Boolean "false" any(), Medium Resource,
+        "Copies the key and the value of a record to the dead letter queue.";
 }

@@ -1,7 +1,7 @@
 //! Group coordination: the offsets topic, classic, consumer (KIP-848), share (KIP-932) and streams groups (KIP-1071).
 
 use crate::key::keys;
-use crate::validator::{Validator, any, at_least, between};
+use crate::validator::{Validator, any, at_least, between, list};
 
 keys! {
     pub(crate) ROWS;
@@ -65,6 +65,8 @@ keys! {
         "Minimum assignment interval that can be set for a consumer group.";
     "group.consumer.max.assignment.interval.ms" Int "15000" at_least(0), Medium ReadOnly,
         "Maximum assignment interval that can be set for a consumer group.";
+    "group.consumer.assignor.offload.enable" Boolean "true" any(), Medium ClusterWide internal,
+        "Computes the assignments of consumer groups on background threads.";
     "group.consumer.regex.refresh.interval.ms" Int "600000" at_least(10000), Medium ReadOnly internal,
         "Interval at which the subscribed regular expressions are matched against the topics again.";
     "group.share.session.timeout.ms" Int "45000" at_least(1), Medium ReadOnly,
@@ -89,8 +91,14 @@ keys! {
         "Minimum assignment interval that can be set for a share group.";
     "group.share.max.assignment.interval.ms" Int "15000" at_least(0), Medium ReadOnly,
         "Maximum assignment interval that can be set for a share group.";
+    "group.share.assignor.offload.enable" Boolean "true" any(), Medium ClusterWide internal,
+        "Computes the assignments of share groups on background threads.";
     "group.share.initialize.retry.interval.ms" Int "30000" at_least(1), Low ReadOnly internal,
         "Delay before the initialization of a share group's state is retried.";
+    "errors.deadletterqueue.auto.create.topics.enable" Boolean "false" any(), Medium ClusterWide,
+        "Creates a share group's dead letter queue if the topic does not exist.";
+    "errors.deadletterqueue.topic.name.prefix" String "dlq." any(), Medium ClusterWide,
+        "The prefix that the name of a dead letter queue must have.";
     "group.streams.session.timeout.ms" Int "45000" at_least(1), Medium ReadOnly,
         "Session timeout of streams groups: without a heartbeat for this time, a member is removed.";
     "group.streams.min.session.timeout.ms" Int "45000" at_least(1), Medium ReadOnly,
@@ -117,4 +125,22 @@ keys! {
         "Minimum assignment interval that can be set for a streams group.";
     "group.streams.max.assignment.interval.ms" Int "15000" at_least(0), Medium ReadOnly,
         "Maximum assignment interval that can be set for a streams group.";
+    "group.streams.assignors" List "sticky" Validator::List { of: &[], empty: false, null: false }, Medium ReadOnly,
+        "The task assignors that streams groups can use. The first is the default.";
+    "group.streams.assignor.offload.enable" Boolean "true" any(), Medium ClusterWide internal,
+        "Computes the assignments of streams groups on background threads.";
+    "group.streams.task.offset.interval.ms" Int "60000" at_least(1), Medium ReadOnly internal,
+        "Interval at which members report the offsets of their tasks.";
+    "group.streams.min.task.offset.interval.ms" Int "15000" at_least(1), Medium ReadOnly internal,
+        "The lowest streams.task.offset.interval.ms that a group can set.";
+    "group.streams.num.warmup.replicas" Int "2" at_least(0), Medium ReadOnly internal,
+        "Maximum number of warm-up tasks in a streams group.";
+    "group.streams.max.warmup.replicas" Int "20" at_least(0), Medium ReadOnly internal,
+        "The highest streams.num.warmup.replicas that a group can set.";
+    "group.streams.rack.aware.assignment.tags" List "" list(), Low ReadOnly,
+        "The client tags over whose values standby tasks are spread.";
+    "group.streams.topology.description.plugin.class" Class null any(), Medium ReadOnly,
+        "The Java class that stores the descriptions of topologies.";
+    "group.streams.acceptable.recovery.lag" Long "10000" at_least(0), Medium ReadOnly internal,
+        "A member whose state lags by at most this many records counts as caught up.";
 }

@@ -1,4 +1,4 @@
-//! The keys that Ottla has in addition to those of Apache Kafka 4.3. DescribeConfigs does not list them.
+//! The keys that Ottla has in addition to those of Apache Kafka 4.4. DescribeConfigs does not list them.
 
 use crate::key::keys;
 use crate::validator::any;
@@ -13,6 +13,4 @@ keys! {
         "Whether the web console is served, on the address of the metrics.";
     "ottla.schema.registry.url" String null any(), Low ReadOnly,
         "The schema registry with which the console decodes records.";
-    "max.decompressed.message.bytes" Int "2147483639" any(), Low ReadOnly,
-        "The largest size of a record after decompression.";
 }

@@ -51,6 +51,10 @@ keys! {
         "Local retention time of segments that were copied to remote storage; -2 means that log.retention.ms applies.";
     "log.local.retention.bytes" Long "-2" at_least(-2), Medium ClusterWide,
         "Local retention size of a partition whose segments were copied to remote storage; -2 means that log.retention.bytes applies.";
+    "log.remote.copy.lag.ms" Long "0" at_least(-1), Medium ClusterWide,
+        "Minimum age of a segment before it is copied to remote storage; -1 for as late as local retention allows.";
+    "log.remote.copy.lag.bytes" Long "-1" at_least(-1), Medium ClusterWide,
+        "Bytes that must follow a segment before it is copied to remote storage; -1 for as many as local retention allows.";
     "remote.log.manager.copy.max.bytes.per.second" Long "9223372036854775807" at_least(1), Medium ClusterWide,
         "Maximum rate of the uploads to remote storage, in bytes per second.";
     "remote.log.manager.copy.quota.window.num" Int "11" at_least(1), Medium ReadOnly,

@@ -9,6 +9,8 @@ keys! {
         "The older name of node.id. If both are set they must be equal.";
     "message.max.bytes" Int "1048588" at_least(0), High ClusterWide,
         "Largest record batch that is accepted, in bytes, after compression. Topics override it with max.message.bytes.";
+    "max.decompressed.message.bytes" Int "2147483639" between(1.0, 2147483639.0), Medium ClusterWide,
+        "Maximum size of a record of a compressed batch, after decompression.";
     "num.io.threads" Int "8" at_least(1), High ClusterWide,
         "Threads that work on requests. Kept for compatibility; a dynamic update can at most halve or double the value.";
     "num.replica.alter.log.dirs.threads" Int null any(), High ReadOnly,

@@ -29,4 +29,6 @@ keys! {
         "Maximum number of share sessions of this broker. Must be at least group.share.max.size.";
     "group.share.persister.class.name" String "org.apache.kafka.server.share.persister.DefaultStatePersister" any(), Medium ReadOnly internal,
         "Java class that persists the state of share groups. For tests.";
+    "group.share.dlq.manager.class.name" String "org.apache.kafka.server.share.dlq.DefaultShareGroupDLQManager" any(), Medium ReadOnly internal,
+        "The Java class that writes to dead letter queues.";
 }

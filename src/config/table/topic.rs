@@ -23,6 +23,8 @@ keys! {
         "Age at which a segment is deleted; -1 means never.";
     "max.message.bytes" Int "1048588" at_least(0), Medium Resource,
         "Largest record batch that is accepted, in bytes, after compression.";
+    "max.decompressed.message.bytes" Int "2147483639" between(1.0, 2147483639.0), Medium Resource,
+        "Maximum size of a record of a compressed batch, after decompression.";
     "index.interval.bytes" Int "4096" at_least(0), Medium Resource,
         "Bytes of log between two entries of the offset index. Smaller values make lookups faster and the index larger.";
     "delete.retention.ms" Long "86400000" at_least(0), Medium Resource,
@@ -69,8 +71,14 @@ keys! {
         "Local retention size of a partition whose segments were copied to remote storage; -2 uses retention.bytes.";
     "remote.log.copy.disable" Boolean "false" any(), Medium Resource,
         "Stops copying segments to remote storage. Those that were copied can still be read.";
+    "remote.copy.lag.ms" Long "0" at_least(-1), Medium Resource,
+        "Minimum age of a segment before it is copied to remote storage; -1 for as late as local retention allows.";
+    "remote.copy.lag.bytes" Long "-1" at_least(-1), Medium Resource,
+        "Bytes that must follow a segment before it is copied to remote storage; -1 for as many as local retention allows.";
     "remote.log.delete.on.disable" Boolean "false" any(), Medium Resource,
         "Deletes the remote segments when remote storage is disabled for this topic.";
+    "errors.deadletterqueue.group.enable" Boolean "false" any(), Medium Resource,
+        "Permits share groups to use this topic as their dead letter queue.";
     "internal.segment.bytes" Int null any(), Medium Resource internal,
         "Segment size that may be below the usual minimum. For tests.";
 }

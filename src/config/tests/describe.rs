@@ -95,7 +95,7 @@ fn a_client_metrics_subscription_is_described() {
 fn configs_of_a_new_topic_are_sorted_by_name() {
     let overrides = settings(&[("segment.bytes", "2000000")]);
     let all = describe_new_topic(&node(), &overrides);
-    assert!(all.is_sorted_by_key(|d| d.name.clone()) && all.len() == 33);
+    assert!(all.is_sorted_by_key(|d| d.name.clone()) && all.len() == 37);
     let shown: Vec<String> = all.iter().filter(|d| !d.is_default()).map(line).collect();
     expect![[r#"
         max.message.bytes	2000000	3	3	--D	

@@ -3,9 +3,11 @@
 
 use std::sync::Arc;
 
-use super::check_local_retention;
+use super::{check_local_retention, has_duplicates};
 use crate::layers::{Misplaced, Settings, check_dynamic_value};
-use crate::{AlterConfigError, ConfigError, NodeConfig, TopicConfig, order};
+use crate::synonyms::listener_key;
+use crate::validator::Validator;
+use crate::{AlterConfigError, ConfigError, NodeConfig, Scope, TopicConfig, key, order};
 
 /// Validates dynamic broker configs by applying them to a copy of this node's configuration
 /// (`DynamicBrokerConfig.validate`). `new` replaces all per-broker configs if `per_broker` is true, and all
@@ -15,6 +17,7 @@ use crate::{AlterConfigError, ConfigError, NodeConfig, TopicConfig, order};
 /// `INVALID_REQUEST`, the code that Kafka's brokers return (KAFKA-13609).
 pub fn validate_broker_configs(node: &NodeConfig, new: &Settings, per_broker: bool) -> Result<(), AlterConfigError> {
     validate_broker_dynamic(new, per_broker)?;
+    new.iter().try_for_each(|(name, value)| reject_duplicates(name, value))?;
     let mut layers = node.layers().clone();
     match per_broker {
         true => layers.broker = Arc::new(new.clone()),
@@ -45,6 +48,16 @@ pub fn validate_broker_dynamic(new: &Settings, per_broker: bool) -> Result<(), A
     )?;
     new.iter().try_for_each(|(name, value)| check_dynamic_value(name, value)).map_err(AlterConfigError::request)?;
     reject_names(found.per_broker, "Cannot update these configs at default cluster level, broker id must be specified")
+}
+
+/// Rejects a list with a repeated entry. In a file, or once it is stored, the repetition is dropped instead.
+fn reject_duplicates(name: &str, value: &str) -> Result<(), AlterConfigError> {
+    match key(Scope::Broker, name).or_else(|| listener_key(name)) {
+        Some(key) if matches!(key.validator, Validator::List { .. }) && has_duplicates(value) => {
+            Err(AlterConfigError::request(format!("Configuration '{}' values must not be duplicated.", key.name)))
+        }
+        _ => Ok(()),
+    }
 }
 
 fn reject_names(mut names: Vec<String>, why: &str) -> Result<(), AlterConfigError> {
