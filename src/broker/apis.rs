@@ -19,6 +19,9 @@ use kafka_protocol::messages::{
 };
 use wire::committed_offsets::{OffsetCommit, OffsetFetch};
 use wire::log_dirs::DescribeLogDirs as DescribeLogDirsRequest;
+use wire::messages::streams_group_describe::StreamsGroupDescribeRequest;
+use wire::messages::streams_group_heartbeat::StreamsGroupHeartbeatRequest;
+use wire::messages::streams_group_topology_description_update::StreamsGroupTopologyDescriptionUpdateRequest;
 use wire::txn_markers::WriteTxnMarkersRequest;
 
 use crate::node::Node;
@@ -86,4 +89,7 @@ wire::apis!(Node {
     PushTelemetry(PushTelemetryRequest) 0..=0;
     ListConfigResources(ListConfigResourcesRequest) 0..=1;
     DescribeTopicPartitions(DescribeTopicPartitionsRequest) 0..=0;
+    StreamsGroupHeartbeat(StreamsGroupHeartbeatRequest) 0..=1;
+    StreamsGroupDescribe(StreamsGroupDescribeRequest) 0..=1;
+    StreamsGroupTopologyDescriptionUpdate(StreamsGroupTopologyDescriptionUpdateRequest) 0..=0;
 });

@@ -3,6 +3,7 @@
 
 mod cluster_view;
 mod shard;
+mod streams_topics;
 #[cfg(test)]
 mod tests;
 
@@ -20,16 +21,23 @@ use model::{ErrorCode, PartitionIndex, TopicName, TopicPartition};
 use parking_lot::Mutex;
 use replicas::{MetadataCache, Partition, ReplicaManager};
 use requests::Authorization;
+use telemetry::Counter;
 use wire::own_fields::{self, GroupHistory, TaggedFields};
 
 pub use self::shard::GroupShard;
 use self::shard::RegexRefreshes;
+pub use self::streams_topics::Patience;
+use self::streams_topics::StreamsTopics;
 
 /// The group coordinators of this broker, and their view of the cluster.
 pub struct GroupCoordinators {
     shards: Coordinators<GroupShard>,
     assignors: Vec<String>,
     cluster_view: Arc<Mutex<Arc<ClusterView>>>,
+    /// Creates the internal topics of streams groups.
+    pub streams_topics: Arc<StreamsTopics>,
+    /// The rebalances that heartbeats have started in streams groups.
+    pub streams_rebalances: Counter,
 }
 
 /// The pending reply to a request of type `C`, or the error if the request could not be sent.
@@ -55,7 +63,7 @@ impl GroupCoordinators {
             commit_timeout_ms: config.groups.offsets_commit_timeout_ms.into(),
         };
         let runtime = Runtime::new(runtime_config, RegexRefreshes::default(), new_state_machine);
-        Self { shards: Coordinators::new(runtime), assignors, cluster_view: Arc::default() }
+        Self { shards: Coordinators::new(runtime), assignors, cluster_view: Arc::default(), streams_topics: Arc::default(), streams_rebalances: Counter::default() }
     }
 
     /// Returns the names of the server-side assignors that consumer groups may use.
@@ -161,8 +169,17 @@ impl GroupCoordinators {
 
 /// Returns true if the new consumer group protocol is enabled in the cluster and on this broker (KIP-848).
 pub fn has_consumer_groups(metadata: &MetadataCache) -> bool {
-    metadata.config().groups.rebalance_protocols.iter().any(|it| it == "consumer")
-        && metadata.published().image.feature("group.version") >= 1
+    has_protocol(metadata, "consumer", "group.version")
+}
+
+/// Returns true if streams groups are enabled in the cluster and on this broker (KIP-1071).
+pub fn has_streams_groups(metadata: &MetadataCache) -> bool {
+    has_protocol(metadata, "streams", "streams.version")
+}
+
+fn has_protocol(metadata: &MetadataCache, protocol: &str, feature: &str) -> bool {
+    metadata.config().groups.rebalance_protocols.iter().any(|it| it == protocol)
+        && metadata.published().image.feature(feature) >= 1
 }
 
 /// Returns the names and ids of the topics deleted between `before` and `image`.

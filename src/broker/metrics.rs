@@ -11,6 +11,7 @@ mod process;
 mod rates;
 mod replicas;
 mod requests;
+mod streams_groups;
 mod subscriptions;
 #[cfg(test)]
 mod tests;
@@ -41,6 +42,7 @@ use crate::groups::GroupCoordinators;
 use crate::lifecycle::BrokerLifecycle;
 use crate::peers::Connector;
 use groups::Groups;
+use streams_groups::StreamsGroups;
 use metadata::UncleanElections;
 use rates::Rates;
 
@@ -208,12 +210,14 @@ impl NodePages {
         }
         let (Some((broker, connections)), Some(pool)) = (broker, &self.pool) else { return page.into_text() };
         requests::write(&mut page, broker, connections, self.starts_interval());
+        let streams_groups = StreamsGroups::collect(&broker.groups).await;
         let groups = Groups::collect(&broker.replicas, &broker.groups, pool).await;
         // Write the remaining metrics on a blocking thread: thousands of partitions take milliseconds to format.
         let broker = broker.clone();
         let written = host::task::blocking(move || {
             replicas::write(&mut page, &broker.replicas);
             groups.write(&mut page);
+            streams_groups.write(&mut page);
             broker.metrics.clients.write(&mut page, host::clock::uptime());
             page.into_text()
         });

@@ -33,7 +33,7 @@ const NO_LINGER: &str = "records are appended immediately";
 const FOR_TESTS: &str = "it exists for Apache Kafka's own tests";
 const NO_TIERS: &str = "tiered storage is not supported";
 const NO_SHARE_GROUPS: &str = "share groups are not supported";
-const NO_STREAMS_GROUPS: &str = "streams groups are not supported";
+const NO_WARMUPS: &str = "as in Apache Kafka 4.4, no warm-up tasks are assigned";
 
 /// The refused keys, with the reason and the harmless values.
 const REFUSED: &[(&str, &str, &[&str])] = &[
@@ -41,6 +41,7 @@ const REFUSED: &[(&str, &str, &[&str])] = &[
     ("alter.config.policy.class.name", NO_JAVA, &[]),
     ("principal.builder.class", NO_JAVA, &[]),
     ("client.quota.callback.class", NO_JAVA, &[]),
+    ("group.streams.topology.description.plugin.class", NO_JAVA, &[]),
     (
         "sasl.oauthbearer.jwt.validator.class",
         NO_JAVA,
@@ -118,8 +119,10 @@ const IGNORED: &[(&str, &str)] = &[
     ("errors.deadletterqueue.", NO_SHARE_GROUPS),
     ("group.share.", NO_SHARE_GROUPS),
     ("share.", NO_SHARE_GROUPS),
-    ("group.streams.", NO_STREAMS_GROUPS),
-    ("streams.", NO_STREAMS_GROUPS),
+    ("group.streams.num.warmup.replicas", NO_WARMUPS),
+    ("streams.num.warmup.replicas", NO_WARMUPS),
+    ("group.streams.assignor.offload.enable", NO_POOLS),
+    ("streams.assignor.offload.enable", NO_POOLS),
 ];
 
 impl Key {

@@ -135,6 +135,19 @@ sections! {
         consumer_regex_refresh_interval_ms: i32 = "group.consumer.regex.refresh.interval.ms",
     }
 
+    /// Streams groups (KIP-1071).
+    StreamsGroupsConfig {
+        streams_session_timeout_ms: i32 = "group.streams.session.timeout.ms",
+        streams_heartbeat_interval_ms: i32 = "group.streams.heartbeat.interval.ms",
+        streams_assignment_interval_ms: i32 = "group.streams.assignment.interval.ms",
+        streams_initial_rebalance_delay_ms: i32 = "group.streams.initial.rebalance.delay.ms",
+        num_standby_replicas: i32 = "group.streams.num.standby.replicas",
+        rack_aware_assignment_tags: Vec<String> = "group.streams.rack.aware.assignment.tags",
+        streams_task_offset_interval_ms: i32 = "group.streams.task.offset.interval.ms",
+        streams_acceptable_recovery_lag: i64 = "group.streams.acceptable.recovery.lag",
+        streams_max_size: i32 = "group.streams.max.size",
+    }
+
     /// Idempotent producers and transactions.
     TransactionsConfig {
         state_log_min_isr: i32 = "transaction.state.log.min.isr",

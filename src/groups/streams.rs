@@ -31,6 +31,7 @@ mod topology;
 
 pub use assignor::STICKY;
 pub(crate) use commit::TaskFence;
+pub use configured::MAX_INPUT_PARTITIONS;
 pub use describe::{DescribedStreamsGroup, DescribedStreamsMember, StreamsGroupDescribe};
 pub use endpoints::{EndpointPartitions, TopicPartitions};
 pub use group::StreamsGroup;

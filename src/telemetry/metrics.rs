@@ -249,6 +249,10 @@ metrics! {
 
     Gauge GROUPS "kafka.coordinator.group:type=GroupMetadataManager,name=NumGroups"
         "Groups that this broker coordinates.";
+    Gauge STREAMS_GROUPS "kafka.server:type=group-coordinator-metrics[streams-group-count]"
+        "Streams groups that this broker coordinates, by state.";
+    Counter STREAMS_REBALANCES "kafka.server:type=group-coordinator-metrics[streams-group-rebalance-count]"
+        "Rebalances that heartbeats have started in streams groups, other than by leaving.";
     Gauge BROKERS "kafka_brokers" "Registered brokers that are not fenced.";
     Gauge BROKER_INFO "kafka_broker_info" "Always 1. The labels give the id and address of this broker.";
     Gauge TOPIC_PARTITIONS "kafka_topic_partitions" "Partitions of the topic. Reported by the leader of partition 0.";

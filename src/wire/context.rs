@@ -373,6 +373,11 @@ impl Context {
         self.version() >= 3
     }
 
+    /// StreamsGroupHeartbeat: returns whether the client understands the status MISSING_CLIENT_TAGS (v1).
+    pub fn knows_missing_client_tags(&self) -> bool {
+        self.version() >= 1
+    }
+
     /// ConsumerGroupHeartbeat: returns whether the client generates its member id (v1, KIP-1082).
     pub fn client_generates_member_id(&self) -> bool {
         self.version() >= 1

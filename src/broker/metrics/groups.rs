@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use client::{Address, Pool};
 use coordinator_runtime::coordinator_result;
+use groups::streams::StreamsGroupDescribe;
 use groups::{ConsumerGroupDescribe, DescribeGroup, ListGroups, ListedGroup, OffsetFetch};
 use host::task::{JoinSet, TimeSlice};
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
@@ -160,6 +161,10 @@ async fn member_count(coordinators: &GroupCoordinators, listed: &ListedGroup) ->
     let group = listed.group.clone();
     if listed.group_type == "consumer" {
         let described = coordinator_result(coordinators.send(&listed.group, ConsumerGroupDescribe(group))).await;
+        return Some(described.ok()?.ok()?.members.len());
+    }
+    if listed.group_type == "streams" {
+        let described = coordinator_result(coordinators.send(&listed.group, StreamsGroupDescribe(group))).await;
         return Some(described.ok()?.ok()?.members.len());
     }
     let describe = DescribeGroup { group, knows_missing_groups: false };

@@ -50,7 +50,7 @@ keys! {
     "streams.num.warmup.replicas" Int "2" at_least(0), Medium Resource internal,
         "Maximum number of warm-up tasks in a streams group.";
     "streams.rack.aware.assignment.tags" List "" list(), Low Resource,
-        "The client tags over whose values standby tasks are spread.";
+        "The client tags that members should have; those without get a warning. The sticky assignor does not use them.";
     "streams.acceptable.recovery.lag" Long "10000" at_least(0), Medium Resource internal,
         "A member whose state lags by at most this many records counts as caught up.";
     "streams.assignor.name" String null any(), Medium Resource,

@@ -138,7 +138,7 @@ keys! {
     "group.streams.max.warmup.replicas" Int "20" at_least(0), Medium ReadOnly internal,
         "The highest streams.num.warmup.replicas that a group can set.";
     "group.streams.rack.aware.assignment.tags" List "" list(), Low ReadOnly,
-        "The client tags over whose values standby tasks are spread.";
+        "The client tags that members should have; those without get a warning. The sticky assignor does not use them.";
     "group.streams.topology.description.plugin.class" Class null any(), Medium ReadOnly,
         "The Java class that stores the descriptions of topologies.";
     "group.streams.acceptable.recovery.lag" Long "10000" at_least(0), Medium ReadOnly internal,

@@ -18,6 +18,10 @@ const READERS: [&str; 4] = ["node.rs", "listeners.rs", "providers.rs", "topic.rs
 /// Keys whose whole effect is to limit other settings.
 fn is_limit(name: &str) -> bool {
     name == "broker.id"
+        || name.starts_with("group.streams.min.")
+        || name.starts_with("group.streams.max.") && name != "group.streams.max.size"
+        // Their only valid value is the one assignor.
+        || matches!(name, "group.streams.assignors" | "streams.assignor.name")
         || name.starts_with("group.consumer.min.")
         || name.starts_with("group.consumer.max.") && name.ends_with(".ms")
 }

@@ -17,7 +17,7 @@ use crate::ClusterView;
 
 /// The most partitions that the subtopologies of a group may read together. It bounds the number of tasks, so that the
 /// assignment of a single member fits in a batch of the default size, and the lists for interactive queries.
-const MAX_INPUT_PARTITIONS: i64 = 50_000;
+pub const MAX_INPUT_PARTITIONS: i64 = 50_000;
 
 /// What follows from a topology and the topics that exist (`ConfiguredTopology`).
 #[derive(Clone, Debug, Default, PartialEq)]

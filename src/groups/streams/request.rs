@@ -8,7 +8,7 @@ use model::{ApiError, ErrorCode};
 use super::endpoints::EndpointPartitions;
 use super::member::{Endpoint, MemberMetadata};
 use super::status::Status;
-use super::tasks::{HeldTasks, TaskOffsets, Tasks};
+use super::tasks::{HeldTasks, Role, TaskOffsets, Tasks};
 use super::topology::{InternalTopic, Topology};
 use crate::modern::STATIC_LEAVE;
 
@@ -102,7 +102,7 @@ impl StreamsGroupHeartbeat {
         match (self.member_epoch, &self.topology) {
             (0, _) if self.rebalance_timeout_ms.is_none() => invalid("RebalanceTimeoutMs must be provided in first request."),
             (0, _) if !self.owned.as_ref().is_some_and(Tasks::is_empty) => {
-                let role = self.owned.iter().flatten().next().map_or(super::tasks::Role::Active, |(role, _)| *role);
+                let role = self.owned.iter().flatten().next().map_or(Role::Active, |(role, _)| *role);
                 invalid(&format!("{role:?}Tasks must be empty when (re-)joining."))
             }
             (0, None) => invalid("Topology must be non-null when (re-)joining."),

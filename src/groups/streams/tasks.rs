@@ -28,6 +28,11 @@ pub enum Role {
     Warmup,
 }
 
+impl Role {
+    /// All roles, in the order in which messages and records list their tasks.
+    pub const ALL: [Self; 3] = [Self::Active, Self::Standby, Self::Warmup];
+}
+
 /// A task in a role.
 pub type Task = (Role, TaskId);
 
