@@ -7,7 +7,8 @@
 //!
 //! A heartbeat runs through these modules: `session` opens a `Draft` (a working copy of the group), `heartbeat` updates
 //! the member, `subscription` bumps the group epoch, `target` computes the target assignment, `reconcile` moves the
-//! member one step towards its target, and `session` writes the draft's records.
+//! member one step towards its target, and the draft's records are written. `modern` has what share and streams
+//! groups do in the same way.
 
 pub mod assignor;
 mod check;
@@ -16,7 +17,6 @@ mod commit;
 mod describe;
 mod embedded;
 mod group;
-mod hash;
 mod heartbeat;
 pub(crate) mod invariants;
 mod leave;
@@ -36,9 +36,11 @@ mod tests;
 
 pub(crate) use commit::{CommitValidator, ConsumerCommitter};
 pub use describe::{DescribedConsumer, DescribedConsumerGroup, NamedPartitions};
-pub use group::{ConsumerGroup, GroupState, ResolvedRegex, Subscribers};
+pub use group::{ConsumerGroup, ResolvedRegex, Subscribers};
 pub use heartbeat::ConsumerGroupHeartbeatResult;
-pub use member::{Member, MemberState};
+pub use member::Member;
 pub use model::ApiError;
 pub use regex_refresh::{RegexRefresh, ResolvedRegexes};
 pub(crate) use soft_state::SoftState;
+
+pub use crate::modern::{GroupState, MemberState};

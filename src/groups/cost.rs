@@ -48,7 +48,9 @@ impl Groups {
     fn has_many(&self, state: &State, group: &str) -> bool {
         match state.group(group) {
             Some(Group::Consumer(group)) => group.len() > MANY,
-            _ => self.classic_group(group).is_some_and(|classic| classic.members.len() > MANY),
+            None | Some(Group::Classic(_)) => {
+                self.classic_group(group).is_some_and(|classic| classic.members.len() > MANY)
+            }
         }
     }
 }

@@ -16,6 +16,7 @@
 //!    deleted, and [`Event::Expire`] periodically.
 //!
 //! `classic/` holds the classic protocol, `consumer/` the consumer protocol (KIP-848), `offsets/` committed offsets.
+//! `modern/` holds what all groups but classic ones have in common.
 //!
 //! Architecture invariant: an event must change each group at most once. Records are applied to the [`State`] only
 //! after the event has been handled, so a second change would not see the first. If a change must be visible within the
@@ -28,6 +29,7 @@ mod cost;
 mod event;
 mod history;
 mod manage;
+pub mod modern;
 mod offsets;
 pub mod protocol;
 mod record;
@@ -79,6 +81,7 @@ pub struct Groups {
     /// Classic groups with members or pending members. Any other classic group exists only as its record in [`State`].
     classic_groups: BTreeMap<GroupId, Box<classic::ClassicGroup>>,
     consumer: consumer::SoftState,
+    topic_checks: modern::TopicChecks,
     history: Histories,
     /// The timer that fired in the last event, kept so that it can be re-armed if the append is rejected.
     fired_timer: Option<(GroupId, Timer)>,
@@ -93,6 +96,7 @@ impl Groups {
             timers: Timers::default(),
             classic_groups: BTreeMap::new(),
             consumer: consumer::SoftState::default(),
+            topic_checks: modern::TopicChecks::default(),
             history: Histories::new(Timestamp(0)),
             fired_timer: None,
         }
@@ -177,16 +181,17 @@ impl Machine for Groups {
                     self.on_timer(state, at.now, group, timer, &mut out);
                 }
             }
-            Event::RegexesResolved(resolved) => self.on_regexes_resolved(state, at.now, resolved, &mut out),
+            Event::RegexesResolved(resolved) => self.on_regexes_resolved(state, resolved, &mut out),
             Event::ClusterView(cluster) => {
                 self.consumer.on_cluster_view(&self.cluster, &cluster);
+                self.topic_checks.on_cluster_view(&self.cluster, &cluster);
                 self.cluster = cluster;
             }
             Event::TopicsDeleted(topics) => offsets::delete_topic_offsets(state, &topics, &mut out),
             Event::DeleteOrphanedOffsets => offsets::delete_orphaned_offsets(state, &self.cluster, &mut out),
             Event::Expire => {
                 offsets::delete_orphaned_offsets(state, &self.cluster, &mut out);
-                self.consumer.retain_consumer_groups(state);
+                self.topic_checks.retain_modern_groups(state);
                 // Use the earlier of the wall and steady clocks: expiring late is safer than expiring early.
                 self.expire(state, at.wall.min(at.now), &mut out);
             }
@@ -315,17 +320,21 @@ impl Groups {
 
     /// Handles a timer that is due.
     fn on_timer(&mut self, state: &State, now: Timestamp, group: GroupId, timer: Timer, out: &mut Decision) {
-        let is_consumer = matches!(state.group(&group), Some(Group::Consumer(_)));
-        match timer {
-            Timer::Join => self.on_join_deadline(now, &group, out),
-            Timer::Sync => self.on_sync_deadline(now, &group, out),
-            Timer::Session(member) if is_consumer => {
+        match (state.group(&group), timer) {
+            (_, Timer::Join) => self.on_join_deadline(now, &group, out),
+            (_, Timer::Sync) => self.on_sync_deadline(now, &group, out),
+            (None | Some(Group::Classic(_)), Timer::Session(member)) => {
+                self.on_session_deadline(now, &group, &member, out);
+            }
+            (Some(Group::Consumer(_)), Timer::Session(member)) => {
                 self.on_member_deadline(state, now, &group, &member, SESSION_EXPIRED, out);
             }
-            Timer::Session(member) => self.on_session_deadline(now, &group, &member, out),
-            Timer::Revocation(member) => self.on_revocation_deadline(state, now, &group, &member, out),
-            Timer::Rejoin(member) => self.on_member_deadline(state, now, &group, &member, NOT_REJOINED, out),
-            Timer::Resync(member) => self.on_member_deadline(state, now, &group, &member, NOT_SYNCED, out),
+            (None | Some(Group::Classic(_)), Timer::Revocation(_)) => {}
+            (Some(Group::Consumer(_)), Timer::Revocation(member)) => {
+                self.on_revocation_deadline(state, now, &group, &member, out);
+            }
+            (_, Timer::Rejoin(member)) => self.on_member_deadline(state, now, &group, &member, NOT_REJOINED, out),
+            (_, Timer::Resync(member)) => self.on_member_deadline(state, now, &group, &member, NOT_SYNCED, out),
         }
     }
 

@@ -88,7 +88,7 @@ impl Groups {
             Group::Consumer(group) => {
                 group.tombstones(id, &mut out.records);
                 self.timers.cancel_all(id);
-                self.consumer.forget(id);
+                self.forget(id);
             }
         }
     }

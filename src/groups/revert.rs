@@ -7,6 +7,7 @@ use machine::EventContext;
 
 use crate::classic::GroupState;
 use crate::consumer::ConsumerGroup;
+use crate::modern::ModernGroup;
 use crate::{Decision, Effect, Group, Groups, Record, State};
 
 /// The delay before a timer fires again after a rejected write, in milliseconds
@@ -49,7 +50,7 @@ impl Groups {
             self.close_classic_group(&id, out);
             self.timers.cancel_all(&id);
         }
-        self.consumer.forget(group);
+        self.forget(group);
         match saved {
             None => {}
             Some((id, Group::Classic(saved))) => self.load_classic_group(at.now, id, saved, out),
@@ -64,6 +65,6 @@ impl Groups {
 fn group_of(record: &Record) -> Option<&str> {
     match record {
         Record::GroupMetadata(key, _) => Some(&key.group),
-        record => ConsumerGroup::of(record).map(|(group, _)| group),
+        record => ConsumerGroup::group_id(record).map(|(group, _)| group),
     }
 }

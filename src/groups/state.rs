@@ -58,7 +58,7 @@ impl State {
             Record::Unsupported(_, key, None) => {
                 self.unsupported.remove_mut(key.group.as_str());
             }
-            record => self.replay_consumer(record),
+            record => self.replay_modern::<ConsumerGroup>(record),
         }
     }
 
@@ -66,29 +66,6 @@ impl State {
     fn ensure_group(&mut self, id: &str) {
         if !self.groups.contains_key(id) {
             self.groups.insert_mut(id.into(), Group::Classic(Arc::default()));
-        }
-    }
-
-    /// Applies a record of a consumer group. If the consumer group does not exist yet, any record other than a
-    /// tombstone creates it.
-    ///
-    /// The new group replaces any classic group with the same id. This can happen after compaction: a consumer group's
-    /// offset commits may then come before its other records, and replaying those commits creates a simple (classic)
-    /// group.
-    fn replay_consumer(&mut self, record: &Record) {
-        let Some((id, tombstone)) = ConsumerGroup::of(record) else { return };
-        if matches!(self.groups.get(id), Some(Group::Consumer(_))) {
-            if tombstone && matches!(record, Record::ConsumerGroupMetadata(..)) {
-                self.groups.remove_mut(id);
-                return;
-            }
-        } else if tombstone {
-            return;
-        } else {
-            self.groups.insert_mut(id.into(), Group::Consumer(ConsumerGroup::default()));
-        }
-        if let Some(Group::Consumer(group)) = self.groups.get_mut(id) {
-            group.replay(record);
         }
     }
 }

@@ -68,7 +68,7 @@ impl Groups {
     ) {
         let id = group.id.clone();
         self.timers.cancel_all(&id);
-        self.consumer.forget(&id);
+        self.forget(&id);
         out.records.push(group.record(|member| member.assignment.clone()));
         self.classic_groups.insert(id.clone(), group);
         self.with_classic(now, &id, out, |group, ctx| {

@@ -40,11 +40,11 @@ impl Groups {
                     out.respond(to, joined);
                     return;
                 }
-                _ if !request.member.is_empty() => {
+                None | Some(Group::Consumer(_)) if !request.member.is_empty() => {
                     out.respond(to, JoinGroupResult::failed(ErrorCode::UnknownMemberId, &request.member));
                     return;
                 }
-                other => {
+                other @ (None | Some(Group::Consumer(_))) => {
                     // Create the classic group. If an empty consumer group has the same id, delete that group first.
                     if let Some(Group::Consumer(group)) = other {
                         group.tombstones(&id, &mut creation_records);

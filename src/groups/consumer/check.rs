@@ -3,8 +3,8 @@
 use model::ErrorCode;
 
 use super::ApiError;
-use super::member::{LEAVE, STATIC_LEAVE};
 use crate::ConsumerGroupHeartbeat;
+use crate::modern::{LEAVE, STATIC_LEAVE};
 
 impl ConsumerGroupHeartbeat {
     /// Validates the request, given the names of the supported assignors. Call this before looking up the group's

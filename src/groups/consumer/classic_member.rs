@@ -13,11 +13,11 @@ use model::{ErrorCode, Timestamp};
 use super::ApiError;
 use super::embedded;
 use super::group::ConsumerGroup;
-use super::heartbeat::{check_instance_id, require_static, unknown_member};
-use super::member::{Member, MemberState};
+use super::member::Member;
 use super::partitions::without_epochs;
 use super::records::Draft;
 use crate::history::with_reason;
+use crate::modern::{GroupMember, MemberState, check_instance_id, require_static, unknown_member};
 use crate::records::ClassicProtocol;
 use crate::{Decision, Groups, Heartbeat, LeaveGroup, LeaveMemberResult, SyncGroup, SyncGroupResult, Timer};
 

@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use model::{ErrorCode, PartitionIndex, TopicId, TopicName};
+use model::{PartitionIndex, TopicId, TopicName};
 
 use super::ApiError;
 use super::group::ConsumerGroup;
 use super::member::Member;
 use super::partitions::{Partitions, without_epochs};
-use crate::{ClusterView, Group, Groups, State};
+use crate::{ClusterView, Groups, State};
 
 /// A consumer group as ConsumerGroupDescribe returns it.
 #[derive(Clone, Debug, PartialEq)]
@@ -51,12 +51,7 @@ pub struct NamedPartitions {
 impl Groups {
     /// Handles ConsumerGroupDescribe.
     pub(crate) fn describe_consumer(&self, state: &State, id: &str) -> Result<DescribedConsumerGroup, ApiError> {
-        let not_found = |message| Err(ApiError::new(ErrorCode::GroupIdNotFound, message));
-        match state.group(id) {
-            Some(Group::Consumer(group)) => Ok(self.described(group)),
-            Some(_) => not_found(format!("Group {id} is not a consumer group.")),
-            None => not_found(format!("Group {id} not found.")),
-        }
+        state.find(id).map(|group| self.described(group))
     }
 
     fn described(&self, group: &ConsumerGroup) -> DescribedConsumerGroup {

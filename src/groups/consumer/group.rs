@@ -2,34 +2,25 @@
 //! replaying the group's records.
 
 use std::collections::BTreeSet;
+use std::ops::Deref;
 use std::sync::Arc;
 
 use model::{PartitionIndex, Timestamp, TopicId, TopicName};
 
-use super::member::{LEAVE, Member};
+use super::member::Member;
 use super::partitions::{AssignedPartitions, Partitions, each};
+use crate::modern::{Change, LEAVE, Membership, ModernGroup};
 use crate::records::*;
-use crate::{Map, MemberId, Record};
+use crate::{Group, Map, Record};
 
 /// A consumer group. Cloning is cheap, because its maps are copy-on-write.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct ConsumerGroup {
-    /// The group epoch, which is bumped by changes of members, subscriptions and topics.
-    pub epoch: i32,
-    /// The hash of the subscribed topics' metadata (KIP-1101), as of the last bump of the group epoch.
-    pub metadata_hash: i64,
+    membership: Membership<Member, Partitions>,
     /// True if the group still has a partition metadata record that needs a tombstone. Kafka wrote such records before
     /// version 4.1.
     pub has_partition_metadata: bool,
-    /// The epoch of the target assignment; -1 if the target was deleted.
-    pub assignment_epoch: i32,
-    /// The time at which the target assignment was computed; 0 if it never was.
-    pub assigned_at: Timestamp,
-    members: Map<MemberId, Arc<Member>>,
-    target: Map<MemberId, Arc<Partitions>>,
     resolved_regexes: Map<Arc<str>, Arc<ResolvedRegex>>,
-    /// Member ids by instance id.
-    static_members: Map<Arc<str>, MemberId>,
     /// The number of subscriptions to each subscribed topic.
     topics: Map<TopicName, Subscribers>,
     /// The number of members that subscribe to each regular expression.
@@ -60,92 +51,10 @@ pub struct Subscribers {
     pub by_regex: usize,
 }
 
-/// The state of a consumer group (`ConsumerGroupState`), derived from its epochs and members.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum GroupState {
-    /// The group has no members.
-    Empty,
-    /// The group epoch is higher than the epoch of the target assignment.
-    Assigning,
-    /// Some member has not reached its target assignment.
-    Reconciling,
-    /// All members have reached their target assignment.
-    Stable,
-}
-
-impl GroupState {
-    /// The name that clients see.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Empty => "Empty",
-            Self::Assigning => "Assigning",
-            Self::Reconciling => "Reconciling",
-            Self::Stable => "Stable",
-        }
-    }
-}
-
-/// A new group. Its epochs start at 1, because member epoch 0 means "rejoin". If they started at 0, the first member
-/// could be given epoch 0 while it waits for its assignment.
-impl Default for ConsumerGroup {
-    fn default() -> Self {
-        Self {
-            epoch: 1,
-            metadata_hash: 0,
-            has_partition_metadata: false,
-            assignment_epoch: 1,
-            assigned_at: Timestamp(0),
-            members: Map::default(),
-            target: Map::default(),
-            resolved_regexes: Map::default(),
-            static_members: Map::default(),
-            topics: Map::default(),
-            regex_subscribers: Map::default(),
-            owners: Map::default(),
-            classic_members: 0,
-        }
-    }
-}
-
 impl ConsumerGroup {
-    /// Returns true if the group has no members.
-    pub fn is_empty(&self) -> bool {
-        self.members.is_empty()
-    }
-
-    /// The number of members.
-    pub fn len(&self) -> usize {
-        self.members.size()
-    }
-
     /// The number of members that use the classic protocol.
     pub fn classic_members(&self) -> usize {
         self.classic_members
-    }
-
-    /// The members, in the order of their ids.
-    pub fn members(&self) -> impl Iterator<Item = &Arc<Member>> {
-        self.members.values()
-    }
-
-    /// The member with this id.
-    pub fn member(&self, id: &str) -> Option<&Arc<Member>> {
-        self.members.get(id)
-    }
-
-    /// The member with this instance id.
-    pub fn static_member(&self, instance: &str) -> Option<&Arc<Member>> {
-        self.members.get(self.static_members.get(instance)?)
-    }
-
-    /// The target assignment of a member.
-    pub fn target(&self, member: &str) -> Arc<Partitions> {
-        self.target.get(member).cloned().unwrap_or_default()
-    }
-
-    /// Returns true if there is a record of the member's target assignment.
-    pub fn has_target(&self, member: &str) -> bool {
-        self.target.contains_key(member)
     }
 
     /// The topics that a regular expression matched, if it was resolved.
@@ -175,23 +84,10 @@ impl ConsumerGroup {
 
     /// Returns true if all members subscribe to the same topics, which lets the assignor use a simpler algorithm.
     pub fn is_homogeneous(&self) -> bool {
-        let all = self.members.size();
+        let all = self.len();
         match self.regex_subscribers.values().next() {
             None => self.topics.values().all(|topic| topic.by_name == all),
             Some(count) => *count == all && self.topics.values().all(|topic| topic.by_name == 0 && topic.by_regex == 1),
-        }
-    }
-
-    /// Returns the state of the group.
-    pub fn state(&self) -> GroupState {
-        if self.members.is_empty() {
-            GroupState::Empty
-        } else if self.epoch > self.assignment_epoch {
-            GroupState::Assigning
-        } else if self.members.values().any(|member| !member.is_reconciled_to(self.assignment_epoch)) {
-            GroupState::Reconciling
-        } else {
-            GroupState::Stable
         }
     }
 
@@ -199,33 +95,65 @@ impl ConsumerGroup {
     /// sorts last wins.
     pub fn preferred_assignor(&self) -> Option<&str> {
         let mut votes = std::collections::BTreeMap::<&str, usize>::new();
-        for assignor in self.members.values().filter_map(|member| member.assignor.as_deref()) {
+        for assignor in self.members().filter_map(|member| member.assignor.as_deref()) {
             *votes.entry(assignor).or_default() += 1;
         }
         votes.into_iter().max_by_key(|(_, votes)| *votes).map(|(name, _)| name)
     }
+}
 
-    /// Returns a record's group id, and whether the record is a tombstone. Returns `None` if the record does not
-    /// describe a consumer group.
-    pub(crate) fn of(record: &Record) -> Option<(&str, bool)> {
-        match record {
-            Record::ConsumerGroupMetadata(key, value) => Some((&key.group_id, value.is_none())),
-            Record::ConsumerGroupPartitionMetadata(key, value) => Some((&key.group_id, value.is_none())),
-            Record::ConsumerGroupMemberMetadata(key, value) => Some((&key.group_id, value.is_none())),
-            Record::ConsumerGroupTargetAssignmentMetadata(key, value) => Some((&key.group_id, value.is_none())),
-            Record::ConsumerGroupTargetAssignmentMember(key, value) => Some((&key.group_id, value.is_none())),
-            Record::ConsumerGroupCurrentMemberAssignment(key, value) => Some((&key.group_id, value.is_none())),
-            Record::ConsumerGroupRegularExpression(key, value) => Some((&key.group_id, value.is_none())),
-            _ => None,
-        }
+impl Deref for ConsumerGroup {
+    type Target = Membership<Member, Partitions>;
+
+    fn deref(&self) -> &Self::Target {
+        &self.membership
+    }
+}
+
+impl ModernGroup for ConsumerGroup {
+    type Member = Member;
+    type Assignment = Partitions;
+
+    const KIND: &'static str = "consumer";
+
+    fn of(group: &Group) -> Option<&Self> {
+        if let Group::Consumer(group) = group { Some(group) } else { None }
     }
 
-    /// Applies one record of this group.
-    pub(crate) fn replay(&mut self, record: &Record) {
+    fn of_mut(group: &mut Group) -> Option<&mut Self> {
+        if let Group::Consumer(group) = group { Some(group) } else { None }
+    }
+
+    fn into_group(self) -> Group {
+        Group::Consumer(self)
+    }
+
+    fn group_id(record: &Record) -> Option<(&str, Change)> {
+        Some(match record {
+            Record::ConsumerGroupMetadata(key, value) => (&key.group_id, Change::of_main(value)),
+            Record::ConsumerGroupPartitionMetadata(key, value) => (&key.group_id, Change::of_part(value)),
+            Record::ConsumerGroupMemberMetadata(key, value) => (&key.group_id, Change::of_part(value)),
+            Record::ConsumerGroupTargetAssignmentMetadata(key, value) => (&key.group_id, Change::of_part(value)),
+            Record::ConsumerGroupTargetAssignmentMember(key, value) => (&key.group_id, Change::of_part(value)),
+            Record::ConsumerGroupCurrentMemberAssignment(key, value) => (&key.group_id, Change::of_part(value)),
+            Record::ConsumerGroupRegularExpression(key, value) => (&key.group_id, Change::of_part(value)),
+            _ => return None,
+        })
+    }
+
+    fn target_record(group: &str, member: &str, target: &Partitions) -> Record {
+        super::records::target_record(group, member, target)
+    }
+
+    fn target_epoch_record(group: &str, epoch: i32, at: Timestamp) -> Record {
+        super::records::target_epoch_record(group, epoch, at)
+    }
+
+    fn replay(&mut self, record: &Record) {
         match record {
             Record::ConsumerGroupMetadata(_, Some(value)) => {
-                self.epoch = value.epoch;
-                self.metadata_hash = value.metadata_hash;
+                self.membership.epoch = value.epoch;
+                self.membership.metadata_hash = value.metadata_hash;
             }
             Record::ConsumerGroupPartitionMetadata(_, value) => self.has_partition_metadata = value.is_some(),
             Record::ConsumerGroupMemberMetadata(key, Some(value)) => {
@@ -233,16 +161,13 @@ impl ConsumerGroup {
             }
             Record::ConsumerGroupMemberMetadata(key, None) => self.remove(&key.member_id),
             Record::ConsumerGroupTargetAssignmentMetadata(_, value) => {
-                self.assignment_epoch = value.as_ref().map_or(-1, |value| value.assignment_epoch);
-                self.assigned_at = value.as_ref().map_or(Timestamp(0), |value| value.assignment_timestamp);
+                self.membership
+                    .set_target_epoch(value.as_ref().map(|it| (it.assignment_epoch, it.assignment_timestamp)));
             }
-            Record::ConsumerGroupTargetAssignmentMember(key, Some(value)) => {
-                let topics = value.topic_partitions.iter();
-                let target = topics.map(|it| (it.topic_id, it.partitions.iter().copied().collect())).collect();
-                self.target.insert_mut(key.member_id.as_str().into(), Arc::new(target));
-            }
-            Record::ConsumerGroupTargetAssignmentMember(key, None) => {
-                self.target.remove_mut(key.member_id.as_str());
+            Record::ConsumerGroupTargetAssignmentMember(key, value) => {
+                let topic = |it: &TopicPartition| (it.topic_id, it.partitions.iter().copied().collect());
+                let target = value.as_ref().map(|value| value.topic_partitions.iter().map(topic).collect());
+                self.membership.set_target(&key.member_id, target);
             }
             Record::ConsumerGroupCurrentMemberAssignment(key, Some(value)) => {
                 self.update_member(&key.member_id, |member| member.set_assignment(value));
@@ -257,7 +182,9 @@ impl ConsumerGroup {
             _ => {}
         }
     }
+}
 
+impl ConsumerGroup {
     fn replay_regex(&mut self, regex: &str, value: &Option<ConsumerGroupRegularExpressionValue>) {
         if let Some(old) = self.resolved_regexes.get(regex).cloned() {
             old.topics
@@ -274,14 +201,11 @@ impl ConsumerGroup {
 
     /// Changes a member, or creates it, and updates the indexes.
     fn update_member(&mut self, id: &str, change: impl FnOnce(&mut Member)) {
-        let old = self.members.get(id).cloned();
+        let old = self.member(id).cloned();
         let mut member = old.as_deref().cloned().unwrap_or_else(|| Member::new(id.into()));
         change(&mut member);
         let member = Arc::new(member);
         self.remove_from_indexes(old.as_deref(), Some(&member));
-        if let Some(instance) = &member.instance {
-            self.static_members.insert_mut(instance.clone(), member.id.clone());
-        }
         if let Some(regex) = &member.regex {
             let count = self.regex_subscribers.get(regex).copied().unwrap_or(0);
             self.regex_subscribers.insert_mut(regex.clone(), count + 1);
@@ -295,22 +219,18 @@ impl ConsumerGroup {
             }
         }
         self.classic_members += usize::from(member.classic.is_some());
-        self.members.insert_mut(member.id.clone(), member);
+        self.membership.put_member(member);
     }
 
     fn remove(&mut self, id: &str) {
-        let Some(old) = self.members.get(id).cloned() else { return };
-        self.members.remove_mut(id);
-        self.remove_from_indexes(Some(&old), None);
+        let old = self.membership.remove_member(id);
+        self.remove_from_indexes(old.as_deref(), None);
     }
 
     /// Removes a member's old state from the indexes, but keeps its topic counts if `new` subscribes to the same
     /// topics.
     fn remove_from_indexes(&mut self, old: Option<&Member>, new: Option<&Member>) {
         let Some(old) = old else { return };
-        if let Some(instance) = old.instance.as_ref().filter(|it| self.static_members.get(*it) == Some(&old.id)) {
-            self.static_members.remove_mut(instance);
-        }
         if let Some(regex) = &old.regex {
             match self.regex_subscribers.get(regex).copied().unwrap_or(0) {
                 0 | 1 => drop(self.regex_subscribers.remove_mut(regex)),

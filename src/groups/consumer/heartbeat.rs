@@ -8,9 +8,10 @@ use model::{ErrorCode, Timestamp};
 
 use super::ApiError;
 use super::group::ConsumerGroup;
-use super::member::{LEAVE, Member, STATIC_LEAVE};
+use super::member::Member;
 use super::partitions::{Partitions, without_epochs};
 use super::records::Draft;
+use crate::modern::{self, LEAVE, ModernGroup, STATIC_LEAVE, check_instance_id, require_static, unknown_member};
 use crate::{ConsumerGroupHeartbeat, Decision, Groups, State};
 
 /// The member's epoch and assignment (`ConsumerGroupHeartbeatResponse`).
@@ -90,31 +91,26 @@ impl Groups {
             heartbeat_interval_ms: interval_override.unwrap_or(self.settings.consumer.heartbeat_interval_ms),
             assignment: send_assignment.then(|| without_epochs(&updated.assigned)),
         };
-        self.close_draft(now, draft, out)?;
+        let (id, after) = (draft.id.clone(), draft.group.clone());
+        self.close_draft(draft, out)?;
+        self.finish_upgrade(now, &id, &after, out);
         self.start_regex_refresh(refresh, out);
         Ok(result)
     }
 
-    /// Returns GROUP_MAX_SIZE_REACHED if the group has no room for the member. A returning static member always fits:
-    /// it takes the place of the existing member with the same instance id.
+    /// Returns GROUP_MAX_SIZE_REACHED if the group has no room for the member.
     pub(crate) fn check_group_size(
         &self,
         group: &ConsumerGroup,
         member: &str,
         instance: Option<&str>,
     ) -> Result<(), ApiError> {
-        let max_size = self.settings.consumer.max_size;
-        let is_returning = instance.is_some_and(|instance| group.static_member(instance).is_some());
-        if group.len() as i64 >= i64::from(max_size) && group.member(member).is_none() && !is_returning {
-            let message = format!("The consumer group has reached its maximum capacity of {max_size} members.");
-            return Err(ApiError::new(ErrorCode::GroupMaxSizeReached, message));
-        }
-        Ok(())
+        group.check_size(ConsumerGroup::KIND, self.settings.consumer.max_size, member, instance)
     }
 
     /// Bumps the group epoch if the subscription or the metadata of the subscribed topics has changed.
     pub(crate) fn refresh_group_epoch(&mut self, draft: &mut Draft, subscription_changed: bool) {
-        if !subscription_changed && !self.consumer.must_check_topics(&draft.id, &self.cluster) {
+        if !subscription_changed && !self.topic_checks.must_check(&draft.id, &self.cluster) {
             return;
         }
         self.bump_group_epoch(draft, subscription_changed);
@@ -204,25 +200,9 @@ fn update_member(member: &mut Member, request: &ConsumerGroupHeartbeat) {
     member.classic = None;
 }
 
-/// Validates the member epoch. The previous epoch is accepted too, because the response with the new epoch may have
-/// been lost. In that case, every partition that the request lists as owned must still be assigned to the member.
 fn check_epoch(member: &Member, received: i32, owned: Option<&Partitions>) -> Result<(), ApiError> {
-    if received == 0 || received == member.epoch {
-        return Ok(());
-    }
-    let known = member.epoch;
-    let relation = if received > known { "greater" } else { "smaller" };
-    if received < known
-        && received == member.previous_epoch
-        && owned.is_some_and(|owned| owns_only_assigned(owned, member))
-    {
-        return Ok(());
-    }
-    let message = format!(
-        "The consumer group member has a {relation} member epoch ({received}) than the one known by the group \
-         coordinator ({known}). The member must abandon all its partitions and rejoin."
-    );
-    Err(ApiError::new(ErrorCode::FencedMemberEpoch, message))
+    let owns_only_assigned = || owned.is_some_and(|owned| owns_only_assigned(owned, member));
+    modern::check_epoch::<ConsumerGroup>(member, received, owns_only_assigned)
 }
 
 fn owns_only_assigned(owned: &Partitions, member: &Member) -> bool {
@@ -230,23 +210,4 @@ fn owns_only_assigned(owned: &Partitions, member: &Member) -> bool {
         let assigned = member.assigned.get(topic);
         assigned.is_some_and(|assigned| partitions.iter().all(|partition| assigned.contains_key(partition)))
     })
-}
-
-pub(crate) fn unknown_member(group: &str, member: &str) -> ApiError {
-    ApiError::new(ErrorCode::UnknownMemberId, format!("Member {member} is not a member of group {group}."))
-}
-
-/// Returns UNKNOWN_MEMBER_ID if there is no static member with this instance id.
-pub(crate) fn require_static(member: Option<Arc<Member>>, instance: &str) -> Result<Arc<Member>, ApiError> {
-    let unknown = || ApiError::new(ErrorCode::UnknownMemberId, format!("Instance id {instance} is unknown."));
-    member.ok_or_else(unknown)
-}
-
-/// Returns FENCED_INSTANCE_ID unless the member id owns the instance id.
-pub(crate) fn check_instance_id(member: &Member, received: &str, instance: &str) -> Result<(), ApiError> {
-    if &*member.id == received {
-        return Ok(());
-    }
-    let message = format!("Static member {received} with instance id {instance} was fenced by member {}.", member.id);
-    Err(ApiError::new(ErrorCode::FencedInstanceId, message))
 }

@@ -10,6 +10,7 @@ use super::assignor::{GroupAssignment, GroupSpec};
 use super::group::ConsumerGroup;
 use super::member::Member;
 use super::partitions::{Partitions, each, epoch_of};
+use crate::modern::ModernGroup;
 use crate::{Group, Record, State};
 
 /// Checks the epochs in the records of one event against the state before it.
@@ -18,7 +19,7 @@ pub(crate) fn assert_epochs_rise(state: &State, records: &[Record]) {
         return;
     }
     for record in records {
-        let Some(Group::Consumer(before)) = ConsumerGroup::of(record).and_then(|(id, _)| state.group(id)) else {
+        let Some(Group::Consumer(before)) = ConsumerGroup::group_id(record).and_then(|(id, _)| state.group(id)) else {
             continue;
         };
         match record {

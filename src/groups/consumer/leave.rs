@@ -2,14 +2,16 @@
 
 use std::collections::BTreeSet;
 
-use model::{ErrorCode, Timestamp};
+use model::Timestamp;
 
 use super::ApiError;
-use super::heartbeat::{ConsumerGroupHeartbeatResult, check_instance_id, require_static, unknown_member};
-use super::member::{Member, MemberState, STATIC_LEAVE};
+use super::group::ConsumerGroup;
+use super::heartbeat::ConsumerGroupHeartbeatResult;
+use super::member::Member;
 use super::partitions::AssignedPartitions;
 use super::records::Draft;
 use crate::history::NOT_REVOKED;
+use crate::modern::{GroupMember, STATIC_LEAVE, check_instance_id, require_static, unknown_member};
 use crate::{ConsumerGroupHeartbeat, Decision, Group, GroupId, Groups, MemberId, State};
 
 impl Groups {
@@ -21,12 +23,7 @@ impl Groups {
         out: &mut Decision,
     ) -> Result<ConsumerGroupHeartbeatResult, ApiError> {
         let id = &request.group;
-        let not_found = |message| Err(ApiError::new(ErrorCode::GroupIdNotFound, message));
-        let group = match state.group(id) {
-            Some(Group::Consumer(group)) => group,
-            Some(_) => return not_found(format!("Group {id} is not a consumer group.")),
-            None => return not_found(format!("Group {id} not found.")),
-        };
+        let group = state.find::<ConsumerGroup>(id)?;
         let member = match &request.instance {
             None => group.member(&request.member).cloned().ok_or_else(|| unknown_member(id, &request.member))?,
             Some(instance) => {
@@ -39,7 +36,7 @@ impl Groups {
         if request.instance.is_some() && request.member_epoch == STATIC_LEAVE {
             draft.write_assignment(&left_temporarily(&member));
             draft.explain(member.names(), "left temporarily: its partitions stay assigned until its session expires");
-            self.close_draft(now, draft, out)?;
+            self.close_draft(draft, out)?;
         } else {
             draft.explain(member.names(), "left");
             self.fence_members(now, draft, std::slice::from_ref(&member.id), out);
@@ -77,7 +74,7 @@ impl Groups {
             }
         }
         self.bump_group_epoch(&mut draft, true);
-        self.write_draft(now, draft, out);
+        self.write_draft(draft, out);
     }
 
     /// Fences a member that missed a deadline, such as its session timeout. `reason` goes into the group's rebalance
@@ -99,8 +96,7 @@ impl Groups {
         }
     }
 
-    /// Fences a member that has not revoked its partitions in time. A static member that left temporarily is exempt:
-    /// only its session timeout applies.
+    /// Fences a member that has not revoked its partitions in time.
     pub(crate) fn on_revocation_deadline(
         &mut self,
         state: &State,
@@ -110,8 +106,7 @@ impl Groups {
         out: &mut Decision,
     ) {
         let Some(Group::Consumer(group)) = state.group(id) else { return };
-        let is_late = |member: &Member| member.state == MemberState::UnrevokedPartitions && member.epoch >= 0;
-        if group.member(member).is_some_and(|member| is_late(member)) {
+        if group.member(member).is_some_and(|member| member.is_revoking()) {
             self.on_member_deadline(state, now, id, member, NOT_REVOKED, out);
         }
     }

@@ -6,12 +6,9 @@ use std::sync::Arc;
 use model::{PartitionIndex, TopicName};
 
 use super::partitions::AssignedPartitions;
+use crate::MemberId;
+use crate::modern::{GroupMember, MemberState};
 use crate::records::*;
-
-/// The member epoch that a member sends in its heartbeat to leave the group.
-pub const LEAVE: i32 = -1;
-/// The member epoch that a static member sends in its heartbeat to leave temporarily.
-pub const STATIC_LEAVE: i32 = -2;
 
 /// A member of a consumer group.
 #[derive(Clone, Debug, PartialEq)]
@@ -48,40 +45,6 @@ pub struct Member {
     pub classic: Option<ClassicMemberMetadata>,
 }
 
-/// The state of a member's reconciliation (`MemberState`). See the module `reconcile` for the transitions.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum MemberState {
-    /// The member holds its full assignment for its member epoch.
-    Stable,
-    /// The member has to revoke partitions before it can advance to the next epoch.
-    UnrevokedPartitions,
-    /// The member waits for partitions that other members have not revoked yet.
-    UnreleasedPartitions,
-    /// An unrecognized state, written by a newer version of Kafka. The member has to rejoin.
-    Unknown,
-}
-
-impl MemberState {
-    /// Returns the code that represents this state in records.
-    pub fn code(self) -> i8 {
-        match self {
-            Self::Stable => 0,
-            Self::UnrevokedPartitions => 1,
-            Self::UnreleasedPartitions => 2,
-            Self::Unknown => 127,
-        }
-    }
-
-    fn from_code(code: i8) -> Self {
-        match code {
-            0 => Self::Stable,
-            1 => Self::UnrevokedPartitions,
-            2 => Self::UnreleasedPartitions,
-            _ => Self::Unknown,
-        }
-    }
-}
-
 impl Member {
     /// Creates a member without a subscription.
     pub fn new(id: Arc<str>) -> Self {
@@ -102,16 +65,6 @@ impl Member {
             revoking: AssignedPartitions::new(),
             classic: None,
         }
-    }
-
-    /// Returns true if the member has reached `epoch` and holds exactly its target assignment.
-    pub fn is_reconciled_to(&self, epoch: i32) -> bool {
-        self.state == MemberState::Stable && self.epoch == epoch
-    }
-
-    /// Returns the member id, the `client.id` and the address, for the group's rebalance history.
-    pub(crate) fn names(&self) -> [&str; 3] {
-        [&self.id, &self.client_id, &self.client_host]
     }
 
     /// Sets the member epoch. The old one becomes the previous epoch, even if the two are equal.
@@ -167,6 +120,36 @@ impl Member {
         self.state = MemberState::from_code(value.state);
         self.assigned = from_record(&value.assigned_partitions, value.member_epoch);
         self.revoking = from_record(&value.partitions_pending_revocation, value.member_epoch);
+    }
+}
+
+impl GroupMember for Member {
+    fn id(&self) -> &MemberId {
+        &self.id
+    }
+
+    fn instance(&self) -> Option<&Arc<str>> {
+        self.instance.as_ref()
+    }
+
+    fn epoch(&self) -> i32 {
+        self.epoch
+    }
+
+    fn previous_epoch(&self) -> i32 {
+        self.previous_epoch
+    }
+
+    fn state(&self) -> MemberState {
+        self.state
+    }
+
+    fn rebalance_timeout_ms(&self) -> i32 {
+        self.rebalance_timeout_ms
+    }
+
+    fn names(&self) -> [&str; 3] {
+        [&self.id, &self.client_id, &self.client_host]
     }
 }
 

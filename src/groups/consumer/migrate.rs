@@ -11,11 +11,12 @@ use model::{ErrorCode, Timestamp};
 use super::ApiError;
 use super::embedded::{self, UnreadableAssignment};
 use super::group::ConsumerGroup;
-use super::member::{Member, MemberState};
+use super::member::Member;
 use super::partitions::{Partitions, with_epoch};
 use super::records::Draft;
 use crate::classic::ClassicGroup;
 use crate::history::NO_MEMBER;
+use crate::modern::MemberState;
 use crate::records::{ClassicMemberMetadata, ClassicProtocol, GroupMetadataKey};
 use crate::{Decision, GroupId, Groups, MemberId, Record};
 
@@ -36,7 +37,7 @@ impl Groups {
         let generation = group.generation;
         draft.explain(NO_MEMBER, "became a consumer group: a member uses the consumer protocol");
         members.iter().for_each(|(member, _)| draft.write_metadata(member));
-        let hash = self.metadata_hash(&draft.group);
+        let hash = self.metadata_hash(draft.group.topics().keys());
         draft.write_epoch(generation, hash);
         members.iter().for_each(|(member, target)| draft.write_target(&member.id, target));
         draft.write_target_epoch(generation, Timestamp(0));

@@ -12,8 +12,9 @@
 
 use model::{PartitionIndex, TopicId};
 
-use super::member::{Member, MemberState};
+use super::member::Member;
 use super::partitions::{AssignedPartitions, Partitions};
+use crate::modern::MemberState;
 
 /// The target assignment of a member, and the input from its heartbeat.
 pub struct ReconcileInput<'a> {

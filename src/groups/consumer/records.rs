@@ -7,44 +7,13 @@ use model::Timestamp;
 use super::group::{ConsumerGroup, ResolvedRegex};
 use super::member::Member;
 use super::partitions::Partitions;
-use crate::history::event;
 use crate::records::*;
-use crate::{Decision, GroupEvent, GroupId, Record};
+use crate::{GroupId, Record};
 
-/// A working copy of a consumer group, together with the records that change it. Each record is applied to the copy
-/// immediately, so that later changes see its effect.
-#[derive(Debug)]
-pub(crate) struct Draft {
-    /// The group id.
-    pub id: GroupId,
-    /// The group with all changes.
-    pub group: ConsumerGroup,
-    /// The records of the changes.
-    pub records: Vec<Record>,
-    /// True if the metadata hash was computed from the current topics.
-    pub topics_checked: bool,
-    /// The events to add to the group's rebalance history, which explains why the group rebalanced.
-    pub events: Vec<GroupEvent>,
-}
+/// The pending changes of a consumer group.
+pub(crate) type Draft = crate::modern::Draft<ConsumerGroup>;
 
 impl Draft {
-    /// Creates a draft of an existing or a new group.
-    pub(crate) fn of(id: &str, group: Option<&ConsumerGroup>) -> Self {
-        let group = group.cloned().unwrap_or_default();
-        Self { id: id.into(), group, records: vec![], topics_checked: false, events: vec![] }
-    }
-
-    /// Queues an event for the group's history. The event is dropped unless the draft is passed to `Decision::write`.
-    /// `member` holds the member id, the `client.id` and the address.
-    pub(crate) fn explain(&mut self, member: [&str; 3], reason: &str) {
-        self.events.push(event(member, reason));
-    }
-
-    fn write(&mut self, record: Record) {
-        self.group.replay(&record);
-        self.records.push(record);
-    }
-
     /// Writes a member's metadata.
     pub(crate) fn write_metadata(&mut self, member: &Member) {
         self.write(Record::ConsumerGroupMemberMetadata(metadata_key(&self.id, &member.id), Some(member.metadata())));
@@ -54,25 +23,6 @@ impl Draft {
     pub(crate) fn write_assignment(&mut self, member: &Member) {
         let key = assignment_key(&self.id, &member.id);
         self.write(Record::ConsumerGroupCurrentMemberAssignment(key, Some(member.assignment())));
-    }
-
-    /// Writes a member's target assignment.
-    pub(crate) fn write_target(&mut self, member: &str, target: &Partitions) {
-        let topic = |(topic_id, partitions): (&_, &std::collections::BTreeSet<_>)| TopicPartition {
-            topic_id: *topic_id,
-            partitions: partitions.iter().copied().collect(),
-            ..Default::default()
-        };
-        let topic_partitions = target.iter().map(topic).collect();
-        let value = ConsumerGroupTargetAssignmentMemberValue { topic_partitions, ..Default::default() };
-        self.write(Record::ConsumerGroupTargetAssignmentMember(target_key(&self.id, member), Some(value)));
-    }
-
-    /// Writes the epoch of the target assignment.
-    pub(crate) fn write_target_epoch(&mut self, assignment_epoch: i32, assignment_timestamp: Timestamp) {
-        let value =
-            ConsumerGroupTargetAssignmentMetadataValue { assignment_epoch, assignment_timestamp, ..Default::default() };
-        self.write(Record::ConsumerGroupTargetAssignmentMetadata(target_epoch_key(&self.id), Some(value)));
     }
 
     /// Writes the group epoch.
@@ -111,13 +61,21 @@ impl Draft {
     }
 }
 
-impl Decision {
-    /// Adds the records and events of a draft.
-    pub(crate) fn write(&mut self, draft: Draft) {
-        let Draft { id, records, events, .. } = draft;
-        self.records.extend(records);
-        self.events.extend(events.into_iter().map(|event| (id.clone(), event)));
-    }
+pub(super) fn target_record(group: &str, member: &str, target: &Partitions) -> Record {
+    let topic = |(topic_id, partitions): (&_, &std::collections::BTreeSet<_>)| TopicPartition {
+        topic_id: *topic_id,
+        partitions: partitions.iter().copied().collect(),
+        ..Default::default()
+    };
+    let topic_partitions = target.iter().map(topic).collect();
+    let value = ConsumerGroupTargetAssignmentMemberValue { topic_partitions, ..Default::default() };
+    Record::ConsumerGroupTargetAssignmentMember(target_key(group, member), Some(value))
+}
+
+pub(super) fn target_epoch_record(group: &str, assignment_epoch: i32, assignment_timestamp: Timestamp) -> Record {
+    let value =
+        ConsumerGroupTargetAssignmentMetadataValue { assignment_epoch, assignment_timestamp, ..Default::default() };
+    Record::ConsumerGroupTargetAssignmentMetadata(target_epoch_key(group), Some(value))
 }
 
 impl ConsumerGroup {
@@ -138,37 +96,37 @@ impl ConsumerGroup {
     }
 }
 
-fn group_key(group: &GroupId) -> ConsumerGroupMetadataKey {
-    ConsumerGroupMetadataKey { group_id: group.to_string(), ..Default::default() }
+fn group_key(group: &str) -> ConsumerGroupMetadataKey {
+    ConsumerGroupMetadataKey { group_id: group.to_owned(), ..Default::default() }
 }
 
-fn metadata_key(group: &GroupId, member: &str) -> ConsumerGroupMemberMetadataKey {
-    ConsumerGroupMemberMetadataKey { group_id: group.to_string(), member_id: member.to_owned(), ..Default::default() }
+fn metadata_key(group: &str, member: &str) -> ConsumerGroupMemberMetadataKey {
+    ConsumerGroupMemberMetadataKey { group_id: group.to_owned(), member_id: member.to_owned(), ..Default::default() }
 }
 
-fn assignment_key(group: &GroupId, member: &str) -> ConsumerGroupCurrentMemberAssignmentKey {
+fn assignment_key(group: &str, member: &str) -> ConsumerGroupCurrentMemberAssignmentKey {
     ConsumerGroupCurrentMemberAssignmentKey {
-        group_id: group.to_string(),
+        group_id: group.to_owned(),
         member_id: member.to_owned(),
         ..Default::default()
     }
 }
 
-fn target_key(group: &GroupId, member: &str) -> ConsumerGroupTargetAssignmentMemberKey {
+fn target_key(group: &str, member: &str) -> ConsumerGroupTargetAssignmentMemberKey {
     ConsumerGroupTargetAssignmentMemberKey {
-        group_id: group.to_string(),
+        group_id: group.to_owned(),
         member_id: member.to_owned(),
         ..Default::default()
     }
 }
 
-fn target_epoch_key(group: &GroupId) -> ConsumerGroupTargetAssignmentMetadataKey {
-    ConsumerGroupTargetAssignmentMetadataKey { group_id: group.to_string(), ..Default::default() }
+fn target_epoch_key(group: &str) -> ConsumerGroupTargetAssignmentMetadataKey {
+    ConsumerGroupTargetAssignmentMetadataKey { group_id: group.to_owned(), ..Default::default() }
 }
 
-fn regex_key(group: &GroupId, regex: &str) -> ConsumerGroupRegularExpressionKey {
+fn regex_key(group: &str, regex: &str) -> ConsumerGroupRegularExpressionKey {
     ConsumerGroupRegularExpressionKey {
-        group_id: group.to_string(),
+        group_id: group.to_owned(),
         regular_expression: regex.to_owned(),
         ..Default::default()
     }

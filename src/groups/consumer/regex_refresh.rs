@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use model::{Timestamp, TopicName};
+use model::TopicName;
 
 use super::group::ResolvedRegex;
 use super::pattern;
@@ -58,13 +58,7 @@ impl Groups {
 
     /// Writes a record for each expression, listing the topics that it matched. Bumps the group epoch if the matches
     /// have changed. Skips expressions without subscribers.
-    pub(crate) fn on_regexes_resolved(
-        &mut self,
-        state: &State,
-        now: Timestamp,
-        resolved: ResolvedRegexes,
-        out: &mut Decision,
-    ) {
+    pub(crate) fn on_regexes_resolved(&mut self, state: &State, resolved: ResolvedRegexes, out: &mut Decision) {
         self.consumer.refreshing_regexes.remove(&resolved.group);
         let Some(Group::Consumer(group)) = state.group(&resolved.group) else { return };
         let mut draft = Draft::of(&resolved.group, Some(group));
@@ -83,6 +77,6 @@ impl Groups {
             draft.explain(NO_MEMBER, "the topics that match the members' regular expressions have changed");
         }
         self.bump_group_epoch(&mut draft, changed);
-        self.write_draft(now, draft, out);
+        self.write_draft(draft, out);
     }
 }

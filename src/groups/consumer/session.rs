@@ -1,61 +1,38 @@
-//! Opens and writes drafts (pending changes) of a consumer group, and manages the timeouts of the group's members.
-
-use std::sync::Arc;
+//! Opens drafts (pending changes) of a consumer group, and manages the timeouts of the group's members.
 
 use model::{ErrorCode, Timestamp};
 
 use super::group::ConsumerGroup;
-use super::member::{Member, MemberState};
+use super::member::Member;
 use super::partitions::Partitions;
 use super::reconcile::{MustRejoin, ReconcileInput, reconcile};
 use super::records::Draft;
 use super::{ApiError, invariants, target};
-use crate::{ClusterView, Decision, Group, GroupConfig, GroupId, Groups, Record, State, Timer};
+use crate::modern::{GroupMember, wrong_kind};
+use crate::{ClusterView, Decision, Group, GroupId, Groups, State, Timer};
 
 impl Groups {
     /// Returns a draft of a consumer group. If a member is joining (`joins`), a missing group is created and an empty
     /// classic group is replaced. A non-empty classic group is upgraded on a join if its members and the configuration
     /// allow it.
     pub(crate) fn open_draft(&mut self, state: &State, id: &str, joins: bool) -> Result<Draft, ApiError> {
-        let not_found = |message| Err(ApiError::new(ErrorCode::GroupIdNotFound, message));
         match state.group(id) {
             Some(Group::Consumer(group)) => Ok(Draft::of(id, Some(group))),
             None if joins => Ok(Draft::of(id, None)),
-            None => not_found(format!("Consumer group {id} not found.")),
+            None => Err(ApiError::new(ErrorCode::GroupIdNotFound, format!("Consumer group {id} not found."))),
             Some(Group::Classic(_)) if joins => self.upgrade(id),
-            Some(Group::Classic(_)) => not_found(format!("Group {id} is not a consumer group.")),
+            Some(Group::Classic(_)) => Err(wrong_kind::<ConsumerGroup>(id)),
         }
     }
 
-    /// Writes the draft's records. Fails with UNKNOWN_SERVER_ERROR if they are too large for the offsets topic.
-    pub(crate) fn close_draft(&mut self, now: Timestamp, draft: Draft, out: &mut Decision) -> Result<(), ApiError> {
-        const PER_RECORD: usize = 32;
-        let bytes = |record: &Record| record.encoded_len().ok().map(|bytes| PER_RECORD + bytes);
-        let total = draft.records.iter().map(bytes).sum::<Option<usize>>();
-        if total.is_none_or(|total| total > self.settings.max_batch_bytes) {
-            return Err(ApiError::code(ErrorCode::UnknownServerError));
-        }
-        self.write_draft(now, draft, out);
-        Ok(())
-    }
-
-    /// Writes the draft's records. If the draft converts a classic group, also drops that group's in-memory state and
-    /// restarts its members' sessions.
-    pub(crate) fn write_draft(&mut self, now: Timestamp, draft: Draft, out: &mut Decision) {
-        for member in self.close_classic_group(&draft.id, out) {
-            if let Some(member) = draft.group.member(&member).cloned() {
-                self.start_session(now, &draft.id, &member);
+    /// Drops the in-memory state of the classic group that `group` replaces, if there is one, and restarts its members'
+    /// sessions.
+    pub(crate) fn finish_upgrade(&mut self, now: Timestamp, id: &GroupId, group: &ConsumerGroup, out: &mut Decision) {
+        for member in self.close_classic_group(id, out) {
+            if let Some(member) = group.member(&member) {
+                self.start_session(now, id, member);
             }
         }
-        if draft.topics_checked {
-            self.consumer.mark_topics_checked(&draft.id, &self.cluster);
-        }
-        out.write(draft);
-    }
-
-    /// The group's configuration overrides, if any.
-    pub(crate) fn group_config(&self, id: &str) -> Option<&GroupConfig> {
-        self.cluster.configs.get(id)
     }
 
     /// Moves the member one step towards its target assignment, and starts or cancels the timer for revoking
@@ -82,12 +59,7 @@ impl Groups {
         invariants::assert_step(&draft.group, &member, &next);
         draft.write_assignment(&next);
         if next.classic.is_none() {
-            let timer = Timer::Revocation(next.id.clone());
-            if next.state == MemberState::UnrevokedPartitions {
-                self.timers.set(&draft.id, timer, now.plus_ms(next.rebalance_timeout_ms.into()));
-            } else {
-                self.timers.cancel(&draft.id, timer);
-            }
+            self.set_revocation_timer(now, &draft.id, &next);
         } else if next.epoch != member.epoch {
             // This function never starts a revocation timer for a classic member, but `load_consumer_group` may have
             // started one. Cancel that timer, because it applied to the member's old epoch.
@@ -112,24 +84,9 @@ impl Groups {
         config.unwrap_or(self.settings.consumer.session_timeout_ms)
     }
 
-    /// Starts the member timers that are not running yet. Called after the group is loaded. Also called after a
-    /// rejected append, because the rollback may restore members that were removed.
+    /// Starts the member timers that are not running yet.
     pub(crate) fn load_consumer_group(&mut self, now: Timestamp, id: &GroupId, group: &ConsumerGroup) {
-        let session_deadline = now.plus_ms(self.session_timeout_ms(id).into());
-        for member in group.members() {
-            self.timers.set_if_absent(id, Timer::Session(member.id.clone()), session_deadline);
-            if member.state == MemberState::UnrevokedPartitions {
-                let at = now.plus_ms(member.rebalance_timeout_ms.into());
-                self.timers.set_if_absent(id, Timer::Revocation(member.id.clone()), at);
-            }
-        }
-    }
-
-    /// Cancels all timers of a member.
-    pub(crate) fn cancel_member_timers(&mut self, id: &GroupId, member: &Arc<str>) {
-        for timer in [Timer::Session, Timer::Revocation, Timer::Rejoin, Timer::Resync] {
-            self.timers.cancel(id, timer(member.clone()));
-        }
+        self.load_members(now, id, group, self.session_timeout_ms(id));
     }
 }
 

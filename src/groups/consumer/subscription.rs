@@ -4,11 +4,11 @@
 use model::{ErrorCode, Timestamp};
 
 use super::group::ConsumerGroup;
-use super::hash::{group_hash, topic_hash};
 use super::member::Member;
 use super::records::Draft;
 use super::{ApiError, pattern};
-use crate::history::{NO_MEMBER, STATIC_MEMBER_RETURNED, event, with_reason, with_topics};
+use crate::history::{STATIC_MEMBER_RETURNED, event, with_reason, with_topics};
+use crate::modern::GroupMember;
 use crate::{GroupId, Groups};
 
 /// The minimum time between two refreshes of a group's regular expressions, in milliseconds.
@@ -115,40 +115,23 @@ impl Groups {
 
     /// Bumps the group epoch if `force` is true or the metadata hash has changed.
     pub(crate) fn bump_group_epoch(&mut self, draft: &mut Draft, force: bool) {
-        let hash = self.metadata_hash(&draft.group);
-        draft.topics_checked = true;
-        if force || hash != draft.group.metadata_hash {
-            if !force {
-                draft.explain(
-                    NO_MEMBER,
-                    "subscribed topics were created or deleted, or their partitions or racks changed",
-                );
-            }
-            draft.write_epoch(draft.group.epoch.saturating_add(1), hash);
+        let hash = self.metadata_hash(draft.group.topics().keys());
+        if let Some(epoch) = draft.next_epoch(hash, force) {
+            draft.write_epoch(epoch, hash);
         }
     }
 
     /// Returns true if the metadata of the subscribed topics has changed since the group epoch was last bumped.
     pub(crate) fn have_topics_changed(&mut self, id: &GroupId, group: &ConsumerGroup) -> bool {
-        if !self.consumer.must_check_topics(id, &self.cluster) {
+        if !self.topic_checks.must_check(id, &self.cluster) {
             return false;
         }
-        let changed = self.metadata_hash(group) != group.metadata_hash;
+        let changed = self.metadata_hash(group.topics().keys()) != group.metadata_hash;
         // If the topics changed, do not mark them as checked. The caller only tells a classic member to rejoin. That
         // member's JoinGroup must detect the change again in order to bump the group epoch.
         if !changed {
-            self.consumer.mark_topics_checked(id, &self.cluster);
+            self.topic_checks.mark_checked(id, &self.cluster);
         }
         changed
-    }
-
-    /// Returns the metadata hash of the subscribed topics that exist (KIP-1101). Topic hashes are cached until topics
-    /// change.
-    pub(crate) fn metadata_hash(&mut self, group: &ConsumerGroup) -> i64 {
-        let Self { cluster, consumer, .. } = self;
-        let known = group.topics().keys().filter_map(|name| cluster.topic(name).map(|topic| (name, topic)));
-        group_hash(known.map(|(name, topic)| {
-            *consumer.topic_hashes.entry(name.clone()).or_insert_with(|| topic_hash(topic.id, name, &topic.racks))
-        }))
     }
 }

@@ -68,7 +68,10 @@ impl Groups {
     /// subscribes to. Returns `None` if no offsets expire in the group's current state
     /// (`ClassicGroup.offsetExpirationCondition`).
     fn expiration_base(&self, id: &GroupId, group: &Group) -> Option<ExpirationBase> {
-        let Group::Classic(saved) = group else { return Some(ExpirationBase::Commit) };
+        let saved = match group {
+            Group::Classic(saved) => saved,
+            Group::Consumer(_) => return Some(ExpirationBase::Commit),
+        };
         let (state, is_simple_group, since) = match self.classic_group(id) {
             None => {
                 let since = Some(saved.current_state_timestamp).filter(|it| it.0 != -1);

@@ -7,9 +7,10 @@ use model::{ErrorCode, Timestamp};
 use crate::consumer::ApiError;
 use crate::consumer::embedded::{self, Subscription};
 use crate::consumer::group::ConsumerGroup;
-use crate::consumer::heartbeat::{check_instance_id, replace_static_member, require_static};
+use crate::consumer::heartbeat::replace_static_member;
 use crate::consumer::member::Member;
 use crate::consumer::records::Draft;
+use crate::modern::{check_instance_id, require_static};
 use crate::records::{ClassicMemberMetadata, ClassicProtocol};
 use crate::{Decision, Groups, JoinGroup, JoinGroupResult, Timer};
 
@@ -120,7 +121,7 @@ impl Groups {
         }
         // Do not resolve the group's regular expressions to topics here. A later ConsumerGroupHeartbeat does that.
         let id = draft.id.clone();
-        self.close_draft(now, draft, out)?;
+        self.close_draft(draft, out)?;
         self.timers.cancel(&id, Timer::Rejoin(updated.id.clone()));
         self.start_session(now, &id, &updated);
         let sync_deadline = now.plus_ms(request.rebalance_timeout_ms.into());

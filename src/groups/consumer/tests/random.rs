@@ -7,6 +7,7 @@ use proptest::prelude::*;
 
 use super::super::partitions::each;
 use super::*;
+use crate::modern::GroupMember;
 
 /// The state of a client: its member id, its epoch and its partitions.
 #[derive(Clone, Debug)]
