@@ -77,7 +77,8 @@ pub fn random_sequences(folder: &Path, judged: Kind) -> Result<String> {
 /// # Errors
 /// Records differ.
 pub fn records(folder: &Path, judged: Kind, tools: &Tools) -> Result<String> {
-    let (actual, expected) = run_both(folder, judged, streams_groups::layout(layout()), |broker| records::run(broker, tools))?;
+    let (actual, expected) =
+        run_both(folder, judged, streams_groups::layout(layout()), |broker| records::run(broker, tools))?;
     records::compare(&expected, &actual)
 }
 

@@ -99,7 +99,13 @@ fn rejected(client: &mut Client) -> Result<()> {
         ("a future epoch", beat("s-refused", "a", 3)),
         ("an old epoch", beat("s-refused", "a", 1)),
         ("a task out of range", owns(beat("s-refused", "a", 2), &[4], &[])),
-        ("an unknown subtopology", with(owns(beat("s-refused", "a", 2), &[], &[]), json!({"WarmupTasks": [{"SubtopologyId": "9", "Partitions": [0]}]}))),
+        (
+            "an unknown subtopology",
+            with(
+                owns(beat("s-refused", "a", 2), &[], &[]),
+                json!({"WarmupTasks": [{"SubtopologyId": "9", "Partitions": [0]}]}),
+            ),
+        ),
         ("an offset twice", with(beat("s-refused", "a", 2), json!({"TaskOffsets": [offset, offset]}))),
         ("offsets", with(beat("s-refused", "a", 2), json!({"TaskOffsets": [offset]}))),
         ("end offsets", with(beat("s-refused", "a", 2), json!({"TaskEndOffsets": [offset]}))),
@@ -111,7 +117,11 @@ fn rejected(client: &mut Client) -> Result<()> {
     describe(client, "with offsets", "s-refused")?;
     send(client, "a third member", &joins("s-refused", "c"))?;
     send(client, "one member too many", &joins("s-refused", "d"))?;
-    send(client, "leaves and asks for a shutdown", &with(beat("s-refused", "c", -1), json!({"ShutdownApplication": true})))?;
+    send(
+        client,
+        "leaves and asks for a shutdown",
+        &with(beat("s-refused", "c", -1), json!({"ShutdownApplication": true})),
+    )?;
     send(client, "learns of the shutdown", &beat("s-refused", "b", 3))?;
     for member in ["a", "b"] {
         send(client, "leaves", &beat("s-refused", member, -1))?;

@@ -22,7 +22,8 @@ pub fn body(key: i16, version: i16, json: &Json) -> Result<Vec<u8>> {
 pub fn call(connection: &mut Connection, key: i16, version: i16, json: &Json) -> Result<Value> {
     let schemas = Schemas::kafka()?;
     let schema = schemas.of(key, "request")?;
-    let response = connection.exchange(schema.frame(&structure(&schema.fields, json, version)?, version, "judge")?)?;
+    let response =
+        connection.exchange(schema.frame(&structure(&schema.fields, json, version)?, version, "judge")?)?;
     // The header is the correlation id and a count of tagged fields.
     schemas.of(key, "response")?.read(response.get(5..).unwrap_or_default(), version)
 }

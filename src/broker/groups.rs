@@ -63,7 +63,13 @@ impl GroupCoordinators {
             commit_timeout_ms: config.groups.offsets_commit_timeout_ms.into(),
         };
         let runtime = Runtime::new(runtime_config, RegexRefreshes::default(), new_state_machine);
-        Self { shards: Coordinators::new(runtime), assignors, cluster_view: Arc::default(), streams_topics: Arc::default(), streams_rebalances: Counter::default() }
+        Self {
+            shards: Coordinators::new(runtime),
+            assignors,
+            cluster_view: Arc::default(),
+            streams_topics: Arc::default(),
+            streams_rebalances: Counter::default(),
+        }
     }
 
     /// Returns the names of the server-side assignors that consumer groups may use.

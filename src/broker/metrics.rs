@@ -42,9 +42,9 @@ use crate::groups::GroupCoordinators;
 use crate::lifecycle::BrokerLifecycle;
 use crate::peers::Connector;
 use groups::Groups;
-use streams_groups::StreamsGroups;
 use metadata::UncleanElections;
 use rates::Rates;
+use streams_groups::StreamsGroups;
 
 /// Minimum length of a time window for request latency quantiles, in milliseconds.
 const QUANTILES_INTERVAL_MS: u64 = 60_000;

@@ -10,7 +10,8 @@ use crate::layers::{Layers, Resolved, Settings, usable};
 use crate::listeners::{Listeners, ip_overrides};
 use crate::sections::{
     ControllerQuorumConfig, DelegationTokensConfig, FetchConfig, GroupCoordinatorConfig, KraftConfig, QuotasConfig,
-    ReplicationConfig, ServerConfig, ServerLogsConfig, SocketConfig, StreamsGroupsConfig, TopicsConfig, TransactionsConfig,
+    ReplicationConfig, ServerConfig, ServerLogsConfig, SocketConfig, StreamsGroupsConfig, TopicsConfig,
+    TransactionsConfig,
 };
 use crate::{ConfigError, Hint, Scope, Value, address, hint, parse_override, parse_properties, rules};
 

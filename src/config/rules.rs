@@ -74,7 +74,9 @@ fn groups(r: &Resolved) -> Result<(), ConfigError> {
     }
     // A group chooses its assignor by these names, so the class name of the sticky assignor would not do.
     if let Some(name) = r.list("group.streams.assignors").iter().find(|name| *name != "sticky") {
-        return Err(Rule(format!("group.streams.assignors contains {name}, but only the assignor sticky is supported")));
+        return Err(Rule(format!(
+            "group.streams.assignors contains {name}, but only the assignor sticky is supported"
+        )));
     }
     compare(r, "group.streams.num.standby.replicas", "<=", "group.streams.max.standby.replicas")?;
     compare(r, "group.streams.task.offset.interval.ms", ">=", "group.streams.min.task.offset.interval.ms")?;

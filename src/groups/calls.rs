@@ -6,6 +6,7 @@ use crate::GroupEvent;
 use crate::consumer::{ApiError, ConsumerGroupHeartbeatResult, DescribedConsumerGroup};
 use crate::request::*;
 use crate::response::*;
+use crate::streams::{DescribedStreamsGroup, StreamsGroupDescribe, StreamsGroupHeartbeat, StreamsGroupHeartbeatResult};
 
 machine::calls! {
     /// A request to the coordinator.
@@ -46,6 +47,10 @@ machine::calls! {
     ConsumerGroupHeartbeat(Box<ConsumerGroupHeartbeat>) -> Result<ConsumerGroupHeartbeatResult, ApiError>;
     /// ConsumerGroupDescribe (KIP-848), for one group.
     ConsumerGroupDescribe(ConsumerGroupDescribe) -> Result<DescribedConsumerGroup, ApiError>;
+    /// StreamsGroupHeartbeat (KIP-1071). The reply is the member's epoch and tasks.
+    StreamsGroupHeartbeat(Box<StreamsGroupHeartbeat>) -> Result<StreamsGroupHeartbeatResult, ApiError>;
+    /// StreamsGroupDescribe (KIP-1071), for one group.
+    StreamsGroupDescribe(StreamsGroupDescribe) -> Result<DescribedStreamsGroup, ApiError>;
     /// The rebalance history of one group: its most recent events, oldest first.
     GroupHistory(GroupHistory) -> Vec<GroupEvent>;
 }

@@ -34,7 +34,6 @@ mod target;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use commit::{CommitValidator, ConsumerCommitter};
 pub use describe::{DescribedConsumer, DescribedConsumerGroup, NamedPartitions};
 pub use group::{ConsumerGroup, ResolvedRegex, Subscribers};
 pub use heartbeat::ConsumerGroupHeartbeatResult;

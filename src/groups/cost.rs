@@ -32,6 +32,9 @@ impl Groups {
                 request.regex.as_ref().is_some_and(|regex| !regex.is_empty()) || self.has_many(state, &request.group)
             }
             Request::ConsumerGroupDescribe(request) => self.has_many(state, &request.0),
+            Request::StreamsGroupHeartbeat(request) => self.is_heavy_streams_heartbeat(state, request, MANY),
+            // A description copies the whole topology.
+            Request::StreamsGroupDescribe(_) => true,
             Request::ListGroups(_) => state.groups.size() > MANY,
             Request::DeleteGroup(_) | Request::OffsetDelete(_) => true,
             Request::EndTransaction(request) => state.offsets.has_many_pending(request.producer.id, MANY),
@@ -48,6 +51,7 @@ impl Groups {
     fn has_many(&self, state: &State, group: &str) -> bool {
         match state.group(group) {
             Some(Group::Consumer(group)) => group.len() > MANY,
+            Some(Group::Streams(group)) => group.len() > MANY,
             None | Some(Group::Classic(_)) => {
                 self.classic_group(group).is_some_and(|classic| classic.members.len() > MANY)
             }

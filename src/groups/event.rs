@@ -5,6 +5,7 @@ use std::sync::Arc;
 use model::{TopicId, TopicName};
 
 use crate::consumer::ResolvedRegexes;
+use crate::streams::StreamsSettings;
 use crate::{Map, Request};
 
 /// An input of the coordinator.
@@ -62,6 +63,8 @@ pub struct ClusterView {
     creations: (i64, u64),
     /// `group.consumer.assignment.interval.ms`, a dynamic configuration; `None` until it is known.
     pub consumer_assignment_interval_ms: Option<i32>,
+    /// The configuration of streams groups that have none of their own. A part of it is dynamic.
+    pub streams: StreamsSettings,
     /// Per-group configuration overrides, by group id (KIP-848).
     pub configs: Map<String, GroupConfig>,
 }
@@ -84,6 +87,8 @@ pub struct GroupConfig {
     pub consumer_heartbeat_interval_ms: Option<i32>,
     /// `consumer.assignment.interval.ms`.
     pub consumer_assignment_interval_ms: Option<i32>,
+    /// `streams.*`, completed with the broker's defaults.
+    pub streams: Option<StreamsSettings>,
 }
 
 /// The number of deleted topics that a view remembers.

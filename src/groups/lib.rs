@@ -39,6 +39,7 @@ mod response;
 mod revert;
 mod settings;
 mod state;
+pub mod streams;
 #[cfg(test)]
 mod tests;
 mod timers;
@@ -81,6 +82,7 @@ pub struct Groups {
     /// Classic groups with members or pending members. Any other classic group exists only as its record in [`State`].
     classic_groups: BTreeMap<GroupId, Box<classic::ClassicGroup>>,
     consumer: consumer::SoftState,
+    streams: streams::SoftState,
     topic_checks: modern::TopicChecks,
     history: Histories,
     /// The timer that fired in the last event, kept so that it can be re-armed if the append is rejected.
@@ -96,6 +98,7 @@ impl Groups {
             timers: Timers::default(),
             classic_groups: BTreeMap::new(),
             consumer: consumer::SoftState::default(),
+            streams: streams::SoftState::default(),
             topic_checks: modern::TopicChecks::default(),
             history: Histories::new(Timestamp(0)),
             fired_timer: None,
@@ -215,6 +218,7 @@ impl Machine for Groups {
             Request::DescribeGroup(_)
             | Request::ListGroups(_)
             | Request::ConsumerGroupDescribe(_)
+            | Request::StreamsGroupDescribe(_)
             | Request::GroupHistory(_) => true,
             _ => false,
         }
@@ -251,6 +255,7 @@ fn scope(event: &Event) -> Scope {
         Request::Heartbeat(request) => scope_of(&request.group),
         Request::LeaveGroup(request) => scope_of(&request.group),
         Request::ConsumerGroupHeartbeat(request) => scope_of(&request.group),
+        Request::StreamsGroupHeartbeat(request) => scope_of(&request.group),
         Request::DeleteGroup(DeleteGroup(group)) => scope_of(group),
         Request::OffsetCommit(request) => scope_of_offsets(&request.group),
         Request::TxnOffsetCommit(request) => scope_of_offsets(&request.group),
@@ -261,6 +266,7 @@ fn scope(event: &Event) -> Scope {
         | Request::DescribeGroup(_)
         | Request::ListGroups(_)
         | Request::ConsumerGroupDescribe(_)
+        | Request::StreamsGroupDescribe(_)
         | Request::GroupHistory(_) => Scope::Independent,
     }
 }
@@ -314,6 +320,13 @@ impl Groups {
             Request::ConsumerGroupDescribe(request) => {
                 out.respond_with(to, request, |it, _| self.describe_consumer(state, &it.0))
             }
+            Request::StreamsGroupHeartbeat(request) => out.respond_with(to, request, |it, out| {
+                unsupported::check_heartbeat(state, &it.group)?;
+                self.streams_heartbeat(state, now, *it, out)
+            }),
+            Request::StreamsGroupDescribe(request) => {
+                out.respond_with(to, request, |it, _| self.describe_streams(state, &it.0))
+            }
             Request::GroupHistory(request) => out.respond_with(to, request, |it, _| self.history.of(&it.0)),
         }
     }
@@ -321,6 +334,7 @@ impl Groups {
     /// Handles a timer that is due.
     fn on_timer(&mut self, state: &State, now: Timestamp, group: GroupId, timer: Timer, out: &mut Decision) {
         match (state.group(&group), timer) {
+            (Some(Group::Streams(streams)), timer) => self.on_streams_timer(&group, streams, &timer, out),
             (_, Timer::Join) => self.on_join_deadline(now, &group, out),
             (_, Timer::Sync) => self.on_sync_deadline(now, &group, out),
             (None | Some(Group::Classic(_)), Timer::Session(member)) => {
@@ -345,6 +359,7 @@ impl Groups {
             match group {
                 Group::Classic(saved) => self.load_classic_group(now, id, saved, out),
                 Group::Consumer(group) => self.load_consumer_group(now, id, group),
+                Group::Streams(group) => self.load_streams_group(now, id, group),
             }
         }
     }

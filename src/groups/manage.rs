@@ -32,7 +32,9 @@ impl Groups {
         };
         match state.group(&request.group) {
             None => missing(format!("Group {} not found.", request.group)),
-            Some(Group::Consumer(_)) => missing(format!("Group {} is not a classic group.", request.group)),
+            Some(Group::Consumer(_) | Group::Streams(_)) => {
+                missing(format!("Group {} is not a classic group.", request.group))
+            }
             Some(Group::Classic(saved)) => {
                 DescribedGroup { protocol_type: saved.protocol_type.clone(), ..empty(GroupState::Empty.name()) }
             }
@@ -43,7 +45,9 @@ impl Groups {
     pub(crate) fn list(&self, state: &State, request: &ListGroups) -> Vec<ListedGroup> {
         let ListGroups { states, types } = request;
         let wanted = |group: &ListedGroup| {
-            (states.is_empty() || states.contains(&group.state.to_lowercase()))
+            // Apache Kafka knows `NotReady` only as `not_ready`.
+            let is_not_ready = || group.state == "NotReady" && states.contains("not_ready");
+            (states.is_empty() || states.contains(&group.state.to_lowercase()) || is_not_ready())
                 && (types.is_empty() || types.contains(group.group_type))
         };
         state.groups.iter().map(|(id, group)| self.listed(id, group)).filter(wanted).collect()
@@ -54,6 +58,7 @@ impl Groups {
             (Some(classic), _) => (classic.state.name(), classic.protocol_type.clone().unwrap_or_default()),
             (None, Group::Classic(saved)) => (GroupState::Empty.name(), saved.protocol_type.clone()),
             (None, Group::Consumer(group)) => (group.state().name(), "consumer".to_owned()),
+            (None, Group::Streams(group)) => (group.state_name(), "streams".to_owned()),
         };
         ListedGroup { group: id.to_string(), protocol_type, state: state.to_owned(), group_type: group.type_name() }
     }
@@ -74,6 +79,7 @@ impl Groups {
         match group {
             Group::Classic(_) => self.classic_group(id).is_none_or(|classic| classic.state == GroupState::Empty),
             Group::Consumer(group) => group.is_empty(),
+            Group::Streams(group) => group.is_empty(),
         }
     }
 
@@ -90,6 +96,7 @@ impl Groups {
                 self.timers.cancel_all(id);
                 self.forget(id);
             }
+            Group::Streams(_) => out.records.extend(self.delete_streams_group(id)),
         }
     }
 }
@@ -100,6 +107,7 @@ impl Group {
         match self {
             Self::Classic(_) => "classic",
             Self::Consumer(_) => "consumer",
+            Self::Streams(_) => "streams",
         }
     }
 }

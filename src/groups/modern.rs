@@ -6,6 +6,7 @@
 //! A kind of group holds a [`Membership`] and implements `ModernGroup`. It changes through a `Draft`, a working copy
 //! that collects the records of one event.
 
+mod commit;
 mod draft;
 mod hash;
 mod member;
@@ -17,6 +18,7 @@ use std::ops::Deref;
 
 use model::{ApiError, ErrorCode, Timestamp};
 
+pub(crate) use commit::Committer;
 pub(crate) use draft::Draft;
 pub use member::{GroupMember, LEAVE, MemberState, STATIC_LEAVE};
 pub(crate) use member::{check_epoch, check_instance_id, require_static, unknown_member};

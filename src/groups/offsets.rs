@@ -11,6 +11,7 @@ use model::{LeaderEpoch, Offset, PartitionIndex, ProducerId, Timestamp, TopicId,
 
 use crate::records::{OffsetCommitKey, OffsetCommitValue};
 use crate::{GroupId, Map};
+pub(crate) use commit::CommitValidator;
 pub(crate) use expire::{delete_orphaned_offsets, delete_topic_offsets};
 
 /// A committed offset (`OffsetAndMetadata`).

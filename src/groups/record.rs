@@ -7,6 +7,7 @@ use model::ProducerIdAndEpoch;
 use model::batch::ControlRecordType;
 use wire::schema::{DecodeError, EncodeError, Layout, Message};
 
+use crate::records::streams::*;
 use crate::records::*;
 
 /// A record that cannot be decoded.
@@ -58,8 +59,6 @@ pub enum BatchKind {
 pub enum UnsupportedKind {
     /// A share group (KIP-932).
     Share = 11,
-    /// A streams group (KIP-1071).
-    Streams = 17,
 }
 
 macro_rules! records {
@@ -149,7 +148,7 @@ macro_rules! records {
                     $( kind if kind == <$key as Message>::LAYOUT.key => {
                         Ok(Some(Self::$name(read_key(&mut key)?, value.map(read_value).transpose()?)))
                     } )*
-                    kind => match [UnsupportedKind::Share, UnsupportedKind::Streams].iter().find(|it| **it as i16 == kind) {
+                    kind => match [UnsupportedKind::Share].iter().find(|it| **it as i16 == kind) {
                         Some(kind) => Ok(Some(Self::Unsupported(*kind, read_key(&mut key)?, value))),
                         None => Ok(None),
                     },
@@ -195,6 +194,20 @@ records! {
         ConsumerGroupCurrentMemberAssignmentKey, ConsumerGroupCurrentMemberAssignmentValue);
     /// A regular expression and the topics that it matched.
     ConsumerGroupRegularExpression(ConsumerGroupRegularExpressionKey, ConsumerGroupRegularExpressionValue);
+    /// A streams group.
+    StreamsGroupMetadata(StreamsGroupMetadataKey, StreamsGroupMetadataValue);
+    /// A member of a streams group.
+    StreamsGroupMemberMetadata(StreamsGroupMemberMetadataKey, StreamsGroupMemberMetadataValue);
+    /// The epoch of a streams group's target assignment.
+    StreamsGroupTargetAssignmentMetadata(
+        StreamsGroupTargetAssignmentMetadataKey, StreamsGroupTargetAssignmentMetadataValue);
+    /// A member's tasks in the target assignment.
+    StreamsGroupTargetAssignmentMember(StreamsGroupTargetAssignmentMemberKey, StreamsGroupTargetAssignmentMemberValue);
+    /// A member's current tasks.
+    StreamsGroupCurrentMemberAssignment(
+        StreamsGroupCurrentMemberAssignmentKey, StreamsGroupCurrentMemberAssignmentValue);
+    /// The topology of a streams group.
+    StreamsGroupTopology(StreamsGroupTopologyKey, StreamsGroupTopologyValue);
 }
 
 impl Record {

@@ -8,6 +8,7 @@ use machine::EventContext;
 use crate::classic::GroupState;
 use crate::consumer::ConsumerGroup;
 use crate::modern::ModernGroup;
+use crate::streams::StreamsGroup;
 use crate::{Decision, Effect, Group, Groups, Record, State};
 
 /// The delay before a timer fires again after a rejected write, in milliseconds
@@ -51,11 +52,15 @@ impl Groups {
             self.timers.cancel_all(&id);
         }
         self.forget(group);
+        if !matches!(saved, Some((_, Group::Streams(_)))) {
+            self.streams.forget(group);
+        }
         match saved {
             None => {}
             Some((id, Group::Classic(saved))) => self.load_classic_group(at.now, id, saved, out),
             // Start the member timers that are not running. Timers that are already running keep their deadlines.
             Some((id, Group::Consumer(group))) => self.load_consumer_group(at.now, id, group),
+            Some((id, Group::Streams(group))) => self.load_streams_group(at.now, id, group),
         }
     }
 }
@@ -65,6 +70,6 @@ impl Groups {
 fn group_of(record: &Record) -> Option<&str> {
     match record {
         Record::GroupMetadata(key, _) => Some(&key.group),
-        record => ConsumerGroup::group_id(record).map(|(group, _)| group),
+        record => ConsumerGroup::group_id(record).or_else(|| StreamsGroup::group_id(record)).map(|(group, _)| group),
     }
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use crate::consumer::ConsumerGroup;
 use crate::offsets::Offsets;
 use crate::records::GroupMetadataValue;
+use crate::streams::StreamsGroup;
 use crate::{GroupId, Map, Record};
 
 /// The durable state of a coordinator. A clone is a cheap snapshot.
@@ -26,6 +27,8 @@ pub enum Group {
     Classic(Arc<GroupMetadataValue>),
     /// A group whose assignment the coordinator computes (KIP-848).
     Consumer(ConsumerGroup),
+    /// A Kafka Streams application whose tasks the coordinator assigns (KIP-1071).
+    Streams(StreamsGroup),
 }
 
 impl State {
@@ -58,7 +61,10 @@ impl State {
             Record::Unsupported(_, key, None) => {
                 self.unsupported.remove_mut(key.group.as_str());
             }
-            record => self.replay_modern::<ConsumerGroup>(record),
+            record => {
+                self.replay_modern::<ConsumerGroup>(record);
+                self.replay_modern::<StreamsGroup>(record);
+            }
         }
     }
 

@@ -5,7 +5,7 @@ mod expire;
 mod golden;
 mod history;
 mod join;
-mod kit;
+pub(crate) mod kit;
 mod leave;
 mod manage;
 mod offsets;

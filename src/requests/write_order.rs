@@ -50,5 +50,13 @@ impl WriteOrder {
 /// while its commits time out.
 fn ignores_writes(key: ApiKey) -> bool {
     use ApiKey as K;
-    matches!(key, K::ApiVersions | K::Metadata | K::FindCoordinator | K::Heartbeat | K::ConsumerGroupHeartbeat | K::StreamsGroupHeartbeat)
+    matches!(
+        key,
+        K::ApiVersions
+            | K::Metadata
+            | K::FindCoordinator
+            | K::Heartbeat
+            | K::ConsumerGroupHeartbeat
+            | K::StreamsGroupHeartbeat
+    )
 }

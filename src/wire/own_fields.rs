@@ -21,8 +21,8 @@ pub trait OwnField: Message {
 }
 
 schema! {
-    /// The history of a group: why it rebalanced. DescribeGroups and ConsumerGroupDescribe responses carry this
-    /// field for each group.
+    /// The history of a group: why it rebalanced. The responses of the APIs that describe groups carry this field for
+    /// each group.
     message GroupHistory versions 0-0, flexible 0+ {
         /// The latest events, oldest first.
         events: Vec<GroupEvent>, 0+;

@@ -18,7 +18,7 @@ const SETS: &[Set] = &[
     Set {
         layouts: groups::Record::LAYOUTS,
         must_declare: |schema| {
-            is_record(schema) && !["Share", "Streams", "Transaction"].iter().any(|it| schema.name.starts_with(it))
+            is_record(schema) && !["Share", "Transaction"].iter().any(|it| schema.name.starts_with(it))
         },
     },
     Set {

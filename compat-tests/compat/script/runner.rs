@@ -196,7 +196,8 @@ impl<'a> ScriptRunner<'a> {
                 let (key, rest) = name_and_rest()?;
                 let (version, json) = rest.split_once(' ').context("usage: request KEY VERSION JSON")?;
                 let connection = &mut Connection::open(&self.target.address)?;
-                let response = schema::json::call(connection, key.parse()?, version.parse()?, &serde_json::from_str(json)?)?;
+                let response =
+                    schema::json::call(connection, key.parse()?, version.parse()?, &serde_json::from_str(json)?)?;
                 Ok(Output { stdout: response.lines().join("\n"), ..silent })
             }
             "produce" => self.produce(rest),

@@ -25,7 +25,13 @@ fn commit(group: &str, member: &str, epoch: i32, partition: i32) -> Json {
 }
 
 fn fetch(client: &mut Client, label: &str, group: &str, member: Option<&str>, epoch: i32) -> Result<()> {
-    request(client, label, 9, 9, &json!({"Groups": [{"GroupId": group, "MemberId": member, "MemberEpoch": epoch, "Topics": null}]}))
+    request(
+        client,
+        label,
+        9,
+        9,
+        &json!({"Groups": [{"GroupId": group, "MemberId": member, "MemberEpoch": epoch, "Topics": null}]}),
+    )
 }
 
 fn offsets(client: &mut Client) -> Result<()> {
@@ -49,7 +55,8 @@ fn offsets(client: &mut Client) -> Result<()> {
         }
         fetch(client, label, group, Some(member).filter(|it| !it.is_empty()), epoch)?;
     }
-    let delete_offsets = |topic| json!({"GroupId": group, "Topics": [{"Name": topic, "Partitions": [{"PartitionIndex": 0}]}]});
+    let delete_offsets =
+        |topic| json!({"GroupId": group, "Topics": [{"Name": topic, "Partitions": [{"PartitionIndex": 0}]}]});
     request(client, "of a source", 47, 0, &delete_offsets(INPUT))?;
     request(client, "of a changelog", 47, 0, &delete_offsets(CHANGELOG))?;
     delete(client, "with members", group)?;

@@ -32,7 +32,11 @@ pub fn owns(request: Json, active: &[i32], standby: &[i32]) -> Json {
 /// The join of a member in a process of its own.
 pub fn joins(group: &str, member: &str) -> Json {
     let changelog = json!({"Name": CHANGELOG, "TopicConfigs": [{"Key": "cleanup.policy", "Value": "compact"}]});
-    joins_with(group, member, json!([{"SubtopologyId": "0", "SourceTopics": [INPUT], "StateChangelogTopics": [changelog]}]))
+    joins_with(
+        group,
+        member,
+        json!([{"SubtopologyId": "0", "SourceTopics": [INPUT], "StateChangelogTopics": [changelog]}]),
+    )
 }
 
 pub fn joins_with(group: &str, member: &str, subtopologies: Json) -> Json {
@@ -57,6 +61,7 @@ pub fn send_version(client: &mut Client, label: &str, version: i16, heartbeat: &
 }
 
 pub fn describe(client: &mut Client, label: &str, group: &str) -> Result<()> {
-    let describe = json!({"GroupIds": [group], "IncludeAuthorizedOperations": true, "IncludeTopologyDescription": true});
+    let describe =
+        json!({"GroupIds": [group], "IncludeAuthorizedOperations": true, "IncludeTopologyDescription": true});
     (0..=1).try_for_each(|version| request(client, label, 89, version, &describe))
 }

@@ -9,7 +9,8 @@ use super::requests::*;
 const GROUP: &str = "s-guarded";
 
 pub fn run(client: &mut Client, users_port: u16) -> Result<()> {
-    let subtopologies = json!([{"SubtopologyId": "0", "SourceTopics": [INPUT], "StateChangelogTopics": [{"Name": GROUP}]}]);
+    let subtopologies =
+        json!([{"SubtopologyId": "0", "SourceTopics": [INPUT], "StateChangelogTopics": [{"Name": GROUP}]}]);
     // Resource type, name and operation.
     let grants = [
         ("describe the source", 2, INPUT, 8),

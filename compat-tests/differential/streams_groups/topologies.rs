@@ -41,7 +41,12 @@ fn faults(client: &mut Client) -> Result<()> {
         ("no sources", one(json!({"SourceTopics": []}))),
         ("no subtopologies", json!([])),
         ("a source that nothing writes", one(json!({"RepartitionSourceTopics": [{"Name": "r"}]}))),
-        ("a loop", one(json!({"SourceTopics": [], "RepartitionSourceTopics": [{"Name": "r"}], "RepartitionSinkTopics": ["r"]}))),
+        (
+            "a loop",
+            one(
+                json!({"SourceTopics": [], "RepartitionSourceTopics": [{"Name": "r"}], "RepartitionSinkTopics": ["r"]}),
+            ),
+        ),
         ("missing sources", one(json!({"SourceTopics": ["m5", "m4", "m3", "m2", "m1"]}))),
         ("a changelog of another size", one(json!({"StateChangelogTopics": [{"Name": "streamed-too"}]}))),
         (
@@ -83,7 +88,8 @@ fn internal_topics(client: &mut Client) -> Result<()> {
     describe(client, "before the next heartbeat", group)?;
     send(client, "finds its topics", &with(beat(group, "a", 2), json!({"UserEndpoint": {"Host": "h", "Port": 1}})))?;
     describe(client, "with its topics", group)?;
-    let resource = json!({"ResourceType": 2, "ResourceName": "s-store", "ConfigurationKeys": ["cleanup.policy", "retention.ms"]});
+    let resource =
+        json!({"ResourceType": 2, "ResourceName": "s-store", "ConfigurationKeys": ["cleanup.policy", "retention.ms"]});
     request(client, "of the changelog", 32, 4, &json!({"Resources": [resource]}))?;
     client.delete(&["streamed-too"])?;
     client.settle()?;

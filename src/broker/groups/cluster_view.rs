@@ -93,7 +93,8 @@ fn configure(view: &mut ClusterView, node: &NodeConfig, image: &Image, resource:
         session_timeout_ms: number("streams.session.timeout.ms").unwrap_or(base.session_timeout_ms),
         heartbeat_interval_ms: number("streams.heartbeat.interval.ms").unwrap_or(base.heartbeat_interval_ms),
         assignment_interval_ms: number("streams.assignment.interval.ms").unwrap_or(base.assignment_interval_ms),
-        initial_rebalance_delay_ms: number("streams.initial.rebalance.delay.ms").unwrap_or(base.initial_rebalance_delay_ms),
+        initial_rebalance_delay_ms: number("streams.initial.rebalance.delay.ms")
+            .unwrap_or(base.initial_rebalance_delay_ms),
         standbys: number("streams.num.standby.replicas").unwrap_or(base.standbys),
         rack_aware_tags: settings.get("streams.rack.aware.assignment.tags").map_or(base.rack_aware_tags, list),
         task_offset_interval_ms: number("streams.task.offset.interval.ms").unwrap_or(base.task_offset_interval_ms),

@@ -66,7 +66,13 @@ impl StreamsTopics {
         failures
     }
 
-    async fn attempt(self: Arc<Self>, controllers: Arc<Controllers>, client: Context, topics: Vec<InternalTopic>, patience: Patience) {
+    async fn attempt(
+        self: Arc<Self>,
+        controllers: Arc<Controllers>,
+        client: Context,
+        topics: Vec<InternalTopic>,
+        patience: Patience,
+    ) {
         let after = |ms: i32| monotonic().plus_ms(ms.unsigned_abs().into());
         let names: Vec<_> = topics.iter().map(|topic| topic.name.clone()).collect();
         let request = CreateTopicsRequest::default()

@@ -86,6 +86,35 @@ async fn every_metric_is_reported_and_the_traffic_counted() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn streams_groups_are_counted_by_state() {
+    use wire::messages::streams_group_heartbeat::{StreamsGroupHeartbeatRequest, Subtopology, Topology};
+    let dir = tempfile::tempdir().unwrap();
+    let running = start(1, &dir, &[("ottla.metrics.listener", "127.0.0.1:0")]).await;
+    let mut client = TestClient::connect(running.addresses()[0]).await;
+    create_orders(&mut client, 1).await;
+    commit(&mut client, "counting", 0, 0).await;
+    let subtopology = Subtopology { source_topics: vec!["absent".into()], ..Default::default() };
+    let join = StreamsGroupHeartbeatRequest {
+        group_id: "counting".into(),
+        member_id: "m".into(),
+        rebalance_timeout_ms: 1,
+        topology: Some(Topology { subtopologies: vec![subtopology], ..Default::default() }),
+        active_tasks: Some(vec![]),
+        standby_tasks: Some(vec![]),
+        warmup_tasks: Some(vec![]),
+        ..Default::default()
+    };
+    assert_eq!(client.send(1, 1, &join).await.error_code, 0);
+
+    let page = NodePages::new(running.metrics_sources().unwrap(), Console::default()).collect().await;
+    let streams = |rest: &str| value(&page, &format!("kafka_server_group_coordinator_metrics_streams_group_{rest}"));
+    assert_eq!((streams("count{state=\"NotReady\"}"), streams("count{state=\"Stable\"}")), (1.0, 0.0));
+    assert_eq!(streams("rebalance_count"), 1.0);
+    assert_eq!(value(&page, "kafka_consumergroup_members{consumergroup=\"counting\"}"), 1.0);
+    running.stop().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn the_traffic_for_the_metadata_log_is_counted() {
     let port = crate::test_port::free_port();
     let node = async |id: i32, role: &str, listener: &str| {

@@ -1,5 +1,7 @@
 //! Sends every version of the main APIs over a socket, and checks the responses and their error codes.
 
+mod streams_groups;
+
 use std::fmt::Debug;
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -21,6 +23,8 @@ async fn node(dir: &tempfile::TempDir) -> Running {
     let mut settings = preset::single_node();
     settings.insert("listeners".into(), "PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:0".into());
     settings.insert("group.initial.rebalance.delay.ms".into(), "0".into());
+    settings.insert("group.streams.initial.rebalance.delay.ms".into(), "0".into());
+    settings.insert("group.streams.assignment.interval.ms".into(), "0".into());
     settings.insert("log.dirs".into(), dir.path().display().to_string());
     Running::start(NodeConfig::from_settings(settings).unwrap()).await.unwrap()
 }

@@ -40,14 +40,20 @@ impl Groups {
                     out.respond(to, joined);
                     return;
                 }
-                None | Some(Group::Consumer(_)) if !request.member.is_empty() => {
+                Some(Group::Streams(group)) if !group.is_empty() => {
+                    out.respond(to, JoinGroupResult::failed(ErrorCode::InconsistentGroupProtocol, ""));
+                    return;
+                }
+                None | Some(Group::Consumer(_) | Group::Streams(_)) if !request.member.is_empty() => {
                     out.respond(to, JoinGroupResult::failed(ErrorCode::UnknownMemberId, &request.member));
                     return;
                 }
-                other @ (None | Some(Group::Consumer(_))) => {
-                    // Create the classic group. If an empty consumer group has the same id, delete that group first.
+                other @ (None | Some(Group::Consumer(_) | Group::Streams(_))) => {
+                    // Create the classic group. If an empty group of another kind has the same id, delete it first.
                     if let Some(Group::Consumer(group)) = other {
                         group.tombstones(&id, &mut creation_records);
+                    } else if let Some(Group::Streams(_)) = other {
+                        creation_records.extend(self.delete_streams_group(&id));
                     }
                     let group = ClassicGroup::new(id.clone(), out.wall);
                     creation_records.push(group.empty_record());

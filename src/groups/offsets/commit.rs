@@ -1,11 +1,15 @@
 //! OffsetCommit and TxnOffsetCommit: validates the committing client and writes the offset records.
 
+use std::sync::Arc;
+
 use model::{ErrorCode, Timestamp};
 use wire::schema::Tags;
 
 use crate::classic::{ClassicGroup, GroupState};
-use crate::consumer::{self, CommitValidator};
+use crate::consumer;
+use crate::modern::Committer;
 use crate::records::{OffsetCommitKey, OffsetCommitValue};
+use crate::streams::TaskFence;
 use crate::{
     CommitPartition, CommitTopic, Decision, Group, Groups, OffsetCommit, Record, RejectedOffset, State, TxnOffsetCommit,
 };
@@ -13,13 +17,16 @@ use crate::{
 /// The maximum length of a string in a record, in bytes.
 const MAX_STRING_LEN: usize = i16::MAX as usize;
 
-/// The client that commits offsets. It need not be a member of the group.
-struct Committer<'a> {
-    member: &'a str,
-    instance: Option<&'a str>,
-    generation: i32,
-    transactional: bool,
-    knows_epochs: bool,
+/// The partitions for which a client may commit offsets (`CommitPartitionValidator`).
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum CommitValidator {
+    /// All partitions.
+    All,
+    /// Only partitions that were assigned to the member in or before the given epoch, which comes from the request.
+    /// Used when that epoch is older than the member's current epoch (KIP-1251).
+    AssignedUpTo(Arc<consumer::Member>, i32),
+    /// The same for a member of a streams group.
+    Tasks(TaskFence),
 }
 
 impl Groups {
@@ -91,18 +98,13 @@ impl Groups {
             Some(Group::Classic(_)) => {
                 check_classic(self.classic_group(group), committer).map(|()| CommitValidator::All)
             }
-            Some(Group::Consumer(group)) => group.check_offset_commit(consumer::ConsumerCommitter {
-                member: committer.member,
-                instance: committer.instance,
-                epoch: committer.generation,
-                in_transaction: committer.transactional,
-                knows_epochs: committer.knows_epochs,
-            }),
+            Some(Group::Consumer(group)) => group.check_offset_commit(committer),
+            Some(Group::Streams(group)) => group.check_offset_commit(committer),
         }
     }
 
-    /// Validates the commit for each partition. This is needed only if a consumer group member commits with an epoch
-    /// older than its current one (KIP-1251).
+    /// Validates the commit for each partition. This is needed only if a member commits with an epoch older than
+    /// its current one (KIP-1251).
     fn check_partitions(&self, validator: &CommitValidator, topics: &[CommitTopic]) -> Result<(), ErrorCode> {
         if *validator == CommitValidator::All {
             return Ok(());
@@ -112,7 +114,13 @@ impl Groups {
             let id = if topic.id.is_zero() { id_by_name() } else { topic.id };
             for partition in &topic.partitions {
                 if !partition.metadata.as_ref().is_some_and(|text| self.is_too_long(text)) {
-                    validator.check(id, partition.index)?;
+                    match validator {
+                        CommitValidator::All => {}
+                        CommitValidator::AssignedUpTo(member, epoch) => {
+                            member.check_assigned_by(*epoch, id, partition.index)?
+                        }
+                        CommitValidator::Tasks(fence) => fence.check(&topic.name, partition.index)?,
+                    }
                 }
             }
         }

@@ -57,6 +57,7 @@ impl Groups {
         match group {
             Group::Classic(_) => self.classic_group(id).is_some_and(|classic| classic.is_subscribed_to(topic)),
             Group::Consumer(group) => group.topics().contains_key(topic),
+            Group::Streams(group) => group.reads(topic),
         }
     }
 }

@@ -70,7 +70,7 @@ impl Groups {
     fn expiration_base(&self, id: &GroupId, group: &Group) -> Option<ExpirationBase> {
         let saved = match group {
             Group::Classic(saved) => saved,
-            Group::Consumer(_) => return Some(ExpirationBase::Commit),
+            Group::Consumer(_) | Group::Streams(_) => return Some(ExpirationBase::Commit),
         };
         let (state, is_simple_group, since) = match self.classic_group(id) {
             None => {

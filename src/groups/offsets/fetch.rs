@@ -13,6 +13,7 @@ impl Groups {
             Some(Group::Consumer(group)) => {
                 group.check_offset_fetch(request.member.as_deref(), request.member_epoch)?
             }
+            Some(Group::Streams(group)) => group.check_offset_fetch(request.member.as_deref(), request.member_epoch)?,
         }
         let fetched = |name: &TopicName, index: PartitionIndex, committed: Option<&CommittedOffset>| {
             if request.require_stable && state.offsets.is_unstable(&request.group, name, index) {

@@ -68,7 +68,8 @@ impl Groups {
             for topics in [&mut subtopology.repartition_sources, &mut subtopology.changelogs] {
                 topics.sort_by(|a, b| a.name.cmp(&b.name));
                 for topic in topics.iter_mut().filter(|_| is_ready) {
-                    topic.partitions = self.cluster.topic(&topic.name).map_or(topic.partitions, crate::Topic::partitions);
+                    topic.partitions =
+                        self.cluster.topic(&topic.name).map_or(topic.partitions, crate::Topic::partitions);
                 }
             }
         }

@@ -38,7 +38,11 @@ pub(super) fn endpoints(group: &StreamsGroup, cluster: &ClusterView) -> Vec<Endp
             }
             list
         };
-        Some(EndpointPartitions { endpoint, active: partitions(&[Role::Active]), standby: partitions(&[Role::Standby, Role::Warmup]) })
+        Some(EndpointPartitions {
+            endpoint,
+            active: partitions(&[Role::Active]),
+            standby: partitions(&[Role::Standby, Role::Warmup]),
+        })
     });
     entries.collect()
 }

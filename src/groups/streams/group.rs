@@ -71,7 +71,8 @@ impl StreamsGroup {
     /// Returns true if `member` must wait for another member to give up the task. A task is active on one member, and
     /// is on one member of a process in any role.
     pub(super) fn is_unreleased(&self, member: &Member, (role, id): &Task) -> bool {
-        let is_in_process = |other: &str| self.member(other).is_some_and(|it| it.metadata.process == member.metadata.process);
+        let is_in_process =
+            |other: &str| self.member(other).is_some_and(|it| it.metadata.process == member.metadata.process);
         let mut others = self.holders.get(id).into_iter().flatten().filter(|(_, holder)| *holder != member.id);
         others.any(|(held, holder)| (*held, *role) == (Role::Active, Role::Active) || is_in_process(holder))
     }
@@ -86,7 +87,8 @@ impl StreamsGroup {
     }
 
     fn update_holders(&mut self, old: &Member, new: &Member) {
-        let lacks = |member: &Member, task: &Task| !member.assigned.contains_key(task) && !member.revoking.contains_key(task);
+        let lacks =
+            |member: &Member, task: &Task| !member.assigned.contains_key(task) && !member.revoking.contains_key(task);
         for (role, id) in old.held().filter(|task| lacks(new, task)) {
             let Some(holders) = self.holders.get_mut(id) else { continue };
             holders.retain(|(held, holder)| (held, holder) != (role, &old.id));
@@ -152,7 +154,8 @@ impl ModernGroup for StreamsGroup {
                 }
             }
             Record::StreamsGroupTargetAssignmentMetadata(_, value) => {
-                self.membership.set_target_epoch(value.as_ref().map(|it| (it.assignment_epoch, it.assignment_timestamp)));
+                self.membership
+                    .set_target_epoch(value.as_ref().map(|it| (it.assignment_epoch, it.assignment_timestamp)));
             }
             Record::StreamsGroupTargetAssignmentMember(key, value) => {
                 self.membership.set_target(&key.member_id, value.as_ref().map(records::read_target));

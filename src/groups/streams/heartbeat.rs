@@ -141,7 +141,8 @@ impl Draft<StreamsGroup> {
         if before.metadata == after.metadata {
             return false;
         }
-        let reason = if self.group.member(&after.id).is_none() { "joined" } else { "changed its process, tags or address" };
+        let reason =
+            if self.group.member(&after.id).is_none() { "joined" } else { "changed its process, tags or address" };
         self.write_metadata(after);
         let needs_rebalance = !is_static || before.metadata.differs_for_assignor(&after.metadata);
         if needs_rebalance {
@@ -170,7 +171,9 @@ fn check_tasks(configured: &Configured, owned: Option<&Tasks>) -> Result<(), Api
         let (id, partition) = (&task.subtopology, task.partition.0);
         let message = match configured.workloads.get(id).map(|workload| workload.tasks) {
             Some(tasks) if (0..tasks).contains(&partition) => continue,
-            Some(tasks) => format!("Task {partition} for subtopology {id} is invalid. Number of tasks for this subtopology: {tasks}"),
+            Some(tasks) => format!(
+                "Task {partition} for subtopology {id} is invalid. Number of tasks for this subtopology: {tasks}"
+            ),
             None => format!("Subtopology {} does not exist in the topology.", model::cut(id, 300)),
         };
         return Err(ApiError::new(ErrorCode::InvalidRequest, message));

@@ -55,7 +55,13 @@ impl Groups {
         }
     }
 
-    fn fence_streams_member(&mut self, mut draft: Draft<StreamsGroup>, member: &Member, reason: &str, out: &mut Decision) {
+    fn fence_streams_member(
+        &mut self,
+        mut draft: Draft<StreamsGroup>,
+        member: &Member,
+        reason: &str,
+        out: &mut Decision,
+    ) {
         draft.explain(member.names(), reason);
         draft.delete_member(&member.id);
         draft.bump_epoch(draft.group.metadata_hash, &draft.group.basis.clone());

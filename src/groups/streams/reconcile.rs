@@ -19,7 +19,11 @@ use crate::modern::MemberState;
 ///
 /// # Errors
 /// FENCED_MEMBER_EPOCH if the member's state is unknown and it may still have tasks.
-pub(super) fn reconcile(group: &StreamsGroup, member: &Member, owned: Option<&Tasks>) -> Result<Option<Member>, ApiError> {
+pub(super) fn reconcile(
+    group: &StreamsGroup,
+    member: &Member,
+    owned: Option<&Tasks>,
+) -> Result<Option<Member>, ApiError> {
     let epoch = match member.state {
         MemberState::Stable if member.epoch == group.assignment_epoch => return Ok(None),
         MemberState::Stable | MemberState::UnreleasedPartitions => member.epoch,
@@ -27,7 +31,8 @@ pub(super) fn reconcile(group: &StreamsGroup, member: &Member, owned: Option<&Ta
         MemberState::UnrevokedPartitions => member.epoch.saturating_add(1),
         MemberState::Unknown if owned.is_some_and(Tasks::is_empty) => group.assignment_epoch,
         MemberState::Unknown => {
-            let message = "The streams group member is in a unknown state. The member must abandon all its tasks and rejoin.";
+            let message =
+                "The streams group member is in a unknown state. The member must abandon all its tasks and rejoin.";
             return Err(ApiError::new(ErrorCode::FencedMemberEpoch, message));
         }
     };
@@ -49,8 +54,11 @@ fn step(group: &StreamsGroup, member: &Member, epoch: i32, owned: Option<&Tasks>
     let target = group.target(&member.id);
     let (mut assigned, surplus): (HeldTasks, HeldTasks) =
         HeldTasks::clone(&member.assigned).into_iter().partition(|(task, _)| target.contains(task));
-    let (unreleased, mut free): (Tasks, Tasks) =
-        target.iter().filter(|task| !assigned.contains_key(*task)).cloned().partition(|task| group.is_unreleased(member, task));
+    let (unreleased, mut free): (Tasks, Tasks) = target
+        .iter()
+        .filter(|task| !assigned.contains_key(*task))
+        .cloned()
+        .partition(|task| group.is_unreleased(member, task));
 
     let (mut revoking, mut promoted) = (HeldTasks::new(), Vec::<Task>::new());
     for ((role, id), assigned_in) in surplus {

@@ -13,9 +13,9 @@ use super::topology::Topology;
 use crate::Record;
 use crate::modern::{Draft, MemberState};
 use crate::records::streams::{
-    self as stored, LastAssignmentConfig, StreamsGroupCurrentMemberAssignmentKey, StreamsGroupCurrentMemberAssignmentValue,
-    StreamsGroupCurrentMemberAssignmentValueTaskIds as HeldTaskIds, StreamsGroupMemberMetadataKey,
-    StreamsGroupMemberMetadataValue, StreamsGroupMetadataKey, StreamsGroupMetadataValue,
+    self as stored, LastAssignmentConfig, StreamsGroupCurrentMemberAssignmentKey,
+    StreamsGroupCurrentMemberAssignmentValue, StreamsGroupCurrentMemberAssignmentValueTaskIds as HeldTaskIds,
+    StreamsGroupMemberMetadataKey, StreamsGroupMemberMetadataValue, StreamsGroupMetadataKey, StreamsGroupMetadataValue,
     StreamsGroupTargetAssignmentMemberKey, StreamsGroupTargetAssignmentMemberValue,
     StreamsGroupTargetAssignmentMetadataKey, StreamsGroupTargetAssignmentMetadataValue, StreamsGroupTopologyKey,
 };
@@ -28,7 +28,11 @@ const UNKNOWN_STATE: i8 = 127;
 impl Draft<StreamsGroup> {
     /// Writes the next group epoch.
     pub(super) fn bump_epoch(&mut self, metadata_hash: i64, basis: &EpochBasis) {
-        let config = |(key, value): (&String, &String)| LastAssignmentConfig { key: key.clone(), value: value.clone(), ..Default::default() };
+        let config = |(key, value): (&String, &String)| LastAssignmentConfig {
+            key: key.clone(),
+            value: value.clone(),
+            ..Default::default()
+        };
         let value = StreamsGroupMetadataValue {
             epoch: self.group.epoch.saturating_add(1),
             metadata_hash,
@@ -62,7 +66,7 @@ impl Draft<StreamsGroup> {
 
 impl StreamsGroup {
     /// The tombstones that delete a group without members, in the order that Kafka requires.
-    pub(crate) fn tombstones(id: &str) -> [Record; 3] {
+    pub(super) fn tombstones(id: &str) -> [Record; 3] {
         [target_epoch(id, None), epoch(id, None), topology(id, None)]
     }
 }
@@ -77,7 +81,11 @@ fn topology(group: &str, value: Option<&Topology>) -> Record {
 }
 
 fn metadata(group: &str, member: &str, value: Option<&MemberMetadata>) -> Record {
-    let key = StreamsGroupMemberMetadataKey { group_id: group.to_owned(), member_id: member.to_owned(), ..Default::default() };
+    let key = StreamsGroupMemberMetadataKey {
+        group_id: group.to_owned(),
+        member_id: member.to_owned(),
+        ..Default::default()
+    };
     let value = value.cloned().map(|it| StreamsGroupMemberMetadataValue {
         instance_id: it.instance.as_deref().map(str::to_owned),
         rack_id: it.rack,
@@ -87,7 +95,11 @@ fn metadata(group: &str, member: &str, value: Option<&MemberMetadata>) -> Record
         topology_epoch: it.topology_epoch,
         process_id: it.process,
         user_endpoint: it.endpoint.map(|Endpoint { host, port }| stored::Endpoint { host, port, ..Default::default() }),
-        client_tags: it.tags.into_iter().map(|(key, value)| stored::KeyValue { key, value, ..Default::default() }).collect(),
+        client_tags: it
+            .tags
+            .into_iter()
+            .map(|(key, value)| stored::KeyValue { key, value, ..Default::default() })
+            .collect(),
         ..Default::default()
     });
     Record::StreamsGroupMemberMetadata(key, value)
@@ -104,11 +116,21 @@ pub(super) fn target_epoch(group: &str, value: Option<(i32, Timestamp)>) -> Reco
 }
 
 pub(super) fn target(group: &str, member: &str, tasks: Option<&Tasks>) -> Record {
-    let key = StreamsGroupTargetAssignmentMemberKey { group_id: group.to_owned(), member_id: member.to_owned(), ..Default::default() };
+    let key = StreamsGroupTargetAssignmentMemberKey {
+        group_id: group.to_owned(),
+        member_id: member.to_owned(),
+        ..Default::default()
+    };
     let value = tasks.map(|tasks| {
         let [active_tasks, standby_tasks, warmup_tasks] = Role::ALL.map(|role| {
             let lists = by_subtopology(tasks, &[role]).into_iter();
-            lists.map(|(id, partitions)| stored::TaskIds { subtopology_id: id.to_string(), partitions, ..Default::default() }).collect()
+            lists
+                .map(|(id, partitions)| stored::TaskIds {
+                    subtopology_id: id.to_string(),
+                    partitions,
+                    ..Default::default()
+                })
+                .collect()
         });
         StreamsGroupTargetAssignmentMemberValue { active_tasks, standby_tasks, warmup_tasks, ..Default::default() }
     });
@@ -116,7 +138,11 @@ pub(super) fn target(group: &str, member: &str, tasks: Option<&Tasks>) -> Record
 }
 
 pub(super) fn assignment(group: &str, member: &str, value: Option<&Member>) -> Record {
-    let key = StreamsGroupCurrentMemberAssignmentKey { group_id: group.to_owned(), member_id: member.to_owned(), ..Default::default() };
+    let key = StreamsGroupCurrentMemberAssignmentKey {
+        group_id: group.to_owned(),
+        member_id: member.to_owned(),
+        ..Default::default()
+    };
     let value = value.map(|member| {
         let [active_tasks, standby_tasks, warmup_tasks] = held_lists(&member.assigned);
         let [active_tasks_pending_revocation, standby_tasks_pending_revocation, warmup_tasks_pending_revocation] =
@@ -142,7 +168,12 @@ fn held_lists(tasks: &HeldTasks) -> [Vec<HeldTaskIds>; 3] {
         let lists = by_subtopology(tasks.keys(), &[role]).into_iter().map(|(id, partitions)| {
             let epoch = |&partition| tasks.get(&(Role::Active, TaskId { subtopology: id.clone(), partition })).copied();
             let epochs = partitions.iter().filter(|_| role == Role::Active).filter_map(epoch).collect();
-            HeldTaskIds { subtopology_id: id.to_string(), partitions, assignment_epochs: Some(epochs), ..Default::default() }
+            HeldTaskIds {
+                subtopology_id: id.to_string(),
+                partitions,
+                assignment_epochs: Some(epochs),
+                ..Default::default()
+            }
         });
         lists.collect()
     })
@@ -150,13 +181,17 @@ fn held_lists(tasks: &HeldTasks) -> [Vec<HeldTaskIds>; 3] {
 
 pub(super) fn read_target(value: &StreamsGroupTargetAssignmentMemberValue) -> Tasks {
     let lists = Role::ALL.into_iter().zip([&value.active_tasks, &value.standby_tasks, &value.warmup_tasks]);
-    lists.flat_map(|(role, list)| list.iter().flat_map(move |it| tasks_of(role, &it.subtopology_id, &it.partitions))).collect()
+    lists
+        .flat_map(|(role, list)| list.iter().flat_map(move |it| tasks_of(role, &it.subtopology_id, &it.partitions)))
+        .collect()
 }
 
 pub(super) fn read_assignment(member: &mut Member, value: &StreamsGroupCurrentMemberAssignmentValue) {
     let read = |lists: [&Vec<HeldTaskIds>; 3]| {
         let mut held = HeldTasks::new();
-        for (role, ids) in Role::ALL.into_iter().zip(lists).flat_map(|(role, list)| list.iter().map(move |it| (role, it))) {
+        for (role, ids) in
+            Role::ALL.into_iter().zip(lists).flat_map(|(role, list)| list.iter().map(move |it| (role, it)))
+        {
             // Early releases of Kafka wrote no epochs.
             let epochs = ids.assignment_epochs.iter().filter(|it| it.len() == ids.partitions.len()).flatten();
             let epochs = epochs.copied().chain(std::iter::repeat(value.member_epoch));
@@ -166,7 +201,8 @@ pub(super) fn read_assignment(member: &mut Member, value: &StreamsGroupCurrentMe
         Arc::new(held)
     };
     (member.epoch, member.previous_epoch) = (value.member_epoch, value.previous_member_epoch);
-    member.state = STATES.iter().find(|(_, code)| *code == value.state).map_or(MemberState::Unknown, |(state, _)| *state);
+    member.state =
+        STATES.iter().find(|(_, code)| *code == value.state).map_or(MemberState::Unknown, |(state, _)| *state);
     member.assigned = read([&value.active_tasks, &value.standby_tasks, &value.warmup_tasks]);
     member.revoking = read([
         &value.active_tasks_pending_revocation,

@@ -100,7 +100,9 @@ impl StreamsGroupHeartbeat {
             }
         }
         match (self.member_epoch, &self.topology) {
-            (0, _) if self.rebalance_timeout_ms.is_none() => invalid("RebalanceTimeoutMs must be provided in first request."),
+            (0, _) if self.rebalance_timeout_ms.is_none() => {
+                invalid("RebalanceTimeoutMs must be provided in first request.")
+            }
             (0, _) if !self.owned.as_ref().is_some_and(Tasks::is_empty) => {
                 let role = self.owned.iter().flatten().next().map_or(Role::Active, |(role, _)| *role);
                 invalid(&format!("{role:?}Tasks must be empty when (re-)joining."))
@@ -108,7 +110,9 @@ impl StreamsGroupHeartbeat {
             (0, None) => invalid("Topology must be non-null when (re-)joining."),
             (0, Some(topology)) => topology.check(),
             (STATIC_LEAVE, _) if self.instance.is_none() => invalid("InstanceId can't be null."),
-            (epoch @ ..STATIC_LEAVE, _) => invalid(&format!("MemberEpoch is {epoch}, but must be greater than or equal to -2.")),
+            (epoch @ ..STATIC_LEAVE, _) => {
+                invalid(&format!("MemberEpoch is {epoch}, but must be greater than or equal to -2."))
+            }
             (_, Some(_)) => invalid("Topology can only be provided when (re-)joining."),
             (_, None) => Ok(()),
         }
@@ -132,7 +136,13 @@ impl StreamsGroupHeartbeat {
             tags: self.tags.as_ref().unwrap_or(&old.tags).clone(),
         };
         let host = new.endpoint.as_ref().map(|endpoint| endpoint.host.as_str());
-        let texts = [Some(self.member.as_str()), Some(new.process.as_str()), new.instance.as_deref(), new.rack.as_deref(), host];
+        let texts = [
+            Some(self.member.as_str()),
+            Some(new.process.as_str()),
+            new.instance.as_deref(),
+            new.rack.as_deref(),
+            host,
+        ];
         let tags = new.tags.iter().flat_map(|(key, value)| [key.as_str(), value.as_str()]);
         if texts.into_iter().flatten().chain(tags).map(|text| text.len() + 16).sum::<usize>() > MAX_METADATA_BYTES {
             let message = format!("The member's ids, endpoint and tags take more than {MAX_METADATA_BYTES} bytes.");

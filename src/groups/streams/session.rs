@@ -13,7 +13,12 @@ use crate::{Group, GroupId, Groups, Record, State};
 impl Groups {
     /// Returns a draft of a streams group. A join creates a missing group, and replaces an empty classic group, whose
     /// offsets stay: that is how an application changes its protocol.
-    pub(super) fn open_streams_draft(&self, state: &State, id: &str, joins: bool) -> Result<Draft<StreamsGroup>, ApiError> {
+    pub(super) fn open_streams_draft(
+        &self,
+        state: &State,
+        id: &str,
+        joins: bool,
+    ) -> Result<Draft<StreamsGroup>, ApiError> {
         match state.group(id) {
             None if joins => Ok(Draft::of(id, None)),
             None => Err(ApiError::new(ErrorCode::GroupIdNotFound, format!("Streams group {id} not found."))),
@@ -38,14 +43,28 @@ impl Groups {
         }
     }
 
+    /// Forgets a group without members. Returns the records that delete it.
+    pub(crate) fn delete_streams_group(&mut self, id: &GroupId) -> [Record; 3] {
+        self.timers.cancel_all(id);
+        self.streams.forget(id);
+        StreamsGroup::tombstones(id)
+    }
+
     /// Returns true unless a heartbeat is sure to concern at most `many` members, topics and tasks.
-    pub(crate) fn is_heavy_streams_heartbeat(&self, state: &State, request: &StreamsGroupHeartbeat, many: usize) -> bool {
+    pub(crate) fn is_heavy_streams_heartbeat(
+        &self,
+        state: &State,
+        request: &StreamsGroupHeartbeat,
+        many: usize,
+    ) -> bool {
         let checked = self.streams.get(&request.group).and_then(|it| it.checked.as_ref());
         let Some(checked) = checked.filter(|it| it.changes == self.cluster.changes()) else { return true };
         let tasks = checked.configured.workloads.values().map(|it| it.tasks as usize);
         request.topology.is_some()
             || request.entries() + checked.configured.missing.len() + tasks.take(many + 1).sum::<usize>() > many
-            || state.find::<StreamsGroup>(&request.group).is_ok_and(|it| it.len() + it.held_tasks() + it.readers.len() > many)
+            || state
+                .find::<StreamsGroup>(&request.group)
+                .is_ok_and(|it| it.len() + it.held_tasks() + it.readers.len() > many)
     }
 }
 

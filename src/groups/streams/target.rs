@@ -4,15 +4,15 @@ use std::sync::Arc;
 
 use model::{ApiError, Timestamp};
 
+use super::StreamsSettings;
 use super::assignor::{Candidate, assign};
 use super::configured::Configured;
 use super::group::{EpochBasis, StreamsGroup};
 use super::soft_state::{CheckedTopology, ReportedOffsets};
 use super::topology::Topology;
-use super::StreamsSettings;
+use crate::Groups;
 use crate::history::NO_MEMBER;
 use crate::modern::Draft;
-use crate::Groups;
 
 impl Groups {
     /// Configures a group's topology for the current topics. The work is repeated only if its topics have changed.
@@ -45,7 +45,8 @@ impl Groups {
         });
         let standbys = usize::try_from(self.streams_settings(&draft.id).standbys).unwrap_or(0);
         let targets = assign(&candidates.collect::<Vec<_>>(), &configured.workloads, standbys);
-        let targets = draft.group.members().map(|member| member.id.clone()).zip(targets.into_iter().map(Arc::new)).collect();
+        let targets =
+            draft.group.members().map(|member| member.id.clone()).zip(targets.into_iter().map(Arc::new)).collect();
         draft.write_targets(wall, targets);
     }
 }
@@ -66,8 +67,13 @@ impl Draft<StreamsGroup> {
             description_epochs: self.group.basis.description_epochs,
         };
         if !member_changed {
-            if checked.hash != self.group.metadata_hash || basis.validated_topology_epoch != self.group.basis.validated_topology_epoch {
-                self.explain(NO_MEMBER, "topics of the topology were created or deleted, or their partitions or racks changed");
+            if checked.hash != self.group.metadata_hash
+                || basis.validated_topology_epoch != self.group.basis.validated_topology_epoch
+            {
+                self.explain(
+                    NO_MEMBER,
+                    "topics of the topology were created or deleted, or their partitions or racks changed",
+                );
             } else if basis != *self.group.basis {
                 self.explain(NO_MEMBER, "the number of standbys or the rack-aware tags changed");
             } else {

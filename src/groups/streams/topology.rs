@@ -76,7 +76,10 @@ impl Subtopology {
     }
 
     /// The topics of a copartition group; `None` for a position that is out of range.
-    pub(super) fn copartitioned<'a>(&'a self, group: &'a CopartitionGroup) -> impl Iterator<Item = Option<&'a TopicName>> {
+    pub(super) fn copartitioned<'a>(
+        &'a self,
+        group: &'a CopartitionGroup,
+    ) -> impl Iterator<Item = Option<&'a TopicName>> {
         let sources = group.sources.iter().map(|at| self.sources.get(usize::try_from(*at).ok()?));
         let internal = |at: &i16| Some(&self.repartition_sources.get(usize::try_from(*at).ok()?)?.name);
         sources.chain(group.repartition_sources.iter().map(internal))
@@ -88,7 +91,9 @@ impl Subtopology {
             return Err(invalid(format!("A subtopology id is longer than {MAX_ID_BYTES} bytes.")));
         }
         if let Some(InternalTopic { name, partitions, .. }) = self.changelogs.iter().find(|it| it.partitions != 0) {
-            let message = format!("Changelog topic {name} must have an undefined partition count, but it is set to {partitions}.");
+            let message = format!(
+                "Changelog topic {name} must have an undefined partition count, but it is set to {partitions}."
+            );
             return Err(invalid(message));
         }
         if let Some(InternalTopic { name, partitions, .. }) = self.internal_topics().find(|it| it.partitions < 0) {
@@ -146,7 +151,9 @@ impl Topology {
             (!names.is_empty()).then(|| names.join(","))
         };
         if let Some(names) = named(TopicName::is_internal) {
-            return Err(invalid(format!("Use of Kafka internal topics {names} in a Kafka Streams topology is prohibited.")));
+            return Err(invalid(format!(
+                "Use of Kafka internal topics {names} in a Kafka Streams topology is prohibited."
+            )));
         }
         match named(|topic| TopicName::check(topic).is_err()) {
             Some(names) => Err(invalid(format!("Topic names {names} are not valid topic names."))),

@@ -195,11 +195,11 @@ fn offsets_of_a_deleted_topic_are_deleted() {
 }
 
 #[test]
-fn a_streams_group_keeps_its_offsets_and_its_id() {
+fn a_share_group_keeps_its_offsets_and_its_id() {
     let mut script = script();
     commit(&mut script, committing("t", 5));
     let mut state = script.shard.latest().clone();
-    state.replay(&Record::decode(b"\0\x11\0\x01g", Some(b"\0\0")).unwrap().unwrap());
+    state.replay(&Record::decode(b"\0\x0b\0\x01g", Some(b"\0\0")).unwrap().unwrap());
     let mut shard = machine::Shard::resume(Groups::new(Settings::default()), state, model::Offset(2));
     let years_later = model::Timestamp(4_000_000_000_000);
     shard.on_event(years_later, Event::Loaded);

@@ -60,7 +60,7 @@ pub(super) fn protocol(name: &str) -> Protocol {
 }
 
 /// A JoinGroup request from a new member of the group `g`. The client predates KIP-394, so it needs no second join.
-pub(super) fn joining(client: &str) -> JoinGroup {
+pub(crate) fn joining(client: &str) -> JoinGroup {
     JoinGroup {
         group: "g".into(),
         member: "".into(),
@@ -155,7 +155,7 @@ pub(super) fn assigned(script: &mut Script, names: &[&str], generation: i32) {
 }
 
 /// An OffsetCommit request for partition 0 of `topic`, from a client that is not a member.
-pub(super) fn committing(topic: &str, offset: i64) -> OffsetCommit {
+pub(crate) fn committing(topic: &str, offset: i64) -> OffsetCommit {
     OffsetCommit {
         group: "g".into(),
         member: "".into(),
@@ -181,7 +181,7 @@ pub(super) fn commit(script: &mut Script, request: OffsetCommit) {
 }
 
 /// An OffsetFetch request for all offsets of the group `g`.
-pub(super) fn fetching() -> OffsetFetch {
+pub(crate) fn fetching() -> OffsetFetch {
     OffsetFetch { group: "g".into(), member: None, member_epoch: -1, topics: None, require_stable: false }
 }
 

@@ -3,7 +3,9 @@
 
 use coordinator_runtime::coordinator_result;
 use groups::streams::tasks::{Role, Task, TaskOffsets, by_subtopology};
-use groups::streams::{self, DescribedStreamsGroup, DescribedStreamsMember, InternalTopic, STICKY, StreamsGroupDescribe};
+use groups::streams::{
+    self, DescribedStreamsGroup, DescribedStreamsMember, InternalTopic, STICKY, StreamsGroupDescribe,
+};
 use model::acl::{AclOperation, ResourceType};
 use model::{ApiError, ErrorCode, Offset};
 use requests::list_response::{ListResponse, TOO_LARGE};
@@ -12,7 +14,7 @@ use wire::messages::streams_group_describe::{
     Assignment, DescribedGroup, Endpoint, KeyValue, Member, StreamsGroupDescribeRequest, StreamsGroupDescribeResponse,
     Subtopology, TaskIds, TaskOffset, TopicInfo, Topology,
 };
-use wire::own_fields::{self, GroupHistory};
+use wire::own_fields::{GroupHistory, OwnField, TaggedFields};
 use wire::{Context, Handle, HandlerResponse};
 
 use crate::groups::has_streams_groups;
@@ -30,14 +32,18 @@ impl Handle<StreamsGroupDescribeRequest> for Node {
         request: StreamsGroupDescribeRequest,
     ) -> HandlerResponse<StreamsGroupDescribeResponse, FileSlice> {
         let rights = self.authorization(context);
-        let wants_history = own_fields::is_requested::<GroupHistory>(&request.unknown_tags);
+        let wants_history = request.unknown_tags.contains_key(&GroupHistory::TAG.cast_unsigned());
         let mut list = ListResponse::new::<StreamsGroupDescribeResponse>(context, request.group_ids.len());
         let Some(node) = self.me() else { return HandlerResponse::Close };
         HandlerResponse::from_future(async move {
             for group_id in request.group_ids {
                 let mut described = match describe(&node, &rights, &group_id, list.is_full()).await {
                     Ok(group) => to_response(group),
-                    Err(error) => DescribedGroup { error_code: error.code.code(), error_message: error.message, ..Default::default() },
+                    Err(error) => DescribedGroup {
+                        error_code: error.code.code(),
+                        error_message: error.message,
+                        ..Default::default()
+                    },
                 };
                 if described.error_code == 0 {
                     if request.include_authorized_operations {
@@ -47,7 +53,9 @@ impl Handle<StreamsGroupDescribeRequest> for Node {
                         described.topology_description_status = NOT_STORED;
                     }
                     if wants_history {
-                        node.groups.add_history(&group_id, &rights, &mut described.unknown_tags).await;
+                        let mut fields = TaggedFields::new();
+                        node.groups.add_history(&group_id, &rights, &mut fields).await;
+                        described.unknown_tags.extend(fields.into_iter().map(|(tag, it)| (tag.cast_unsigned(), it)));
                     }
                 }
                 list.push(&DescribedGroup { group_id, ..described }).await;
@@ -59,7 +67,12 @@ impl Handle<StreamsGroupDescribeRequest> for Node {
 }
 
 /// `is_full` says that the response has no room for another description.
-async fn describe(node: &Node, rights: &Authorization, id: &str, is_full: bool) -> Result<DescribedStreamsGroup, ApiError> {
+async fn describe(
+    node: &Node,
+    rights: &Authorization,
+    id: &str,
+    is_full: bool,
+) -> Result<DescribedStreamsGroup, ApiError> {
     if !has_streams_groups(&node.metadata) {
         return Err(ApiError::code(ErrorCode::UnsupportedVersion));
     } else if !rights.group(AclOperation::Describe, id) {
@@ -69,8 +82,11 @@ async fn describe(node: &Node, rights: &Authorization, id: &str, is_full: bool) 
     } else if is_full {
         return Err(ApiError::new(ErrorCode::PolicyViolation, TOO_LARGE));
     }
-    let group = coordinator_result(node.groups.send(id, StreamsGroupDescribe(id.to_owned()))).await.map_err(ApiError::code)??;
-    let is_visible = |topology: &streams::Topology| topology.topics().all(|topic| rights.topic(AclOperation::Describe, topic));
+    let group = coordinator_result(node.groups.send(id, StreamsGroupDescribe(id.to_owned())))
+        .await
+        .map_err(ApiError::code)??;
+    let is_visible =
+        |topology: &streams::Topology| topology.topics().all(|topic| rights.topic(AclOperation::Describe, topic));
     if rights.is_restricted() && !group.topology.iter().all(is_visible) {
         return Err(ApiError::new(ErrorCode::TopicAuthorizationFailed, HIDDEN_TOPICS));
     }
@@ -146,7 +162,9 @@ fn offsets(offsets: &TaskOffsets) -> Vec<TaskOffset> {
 fn assignment<'a>(tasks: impl Iterator<Item = &'a Task> + Clone) -> Assignment {
     let [active_tasks, standby_tasks, warmup_tasks] = Role::ALL.map(|role| {
         let lists = by_subtopology(tasks.clone(), &[role]).into_iter();
-        lists.map(|(id, partitions)| TaskIds { subtopology_id: id.to_string(), partitions, ..Default::default() }).collect()
+        lists
+            .map(|(id, partitions)| TaskIds { subtopology_id: id.to_string(), partitions, ..Default::default() })
+            .collect()
     });
     Assignment { active_tasks, standby_tasks, warmup_tasks, ..Default::default() }
 }

@@ -4,7 +4,9 @@ mod request;
 
 use coordinator_runtime::coordinator_response;
 use groups::streams::tasks::{Role, by_subtopology};
-use groups::streams::{EndpointPartitions, StatusCode, StreamsGroupHeartbeat, StreamsGroupHeartbeatResult, TopicPartitions};
+use groups::streams::{
+    EndpointPartitions, StatusCode, StreamsGroupHeartbeat, StreamsGroupHeartbeatResult, TopicPartitions,
+};
 use model::acl::AclOperation;
 use model::{ApiError, ErrorCode};
 use requests::{Authorization, FileSlice};
@@ -53,7 +55,11 @@ impl Handle<StreamsGroupHeartbeatRequest> for Node {
 }
 
 /// Checks the request and the client's rights, before the group's coordinator is looked up.
-fn admit(context: &Context, rights: &Authorization, mut request: StreamsGroupHeartbeatRequest) -> Result<StreamsGroupHeartbeat, ApiError> {
+fn admit(
+    context: &Context,
+    rights: &Authorization,
+    mut request: StreamsGroupHeartbeatRequest,
+) -> Result<StreamsGroupHeartbeat, ApiError> {
     if !rights.group(AclOperation::Read, &request.group_id) {
         return Err(ApiError::code(ErrorCode::GroupAuthorizationFailed));
     }
@@ -69,7 +75,12 @@ fn admit(context: &Context, rights: &Authorization, mut request: StreamsGroupHea
 }
 
 /// Starts to create the internal topics that the group lacks. Returns what stands in the way, if anything is known to.
-fn create_topics(node: &Node, client: &Context, rights: &Authorization, result: &mut StreamsGroupHeartbeatResult) -> Option<String> {
+fn create_topics(
+    node: &Node,
+    client: &Context,
+    rights: &Authorization,
+    result: &mut StreamsGroupHeartbeatResult,
+) -> Option<String> {
     let topics = Some(std::mem::take(&mut result.missing_topics)).filter(|topics| !topics.is_empty())?;
     if !rights.cluster_or_resource(AclOperation::Create) {
         let names = topics.iter().map(|topic| topic.name.as_str());
@@ -83,7 +94,8 @@ fn create_topics(node: &Node, client: &Context, rights: &Authorization, result: 
         backoff_ms: result.heartbeat_interval_ms.saturating_mul(2),
     };
     let failures = node.groups.streams_topics.create(&node.controllers, client, topics, patience);
-    let named: Vec<_> = failures.iter().take(NAMED_FAILURES).map(|(topic, reason)| format!("{topic} ({reason})")).collect();
+    let named: Vec<_> =
+        failures.iter().take(NAMED_FAILURES).map(|(topic, reason)| format!("{topic} ({reason})")).collect();
     match failures.len() - named.len() {
         _ if named.is_empty() => None,
         0 => Some(format!("Creation failed: {}", named.join(", "))),
@@ -94,7 +106,11 @@ fn create_topics(node: &Node, client: &Context, rights: &Authorization, result: 
 fn to_response(result: StreamsGroupHeartbeatResult) -> StreamsGroupHeartbeatResponse {
     let [active_tasks, standby_tasks, warmup_tasks] = Role::ALL.map(|role| {
         let lists = by_subtopology(result.assignment.as_ref()?.keys(), &[role]).into_iter();
-        Some(lists.map(|(id, partitions)| TaskIds { subtopology_id: id.to_string(), partitions, ..Default::default() }).collect())
+        Some(
+            lists
+                .map(|(id, partitions)| TaskIds { subtopology_id: id.to_string(), partitions, ..Default::default() })
+                .collect(),
+        )
     });
     let status = result.status.into_iter();
     let status = status.map(|it| Status { status_code: it.code as i8, status_detail: it.detail, ..Default::default() });
@@ -116,7 +132,10 @@ fn to_response(result: StreamsGroupHeartbeatResult) -> StreamsGroupHeartbeatResp
 
 fn endpoint(EndpointPartitions { endpoint, active, standby }: EndpointPartitions) -> EndpointToPartitions {
     let list = |topics: Vec<TopicPartitions>| {
-        topics.into_iter().map(|(topic, partitions)| TopicPartition { topic, partitions, ..Default::default() }).collect()
+        topics
+            .into_iter()
+            .map(|(topic, partitions)| TopicPartition { topic, partitions, ..Default::default() })
+            .collect()
     };
     EndpointToPartitions {
         user_endpoint: Endpoint { host: endpoint.host, port: endpoint.port, ..Default::default() },

@@ -17,7 +17,8 @@ fn next(processes: &[u8], before: &[Tasks], subtopologies: &[(i32, bool)], stand
     let held = |at: usize| before.get(at).into_iter().flatten().map(|task| (task.clone(), 0)).collect();
     let members: Vec<(String, HeldTasks)> =
         processes.iter().enumerate().map(|(at, process)| (process.to_string(), held(at))).collect();
-    let members: Vec<_> = members.iter().map(|(process, current)| Candidate { process, current, offsets: None }).collect();
+    let members: Vec<_> =
+        members.iter().map(|(process, current)| Candidate { process, current, offsets: None }).collect();
     assign(&members, &workloads(subtopologies), standbys)
 }
 
@@ -54,7 +55,11 @@ fn the_standby_takes_over_from_a_member_that_left() {
 fn a_restarted_process_gets_the_tasks_whose_state_it_has() {
     let offsets = |offsets: [i64; 2]| TaskOffsets::from([(task("A0_0").1, offsets[0]), (task("A0_1").1, offsets[1])]);
     let (first, second, current) = (offsets([5, 90]), offsets([70, 3]), HeldTasks::new());
-    let members = [("p", &first), ("q", &second)].map(|(process, it)| Candidate { process, current: &current, offsets: Some(it) });
+    let members = [("p", &first), ("q", &second)].map(|(process, it)| Candidate {
+        process,
+        current: &current,
+        offsets: Some(it),
+    });
     assert_eq!(shown(&assign(&members, &workloads(&[(2, true)]), 0)), ["A0_1", "A0_0"]);
 }
 

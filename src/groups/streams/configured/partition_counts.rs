@@ -75,7 +75,8 @@ impl<'a> PartitionCounts<'a> {
         loop {
             let known = self.decided.len();
             waiting.retain(|subtopology| {
-                let internal = subtopology.repartition_sources.iter().filter_map(|it| self.decided.get(&it.name).copied());
+                let internal =
+                    subtopology.repartition_sources.iter().filter_map(|it| self.decided.get(&it.name).copied());
                 let Some(count) = subtopology.sources.iter().map(|topic| self.of(topic)).chain(internal).max() else {
                     return subtopology.repartition_sinks.iter().any(|topic| !self.decided.contains_key(topic));
                 };

@@ -8,7 +8,9 @@ use crate::streams::tests::kit::{cluster, internal, subtopology, topology};
 fn outcome(subtopologies: Vec<Subtopology>, topics: &[(&str, usize)]) -> String {
     let words: Vec<_> = match Configured::of(&topology(subtopologies), &cluster(topics)) {
         Err(error) => vec![format!("{:?}: {}", error.code, error.message.unwrap())],
-        Ok(it) if !it.missing.is_empty() => it.missing.iter().map(|it| format!("{}={}", it.name, it.partitions)).collect(),
+        Ok(it) if !it.missing.is_empty() => {
+            it.missing.iter().map(|it| format!("{}={}", it.name, it.partitions)).collect()
+        }
         Ok(Configured { problem: Some(status), .. }) => vec![format!("{:?}: {}", status.code, status.detail)],
         Ok(it) => it.workloads.values().map(|it| it.tasks.to_string()).collect(),
     };
@@ -38,10 +40,14 @@ fn counts_follow_the_largest_input_through_a_chain_in_any_order() {
 #[test]
 fn joined_repartition_topics_get_one_count() {
     let writers = || vec![subtopology("0", "a > r1"), subtopology("1", "b > r2")];
-    let with = |reader: Subtopology| outcome([writers(), vec![joining(reader)]].concat(), &[("a", 2), ("b", 3), ("d", 7)]);
+    let with =
+        |reader: Subtopology| outcome([writers(), vec![joining(reader)]].concat(), &[("a", 2), ("b", 3), ("d", 7)]);
     assert_eq!(with(subtopology("2", "r1 r2 >")), "r2=3 r1=3");
     assert_eq!(with(subtopology("2", "d r1 r2 >")), "r2=7 r1=7");
-    let fixed = |sources| Subtopology { repartition_sources: vec![internal("r1", 9), internal("r2", 0)], ..subtopology("2", sources) };
+    let fixed = |sources| Subtopology {
+        repartition_sources: vec![internal("r1", 9), internal("r2", 0)],
+        ..subtopology("2", sources)
+    };
     assert_eq!(with(fixed(">")), "r2=9 r1=9");
     assert_eq!(
         with(fixed("d >")),

@@ -9,7 +9,11 @@ impl From<&Topology> for StreamsGroupTopologyValue {
             name: it.name,
             partitions: it.partitions,
             replication_factor: it.replication_factor,
-            topic_configs: it.configs.into_iter().map(|(key, value)| TopicConfig { key, value, ..Default::default() }).collect(),
+            topic_configs: it
+                .configs
+                .into_iter()
+                .map(|(key, value)| TopicConfig { key, value, ..Default::default() })
+                .collect(),
             ..Default::default()
         };
         let group = |it: CopartitionGroup| stored::CopartitionGroup {

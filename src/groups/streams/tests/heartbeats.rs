@@ -157,7 +157,11 @@ fn endpoints_are_sent_when_they_change_and_by_a_new_coordinator() {
         let reply = kit.try_send(StreamsGroupHeartbeat { endpoint_epoch, ..beat("x", 3) }).unwrap().unwrap();
         (reply.endpoint_epoch, reply.endpoints)
     };
-    let all = vec![EndpointPartitions { endpoint, active: vec![("a".into(), vec![model::PartitionIndex(1)])], standby: vec![] }];
+    let all = vec![EndpointPartitions {
+        endpoint,
+        active: vec![("a".into(), vec![model::PartitionIndex(1)])],
+        standby: vec![],
+    }];
     assert_eq!(ask(&mut kit, 1), (2, Some(all.clone())));
     assert_eq!(ask(&mut kit, 2), (2, None));
     kit.reload(false);
@@ -195,6 +199,9 @@ fn malformed_topologies_are_refused_by_their_fault() {
     ];
     for (subtopologies, fault) in cases {
         let error = StreamsGroupHeartbeat { topology: Some(topology(subtopologies)), ..join("x") }.check().unwrap_err();
-        assert!(error.code == model::ErrorCode::StreamsInvalidTopology && format!("{error:?}").contains(fault), "{error:?}");
+        assert!(
+            error.code == model::ErrorCode::StreamsInvalidTopology && format!("{error:?}").contains(fault),
+            "{error:?}"
+        );
     }
 }

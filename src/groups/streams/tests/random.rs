@@ -87,7 +87,8 @@ impl World {
 
     fn heartbeat(&mut self, slot: u8, copies: u8, arrives: bool) {
         self.started += 1;
-        let client = self.clients.entry(slot).or_insert(Client { id: format!("m{}", self.started), ..Client::default() });
+        let client =
+            self.clients.entry(slot).or_insert(Client { id: format!("m{}", self.started), ..Client::default() });
         let topology = Some(topology(vec![subtopology("0", "a >"), subtopology("1", "b > d")]));
         let owned = Some(client.running.clone()).filter(|running| client.reported.as_ref() != Some(running));
         let request = match client.epoch {

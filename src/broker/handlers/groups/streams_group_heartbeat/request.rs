@@ -13,7 +13,10 @@ const MAX_TASKS: usize = groups::streams::MAX_INPUT_PARTITIONS as usize * Role::
 ///
 /// # Errors
 /// INVALID_REQUEST.
-pub(super) fn heartbeat(context: &Context, request: StreamsGroupHeartbeatRequest) -> Result<StreamsGroupHeartbeat, ApiError> {
+pub(super) fn heartbeat(
+    context: &Context,
+    request: StreamsGroupHeartbeatRequest,
+) -> Result<StreamsGroupHeartbeat, ApiError> {
     Ok(StreamsGroupHeartbeat {
         owned: owned([request.active_tasks, request.standby_tasks, request.warmup_tasks])?,
         offsets: request.task_offsets.map(offsets).transpose()?,
@@ -60,7 +63,9 @@ fn offsets(list: Vec<TaskOffset>) -> Result<TaskOffsets, ApiError> {
     for TaskOffset { subtopology_id: id, partition, offset, .. } in list {
         if offsets.insert(TaskId { subtopology: id.as_str().into(), partition }, offset.0).is_some() {
             let (id, partition) = (model::cut(&id, 300), partition.0);
-            return Err(invalid(format!("Task offsets contain a duplicate entry for subtopology {id} and partition {partition}.")));
+            return Err(invalid(format!(
+                "Task offsets contain a duplicate entry for subtopology {id} and partition {partition}."
+            )));
         }
     }
     Ok(offsets)
@@ -89,5 +94,10 @@ fn subtopology(sent: sent::Subtopology) -> Subtopology {
 
 fn internal_topic(topic: sent::TopicInfo) -> InternalTopic {
     let configs = topic.topic_configs.into_iter().map(|config| (config.key, config.value)).collect();
-    InternalTopic { name: topic.name, partitions: topic.partitions, replication_factor: topic.replication_factor, configs }
+    InternalTopic {
+        name: topic.name,
+        partitions: topic.partitions,
+        replication_factor: topic.replication_factor,
+        configs,
+    }
 }
