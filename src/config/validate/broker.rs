@@ -4,10 +4,12 @@
 use std::sync::Arc;
 
 use super::{check_local_retention, has_duplicates};
+use model::java_order as order;
+
 use crate::layers::{Misplaced, Settings, check_dynamic_value};
 use crate::synonyms::listener_key;
 use crate::validator::Validator;
-use crate::{AlterConfigError, ConfigError, NodeConfig, Scope, TopicConfig, key, order};
+use crate::{AlterConfigError, ConfigError, NodeConfig, Scope, TopicConfig, key};
 
 /// Validates dynamic broker configs by applying them to a copy of this node's configuration
 /// (`DynamicBrokerConfig.validate`). `new` replaces all per-broker configs if `per_broker` is true, and all

@@ -76,7 +76,7 @@ impl StreamsGroup {
             return Ok(Member::clone(member));
         };
         let member = require_static(self.static_member(instance).cloned(), instance)?;
-        check_instance_id(&*member, &request.member, instance)?;
+        check_instance_id(&member, &request.member, instance)?;
         Ok(Member::clone(&member))
     }
 }

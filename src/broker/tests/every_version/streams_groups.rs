@@ -37,7 +37,8 @@ fn lifecycle(s: &mut TestClient, version: i16) {
         state_changelog_topics: vec![changelog],
         ..Default::default()
     };
-    let member = StreamsGroupHeartbeatRequest { group_id: group_id.clone(), member_id: "me".into(), ..Default::default() };
+    let member =
+        StreamsGroupHeartbeatRequest { group_id: group_id.clone(), member_id: "me".into(), ..Default::default() };
     let join = StreamsGroupHeartbeatRequest {
         rebalance_timeout_ms: 5_000,
         topology: Some(Topology { subtopologies: vec![subtopology], ..Default::default() }),
