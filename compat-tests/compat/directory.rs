@@ -2,6 +2,7 @@
 //! it back.
 
 mod groups;
+mod share_groups;
 mod three;
 mod transactions;
 
@@ -43,6 +44,10 @@ pub fn entries(options: &Options) -> Vec<Entry> {
             let tier = if (writer == kafka) == (signal == "SIGKILL") { Tier::Slice } else { Tier::All };
             entries.push(Entry::isolated(format!("directory three {way}"), three::run).tier(tier));
         }
+        let way = format!("{} to {}", writer.name(), reader.name());
+        let turns = Entry::isolated(format!("directory with a share group {way} and back"), share_groups::take_turns);
+        let mixed = Entry::isolated(format!("cluster mixed, share state from {way}"), share_groups::mixed);
+        entries.extend([turns, mixed].map(|entry| entry.tier(Tier::All)));
     }
     entries
 }

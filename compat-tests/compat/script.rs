@@ -9,6 +9,7 @@
 //!   `{data}-1` for the broker's log directories;
 //! - `save NAME COMMAND`: runs a command and also writes its output to a file;
 //! - `member NAME ARGS`: starts a console consumer that runs in parallel with the following commands;
+//!   `share-member` starts a share consumer;
 //! - `ended NAME`: waits for that consumer to end and returns its output;
 //! - `kill NODE`, `stop NODE`, `start NODE`: kills, stops or starts a node of a cluster;
 //! - `await REGEX COMMAND`: repeats a command until its output matches.
@@ -77,7 +78,7 @@ pub fn compare(harness: &Harness, name: &str, script: &str, tested: &Target, ref
 fn is_read_only(line: &str) -> bool {
     let tool = line.split_whitespace().next().unwrap_or_default();
     match tool {
-        "member" | "ended" => false,
+        "member" | "share-member" | "share-consume" | "ended" => false,
         // A consumer in a group commits offsets, so it must not be run again.
         "consume" => !line.contains("--group"),
         "kill" | "stop" | "start" | "transaction" => false,

@@ -21,6 +21,7 @@ const SCRIPTS: &[(&str, &str)] = &[
 const ISOLATED: &[(&str, &str)] = &[
     ("tools groups", include_str!("../scripts/groups.txt")),
     ("tools consumer groups", include_str!("../scripts/groups-consumer.txt")),
+    ("tools share groups", include_str!("../scripts/share-groups.txt")),
     ("ottla config", include_str!("../scripts/ottla-config.txt")),
     ("ottla group", include_str!("../scripts/ottla-group.txt")),
     ("ottla quota", include_str!("../scripts/ottla-quota.txt")),

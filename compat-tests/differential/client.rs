@@ -166,6 +166,14 @@ impl Client {
         self.normalizer.name_port(port, name)
     }
 
+    /// Registers `name` as the placeholder for `text` in recorded responses.
+    ///
+    /// # Errors
+    /// Never fails in practice: an escaped text is a valid regular expression.
+    pub fn name_text(&mut self, text: &str, name: &str) -> Result<()> {
+        self.normalizer.name_text(text, name)
+    }
+
     /// Returns the cluster id.
     ///
     /// # Errors

@@ -34,6 +34,7 @@ pub const SCRIPTS: &[Script] = &[
         run: |kind, dir| groups::trouble::run(Cluster::start(kind, dir, &groups::trouble::layout(layout()))?),
     },
     Script { name: "controller", run: |kind, dir| controllers::run(Broker::start(kind, dir, layout())?) },
+    Script { name: "share groups", run: |kind, dir| share_groups::run(kind, dir, layout()) },
     Script { name: "rights", run: permissions },
     Script { name: "bearer tokens", run: logins_with_tokens },
 ];

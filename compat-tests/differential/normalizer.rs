@@ -43,6 +43,16 @@ impl Normalizer {
         Ok(())
     }
 
+    /// Registers a placeholder for a text, such as an id in base64.
+    ///
+    /// # Errors
+    /// Never fails in practice: an escaped text is a valid regular expression.
+    pub fn name_text(&mut self, text: &str, name: &str) -> Result<()> {
+        // It comes first, because the text may contain the digits of a port.
+        self.local.insert(0, (Regex::new(&regex::escape(text))?, name.to_owned()));
+        Ok(())
+    }
+
     /// Returns one line for each scalar field, such as `topics[0].partitions[1].error_code: 3`.
     pub fn lines(&mut self, response: &impl Debug) -> Vec<String> {
         flat(&format!("{response:#?}")).iter().map(|line| self.normalize(line)).collect()

@@ -77,7 +77,7 @@ pub const RECORDS: &[Records] = &[
             ShareGroupStatePartitionMetadataKey ShareGroupStatePartitionMetadataValue",
     },
     Records {
-        path: "src/groups/records/share_state.rs",
+        path: "src/share_state/records.rs",
         doc: "The keys and values of `__share_group_state`.",
         names: "ShareSnapshotKey ShareSnapshotValue ShareUpdateKey ShareUpdateValue",
     },

@@ -19,6 +19,16 @@ use kafka_protocol::messages::{
 };
 use wire::committed_offsets::{OffsetCommit, OffsetFetch};
 use wire::log_dirs::DescribeLogDirs as DescribeLogDirsRequest;
+use wire::messages::alter_share_group_offsets::AlterShareGroupOffsetsRequest;
+use wire::messages::delete_share_group_offsets::DeleteShareGroupOffsetsRequest;
+use wire::messages::delete_share_group_state::DeleteShareGroupStateRequest;
+use wire::messages::describe_share_group_offsets::DescribeShareGroupOffsetsRequest;
+use wire::messages::initialize_share_group_state::InitializeShareGroupStateRequest;
+use wire::messages::read_share_group_state::ReadShareGroupStateRequest;
+use wire::messages::read_share_group_state_summary::ReadShareGroupStateSummaryRequest;
+use wire::messages::share_group_describe::ShareGroupDescribeRequest;
+use wire::messages::share_group_heartbeat::ShareGroupHeartbeatRequest;
+use wire::messages::write_share_group_state::WriteShareGroupStateRequest;
 use wire::txn_markers::WriteTxnMarkersRequest;
 
 use crate::node::Node;
@@ -86,4 +96,14 @@ wire::apis!(Node {
     PushTelemetry(PushTelemetryRequest) 0..=0;
     ListConfigResources(ListConfigResourcesRequest) 0..=1;
     DescribeTopicPartitions(DescribeTopicPartitionsRequest) 0..=0;
+    ShareGroupHeartbeat(ShareGroupHeartbeatRequest) 1..=1;
+    ShareGroupDescribe(ShareGroupDescribeRequest) 1..=1;
+    InitializeShareGroupState(InitializeShareGroupStateRequest) 0..=0, throttle time |_, _| {};
+    ReadShareGroupState(ReadShareGroupStateRequest) 0..=0, throttle time |_, _| {};
+    WriteShareGroupState(WriteShareGroupStateRequest) 0..=1, throttle time |_, _| {};
+    DeleteShareGroupState(DeleteShareGroupStateRequest) 0..=0, throttle time |_, _| {};
+    ReadShareGroupStateSummary(ReadShareGroupStateSummaryRequest) 0..=1, throttle time |_, _| {};
+    DescribeShareGroupOffsets(DescribeShareGroupOffsetsRequest) 0..=1;
+    AlterShareGroupOffsets(AlterShareGroupOffsetsRequest) 0..=0;
+    DeleteShareGroupOffsets(DeleteShareGroupOffsetsRequest) 0..=0;
 });

@@ -15,7 +15,6 @@ use groups::{ClusterView, ConsumerSettings, Event, Groups, MigrationPolicy, Requ
 use machine::Call;
 use metadata::{Delta, Image};
 use model::acl::AclOperation;
-use model::batch::Compression;
 use model::{ErrorCode, PartitionIndex, TopicName, TopicPartition};
 use parking_lot::Mutex;
 use replicas::{MetadataCache, Partition, ReplicaManager};
@@ -23,10 +22,13 @@ use requests::Authorization;
 use wire::own_fields::{self, GroupHistory, TaggedFields};
 
 pub use self::shard::GroupShard;
-use self::shard::RegexRefreshes;
+use self::shard::Services;
+use crate::share::Persister;
 
 /// The group coordinators of this broker, and their view of the cluster.
 pub struct GroupCoordinators {
+    /// The rebalances that heartbeats have started in share groups.
+    pub share_rebalances: Arc<telemetry::Counter>,
     shards: Coordinators<GroupShard>,
     assignors: Vec<String>,
     cluster_view: Arc<Mutex<Arc<ClusterView>>>,
@@ -38,24 +40,22 @@ pub type PendingGroupReply<C> = Pending<GroupShard, C>;
 impl GroupCoordinators {
     /// Creates an empty set of coordinators. A coordinator starts whenever this broker becomes the leader of a
     /// partition of the offsets topic.
-    pub fn new(config: &NodeConfig) -> Self {
-        let compression = match config.groups.offsets_topic_compression_codec {
-            1 => Compression::Gzip,
-            2 => Compression::Snappy,
-            3 => Compression::Lz4,
-            4 => Compression::Zstd,
-            _ => Compression::None,
-        };
+    pub fn new(config: &NodeConfig, persister: Arc<Persister>) -> Self {
         let settings = settings(config);
         let assignors = settings.consumer.assignors.clone();
         let new_state_machine = move || Groups::new(settings.clone());
         let runtime_config = RuntimeConfig {
-            compression,
+            compression: coordinator_runtime::compression(config.groups.offsets_topic_compression_codec),
             load_buffer: usize::try_from(config.groups.offsets_load_buffer_size).unwrap_or_default(),
             commit_timeout_ms: config.groups.offsets_commit_timeout_ms.into(),
         };
-        let runtime = Runtime::new(runtime_config, RegexRefreshes::default(), new_state_machine);
-        Self { shards: Coordinators::new(runtime), assignors, cluster_view: Arc::default() }
+        let runtime = Runtime::new(runtime_config, Services::new(persister), new_state_machine);
+        Self {
+            share_rebalances: Arc::default(),
+            shards: Coordinators::new(runtime),
+            assignors,
+            cluster_view: Arc::default(),
+        }
     }
 
     /// Returns the names of the server-side assignors that consumer groups may use.
@@ -187,6 +187,12 @@ fn settings(config: &NodeConfig) -> Settings {
         offset_metadata_max_bytes: groups.offset_metadata_max_bytes,
         offsets_retention_ms: i64::from(groups.offsets_retention_minutes) * 60_000,
         max_batch_bytes: usize::try_from(config.server.message_max_bytes).unwrap_or(usize::MAX),
+        share: groups::share::ShareSettings {
+            session_timeout_ms: config.share_groups.share_session_timeout_ms,
+            heartbeat_interval_ms: config.share_groups.share_heartbeat_interval_ms,
+            assignment_interval_ms: config.share_groups.share_assignment_interval_ms,
+            max_size: config.share_groups.share_max_size,
+        },
         consumer: ConsumerSettings {
             session_timeout_ms: groups.consumer_session_timeout_ms,
             heartbeat_interval_ms: groups.consumer_heartbeat_interval_ms,

@@ -5,4 +5,5 @@ mod auto_topic_creation;
 mod groups;
 mod records;
 mod security;
+mod share;
 mod transactions;

@@ -20,6 +20,7 @@ mod node_tests;
 mod peers;
 mod security;
 mod server;
+mod share;
 #[cfg(test)]
 mod test_client;
 #[cfg(test)]

@@ -11,6 +11,7 @@ mod process;
 mod rates;
 mod replicas;
 mod requests;
+mod share_groups;
 mod subscriptions;
 #[cfg(test)]
 mod tests;
@@ -40,7 +41,9 @@ use wire::{ApiKey, Context};
 use crate::groups::GroupCoordinators;
 use crate::lifecycle::BrokerLifecycle;
 use crate::peers::Connector;
+use crate::share::Share;
 use groups::Groups;
+pub use groups::end_offsets;
 use metadata::UncleanElections;
 use rates::Rates;
 
@@ -82,6 +85,7 @@ pub fn request_slot(context: &Context) -> Option<usize> {
 pub struct BrokerSources {
     pub replicas: Arc<ReplicaManager>,
     pub groups: Arc<GroupCoordinators>,
+    pub share: Arc<Share>,
     pub metrics: Arc<BrokerMetrics>,
     pub lifecycle: Arc<BrokerLifecycle>,
     pub connector: Connector,
@@ -207,6 +211,7 @@ impl NodePages {
             metadata::write_cluster(&mut page, &applied.image, status.active, unclean_elections);
         }
         let (Some((broker, connections)), Some(pool)) = (broker, &self.pool) else { return page.into_text() };
+        share_groups::write(&mut page, &broker.groups, &broker.share.coordinators).await;
         requests::write(&mut page, broker, connections, self.starts_interval());
         let groups = Groups::collect(&broker.replicas, &broker.groups, pool).await;
         // Write the remaining metrics on a blocking thread: thousands of partitions take milliseconds to format.

@@ -19,6 +19,7 @@ use crate::groups::GroupCoordinators;
 use crate::metrics::BrokerMetrics;
 use crate::peers::{Connector, OwnHandler};
 use crate::security::Security;
+use crate::share::Share;
 use crate::transactions::TransactionCoordinators;
 
 /// The components that request handlers use. None of them knows the node.
@@ -28,6 +29,7 @@ pub struct Node {
     pub replicas: Arc<ReplicaManager>,
     pub groups: Arc<GroupCoordinators>,
     pub transactions: Arc<TransactionCoordinators>,
+    pub share: Arc<Share>,
     pub security: Arc<Security>,
     pub quotas: Arc<QuotaManagers>,
     /// The channel to the active controller.
@@ -92,18 +94,22 @@ impl Node {
     pub fn new(replicas: Arc<ReplicaManager>, security: Security, connector: &Connector) -> Arc<Self> {
         let (metadata, config) = (replicas.metadata.clone(), replicas.metadata.config());
         let sessions = FetchSessions::new(usize::try_from(config.fetch.session_cache_slots).unwrap_or(0));
-        Arc::new_cyclic(|me: &Weak<Self>| Self {
-            me: me.clone(),
-            groups: Arc::new(GroupCoordinators::new(&config)),
-            transactions: Arc::new(TransactionCoordinators::new(connector, me.clone(), me.clone())),
-            security: Arc::new(security),
-            quotas: QuotaManagers::new(&config, &metadata.published().image),
-            controllers: connector.controllers.clone(),
-            metrics: Arc::default(),
-            fetches: Fetches { sessions, delayed_limit: DelayedFetchLimit::default() },
-            admission: Admissions::default(),
-            metadata,
-            replicas,
+        Arc::new_cyclic(|me: &Weak<Self>| {
+            let share = Arc::new(Share::new(connector, me));
+            Self {
+                me: me.clone(),
+                groups: Arc::new(GroupCoordinators::new(&config, share.persister.clone())),
+                share,
+                transactions: Arc::new(TransactionCoordinators::new(connector, me.clone(), me.clone())),
+                security: Arc::new(security),
+                quotas: QuotaManagers::new(&config, &metadata.published().image),
+                controllers: connector.controllers.clone(),
+                metrics: Arc::default(),
+                fetches: Fetches { sessions, delayed_limit: DelayedFetchLimit::default() },
+                admission: Admissions::default(),
+                metadata,
+                replicas,
+            }
         })
     }
 

@@ -39,6 +39,8 @@ const NO_STREAMS_GROUPS: &str = "streams groups are not supported";
 const REFUSED: &[(&str, &str, &[&str])] = &[
     ("create.topic.policy.class.name", NO_JAVA, &[]),
     ("alter.config.policy.class.name", NO_JAVA, &[]),
+    ("group.share.persister.class.name", NO_JAVA, &[]),
+    ("group.share.assignors", NO_JAVA, &["org.apache.kafka.coordinator.group.assignor.SimpleAssignor"]),
     ("principal.builder.class", NO_JAVA, &[]),
     ("client.quota.callback.class", NO_JAVA, &[]),
     (
@@ -71,6 +73,9 @@ const IGNORED: &[(&str, &str)] = &[
     ("group.coordinator.threads", NO_POOLS),
     ("group.coordinator.background.threads", NO_POOLS),
     ("group.consumer.assignor.offload.enable", NO_POOLS),
+    ("share.coordinator.threads", NO_POOLS),
+    ("group.share.assignor.offload.enable", NO_POOLS),
+    ("share.assignor.offload.enable", NO_POOLS),
     ("consumer.assignor.offload.enable", NO_POOLS),
     ("compression.lz4.level", "lz4 always uses its fast mode"),
     ("security.providers", NO_JAVA),
@@ -103,6 +108,9 @@ const IGNORED: &[(&str, &str)] = &[
     ("delete.records.purgatory.", NO_PURGING),
     ("group.coordinator.append.linger.ms", NO_LINGER),
     ("group.coordinator.cached.buffer.max.bytes", NO_LINGER),
+    ("share.coordinator.append.linger.ms", NO_LINGER),
+    ("share.coordinator.cached.buffer.max.bytes", NO_LINGER),
+    ("group.share.initialize.retry.interval.ms", "a failed initialization is repeated at the next heartbeat"),
     ("controller.quorum.append.linger.ms", NO_LINGER),
     ("metadata.max.idle.interval.ms", "an idle controller writes no records"),
     ("controller.quorum.auto.join.enable", "adding voters at runtime is not supported"),
@@ -116,8 +124,6 @@ const IGNORED: &[(&str, &str)] = &[
     ("local.retention.", NO_TIERS),
     ("follower.fetch.last.tiered.offset.enable", NO_TIERS),
     ("errors.deadletterqueue.", NO_SHARE_GROUPS),
-    ("group.share.", NO_SHARE_GROUPS),
-    ("share.", NO_SHARE_GROUPS),
     ("group.streams.", NO_STREAMS_GROUPS),
     ("streams.", NO_STREAMS_GROUPS),
 ];

@@ -53,7 +53,7 @@ pub use properties::{decode_properties, parse_override, parse_properties};
 pub use providers::{Environment, resolve_dynamic, resolve_providers};
 pub use sections::{
     ControllerQuorumConfig, FetchConfig, GroupCoordinatorConfig, KraftConfig, QuotasConfig, ReplicationConfig,
-    ServerConfig, ServerLogsConfig, SocketConfig, TopicValues, TopicsConfig, TransactionsConfig,
+    ServerConfig, ServerLogsConfig, ShareGroupsConfig, SocketConfig, TopicValues, TopicsConfig, TransactionsConfig,
 };
 pub use synonyms::{group_synonym, topic_synonyms};
 pub use table::{dynamic_only, key, keys, own_keys};

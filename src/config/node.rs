@@ -10,7 +10,8 @@ use crate::layers::{Layers, Resolved, Settings, usable};
 use crate::listeners::{Listeners, ip_overrides};
 use crate::sections::{
     ControllerQuorumConfig, DelegationTokensConfig, FetchConfig, GroupCoordinatorConfig, KraftConfig, QuotasConfig,
-    ReplicationConfig, ServerConfig, ServerLogsConfig, SocketConfig, TopicsConfig, TransactionsConfig,
+    ReplicationConfig, ServerConfig, ServerLogsConfig, ShareGroupsConfig, SocketConfig, TopicsConfig,
+    TransactionsConfig,
 };
 use crate::{ConfigError, Hint, Scope, Value, address, hint, parse_override, parse_properties, rules};
 
@@ -75,6 +76,8 @@ pub struct NodeConfig {
     pub replication: ReplicationConfig,
     /// The group coordinator.
     pub groups: GroupCoordinatorConfig,
+    /// The members of share groups, and the share coordinator.
+    pub share_groups: ShareGroupsConfig,
     /// Producers and transactions.
     pub transactions: TransactionsConfig,
     /// Broker registration, heartbeats and the metadata log.
@@ -179,6 +182,7 @@ impl NodeConfig {
             fetch: FetchConfig::read(r)?,
             replication: ReplicationConfig::read(r)?,
             groups: GroupCoordinatorConfig::read(r)?,
+            share_groups: ShareGroupsConfig::read(r)?,
             transactions: TransactionsConfig::read(r)?,
             kraft: KraftConfig::read(r)?,
             quorum: ControllerQuorumConfig::read(r)?,

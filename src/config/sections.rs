@@ -110,6 +110,24 @@ sections! {
         selector_class: Option<String> = "replica.selector.class",
     }
 
+    /// The members of share groups, and the share coordinator.
+    ShareGroupsConfig {
+        share_session_timeout_ms: i32 = "group.share.session.timeout.ms",
+        share_heartbeat_interval_ms: i32 = "group.share.heartbeat.interval.ms",
+        share_assignment_interval_ms: i32 = "group.share.assignment.interval.ms",
+        share_max_size: i32 = "group.share.max.size",
+        state_topic_num_partitions: i32 = "share.coordinator.state.topic.num.partitions",
+        state_topic_replication_factor: i16 = "share.coordinator.state.topic.replication.factor",
+        state_topic_min_isr: i16 = "share.coordinator.state.topic.min.isr",
+        state_topic_segment_bytes: i32 = "share.coordinator.state.topic.segment.bytes",
+        state_topic_compression_codec: i32 = "share.coordinator.state.topic.compression.codec",
+        state_load_buffer_size: i32 = "share.coordinator.load.buffer.size",
+        state_write_timeout_ms: i32 = "share.coordinator.write.timeout.ms",
+        updates_per_snapshot: i32 = "share.coordinator.snapshot.update.records.per.snapshot",
+        prune_interval_ms: i32 = "share.coordinator.state.topic.prune.interval.ms",
+        cold_snapshot_interval_ms: i32 = "share.coordinator.cold.partition.snapshot.interval.ms",
+    }
+
     /// The group coordinator: the offsets topic, classic and consumer groups.
     GroupCoordinatorConfig {
         rebalance_protocols: Vec<String> = "group.coordinator.rebalance.protocols",

@@ -52,6 +52,17 @@ pub struct RuntimeConfig {
     pub commit_timeout_ms: i64,
 }
 
+/// Returns the codec for the number in a key such as `offsets.topic.compression.codec`.
+pub fn compression(codec: i32) -> Compression {
+    match codec {
+        1 => Compression::Gzip,
+        2 => Compression::Snappy,
+        3 => Compression::Lz4,
+        4 => Compression::Zstd,
+        _ => Compression::None,
+    }
+}
+
 /// State shared by all coordinators of a topic.
 pub struct Runtime<M: CoordinatorShard> {
     /// Creates the state machine for a partition.

@@ -3,9 +3,10 @@
 use model::ErrorCode;
 
 use crate::GroupEvent;
-use crate::consumer::{ApiError, ConsumerGroupHeartbeatResult, DescribedConsumerGroup};
+use crate::consumer::{ApiError, ConsumerGroupHeartbeatResult, DescribedConsumerGroup, NamedPartitions};
 use crate::request::*;
 use crate::response::*;
+use crate::share::*;
 
 machine::calls! {
     /// A request to the coordinator.
@@ -32,6 +33,16 @@ machine::calls! {
     ListGroups(ListGroups) -> Vec<ListedGroup>;
     /// DeleteGroups, for one group.
     DeleteGroup(DeleteGroup) -> ErrorCode;
+    /// ShareGroupHeartbeat (KIP-932). The reply is the member's epoch and assignment.
+    ShareGroupHeartbeat(Box<ShareGroupHeartbeat>) -> Result<crate::share::HeartbeatResult, ApiError>;
+    /// ShareGroupDescribe, for one group.
+    ShareGroupDescribe(ShareGroupDescribe) -> Result<DescribedShareGroup, ApiError>;
+    /// The partitions for which a share group has state.
+    ShareGroupPartitions(ShareGroupPartitions) -> Vec<NamedPartitions>;
+    /// AlterShareGroupOffsets. The reply lists the partitions that have failed.
+    AlterShareGroupOffsets(AlterShareGroupOffsets) -> Result<PartitionErrors, ApiError>;
+    /// DeleteShareGroupOffsets.
+    DeleteShareGroupOffsets(DeleteShareGroupOffsets) -> Result<Vec<TopicResult>, ApiError>;
     /// OffsetCommit. The reply lists the rejected offsets, usually none.
     OffsetCommit(OffsetCommit) -> Result<Vec<RejectedOffset>, ErrorCode>;
     /// TxnOffsetCommit (KIP-98). The caller has verified that the transaction is open.

@@ -35,6 +35,7 @@ mod target;
 mod tests;
 
 pub(crate) use commit::{CommitValidator, ConsumerCommitter};
+pub(crate) use describe::named;
 pub use describe::{DescribedConsumer, DescribedConsumerGroup, NamedPartitions};
 pub use group::{ConsumerGroup, ResolvedRegex, Subscribers};
 pub use heartbeat::ConsumerGroupHeartbeatResult;

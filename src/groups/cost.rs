@@ -16,6 +16,7 @@ impl Groups {
             Event::ClusterView(_) | Event::Loaded => return false,
             Event::Tick
             | Event::RegexesResolved(_)
+            | Event::ShareStateChanged(_)
             | Event::TopicsDeleted(_)
             | Event::DeleteOrphanedOffsets
             | Event::Expire => return true,
@@ -32,6 +33,14 @@ impl Groups {
                 request.regex.as_ref().is_some_and(|regex| !regex.is_empty()) || self.has_many(state, &request.group)
             }
             Request::ConsumerGroupDescribe(request) => self.has_many(state, &request.0),
+            Request::ShareGroupHeartbeat(request) => {
+                request.topics.as_ref().is_some_and(|topics| topics.len() > MANY)
+                    || self.has_many(state, &request.group)
+            }
+            Request::ShareGroupDescribe(request) => self.has_many(state, &request.0),
+            Request::ShareGroupPartitions(_)
+            | Request::AlterShareGroupOffsets(_)
+            | Request::DeleteShareGroupOffsets(_) => true,
             Request::ListGroups(_) => state.groups.size() > MANY,
             Request::DeleteGroup(_) | Request::OffsetDelete(_) => true,
             Request::EndTransaction(request) => state.offsets.has_many_pending(request.producer.id, MANY),
@@ -47,6 +56,7 @@ impl Groups {
 
     fn has_many(&self, state: &State, group: &str) -> bool {
         match state.group(group) {
+            Some(Group::Share(group)) => group.len() > MANY,
             Some(Group::Consumer(group)) => group.len() > MANY,
             None | Some(Group::Classic(_)) => {
                 self.classic_group(group).is_some_and(|classic| classic.members.len() > MANY)

@@ -25,6 +25,8 @@ pub enum Event {
     Tick,
     /// The result of [`crate::Effect::RefreshRegexes`].
     RegexesResolved(ResolvedRegexes),
+    /// The result of [`crate::Effect::ChangeShareState`].
+    ShareStateChanged(crate::share::StateChanged),
     /// The topics of the cluster and the configurations of groups. Sent once after the partition is loaded, and
     /// whenever they change.
     ClusterView(Arc<ClusterView>),
@@ -60,6 +62,8 @@ pub struct ClusterView {
     changes: (i64, u64),
     /// The metadata offset at the view's creation, and the number of topics created since.
     creations: (i64, u64),
+    /// `group.share.assignment.interval.ms`, a dynamic configuration; `None` until it is known.
+    pub share_assignment_interval_ms: Option<i32>,
     /// `group.consumer.assignment.interval.ms`, a dynamic configuration; `None` until it is known.
     pub consumer_assignment_interval_ms: Option<i32>,
     /// Per-group configuration overrides, by group id (KIP-848).
@@ -78,6 +82,12 @@ pub struct Topic {
 /// The configuration of one group; `None` means the broker's default.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct GroupConfig {
+    /// `share.session.timeout.ms`.
+    pub share_session_timeout_ms: Option<i32>,
+    /// `share.heartbeat.interval.ms`.
+    pub share_heartbeat_interval_ms: Option<i32>,
+    /// `share.assignment.interval.ms`.
+    pub share_assignment_interval_ms: Option<i32>,
     /// `consumer.session.timeout.ms`.
     pub consumer_session_timeout_ms: Option<i32>,
     /// `consumer.heartbeat.interval.ms`.

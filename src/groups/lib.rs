@@ -10,13 +10,13 @@
 //!    same token. It may come only after later events, because JoinGroup and SyncGroup wait for the other members.
 //!    `calls.rs` lists the type of each request's reply.
 //! 3. Carry out [`Effect::RefreshRegexes`] on a blocking thread and send back the event that [`RegexRefresh::run`]
-//!    returns.
+//!    returns. Carry out [`Effect::ChangeShareState`] and send back the event that [`share::StateChange::done`] returns.
 //! 4. After each event, ask [`Groups::next_deadline`] when the next [`Event::Tick`] is due.
 //! 5. Send [`Event::ClusterView`] when topics or group configurations change, [`Event::TopicsDeleted`] when topics are
 //!    deleted, and [`Event::Expire`] periodically.
 //!
 //! `classic/` holds the classic protocol, `consumer/` the consumer protocol (KIP-848), `offsets/` committed offsets.
-//! `modern/` holds what all groups but classic ones have in common.
+//! `share/` holds share groups (KIP-932). `modern/` holds what all groups but classic ones have in common.
 //!
 //! Architecture invariant: an event must change each group at most once. Records are applied to the [`State`] only
 //! after the event has been handled, so a second change would not see the first. If a change must be visible within the
@@ -38,6 +38,7 @@ mod request;
 mod response;
 mod revert;
 mod settings;
+pub mod share;
 mod state;
 #[cfg(test)]
 mod tests;
@@ -82,6 +83,7 @@ pub struct Groups {
     classic_groups: BTreeMap<GroupId, Box<classic::ClassicGroup>>,
     consumer: consumer::SoftState,
     topic_checks: modern::TopicChecks,
+    share_changes: share::PendingChanges,
     history: Histories,
     /// The timer that fired in the last event, kept so that it can be re-armed if the append is rejected.
     fired_timer: Option<(GroupId, Timer)>,
@@ -97,6 +99,7 @@ impl Groups {
             classic_groups: BTreeMap::new(),
             consumer: consumer::SoftState::default(),
             topic_checks: modern::TopicChecks::default(),
+            share_changes: share::PendingChanges::default(),
             history: Histories::new(Timestamp(0)),
             fired_timer: None,
         }
@@ -126,6 +129,8 @@ pub enum Effect {
     },
     /// Match regular expressions against the cluster's topics, on a thread that may block.
     RefreshRegexes(RegexRefresh),
+    /// Ask the share coordinators to initialize or delete the state of a share group's partitions.
+    ChangeShareState(share::StateChange),
 }
 
 /// The records and effects of the event that is being handled.
@@ -168,9 +173,10 @@ impl Machine for Groups {
 
     fn decide(&mut self, state: &State, at: EventContext, event: Event) -> Outcome<Self> {
         let mut out = Decision::new(at.wall);
-        let atomic = matches!(event, Event::Request { .. });
+        let atomic = matches!(event, Event::Request { .. } | Event::ShareStateChanged(_));
         let mut scope = scope(&event);
         self.fired_timer = None;
+        self.share_changes.just_started = None;
         match event {
             Event::Request { to, request } => self.on_request(state, at.now, to, request, &mut out),
             Event::Loaded => self.on_loaded(state, at.now, &mut out),
@@ -182,15 +188,19 @@ impl Machine for Groups {
                 }
             }
             Event::RegexesResolved(resolved) => self.on_regexes_resolved(state, resolved, &mut out),
+            Event::ShareStateChanged(changed) => self.on_state_changed(state, changed, &mut out),
             Event::ClusterView(cluster) => {
                 self.consumer.on_cluster_view(&self.cluster, &cluster);
                 self.topic_checks.on_cluster_view(&self.cluster, &cluster);
                 self.cluster = cluster;
             }
-            Event::TopicsDeleted(topics) => offsets::delete_topic_offsets(state, &topics, &mut out),
-            Event::DeleteOrphanedOffsets => offsets::delete_orphaned_offsets(state, &self.cluster, &mut out),
+            Event::TopicsDeleted(topics) => {
+                offsets::delete_topic_offsets(state, &topics, &mut out);
+                share::forget_topics(state, topics.iter().map(|(_, id)| *id), &mut out);
+            }
+            Event::DeleteOrphanedOffsets => self.delete_orphans(state, &mut out),
             Event::Expire => {
-                offsets::delete_orphaned_offsets(state, &self.cluster, &mut out);
+                self.delete_orphans(state, &mut out);
                 self.topic_checks.retain_modern_groups(state);
                 // Use the earlier of the wall and steady clocks: expiring late is safer than expiring early.
                 self.expire(state, at.wall.min(at.now), &mut out);
@@ -213,6 +223,8 @@ impl Machine for Groups {
             // soon as they are written, even before they are replicated (KIP-447). So it is not a query.
             Request::OffsetFetch(fetch) => !fetch.require_stable,
             Request::DescribeGroup(_)
+            | Request::ShareGroupDescribe(_)
+            | Request::ShareGroupPartitions(_)
             | Request::ListGroups(_)
             | Request::ConsumerGroupDescribe(_)
             | Request::GroupHistory(_) => true,
@@ -242,6 +254,7 @@ fn scope(event: &Event) -> Scope {
     let request = match event {
         Event::Request { request, .. } => request,
         Event::RegexesResolved(resolved) => return scope_of(&resolved.group),
+        Event::ShareStateChanged(changed) => return scope_of(&changed.change.group),
         Event::Expire | Event::TopicsDeleted(_) | Event::DeleteOrphanedOffsets => return Scope::Independent,
         Event::Loaded | Event::Tick | Event::ClusterView(_) => return Scope::All,
     };
@@ -252,12 +265,17 @@ fn scope(event: &Event) -> Scope {
         Request::LeaveGroup(request) => scope_of(&request.group),
         Request::ConsumerGroupHeartbeat(request) => scope_of(&request.group),
         Request::DeleteGroup(DeleteGroup(group)) => scope_of(group),
+        Request::ShareGroupHeartbeat(request) => scope_of(&request.group),
+        Request::AlterShareGroupOffsets(request) => scope_of(&request.group),
+        Request::DeleteShareGroupOffsets(request) => scope_of(&request.group),
         Request::OffsetCommit(request) => scope_of_offsets(&request.group),
         Request::TxnOffsetCommit(request) => scope_of_offsets(&request.group),
         Request::OffsetFetch(request) => scope_of_offsets(&request.group),
         // Any group may have offsets in the transaction, so ending the transaction affects all scopes.
         Request::EndTransaction(_) => Scope::All,
         Request::OffsetDelete(_)
+        | Request::ShareGroupDescribe(_)
+        | Request::ShareGroupPartitions(_)
         | Request::DescribeGroup(_)
         | Request::ListGroups(_)
         | Request::ConsumerGroupDescribe(_)
@@ -287,12 +305,22 @@ impl Groups {
             }
             Request::DescribeGroup(request) => out.respond_with(to, request, |it, _| self.describe(state, &it)),
             Request::ListGroups(request) => out.respond_with(to, request, |it, _| self.list(state, &it)),
-            Request::DeleteGroup(request) => out.respond_with(to, request, |DeleteGroup(group), out| {
-                match unsupported::check_delete(state, &group) {
-                    Ok(()) => self.delete_group_if_empty(state, &group, out),
-                    Err(error) => error,
-                }
-            }),
+            Request::DeleteGroup(DeleteGroup(id)) => self.on_delete_group(state, now, ReplyTo::new(to), &id, out),
+            Request::ShareGroupHeartbeat(request) => {
+                out.respond_with(to, request, |it, out| self.share_heartbeat(state, now, *it, out))
+            }
+            Request::ShareGroupDescribe(request) => {
+                out.respond_with(to, request, |it, _| self.describe_share(state, &it.0))
+            }
+            Request::ShareGroupPartitions(request) => {
+                out.respond_with(to, request, |it, _| self.share_partitions(state, &it.0))
+            }
+            Request::AlterShareGroupOffsets(request) => {
+                self.alter_share_offsets(state, now, ReplyTo::new(to), request, out)
+            }
+            Request::DeleteShareGroupOffsets(request) => {
+                self.delete_share_offsets(state, now, ReplyTo::new(to), request, out)
+            }
             Request::OffsetCommit(request) => {
                 out.respond_with(to, request, |it, out| self.offset_commit(state, now, it, out))
             }
@@ -318,6 +346,12 @@ impl Groups {
         }
     }
 
+    /// Deletes what groups still have of recently deleted topics.
+    fn delete_orphans(&self, state: &State, out: &mut Decision) {
+        offsets::delete_orphaned_offsets(state, &self.cluster, out);
+        share::forget_topics(state, self.cluster.deleted_topics(), out);
+    }
+
     /// Handles a timer that is due.
     fn on_timer(&mut self, state: &State, now: Timestamp, group: GroupId, timer: Timer, out: &mut Decision) {
         match (state.group(&group), timer) {
@@ -329,7 +363,11 @@ impl Groups {
             (Some(Group::Consumer(_)), Timer::Session(member)) => {
                 self.on_member_deadline(state, now, &group, &member, SESSION_EXPIRED, out);
             }
-            (None | Some(Group::Classic(_)), Timer::Revocation(_)) => {}
+            (Some(Group::Share(share)), Timer::Session(member)) => {
+                self.on_share_session_deadline(&group, share, &member, out);
+            }
+            (_, Timer::ShareState) => self.on_state_change_deadline(&group, out),
+            (None | Some(Group::Classic(_) | Group::Share(_)), Timer::Revocation(_)) => {}
             (Some(Group::Consumer(_)), Timer::Revocation(member)) => {
                 self.on_revocation_deadline(state, now, &group, &member, out);
             }
@@ -344,6 +382,7 @@ impl Groups {
         for (id, group) in &state.groups {
             match group {
                 Group::Classic(saved) => self.load_classic_group(now, id, saved, out),
+                Group::Share(group) => self.load_share_group(now, id, group),
                 Group::Consumer(group) => self.load_consumer_group(now, id, group),
             }
         }

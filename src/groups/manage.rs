@@ -1,10 +1,13 @@
 //! Administrative requests: DescribeGroups, ListGroups, DeleteGroups.
 
-use model::ErrorCode;
+use model::{ErrorCode, Timestamp};
 
 use crate::classic::GroupState;
 use crate::records::GroupMetadataKey;
-use crate::{Decision, DescribeGroup, DescribedGroup, Group, GroupId, Groups, ListGroups, ListedGroup, Record, State};
+use crate::{
+    Decision, DeleteGroup, DescribeGroup, DescribedGroup, Group, GroupId, Groups, ListGroups, ListedGroup, Record,
+    ReplyTo, State,
+};
 
 impl Groups {
     pub(crate) fn describe(&self, state: &State, request: &DescribeGroup) -> DescribedGroup {
@@ -32,7 +35,9 @@ impl Groups {
         };
         match state.group(&request.group) {
             None => missing(format!("Group {} not found.", request.group)),
-            Some(Group::Consumer(_)) => missing(format!("Group {} is not a classic group.", request.group)),
+            Some(Group::Consumer(_) | Group::Share(_)) => {
+                missing(format!("Group {} is not a classic group.", request.group))
+            }
             Some(Group::Classic(saved)) => {
                 DescribedGroup { protocol_type: saved.protocol_type.clone(), ..empty(GroupState::Empty.name()) }
             }
@@ -52,14 +57,34 @@ impl Groups {
     fn listed(&self, id: &GroupId, group: &Group) -> ListedGroup {
         let (state, protocol_type) = match (self.classic_group(id), group) {
             (Some(classic), _) => (classic.state.name(), classic.protocol_type.clone().unwrap_or_default()),
+            (None, Group::Share(group)) => (group.state().name(), "share".to_owned()),
             (None, Group::Classic(saved)) => (GroupState::Empty.name(), saved.protocol_type.clone()),
             (None, Group::Consumer(group)) => (group.state().name(), "consumer".to_owned()),
         };
         ListedGroup { group: id.to_string(), protocol_type, state: state.to_owned(), group_type: group.type_name() }
     }
 
-    /// Handles DeleteGroups: deletes a group and all its offsets, provided that the group is empty.
-    pub(crate) fn delete_group_if_empty(&mut self, state: &State, id: &str, out: &mut Decision) -> ErrorCode {
+    /// Handles DeleteGroups.
+    pub(crate) fn on_delete_group(
+        &mut self,
+        state: &State,
+        now: Timestamp,
+        to: ReplyTo<DeleteGroup>,
+        id: &str,
+        out: &mut Decision,
+    ) {
+        if let Some((id, Group::Share(group))) = state.groups.get_key_value(id) {
+            return self.delete_share_group_and_state(now, to, (id, group), out);
+        }
+        let error = match crate::unsupported::check_delete(state, id) {
+            Ok(()) => self.delete_group_if_empty(state, id, out),
+            Err(error) => error,
+        };
+        out.respond(to, error);
+    }
+
+    /// Deletes a group and all its offsets, provided that the group is empty.
+    fn delete_group_if_empty(&mut self, state: &State, id: &str, out: &mut Decision) -> ErrorCode {
         let Some((id, group)) = state.groups.get_key_value(id) else { return ErrorCode::GroupIdNotFound };
         if !self.is_empty(id, group) {
             return ErrorCode::NonEmptyGroup;
@@ -72,6 +97,7 @@ impl Groups {
     /// Returns true if a group has no members.
     pub(crate) fn is_empty(&self, id: &str, group: &Group) -> bool {
         match group {
+            Group::Share(group) => group.is_empty(),
             Group::Classic(_) => self.classic_group(id).is_none_or(|classic| classic.state == GroupState::Empty),
             Group::Consumer(group) => group.is_empty(),
         }
@@ -85,6 +111,7 @@ impl Groups {
                 out.records.push(Record::GroupMetadata(key, None));
                 self.drop_classic_group(id);
             }
+            Group::Share(_) => self.delete_share_group(id, out),
             Group::Consumer(group) => {
                 group.tombstones(id, &mut out.records);
                 self.timers.cancel_all(id);
@@ -99,6 +126,7 @@ impl Group {
     pub fn type_name(&self) -> &'static str {
         match self {
             Self::Classic(_) => "classic",
+            Self::Share(_) => "share",
             Self::Consumer(_) => "consumer",
         }
     }

@@ -7,6 +7,7 @@ use model::ProducerIdAndEpoch;
 use model::batch::ControlRecordType;
 use wire::schema::{DecodeError, EncodeError, Layout, Message};
 
+use crate::records::share::*;
 use crate::records::*;
 
 /// A record that cannot be decoded.
@@ -56,8 +57,6 @@ pub enum BatchKind {
 /// A kind of group that Ottla does not coordinate, with the type of its main record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum UnsupportedKind {
-    /// A share group (KIP-932).
-    Share = 11,
     /// A streams group (KIP-1071).
     Streams = 17,
 }
@@ -66,7 +65,7 @@ macro_rules! records {
     ($( $(#[$doc:meta])* $name:ident($key:ident, $value:ident); )*) => {
         /// One record: a key and its value. The value is `None` for a tombstone.
         ///
-        /// Other records of share and streams groups than `Unsupported` have no variant; they stay in the log unread.
+        /// Other records of streams groups than `Unsupported` have no variant; they stay in the log unread.
         #[derive(Clone, PartialEq)]
         pub enum Record {
             $( $(#[$doc])* $name($key, Option<$value>), )*
@@ -75,7 +74,7 @@ macro_rules! records {
             /// The end of a producer's transaction. The fields are the producer, the result (true to commit, false to
             /// abort) and the transaction coordinator's epoch.
             EndTransaction(ProducerIdAndEpoch, bool, i32),
-            /// The main record of a share or streams group, which Apache Kafka wrote: the group and the undecoded value.
+            /// The main record of a streams group, which Apache Kafka wrote: the group and the undecoded value.
             Unsupported(UnsupportedKind, GroupMetadataKey, Option<Bytes>),
         }
 
@@ -149,7 +148,7 @@ macro_rules! records {
                     $( kind if kind == <$key as Message>::LAYOUT.key => {
                         Ok(Some(Self::$name(read_key(&mut key)?, value.map(read_value).transpose()?)))
                     } )*
-                    kind => match [UnsupportedKind::Share, UnsupportedKind::Streams].iter().find(|it| **it as i16 == kind) {
+                    kind => match [UnsupportedKind::Streams].iter().find(|it| **it as i16 == kind) {
                         Some(kind) => Ok(Some(Self::Unsupported(*kind, read_key(&mut key)?, value))),
                         None => Ok(None),
                     },
@@ -178,6 +177,18 @@ records! {
     OffsetCommit(OffsetCommitKey, OffsetCommitValue);
     /// A classic group.
     GroupMetadata(GroupMetadataKey, GroupMetadataValue);
+    /// A share group.
+    ShareGroupMetadata(ShareGroupMetadataKey, ShareGroupMetadataValue);
+    /// A member of a share group.
+    ShareGroupMemberMetadata(ShareGroupMemberMetadataKey, ShareGroupMemberMetadataValue);
+    /// The epoch of a share group's target assignment.
+    ShareGroupTargetAssignmentMetadata(ShareGroupTargetAssignmentMetadataKey, ShareGroupTargetAssignmentMetadataValue);
+    /// A member's part of a share group's target assignment.
+    ShareGroupTargetAssignmentMember(ShareGroupTargetAssignmentMemberKey, ShareGroupTargetAssignmentMemberValue);
+    /// The current assignment of a member of a share group.
+    ShareGroupCurrentMemberAssignment(ShareGroupCurrentMemberAssignmentKey, ShareGroupCurrentMemberAssignmentValue);
+    /// The partitions for which a share group has state at the share coordinators.
+    ShareGroupStatePartitionMetadata(ShareGroupStatePartitionMetadataKey, ShareGroupStatePartitionMetadataValue);
     /// A consumer group.
     ConsumerGroupMetadata(ConsumerGroupMetadataKey, ConsumerGroupMetadataValue);
     /// The metadata of a consumer group's subscribed topics. Obsolete since Kafka 4.1.

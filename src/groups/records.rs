@@ -2,7 +2,6 @@
 //! The keys and values of `__consumer_offsets`. The number after `key` is the record type.
 
 pub mod share;
-pub mod share_state;
 pub mod streams;
 
 use bytes::Bytes;

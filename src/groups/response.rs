@@ -132,7 +132,7 @@ pub struct ListedGroup {
     pub protocol_type: String,
     /// The group's state.
     pub state: String,
-    /// The group type: `classic` or `consumer`.
+    /// The group type: `classic`, `consumer` or `share`.
     pub group_type: &'static str,
 }
 

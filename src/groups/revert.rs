@@ -8,6 +8,7 @@ use machine::EventContext;
 use crate::classic::GroupState;
 use crate::consumer::ConsumerGroup;
 use crate::modern::ModernGroup;
+use crate::share::ShareGroup;
 use crate::{Decision, Effect, Group, Groups, Record, State};
 
 /// The delay before a timer fires again after a rejected write, in milliseconds
@@ -20,6 +21,7 @@ impl Groups {
     pub(crate) fn revert_rejected(&mut self, state: &State, at: EventContext, rejected: &[Record]) -> Vec<Effect> {
         let mut out = Decision::new(at.wall);
         self.history.revert();
+        self.revert_state_change(&mut out);
         let groups: BTreeSet<&str> = rejected.iter().filter_map(group_of).collect();
         for group in groups {
             self.revert_group(state, at, group, &mut out);
@@ -55,6 +57,7 @@ impl Groups {
             None => {}
             Some((id, Group::Classic(saved))) => self.load_classic_group(at.now, id, saved, out),
             // Start the member timers that are not running. Timers that are already running keep their deadlines.
+            Some((id, Group::Share(group))) => self.load_share_group(at.now, id, group),
             Some((id, Group::Consumer(group))) => self.load_consumer_group(at.now, id, group),
         }
     }
@@ -65,6 +68,6 @@ impl Groups {
 fn group_of(record: &Record) -> Option<&str> {
     match record {
         Record::GroupMetadata(key, _) => Some(&key.group),
-        record => ConsumerGroup::group_id(record).map(|(group, _)| group),
+        record => ConsumerGroup::group_id(record).or_else(|| ShareGroup::group_id(record)).map(|(group, _)| group),
     }
 }

@@ -18,6 +18,8 @@ pub struct Settings {
     pub offsets_retention_ms: i64,
     /// `max.message.bytes` of the offsets topic. Larger batches are rejected before they are written.
     pub max_batch_bytes: usize,
+    /// The configuration of share groups.
+    pub share: crate::share::ShareSettings,
     /// The configuration of consumer groups.
     pub consumer: ConsumerSettings,
 }
@@ -71,6 +73,7 @@ impl Default for Settings {
             offset_metadata_max_bytes: 4_096,
             offsets_retention_ms: 7 * 24 * 60 * 60 * 1_000,
             max_batch_bytes: 1_048_588,
+            share: crate::share::ShareSettings::default(),
             consumer: ConsumerSettings::default(),
         }
     }

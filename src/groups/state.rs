@@ -5,6 +5,7 @@ use std::sync::Arc;
 use crate::consumer::ConsumerGroup;
 use crate::offsets::Offsets;
 use crate::records::GroupMetadataValue;
+use crate::share::ShareGroup;
 use crate::{GroupId, Map, Record};
 
 /// The durable state of a coordinator. A clone is a cheap snapshot.
@@ -18,12 +19,14 @@ pub struct State {
     pub unsupported: Map<GroupId, crate::record::UnsupportedKind>,
 }
 
-/// A classic group or a consumer group.
+/// A group of any kind.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Group {
     /// A group whose leader computes the assignment. This variant also represents a "simple" group, which has only
     /// offsets, never had a member and has no protocol type.
     Classic(Arc<GroupMetadataValue>),
+    /// A group whose members share partitions and acknowledge each record (KIP-932).
+    Share(ShareGroup),
     /// A group whose assignment the coordinator computes (KIP-848).
     Consumer(ConsumerGroup),
 }
@@ -58,7 +61,10 @@ impl State {
             Record::Unsupported(_, key, None) => {
                 self.unsupported.remove_mut(key.group.as_str());
             }
-            record => self.replay_modern::<ConsumerGroup>(record),
+            record => {
+                self.replay_modern::<ConsumerGroup>(record);
+                self.replay_modern::<ShareGroup>(record);
+            }
         }
     }
 

@@ -13,6 +13,8 @@ pub enum Timer {
     Join,
     /// The deadline for members of a classic group to send SyncGroup.
     Sync,
+    /// The deadline for the response to a client that waits for the share coordinators.
+    ShareState,
     /// The session timeout of a member.
     Session(MemberId),
     /// The deadline for a member of a consumer group to revoke partitions.

@@ -1,4 +1,4 @@
-//! Protects the share and streams groups that Apache Kafka left in `__consumer_offsets`. Kafka cannot load a partition
+//! Protects the streams groups that Apache Kafka left in `__consumer_offsets`. Kafka cannot load a partition
 //! in which one id has records of two kinds of group.
 
 use model::{ApiError, ErrorCode};

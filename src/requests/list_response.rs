@@ -2,8 +2,10 @@
 //! the list is encoded element by element and limited in size.
 
 use host::task::TimeSlice;
+use kafka_protocol::protocol::buf::ByteBufMut;
 use kafka_protocol::protocol::{Encodable, HeaderVersion};
 use tokio::sync::{Semaphore, SemaphorePermit};
+use wire::schema::{BytesMut, Encoding, Value};
 use wire::{Context, HandlerResponse};
 
 use crate::FileSlice;
@@ -58,6 +60,27 @@ impl ListResponse {
     pub fn finish<T>(self) -> HandlerResponse<T, FileSlice> {
         let chunks = self.encoder.and_then(|encoder| encoder.finish().inspect_err(log_failure).ok());
         chunks.map_or(HandlerResponse::Close, HandlerResponse::Chunks)
+    }
+}
+
+/// An element of a list that `wire::messages` declares, in a response whose versions are all flexible.
+pub struct Element<T>(pub T);
+
+impl<T: Value> Element<T> {
+    fn bytes(&self, version: i16) -> anyhow::Result<BytesMut> {
+        let mut bytes = BytesMut::new();
+        self.0.encode(&mut bytes, Encoding { version, flexible: true, nullable: false, tagged: false })?;
+        Ok(bytes)
+    }
+}
+
+impl<T: Value> Encodable for Element<T> {
+    fn encode<B: ByteBufMut>(&self, buffer: &mut B, version: i16) -> anyhow::Result<()> {
+        self.bytes(version).map(|bytes| buffer.put_slice(&bytes))
+    }
+
+    fn compute_size(&self, version: i16) -> anyhow::Result<usize> {
+        self.bytes(version).map(|bytes| bytes.len())
     }
 }
 

@@ -247,6 +247,12 @@ metrics! {
     Counter DISK_WRITE_BYTES "kafka.server:type=KafkaServer,name=linux-disk-write-bytes"
         "Bytes that the process has written to disks.";
 
+    Gauge SHARE_GROUPS "kafka.server:type=group-coordinator-metrics[share-group-count]"
+        "Share groups that this broker coordinates, by state.";
+    Counter SHARE_REBALANCES "kafka.server:type=group-coordinator-metrics[share-group-rebalance-count]"
+        "Rebalances that heartbeats have started in share groups, other than by leaving.";
+    Counter SHARE_STATE_WRITES "kafka.server:type=share-coordinator-metrics[write-total]"
+        "Writes of a share partition's state that this broker's share coordinators have received.";
     Gauge GROUPS "kafka.coordinator.group:type=GroupMetadataManager,name=NumGroups"
         "Groups that this broker coordinates.";
     Gauge BROKERS "kafka_brokers" "Registered brokers that are not fenced.";

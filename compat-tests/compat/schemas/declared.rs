@@ -18,8 +18,15 @@ const SETS: &[Set] = &[
     Set {
         layouts: groups::Record::LAYOUTS,
         must_declare: |schema| {
-            is_record(schema) && !["Share", "Streams", "Transaction"].iter().any(|it| schema.name.starts_with(it))
+            is_record(schema)
+                && !["ShareSnapshot", "ShareUpdate", "Streams", "Transaction"]
+                    .iter()
+                    .any(|it| schema.name.starts_with(it))
         },
+    },
+    Set {
+        layouts: share_state::Record::LAYOUTS,
+        must_declare: |schema| ["ShareSnapshot", "ShareUpdate"].iter().any(|it| schema.name.starts_with(it)),
     },
     Set {
         layouts: transactions::Record::LAYOUTS,

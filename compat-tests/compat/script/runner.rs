@@ -28,6 +28,8 @@ const TOOLS: &[(&str, &str, &str)] = &[
     ("consume", "org.apache.kafka.tools.consumer.ConsoleConsumer", "--bootstrap-server"),
     ("transactions", "org.apache.kafka.tools.TransactionsCommand", "--bootstrap-server"),
     ("groups", "org.apache.kafka.tools.consumer.group.ConsumerGroupCommand", "--bootstrap-server"),
+    ("share-groups", "org.apache.kafka.tools.consumer.group.ShareGroupCommand", "--bootstrap-server"),
+    ("share-consume", "org.apache.kafka.tools.consumer.ConsoleShareConsumer", "--bootstrap-server"),
     ("all-groups", "org.apache.kafka.tools.GroupsCommand", "--bootstrap-server"),
     ("reassign", "org.apache.kafka.tools.reassign.ReassignPartitionsCommand", "--bootstrap-server"),
     ("acls", "org.apache.kafka.tools.AclCommand", "--bootstrap-server"),
@@ -161,9 +163,9 @@ impl<'a> ScriptRunner<'a> {
                 std::fs::write(self.dir.join(name), output.stdout.trim())?;
                 Ok(output)
             }
-            "member" => {
+            "member" | "share-member" => {
                 let (name, words) = name_and_rest()?;
-                let (main, words) = self.words("consume", words)?;
+                let (main, words) = self.words(&tool.replace("member", "consume"), words)?;
                 let words: Vec<&str> = words.iter().map(String::as_str).collect();
                 self.members().insert(name.to_owned(), self.tools.begin(main, &words)?);
                 Ok(silent)

@@ -17,6 +17,7 @@ pub fn update(
 ) -> Option<Arc<ClusterView>> {
     // Start from a copy of the previous view to keep its change counters, which coordinators use to detect changes.
     let mut view = before.clone();
+    view.share_assignment_interval_ms = Some(node.share_groups.share_assignment_interval_ms);
     view.consumer_assignment_interval_ms = Some(node.groups.consumer_assignment_interval_ms);
     match delta {
         // Update incrementally only if no broker has changed: a broker's new rack may affect any topic.
@@ -72,6 +73,9 @@ fn configure(view: &mut ClusterView, node: &NodeConfig, image: &Image, resource:
         i32::try_from(config::bounded_group_value(node, key, value)).ok()
     };
     let config = GroupConfig {
+        share_session_timeout_ms: number("share.session.timeout.ms"),
+        share_heartbeat_interval_ms: number("share.heartbeat.interval.ms"),
+        share_assignment_interval_ms: number("share.assignment.interval.ms"),
         consumer_session_timeout_ms: number("consumer.session.timeout.ms"),
         consumer_heartbeat_interval_ms: number("consumer.heartbeat.interval.ms"),
         consumer_assignment_interval_ms: number("consumer.assignment.interval.ms"),

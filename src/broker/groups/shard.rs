@@ -4,18 +4,53 @@ use std::sync::Arc;
 
 use bytes::BytesMut;
 use coordinator_runtime::{CoordinatorShard, EncodedRecord, ShardEffect};
+use groups::share::{PartitionErrors, StateChange, StateOperation};
 use groups::{BatchKind, Effect, Event, Groups, Record, RegexRefresh, Request, Response, State, Token};
 use model::batch::{Batch, BatchSettings, EndTransactionMarker, Record as Stored};
 use model::{LeaderEpoch, ProducerIdAndEpoch, Timestamp, TransactionCheck};
 use tokio::sync::Semaphore;
 
-/// Allows one regex refresh at a time. A refresh finds the topics that match the consumers' regex subscriptions.
-/// Matching is slow, so concurrent refreshes could occupy all CPUs.
-pub struct RegexRefreshes(Semaphore);
+use crate::share::Persister;
 
-impl Default for RegexRefreshes {
-    fn default() -> Self {
-        Self(Semaphore::new(1))
+/// Work that the broker does for the state machine, because it is slow or involves other brokers.
+pub enum Command {
+    RefreshRegexes(RegexRefresh),
+    ChangeShareState(StateChange),
+}
+
+/// What is needed to run a [`Command`].
+pub struct Services {
+    /// Allows one regex refresh at a time. A refresh finds the topics that match the consumers' regex subscriptions.
+    /// Matching is slow, so concurrent refreshes could occupy all CPUs.
+    regex_refreshes: Semaphore,
+    persister: Arc<Persister>,
+}
+
+impl Services {
+    pub fn new(persister: Arc<Persister>) -> Self {
+        Self { regex_refreshes: Semaphore::new(1), persister }
+    }
+
+    async fn refresh_regexes(&self, refresh: RegexRefresh) -> Option<Event> {
+        let _permit = self.regex_refreshes.acquire().await.ok()?;
+        let refreshed = host::task::background(move || refresh.run()).await;
+        refreshed.inspect_err(|error| tracing::error!(%error, "regular expressions could not be refreshed")).ok()
+    }
+
+    async fn change_share_state(&self, change: StateChange) -> Event {
+        let group = &change.group;
+        let results = match &change.operation {
+            StateOperation::Initialize { state_epoch, partitions } => {
+                self.persister.initialize(group, *state_epoch, partitions).await
+            }
+            StateOperation::Delete(partitions) => self.persister.delete(group, partitions).await,
+        };
+        let errors: PartitionErrors =
+            results.into_iter().filter_map(|(at, result)| Some((at, result.err()?))).collect();
+        if let Some(error) = errors.values().next() {
+            tracing::warn!(?group, partitions = errors.len(), %error, "cannot initialize or delete share state");
+        }
+        change.done(errors)
     }
 }
 
@@ -30,8 +65,8 @@ impl CoordinatorShard for GroupShard {
     type Effect = Effect;
     type Request = Request;
     type Reply = Response;
-    type Command = RegexRefresh;
-    type Services = RegexRefreshes;
+    type Command = Command;
+    type Services = Services;
 
     const TOPIC: &'static str = "__consumer_offsets";
 
@@ -50,7 +85,8 @@ impl CoordinatorShard for GroupShard {
     fn shard_effect(effect: Effect) -> ShardEffect<Self> {
         match effect {
             Effect::Response { to, body } => ShardEffect::Reply(to.0, body),
-            Effect::RefreshRegexes(refresh) => ShardEffect::Command(refresh),
+            Effect::RefreshRegexes(refresh) => ShardEffect::Command(Command::RefreshRegexes(refresh)),
+            Effect::ChangeShareState(change) => ShardEffect::Command(Command::ChangeShareState(change)),
         }
     }
 
@@ -58,10 +94,11 @@ impl CoordinatorShard for GroupShard {
         matches!(effect, Effect::Response { .. })
     }
 
-    async fn run_command(refresh: RegexRefresh, _: LeaderEpoch, refreshes: Arc<RegexRefreshes>) -> Option<Event> {
-        let _permit = refreshes.0.acquire().await.ok()?;
-        let refreshed = host::task::background(move || refresh.run()).await;
-        refreshed.inspect_err(|error| tracing::error!(%error, "regular expressions could not be refreshed")).ok()
+    async fn run_command(command: Command, _: LeaderEpoch, services: Arc<Services>) -> Option<Event> {
+        match command {
+            Command::RefreshRegexes(refresh) => services.refresh_regexes(refresh).await,
+            Command::ChangeShareState(change) => Some(services.change_share_state(change).await),
+        }
     }
 
     fn transaction_check(event: &Event) -> TransactionCheck {
@@ -115,13 +152,14 @@ impl CoordinatorShard for GroupShard {
     }
 }
 
-/// Names the first share or streams group that this process loads.
+/// Names the first streams group that this process loads.
 fn warn_once(kind: groups::UnsupportedKind, group: &str) {
     static WARNED: std::sync::Once = std::sync::Once::new();
     WARNED.call_once(|| {
         tracing::warn!(
-            ?kind, ?group,
-            "share and streams groups are not supported: their records and offsets are kept, and their ids cannot be joined"
+            ?kind,
+            ?group,
+            "streams groups are not supported: their records and offsets are kept, and their ids cannot be joined"
         );
     });
 }

@@ -1,7 +1,7 @@
 //! Auto topic creation: creates topics on first use (`AutoTopicCreationManager`).
 //!
 //! The Metadata handler creates missing topics if `auto.create.topics.enable` and the request allow it. FindCoordinator
-//! creates `__consumer_offsets` and `__transaction_state` regardless of this setting.
+//! creates the internal topics regardless of this setting.
 
 use std::collections::BTreeMap;
 
@@ -39,6 +39,17 @@ fn creatable_topic(config: &NodeConfig, name: &TopicName) -> CreatableTopic {
                 ("unclean.leader.election.enable", "false".to_owned()),
             ],
         ),
+        "__share_group_state" => {
+            let (replication_factor, min_isr) = share_state_replication(config);
+            let configs = vec![
+                ("cleanup.policy", "delete".to_owned()),
+                ("compression.type", "producer".to_owned()),
+                ("min.insync.replicas", min_isr.to_string()),
+                ("retention.ms", "-1".to_owned()),
+                ("segment.bytes", config.share_groups.state_topic_segment_bytes.to_string()),
+            ];
+            (config.share_groups.state_topic_num_partitions, replication_factor, configs)
+        }
         _ => {
             // In CreateTopics, -1 stands for the controller's default.
             let if_set = |key: &str, value: i32| if config.settings().contains_key(key) { value } else { -1 };
@@ -54,6 +65,20 @@ fn creatable_topic(config: &NodeConfig, name: &TopicName) -> CreatableTopic {
         .with_num_partitions(partitions)
         .with_replication_factor(replication_factor)
         .with_configs(configs.collect())
+}
+
+/// Returns the replication factor and `min.insync.replicas` of `__share_group_state`. Unless its replication factor is
+/// set, it is as replicated as `__consumer_offsets`. So share groups work wherever other groups do, also on one node,
+/// and survive the same failures.
+fn share_state_replication(config: &NodeConfig) -> (i16, i16) {
+    let is_set = |key: &str| config.settings().contains_key(key);
+    let share = &config.share_groups;
+    if is_set("share.coordinator.state.topic.replication.factor") {
+        return (share.state_topic_replication_factor, share.state_topic_min_isr);
+    }
+    let factor = config.groups.offsets_topic_replication_factor;
+    let keeps_default = factor > 2 || is_set("share.coordinator.state.topic.min.isr");
+    (factor, if keeps_default { share.state_topic_min_isr } else { 1 })
 }
 
 /// Creates topics in one request to the controller, so that the controller's limit on new partitions applies to their

@@ -14,3 +14,5 @@ mod offset_delete;
 mod offset_fetch;
 mod sync_group;
 mod txn_offset_commit;
+
+pub use consumer_group_describe::HIDDEN_TOPICS;

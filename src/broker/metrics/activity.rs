@@ -194,7 +194,7 @@ async fn sample(own: &BrokerSources, pool: &Arc<Pool>) -> Sample {
 
     let groups = || reports.iter().flat_map(|(_, report)| &report.groups);
     let partitions: BTreeSet<_> = groups().flat_map(GroupReport::offsets).map(|(partition, _)| partition).collect();
-    let ends = groups::end_offsets(&own.replicas, pool, partitions).await;
+    let ends = groups::end_offsets(&own.replicas, pool, partitions, groups::TIMEOUT).await;
     for group in groups() {
         let mut progress = GroupSample { lag: Some(0), ..GroupSample::default() };
         for (partition, offset) in group.offsets() {

@@ -19,7 +19,7 @@ use crate::groups::GroupCoordinators;
 
 /// Timeout for fetching end offsets from another broker. On timeout, no lag is reported for the partitions that it
 /// leads.
-const TIMEOUT: Duration = Duration::from_secs(1);
+pub(super) const TIMEOUT: Duration = Duration::from_secs(1);
 /// The ListOffsets timestamp that requests the latest offset.
 const LATEST: i64 = -1;
 /// Size limit for the group metrics in one scrape. Without it, clients could make a scrape arbitrarily large: they can
@@ -66,7 +66,7 @@ impl Groups {
         reported.sort_by(|a, b| a.name.cmp(&b.name));
         let topics = reported.iter().flat_map(|group| &group.topics);
         let partitions = topics.flat_map(|topic| topic.committed.keys().map(|index| (topic.name.clone(), *index)));
-        let end_offsets = end_offsets(replicas, pool, partitions.collect()).await;
+        let end_offsets = end_offsets(replicas, pool, partitions.collect(), TIMEOUT).await;
         Self { omitted: all - reported.len(), reported, end_offsets }
     }
 
@@ -131,7 +131,8 @@ pub(super) async fn groups(metadata: &MetadataCache, coordinators: &GroupCoordin
     }
     let mut groups = Vec::new();
     let mut slice = TimeSlice::default();
-    for listed in found {
+    // A share group has no committed offsets.
+    for listed in found.into_iter().filter(|listed| listed.group_type != "share") {
         slice.yield_if_over().await;
         let Some(members) = member_count(coordinators, &listed).await else { continue };
         let fetch = OffsetFetch {
@@ -168,10 +169,11 @@ async fn member_count(coordinators: &GroupCoordinators, listed: &ListedGroup) ->
 
 /// Returns the high watermarks of partitions, including those led by other brokers. Omits partitions whose leader does
 /// not respond.
-pub(super) async fn end_offsets(
+pub async fn end_offsets(
     replicas: &ReplicaManager,
     pool: &Arc<Pool>,
     partitions: BTreeSet<(TopicName, PartitionIndex)>,
+    timeout: Duration,
 ) -> BTreeMap<(TopicName, PartitionIndex), Offset> {
     let (metadata, mut ends) = (&replicas.metadata, BTreeMap::new());
     let mut remote: BTreeMap<NodeId, BTreeMap<TopicName, Vec<ListOffsetsPartition>>> = BTreeMap::new();
@@ -203,7 +205,7 @@ pub(super) async fn end_offsets(
         let request = ListOffsetsRequest::default().with_replica_id(BrokerId(-1)).with_topics(topics.collect());
         let address = Address { node: leader, host, port };
         let pool = Arc::clone(pool);
-        calls.spawn(async move { pool.call(&address, &request, TIMEOUT).await });
+        calls.spawn(async move { pool.call(&address, &request, timeout).await });
     }
     while let Some(result) = calls.join_next().await {
         let Ok(Ok(response)) = result else { continue };

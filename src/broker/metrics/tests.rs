@@ -43,6 +43,27 @@ async fn commit(client: &mut TestClient, group: &str, index: i32, offset: i64) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn share_groups_are_counted_by_state() {
+    let dir = tempfile::tempdir().unwrap();
+    let running = start(1, &dir, &[("ottla.metrics.listener", "127.0.0.1:0")]).await;
+    let mut client = TestClient::connect(running.addresses()[0]).await;
+    client.send(0, 0, &FindCoordinatorRequest::default().with_key(text("workers"))).await;
+    let join = wire::messages::share_group_heartbeat::ShareGroupHeartbeatRequest {
+        group_id: "workers".into(),
+        member_id: "m".into(),
+        subscribed_topic_names: Some(vec!["absent".into()]),
+        ..Default::default()
+    };
+    while client.send(1, 1, &join).await.error_code != 0 {}
+
+    let page = NodePages::new(running.metrics_sources().unwrap(), Console::default()).collect().await;
+    let share = |rest: &str| value(&page, &format!("kafka_server_group_coordinator_metrics_share_group_{rest}"));
+    assert_eq!((share("count{state=\"Stable\"}"), share("count{state=\"Empty\"}")), (1.0, 0.0));
+    assert_eq!(share("rebalance_count"), 1.0);
+    running.stop().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn every_metric_is_reported_and_the_traffic_counted() {
     let dir = tempfile::tempdir().unwrap();
     let running = start(1, &dir, &[("ottla.metrics.listener", "127.0.0.1:0")]).await;

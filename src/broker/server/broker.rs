@@ -71,6 +71,7 @@ impl RunningBroker {
             replicas: replicas.clone(),
             groups: node.groups.clone(),
             transactions: node.transactions.clone(),
+            share: node.share.clone(),
             quotas: node.quotas.clone(),
             metrics: node.metrics.clone(),
             controllers: controllers.clone(),
@@ -97,6 +98,7 @@ impl RunningBroker {
             replicas: replicas.clone(),
             groups: node.groups.clone(),
             transactions: node.transactions.clone(),
+            share: node.share.clone(),
             quotas: node.quotas.clone(),
             lifecycle: lifecycle.clone(),
             limits,
@@ -128,6 +130,7 @@ impl RunningBroker {
         Arc::new(BrokerSources {
             replicas: self.node.replicas.clone(),
             groups: self.node.groups.clone(),
+            share: self.node.share.clone(),
             metrics: self.node.metrics.clone(),
             lifecycle: self.lifecycle.clone(),
             connector: self.connector.clone(),
@@ -149,6 +152,7 @@ impl RunningBroker {
         self.node.replicas.stop().await;
         self.node.groups.resign();
         self.node.transactions.resign();
+        self.node.share.coordinators.resign();
         self.heartbeats.stop().await;
     }
 }

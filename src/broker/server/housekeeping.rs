@@ -1,5 +1,5 @@
 //! Periodic tasks: retention, checkpoints, flushes, delayed deletions, expiry of offsets and transactional ids,
-//! updates of the connection limits, and warnings about internal topics.
+//! pruning of the share state, updates of the connection limits, and warnings about internal topics.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,6 +15,7 @@ use crate::client_quotas::QuotaManagers;
 use crate::groups::GroupCoordinators;
 use crate::internal_topics;
 use crate::lifecycle::BrokerLifecycle;
+use crate::share::Share;
 use crate::transactions::TransactionCoordinators;
 
 /// How often to check whether a task is due. Each task has its own interval between runs.
@@ -25,6 +26,7 @@ pub struct Housekeeping {
     pub replicas: Arc<ReplicaManager>,
     pub groups: Arc<GroupCoordinators>,
     pub transactions: Arc<TransactionCoordinators>,
+    pub share: Arc<Share>,
     pub quotas: Arc<QuotaManagers>,
     pub lifecycle: Arc<BrokerLifecycle>,
     pub limits: SharedLimits,
@@ -47,6 +49,7 @@ impl Housekeeping {
                 biased;
                 () = self.tick(stop) => {}
                 () = assigning => {}
+                () = self.share.coordinators.maintain() => {}
             }
         });
         [task, Worker::essential(tasks, "flushes of sealed segments", |stop| flush(logs, stop))]

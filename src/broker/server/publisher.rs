@@ -25,6 +25,7 @@ use crate::client_quotas::QuotaManagers;
 use crate::groups::GroupCoordinators;
 use crate::lifecycle::BrokerLifecycle;
 use crate::metrics::BrokerMetrics;
+use crate::share::Share;
 use crate::transactions::TransactionCoordinators;
 
 /// Time after which logs that could not be opened are tried again.
@@ -35,6 +36,7 @@ pub struct Publisher {
     pub replicas: Arc<ReplicaManager>,
     pub groups: Arc<GroupCoordinators>,
     pub transactions: Arc<TransactionCoordinators>,
+    pub share: Arc<Share>,
     pub quotas: Arc<QuotaManagers>,
     pub metrics: Arc<BrokerMetrics>,
     pub controllers: Arc<Controllers>,
@@ -51,6 +53,7 @@ impl Publisher {
         dynamic_config::log_without_effect(image, image.configs.keys());
         self.groups.on_metadata(&self.replicas, image, image, None);
         self.transactions.on_metadata(&self.replicas, image);
+        self.share.on_metadata(&self.replicas, image, None);
         let newest = images.borrow().clone();
         self.apply_newest_image(&newest);
         Ok(())
@@ -118,6 +121,7 @@ impl Publisher {
         });
         self.groups.on_metadata(&self.replicas, &before.image, &image, Some(&delta));
         self.transactions.on_metadata(&self.replicas, &image);
+        self.share.on_metadata(&self.replicas, &image, Some(&delta));
         self.controllers.set_published(Offset(offset).plus(1));
     }
 

@@ -1,5 +1,7 @@
 //! Sends every version of the main APIs over a socket, and checks the responses and their error codes.
 
+mod share_groups;
+
 use std::fmt::Debug;
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};

@@ -8,9 +8,9 @@ keys! {
     "share.coordinator.state.topic.num.partitions" Int "50" at_least(1), High ReadOnly,
         "Number of partitions of the share group state topic. Never change it once the topic exists.";
     "share.coordinator.state.topic.replication.factor" Short "3" at_least(1), High ReadOnly,
-        "Replication factor of the share group state topic. The topic cannot be created until the cluster has this many brokers.";
+        "Replication factor of the share group state topic. The topic cannot be created until the cluster has this many brokers. Unless this key is set, offsets.topic.replication.factor applies.";
     "share.coordinator.state.topic.min.isr" Short "2" at_least(1), High ReadOnly,
-        "min.insync.replicas of the share group state topic.";
+        "min.insync.replicas of the share group state topic. Unless this key or the topic's replication factor is set, it is 1 for fewer than three replicas.";
     "share.coordinator.state.topic.segment.bytes" Int "104857600" at_least(1), High ReadOnly,
         "Segment size of the share group state topic.";
     "share.coordinator.threads" Int "1" at_least(1), Medium ReadOnly,

@@ -18,6 +18,8 @@ const READERS: [&str; 4] = ["node.rs", "listeners.rs", "providers.rs", "topic.rs
 /// Keys whose whole effect is to limit other settings.
 fn is_limit(name: &str) -> bool {
     name == "broker.id"
+        || name.starts_with("group.share.min.")
+        || name.starts_with("group.share.max.") && name.ends_with(".ms")
         || name.starts_with("group.consumer.min.")
         || name.starts_with("group.consumer.max.") && name.ends_with(".ms")
 }
@@ -129,7 +131,7 @@ fn a_refused_key_stops_the_node_or_the_topic() {
 }
 
 #[test]
-fn the_sample_configuration_of_apache_kafka_needs_one_short_line() {
+fn the_sample_configuration_of_apache_kafka_needs_no_warning() {
     let sample = [
         ("num.network.threads", "3"),
         ("num.io.threads", "8"),
@@ -137,9 +139,7 @@ fn the_sample_configuration_of_apache_kafka_needs_one_short_line() {
         ("share.coordinator.state.topic.replication.factor", "1"),
         ("share.coordinator.state.topic.min.isr", "1"),
     ];
-    let expected = "share.coordinator.state.topic.min.isr, share.coordinator.state.topic.replication.factor \
-                    (share groups are not supported)";
-    assert_eq!(without_effect(sample.map(|(name, value)| (Scope::Broker, name, value))).unwrap(), expected);
+    assert_eq!(without_effect(sample.map(|(name, value)| (Scope::Broker, name, value))), None);
     for preset in [preset::single_node(), preset::container()] {
         assert_eq!(without_effect(preset.iter().map(|(name, value)| (Scope::Broker, &**name, &**value))), None);
     }

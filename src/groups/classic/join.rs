@@ -35,6 +35,10 @@ impl Groups {
                 Some(Group::Classic(saved)) => {
                     self.classic_groups.insert(id.clone(), Box::new(ClassicGroup::from_record(id, saved, out.wall)));
                 }
+                Some(Group::Share(_)) => {
+                    out.respond(to, JoinGroupResult::failed(ErrorCode::InconsistentGroupProtocol, ""));
+                    return;
+                }
                 Some(Group::Consumer(group)) if !group.is_empty() => {
                     let joined = self.classic_join_to_consumer_group(now, group, request, out);
                     out.respond(to, joined);

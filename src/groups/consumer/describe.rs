@@ -79,7 +79,8 @@ impl Groups {
     }
 }
 
-fn named(cluster: &ClusterView, partitions: &Partitions) -> Vec<NamedPartitions> {
+/// Adds the names of the topics, and leaves out those that do not exist.
+pub(crate) fn named(cluster: &ClusterView, partitions: &Partitions) -> Vec<NamedPartitions> {
     let topic = |(id, partitions): (&TopicId, &BTreeSet<_>)| {
         let name = cluster.name(*id)?.clone();
         Some(NamedPartitions { id: *id, name, partitions: partitions.clone() })

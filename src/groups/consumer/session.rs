@@ -21,7 +21,7 @@ impl Groups {
             None if joins => Ok(Draft::of(id, None)),
             None => Err(ApiError::new(ErrorCode::GroupIdNotFound, format!("Consumer group {id} not found."))),
             Some(Group::Classic(_)) if joins => self.upgrade(id),
-            Some(Group::Classic(_)) => Err(wrong_kind::<ConsumerGroup>(id)),
+            Some(Group::Classic(_) | Group::Share(_)) => Err(wrong_kind::<ConsumerGroup>(id)),
         }
     }
 

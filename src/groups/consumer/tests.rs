@@ -59,6 +59,7 @@ impl Kit {
         for effect in step.effects.into_iter().chain(self.shard.on_committed(self.shard.next_offset())) {
             match effect {
                 Effect::RefreshRegexes(regex_refresh) => responses.extend(self.event(regex_refresh.run())),
+                Effect::ChangeShareState(change) => panic!("a consumer group has no share state: {change:?}"),
                 Effect::Response { to, body } => responses.push((to, body)),
             }
         }

@@ -88,6 +88,7 @@ impl Groups {
         match state.group(group) {
             None if committer.generation < 0 => check_classic(None, committer).map(|()| CommitValidator::All),
             None => Err(unknown_group_error),
+            Some(Group::Share(_)) => Err(ErrorCode::GroupIdNotFound),
             Some(Group::Classic(_)) => {
                 check_classic(self.classic_group(group), committer).map(|()| CommitValidator::All)
             }

@@ -21,7 +21,8 @@ impl Groups {
         if request.group.is_empty() {
             return Err(ErrorCode::InvalidGroupId);
         }
-        let Some((id, group)) = state.groups.get_key_value(request.group.as_str()) else {
+        let found = state.groups.get_key_value(request.group.as_str());
+        let Some((id, group)) = found.filter(|(_, group)| !matches!(group, Group::Share(_))) else {
             return Err(ErrorCode::GroupIdNotFound);
         };
         if self
@@ -55,6 +56,7 @@ impl Groups {
     /// Returns true if members of the group subscribe to the topic.
     pub(super) fn is_subscribed(&self, id: &str, group: &Group, topic: &str) -> bool {
         match group {
+            Group::Share(_) => false, // It has no committed offsets.
             Group::Classic(_) => self.classic_group(id).is_some_and(|classic| classic.is_subscribed_to(topic)),
             Group::Consumer(group) => group.topics().contains_key(topic),
         }

@@ -24,7 +24,9 @@ impl Groups {
     /// (`GroupCoordinatorShard.cleanupGroupMetadata`).
     pub(crate) fn expire(&mut self, state: &State, now: Timestamp, out: &mut Decision) {
         for (id, group) in state.groups.iter().filter(|(id, _)| !state.unsupported.contains_key(*id)) {
-            if self.expire_offsets(state, now, id, group, out) && self.is_empty(id, group) {
+            // A share group never expires: its progress is at the share coordinators, not in committed offsets.
+            let may_expire = !matches!(group, Group::Share(_));
+            if may_expire && self.expire_offsets(state, now, id, group, out) && self.is_empty(id, group) {
                 self.delete_group(id, group, out);
             }
         }
@@ -69,6 +71,7 @@ impl Groups {
     /// (`ClassicGroup.offsetExpirationCondition`).
     fn expiration_base(&self, id: &GroupId, group: &Group) -> Option<ExpirationBase> {
         let saved = match group {
+            Group::Share(_) => return None,
             Group::Classic(saved) => saved,
             Group::Consumer(_) => return Some(ExpirationBase::Commit),
         };

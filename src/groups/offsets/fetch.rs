@@ -9,7 +9,7 @@ impl Groups {
     /// Returns committed offsets. A group that does not exist is not an error: it simply has no offsets.
     pub(crate) fn offset_fetch(&self, state: &State, request: &OffsetFetch) -> Result<Vec<FetchedTopic>, ErrorCode> {
         match state.group(&request.group) {
-            None | Some(Group::Classic(_)) => {}
+            None | Some(Group::Classic(_) | Group::Share(_)) => {}
             Some(Group::Consumer(group)) => {
                 group.check_offset_fetch(request.member.as_deref(), request.member_epoch)?
             }

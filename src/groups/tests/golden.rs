@@ -266,8 +266,6 @@ fn records_of_old_versions_are_decoded() {
 
 #[test]
 fn unknown_records_are_skipped_and_malformed_ones_rejected() {
-    let share = "000000000001000000000000000000";
-    assert_eq!(Record::decode(&bytes("000c000167"), Some(&bytes(share))), Ok(None), "should skip share assignments");
     assert_eq!(Record::decode(&bytes("7fff00"), None), Ok(None), "should skip unknown record types");
     assert_eq!(Record::decode(&[0], None), Err(RecordError::NoType));
     assert!(matches!(Record::decode(&bytes("00020005"), None), Err(RecordError::Key { name: "GroupMetadataKey", .. })));

@@ -165,7 +165,7 @@ struct World {
 fn responses(effects: Vec<Effect>) -> impl Iterator<Item = (Token, Response)> {
     effects.into_iter().filter_map(|effect| match effect {
         Effect::Response { to, body } => Some((to, body)),
-        Effect::RefreshRegexes(_) => None,
+        Effect::RefreshRegexes(_) | Effect::ChangeShareState(_) => None,
     })
 }
 

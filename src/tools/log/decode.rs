@@ -11,6 +11,7 @@ pub enum Content {
     Metadata,
     Groups,
     Transactions,
+    ShareState,
     /// Client data, which is not decoded.
     Other,
 }
@@ -23,6 +24,7 @@ impl Content {
             Some(CLUSTER_METADATA) => Self::Metadata,
             Some("__consumer_offsets") => Self::Groups,
             Some("__transaction_state") => Self::Transactions,
+            Some("__share_group_state") => Self::ShareState,
             _ => Self::Other,
         }
     }
@@ -45,6 +47,11 @@ impl Content {
                 let record = transactions::Record::decode(record.key?, record.value).ok()??;
                 let state = record.transaction.map_or("tombstone".to_owned(), |state| format!("{state:?}"));
                 Some(format!("{} = {state}", record.id))
+            }
+            Self::ShareState => {
+                let offset = batch.base_offset().plus(record.offset_delta.into());
+                let record = share_state::Record::decode(record.key?, record.value, offset).ok()??;
+                Some(format!("{} = {:?}", record.key, record.change))
             }
             Self::Other => None,
         }

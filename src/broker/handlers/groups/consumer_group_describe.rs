@@ -19,7 +19,7 @@ use wire::{Context, Handle, HandlerResponse};
 use crate::node::Node;
 
 /// Error message sent with TOPIC_AUTHORIZATION_FAILED.
-const HIDDEN_TOPICS: &str = "The group has described topic(s) that the client is not authorized to describe.";
+pub const HIDDEN_TOPICS: &str = "The group has described topic(s) that the client is not authorized to describe.";
 /// The `member_type` codes for the classic protocol and the consumer protocol (KIP-1099).
 const CLASSIC: i8 = 0;
 const CONSUMER: i8 = 1;

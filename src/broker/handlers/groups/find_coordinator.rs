@@ -1,5 +1,7 @@
-//! FindCoordinator v0 to v6: the coordinators of groups and transactional ids (KIP-699). Creates `__consumer_offsets`
-//! or `__transaction_state` on first use.
+//! FindCoordinator v0 to v6: the coordinators of groups, transactional ids and share partitions (KIP-699). Creates their
+//! internal topic on first use.
+
+use std::borrow::Cow;
 
 use coordinator_runtime::{CoordinatorShard, leader_for};
 use kafka_protocol::messages::find_coordinator_response::Coordinator;
@@ -9,11 +11,13 @@ use model::{ErrorCode, TopicName};
 use replicas::BrokerAddress;
 use requests::FileSlice;
 use requests::text::text;
+use share_state::SharePartitionKey;
 use wire::{Context, Handle, HandlerResponse};
 
 use crate::groups::GroupShard;
 use crate::handlers::auto_topic_creation::auto_create_one;
 use crate::node::Node;
+use crate::share::ShareShard;
 use crate::transactions::TransactionShard;
 
 /// `FindCoordinatorRequest.CoordinatorType`.
@@ -103,10 +107,12 @@ impl Node {
             }
             _ => {}
         }
-        let topic = match key_type {
-            GROUP => GroupShard::TOPIC,
-            TRANSACTION => TransactionShard::TOPIC,
-            SHARE if context.knows_share_coordinators() => return Err(ErrorCode::CoordinatorNotAvailable),
+        let (topic, key) = match key_type {
+            GROUP => (GroupShard::TOPIC, Cow::from(key)),
+            TRANSACTION => (TransactionShard::TOPIC, key.into()),
+            SHARE if context.knows_share_coordinators() => {
+                (ShareShard::TOPIC, SharePartitionKey::parse(key).ok_or(ErrorCode::InvalidRequest)?.to_string().into())
+            }
             _ => return Err(ErrorCode::InvalidRequest),
         };
         if self.published().image.topic(topic).is_none()
@@ -116,7 +122,7 @@ impl Node {
             tracing::warn!(%error, "cannot create {topic}; responding with COORDINATOR_NOT_AVAILABLE");
             return Err(ErrorCode::CoordinatorNotAvailable);
         }
-        let leader = leader_for(&self.published().image, topic, key);
+        let leader = leader_for(&self.published().image, topic, &key);
         let alive = self.metadata.alive_brokers(&context.session().listener).into_iter();
         let mut matching = alive.filter(|broker| Some(broker.node) == leader);
         matching.next().ok_or(ErrorCode::CoordinatorNotAvailable)

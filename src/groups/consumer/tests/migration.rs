@@ -88,6 +88,7 @@ impl Scenario {
     fn expect(&mut self, expected: Expect) {
         let summary = match self.kit.shard.latest().group("g") {
             None => "no group".to_owned(),
+            Some(Group::Share(_)) => "share group".to_owned(),
             Some(Group::Classic(saved)) => format!("classic group, {} members in its record", saved.members.len()),
             Some(Group::Consumer(group)) => {
                 let member = |it: &Arc<super::super::Member>| {

@@ -1,0 +1,132 @@
+//! DescribeShareGroupOffsets v0 to v1: the start offsets of share groups, and from v1 on their lag (KIP-1226).
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use coordinator_runtime::coordinator_result;
+use groups::share::ShareGroupPartitions;
+use model::acl::{AclOperation, ResourceType};
+use model::{ApiError, ErrorCode, Offset, PartitionIndex, TopicId, TopicName};
+use requests::list_response::{Element, ListResponse, TOO_LARGE};
+use requests::{Authorization, FileSlice};
+use share_state::Summary;
+use wire::messages::describe_share_group_offsets::{
+    DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequestGroup as RequestGroup,
+    DescribeShareGroupOffsetsResponse, DescribeShareGroupOffsetsResponseGroup as Group,
+    DescribeShareGroupOffsetsResponsePartition as Partition, DescribeShareGroupOffsetsResponseTopic as Topic,
+};
+use wire::{Context, Handle, HandlerResponse};
+
+use super::code_and_message;
+use crate::metrics::end_offsets;
+use crate::node::Node;
+use crate::share::has_partition;
+
+/// How long to wait for the end offsets of the partitions that other brokers lead.
+const LEADER_TIMEOUT: Duration = Duration::from_secs(10);
+
+impl Handle<DescribeShareGroupOffsetsRequest> for Node {
+    async fn handle(
+        &self,
+        context: &Context,
+        request: DescribeShareGroupOffsetsRequest,
+    ) -> HandlerResponse<DescribeShareGroupOffsetsResponse, FileSlice> {
+        let rights = self.authorization(context);
+        let mut list = ListResponse::new::<DescribeShareGroupOffsetsResponse>(context, request.groups.len());
+        let Some(node) = self.me() else { return HandlerResponse::Close };
+        HandlerResponse::from_future(async move {
+            for group in request.groups {
+                let group_id = group.group_id.clone();
+                let described = match list.is_full() {
+                    true => Err(ApiError::new(ErrorCode::PolicyViolation, TOO_LARGE)),
+                    false => node.describe_share_offsets(&rights, group).await,
+                };
+                let (topics, error_code, error_message) = match described {
+                    Ok(topics) => (topics, 0, None),
+                    Err(error) => (vec![], error.code.code(), error.message),
+                };
+                list.push(&Element(Group { group_id, topics, error_code, error_message, ..Default::default() })).await;
+            }
+            list.finish()
+        })
+        .await
+    }
+}
+
+impl Node {
+    async fn describe_share_offsets(
+        &self,
+        rights: &Authorization,
+        group: RequestGroup,
+    ) -> Result<Vec<Topic>, ApiError> {
+        let id = group.group_id;
+        if !crate::share::is_enabled(&self.metadata) {
+            return Err(ApiError::code(ErrorCode::UnsupportedVersion));
+        }
+        if !rights.group(AclOperation::Describe, &id) {
+            return Err(ApiError::code(ErrorCode::GroupAuthorizationFailed));
+        }
+        let mut topics: Vec<Topic> = match group.topics {
+            Some(requested) => {
+                let topics =
+                    requested.into_iter().map(|it| match rights.topic(AclOperation::Describe, &it.topic_name) {
+                        true => absent(self.metadata.topic_id(&it.topic_name), it.topic_name, it.partitions),
+                        false => {
+                            let mut topic = absent(None, it.topic_name, it.partitions);
+                            topic.partitions.iter_mut().for_each(|it| fail(it, ErrorCode::TopicAuthorizationFailed));
+                            topic
+                        }
+                    });
+                topics.collect()
+            }
+            None => {
+                let known = coordinator_result(self.groups.send(&id, ShareGroupPartitions(id.clone()))).await;
+                let known = known.map_err(|error| ApiError::new(error, error.message()))?.into_iter();
+                let visible = known.filter(|it| rights.lists(AclOperation::Describe, ResourceType::Topic, &it.name));
+                visible.map(|it| absent(Some(it.id), it.name, it.partitions)).collect()
+            }
+        };
+        // No state is stored under a blank group id, which FindCoordinator rejects.
+        if !id.trim().is_empty() {
+            self.fill_share_offsets(&id, &mut topics).await;
+        }
+        Ok(topics)
+    }
+
+    /// Fills in what the share coordinators and the leaders know. As in Kafka, a partition whose state cannot be read
+    /// looks like one without state.
+    async fn fill_share_offsets(&self, group: &str, topics: &mut [Topic]) {
+        let each =
+            || topics.iter().flat_map(|topic| topic.partitions.iter().map(move |it| (topic, it.partition_index)));
+        let existing = each().filter(|(topic, index)| has_partition(&self.metadata, topic.topic_id, *index));
+        let existing: BTreeSet<_> = existing.map(|(topic, index)| (topic.topic_id, index)).collect();
+        let summaries = self.share.persister.summarize(&group.into(), &Vec::from_iter(existing)).await;
+        let summary = |topic: TopicId, index| summaries.get(&(topic, index))?.as_ref().ok();
+        let has_lag =
+            |(topic, index): &(&Topic, _)| summary(topic.topic_id, *index).and_then(Summary::lag_starts_at).is_some();
+        let with_lag = each().filter(has_lag).map(|(topic, index)| (topic.topic_name.clone(), index)).collect();
+        let ends = end_offsets(&self.replicas, &self.share.leaders, with_lag, LEADER_TIMEOUT).await;
+        for topic in topics {
+            for partition in &mut topic.partitions {
+                let Some(summary) = summary(topic.topic_id, partition.partition_index) else { continue };
+                (partition.start_offset, partition.leader_epoch) = (summary.start_offset, summary.leader_epoch);
+                let Some(from) = summary.lag_starts_at() else { continue };
+                match ends.get(&(topic.topic_name.clone(), partition.partition_index)) {
+                    Some(end) => partition.lag = end.0.saturating_sub(from.0),
+                    None => fail(partition, ErrorCode::LeaderNotAvailable),
+                }
+            }
+        }
+    }
+}
+
+/// Returns a topic whose partitions have no state.
+fn absent(id: Option<TopicId>, topic_name: TopicName, partitions: impl IntoIterator<Item = PartitionIndex>) -> Topic {
+    let partition = |partition_index| Partition { partition_index, start_offset: Offset(-1), ..Default::default() };
+    let partitions = partitions.into_iter().map(partition).collect();
+    Topic { topic_name, topic_id: id.unwrap_or_default(), partitions, ..Default::default() }
+}
+
+fn fail(partition: &mut Partition, error: ErrorCode) {
+    (partition.error_code, partition.error_message) = code_and_message(ApiError::code(error));
+}

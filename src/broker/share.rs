@@ -1,0 +1,45 @@
+//! The parts of a broker that serve share groups (KIP-932), apart from their members, which the group coordinators
+//! manage.
+
+mod coordinators;
+mod persister;
+pub mod state_apis;
+
+use std::sync::{Arc, Weak};
+
+use client::Pool;
+use metadata::{Delta, Image};
+use replicas::{MetadataCache, ReplicaManager};
+
+pub use self::coordinators::{ShareCoordinators, ShareShard, has_partition};
+pub use self::persister::{OwnStateHandler, Persister};
+use crate::peers::Connector;
+
+/// The share coordinators of this broker, and its way to those of all brokers.
+pub struct Share {
+    pub persister: Arc<Persister>,
+    pub coordinators: ShareCoordinators,
+    /// Connections to the leaders of partitions, whose end offsets give the lag of a group.
+    pub leaders: Arc<Pool>,
+}
+
+impl Share {
+    /// Creates the parts; no task is started.
+    pub fn new(connector: &Connector, own: &Weak<impl OwnStateHandler>) -> Self {
+        Self {
+            persister: Arc::new(Persister::new(connector, own)),
+            coordinators: ShareCoordinators::new(connector.metadata.clone()),
+            leaders: Arc::new(connector.pool("share-lag")),
+        }
+    }
+
+    /// Applies new metadata; `delta` has the changes, or is `None` to apply everything.
+    pub fn on_metadata(&self, replicas: &ReplicaManager, image: &Image, delta: Option<&Delta>) {
+        self.coordinators.on_metadata(replicas, image, delta);
+    }
+}
+
+/// Returns true if share groups are enabled in the cluster.
+pub fn is_enabled(metadata: &MetadataCache) -> bool {
+    metadata.with_image(|image| image.feature("share.version") >= 1)
+}

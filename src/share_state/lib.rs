@@ -1,0 +1,112 @@
+//! The share coordinator: stores which records a share group has been delivered (KIP-932, `ShareCoordinatorShard`).
+//!
+//! [`ShareStates`] is the coordinator of one partition of `__share_group_state`. It is a state machine ([`Machine`])
+//! without timers, driven by [`machine::Shard`]. Each [`Request`] concerns one share partition, that is, one topic
+//! partition as one group consumes it:
+//!
+//! - The group coordinator initializes and deletes the state. Each initialization has a higher state epoch, which
+//!   fences writes that are based on the earlier state.
+//! - The partition's leader reads the state once, and then writes its changes. The read records the leader epoch, which
+//!   fences earlier leaders.
+//!
+//! The topic is not compacted. A share partition is stored as a snapshot followed by updates, and the records before
+//! the oldest snapshot that is still needed are deleted: see [`Inventory`] and [`Event::SnapshotCold`].
+
+mod batches;
+mod calls;
+mod key;
+mod record;
+pub mod records;
+mod requests;
+mod state;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeSet;
+
+use machine::{EventContext, Machine, Outcome, Scope};
+use model::TopicId;
+
+pub use batches::StateBatch;
+pub use calls::*;
+pub use key::SharePartitionKey;
+pub use record::{Change, Record, RecordError};
+use requests::Decision;
+pub use state::{SharePartition, State};
+
+/// The coordinator's configuration (`ShareCoordinatorConfig`).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Settings {
+    /// `share.coordinator.snapshot.update.records.per.snapshot`.
+    pub updates_per_snapshot: i32,
+    /// `share.coordinator.cold.partition.snapshot.interval.ms`.
+    pub cold_snapshot_interval_ms: i64,
+}
+
+/// An input of the coordinator.
+#[derive(Clone, Debug)]
+pub enum Event {
+    /// A request, with the token that its [`Reply`] will carry.
+    Request(u64, Request),
+    /// Topics were deleted, so the state of their share partitions is deleted too.
+    TopicsDeleted(BTreeSet<TopicId>),
+    /// Writes a new snapshot of each share partition whose snapshot is old, so that a share partition without traffic
+    /// does not keep the log from being pruned. Sent periodically.
+    SnapshotCold,
+    /// Changes nothing. It stands for the end of loading and for a timer, neither of which needs any work here.
+    Nothing,
+}
+
+/// The response to the request with this token. It is sent once the request's records are committed.
+#[derive(Debug, PartialEq)]
+pub struct Reply(pub u64, pub Response);
+
+/// The coordinator of one partition of `__share_group_state`. It has no soft state.
+pub struct ShareStates(pub Settings);
+
+impl Machine for ShareStates {
+    type State = State;
+    type Event = Event;
+    type Record = Record;
+    type Effect = Reply;
+
+    fn decide(&mut self, state: &State, at: EventContext, event: Event) -> Outcome<Self> {
+        let mut decision = Decision { settings: self.0, state, at, records: vec![] };
+        let (mut effects, mut scope) = (vec![], Scope::All);
+        match event {
+            Event::Request(to, request) => {
+                scope = request.key().map_or(Scope::All, SharePartitionKey::scope);
+                effects.push(Reply(to, decision.handle(request)));
+            }
+            Event::TopicsDeleted(topics) => {
+                let keys = state.partitions.keys().filter(|key| topics.contains(&key.topic_id));
+                keys.for_each(|key| decision.push(key, Change::Delete));
+            }
+            Event::SnapshotCold => snapshot_cold(&mut decision),
+            Event::Nothing => {}
+        }
+        Outcome { records: decision.records, effects, atomic: false, scope }
+    }
+
+    fn record_scope(record: &Record) -> Scope {
+        record.key.scope()
+    }
+
+    fn replay(state: &mut State, record: &Record) {
+        state.replay(record);
+    }
+}
+
+fn snapshot_cold(decision: &mut Decision<'_>) {
+    let (state, wall) = (decision.state, decision.at.wall);
+    // A cold snapshot keeps the time of creation. If all are cold ones, new ones would only move the same records.
+    if state.partitions.values().all(|it| it.created_at != it.written_at) {
+        return;
+    }
+    for (key, partition) in &state.partitions {
+        // A time in the future comes from another coordinator's clock, and must not hold back pruning.
+        if !(0..decision.settings.cold_snapshot_interval_ms).contains(&wall.ms_since(partition.written_at)) {
+            decision.push(key, Change::Snapshot(partition.next_snapshot(partition.created_at, wall)));
+        }
+    }
+}
