@@ -35,6 +35,7 @@ pub const SCRIPTS: &[Script] = &[
     },
     Script { name: "streams groups", run: |kind, dir| streams_groups::run(kind, dir, layout()) },
     Script { name: "controller", run: |kind, dir| controllers::run(Broker::start(kind, dir, layout())?) },
+    Script { name: "share groups", run: |kind, dir| share_groups::run(kind, dir, layout()) },
     Script { name: "rights", run: permissions },
     Script { name: "bearer tokens", run: logins_with_tokens },
 ];

@@ -11,6 +11,7 @@ mod process;
 mod rates;
 mod replicas;
 mod requests;
+mod share_groups;
 mod streams_groups;
 mod subscriptions;
 #[cfg(test)]
@@ -41,10 +42,11 @@ use wire::{ApiKey, Context};
 use crate::groups::GroupCoordinators;
 use crate::lifecycle::BrokerLifecycle;
 use crate::peers::Connector;
+use crate::share::Share;
 use groups::Groups;
+pub use groups::end_offsets;
 use metadata::UncleanElections;
 use rates::Rates;
-use streams_groups::StreamsGroups;
 
 /// Minimum length of a time window for request latency quantiles, in milliseconds.
 const QUANTILES_INTERVAL_MS: u64 = 60_000;
@@ -84,6 +86,7 @@ pub fn request_slot(context: &Context) -> Option<usize> {
 pub struct BrokerSources {
     pub replicas: Arc<ReplicaManager>,
     pub groups: Arc<GroupCoordinators>,
+    pub share: Arc<Share>,
     pub metrics: Arc<BrokerMetrics>,
     pub lifecycle: Arc<BrokerLifecycle>,
     pub connector: Connector,
@@ -209,15 +212,15 @@ impl NodePages {
             metadata::write_cluster(&mut page, &applied.image, status.active, unclean_elections);
         }
         let (Some((broker, connections)), Some(pool)) = (broker, &self.pool) else { return page.into_text() };
+        share_groups::write(&mut page, &broker.groups, &broker.share.coordinators).await;
+        streams_groups::write(&mut page, &broker.groups).await;
         requests::write(&mut page, broker, connections, self.starts_interval());
-        let streams_groups = StreamsGroups::collect(&broker.groups).await;
         let groups = Groups::collect(&broker.replicas, &broker.groups, pool).await;
         // Write the remaining metrics on a blocking thread: thousands of partitions take milliseconds to format.
         let broker = broker.clone();
         let written = host::task::blocking(move || {
             replicas::write(&mut page, &broker.replicas);
             groups.write(&mut page);
-            streams_groups.write(&mut page);
             broker.metrics.clients.write(&mut page, host::clock::uptime());
             page.into_text()
         });

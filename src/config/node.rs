@@ -10,8 +10,8 @@ use crate::layers::{Layers, Resolved, Settings, usable};
 use crate::listeners::{Listeners, ip_overrides};
 use crate::sections::{
     ControllerQuorumConfig, DelegationTokensConfig, FetchConfig, GroupCoordinatorConfig, KraftConfig, QuotasConfig,
-    ReplicationConfig, ServerConfig, ServerLogsConfig, SocketConfig, StreamsGroupsConfig, TopicsConfig,
-    TransactionsConfig,
+    ReplicationConfig, ServerConfig, ServerLogsConfig, ShareGroupsConfig, SocketConfig, StreamsGroupsConfig,
+    TopicsConfig, TransactionsConfig,
 };
 use crate::{ConfigError, Hint, Scope, Value, address, hint, parse_override, parse_properties, rules};
 
@@ -76,6 +76,8 @@ pub struct NodeConfig {
     pub replication: ReplicationConfig,
     /// The group coordinator.
     pub groups: GroupCoordinatorConfig,
+    /// The members of share groups, and the share coordinator.
+    pub share_groups: ShareGroupsConfig,
     /// Streams groups.
     pub streams_groups: StreamsGroupsConfig,
     /// Producers and transactions.
@@ -182,6 +184,7 @@ impl NodeConfig {
             fetch: FetchConfig::read(r)?,
             replication: ReplicationConfig::read(r)?,
             groups: GroupCoordinatorConfig::read(r)?,
+            share_groups: ShareGroupsConfig::read(r)?,
             streams_groups: StreamsGroupsConfig::read(r)?,
             transactions: TransactionsConfig::read(r)?,
             kraft: KraftConfig::read(r)?,

@@ -34,6 +34,7 @@ mod target;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use describe::named;
 pub use describe::{DescribedConsumer, DescribedConsumerGroup, NamedPartitions};
 pub use group::{ConsumerGroup, ResolvedRegex, Subscribers};
 pub use heartbeat::ConsumerGroupHeartbeatResult;

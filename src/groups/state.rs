@@ -5,6 +5,7 @@ use std::sync::Arc;
 use crate::consumer::ConsumerGroup;
 use crate::offsets::Offsets;
 use crate::records::GroupMetadataValue;
+use crate::share::ShareGroup;
 use crate::streams::StreamsGroup;
 use crate::{GroupId, Map, Record};
 
@@ -15,16 +16,16 @@ pub struct State {
     pub groups: Map<GroupId, Group>,
     /// Committed offsets, and the pending offsets of open transactions.
     pub offsets: Offsets,
-    /// Groups that Apache Kafka left behind. Their ids cannot be joined or deleted, and their offsets do not expire.
-    pub unsupported: Map<GroupId, crate::record::UnsupportedKind>,
 }
 
-/// A classic group or a consumer group.
+/// A group of any kind.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Group {
     /// A group whose leader computes the assignment. This variant also represents a "simple" group, which has only
     /// offsets, never had a member and has no protocol type.
     Classic(Arc<GroupMetadataValue>),
+    /// A group whose members share partitions and acknowledge each record (KIP-932).
+    Share(ShareGroup),
     /// A group whose assignment the coordinator computes (KIP-848).
     Consumer(ConsumerGroup),
     /// A Kafka Streams application whose tasks the coordinator assigns (KIP-1071).
@@ -57,12 +58,9 @@ impl State {
             Record::GroupMetadata(key, None) => {
                 self.groups.remove_mut(key.group.as_str());
             }
-            Record::Unsupported(kind, key, Some(_)) => self.unsupported.insert_mut(key.group.as_str().into(), *kind),
-            Record::Unsupported(_, key, None) => {
-                self.unsupported.remove_mut(key.group.as_str());
-            }
             record => {
                 self.replay_modern::<ConsumerGroup>(record);
+                self.replay_modern::<ShareGroup>(record);
                 self.replay_modern::<StreamsGroup>(record);
             }
         }

@@ -18,6 +18,7 @@ pub fn update(
 ) -> Option<Arc<ClusterView>> {
     // Start from a copy of the previous view to keep its change counters, which coordinators use to detect changes.
     let mut view = before.clone();
+    view.share_assignment_interval_ms = Some(node.share_groups.share_assignment_interval_ms);
     view.consumer_assignment_interval_ms = Some(node.groups.consumer_assignment_interval_ms);
     view.streams = streams_defaults(node);
     match delta {
@@ -102,6 +103,9 @@ fn configure(view: &mut ClusterView, node: &NodeConfig, image: &Image, resource:
         max_size: base.max_size,
     };
     let config = GroupConfig {
+        share_session_timeout_ms: number("share.session.timeout.ms"),
+        share_heartbeat_interval_ms: number("share.heartbeat.interval.ms"),
+        share_assignment_interval_ms: number("share.assignment.interval.ms"),
         consumer_session_timeout_ms: number("consumer.session.timeout.ms"),
         consumer_heartbeat_interval_ms: number("consumer.heartbeat.interval.ms"),
         consumer_assignment_interval_ms: number("consumer.assignment.interval.ms"),

@@ -17,3 +17,5 @@ mod streams_group_heartbeat;
 mod streams_group_topology_description_update;
 mod sync_group;
 mod txn_offset_commit;
+
+pub use consumer_group_describe::HIDDEN_TOPICS;

@@ -7,7 +7,7 @@ use model::{ErrorCode, Timestamp};
 use super::{ClassicGroup, GroupContext, GroupState, Member, NEW_MEMBER_JOIN_TIMEOUT_MS};
 use crate::history::{event, with_reason, with_topics};
 use crate::timers::Timer;
-use crate::{Decision, Group, GroupId, Groups, JoinGroup, JoinGroupResult, MemberId, ReplyTo, State, unsupported};
+use crate::{Decision, Group, GroupId, Groups, JoinGroup, JoinGroupResult, MemberId, ReplyTo, State};
 
 /// The maximum length of a string in a `__consumer_offsets` record, in bytes.
 const MAX_STRING_LEN: usize = i16::MAX as usize;
@@ -21,7 +21,7 @@ impl Groups {
         mut request: JoinGroup,
         out: &mut Decision,
     ) {
-        if let Err(error) = unsupported::check_join(state, &request.group).and_then(|()| self.check_join(&request)) {
+        if let Err(error) = self.check_join(&request) {
             out.respond(to, JoinGroupResult::failed(error, &request.member));
             return;
         }
@@ -34,6 +34,10 @@ impl Groups {
             match state.group(&id) {
                 Some(Group::Classic(saved)) => {
                     self.classic_groups.insert(id.clone(), Box::new(ClassicGroup::from_record(id, saved, out.wall)));
+                }
+                Some(Group::Share(_)) => {
+                    out.respond(to, JoinGroupResult::failed(ErrorCode::InconsistentGroupProtocol, ""));
+                    return;
                 }
                 Some(Group::Consumer(group)) if !group.is_empty() => {
                     let joined = self.classic_join_to_consumer_group(now, group, request, out);

@@ -89,9 +89,11 @@ fn assign_standbys(loads: &mut Loads, past: &Past<'_>, tasks: Vec<TaskId>, stand
 /// The members that have the state of each task, by their positions.
 struct Past<'a> {
     owners: BTreeMap<&'a TaskId, usize>,
-    /// Best first: members that keep their copy current, then those with the highest offsets.
-    copies: BTreeMap<&'a TaskId, Vec<(Reverse<(bool, i64)>, usize)>>,
+    copies: BTreeMap<&'a TaskId, Vec<(Rank, usize)>>,
 }
+
+/// Puts the best copy first: those that their members keep current, then those with the highest offsets.
+type Rank = Reverse<(bool, i64)>;
 
 impl<'a> Past<'a> {
     fn of(members: &[Candidate<'a>]) -> Self {

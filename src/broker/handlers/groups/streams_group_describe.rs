@@ -8,7 +8,7 @@ use groups::streams::{
 };
 use model::acl::{AclOperation, ResourceType};
 use model::{ApiError, ErrorCode, Offset};
-use requests::list_response::{ListResponse, TOO_LARGE};
+use requests::list_response::{Element, ListResponse, TOO_LARGE};
 use requests::{Authorization, FileSlice};
 use wire::messages::streams_group_describe::{
     Assignment, DescribedGroup, Endpoint, KeyValue, Member, StreamsGroupDescribeRequest, StreamsGroupDescribeResponse,
@@ -58,7 +58,7 @@ impl Handle<StreamsGroupDescribeRequest> for Node {
                         described.unknown_tags.extend(fields.into_iter().map(|(tag, it)| (tag.cast_unsigned(), it)));
                     }
                 }
-                list.push(&DescribedGroup { group_id, ..described }).await;
+                list.push(&Element(DescribedGroup { group_id, ..described })).await;
             }
             list.finish()
         })
