@@ -64,10 +64,10 @@ fn changes(generated: Files, mut committed: Files) -> Vec<(String, Option<String
 }
 
 fn generate() -> Result<Files> {
-    let schemas = Schemas::new(checks::kafka::schemas(checks::kafka::SCHEMAS_VERSION)?);
+    let schemas = Schemas::new(checks::kafka::schemas()?);
     let mut files = Files::new();
     let mut add = |path: &str, doc: &str, code: &str| -> Result<()> {
-        let version = checks::kafka::SCHEMAS_VERSION;
+        let version = checks::kafka::VERSION;
         let mark = format!("{MARK} from the schemas of Apache Kafka {version}. Edit scripts/schemas/choices.rs.");
         let text = formatted(&format!("{mark}\n//! {doc}\n\n{code}")).with_context(|| path.to_owned())?;
         ensure!(files.insert(path.to_owned(), text).is_none(), "{path} is generated twice");

@@ -29,9 +29,11 @@ pub fn entries(options: &Options) -> Vec<Entry> {
         for signal in ["SIGTERM", "SIGKILL"] {
             for quorum in ["dynamic", "static"] {
                 let name = check_name(writer, reader, quorum, signal);
-                // Apache Kafka's next release (`Release::Next`) formats directories differently, so test it too.
+                // Earlier releases format directories differently, and at lower feature levels.
                 if ours != kafka && (quorum == "dynamic") == (signal == "SIGKILL") {
-                    entries.push(Entry::isolated(format!("{name}, {}", Release::Next.version()), run));
+                    entries.push(Entry::isolated(format!("{name}, {}", Release::Second.version()), run));
+                    let with_4_3 = format!("{name}, {}", Release::AllTools.version());
+                    entries.push(Entry::isolated(with_4_3, run).tier(Tier::All));
                 }
                 let tier = if (quorum, signal) == ("dynamic", "SIGKILL") { Tier::Ci } else { Tier::Slice };
                 entries.push(Entry::isolated(name, run).tier(tier));
@@ -62,9 +64,9 @@ fn run(harness: &Harness, name: &str) -> Result<String> {
     let node_id = layout.node_id;
     let state_of = |broker: &Broker| state::state(&harness.tools, &broker.address(), node_id);
     let check_files = |kind: Kind, node: &Node| {
-        // Apache Kafka 4.4.0 (`Release::Next`) leaves the indexes of its metadata log preallocated even after a clean
-        // shutdown, so check its files as if it had crashed.
-        let clean = clean && (kind == Kind::Ottla || release == Release::Judge);
+        // Apache Kafka 4.4.0 leaves the indexes of its metadata log preallocated even after a clean shutdown, so check
+        // its files as if it had crashed.
+        let clean = clean && (kind == Kind::Ottla || release != Release::Judge);
         dump::dump(&harness.tools, &node.log_dirs(), clean).with_context(|| format!("files of {}", kind.name()))
     };
 

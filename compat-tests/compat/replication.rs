@@ -67,7 +67,8 @@ pub fn entries() -> Vec<Entry> {
         Entry::isolated("cluster mixed under ottla", mixed).tier(Tier::Ci),
         Entry::isolated("cluster mixed under kafka", mixed).tier(Tier::Ci),
         Entry::isolated(format!("cluster mixed under ottla, {SECURE}"), mixed),
-        Entry::isolated(format!("cluster mixed under ottla, {}", Release::Next.version()), mixed),
+        Entry::isolated(format!("cluster mixed under ottla, {}", Release::Second.version()), mixed),
+        Entry::isolated(format!("cluster mixed under kafka, {}", Release::Second.version()), mixed),
         Entry::isolated("cluster far apart", |harness, name| {
             // Stay within the limit of 10,000 metadata records per request: the topic takes one record, and so does
             // each partition.

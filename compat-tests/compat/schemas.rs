@@ -1,4 +1,4 @@
-//! Compares the protocol with Apache Kafka 4.3.1: the advertised APIs and versions, and the bytes of each message.
+//! Compares the protocol with Apache Kafka 4.4.0: the advertised APIs and versions, and the bytes of each message.
 
 mod codec;
 mod controllers;

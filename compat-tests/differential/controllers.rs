@@ -53,6 +53,7 @@ pub fn run(broker: Broker) -> Result<Vec<Step>> {
             )?;
         }
     }
+    super::headers::expected_ids(client)?;
     quorums::quorum(client, "controller")?;
     metadata_log(client, &cluster_id, epoch)?;
     snapshots(client, &cluster_id)?;

@@ -2,6 +2,8 @@
 
 use anyhow::Result;
 use kafka_protocol::messages::ApiVersionsRequest;
+use model::NodeId;
+use wire::messages::api_versions;
 
 use super::client::Client;
 use super::requests::s;
@@ -28,10 +30,11 @@ pub fn run(client: &mut Client) -> Result<()> {
     for v in 0..=2 {
         client.send_sorted("", v, &ApiVersionsRequest::default(), |it| it.api_keys.retain(|api| api.api_key == 18))?;
     }
+    expected_ids(client)?;
     // A request header: API key, version, correlation id, null client id.
     let header =
         |key: i16, version: i16| [&key.to_be_bytes()[..], &version.to_be_bytes(), &[0, 0, 0, 7, 0xff, 0xff]].concat();
-    for version in [5, 99, i16::MAX, -1, i16::MIN] {
+    for version in [6, 99, i16::MAX, -1, i16::MIN] {
         client.send_bytes(&format!("ApiVersions v{version}"), &[header(18, version), vec![0]].concat())?;
     }
     // Send requests that a broker does not serve. First, for each API, the versions just below and just above the
@@ -72,6 +75,31 @@ pub fn run(client: &mut Client) -> Result<()> {
         ("Metadata v12 with a boolean of value 2", [header(3, 12), vec![0, 1, 2, 0, 0]].concat()),
     ] {
         client.send_bytes(label, &frame)?;
+    }
+    Ok(())
+}
+
+/// Names the cluster and the node that the client expects (KIP-1242).
+pub fn expected_ids(client: &mut Client) -> Result<()> {
+    let own = client.cluster_id()?;
+    for (label, cluster_id) in
+        [("no cluster", None), ("this cluster", Some(own)), ("another cluster", Some("x".into()))]
+    {
+        for node in [-1, 7, 8] {
+            let request = api_versions::ApiVersionsRequest {
+                client_software_name: "judge".into(),
+                client_software_version: "1".into(),
+                cluster_id: cluster_id.clone(),
+                node_id: NodeId(node),
+                ..Default::default()
+            };
+            client.send_sorted(&format!("{label}, node {node}"), 5, &request, |response| {
+                response.api_keys.retain(|api| api.api_key == 18);
+                response.finalized_features_epoch = response.finalized_features_epoch.signum();
+                response.supported_features.sort_by(|a, b| a.name.cmp(&b.name));
+                response.finalized_features.sort_by(|a, b| a.name.cmp(&b.name));
+            })?;
+        }
     }
     Ok(())
 }

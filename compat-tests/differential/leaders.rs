@@ -1,4 +1,4 @@
-//! ElectLeaders, AlterPartitionReassignments and UnregisterBroker on one node.
+//! ElectLeaders, AlterPartitionReassignments, UnregisterBroker and UnregisterController on one node.
 
 use anyhow::Result;
 use kafka_protocol::messages::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
@@ -7,6 +7,7 @@ use kafka_protocol::messages::{
     AlterPartitionReassignmentsRequest, BrokerId, ElectLeadersRequest, ListPartitionReassignmentsRequest,
     UnregisterBrokerRequest,
 };
+use wire::messages::unregister_controller::UnregisterControllerRequest;
 
 use super::client::Client;
 use super::requests::{name, topic};
@@ -26,6 +27,10 @@ pub fn run(client: &mut Client) -> Result<()> {
             0,
             &UnregisterBrokerRequest::default().with_broker_id(BrokerId(broker)),
         )?;
+    }
+    for controller in [NODE, UNKNOWN_BROKER, -1] {
+        let request = UnregisterControllerRequest { controller_id: controller.into(), ..Default::default() };
+        client.send(&format!("controller {controller}"), 0, &request)?;
     }
     Ok(())
 }

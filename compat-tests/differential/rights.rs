@@ -87,6 +87,11 @@ const SETS: &[(&str, &[Row])] = &[
     ("allowed for another user", &[(TOPICS, TOPIC, LITERAL, "User:bob", "*", ALL, ALLOW)]),
     ("allowed from another host", &[(TOPICS, TOPIC, LITERAL, PRINCIPAL, "10.0.0.1", ALL, ALLOW)]),
     ("allowed from this host", &[(TOPICS, TOPIC, LITERAL, PRINCIPAL, "127.0.0.1", ALL, ALLOW)]),
+    ("allowed from this subnet", &[(TOPICS, TOPIC, LITERAL, PRINCIPAL, "127.0.0.0/8", ALL, ALLOW)]),
+    (
+        "denied from this subnet",
+        &[allow(TOPICS, TOPIC, ALL), (TOPICS, TOPIC, LITERAL, PRINCIPAL, "127.000.000.002/30", ALL, DENY)],
+    ),
     ("describe the group", &[allow(GROUPS, GROUP, DESCRIBE)]),
     ("read the group", &[allow(GROUPS, GROUP, READ)]),
     ("read the group and the topic", &[allow(GROUPS, GROUP, READ), allow(TOPICS, TOPIC, READ)]),
@@ -300,6 +305,8 @@ fn acls(client: &mut Client) -> Result<()> {
         ("operation 99", allow(TOPICS, "a", 99)),
         ("permission any", (TOPICS, "a", LITERAL, PRINCIPAL, "*", READ, 1)),
         ("an empty host", (TOPICS, "a", LITERAL, PRINCIPAL, "", READ, ALLOW)),
+        ("a subnet with too long a prefix", (TOPICS, "a", LITERAL, PRINCIPAL, "10.0.0.0/33", READ, ALLOW)),
+        ("a subnet without an address", (TOPICS, "a", LITERAL, PRINCIPAL, "::g/8", READ, ALLOW)),
     ];
     for v in 1..=3 {
         client.send("no ACLs", v, &CreateAclsRequest::default())?;

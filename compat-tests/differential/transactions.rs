@@ -13,6 +13,7 @@ use kafka_protocol::messages::{
     EndTxnRequest, FindCoordinatorRequest, GroupId, InitProducerIdRequest, ListTransactionsRequest, OffsetFetchRequest,
     ProduceRequest, ProducerId, TransactionalId, TxnOffsetCommitRequest,
 };
+use wire::messages::txn_offset_commit as by_id;
 use wire::txn_markers::{WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest};
 
 use super::batches::draft;
@@ -234,6 +235,9 @@ fn one_transaction(client: &mut Client, version: i16) -> Result<()> {
     client.send("a group", add_offsets_version, &producer.add_offsets(GROUP))?;
     client.send("offsets", version, &producer.commit_offsets(GROUP, 10 + i64::from(version)))?;
     client.send("offsets without a group", version, &producer.commit_offsets("", 1))?;
+    if version == 5 {
+        offsets_by_id(client, &producer)?;
+    }
     observe(client, "open", &producer)?;
     let ended = client.send("commit", version, &producer.end(true))?.context("no response")?;
     settle(client, &producer.id)?;
@@ -252,6 +256,36 @@ fn one_transaction(client: &mut Client, version: i16) -> Result<()> {
     settle(client, &producer.id)?;
     client.send("abort again", version, &producer.end(false))?;
     observe(client, "aborted", &producer)
+}
+
+/// Commits offsets with TxnOffsetCommit v6, which has topic ids and the errors of consumer groups (KIP-1319).
+fn offsets_by_id(client: &mut Client, producer: &Producer) -> Result<()> {
+    let known = client.id(TOPIC)?;
+    let topic = |id: uuid::Uuid| {
+        let partition = |index: i32| by_id::TxnOffsetCommitRequestPartition {
+            partition_index: index.into(),
+            committed_offset: 16.into(),
+            ..Default::default()
+        };
+        let partitions = vec![partition(1), partition(99)];
+        by_id::TxnOffsetCommitRequestTopic { topic_id: id.into(), partitions, ..Default::default() }
+    };
+    for (label, group, generation) in
+        [("by id", GROUP, -1), ("a generation", GROUP, 3), ("no such group", "nobody's", 3)]
+    {
+        let request = by_id::TxnOffsetCommitRequest {
+            transactional_id: producer.id.clone(),
+            group_id: group.to_owned(),
+            producer_id: producer.producer_id.into(),
+            producer_epoch: producer.epoch.into(),
+            generation_id_or_member_epoch: generation,
+            topics: [known, uuid::Uuid::from_u128(77), uuid::Uuid::nil()].map(topic).into(),
+            ..Default::default()
+        };
+        // Random ids have no order, so the known topic is put first.
+        client.send_sorted(label, 6, &request, |it| it.topics.sort_by_key(|it| it.topic_id.0 != known))?;
+    }
+    Ok(())
 }
 
 /// A second producer with the same transactional id fences the first, and aborts its transaction.

@@ -26,8 +26,8 @@ const GENERATED: &[&[i16]] = &[
     &[22, 24, 25, 26, 27, 28, 65, 66],
     // SASL, ACLs, delegation tokens and SCRAM credentials.
     &[17, 29, 30, 31, 36, 38, 39, 40, 41, 50, 51],
-    // AlterReplicaLogDirs and client quotas.
-    &[34, 48, 49],
+    // AlterReplicaLogDirs, client quotas and UnregisterController.
+    &[34, 48, 49, 94],
 ];
 
 /// Returns all seed frames with their names (`Api-vN` or `Api-vN-generated`).

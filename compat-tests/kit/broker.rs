@@ -111,9 +111,7 @@ impl Node {
         if self.layout.quorum == Quorum::Dynamic {
             command.arg("--standalone");
         }
-        if kind == Kind::Kafka {
-            command.args(self.layout.release.format_options());
-        }
+        command.args(self.layout.release.format_options());
         for user in &self.layout.users {
             command.args(["--add-scram", user]);
         }

@@ -1,5 +1,5 @@
-//! The jars of Apache Kafka 4.3.1 and of the release after it, and a launcher for their tools. The jars are
-//! downloaded and the launcher is compiled on first use; both are then cached.
+//! The jars of the releases of Apache Kafka that tests run, and a launcher for their tools. The jars are downloaded and
+//! the launcher is compiled on first use; both are then cached.
 
 use std::path::PathBuf;
 use std::process::Command;
@@ -16,8 +16,10 @@ pub enum Release {
     /// The release that Ottla is compared with.
     #[default]
     Judge,
-    /// The release after [`VERSION`]. Migration tests run against it as well as against [`Release::Judge`].
-    Next,
+    /// The last release of Kafka 3, from which most clusters migrate. Migration tests run against it too.
+    Second,
+    /// The newest release with Trogdor and the file connectors.
+    AllTools,
 }
 
 const LAUNCHER: &str = include_str!("java/Launcher.java");
@@ -44,20 +46,22 @@ impl Release {
     pub fn version(self) -> &'static str {
         match self {
             Self::Judge => VERSION,
-            Self::Next => "4.4.0",
+            Self::Second => "3.9.2",
+            Self::AllTools => checks::kafka::ALL_TOOLS_VERSION,
         }
     }
 
-    /// Returns [`Release::Next`] if the check's name ends with that release's version, otherwise [`Release::Judge`].
+    /// Returns the release with whose version a check's name ends; [`Release::Judge`] if there is none.
     pub fn of(check: &str) -> Self {
-        if check.ends_with(Self::Next.version()) { Self::Next } else { Self::Judge }
+        [Self::Second, Self::AllTools].into_iter().find(|it| check.ends_with(it.version())).unwrap_or_default()
     }
 
-    /// Returns the options that make `kafka-storage format` use a metadata version that Ottla supports.
+    /// Returns the options that make either program format a directory that this release can run.
     pub fn format_options(self) -> &'static [&'static str] {
         match self {
             Self::Judge => &[],
-            Self::Next => &["--release-version", "4.3"],
+            Self::Second => &["--release-version", "3.9"],
+            Self::AllTools => &["--release-version", "4.3"],
         }
     }
 
@@ -66,9 +70,13 @@ impl Release {
     /// # Errors
     /// Maven or javac is missing or fails; the error has its output.
     pub fn jars(self) -> Result<&'static Jars> {
-        static JARS: [OnceLock<Result<Jars, String>>; 2] = [OnceLock::new(), OnceLock::new()];
-        let [judge, next] = &JARS;
-        let jars = if self == Self::Judge { judge } else { next };
+        static JARS: [OnceLock<Result<Jars, String>>; 3] = [const { OnceLock::new() }; 3];
+        let [judge, second, all_tools] = &JARS;
+        let jars = match self {
+            Self::Judge => judge,
+            Self::Second => second,
+            Self::AllTools => all_tools,
+        };
         match jars.get_or_init(|| self.fetch().map_err(|error| format!("{error:#}"))) {
             Ok(jars) => Ok(jars),
             Err(error) => bail!("Apache Kafka's jars cannot be fetched: {error}"),
@@ -77,10 +85,12 @@ impl Release {
 
     fn fetch(self) -> Result<Jars> {
         let libs = checks::kafka::libs(self.version())?;
+        // The tools that the launcher runs are those of the judge.
+        let judge = checks::kafka::libs(VERSION)?;
         let sources = [("Launcher.java", LAUNCHER), ("NewTopics.java", NEW_TOPICS), ("log4j2.xml", LOG4J)];
         let launcher = cached("launcher", &sources, |dir| {
             let mut javac = Command::new("javac");
-            javac.arg("-cp").arg(format!("{}/*", libs.display())).args(["Launcher.java", "NewTopics.java"]);
+            javac.arg("-cp").arg(format!("{}/*", judge.display())).args(["Launcher.java", "NewTopics.java"]);
             run(javac, dir).map(drop)
         })?;
         Ok(Jars { libs, launcher })

@@ -97,10 +97,7 @@ impl Schemas {
     /// # Errors
     /// The jars cannot be fetched, or a jar or a schema is malformed.
     pub fn text_from_jars() -> Result<String> {
-        let schemas = checks::kafka::schemas(checks::kafka::VERSION)?
-            .iter()
-            .map(notation::write)
-            .collect::<Result<BTreeSet<_>>>()?;
+        let schemas = checks::kafka::schemas()?.iter().map(notation::write).collect::<Result<BTreeSet<_>>>()?;
         Ok(schemas.into_iter().collect())
     }
 

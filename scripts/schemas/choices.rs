@@ -6,10 +6,13 @@
 /// The name of an API gives both messages, the traits to serve and send them, and both shapes. The name of a single
 /// message gives only its type, for code that converts it to and from the type of `kafka-protocol`.
 pub const MESSAGES: &[(&str, i16)] = &[
+    ("ApiVersions", 0),             // v5: the ids of the cluster and the node (KIP-1242)
     ("BrokerHeartbeat", 0),         // v2: cordoned directories (KIP-1066)
+    ("DeleteGroups", 0),            // v3: error messages (KIP-1331)
     ("DescribeLogDirsResponse", 4), // v5: cordoned directories (KIP-1066)
     ("OffsetCommitRequest", 10),    // v10: topic ids (KIP-848)
     ("OffsetFetchRequest", 10),     // v10: topic ids (KIP-848)
+    ("TxnOffsetCommit", 0),         // v6: topic ids (KIP-1319)
     ("WriteTxnMarkers", 1),         // v2: the transaction version (KIP-1228)
     // Share groups (KIP-932).
     ("AlterShareGroupOffsets", 0),
@@ -52,7 +55,7 @@ pub const RECORDS: &[Records] = &[
             ZkMigrationStateRecord TopicRecord RemoveTopicRecord PartitionRecord PartitionChangeRecord ClearElrRecord
             ConfigRecord ClientQuotaRecord AccessControlEntryRecord RemoveAccessControlEntryRecord
             UserScramCredentialRecord RemoveUserScramCredentialRecord DelegationTokenRecord RemoveDelegationTokenRecord
-            BeginTransactionRecord EndTransactionRecord AbortTransactionRecord NoOpRecord",
+            BeginTransactionRecord EndTransactionRecord AbortTransactionRecord NoOpRecord UnregisterControllerRecord",
     },
     Records {
         path: "src/groups/records.rs",
@@ -122,16 +125,16 @@ pub const SHAPES: &[Shapes] = &[
         with_messages: true,
         names: "
             AddOffsetsToTxn AddPartitionsToTxn AllocateProducerIds AlterClientQuotas AlterConfigs AlterPartition
-            AlterPartitionReassignments AlterReplicaLogDirs AlterUserScramCredentials ApiVersions AssignReplicasToDirs
+            AlterPartitionReassignments AlterReplicaLogDirs AlterUserScramCredentials AssignReplicasToDirs
             BrokerRegistration ConsumerGroupDescribe ConsumerGroupHeartbeat ControllerRegistration CreateAcls
-            CreateDelegationToken CreatePartitions CreateTopics DeleteAcls DeleteGroups DeleteRecords DeleteTopics
+            CreateDelegationToken CreatePartitions CreateTopics DeleteAcls DeleteRecords DeleteTopics
             DescribeAcls DescribeClientQuotas DescribeCluster DescribeConfigs DescribeDelegationToken DescribeGroups
             DescribeLogDirs DescribeProducers DescribeQuorum DescribeTopicPartitions DescribeTransactions
             DescribeUserScramCredentials ElectLeaders EndTxn Envelope ExpireDelegationToken Fetch FetchSnapshot
             FindCoordinator GetTelemetrySubscriptions Heartbeat IncrementalAlterConfigs InitProducerId JoinGroup
             LeaveGroup ListConfigResources ListGroups ListOffsets ListPartitionReassignments ListTransactions Metadata
             OffsetCommit OffsetDelete OffsetFetch OffsetForLeaderEpoch Produce PushTelemetry RenewDelegationToken
-            SaslAuthenticate SaslHandshake SyncGroup TxnOffsetCommit UnregisterBroker UpdateFeatures",
+            SaslAuthenticate SaslHandshake SyncGroup UnregisterBroker UpdateFeatures",
     },
     Shapes {
         path: "src/wire/response_shapes.rs",
@@ -139,7 +142,7 @@ pub const SHAPES: &[Shapes] = &[
         suffix: "Response",
         with_messages: true,
         names: "
-            AddPartitionsToTxn AllocateProducerIds AlterConfigs AlterPartition ApiVersions AssignReplicasToDirs
+            AddPartitionsToTxn AllocateProducerIds AlterConfigs AlterPartition AssignReplicasToDirs
             BrokerRegistration ControllerRegistration CreateTopics DeleteTopics DescribeQuorum Envelope Fetch
             FetchSnapshot IncrementalAlterConfigs ListOffsets Metadata SaslAuthenticate SaslHandshake",
     },
@@ -151,7 +154,7 @@ pub const SHAPES: &[Shapes] = &[
         names: "
             AlterClientQuotas AlterPartitionReassignments AlterReplicaLogDirs AlterUserScramCredentials
             ConsumerGroupDescribe ConsumerGroupHeartbeat CreateAcls CreateDelegationToken CreatePartitions DeleteAcls
-            DeleteGroups DeleteRecords DescribeAcls DescribeClientQuotas DescribeCluster DescribeConfigs
+            DeleteRecords DescribeAcls DescribeClientQuotas DescribeCluster DescribeConfigs
             DescribeDelegationToken DescribeGroups DescribeLogDirs DescribeProducers DescribeTopicPartitions
             DescribeTransactions DescribeUserScramCredentials ElectLeaders ExpireDelegationToken FindCoordinator
             InitProducerId LeaveGroup ListConfigResources ListGroups ListPartitionReassignments ListTransactions
@@ -172,7 +175,7 @@ pub const TYPES: &[(&str, &str, &str)] = &[
     ("i32", "int32", "TopicInfo.partitions"), // A number of partitions.
     ("BrokerEpoch", "int64", "broker_epoch FenceBrokerRecord.epoch UnfenceBrokerRecord.epoch"),
     ("LeaderEpoch", "int32", "*leader_epoch"),
-    ("NodeId", "int32", "@brokerId controller_id isr leader_id voter_id"),
+    ("NodeId", "int32", "@brokerId controller_id isr leader_id node_id voter_id"),
     ("Offset", "int64", "*offset"),
     ("PartitionEpoch", "int32", "partition_epoch"),
     ("PartitionIndex", "int32", "partition partitions partition_id partition_ids partition_index partition_indexes"),

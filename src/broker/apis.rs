@@ -4,21 +4,24 @@
 use kafka_protocol::messages::{
     AddOffsetsToTxnRequest, AddPartitionsToTxnRequest, AlterClientQuotasRequest, AlterConfigsRequest,
     AlterPartitionReassignmentsRequest, AlterReplicaLogDirsRequest, AlterUserScramCredentialsRequest,
-    ApiVersionsRequest, ConsumerGroupDescribeRequest, ConsumerGroupHeartbeatRequest, CreateAclsRequest,
-    CreateDelegationTokenRequest, CreatePartitionsRequest, CreateTopicsRequest, DeleteAclsRequest, DeleteGroupsRequest,
-    DeleteRecordsRequest, DeleteTopicsRequest, DescribeAclsRequest, DescribeClientQuotasRequest,
-    DescribeClusterRequest, DescribeConfigsRequest, DescribeDelegationTokenRequest, DescribeGroupsRequest,
-    DescribeProducersRequest, DescribeQuorumRequest, DescribeTopicPartitionsRequest, DescribeTransactionsRequest,
-    DescribeUserScramCredentialsRequest, ElectLeadersRequest, EndTxnRequest, ExpireDelegationTokenRequest,
-    FetchRequest, FindCoordinatorRequest, GetTelemetrySubscriptionsRequest, HeartbeatRequest,
-    IncrementalAlterConfigsRequest, InitProducerIdRequest, JoinGroupRequest, LeaveGroupRequest,
-    ListConfigResourcesRequest, ListGroupsRequest, ListOffsetsRequest, ListPartitionReassignmentsRequest,
-    ListTransactionsRequest, MetadataRequest, OffsetDeleteRequest, OffsetForLeaderEpochRequest, ProduceRequest,
-    PushTelemetryRequest, RenewDelegationTokenRequest, SaslAuthenticateRequest, SaslHandshakeRequest, SyncGroupRequest,
-    TxnOffsetCommitRequest, UnregisterBrokerRequest, UpdateFeaturesRequest,
+    ConsumerGroupDescribeRequest, ConsumerGroupHeartbeatRequest, CreateAclsRequest, CreateDelegationTokenRequest,
+    CreatePartitionsRequest, CreateTopicsRequest, DeleteAclsRequest, DeleteRecordsRequest, DeleteTopicsRequest,
+    DescribeAclsRequest, DescribeClientQuotasRequest, DescribeClusterRequest, DescribeConfigsRequest,
+    DescribeDelegationTokenRequest, DescribeGroupsRequest, DescribeProducersRequest, DescribeQuorumRequest,
+    DescribeTopicPartitionsRequest, DescribeTransactionsRequest, DescribeUserScramCredentialsRequest,
+    ElectLeadersRequest, EndTxnRequest, ExpireDelegationTokenRequest, FetchRequest, FindCoordinatorRequest,
+    GetTelemetrySubscriptionsRequest, HeartbeatRequest, IncrementalAlterConfigsRequest, InitProducerIdRequest,
+    JoinGroupRequest, LeaveGroupRequest, ListConfigResourcesRequest, ListGroupsRequest, ListOffsetsRequest,
+    ListPartitionReassignmentsRequest, ListTransactionsRequest, MetadataRequest, OffsetDeleteRequest,
+    OffsetForLeaderEpochRequest, ProduceRequest, PushTelemetryRequest, RenewDelegationTokenRequest,
+    SaslAuthenticateRequest, SaslHandshakeRequest, SyncGroupRequest, UnregisterBrokerRequest, UpdateFeaturesRequest,
 };
 use wire::committed_offsets::{OffsetCommit, OffsetFetch};
 use wire::log_dirs::DescribeLogDirs as DescribeLogDirsRequest;
+use wire::messages::api_versions::ApiVersionsRequest;
+use wire::messages::delete_groups::DeleteGroupsRequest;
+use wire::messages::txn_offset_commit::TxnOffsetCommitRequest;
+use wire::messages::unregister_controller::UnregisterControllerRequest;
 use wire::txn_markers::WriteTxnMarkersRequest;
 
 use crate::node::Node;
@@ -39,7 +42,7 @@ wire::apis!(Node {
     DescribeGroups(DescribeGroupsRequest) 0..=6;
     ListGroups(ListGroupsRequest) 0..=5;
     SaslHandshake(SaslHandshakeRequest) 0..=1, throttle time |_, _| {};
-    ApiVersions(ApiVersionsRequest) 0..=4;
+    ApiVersions(ApiVersionsRequest) 0..=5;
     CreateTopics(CreateTopicsRequest) 2..=7;
     DeleteTopics(DeleteTopicsRequest) 1..=6;
     DeleteRecords(DeleteRecordsRequest) 0..=2;
@@ -49,7 +52,7 @@ wire::apis!(Node {
     AddOffsetsToTxn(AddOffsetsToTxnRequest) 0..=4;
     EndTxn(EndTxnRequest) 0..=5;
     WriteTxnMarkers(WriteTxnMarkersRequest) 1..=2, throttle time |_, _| {};
-    TxnOffsetCommit(TxnOffsetCommitRequest) 0..=5;
+    TxnOffsetCommit(TxnOffsetCommitRequest) 0..=6;
     DescribeAcls(DescribeAclsRequest) 1..=3;
     CreateAcls(CreateAclsRequest) 1..=3;
     DeleteAcls(DeleteAclsRequest) 1..=3;
@@ -63,7 +66,7 @@ wire::apis!(Node {
     RenewDelegationToken(RenewDelegationTokenRequest) 1..=2;
     ExpireDelegationToken(ExpireDelegationTokenRequest) 1..=2;
     DescribeDelegationToken(DescribeDelegationTokenRequest) 1..=3;
-    DeleteGroups(DeleteGroupsRequest) 0..=2;
+    DeleteGroups(DeleteGroupsRequest) 0..=3;
     ElectLeaders(ElectLeadersRequest) 0..=2;
     IncrementalAlterConfigs(IncrementalAlterConfigsRequest) 0..=1;
     DescribeClientQuotas(DescribeClientQuotasRequest) 0..=1;
@@ -78,6 +81,7 @@ wire::apis!(Node {
     DescribeCluster(DescribeClusterRequest) 0..=2;
     DescribeProducers(DescribeProducersRequest) 0..=0;
     UnregisterBroker(UnregisterBrokerRequest) 0..=0;
+    UnregisterController(UnregisterControllerRequest) 0..=0;
     DescribeTransactions(DescribeTransactionsRequest) 0..=0;
     ListTransactions(ListTransactionsRequest) 0..=2;
     ConsumerGroupHeartbeat(ConsumerGroupHeartbeatRequest) 0..=1;

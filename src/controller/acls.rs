@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use metadata::Image;
 use metadata::records::{AccessControlEntryRecord, RemoveAccessControlEntryRecord};
+use metadata::{Image, MetadataVersion};
 use model::acl::{Acl, AclFilter, AclOperation, AclPermissionType, PatternType, ResourceType};
-use model::{ErrorCode, Uuid};
+use model::{ErrorCode, Subnet, Uuid};
 
 use crate::topics::{MAX_RECORDS, policy};
 use crate::{ApiError, Decision, Reply, batch_too_large};
@@ -21,7 +21,7 @@ pub(crate) fn create_acls(image: &Image, acls: Vec<(Uuid, Acl)>) -> Decision {
     let (mut created, mut records) = (BTreeSet::new(), Vec::new());
     let mut results = Vec::with_capacity(acls.len());
     for (id, acl) in acls {
-        let result = check(&acl);
+        let result = check(&acl).and_then(|()| check_host(image, &acl.host));
         let is_new = result.is_ok() && !image.acls.contains(&acl) && created.insert(acl.clone());
         results.push(result);
         if is_new {
@@ -60,6 +60,21 @@ fn check(acl: &Acl) -> Result<(), ApiError> {
         ));
     }
     Ok(())
+}
+
+fn check_host(image: &Image, host: &str) -> Result<(), ApiError> {
+    let invalid = |message: String| ApiError::new(ErrorCode::InvalidRequest, message);
+    if host.is_empty() {
+        return Err(invalid("Host pattern cannot be null or empty".to_owned()));
+    }
+    if !host.contains('/') {
+        return Ok(());
+    }
+    if !image.metadata_version().is_some_and(MetadataVersion::has_subnet_acls) {
+        let message = "CIDR-based ACL host patterns require metadata version 4.4-IV1 or higher.";
+        return Err(ApiError::new(ErrorCode::UnsupportedVersion, message));
+    }
+    host.parse::<Subnet>().map(drop).map_err(|error| invalid(format!("Invalid CIDR notation '{host}': {error}")))
 }
 
 /// Deletes the ACLs that match any of the filters. The reply lists the ACLs that each filter matched.

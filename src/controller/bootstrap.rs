@@ -10,7 +10,7 @@ use model::ErrorCode;
 use crate::configs::MIN_ISR;
 use crate::{ApiError, Bootstrap, Controller, Decision, Reply};
 
-/// Returns the feature levels of a new cluster, as `kafka-storage format` of Apache Kafka 4.3.1 writes them.
+/// Returns the feature levels of a new cluster, as `kafka-storage format` of Apache Kafka 4.4.0 writes them.
 pub fn default_features() -> Vec<Record> {
     let kept_as_records = SUPPORTED.iter().filter(|feature| feature.name != KRAFT_VERSION);
     let record = |feature: &Feature| FeatureLevelRecord {

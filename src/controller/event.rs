@@ -31,6 +31,8 @@ pub enum Event {
     AlterConfigs(AlterConfigs),
     /// ControllerRegistration (KIP-919).
     RegisterController(RegisterController),
+    /// UnregisterController (KIP-1312).
+    UnregisterController(NodeId),
     /// BrokerRegistration (KIP-631).
     RegisterBroker(RegisterBroker),
     /// BrokerHeartbeat (KIP-631).

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use machine::EventContext;
-use metadata::records::{RegisterBrokerRecord, RegisterControllerRecord};
+use metadata::records::{RegisterBrokerRecord, RegisterControllerRecord, UnregisterControllerRecord};
 use metadata::{Image, MetadataVersion, Partition, Record};
 use model::{BrokerEpoch, ErrorCode, NodeId};
 
@@ -26,6 +26,25 @@ impl Controller {
             ..Default::default()
         };
         Decision::atomic(vec![record.into()], Reply::RegisterController(Ok(())))
+    }
+
+    /// Removes the registration of a controller, whose supported levels would otherwise hold back every upgrade.
+    pub(crate) fn unregister_controller(&self, image: &Image, id: NodeId) -> Decision {
+        let reject =
+            |code, message: &str| Decision::reply(Reply::UnregisterController(Err(ApiError::new(code, message))));
+        if id == self.config.node_id {
+            return reject(ErrorCode::InvalidRequest, "Controller cannot unregister itself while it is active.");
+        }
+        if !image.metadata_version().is_some_and(MetadataVersion::has_controller_unregistration) {
+            let message = "The current MetadataVersion is too old to support controller unregistration.";
+            return reject(ErrorCode::UnsupportedVersion, message);
+        }
+        if !image.controllers.contains_key(&id) {
+            let message = format!("Controller ID {id} is not currently registered.");
+            return reject(ErrorCode::ControllerIdNotRegistered, &message);
+        }
+        let record = UnregisterControllerRecord { controller_id: id, ..Default::default() };
+        Decision::atomic(vec![record.into()], Reply::UnregisterController(Ok(())))
     }
 
     /// Registers a broker. The broker epoch of a new incarnation is the offset of the first record that its

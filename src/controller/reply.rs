@@ -23,6 +23,8 @@ pub enum Reply {
     AlterConfigs(Vec<(ConfigResource, Result<(), ApiError>)>),
     /// The result of registering the controller.
     RegisterController(Result<(), ApiError>),
+    /// UnregisterController.
+    UnregisterController(Result<(), ApiError>),
     /// The new broker epoch.
     RegisterBroker(Result<BrokerEpoch, ApiError>),
     /// The state of the broker after the heartbeat.

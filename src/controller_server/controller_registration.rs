@@ -1,5 +1,5 @@
-//! Registers this controller's endpoints and features with the active controller, once per startup
-//! (`ControllerRegistrationManager`, KIP-919).
+//! Registers this controller's endpoints and features with the active controller, at startup and after it
+//! was unregistered (`ControllerRegistrationManager`, KIP-919).
 
 use std::sync::Arc;
 
@@ -14,8 +14,7 @@ use requests::text::text;
 
 use crate::channel::{ControllerError, Controllers};
 
-/// The registration task. Start it once the controller's listener accepts requests. The task exits when the
-/// registration appears in the metadata.
+/// The registration task. Start it once the controller's listener accepts requests.
 pub struct ControllerRegistration {
     task: JoinHandle<()>,
 }
@@ -26,7 +25,7 @@ impl ControllerRegistration {
         let incarnation: Uuid = host::random::uuid();
         let request = request(node_id, incarnation, endpoints);
         let controllers = Arc::new(controllers);
-        let register = move || register(controllers.clone(), node_id, incarnation, request.clone());
+        let register = move || stay_registered(controllers.clone(), node_id, incarnation, request.clone());
         Self { task: host::task::spawn(host::task::restart_on_panic("registration of the controller", register)) }
     }
 
@@ -43,11 +42,24 @@ impl ControllerRegistration {
     }
 }
 
-async fn register(
+async fn stay_registered(
     controllers: Arc<Controllers>,
     node_id: NodeId,
     incarnation: Uuid,
     request: ControllerRegistrationRequest,
+) {
+    loop {
+        register(&controllers, node_id, incarnation, &request).await;
+        controllers.until_applied(|image| !image.controllers.contains_key(&node_id)).await;
+    }
+}
+
+/// Returns once the registration is in this node's metadata.
+async fn register(
+    controllers: &Controllers,
+    node_id: NodeId,
+    incarnation: Uuid,
+    request: &ControllerRegistrationRequest,
 ) {
     let is_registered = |image: &Image| {
         image.controllers.get(&node_id).is_some_and(|registered| registered.incarnation_id == incarnation)

@@ -244,6 +244,8 @@ pub struct TxnOffsetCommit {
     pub instance: Option<String>,
     /// The generation or the member epoch; -1 if the client sends none.
     pub generation: i32,
+    /// True if the client supports GROUP_ID_NOT_FOUND and STALE_MEMBER_EPOCH (KIP-1319, v6 and later).
+    pub knows_epochs: bool,
     /// The offsets.
     pub topics: Vec<CommitTopic>,
     /// What the partition leader must check about the transaction before it appends the offsets (KIP-890).

@@ -61,6 +61,9 @@ impl Delta {
             Record::RegisterController(record) => {
                 self.controllers.insert(record.controller_id);
             }
+            Record::UnregisterController(record) => {
+                self.controllers.insert(record.controller_id);
+            }
             Record::ProducerIds(_) => self.producer_ids = true,
             Record::Topic(record) => {
                 self.topics.entry(record.topic_id).or_default();

@@ -11,8 +11,8 @@ pub struct Feature {
     pub min: i16,
     /// The highest supported level.
     pub max: i16,
-    /// The lowest `metadata.version` at which the feature's default level is `max` rather than 0.
-    pub default_since: i16,
+    /// For each level from 1 on, the lowest `metadata.version` at which a new cluster gets it.
+    default_since: &'static [i16],
 }
 
 impl Feature {
@@ -20,9 +20,17 @@ impl Feature {
     pub fn named(name: &str) -> Option<Self> {
         SUPPORTED.iter().find(|feature| feature.name == name).copied()
     }
+
+    /// Returns the level that goes with a metadata version (`Feature.defaultLevel`).
+    pub fn default_at(&self, version: MetadataVersion) -> i16 {
+        match self.name {
+            MetadataVersion::FEATURE => version.0,
+            _ => self.default_since.iter().map(|since| i16::from(*since <= version.0)).sum(),
+        }
+    }
 }
 
-const fn feature(name: &'static str, min: i16, max: i16, default_since: i16) -> Feature {
+const fn feature(name: &'static str, min: i16, max: i16, default_since: &'static [i16]) -> Feature {
     Feature { name, min, max, default_since }
 }
 
@@ -34,11 +42,26 @@ pub const KRAFT_VERSION: &str = "kraft.version";
 
 /// All supported features. `metadata.version` is the first, as in Kafka's bootstrap records.
 pub const SUPPORTED: &[Feature] = &[
-    feature(MetadataVersion::FEATURE, MetadataVersion::MINIMUM.0, MetadataVersion::LATEST.0, 0),
-    feature(ELR_VERSION, 0, 1, 26),
-    feature("group.version", 0, 1, 22),
-    feature(KRAFT_VERSION, 0, 1, 21),
-    feature("share.version", 0, 1, 28),
-    feature("streams.version", 0, 1, 29),
-    feature("transaction.version", 0, 2, 24),
+    feature(MetadataVersion::FEATURE, MetadataVersion::MINIMUM.0, MetadataVersion::LATEST.0, &[]),
+    feature(ELR_VERSION, 0, 1, &[26]),
+    feature("group.version", 0, 1, &[22]),
+    feature(KRAFT_VERSION, 0, 1, &[21]),
+    feature("share.version", 0, 2, &[28, 31]),
+    feature("streams.version", 0, 1, &[29]),
+    feature("transaction.version", 0, 2, &[24, 24]),
 ];
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn default_levels_follow_the_metadata_version() {
+        let levels = |name| [21, 24, 30, 31].map(|it| Feature::named(name).unwrap().default_at(MetadataVersion(it)));
+        assert_eq!(levels("share.version"), [0, 0, 1, 2]);
+        assert_eq!(levels("transaction.version"), [0, 2, 2, 2]);
+        for feature in SUPPORTED {
+            assert_eq!(feature.default_at(MetadataVersion::LATEST), feature.max, "{}", feature.name);
+        }
+    }
+}

@@ -72,6 +72,9 @@ impl Image {
             Record::RegisterController(record) => {
                 self.controllers.insert_mut(record.controller_id, Arc::new(record.clone()));
             }
+            Record::UnregisterController(record) => {
+                self.controllers.remove_mut(&record.controller_id);
+            }
             Record::ProducerIds(record) => self.next_producer_id = Some(record.next_producer_id),
             Record::ZkMigrationState(record) => self.zk_migration_state = Some(record.zk_migration_state),
 

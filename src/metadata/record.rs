@@ -37,7 +37,7 @@ pub enum RecordError {
 
 macro_rules! records {
     ($( $name:ident($record:ident); )*) => {
-        /// A metadata record, with one variant for each record type of Kafka 4.3.
+        /// A metadata record, with one variant for each record type of Kafka 4.4.
         #[derive(Clone, PartialEq)]
         #[allow(missing_docs)] // The record types are documented in Kafka's JSON schemas.
         pub enum Record {
@@ -121,6 +121,7 @@ records! {
     RemoveDelegationToken(RemoveDelegationTokenRecord);
     RegisterController(RegisterControllerRecord);
     ClearElr(ClearElrRecord);
+    UnregisterController(UnregisterControllerRecord);
 }
 
 impl Record {

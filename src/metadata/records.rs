@@ -212,4 +212,8 @@ schema! {
     }
 
     message NoOpRecord key 20, versions 0-0, flexible 0+ {}
+
+    message UnregisterControllerRecord key 29, versions 0-0, flexible 0+ {
+        controller_id: NodeId, 0+;
+    }
 }

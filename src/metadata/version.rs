@@ -9,19 +9,19 @@ pub struct MetadataVersion(pub i16);
 const NAMES: &[&str] = &[
     "3.3-IV3", "3.4-IV0", "3.5-IV0", "3.5-IV1", "3.5-IV2", "3.6-IV0", "3.6-IV1", "3.6-IV2", "3.7-IV0", "3.7-IV1",
     "3.7-IV2", "3.7-IV3", "3.7-IV4", "3.8-IV0", "3.9-IV0", "4.0-IV0", "4.0-IV1", "4.0-IV2", "4.0-IV3", "4.1-IV0",
-    "4.1-IV1", "4.2-IV0", "4.2-IV1", "4.3-IV0",
+    "4.1-IV1", "4.2-IV0", "4.2-IV1", "4.3-IV0", "4.4-IV0", "4.4-IV1", "4.4-IV2",
 ];
 
 /// The `metadata.version` levels that introduced a record type or a record version.
-const CHANGES: &[i16] = &[7, 8, 11, 13, 14, 15, 17, 23, 30];
+const CHANGES: &[i16] = &[7, 8, 11, 13, 14, 15, 17, 23, 30, 32, 33];
 
 impl MetadataVersion {
     /// The name of the feature.
     pub const FEATURE: &str = "metadata.version";
     /// 3.3-IV3, the oldest supported level.
     pub const MINIMUM: Self = Self(7);
-    /// 4.3-IV0, the level of a new cluster.
-    pub const LATEST: Self = Self(30);
+    /// 4.4-IV2, the level of a new cluster.
+    pub const LATEST: Self = Self(33);
 
     /// Returns the name, such as `4.3-IV0`.
     pub fn name(self) -> Option<&'static str> {
@@ -73,6 +73,16 @@ impl MetadataVersion {
         self.0 >= 30
     }
 
+    /// Returns true if the host of a new ACL may be a subnet (since 4.4-IV1, KIP-1276).
+    pub fn has_subnet_acls(self) -> bool {
+        self.0 >= 32
+    }
+
+    /// Returns true if controllers can be unregistered (since 4.4-IV2, KIP-1312).
+    pub fn has_controller_unregistration(self) -> bool {
+        self.0 >= 33
+    }
+
     /// Returns true if a downgrade to `earlier` would lose metadata (`MetadataVersion.checkIfMetadataChanged`).
     pub fn changed_metadata_since(self, earlier: Self) -> bool {
         CHANGES.iter().any(|level| (earlier.0 + 1..=self.0).contains(level))
@@ -122,15 +132,15 @@ mod tests {
         for (text, name) in [("4.1", "4.1-IV1"), ("4.1.2", "4.1-IV1"), ("4.1-IV0", "4.1-IV0")] {
             assert_eq!(parsed(text).unwrap(), name);
         }
-        assert!(parsed("9.9").unwrap_err().contains("from 3.3-IV3 to 4.3-IV0"));
+        assert!(parsed("9.9").unwrap_err().contains("from 3.3-IV3 to 4.4-IV2"));
     }
 
     #[test]
     fn metadata_versions_have_kafkas_names() {
         assert_eq!(MetadataVersion::MINIMUM.to_string(), "3.3-IV3");
         assert_eq!(MetadataVersion(21).to_string(), "3.9-IV0");
-        assert_eq!(MetadataVersion::LATEST.to_string(), "4.3-IV0");
-        assert_eq!(MetadataVersion(31).name(), None);
+        assert_eq!(MetadataVersion::LATEST.to_string(), "4.4-IV2");
+        assert_eq!(MetadataVersion(34).name(), None);
         assert_eq!(MetadataVersion(-1).name(), None);
     }
 }

@@ -11,6 +11,7 @@ mod error;
 mod ids;
 mod numbers;
 mod security;
+mod subnet;
 mod text;
 mod topic;
 mod transaction_check;
@@ -23,6 +24,7 @@ pub use numbers::{
     ProducerIdAndEpoch, Sequence, Timestamp,
 };
 pub use security::{KafkaPrincipal, SecurityProtocol};
+pub use subnet::{InvalidSubnet, Subnet};
 pub use text::cut;
 pub use topic::{CLUSTER_METADATA, InvalidTopicName, TopicName, TopicPartition, collision_key};
 pub use transaction_check::{TransactionCheck, VerificationGuard};

@@ -78,8 +78,9 @@ pub enum StartError {
     NoAddress(NodeId),
     /// The cluster uses a feature level from a newer Apache Kafka release.
     #[error(
-        "{feature} is at level {level}, and this version of Ottla supports it up to level {max}: format the directory \
-         with `--release-version 4.3`, or downgrade the feature with `kafka-features` first"
+        "{feature} is at level {level}, and this version of Ottla supports it up to level {max}: use a newer Ottla, or \
+         run `kafka-features downgrade --feature {feature}={max}` while Apache Kafka runs the cluster. Kafka refuses \
+         that if the level has changed the metadata's format. Format a new cluster with `--release-version 4.4`"
     )]
     NewerFeature {
         /// The feature.

@@ -1,13 +1,12 @@
-//! The response to ApiVersions v0 to v4: the supported APIs, and the supported and finalized features (KIP-511,
+//! The response to ApiVersions v0 to v5: the supported APIs, and the supported and finalized features (KIP-511,
 //! KIP-584).
 
-use kafka_protocol::messages::api_versions_response::{ApiVersion, FinalizedFeatureKey, SupportedFeatureKey};
-use kafka_protocol::messages::{ApiVersionsRequest, ApiVersionsResponse};
 use metadata::Image;
-use model::ErrorCode;
+use model::{ErrorCode, NodeId};
+use wire::messages::api_versions::{
+    ApiVersion, ApiVersionsRequest, ApiVersionsResponse, FinalizedFeatureKey, SupportedFeatureKey,
+};
 use wire::{Api, ApiKey, Context};
-
-use crate::text::text;
 
 /// The APIs of a listener, and the metadata that contains the finalized features.
 pub struct ListenerApis<'a> {
@@ -29,42 +28,49 @@ pub fn api_versions_response(
     listener_apis: &ListenerApis<'_>,
 ) -> ApiVersionsResponse {
     if context.is_unknown_api_versions() {
-        let api_versions =
-            listener_apis.apis.iter().filter(|api| api.key == ApiKey::ApiVersions).map(advertise).collect();
-        return ApiVersionsResponse::default()
-            .with_error_code(ErrorCode::UnsupportedVersion.code())
-            .with_api_keys(api_versions);
+        let api_keys = listener_apis.apis.iter().filter(|api| api.key == ApiKey::ApiVersions).map(advertise).collect();
+        return ApiVersionsResponse { api_keys, ..error_response(ErrorCode::UnsupportedVersion) };
     }
-    if context.names_software()
-        && !(is_software_name(&request.client_software_name) && is_software_name(&request.client_software_version))
-    {
-        return ApiVersionsResponse::default().with_error_code(ErrorCode::InvalidRequest.code());
+    let has_valid_software = !context.names_software()
+        || is_software_name(&request.client_software_name) && is_software_name(&request.client_software_version);
+    // A client names both the cluster and the node that it expects, or neither (KIP-1242).
+    if !has_valid_software || request.cluster_id.is_some() == (request.node_id == NodeId(-1)) {
+        return error_response(ErrorCode::InvalidRequest);
     }
     // Before v4, omit features whose minimum version is 0: older Java clients fail on them.
-    let supported = quorum::SUPPORTED
-        .iter()
-        .filter(|feature| feature.min > 0 || context.knows_features_from_zero())
-        .map(|feature| {
-            SupportedFeatureKey::default()
-                .with_name(text(feature.name))
-                .with_min_version(feature.min)
-                .with_max_version(feature.max)
-        });
+    let supported = quorum::SUPPORTED.iter().filter(|feature| feature.min > 0 || context.knows_features_from_zero());
+    let supported = supported.map(|feature| SupportedFeatureKey {
+        name: feature.name.to_owned(),
+        min_version: feature.min,
+        max_version: feature.max,
+        ..Default::default()
+    });
     // Features at level 0 are not listed.
     let kraft = Some(("kraft.version", listener_apis.kraft_version)).filter(|(_, level)| *level > 0);
     let finalized = listener_apis.image.features.iter().map(|(name, level)| (name.as_ref(), *level));
-    let finalized = finalized.chain(kraft).map(|(name, level): (&str, i16)| {
-        FinalizedFeatureKey::default().with_name(text(name)).with_min_version_level(level).with_max_version_level(level)
+    let finalized = finalized.chain(kraft).map(|(name, level): (&str, i16)| FinalizedFeatureKey {
+        name: name.to_owned(),
+        min_version_level: level,
+        max_version_level: level,
+        ..Default::default()
     });
-    ApiVersionsResponse::default()
-        .with_api_keys(listener_apis.apis.iter().map(advertise).collect())
-        .with_supported_features(supported.collect())
-        .with_finalized_features_epoch(listener_apis.offset)
-        .with_finalized_features(finalized.collect())
+    ApiVersionsResponse {
+        api_keys: listener_apis.apis.iter().map(advertise).collect(),
+        supported_features: supported.collect(),
+        finalized_features_epoch: listener_apis.offset,
+        finalized_features: finalized.collect(),
+        ..Default::default()
+    }
+}
+
+/// Returns a response that has only an error.
+pub fn error_response(error: ErrorCode) -> ApiVersionsResponse {
+    ApiVersionsResponse { error_code: error.code(), ..Default::default() }
 }
 
 fn advertise(api: &Api) -> ApiVersion {
-    ApiVersion::default().with_api_key(api.key as i16).with_min_version(api.advertised_min()).with_max_version(api.max)
+    let (min_version, max_version) = (api.advertised_min(), api.max);
+    ApiVersion { api_key: api.key as i16, min_version, max_version, ..Default::default() }
 }
 
 /// Returns true if a software name or version matches `[a-zA-Z0-9](?:[a-zA-Z0-9\-.]*[a-zA-Z0-9])?` (KIP-511).

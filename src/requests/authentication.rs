@@ -11,14 +11,14 @@ use bytes::{BufMut, Bytes, BytesMut};
 use channels::SaslListener;
 use host::clock::{Instant, monotonic};
 use kafka_protocol::messages::{
-    ApiVersionsRequest, ApiVersionsResponse, SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest,
-    SaslHandshakeResponse,
+    SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest, SaslHandshakeResponse,
 };
 use model::{ErrorCode, KafkaPrincipal};
 use net::RequestOutcome;
 use parking_lot::Mutex;
 use security::{AuthenticatedUser, Evaluation, Mechanism, SaslError};
 use tracing::{debug, info};
+use wire::messages::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
 use wire::{ApiKey, ApiRequestHandler, Context, Handle, HandlerResponse, Header, ServeResult, Session, Work};
 
 use crate::connection::{close_after, to_net_outcome};
@@ -94,7 +94,7 @@ enum LoginError {
 }
 
 wire::apis!(Authenticator {
-    ApiVersions(ApiVersionsRequest) 0..=4, throttle time |_, _| {};
+    ApiVersions(ApiVersionsRequest) 0..=5, throttle time |_, _| {};
     SaslHandshake(SaslHandshakeRequest) 0..=1, throttle time |_, _| {};
     SaslAuthenticate(SaslAuthenticateRequest) 0..=2, throttle time |_, _| {};
 });
@@ -268,7 +268,7 @@ impl ApiRequestHandler for Authenticator {
 
 impl Handle<ApiVersionsRequest> for Authenticator {
     async fn handle(&self, _: &Context, _: ApiVersionsRequest) -> HandlerResponse<ApiVersionsResponse, FileSlice> {
-        ApiVersionsResponse::default().with_error_code(ErrorCode::IllegalSaslState.code()).into()
+        crate::api_versions::error_response(ErrorCode::IllegalSaslState).into()
     }
 }
 

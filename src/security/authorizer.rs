@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use metadata::Acls;
-use model::KafkaPrincipal;
 use model::acl::{Acl, AclOperation, AclPermissionType, PatternType, ResourceType, WILDCARD};
+use model::{KafkaPrincipal, Subnet};
 
 /// The configuration of the authorizer. The ACLs are passed to each call.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -98,7 +98,13 @@ impl Client {
 
     fn matches(&self, acl: &Acl) -> bool {
         let principal_matches = acl.principal == self.principal || acl.principal == WILDCARD_PRINCIPAL;
-        principal_matches && (acl.host == WILDCARD || acl.host == self.host)
+        principal_matches && (acl.host == WILDCARD || acl.host == self.host || self.is_in(&acl.host))
+    }
+
+    /// Returns true if `host` is a subnet that contains the client's address (KIP-1276).
+    fn is_in(&self, host: &str) -> bool {
+        let subnet = Some(host).filter(|host| host.contains('/')).and_then(|host| host.parse::<Subnet>().ok());
+        subnet.is_some_and(|subnet| self.host.parse().is_ok_and(|address| subnet.contains(address)))
     }
 }
 

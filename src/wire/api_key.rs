@@ -26,15 +26,12 @@ macro_rules! api_keys {
                     $( Self::$api => $flexible, )*
                 }
             }
-        }
 
-        impl TryFrom<i16> for ApiKey {
-            type Error = ();
-
-            fn try_from(key: i16) -> Result<Self, ()> {
+            /// Returns the API with this number.
+            pub(crate) const fn of(key: i16) -> Option<Self> {
                 match key {
-                    $( $key => Ok(Self::$api), )*
-                    _ => Err(()),
+                    $( $key => Some(Self::$api), )*
+                    _ => None,
                 }
             }
         }
@@ -53,6 +50,14 @@ impl ApiKey {
     /// reads it before it knows which versions the broker has (KIP-511).
     pub fn response_header_version(self, version: i16) -> i16 {
         i16::from(self != Self::ApiVersions && version >= self.first_flexible_version())
+    }
+}
+
+impl TryFrom<i16> for ApiKey {
+    type Error = ();
+
+    fn try_from(key: i16) -> Result<Self, ()> {
+        Self::of(key).ok_or(())
     }
 }
 

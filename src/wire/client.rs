@@ -118,6 +118,7 @@ client_requests! {
     ApiVersions(ApiVersionsRequest) 4;
     CreateTopics(CreateTopicsRequest) 7, controller_errors: topics(error_code);
     DeleteTopics(DeleteTopicsRequest) 6, downgraded: delete_topics, controller_errors: responses(error_code);
+    DeleteGroups(DeleteGroupsRequest) 2;
     AlterConfigs(AlterConfigsRequest) 2;
     IncrementalAlterConfigs(IncrementalAlterConfigsRequest) 1;
     AlterPartition(AlterPartitionRequest) 3;
@@ -155,7 +156,6 @@ client_requests! {
     RenewDelegationToken(RenewDelegationTokenRequest) 2;
     ExpireDelegationToken(ExpireDelegationTokenRequest) 2;
     DescribeDelegationToken(DescribeDelegationTokenRequest) 3;
-    DeleteGroups(DeleteGroupsRequest) 2;
     ElectLeaders(ElectLeadersRequest) 2, controller_errors: (error_code);
     AlterPartitionReassignments(AlterPartitionReassignmentsRequest) 0, controller_errors: (error_code);
     ListPartitionReassignments(ListPartitionReassignmentsRequest) 0, controller_errors: (error_code);

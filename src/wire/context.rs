@@ -144,11 +144,12 @@ impl Context {
     }
 
     /// Returns whether topics are identified by id instead of name (Fetch and Produce since v13, KIP-516; OffsetCommit
-    /// and OffsetFetch since v10, KIP-848).
+    /// and OffsetFetch since v10, KIP-848; TxnOffsetCommit since v6, KIP-1319).
     pub fn topics_by_id(&self) -> bool {
         match self.key() {
             ApiKey::Fetch | ApiKey::Produce => self.version() >= 13,
             ApiKey::OffsetCommit | ApiKey::OffsetFetch => self.version() >= 10,
+            ApiKey::TxnOffsetCommit => self.version() >= 6,
             _ => false,
         }
     }
@@ -217,6 +218,12 @@ impl Context {
             ApiKey::TxnOffsetCommit => self.version() >= 4,
             _ => false,
         }
+    }
+
+    /// TxnOffsetCommit: returns whether the client knows GROUP_ID_NOT_FOUND and STALE_MEMBER_EPOCH (v6, KIP-1319);
+    /// older clients get ILLEGAL_GENERATION.
+    pub fn knows_epochs_in_transactions(&self) -> bool {
+        self.version() >= 6
     }
 
     /// TxnOffsetCommit: returns whether the client handles COORDINATOR_LOAD_IN_PROGRESS (v2, KAFKA-7296); older clients

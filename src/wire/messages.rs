@@ -3,7 +3,9 @@
 
 pub mod add_raft_voter;
 pub mod alter_share_group_offsets;
+pub mod api_versions;
 pub mod broker_heartbeat;
+pub mod delete_groups;
 pub mod delete_share_group_offsets;
 pub mod delete_share_group_state;
 pub mod describe_log_dirs_response;
@@ -21,6 +23,7 @@ pub mod share_group_heartbeat;
 pub mod streams_group_describe;
 pub mod streams_group_heartbeat;
 pub mod streams_group_topology_description_update;
+pub mod txn_offset_commit;
 pub mod unregister_controller;
 pub mod update_raft_voter;
 pub mod write_share_group_state;

@@ -113,6 +113,10 @@ shapes! {
             }
         }
     }
+    DeleteGroups, flexible 2+ {
+        throttle_time_ms 0+: int32;
+        results 0+: array { group_id 0+: string; error_code 0+: int16; error_message 3+: string; }
+    }
     DeleteShareGroupOffsets, flexible 0+ {
         throttle_time_ms 0+: int32;
         error_code 0+: int16;
@@ -507,6 +511,14 @@ shapes! {
         throttle_time_ms 0+: int32;
         error_code 0+: int16;
         error_message 0+: string;
+    }
+    TxnOffsetCommit, flexible 3+ {
+        throttle_time_ms 0+: int32;
+        topics 0+: array {
+            name 0-5: string;
+            topic_id 6+: uuid;
+            partitions 0+: array { partition_index 0+: int32; error_code 0+: int16; }
+        }
     }
     UnregisterController, flexible 0+ { throttle_time_ms 0+: int32; error_code 0+: int16; error_message 0+: string; }
     UpdateRaftVoter, flexible 0+ {

@@ -113,10 +113,6 @@ shapes! {
             }
         }
     }
-    DeleteGroups, flexible 2+ {
-        throttle_time_ms 0+: int32;
-        results 0+: array { group_id 0+: string; error_code 0+: int16; error_message 3+: string; }
-    }
     DeleteRecords, flexible 2+ {
         throttle_time_ms 0+: int32;
         topics 0+: array {

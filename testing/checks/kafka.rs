@@ -11,10 +11,10 @@ use serde_json::Value as Json;
 use crate::cache::{cached, run};
 
 /// The version that Ottla is compared with. Must match the version in `kafka/pom.xml`.
-pub const VERSION: &str = "4.3.1";
+pub const VERSION: &str = "4.4.0";
 
-/// The version from whose schemas the message layouts are generated.
-pub const SCHEMAS_VERSION: &str = "4.4.0";
+/// The newest version whose Trogdor, MirrorMaker and file connectors were published.
+pub const ALL_TOOLS_VERSION: &str = "4.3.1";
 
 const POM: &str = include_str!("kafka/pom.xml");
 
@@ -31,19 +31,20 @@ pub fn libs(version: &str) -> Result<PathBuf> {
     Ok(dir.join("libs"))
 }
 
-/// Returns a release's `pom.xml`. For 4.4.0, omits the tools that were not published; brokers do not need them.
+/// Returns a release's `pom.xml`. Only [`ALL_TOOLS_VERSION`] gets the tools that [`VERSION`] lacks.
 fn pom(version: &str) -> String {
     let absent = ["connect-file", "connect-mirror", "trogdor"];
-    let is_published = |line: &&str| version == VERSION || !absent.iter().any(|artifact| line.contains(artifact));
+    let is_published =
+        |line: &&str| version == ALL_TOOLS_VERSION || !absent.iter().any(|artifact| line.contains(artifact));
     POM.split_inclusive('\n').filter(is_published).collect::<String>().replace(VERSION, version)
 }
 
-/// Returns the JSON schemas of all messages and records of a release, in no particular order.
+/// Returns the JSON schemas of all messages and records of [`VERSION`], in no particular order.
 ///
 /// # Errors
 /// The jars cannot be fetched, or a jar or a schema is malformed.
-pub fn schemas(version: &str) -> Result<Vec<Json>> {
-    let (libs, mut schemas) = (libs(version).context("Apache Kafka's jars cannot be fetched")?, Vec::new());
+pub fn schemas() -> Result<Vec<Json>> {
+    let (libs, mut schemas) = (libs(VERSION).context("Apache Kafka's jars cannot be fetched")?, Vec::new());
     for entry in std::fs::read_dir(&libs)? {
         let path = entry?.path();
         let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();

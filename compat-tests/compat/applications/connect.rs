@@ -54,7 +54,7 @@ pub fn run(harness: &Harness, name: &str) -> Result<String> {
 }
 
 fn start(dir: &Path, name: &str) -> Result<Process> {
-    let mut java = jars::ensure()?.java(256, "WARN");
+    let mut java = jars::Release::AllTools.jars()?.java(256, "WARN");
     java.arg("org.apache.kafka.connect.cli.ConnectDistributed").arg(dir.join("worker.properties"));
     Process::start(java, &dir.join(name))
 }

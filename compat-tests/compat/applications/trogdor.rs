@@ -33,7 +33,7 @@ pub fn run(harness: &Harness, name: &str) -> Result<String> {
         "transactionGenerator": { "type": "uniform", "messagesPerTransaction": 50 },
         "activeTopics": { &topic: { "numPartitions": 3, "replicationFactor": 1 } },
     });
-    let mut java = jars::ensure()?.java(256, "WARN");
+    let mut java = jars::Release::AllTools.jars()?.java(256, "WARN");
     java.arg("org.apache.kafka.trogdor.agent.Agent").arg("--agent.config").arg(config);
     java.args(["--node-name", "node", "--exec", &task.to_string()]);
     let agent = Process::start(java, &dir.join("output"))?;

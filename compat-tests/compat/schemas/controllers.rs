@@ -8,13 +8,10 @@ use crate::compat::harness::Harness;
 use crate::schema::{Schemas, Versions};
 
 /// Controller APIs that Ottla does not serve, grouped by reason.
-const MISSING: &[(&str, &[&str])] = &[
-    (
-        "all voters of a quorum run Ottla, and use their own messages",
-        &["Vote", "BeginQuorumEpoch", "EndQuorumEpoch", "AddRaftVoter", "RemoveRaftVoter", "UpdateRaftVoter"],
-    ),
-    ("Apache Kafka's controllers advertise it, but only return errors", &["DescribeDelegationToken"]),
-];
+const MISSING: &[(&str, &[&str])] = &[(
+    "all voters of a quorum run Ottla, and use their own messages",
+    &["Vote", "BeginQuorumEpoch", "EndQuorumEpoch", "AddRaftVoter", "RemoveRaftVoter", "UpdateRaftVoter"],
+)];
 
 pub fn run(harness: &Harness, _: &str) -> Result<String> {
     let schemas = Schemas::kafka()?;

@@ -71,13 +71,10 @@ async fn every_version_has_a_response() {
     let client = host::task::blocking(move || {
         let mut stream = connect(address);
         let (s, mut seen) = (&mut stream, String::new());
-        seen += &send_all_versions(s, 4, |version| {
-            let request = ApiVersionsRequest::default();
-            if version < 3 {
-                return request;
-            }
-            let text = StrBytes::from_static_str("test");
-            request.with_client_software_name(text.clone()).with_client_software_version(text)
+        seen += &send_all_versions(s, 5, |_| wire::messages::api_versions::ApiVersionsRequest {
+            client_software_name: "test".into(),
+            client_software_version: "test".into(),
+            ..Default::default()
         });
         seen += &send_all_versions(s, 7, |_| {
             let topic = create_topics_request::CreatableTopic::default().with_name(name());
@@ -215,7 +212,7 @@ async fn every_version_has_a_response() {
         seen
     });
     expect![[r#"
-        ApiVersions 0-4: []
+        ApiVersions 0-5: []
         CreateTopics 2-2: []
         CreateTopics 3-7: ["TOPIC_ALREADY_EXISTS"]
         Metadata 0-13: []
@@ -401,8 +398,8 @@ async fn an_api_versions_request_with_an_unsupported_version_gets_a_v0_response(
         stream.write_all(&[0, 0, 0, 14, 0, 18, 0, 99, 0, 0, 0, 9, 0xff, 0xff, 0, 1, 2, 3]).unwrap();
         let mut frame = [0; 20];
         stream.read_exact(&mut frame).unwrap();
-        // Expect a header without tagged fields, then UNSUPPORTED_VERSION and one API: ApiVersions v0 to v4 (KIP-511).
-        assert_eq!(frame, [0, 0, 0, 16, 0, 0, 0, 9, 0, 35, 0, 0, 0, 1, 0, 18, 0, 0, 0, 4]);
+        // Expect a header without tagged fields, then UNSUPPORTED_VERSION and one API: ApiVersions v0 to v5 (KIP-511).
+        assert_eq!(frame, [0, 0, 0, 16, 0, 0, 0, 9, 0, 35, 0, 0, 0, 1, 0, 18, 0, 0, 0, 5]);
         // Send ApiVersions v0 to check that the connection is still open.
         stream.write_all(&[0, 0, 0, 10, 0, 18, 0, 0, 0, 0, 0, 10, 0xff, 0xff]).unwrap();
         let mut length = [0; 4];

@@ -105,3 +105,14 @@ fn delete_acls_is_rejected_if_overlapping_filters_make_the_response_too_large() 
     let step = script.shard.on_event(script.now, Request { to: Token(7), event });
     assert!(step.append.is_none());
 }
+
+#[test]
+fn a_subnet_as_host_needs_its_metadata_version() {
+    let from = |host: &str| Acl { host: host.to_owned(), ..acl("t", AclOperation::Read) };
+    let attempt = |level| {
+        let mut script = old_cluster(1, level);
+        create(&mut script, "create", 1, vec![from("10.0.0.0/8"), from("10.0.0.0/33")]);
+        script.text()
+    };
+    expect![[""]].assert_eq(&(attempt(31) + &attempt(32)));
+}

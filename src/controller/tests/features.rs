@@ -188,3 +188,19 @@ fn an_old_metadata_version_supports_neither_directory_assignment_nor_controller_
         < Reply { to: Token(7), body: FenceBroker }
     "#]].assert_eq(&script.text());
 }
+
+#[test]
+fn another_controller_is_unregistered_once_if_the_metadata_version_permits() {
+    let attempt = |level| {
+        let mut script = old_cluster(1, level);
+        let request =
+            RegisterController { controller: NodeId(3), incarnation: id(3), endpoints: vec![], features: vec![] };
+        send(&mut script, "register", Event::RegisterController(request));
+        script.text();
+        for controller in [1, 3, 3] {
+            send(&mut script, &format!("unregister {controller}"), Event::UnregisterController(NodeId(controller)));
+        }
+        script.text()
+    };
+    expect![[""]].assert_eq(&(attempt(32) + &attempt(33)));
+}

@@ -2,23 +2,25 @@
 
 use kafka_protocol::messages::{
     AllocateProducerIdsRequest, AlterClientQuotasRequest, AlterConfigsRequest, AlterPartitionReassignmentsRequest,
-    AlterPartitionRequest, AlterUserScramCredentialsRequest, ApiVersionsRequest, AssignReplicasToDirsRequest,
-    BrokerRegistrationRequest, ControllerRegistrationRequest, CreateAclsRequest, CreateDelegationTokenRequest,
-    CreatePartitionsRequest, CreateTopicsRequest, DeleteAclsRequest, DeleteTopicsRequest, DescribeAclsRequest,
-    DescribeClusterRequest, DescribeConfigsRequest, DescribeQuorumRequest, DescribeUserScramCredentialsRequest,
+    AlterPartitionRequest, AlterUserScramCredentialsRequest, AssignReplicasToDirsRequest, BrokerRegistrationRequest,
+    ControllerRegistrationRequest, CreateAclsRequest, CreateDelegationTokenRequest, CreatePartitionsRequest,
+    CreateTopicsRequest, DeleteAclsRequest, DeleteTopicsRequest, DescribeAclsRequest, DescribeClusterRequest,
+    DescribeConfigsRequest, DescribeDelegationTokenRequest, DescribeQuorumRequest, DescribeUserScramCredentialsRequest,
     ElectLeadersRequest, EnvelopeRequest, ExpireDelegationTokenRequest, FetchRequest, FetchSnapshotRequest,
     IncrementalAlterConfigsRequest, ListPartitionReassignmentsRequest, RenewDelegationTokenRequest,
     SaslAuthenticateRequest, SaslHandshakeRequest, UnregisterBrokerRequest, UpdateFeaturesRequest,
 };
 use wire::ApiKey;
 use wire::broker_heartbeat::BrokerHeartbeatRequest;
+use wire::messages::api_versions::ApiVersionsRequest;
+use wire::messages::unregister_controller::UnregisterControllerRequest;
 
 use super::ControllerNode;
 
 wire::apis!(ControllerNode {
     Fetch(FetchRequest) 13..=18;
     SaslHandshake(SaslHandshakeRequest) 0..=1, throttle time |_, _| {};
-    ApiVersions(ApiVersionsRequest) 0..=4;
+    ApiVersions(ApiVersionsRequest) 0..=5;
     CreateTopics(CreateTopicsRequest) 2..=7;
     DeleteTopics(DeleteTopicsRequest) 1..=6;
     DescribeAcls(DescribeAclsRequest) 1..=3;
@@ -31,6 +33,7 @@ wire::apis!(ControllerNode {
     CreateDelegationToken(CreateDelegationTokenRequest) 1..=3;
     RenewDelegationToken(RenewDelegationTokenRequest) 1..=2;
     ExpireDelegationToken(ExpireDelegationTokenRequest) 1..=2;
+    DescribeDelegationToken(DescribeDelegationTokenRequest) 1..=3;
     ElectLeaders(ElectLeadersRequest) 0..=2;
     IncrementalAlterConfigs(IncrementalAlterConfigsRequest) 0..=1;
     AlterClientQuotas(AlterClientQuotasRequest) 0..=1;
@@ -47,6 +50,7 @@ wire::apis!(ControllerNode {
     BrokerRegistration(BrokerRegistrationRequest) 0..=4;
     BrokerHeartbeat(BrokerHeartbeatRequest) 0..=2;
     UnregisterBroker(UnregisterBrokerRequest) 0..=0;
+    UnregisterController(UnregisterControllerRequest) 0..=0;
     AllocateProducerIds(AllocateProducerIdsRequest) 0..=0;
     ControllerRegistration(ControllerRegistrationRequest) 0..=0;
     AssignReplicasToDirs(AssignReplicasToDirsRequest) 0..=0;
@@ -72,6 +76,7 @@ pub fn is_forwardable(key: ApiKey) -> bool {
             | ApiKey::AlterUserScramCredentials
             | ApiKey::ListPartitionReassignments
             | ApiKey::DescribeQuorum
+            | ApiKey::UnregisterController
             | ApiKey::UpdateFeatures
             | ApiKey::UnregisterBroker
     )

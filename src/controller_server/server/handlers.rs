@@ -29,6 +29,7 @@ mod fetch_snapshot;
 mod list_partition_reassignments;
 mod sasl;
 mod unregister_broker;
+mod unregister_controller;
 mod update_features;
 
 use std::sync::atomic::Ordering;

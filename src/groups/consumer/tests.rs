@@ -272,6 +272,7 @@ fn a_transactional_commit_with_a_future_epoch_fails_with_illegal_generation() {
         member: "m1".into(),
         instance: None,
         generation: epoch + 1,
+        knows_epochs: false,
         topics: vec![],
         check: model::TransactionCheck::Ongoing,
     });

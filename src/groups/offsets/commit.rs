@@ -63,10 +63,11 @@ impl Groups {
             transactional: true,
             knows_epochs: true,
         };
-        // TxnOffsetCommit cannot return STALE_MEMBER_EPOCH, so report that error as ILLEGAL_GENERATION.
-        let map_stale = |error| if error == ErrorCode::StaleMemberEpoch { ErrorCode::IllegalGeneration } else { error };
+        let for_client = |error| if request.knows_epochs { error } else { ErrorCode::IllegalGeneration };
+        let map_stale = |error| if error == ErrorCode::StaleMemberEpoch { for_client(error) } else { error };
+        let unknown_group_error = for_client(ErrorCode::GroupIdNotFound);
         let validator =
-            self.validate_commit(state, &request.group, &committer, ErrorCode::IllegalGeneration).map_err(map_stale)?;
+            self.validate_commit(state, &request.group, &committer, unknown_group_error).map_err(map_stale)?;
         self.check_partitions(&validator, &request.topics).map_err(map_stale)?;
         let producer = request.producer;
         let timestamps = (out.wall, None);

@@ -421,8 +421,16 @@ impl World {
                 let producer = ProducerIdAndEpoch { id: ProducerId(producer), epoch: ProducerEpoch(0) };
                 let group_id = GROUPS[group].into();
                 let check = TransactionCheck::Ongoing;
-                let request =
-                    TxnOffsetCommit { group: group_id, producer, member, instance, generation, topics, check };
+                let request = TxnOffsetCommit {
+                    group: group_id,
+                    producer,
+                    member,
+                    instance,
+                    generation,
+                    knows_epochs: false,
+                    topics,
+                    check,
+                };
                 self.send(group, 9, Request::TxnOffsetCommit(request));
             }
             Action::End { producer, commit } => {

@@ -14,8 +14,16 @@ fn producer(id: i64) -> ProducerIdAndEpoch {
 fn pending(script: &mut Script, producer_id: i64, topic: &str, offset: i64) {
     let OffsetCommit { group, member, instance, generation, topics, .. } = committing(topic, offset);
     let check = TransactionCheck::Ongoing;
-    let request =
-        TxnOffsetCommit { group, producer: producer(producer_id), member, instance, generation, topics, check };
+    let request = TxnOffsetCommit {
+        group,
+        producer: producer(producer_id),
+        member,
+        instance,
+        generation,
+        knows_epochs: false,
+        topics,
+        check,
+    };
     send(script, producer_id as u64, "commit in a transaction", Request::TxnOffsetCommit(request));
 }
 
@@ -136,6 +144,7 @@ fn a_transactional_commit_validates_the_group_id_member_id_and_generation() {
         member: member.into(),
         instance: None,
         generation,
+        knows_epochs: false,
         topics: vec![],
         check: TransactionCheck::Ongoing,
     };
@@ -145,6 +154,7 @@ fn a_transactional_commit_validates_the_group_id_member_id_and_generation() {
         request("g", "stranger", 1),
         request("g", &id("a"), -1),
         request("other", "", 0),
+        TxnOffsetCommit { knows_epochs: true, ..request("other", "", 0) },
         request("", "", -1),
     ] {
         send(&mut script, 1, "commit in a transaction", Request::TxnOffsetCommit(request));
@@ -160,6 +170,8 @@ fn a_transactional_commit_validates_the_group_id_member_id_and_generation() {
         < Response { to: Token(1), body: TxnOffsetCommit(Err(ILLEGAL_GENERATION)) }
         > commit in a transaction
         < Response { to: Token(1), body: TxnOffsetCommit(Err(ILLEGAL_GENERATION)) }
+        > commit in a transaction
+        < Response { to: Token(1), body: TxnOffsetCommit(Err(GROUP_ID_NOT_FOUND)) }
         > commit in a transaction
         < Response { to: Token(1), body: TxnOffsetCommit(Err(INVALID_GROUP_ID)) }
     "#]]
@@ -210,7 +222,16 @@ fn a_fetch_of_stable_offsets_waits_until_pending_ones_are_replicated() {
     };
     let OffsetCommit { group, member, instance, generation, topics, .. } = committing("t", 5);
     let check = TransactionCheck::Ongoing;
-    let commit = TxnOffsetCommit { group, producer: producer(1), member, instance, generation, topics, check };
+    let commit = TxnOffsetCommit {
+        group,
+        producer: producer(1),
+        member,
+        instance,
+        generation,
+        knows_epochs: false,
+        topics,
+        check,
+    };
     assert_eq!(send(Request::TxnOffsetCommit(commit)), []);
     // The fetch must wait until the pending offset is replicated. If the fetch returned the old offset, the consumer
     // that takes over the partition would start there. If the transaction then commits, its input records would be

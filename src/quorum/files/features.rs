@@ -23,8 +23,8 @@ pub(crate) fn bootstrap(requested: &[(String, i16)]) -> Result<Vec<Record>, Unsu
         }
     }
     let requested_level = |feature: &str| requested.iter().rfind(|(name, _)| name == feature).map(|(_, level)| *level);
-    let version = requested_level(MetadataVersion::FEATURE).unwrap_or(MetadataVersion::LATEST.0);
-    let level = |f: &Feature| requested_level(f.name).unwrap_or(if version >= f.default_since { f.max } else { 0 });
+    let version = requested_level(MetadataVersion::FEATURE).map_or(MetadataVersion::LATEST, MetadataVersion);
+    let level = |f: &Feature| requested_level(f.name).unwrap_or_else(|| f.default_at(version));
     // Skip features at level 0, because a missing record already means level 0 (`BootstrapMetadata.fromVersions`). Also
     // skip `kraft.version`, which is stored in a control record.
     let chosen =

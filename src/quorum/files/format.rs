@@ -272,7 +272,8 @@ mod tests {
     #[test]
     fn a_directory_is_formatted_byte_for_byte_as_apache_kafka_does() {
         let dir = tempfile::tempdir().unwrap();
-        let lines = format(&what(dir.path(), true), NOW).unwrap();
+        let features = vec![("metadata.version".to_owned(), 30)];
+        let lines = format(&Format { features, ..what(dir.path(), true) }, NOW).unwrap();
         let (a, b) = (dir.path().join("a"), dir.path().join("b"));
         let expected = [("dynamic metadata voter directory", &a), ("data directory", &b)]
             .map(|(kind, dir)| format!("Formatting {kind} {} with metadata.version 4.3-IV0.", dir.display()));

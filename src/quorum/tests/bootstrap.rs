@@ -29,7 +29,9 @@ fn formatted(snapshot: &[u8]) -> Node {
 async fn the_first_leader_writes_the_bootstrap_records_to_the_log() {
     let node = formatted(SNAPSHOT);
     let (quorum, image, _) = node.start().await;
-    assert_eq!(image.metadata_version(), Some(MetadataVersion::LATEST));
+    assert_eq!(image.metadata_version(), Some(MetadataVersion(30)), "the formatted level should not rise");
+    let defaults = image.config(&metadata::ConfigResource::new(metadata::ResourceType::BROKER, "")).unwrap();
+    assert!(defaults.contains_key("min.insync.replicas"), "eligible leader replicas need a cluster-wide value");
     quorum.shutdown().await;
 
     let log =
@@ -54,14 +56,14 @@ async fn the_first_leader_writes_the_bootstrap_records_to_the_log() {
 #[tokio::test]
 async fn an_unsupported_feature_level_is_reported_at_startup() {
     let node = formatted(SNAPSHOT);
-    let newer = FeatureLevelRecord { name: "metadata.version".into(), feature_level: 33, ..Default::default() };
+    let newer = FeatureLevelRecord { name: "metadata.version".into(), feature_level: 34, ..Default::default() };
     let record = Record::from(newer).encode(MetadataVersion::LATEST).unwrap();
     let timestamps = (Timestamp(0), Timestamp(0));
     snapshot::write(&node.metadata_dir(), SnapshotId::BOOTSTRAP, timestamps, &KraftState::default(), [record]).unwrap();
     let started = Quorum::start(node.config.clone(), None, controller, Arc::new(StandaloneTransport), |_| {}).await;
     let error = started.err().unwrap().to_string();
     assert!(
-        error.starts_with("metadata.version is at level 33, and this version of Ottla supports it up to level 30: "),
+        error.starts_with("metadata.version is at level 34, and this version of Ottla supports it up to level 33: "),
         "{error}"
     );
 }

@@ -77,3 +77,21 @@ fn a_super_user_needs_a_principal_type() {
     let error = Authorizer::new(Some("User:a; b"), None).unwrap_err();
     assert_eq!(error, "expected a string in format principalType:principalName but got b");
 }
+
+#[test]
+fn a_subnet_allows_and_denies_the_addresses_in_it() {
+    let image = image(&[
+        (Literal, "orders", "User:alice", "10.0.0.0/8", Allow),
+        (Literal, "orders", "User:alice", "2001:db8::/32", Allow),
+        (Literal, "orders", "User:*", "10.9.0.0/16", Deny),
+    ]);
+    for (host, expected) in
+        [("10.0.0.1", true), ("2001:db8:0:0:0:0:0:1", true), ("10.9.0.1", false), ("11.0.0.1", false)]
+    {
+        let (authorizer, client) =
+            (Authorizer::default(), Client::new(&KafkaPrincipal::user("alice"), host.to_owned()));
+        let rule = authorizer.authorize(&image.acls, &client, AclOperation::Write, (Topic, "orders"));
+        assert_eq!(rule.is_allowed(), expected, "{host}");
+        assert_eq!(authorizer.authorize_any(&image.acls, &client, AclOperation::Write, Topic), expected, "{host}");
+    }
+}

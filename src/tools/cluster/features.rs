@@ -148,7 +148,7 @@ fn levels(args: &ChangeArgs) -> Result<Vec<(String, i16)>, ToolError> {
     if let Some(release) = args.release_version {
         // Skip `kraft.version`: its level depends on whether the quorum is static or dynamic, not just on the release.
         for feature in SUPPORTED.iter().filter(|f| ![MetadataVersion::FEATURE, KRAFT_VERSION].contains(&f.name)) {
-            levels.push((feature.name.to_owned(), if release.0 >= feature.default_since { feature.max } else { 0 }));
+            levels.push((feature.name.to_owned(), feature.default_at(release)));
         }
     }
     for (name, level) in &args.feature {

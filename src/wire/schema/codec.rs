@@ -13,11 +13,10 @@ macro_rules! api {
             type Response = $response;
         }
 
-        $crate::schema::api!($request, header 1);
-        $crate::schema::api!($response, header 0);
+        $crate::schema::api!($request, header request_header_version);
+        $crate::schema::api!($response, header response_header_version);
     };
-    // `header` is the version of the message's header. A flexible message has the next one, with tagged fields.
-    ($message:ident, header $header:literal) => {
+    ($message:ident, header $header_version:ident) => {
         impl ::kafka_protocol::protocol::Message for $message {
             const VERSIONS: ::kafka_protocol::protocol::VersionRange = ::kafka_protocol::protocol::VersionRange {
                 min: <Self as $crate::schema::Message>::LAYOUT.versions.min,
@@ -28,7 +27,8 @@ macro_rules! api {
 
         impl ::kafka_protocol::protocol::HeaderVersion for $message {
             fn header_version(version: i16) -> i16 {
-                $header + i16::from(<Self as $crate::schema::Message>::LAYOUT.flexible.contains(version))
+                const KEY: $crate::ApiKey = $crate::ApiKey::of(<$message as $crate::schema::Message>::LAYOUT.key).unwrap();
+                KEY.$header_version(version)
             }
         }
 

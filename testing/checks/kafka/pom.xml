@@ -6,7 +6,7 @@
   <artifactId>judges</artifactId>
   <version>1</version>
   <properties>
-    <kafka>4.3.1</kafka>
+    <kafka>4.4.0</kafka>
     <log4j>2.25.1</log4j>
   </properties>
   <dependencies>

@@ -1,10 +1,11 @@
-//! ApiVersions v0 to v4 on the broker's listeners.
+//! ApiVersions v0 to v5 on the broker's listeners.
 
 use std::sync::LazyLock;
 
-use kafka_protocol::messages::{ApiVersionsRequest, ApiVersionsResponse};
+use model::{ErrorCode, KafkaPrincipal};
 use requests::FileSlice;
-use requests::api_versions::{ListenerApis, api_versions_response};
+use requests::api_versions::{ListenerApis, api_versions_response, error_response};
+use wire::messages::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
 use wire::{Api, ApiKey, Context, Handle, HandlerResponse};
 
 use crate::apis::APIS;
@@ -34,6 +35,21 @@ impl Handle<ApiVersionsRequest> for Node {
             offset: published.offset,
             kraft_version: self.controllers.kraft_version(),
         };
-        api_versions_response(context, &request, &listener_apis).into()
+        let response = api_versions_response(context, &request, &listener_apis);
+        if response.error_code == ErrorCode::None.code() && self.is_mistaken_for_another(context, &request) {
+            return error_response(ErrorCode::RebootstrapRequired).into();
+        }
+        response.into()
+    }
+}
+
+impl Node {
+    /// Returns true if the client expects another cluster or broker at this address (KIP-1242). A client that has yet
+    /// to log in is not told, because it could probe for the ids.
+    fn is_mistaken_for_another(&self, context: &Context, request: &ApiVersionsRequest) -> bool {
+        let session = context.session();
+        let must_log_in = session.protocol.has_sasl() && session.principal == KafkaPrincipal::anonymous();
+        let is_other = |cluster: &String| *cluster != self.metadata.cluster_id() || request.node_id != self.id();
+        !must_log_in && request.cluster_id.as_ref().is_some_and(is_other)
     }
 }

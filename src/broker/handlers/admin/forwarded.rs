@@ -9,6 +9,7 @@ use kafka_protocol::messages::{
     UnregisterBrokerResponse, UpdateFeaturesRequest, UpdateFeaturesResponse,
 };
 use requests::FileSlice;
+use wire::messages::unregister_controller::{UnregisterControllerRequest, UnregisterControllerResponse};
 use wire::{Context, Handle, HandlerResponse};
 
 use crate::node::Node;
@@ -34,5 +35,6 @@ forwarded! {
     ElectLeadersRequest -> ElectLeadersResponse;
     ListPartitionReassignmentsRequest -> ListPartitionReassignmentsResponse;
     UnregisterBrokerRequest -> UnregisterBrokerResponse;
+    UnregisterControllerRequest -> UnregisterControllerResponse;
     UpdateFeaturesRequest -> UpdateFeaturesResponse;
 }

@@ -1,14 +1,13 @@
-//! DeleteGroups v0 to v2: deletes empty groups and their committed offsets (KIP-229).
+//! DeleteGroups v0 to v3: deletes empty groups and their committed offsets (KIP-229).
 
 use std::collections::BTreeSet;
 
 use coordinator_runtime::coordinator_result;
 use groups::DeleteGroup;
-use kafka_protocol::messages::delete_groups_response::DeletableGroupResult;
-use kafka_protocol::messages::{DeleteGroupsRequest, DeleteGroupsResponse};
 use model::ErrorCode;
 use model::acl::AclOperation;
 use requests::FileSlice;
+use wire::messages::delete_groups::{DeletableGroupResult, DeleteGroupsRequest, DeleteGroupsResponse};
 use wire::{Context, Handle, HandlerResponse};
 
 use crate::node::Node;
@@ -21,10 +20,10 @@ impl Handle<DeleteGroupsRequest> for Node {
     ) -> HandlerResponse<DeleteGroupsResponse, FileSlice> {
         let rights = self.authorization(context);
         let mut seen = BTreeSet::new();
-        let groups = request.groups_names.into_iter().filter(|group| seen.insert(group.to_string()));
+        let groups = request.groups_names.into_iter().filter(|group| seen.insert(group.clone()));
         let pending = groups.map(|group| {
             let pending = match rights.group(AclOperation::Delete, &group) {
-                true => self.groups.send(&group, DeleteGroup(group.to_string())),
+                true => self.groups.send(&group, DeleteGroup(group.clone())),
                 false => Err(ErrorCode::GroupAuthorizationFailed),
             };
             (group, pending)
@@ -34,9 +33,9 @@ impl Handle<DeleteGroupsRequest> for Node {
             let mut results = Vec::with_capacity(pending.len());
             for (group, pending) in pending {
                 let error = coordinator_result(pending).await.unwrap_or_else(|error| error);
-                results.push(DeletableGroupResult::default().with_group_id(group).with_error_code(error.code()));
+                results.push(DeletableGroupResult { group_id: group, error_code: error.code(), ..Default::default() });
             }
-            DeleteGroupsResponse::default().with_results(results).into()
+            DeleteGroupsResponse { results, ..Default::default() }.into()
         })
         .await
     }

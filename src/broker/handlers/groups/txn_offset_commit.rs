@@ -1,17 +1,17 @@
-//! TxnOffsetCommit v0 to v5: commits the offsets of a group as part of a transaction (KIP-98, KIP-447).
+//! TxnOffsetCommit v0 to v6: commits the offsets of a group as part of a transaction (KIP-98, KIP-447).
 
 use coordinator_runtime::coordinator_response;
 use groups::TxnOffsetCommit;
 use kafka_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
-use kafka_protocol::messages::txn_offset_commit_request::TxnOffsetCommitRequestTopic;
-use kafka_protocol::messages::txn_offset_commit_response::{
-    TxnOffsetCommitResponsePartition, TxnOffsetCommitResponseTopic,
-};
-use kafka_protocol::messages::{OffsetCommitResponse, TxnOffsetCommitRequest, TxnOffsetCommitResponse};
+use kafka_protocol::messages::{OffsetCommitResponse, TopicName};
 use model::acl::AclOperation;
-use model::{ErrorCode, ProducerEpoch, ProducerId, ProducerIdAndEpoch, Sequence, TransactionCheck};
+use model::{ErrorCode, PartitionIndex, ProducerIdAndEpoch, Sequence, TransactionCheck};
 use requests::FileSlice;
-use requests::text::owned_or_none;
+use requests::text::text;
+use wire::messages::txn_offset_commit::{
+    TxnOffsetCommitRequest, TxnOffsetCommitRequestTopic, TxnOffsetCommitResponse, TxnOffsetCommitResponsePartition,
+    TxnOffsetCommitResponseTopic,
+};
 use wire::{Context, Handle, HandlerResponse};
 
 use super::offset_commit::{existing_topics, merge_topics, to_response};
@@ -24,7 +24,7 @@ impl Handle<TxnOffsetCommitRequest> for Node {
         context: &Context,
         request: TxnOffsetCommitRequest,
     ) -> HandlerResponse<TxnOffsetCommitResponse, FileSlice> {
-        let (rights, mut responses) = (self.authorization(context), Vec::new());
+        let (rights, by_id, mut responses) = (self.authorization(context), context.topics_by_id(), Vec::new());
         let topics: Vec<_> = request.topics.into_iter().map(offset_commit_topic).collect();
         let error = match () {
             () if !rights.transactional_id(AclOperation::Write, &request.transactional_id) => {
@@ -34,23 +34,23 @@ impl Handle<TxnOffsetCommitRequest> for Node {
             () => ErrorCode::None,
         };
         if error != ErrorCode::None {
-            return response(context, merge_topics(to_response(topics, false, Err(error)))).into();
+            return response(context, merge_topics(to_response(topics, by_id, Err(error)))).into();
         }
-        let (requested, topics) = existing_topics(&self.published().image, &rights, topics, false, &mut responses);
+        let (requested, topics) = existing_topics(&self.published().image, &rights, topics, by_id, &mut responses);
         if topics.is_empty() {
             return response(context, merge_topics(responses)).into();
         }
-        let producer =
-            ProducerIdAndEpoch { id: ProducerId(request.producer_id.0), epoch: ProducerEpoch(request.producer_epoch) };
+        let producer = ProducerIdAndEpoch { id: request.producer_id, epoch: request.producer_epoch };
         let pending = match self.verify_commit(context, &request.group_id, &request.transactional_id, producer).await {
             Err(error) => Err(error),
             Ok(check) => {
                 let commit = TxnOffsetCommit {
-                    group: request.group_id.as_str().to_owned(),
+                    group: request.group_id.clone(),
                     producer,
-                    member: request.member_id.as_str().to_owned(),
-                    instance: owned_or_none(request.group_instance_id),
-                    generation: request.generation_id,
+                    member: request.member_id,
+                    instance: request.group_instance_id,
+                    generation: request.generation_id_or_member_epoch,
+                    knows_epochs: context.knows_epochs_in_transactions(),
                     topics,
                     check,
                 };
@@ -60,7 +60,7 @@ impl Handle<TxnOffsetCommitRequest> for Node {
         let context = context.clone();
         coordinator_response(pending, move |result| {
             let outcome = result.flatten();
-            responses.extend(to_response(requested, false, outcome));
+            responses.extend(to_response(requested, by_id, outcome));
             response(&context, merge_topics(responses))
         })
     }
@@ -94,12 +94,15 @@ impl Node {
 fn offset_commit_topic(topic: TxnOffsetCommitRequestTopic) -> OffsetCommitRequestTopic {
     let partitions = topic.partitions.into_iter().map(|partition| {
         OffsetCommitRequestPartition::default()
-            .with_partition_index(partition.partition_index)
-            .with_committed_offset(partition.committed_offset)
-            .with_committed_leader_epoch(partition.committed_leader_epoch)
-            .with_committed_metadata(partition.committed_metadata)
+            .with_partition_index(partition.partition_index.0)
+            .with_committed_offset(partition.committed_offset.0)
+            .with_committed_leader_epoch(partition.committed_leader_epoch.0)
+            .with_committed_metadata(partition.committed_metadata.map(text))
     });
-    OffsetCommitRequestTopic::default().with_name(topic.name).with_partitions(partitions.collect())
+    OffsetCommitRequestTopic::default()
+        .with_name(TopicName(text(&*topic.name)))
+        .with_topic_id(topic.topic_id.0)
+        .with_partitions(partitions.collect())
 }
 
 fn response(context: &Context, committed: OffsetCommitResponse) -> TxnOffsetCommitResponse {
@@ -110,12 +113,17 @@ fn response(context: &Context, committed: OffsetCommitResponse) -> TxnOffsetComm
         _ => code,
     };
     let topics = committed.topics.into_iter().map(|topic| {
-        let partitions = topic.partitions.into_iter().map(|partition| {
-            TxnOffsetCommitResponsePartition::default()
-                .with_partition_index(partition.partition_index)
-                .with_error_code(code(partition.error_code))
+        let partitions = topic.partitions.into_iter().map(|partition| TxnOffsetCommitResponsePartition {
+            partition_index: PartitionIndex(partition.partition_index),
+            error_code: code(partition.error_code),
+            ..Default::default()
         });
-        TxnOffsetCommitResponseTopic::default().with_name(topic.name).with_partitions(partitions.collect())
+        TxnOffsetCommitResponseTopic {
+            name: topic.name.as_str().into(),
+            topic_id: topic.topic_id.into(),
+            partitions: partitions.collect(),
+            ..Default::default()
+        }
     });
-    TxnOffsetCommitResponse::default().with_topics(topics.collect())
+    TxnOffsetCommitResponse { topics: topics.collect(), ..Default::default() }
 }

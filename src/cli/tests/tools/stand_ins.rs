@@ -25,7 +25,7 @@ fn format_takes_a_release_and_no_initial_controllers() {
         let setup = Setup::new("controller.quorum.voters=1@127.0.0.1:9093\n");
         shell(&setup, &format!("kafka-storage format -t -L6g3nShT-eMCtK--X86sw -c server.properties {options}"))
     };
-    for (options, version) in [("--release-version 4.0", "4.0-IV3"), ("-r=4.1-IV0 -g", "4.1-IV0"), ("-N", "4.3-IV0")] {
+    for (options, version) in [("--release-version 4.0", "4.0-IV3"), ("-r=4.1-IV0 -g", "4.1-IV0"), ("-N", "4.4-IV2")] {
         assert!(format(options).unwrap().contains(version), "{options}");
     }
     for (options, cause) in [

@@ -1,8 +1,8 @@
-//! ApiVersions v0 to v4 on the controller's listeners.
+//! ApiVersions v0 to v5 on the controller's listeners.
 
-use kafka_protocol::messages::{ApiVersionsRequest, ApiVersionsResponse};
 use requests::FileSlice;
 use requests::api_versions::{ListenerApis, api_versions_response};
+use wire::messages::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
 use wire::{Context, Handle, HandlerResponse};
 
 use crate::server::ControllerNode;

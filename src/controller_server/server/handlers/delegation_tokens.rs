@@ -1,14 +1,16 @@
-//! CreateDelegationToken v1 to v3, RenewDelegationToken and ExpireDelegationToken v1 and v2 (KIP-48).
+//! CreateDelegationToken and DescribeDelegationToken v1 to v3, RenewDelegationToken and ExpireDelegationToken v1 and v2
+//! (KIP-48).
 
 use controller::{ChangeDelegationToken, CreateDelegationToken, Event, Reply};
 use kafka_protocol::messages::{
-    CreateDelegationTokenRequest, CreateDelegationTokenResponse, ExpireDelegationTokenRequest,
-    ExpireDelegationTokenResponse, RenewDelegationTokenRequest, RenewDelegationTokenResponse,
+    CreateDelegationTokenRequest, CreateDelegationTokenResponse, DescribeDelegationTokenRequest,
+    DescribeDelegationTokenResponse, ExpireDelegationTokenRequest, ExpireDelegationTokenResponse,
+    RenewDelegationTokenRequest, RenewDelegationTokenResponse,
 };
 use model::acl::{AclOperation, ResourceType};
 use model::{ErrorCode, KafkaPrincipal};
 use requests::text::text;
-use requests::{FileSlice, may_request_tokens};
+use requests::{FileSlice, describe_delegation_tokens, may_request_tokens};
 use wire::{Context, Handle, HandlerResponse};
 
 use super::submit_error;
@@ -104,6 +106,16 @@ impl Handle<ExpireDelegationTokenRequest> for ControllerNode {
             .change_token(context, &request.hmac, request.expiry_time_period_ms, Event::ExpireDelegationToken)
             .await;
         ExpireDelegationTokenResponse::default().with_error_code(error.code()).with_expiry_timestamp_ms(expiry).into()
+    }
+}
+
+impl Handle<DescribeDelegationTokenRequest> for ControllerNode {
+    async fn handle(
+        &self,
+        context: &Context,
+        request: DescribeDelegationTokenRequest,
+    ) -> HandlerResponse<DescribeDelegationTokenResponse, FileSlice> {
+        describe_delegation_tokens(context, &self.authorization(context), &self.tokens, &self.image(), request).into()
     }
 }
 
