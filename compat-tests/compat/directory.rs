@@ -4,6 +4,7 @@
 mod groups;
 mod three;
 mod transactions;
+mod zookeeper;
 
 use std::time::Duration;
 
@@ -45,6 +46,9 @@ pub fn entries(options: &Options) -> Vec<Entry> {
             let tier = if (writer == kafka) == (signal == "SIGKILL") { Tier::Slice } else { Tier::All };
             entries.push(Entry::isolated(format!("directory three {way}"), three::run).tier(tier));
         }
+    }
+    if ours != kafka {
+        entries.push(Entry::isolated("directory migrated from ZooKeeper", zookeeper::run).tier(Tier::All));
     }
     entries
 }

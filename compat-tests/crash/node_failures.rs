@@ -11,6 +11,7 @@ mod kill;
 pub mod link;
 pub mod member;
 pub mod metadata_client;
+pub mod migration;
 pub mod mixed;
 pub mod network;
 pub mod nodes;

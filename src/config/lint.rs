@@ -47,6 +47,7 @@ const REMOVED: &[(&str, &str)] = &[
 ];
 
 const DEPRECATED: &[(&str, &str)] = &[
+    ("broker.id", "use node.id"),
     ("log.cleaner.enable", "from Kafka 5.0 on, the log cleaner is always enabled"),
     ("group.coordinator.rebalance.protocols", "from Kafka 5.0 on, the feature group.version selects the protocols"),
 ];

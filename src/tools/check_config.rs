@@ -1,6 +1,6 @@
 //! `ottla check-config`.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use config::{Finding, FindingKind, Settings};
 use host::environment::ProcessEnvironment;
@@ -39,15 +39,10 @@ struct FindingReport {
 pub type StartupCheck = fn(Settings) -> Result<(), String>;
 
 impl CheckConfigArgs {
-    /// Checks each line of the file. If none is invalid, checks the whole as a starting node does.
+    /// Prints the [`findings`].
     pub fn run(self, startup_check: StartupCheck) -> Result<Report, ToolError> {
-        let pairs = properties(&self.file)?;
-        let mut findings = config::lint(&pairs, &ProcessEnvironment);
-        let mut is_valid = findings.iter().all(|finding| finding.kind != FindingKind::Invalid);
-        if is_valid && let Err(message) = startup_check(pairs.into_iter().collect()) {
-            findings.push(Finding { kind: FindingKind::Invalid, key: None, message });
-            is_valid = false;
-        }
+        let findings = findings(&self.file, startup_check)?;
+        let is_valid = is_valid(&findings);
         let findings: Vec<FindingReport> = findings.into_iter().map(report).collect();
         let line = |finding: &FindingReport| match &finding.key {
             Some(key) => format!("{}: {key}: {}", finding.kind, finding.message),
@@ -61,6 +56,25 @@ impl CheckConfigArgs {
     }
 }
 
+/// Checks each line of the file. If none is invalid, checks the whole as a starting node does.
+///
+/// # Errors
+/// The file cannot be read.
+pub fn findings(file: &Path, startup_check: StartupCheck) -> Result<Vec<Finding>, ToolError> {
+    let pairs = properties(file)?;
+    let mut findings = config::lint(&pairs, &ProcessEnvironment);
+    if is_valid(&findings)
+        && let Err(message) = startup_check(pairs.into_iter().collect())
+    {
+        findings.push(Finding { kind: FindingKind::Invalid, key: None, message });
+    }
+    Ok(findings)
+}
+
+fn is_valid(findings: &[Finding]) -> bool {
+    findings.iter().all(|finding| finding.kind != FindingKind::Invalid)
+}
+
 fn report(finding: Finding) -> FindingReport {
     let kind = match finding.kind {
         FindingKind::Invalid => "invalid",
@@ -72,7 +86,7 @@ fn report(finding: Finding) -> FindingReport {
 }
 
 /// Reads the file exactly as a node does, which does not skip a byte-order mark.
-fn properties(file: &std::path::Path) -> Result<Vec<(String, String)>, ToolError> {
+fn properties(file: &Path) -> Result<Vec<(String, String)>, ToolError> {
     let bytes = host::fs::read(file).map_err(|error| ToolError::file(file, error))?;
     config::parse_properties(&config::decode_properties(&bytes)).map_err(|error| ToolError::file(file, error))
 }

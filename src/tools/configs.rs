@@ -19,7 +19,9 @@ use crate::options::ClusterCommand;
 use crate::patterns::TopicArguments;
 use crate::report::{Report, Table};
 pub use diff::{ComparedConfig, compared};
-pub use resource::{Configs, Resource, ResourceType, alter, describe, describe_all, describe_visible, values};
+pub use resource::{
+    Configs, Resource, ResourceType, alter, describe, describe_all, describe_each, describe_visible, values,
+};
 
 /// The commands of `ottla config`.
 #[derive(Debug, clap::Subcommand)]

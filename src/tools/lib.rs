@@ -25,6 +25,7 @@ mod group;
 mod input;
 mod inventory;
 mod log;
+mod migrate;
 mod options;
 mod partition;
 mod password;
@@ -90,6 +91,8 @@ pub enum Tool {
     Quota(WithOptions<quota::Command>),
     /// Creates, lists, renews and expires delegation tokens.
     Token(WithOptions<token::Command>),
+    /// Checks whether a Kafka cluster can move to Ottla.
+    Migrate(WithOptions<migrate::Command>),
     /// Dumps and verifies log files, without a broker.
     Log(Local<log::LogArgs>),
     /// Finds settings in a `server.properties` that are unknown, invalid or deprecated, or have no effect.
@@ -114,6 +117,7 @@ impl Tool {
             Self::Acl(acl) => acl.run(),
             Self::Quota(quota) => quota.run(),
             Self::Token(token) => token.run(),
+            Self::Migrate(migrate) => migrate.run_as(|command| migrate::Migrate(command, startup_check)),
             Self::Log(log) => log.run(log::LogArgs::run),
             Self::CheckConfig(check) => check.run(|args, _| args.run(startup_check)),
         }

@@ -83,6 +83,13 @@ impl<C: clap::Subcommand + Run> WithOptions<C> {
     }
 }
 
+impl<C: clap::Subcommand> WithOptions<C> {
+    /// Runs a command that needs more than its arguments: `complete` adds that.
+    pub fn run_as<R: Run>(self, complete: impl FnOnce(C) -> R) -> ExitCode {
+        run(complete(self.command), &self.options)
+    }
+}
+
 /// A tool without subcommands, plus the common options.
 #[derive(Debug, clap::Args)]
 pub struct Single<C: clap::Args> {

@@ -13,7 +13,7 @@ use serde::Serialize;
 
 use crate::changes::Changes;
 use crate::{acl, broker, check_config, cluster, configs, consume, error, group, log, partition, produce, quota};
-use crate::{token, topic, txn, user};
+use crate::{migrate, token, topic, txn, user};
 
 /// The contents of `docs/json-schemas.json`. Definitions are referred to as `#/$defs/NAME`.
 #[derive(Serialize)]
@@ -66,6 +66,7 @@ const COMMANDS: &[(&str, Generate)] = &[
     ("group seek", schema::<group::seek::NewOffsets>),
     ("log dump", schema::<log::lines::Line>),
     ("log verify", schema::<log::verify::Verification>),
+    ("migrate check", schema::<migrate::MigrationCheck>),
     ("partition elect", schema::<Changes>),
     ("partition list", schema::<partition::PartitionList>),
     ("partition move", schema::<partition::outcome::Moves>),

@@ -26,6 +26,8 @@ pub fn libs(version: &str) -> Result<PathBuf> {
     let dir = cached(&format!("kafka-{version}"), &[("pom.xml", &pom(version))], |dir| {
         let mut maven = Command::new("mvn");
         maven.args(["-q", "-B", "dependency:copy-dependencies", "-DincludeScope=runtime", "-DoutputDirectory=libs"]);
+        // Kafka 3 brings a second logging backend, which would compete with that of the tests.
+        maven.arg("-DexcludeArtifactIds=slf4j-reload4j");
         run(maven, dir).map(drop)
     })?;
     Ok(dir.join("libs"))

@@ -98,7 +98,8 @@ impl Nodes {
                 .with("advertised.listeners", &listener)
                 .with("controller.quorum.voters", &format!("{controller_id}@127.0.0.1:{controller_port}"));
             let keys = keys.iter().filter(|(key, _)| role == "broker" || *key != "inter.broker.listener.name");
-            with_keys(layout, &keys.map(|(key, value)| (*key, value.as_str())).collect::<Vec<_>>())
+            let keys = keys.map(|(key, value)| (*key, value.as_str())).chain(super::transactions::KEYS.iter().copied());
+            with_keys(layout, &keys.collect::<Vec<_>>())
         };
         let server = |id, kind, role: &str, listener: &str, port| {
             let mut listeners = format!("{listener}://127.0.0.1:{port}");
@@ -220,6 +221,26 @@ impl Nodes {
     pub fn set_program(&mut self, id: i32, program: Option<&Path>) {
         let servers = self.servers.iter_mut().filter(|server| server.id == id);
         servers.for_each(|server| server.node.set_program(program.map(Path::to_owned)));
+    }
+
+    /// Makes a broker run the other program from its next start on.
+    pub fn set_kind(&mut self, id: i32, kind: Kind) {
+        self.servers.iter_mut().filter(|server| server.id == id).for_each(|server| server.kind = kind);
+    }
+
+    /// Shuts all dedicated controllers down, and then starts them with this program. Does not wait for them.
+    ///
+    /// # Errors
+    /// A controller does not exit in time, or cannot be started.
+    pub fn restart_controllers_as(&mut self, kind: Kind) -> Result<()> {
+        for process in self.controllers.iter_mut().filter_map(|server| server.process.take()) {
+            process.terminate(STOPPED)?;
+        }
+        for server in &mut self.controllers {
+            server.kind = kind;
+            server.process = Some(server.node.spawn(kind)?);
+        }
+        Ok(())
     }
 
     /// Kills a node (SIGKILL).

@@ -16,17 +16,17 @@ fn a_new_cluster_writes_the_same_bootstrap_records_as_kafka() {
     expect![[r#"
         > bootstrap
         + BeginTransactionRecord { name: "Bootstrap records" }
-        + FeatureLevelRecord { name: "metadata.version", feature_level: 30 }
+        + FeatureLevelRecord { name: "metadata.version", feature_level: 33 }
         + FeatureLevelRecord { name: "eligible.leader.replicas.version", feature_level: 1 }
         + FeatureLevelRecord { name: "group.version", feature_level: 1 }
-        + FeatureLevelRecord { name: "share.version", feature_level: 1 }
+        + FeatureLevelRecord { name: "share.version", feature_level: 2 }
         + FeatureLevelRecord { name: "streams.version", feature_level: 1 }
         + FeatureLevelRecord { name: "transaction.version", feature_level: 2 }
         + ConfigRecord { resource_type: 4, name: "min.insync.replicas", value: "1" }
         + EndTransactionRecord
         < Reply { to: Token(7), body: Bootstrap(Ok(())) }
         > register 1
-        + RegisterBrokerRecord { broker_id: 1, incarnation_id: AQEBAQEBAQEBAQEBAQEBAQ, broker_epoch: 9, end_points: [BrokerEndpoint { name: "PLAINTEXT", host: "h", port: 9092 }], features: [BrokerFeature { name: "metadata.version", min_supported_version: 7, max_supported_version: 30 }, BrokerFeature { name: "eligible.leader.replicas.version", max_supported_version: 1 }, BrokerFeature { name: "group.version", max_supported_version: 1 }, BrokerFeature { name: "share.version", max_supported_version: 1 }, BrokerFeature { name: "streams.version", max_supported_version: 1 }, BrokerFeature { name: "transaction.version", max_supported_version: 2 }], log_dirs: [ZWVlZWVlZWVlZWVlZWVlZQ] }
+        + RegisterBrokerRecord { broker_id: 1, incarnation_id: AQEBAQEBAQEBAQEBAQEBAQ, broker_epoch: 9, end_points: [BrokerEndpoint { name: "PLAINTEXT", host: "h", port: 9092 }], features: [BrokerFeature { name: "metadata.version", min_supported_version: 7, max_supported_version: 33 }, BrokerFeature { name: "eligible.leader.replicas.version", max_supported_version: 1 }, BrokerFeature { name: "group.version", max_supported_version: 1 }, BrokerFeature { name: "share.version", max_supported_version: 2 }, BrokerFeature { name: "streams.version", max_supported_version: 1 }, BrokerFeature { name: "transaction.version", max_supported_version: 2 }], log_dirs: [ZWVlZWVlZWVlZWVlZWVlZQ] }
         < Reply { to: Token(7), body: RegisterBroker(Ok(9)) }
         > heartbeat 1
         + BrokerRegistrationChangeRecord { broker_id: 1, broker_epoch: 9, fenced: -1 }
@@ -55,10 +55,10 @@ fn a_restarted_broker_gets_a_new_epoch() {
         > same broker id from another machine
         < Reply { to: Token(7), body: RegisterBroker(Err(DUPLICATE_BROKER_REGISTRATION "Another broker is registered with that broker id. If the broker was recently restarted this should self-resolve once the heartbeat manager expires the broker's session.")) }
         > new incarnation
-        + RegisterBrokerRecord { broker_id: 1, incarnation_id: CQkJCQkJCQkJCQkJCQkJCQ, broker_epoch: 12, end_points: [BrokerEndpoint { name: "PLAINTEXT", host: "h", port: 9092 }], features: [BrokerFeature { name: "metadata.version", min_supported_version: 7, max_supported_version: 30 }, BrokerFeature { name: "eligible.leader.replicas.version", max_supported_version: 1 }, BrokerFeature { name: "group.version", max_supported_version: 1 }, BrokerFeature { name: "share.version", max_supported_version: 1 }, BrokerFeature { name: "streams.version", max_supported_version: 1 }, BrokerFeature { name: "transaction.version", max_supported_version: 2 }], log_dirs: [ZWVlZWVlZWVlZWVlZWVlZQ] }
+        + RegisterBrokerRecord { broker_id: 1, incarnation_id: CQkJCQkJCQkJCQkJCQkJCQ, broker_epoch: 12, end_points: [BrokerEndpoint { name: "PLAINTEXT", host: "h", port: 9092 }], features: [BrokerFeature { name: "metadata.version", min_supported_version: 7, max_supported_version: 33 }, BrokerFeature { name: "eligible.leader.replicas.version", max_supported_version: 1 }, BrokerFeature { name: "group.version", max_supported_version: 1 }, BrokerFeature { name: "share.version", max_supported_version: 2 }, BrokerFeature { name: "streams.version", max_supported_version: 1 }, BrokerFeature { name: "transaction.version", max_supported_version: 2 }], log_dirs: [ZWVlZWVlZWVlZWVlZWVlZQ] }
         < Reply { to: Token(7), body: RegisterBroker(Ok(12)) }
         > same incarnation again
-        + RegisterBrokerRecord { broker_id: 1, incarnation_id: CQkJCQkJCQkJCQkJCQkJCQ, broker_epoch: 12, end_points: [BrokerEndpoint { name: "PLAINTEXT", host: "h", port: 9092 }], features: [BrokerFeature { name: "metadata.version", min_supported_version: 7, max_supported_version: 30 }, BrokerFeature { name: "eligible.leader.replicas.version", max_supported_version: 1 }, BrokerFeature { name: "group.version", max_supported_version: 1 }, BrokerFeature { name: "share.version", max_supported_version: 1 }, BrokerFeature { name: "streams.version", max_supported_version: 1 }, BrokerFeature { name: "transaction.version", max_supported_version: 2 }], log_dirs: [ZWVlZWVlZWVlZWVlZWVlZQ] }
+        + RegisterBrokerRecord { broker_id: 1, incarnation_id: CQkJCQkJCQkJCQkJCQkJCQ, broker_epoch: 12, end_points: [BrokerEndpoint { name: "PLAINTEXT", host: "h", port: 9092 }], features: [BrokerFeature { name: "metadata.version", min_supported_version: 7, max_supported_version: 33 }, BrokerFeature { name: "eligible.leader.replicas.version", max_supported_version: 1 }, BrokerFeature { name: "group.version", max_supported_version: 1 }, BrokerFeature { name: "share.version", max_supported_version: 2 }, BrokerFeature { name: "streams.version", max_supported_version: 1 }, BrokerFeature { name: "transaction.version", max_supported_version: 2 }], log_dirs: [ZWVlZWVlZWVlZWVlZWVlZQ] }
         < Reply { to: Token(7), body: RegisterBroker(Ok(12)) }
         > heartbeat of the old incarnation
         < Reply { to: Token(7), body: BrokerHeartbeat(Err(STALE_BROKER_EPOCH "Expected broker epoch 12, but got broker epoch 9")) }

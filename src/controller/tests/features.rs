@@ -94,7 +94,7 @@ fn invalid_levels_are_rejected() {
         > update
         < Reply { to: Token(7), body: UpdateFeatures(Err(INVALID_UPDATE_VERSION "Invalid update version 1 for feature transaction.version. Can't downgrade to a newer version.")) }
         > update
-        < Reply { to: Token(7), body: UpdateFeatures(Err(INVALID_UPDATE_VERSION "Invalid update version 6 for feature metadata.version. Local controller 1 only supports versions 7-30")) }
+        < Reply { to: Token(7), body: UpdateFeatures(Err(INVALID_UPDATE_VERSION "Invalid update version 6 for feature metadata.version. Local controller 1 only supports versions 7-33")) }
         > update
         < Reply { to: Token(7), body: UpdateFeatures(Err(INVALID_UPDATE_VERSION "Unsupported metadata.version downgrade from 22 to 16. Refusing to perform the requested downgrade because it might delete metadata information.")) }
         > update

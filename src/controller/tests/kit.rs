@@ -82,10 +82,10 @@ pub(super) fn registration(broker: i32) -> RegisterBroker {
             ..Default::default()
         }],
         features: vec![
-            feature("metadata.version", 7, 30),
+            feature("metadata.version", 7, 33),
             feature("eligible.leader.replicas.version", 0, 1),
             feature("group.version", 0, 1),
-            feature("share.version", 0, 1),
+            feature("share.version", 0, 2),
             feature("streams.version", 0, 1),
             feature("transaction.version", 0, 2),
         ],

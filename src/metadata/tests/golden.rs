@@ -229,7 +229,7 @@ fn encoding_fails_if_the_metadata_version_is_too_old_for_a_field() {
 fn unknown_and_malformed_records_are_rejected() {
     let error_of = |bytes: &[u8]| Record::decode(&Bytes::copy_from_slice(bytes)).unwrap_err();
     assert_eq!(error_of(&[2, 24, 0, 0]), RecordError::Frame(2));
-    assert_eq!(error_of(&[1, 29, 0, 0]), RecordError::Key(29));
+    assert_eq!(error_of(&[1, 30, 0, 0]), RecordError::Key(30));
     assert!(matches!(error_of(&[1, 24, 1, 0]), RecordError::Body { name: "EndTransactionRecord", version: 1, .. }));
     assert!(matches!(error_of(&[1, 24, 0, 0, 0]), RecordError::Body { .. }));
     assert!(matches!(error_of(&[]), RecordError::Header(_)));

@@ -1,9 +1,11 @@
 //! `ottla cluster features` (`FeatureCommand`).
 
+use std::collections::BTreeMap;
+
 use client::cluster::Cluster;
 use client::protocol::string;
 use kafka_protocol::messages::update_features_request::FeatureUpdateKey;
-use kafka_protocol::messages::{ApiVersionsRequest, UpdateFeaturesRequest};
+use kafka_protocol::messages::{ApiVersionsRequest, ApiVersionsResponse, UpdateFeaturesRequest};
 use metadata::MetadataVersion;
 use metadata::features::{KRAFT_VERSION, SUPPORTED};
 use schemars::JsonSchema;
@@ -91,12 +93,24 @@ struct ListedFeature {
     max_supported: i16,
 }
 
-async fn list(cluster: &mut Cluster) -> Result<Report, ToolError> {
+async fn read(cluster: &mut Cluster) -> Result<ApiVersionsResponse, ToolError> {
     let request = ApiVersionsRequest::default()
         .with_client_software_name(string("ottla"))
         .with_client_software_version(string(env!("CARGO_PKG_VERSION")));
     let response = cluster.call(&request).await?;
-    error::check(response.error_code, None)?;
+    error::check(response.error_code, None).map(|()| response)
+}
+
+/// Returns the levels of the features that are enabled.
+///
+/// # Errors
+/// The broker does not respond.
+pub async fn finalized(cluster: &mut Cluster) -> Result<BTreeMap<String, i16>, ToolError> {
+    Ok(read(cluster).await?.finalized_features.iter().map(|it| (it.name.to_string(), it.max_version_level)).collect())
+}
+
+async fn list(cluster: &mut Cluster) -> Result<Report, ToolError> {
+    let response = read(cluster).await?;
     let level = |name: &str| {
         let finalized = response.finalized_features.iter().find(|feature| &*feature.name == name);
         finalized.map_or(0, |feature| feature.max_version_level)
@@ -159,7 +173,7 @@ fn levels(args: &ChangeArgs) -> Result<Vec<(String, i16)>, ToolError> {
 }
 
 /// Formats a feature level; metadata versions are shown by name.
-fn level_name(feature: &str, level: i16) -> String {
+pub fn level_name(feature: &str, level: i16) -> String {
     match feature {
         MetadataVersion::FEATURE => MetadataVersion(level).to_string(),
         _ => level.to_string(),

@@ -78,6 +78,7 @@ txn hanging payments --max-transaction-timeout 1s
 txn abort payments 0 --start-offset 0
 txn terminate copier
 check-config {dir}/server.properties
+migrate check --config {dir}/server.properties
 ";
 
 /// Commands that fail, each with its expected error code. `Tools::ottla` makes two of them fail: it gives

@@ -6,6 +6,7 @@ mod connecting;
 mod groups;
 mod json;
 mod logs;
+mod migrate;
 mod names;
 mod password;
 mod records;

@@ -1,0 +1,24 @@
+//! `ottla migrate check`.
+
+use super::shell::Shell;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_obstacles_fail_the_check() {
+    let shell = Shell::start(&[("num.io.threads", "16")]).await;
+    shell.ok("ottla topic create orders --config compression.lz4.level=3");
+    shell
+        .until("ottla migrate check", |output| output.contains("note: topic orders: no effect: compression.lz4.level"));
+    let output = shell.ok("ottla migrate check");
+    assert!(output.contains("note: broker 1: no effect: num.io.threads"), "{output}");
+    assert!(output.ends_with("\nready to migrate: 1 brokers, 1 topics\n"), "{output}");
+
+    let mut settings = config::preset::single_node();
+    settings.insert("listener.security.protocol.map".into(), "CONTROLLER:PLAINTEXT,PLAINTEXT:SSL".into());
+    settings.insert("ssl.keystore.location".into(), "absent.jks".into());
+    settings.insert("ssl.keystore.password".into(), "secret".into());
+    let lines: Vec<String> = settings.iter().map(|(name, value)| format!("{name}={value}")).collect();
+    shell.write("server.properties", &lines.join("\n"));
+    let (code, output) = shell.run("ottla migrate check --config server.properties");
+    assert!(output.starts_with("obstacle: server.properties: ") && output.contains("absent.jks"), "{output}");
+    assert_eq!(code, 1);
+}

@@ -1,0 +1,152 @@
+//! `ottla migrate`: prepares the move of a cluster's nodes from Apache Kafka to Ottla.
+
+mod finding;
+mod rules;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+
+use client::cluster::Cluster;
+use config::{ConfigSource, FindingKind, Settings};
+use kafka_protocol::messages::describe_configs_response::DescribeConfigsResourceResult;
+use schemars::JsonSchema;
+use serde::Serialize;
+
+use crate::broker;
+use crate::check_config::{self, StartupCheck};
+use crate::cluster::features;
+use crate::configs::{self, Resource};
+use crate::error::ToolError;
+use crate::options::ClusterCommand;
+use crate::partition::state::{self, PartitionState};
+use crate::report::{Report, lines};
+use finding::{Finding, Severity};
+
+/// The commands of `ottla migrate`.
+#[derive(Debug, clap::Subcommand)]
+pub enum Command {
+    /// Says whether the nodes of a running Kafka cluster can run Ottla, and changes nothing. Exits with code 1 if
+    /// something stands in the way.
+    Check(CheckArgs),
+}
+
+/// The options of `ottla migrate check`.
+#[derive(Debug, clap::Args)]
+pub struct CheckArgs {
+    /// Also checks a node's `server.properties`, with its key stores and logins. Use it on that node's machine.
+    #[arg(long, short, value_name = "FILE")]
+    config: Option<PathBuf>,
+}
+
+/// A command, with the checks of a starting node, which only the program can supply.
+pub struct Migrate(pub Command, pub StartupCheck);
+
+/// The output of `ottla migrate check`.
+#[derive(Debug, Serialize, JsonSchema)]
+pub struct MigrationCheck {
+    /// True if no finding is an obstacle.
+    is_ready: bool,
+    /// The number of registered brokers.
+    brokers: usize,
+    /// The number of topics that the client may see.
+    topics: usize,
+    /// The findings, obstacles first.
+    findings: Vec<Finding>,
+}
+
+impl ClusterCommand for Migrate {
+    async fn run_on(self, cluster: &mut Cluster) -> Result<Report, ToolError> {
+        let Self(Command::Check(args), startup_check) = self;
+        let mut findings = of_file(args.config, startup_check).await?;
+        findings.extend(rules::of_features(&features::finalized(cluster).await?));
+        let partitions = state::read_metadata(cluster, None).await?;
+        let (brokers, of_brokers) = of_brokers(cluster, &partitions, startup_check).await?;
+        let (topics, of_topics) = of_topics(cluster, &partitions).await?;
+        findings.extend(of_brokers.into_iter().chain(of_topics));
+        findings.sort_by_key(|finding| finding.severity);
+
+        let is_ready = findings.iter().all(|finding| finding.severity != Severity::Obstacle);
+        let verdict = if is_ready { "ready" } else { "not ready" };
+        let text = lines(&findings) + &format!("{verdict} to migrate: {brokers} brokers, {topics} topics\n");
+        Ok(Report::new(text, &MigrationCheck { is_ready, brokers, topics, findings }).failed_if(!is_ready))
+    }
+}
+
+async fn of_file(file: Option<PathBuf>, startup_check: StartupCheck) -> Result<Vec<Finding>, ToolError> {
+    let Some(file) = file else {
+        let message = "key stores, logins and the settings of dedicated controllers are not checked: run this command \
+                       with --config on each node";
+        return Ok(vec![Finding::note("nodes", message)]);
+    };
+    let subject = file.display().to_string();
+    let found = apart(move || check_config::findings(&file, startup_check)).await??;
+    let finding = |found: config::Finding| {
+        let message = found.key.map_or_else(|| found.message.clone(), |key| format!("{key}: {}", found.message));
+        match found.kind {
+            FindingKind::Invalid => Finding::obstacle(&subject, message),
+            _ => Finding::note(&subject, message),
+        }
+    };
+    Ok(found.into_iter().map(finding).collect())
+}
+
+/// Returns the number of brokers, and the findings in their settings. Brokers with equal findings share them.
+async fn of_brokers(
+    cluster: &mut Cluster,
+    partitions: &[PartitionState],
+    startup_check: StartupCheck,
+) -> Result<(usize, Vec<Finding>), ToolError> {
+    let registered = broker::registered(cluster, partitions).await?;
+    let (down, running): (Vec<_>, Vec<_>) = registered.iter().partition(|broker| broker.is_fenced);
+    let mut found: BTreeMap<(Severity, String), Vec<i32>> = BTreeMap::new();
+    for broker in down {
+        let message = "it is down, so its settings are unknown: start it, or unregister it".to_owned();
+        found.entry((Severity::Obstacle, message)).or_default().push(broker.broker_id.0);
+    }
+    let resources: Vec<Resource> = running.iter().map(|broker| Resource::broker(broker.broker_id.0)).collect();
+    for (broker, described) in running.iter().zip(configs::describe_each(cluster, &resources, None).await?) {
+        let of_broker = match described {
+            Ok(entries) => {
+                let settings = settings(entries, |source| source != ConfigSource::Default.code());
+                apart(move || rules::of_broker(&settings, startup_check)).await?
+            }
+            Err(error) => vec![(Severity::Obstacle, format!("its settings cannot be read: {error}"))],
+        };
+        of_broker.into_iter().for_each(|finding| found.entry(finding).or_default().push(broker.broker_id.0));
+    }
+    let finding = |((severity, message), ids): ((Severity, String), Vec<i32>)| {
+        let (plural, ids) = (if ids.len() > 1 { "s" } else { "" }, Vec::from_iter(ids.iter().map(i32::to_string)));
+        Finding { severity, subject: format!("broker{plural} {}", ids.join(", ")), message }
+    };
+    Ok((registered.len(), found.into_iter().map(finding).collect()))
+}
+
+/// Returns the number of topics, and the findings in their configs.
+async fn of_topics(cluster: &mut Cluster, partitions: &[PartitionState]) -> Result<(usize, Vec<Finding>), ToolError> {
+    let names: BTreeSet<&str> = partitions.iter().map(|partition| partition.topic.as_str()).collect();
+    let resources: Vec<Resource> = names.iter().map(|name| Resource::topic(name)).collect();
+    let mut findings = Vec::new();
+    for (name, described) in names.iter().zip(configs::describe_each(cluster, &resources, None).await?) {
+        let of_topic = match described {
+            Ok(entries) => rules::of_topic(&settings(entries, |source| source == ConfigSource::Topic.code())),
+            Err(error) if error.is(model::ErrorCode::UnknownTopicOrPartition) => Vec::new(),
+            Err(error) => vec![(Severity::Obstacle, format!("its configs cannot be read: {error}"))],
+        };
+        let finding = |(severity, message)| Finding { severity, subject: format!("topic {name}"), message };
+        findings.extend(of_topic.into_iter().map(finding));
+    }
+    Ok((names.len(), findings))
+}
+
+/// Returns the visible values that come from the selected sources.
+fn settings(mut entries: Vec<DescribeConfigsResourceResult>, is_selected: impl Fn(i8) -> bool) -> Settings {
+    entries.retain(|entry| is_selected(entry.config_source));
+    configs::values(entries)
+}
+
+/// Runs `check` on a thread of its own, because a [`StartupCheck`] starts a runtime.
+async fn apart<T: Send + 'static>(check: impl FnOnce() -> T + Send + 'static) -> Result<T, ToolError> {
+    host::task::blocking(check)
+        .await
+        .map_err(|error| ToolError::Usage(format!("the settings cannot be checked: {error}")))
+}

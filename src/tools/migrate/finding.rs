@@ -1,0 +1,47 @@
+//! What `ottla migrate check` reports.
+
+use std::fmt;
+
+use schemars::JsonSchema;
+use serde::Serialize;
+
+/// Whether a finding stands in the way.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+#[schemars(rename = "MigrationSeverity")]
+pub enum Severity {
+    /// An Ottla node would not start, or the check could not find out.
+    Obstacle,
+    /// An Ottla node would start, and behave differently in this respect.
+    Note,
+}
+
+/// Something that matters to a migration.
+#[derive(Debug, Serialize, JsonSchema)]
+#[schemars(rename = "MigrationFinding")]
+pub struct Finding {
+    pub severity: Severity,
+    /// What it concerns, such as `feature metadata.version`, `brokers 1, 2`, `topic orders` or the name of a file.
+    pub subject: String,
+    pub message: String,
+}
+
+impl Finding {
+    pub fn obstacle(subject: impl Into<String>, message: impl Into<String>) -> Self {
+        Self { severity: Severity::Obstacle, subject: subject.into(), message: message.into() }
+    }
+
+    pub fn note(subject: impl Into<String>, message: impl Into<String>) -> Self {
+        Self { severity: Severity::Note, ..Self::obstacle(subject, message) }
+    }
+}
+
+impl fmt::Display for Finding {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let severity = match self.severity {
+            Severity::Obstacle => "obstacle",
+            Severity::Note => "note",
+        };
+        write!(f, "{severity}: {}: {}", self.subject, self.message)
+    }
+}

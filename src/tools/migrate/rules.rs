@@ -1,0 +1,144 @@
+//! Judges the feature levels and the settings of a Kafka cluster.
+
+use std::collections::BTreeMap;
+
+use config::{Effect, Scope, Settings, preset};
+use metadata::MetadataVersion;
+use metadata::features::Feature;
+
+use super::finding::{Finding, Severity};
+use crate::check_config::StartupCheck;
+use crate::cluster::features::level_name;
+
+/// The package of the only callback handlers that a node stands in for.
+const OWN_HANDLERS: &str = "org.apache.kafka.common.security.oauthbearer.";
+
+/// Finds the finalized levels that a node does not support.
+pub fn of_features(levels: &BTreeMap<String, i16>) -> Vec<Finding> {
+    if !levels.contains_key(MetadataVersion::FEATURE) {
+        return vec![Finding::obstacle("cluster", "it uses ZooKeeper: migrate it to KRaft with Apache Kafka first")];
+    }
+    let finding = |(name, level): (&String, &i16)| {
+        let (min, max) = Feature::named(name).map_or((0, 0), |feature| (feature.min, feature.max));
+        let text = |level| level_name(name, level);
+        let advice = match *level {
+            level if level < min => {
+                format!("Ottla needs at least {}: raise it with `kafka-features upgrade`", text(min))
+            }
+            level if level > max => format!(
+                "Ottla supports at most {}: use a newer Ottla, or try `kafka-features downgrade --feature {name}={max}`",
+                text(max)
+            ),
+            _ => return None,
+        };
+        Some(Finding::obstacle(format!("feature {name}"), format!("it is at {}, and {advice}", text(*level))))
+    };
+    levels.iter().filter_map(finding).collect()
+}
+
+/// Judges the settings of a broker that are visible and not defaults.
+pub fn of_broker(settings: &Settings, startup_check: StartupCheck) -> Vec<(Severity, String)> {
+    let mut found = Vec::new();
+    for (name, value) in settings {
+        if let Some(line) = config::without_effect([(Scope::Broker, name.as_str(), value.as_str())]) {
+            found.push((Severity::Note, format!("no effect: {line}")));
+        } else if let Err(message) = check_setting(name, value, startup_check) {
+            found.push((Severity::Obstacle, message));
+        }
+    }
+    found
+}
+
+fn check_setting(name: &str, value: &str, startup_check: StartupCheck) -> Result<(), String> {
+    let is_refused = |key: &config::Key| name.ends_with(key.name) && matches!(key.effect(), Effect::Refused { .. });
+    if name == "zookeeper.metadata.migration.enable" && value == "true" {
+        Err("the migration from ZooKeeper is not finished: finalize it with Apache Kafka first".to_owned())
+    } else if name.ends_with("callback.handler.class") && !value.starts_with(OWN_HANDLERS) {
+        Err(format!("{name}: {value} is not supported; Java classes cannot be loaded"))
+    } else if ["authorizer.class.name", "replica.selector.class"].contains(&name)
+        || config::keys(Scope::Broker).any(is_refused)
+    {
+        // The broker's key stores and passwords are out of reach, so the setting is tried on a node that has none.
+        startup_check(preset::single_node().into_iter().chain([(name.to_owned(), value.to_owned())]).collect())
+    } else {
+        Ok(())
+    }
+}
+
+/// Judges the configs that are set on a topic itself.
+pub fn of_topic(overrides: &Settings) -> Vec<(Severity, String)> {
+    let valid = config::valid_overrides(Scope::Topic, overrides);
+    let finding = |(name, value): (&String, &String)| {
+        if name == "remote.storage.enable" && value == "true" {
+            let message = "it is tiered, and Ottla has no tiered storage: turn its remote storage off first";
+            Some((Severity::Obstacle, message.to_owned()))
+        } else if valid.contains_key(name) {
+            let line = config::without_effect([(Scope::Topic, name.as_str(), value.as_str())])?;
+            Some((Severity::Note, format!("no effect: {line}")))
+        } else {
+            Some((Severity::Note, format!("no effect: {name}={value} (it is not valid since Apache Kafka 4.0)")))
+        }
+    };
+    overrides.iter().filter_map(finding).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use expect_test::expect;
+
+    use super::*;
+    use crate::report::lines;
+
+    fn pairs(text: &str) -> Settings {
+        config::parse_properties(&text.replace(' ', "\n")).unwrap().into_iter().collect()
+    }
+
+    fn shown(found: Vec<(Severity, String)>) -> String {
+        lines(found.iter().map(|(severity, message)| format!("{severity:?}: {message}")))
+    }
+
+    #[test]
+    fn levels_outside_the_supported_range_are_obstacles() {
+        let of = |levels: &[(&str, i16)]| {
+            lines(of_features(&levels.iter().map(|(name, level)| ((*name).to_owned(), *level)).collect()))
+        };
+        assert_eq!(of(&[("metadata.version", MetadataVersion::LATEST.0), ("share.version", 2)]), "");
+        let all = [of(&[]), of(&[("metadata.version", 6)]), of(&[("metadata.version", 99), ("new.version", 1)])];
+        expect![[r#"
+            obstacle: cluster: it uses ZooKeeper: migrate it to KRaft with Apache Kafka first
+            obstacle: feature metadata.version: it is at level 6, and Ottla needs at least 3.3-IV3: raise it with `kafka-features upgrade`
+            obstacle: feature metadata.version: it is at level 99, and Ottla supports at most 4.4-IV2: use a newer Ottla, or try `kafka-features downgrade --feature metadata.version=33`
+            obstacle: feature new.version: it is at 1, and Ottla supports at most 0: use a newer Ottla, or try `kafka-features downgrade --feature new.version=0`
+        "#]].assert_eq(&all.concat());
+    }
+
+    #[test]
+    fn plug_ins_are_obstacles_and_ignored_settings_are_notes() {
+        let settings = pairs(
+            "num.io.threads=16 log.retention.ms=1 create.topic.policy.class.name=x.Policy \
+             listener.name.a.plain.sasl.server.callback.handler.class=x.Handler \
+             listener.name.a.oauthbearer.sasl.server.callback.handler.class=org.apache.kafka.common.security.oauthbearer.X \
+             zookeeper.metadata.migration.enable=true",
+        );
+        let check = |settings| config::NodeConfig::from_settings(settings).map(drop).map_err(|error| error.plain());
+        expect![[r#"
+            Obstacle: create.topic.policy.class.name: x.Policy is not supported; Java classes cannot be loaded
+            Obstacle: listener.name.a.plain.sasl.server.callback.handler.class: x.Handler is not supported; Java classes cannot be loaded
+            Note: no effect: num.io.threads (there are no thread pools to size)
+            Obstacle: the migration from ZooKeeper is not finished: finalize it with Apache Kafka first
+        "#]].assert_eq(&shown(of_broker(&settings, check)));
+    }
+
+    #[test]
+    fn a_tiered_topic_is_an_obstacle_and_configs_of_kafka_3_are_notes() {
+        let overrides = pairs(
+            "remote.storage.enable=true local.retention.ms=5 retention.ms=9 segment.bytes=1000 message.format.version=3.0",
+        );
+        expect![[r#"
+            Note: no effect: local.retention.ms (tiered storage is not supported)
+            Note: no effect: message.format.version=3.0 (it is not valid since Apache Kafka 4.0)
+            Obstacle: it is tiered, and Ottla has no tiered storage: turn its remote storage off first
+            Note: no effect: segment.bytes=1000 (it is not valid since Apache Kafka 4.0)
+        "#]].assert_eq(&shown(of_topic(&overrides)));
+    }
+}
