@@ -16,7 +16,8 @@
 //!    deleted, and [`Event::Expire`] periodically.
 //!
 //! `classic/` holds the classic protocol, `consumer/` the consumer protocol (KIP-848), `offsets/` committed offsets.
-//! `share/` holds share groups (KIP-932). `modern/` holds what all groups but classic ones have in common.
+//! `share/` holds share groups (KIP-932), `streams/` streams groups (KIP-1071). `modern/` holds what all groups but
+//! classic ones have in common.
 //!
 //! Architecture invariant: an event must change each group at most once. Records are applied to the [`State`] only
 //! after the event has been handled, so a second change would not see the first. If a change must be visible within the
