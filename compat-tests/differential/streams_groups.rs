@@ -156,6 +156,7 @@ fn static_members(client: &mut Client) -> Result<()> {
     let group = "s-static";
     let fixed = |request| with(request, json!({"InstanceId": "one", "ProcessId": "p"}));
     send(client, "joins", &fixed(joins(group, "a")))?;
+    send(client, "stays", &fixed(beat(group, "a", 2)))?;
     send(client, "claims the instance id", &fixed(joins(group, "b")))?;
     send(client, "uses the instance id", &fixed(beat(group, "b", 2)))?;
     send(client, "an unknown instance id", &with(beat(group, "a", 2), json!({"InstanceId": "two"})))?;

@@ -22,6 +22,8 @@ use crate::schema::Schemas;
 const GENERATED: &[&[i16]] = &[
     // Groups and their offsets.
     &[8, 9, 10, 11, 12, 13, 14, 15, 16, 42, 47, 68, 69],
+    // Streams groups.
+    &[88, 89, 93],
     // Transactions.
     &[22, 24, 25, 26, 27, 28, 65, 66],
     // SASL, ACLs, delegation tokens and SCRAM credentials.

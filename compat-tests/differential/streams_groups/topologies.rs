@@ -91,9 +91,10 @@ fn internal_topics(client: &mut Client) -> Result<()> {
     let resource =
         json!({"ResourceType": 2, "ResourceName": "s-store", "ConfigurationKeys": ["cleanup.policy", "retention.ms"]});
     request(client, "of the changelog", 32, 4, &json!({"Resources": [resource]}))?;
+    send(client, "joins", &joins_with("s-losing", "a", json!([{"SubtopologyId": "0", "SourceTopics": ["streamed-too"]}])))?;
     client.delete(&["streamed-too"])?;
     client.settle()?;
-    send(client, "has lost a source", &with(beat(group, "a", 3), json!({"EndpointInformationEpoch": 1})))
+    send(client, "has lost its source", &beat("s-losing", "a", 2))
 }
 
 pub fn wait_for_topic(client: &mut Client, name: &str) -> Result<()> {

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use proptest::prelude::*;
 
 use super::*;
-use crate::streams::tests::kit::{show, task};
+use crate::streams::tests::kit::{self, show, task};
 
 fn workloads(subtopologies: &[(i32, bool)]) -> BTreeMap<SubtopologyId, Workload> {
     let workload = |(id, &(tasks, is_stateful)): (usize, _)| (id.to_string().into(), Workload { tasks, is_stateful });
@@ -43,12 +43,8 @@ fn few_tasks_go_to_different_processes() {
 
 #[test]
 fn the_standby_takes_over_from_a_member_that_left() {
-    let before = next(&[1, 2, 3], &[], &[(6, true)], 1);
-    let after = next(&[1, 2], &before[..2], &[(6, true)], 1);
-    for (before, after) in before.iter().zip(&after) {
-        let had: BTreeSet<_> = before.iter().map(|(_, id)| id).collect();
-        assert!(active(after).is_subset(&had), "{} became {}", show(before), show(after));
-    }
+    let before = [kit::tasks("A0_0"), kit::tasks("A0_1 S0_2")];
+    assert_eq!(shown(&next(&[1, 2], &before, &[(3, true)], 0)), ["A0_0", "A0_1 A0_2"]);
 }
 
 #[test]

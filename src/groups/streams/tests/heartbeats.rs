@@ -43,7 +43,7 @@ fn a_loaded_warmup_task_stays_until_it_becomes_active() {
     kit.write(&records::assignment("g", "y", Some(&member)));
     kit.reload(false);
     assert_eq!(kit.send(owning("y", 3, "W0_1")), "3");
-    assert_eq!(kit.send(owning("x", 2, "A0_0")), "3");
+    assert_eq!(kit.send(owning("x", 2, "A0_0")), "3 [A0_0]");
     assert_eq!(kit.send(beat("y", 3)), "3 [A0_1]");
 }
 

@@ -105,10 +105,8 @@ impl World {
                 client.reported = Some(client.running.clone()).filter(|_| copies == 1);
                 if let Some(assignment) = reply.assignment {
                     client.assigned = assignment.keys().cloned().collect();
-                    // New tasks start at once, unless others must be closed first.
-                    if client.running.is_subset(&client.assigned) {
-                        client.running = client.assigned.clone();
-                    }
+                    // New tasks start at once. Closing the others takes a while.
+                    client.running.extend(client.assigned.clone());
                 }
             }
             Some(Err(error)) => {
