@@ -129,7 +129,7 @@ fn write_first(harness: &Harness, broker: &Broker, clean: bool) -> Result<()> {
     if clean {
         delete_records(harness, broker, "rolls", 1700)?;
     }
-    let configs = "kafka.admin.ConfigCommand";
+    let configs = "org.apache.kafka.tools.ConfigCommand";
     let change = ["--alter", "--add-config", "retention.ms=86400000,max.message.bytes=2000000"];
     tool(
         harness,
@@ -164,7 +164,7 @@ fn write_more(harness: &Harness, broker: &Broker, clean: bool) -> Result<()> {
     if clean {
         delete_records(harness, broker, "rolls", 2100)?;
     }
-    let configs = "kafka.admin.ConfigCommand";
+    let configs = "org.apache.kafka.tools.ConfigCommand";
     let change = ["--alter", "--delete-config", "retention.ms"];
     tool(
         harness,

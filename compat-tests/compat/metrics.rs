@@ -47,7 +47,7 @@ fn run(harness: &Harness, name: &str) -> Result<String> {
     }
 
     let subscription = ["--entity-type", "client-metrics", "--entity-name", "all", "--alter", "--add-config"];
-    tool("kafka.admin.ConfigCommand", &[&subscription[..], &["metrics=*,interval.ms=500"]].concat())?;
+    tool("org.apache.kafka.tools.ConfigCommand", &[&subscription[..], &["metrics=*,interval.ms=500"]].concat())?;
     let load = ["--topic", TOPIC, "--num-records", "300", "--throughput", "100", "--record-size", "10"];
     tool("org.apache.kafka.tools.ProducerPerformance", &load)?;
     wait_for(&cluster, "\norg_apache_kafka_producer_request_latency_avg{")?;

@@ -12,7 +12,8 @@ pub fn state(tools: &Tools, address: &str, node_id: i32) -> Result<String> {
         words.extend(args);
         tools.run(main, &words)?.ok()
     };
-    let (topic_command, config_command) = ("org.apache.kafka.tools.TopicCommand", "kafka.admin.ConfigCommand");
+    let (topic_command, config_command) =
+        ("org.apache.kafka.tools.TopicCommand", "org.apache.kafka.tools.ConfigCommand");
     let get_offsets = "org.apache.kafka.tools.GetOffsetShell";
     let mut parts = Vec::new();
     let list = run(topic_command, &["--list", "--exclude-internal"])?;

@@ -15,7 +15,7 @@ use crate::kit::{Cluster, Kind, Layout, Stopwatch, programs};
 
 const TOPICS: &str = "org.apache.kafka.tools.TopicCommand";
 const GROUPS: &str = "org.apache.kafka.tools.consumer.group.ConsumerGroupCommand";
-const CONFIGS: &str = "kafka.admin.ConfigCommand";
+const CONFIGS: &str = "org.apache.kafka.tools.ConfigCommand";
 /// Time limit for followers to catch up and for broker sessions to expire.
 const TIMEOUT: Duration = Duration::from_secs(90);
 

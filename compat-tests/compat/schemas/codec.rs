@@ -35,6 +35,9 @@ pub fn run(harness: &Harness, _: &str) -> Result<String> {
             not_in_codec.push(table::name(schemas, number)?.to_owned());
             continue;
         };
+        if is_generated(key) {
+            continue;
+        }
         let known = key.valid_versions();
         for version in low..=high {
             // Skip versions without a schema: Apache Kafka still advertises Produce v0 to v2, although they were
@@ -73,6 +76,11 @@ pub fn run(harness: &Harness, _: &str) -> Result<String> {
     ))
 }
 
+/// Returns true for the APIs whose messages come from `wire::messages`, and differ from the codec's.
+fn is_generated(key: ApiKey) -> bool {
+    key == ApiKey::TxnOffsetCommit || key as i16 >= ApiKey::ShareGroupHeartbeat as i16
+}
+
 fn check_message(schema: &Schema, key: ApiKey, version: i16, rng: &mut Dice) -> Result<()> {
     let value = random(schema, version, rng);
     let bytes = schema.write(&value, version)?;
@@ -106,7 +114,7 @@ fn round_trip(schema: &Schema, key: ApiKey, version: i16, bytes: &[u8]) -> Resul
         FindCoordinatorRequest JoinGroupRequest HeartbeatRequest LeaveGroupRequest SyncGroupRequest
         DescribeGroupsRequest ListGroupsRequest SaslHandshakeRequest ApiVersionsRequest CreateTopicsRequest
         DeleteTopicsRequest DeleteRecordsRequest InitProducerIdRequest OffsetForLeaderEpochRequest
-        AddPartitionsToTxnRequest AddOffsetsToTxnRequest EndTxnRequest WriteTxnMarkersRequest TxnOffsetCommitRequest
+        AddPartitionsToTxnRequest AddOffsetsToTxnRequest EndTxnRequest WriteTxnMarkersRequest
         DescribeAclsRequest CreateAclsRequest DeleteAclsRequest DescribeConfigsRequest AlterConfigsRequest
         AlterReplicaLogDirsRequest DescribeLogDirsRequest SaslAuthenticateRequest CreatePartitionsRequest
         CreateDelegationTokenRequest RenewDelegationTokenRequest ExpireDelegationTokenRequest
@@ -118,11 +126,7 @@ fn round_trip(schema: &Schema, key: ApiKey, version: i16, bytes: &[u8]) -> Resul
         DescribeProducersRequest BrokerRegistrationRequest BrokerHeartbeatRequest UnregisterBrokerRequest
         DescribeTransactionsRequest ListTransactionsRequest AllocateProducerIdsRequest ConsumerGroupHeartbeatRequest
         ConsumerGroupDescribeRequest ControllerRegistrationRequest GetTelemetrySubscriptionsRequest PushTelemetryRequest
-        AssignReplicasToDirsRequest ListConfigResourcesRequest DescribeTopicPartitionsRequest ShareGroupHeartbeatRequest
-        ShareGroupDescribeRequest ShareFetchRequest ShareAcknowledgeRequest AddRaftVoterRequest RemoveRaftVoterRequest
-        UpdateRaftVoterRequest InitializeShareGroupStateRequest ReadShareGroupStateRequest WriteShareGroupStateRequest
-        DeleteShareGroupStateRequest ReadShareGroupStateSummaryRequest DescribeShareGroupOffsetsRequest
-        AlterShareGroupOffsetsRequest DeleteShareGroupOffsetsRequest
+        AssignReplicasToDirsRequest ListConfigResourcesRequest DescribeTopicPartitionsRequest
     }
     bail!("add the request type of {key:?} to `round_trip`")
 }

@@ -18,7 +18,7 @@ use crate::raw::transaction::TransactionalProducer;
 /// Kafka's tools: the name used in scripts, the main class, and the option for the broker's address.
 const TOOLS: &[(&str, &str, &str)] = &[
     ("topics", "org.apache.kafka.tools.TopicCommand", "--bootstrap-server"),
-    ("configs", "kafka.admin.ConfigCommand", "--bootstrap-server"),
+    ("configs", "org.apache.kafka.tools.ConfigCommand", "--bootstrap-server"),
     ("offsets", "org.apache.kafka.tools.GetOffsetShell", "--bootstrap-server"),
     ("delete-records", "org.apache.kafka.tools.DeleteRecordsCommand", "--bootstrap-server"),
     ("log-dirs", "org.apache.kafka.tools.LogDirsCommand", "--bootstrap-server"),
@@ -41,7 +41,7 @@ const TOOLS: &[(&str, &str, &str)] = &[
     ("elect-by", "org.apache.kafka.tools.LeaderElectionCommand", ""),
     ("quorum-by", "org.apache.kafka.tools.MetadataQuorumCommand", ""),
     ("features-by", "org.apache.kafka.tools.FeatureCommand", ""),
-    ("configs-by", "kafka.admin.ConfigCommand", ""),
+    ("configs-by", "org.apache.kafka.tools.ConfigCommand", ""),
     ("consumer-perf", "org.apache.kafka.tools.ConsumerPerformance", "--bootstrap-server"),
 ];
 
