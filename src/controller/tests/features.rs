@@ -94,7 +94,7 @@ fn invalid_levels_are_rejected() {
         > update
         < Reply { to: Token(7), body: UpdateFeatures(Err(INVALID_UPDATE_VERSION "Invalid update version 1 for feature transaction.version. Can't downgrade to a newer version.")) }
         > update
-        < Reply { to: Token(7), body: UpdateFeatures(Err(INVALID_UPDATE_VERSION "Invalid update version 6 for feature metadata.version. Local controller 1 only supports versions 7-30")) }
+        < Reply { to: Token(7), body: UpdateFeatures(Err(INVALID_UPDATE_VERSION "Invalid update version 6 for feature metadata.version. Local controller 1 only supports versions 7-33")) }
         > update
         < Reply { to: Token(7), body: UpdateFeatures(Err(INVALID_UPDATE_VERSION "Unsupported metadata.version downgrade from 22 to 16. Refusing to perform the requested downgrade because it might delete metadata information.")) }
         > update
@@ -187,4 +187,20 @@ fn an_old_metadata_version_supports_neither_directory_assignment_nor_controller_
         + BrokerRegistrationChangeRecord { broker_id: 2, broker_epoch: 5, fenced: 1 }
         < Reply { to: Token(7), body: FenceBroker }
     "#]].assert_eq(&script.text());
+}
+
+#[test]
+fn another_controller_is_unregistered_once_if_the_metadata_version_permits() {
+    let attempt = |level| {
+        let mut script = old_cluster(1, level);
+        let request =
+            RegisterController { controller: NodeId(3), incarnation: id(3), endpoints: vec![], features: vec![] };
+        send(&mut script, "register", Event::RegisterController(request));
+        script.text();
+        for controller in [1, 3, 3] {
+            send(&mut script, &format!("unregister {controller}"), Event::UnregisterController(NodeId(controller)));
+        }
+        script.text()
+    };
+    expect![[""]].assert_eq(&(attempt(32) + &attempt(33)));
 }
