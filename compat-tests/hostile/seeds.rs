@@ -24,6 +24,8 @@ const GENERATED: &[&[i16]] = &[
     &[8, 9, 10, 11, 12, 13, 14, 15, 16, 42, 47, 68, 69],
     // Transactions.
     &[22, 24, 25, 26, 27, 28, 65, 66],
+    // Share groups and their coordinator.
+    &[76, 77, 83, 84, 85, 86, 87, 90, 91, 92],
     // SASL, ACLs, delegation tokens and SCRAM credentials.
     &[17, 29, 30, 31, 36, 38, 39, 40, 41, 50, 51],
     // AlterReplicaLogDirs, client quotas and UnregisterController.

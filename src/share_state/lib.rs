@@ -4,7 +4,7 @@
 //! without timers, driven by [`machine::Shard`]. Each [`Request`] concerns one share partition, that is, one topic
 //! partition as one group consumes it:
 //!
-//! - The group coordinator initializes and deletes the state. Each initialization has a higher state epoch, which
+//! - The group coordinator initializes and deletes the state. An initialization with a higher state epoch
 //!   fences writes that are based on the earlier state.
 //! - The partition's leader reads the state once, and then writes its changes. The read records the leader epoch, which
 //!   fences earlier leaders.

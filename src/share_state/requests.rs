@@ -46,9 +46,7 @@ impl<'a> Decision<'a> {
         let old = self.state.partitions.get(&request.key);
         require(old.is_none_or(|old| old.state_epoch <= state_epoch), ErrorCode::FencedStateEpoch)?;
         require(request.exists, ErrorCode::UnknownTopicOrPartition)?;
-        if old.is_some_and(|old| (old.state_epoch, old.start_offset) == (state_epoch, start_offset)) {
-            return Ok(());
-        }
+        // The same epoch replaces the state too: Apache Kafka alters offsets without bumping the group epoch.
         let snapshot = ShareSnapshotValue {
             snapshot_epoch: old.map_or(0, |old| old.snapshot_epoch.wrapping_add(1)),
             state_epoch,

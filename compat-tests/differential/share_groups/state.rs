@@ -121,7 +121,7 @@ pub fn run(client: &mut Client, id: TopicId) -> Result<()> {
     write(client, "epochs from the future", 1, key, (9, 9), (10, 1), &[])?;
     initialize(client, "an old state", key, 2, 0)?;
     initialize(client, "the same state", key, 3, 10)?;
-    show(client, "kept", key, 4)?;
+    show(client, "reset in the same epoch", key, 4)?;
     initialize(client, "a new state", key, 4, 1)?;
     read(client, "the old leader and a new state", key, 3)?;
     show(client, "replaced", key, 4)?;

@@ -105,7 +105,7 @@ impl History {
                 let (result, old) = (self.call(partition, initialize)?, self.model.get(&partition));
                 let (state_epoch, start) = (initialize.state_epoch, initialize.start_offset.0);
                 assert_eq!(result.is_ok(), old.is_none_or(|old| old.state_epoch <= state_epoch));
-                if result.is_ok() && old.is_none_or(|old| (old.state_epoch, old.start) != (state_epoch, start)) {
+                if result.is_ok() {
                     let fence = (0, old.map_or(0, |old| old.fence.1));
                     self.model.insert(partition, Model { state_epoch, fence, start, offsets: BTreeMap::new() });
                 }

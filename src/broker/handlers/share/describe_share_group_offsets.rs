@@ -22,6 +22,8 @@ use crate::metrics::end_offsets;
 use crate::node::Node;
 use crate::share::has_partition;
 
+/// How long all groups of a request may wait for other brokers together.
+const TIMEOUT: Duration = Duration::from_secs(60);
 /// How long to wait for the end offsets of the partitions that other brokers lead.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -32,6 +34,7 @@ impl Handle<DescribeShareGroupOffsetsRequest> for Node {
         request: DescribeShareGroupOffsetsRequest,
     ) -> HandlerResponse<DescribeShareGroupOffsetsResponse, FileSlice> {
         let rights = self.authorization(context);
+        let deadline = host::clock::monotonic().plus(TIMEOUT);
         let mut list = ListResponse::new::<DescribeShareGroupOffsetsResponse>(context, request.groups.len());
         let Some(node) = self.me() else { return HandlerResponse::Close };
         HandlerResponse::from_future(async move {
@@ -39,7 +42,9 @@ impl Handle<DescribeShareGroupOffsetsRequest> for Node {
                 let group_id = group.group_id.clone();
                 let described = match list.is_full() {
                     true => Err(ApiError::new(ErrorCode::PolicyViolation, TOO_LARGE)),
-                    false => node.describe_share_offsets(&rights, group).await,
+                    false => host::task::timeout_at(deadline, node.describe_share_offsets(&rights, group))
+                        .await
+                        .unwrap_or_else(|_| Err(ApiError::code(ErrorCode::CoordinatorNotAvailable))),
                 };
                 let (topics, error_code, error_message) = match described {
                     Ok(topics) => (topics, 0, None),
