@@ -26,6 +26,8 @@ const GENERATED: &[&[i16]] = &[
     &[88, 89, 93],
     // Transactions.
     &[22, 24, 25, 26, 27, 28, 65, 66],
+    // Share groups and their coordinator.
+    &[76, 77, 83, 84, 85, 86, 87, 90, 91, 92],
     // SASL, ACLs, delegation tokens and SCRAM credentials.
     &[17, 29, 30, 31, 36, 38, 39, 40, 41, 50, 51],
     // AlterReplicaLogDirs, client quotas and UnregisterController.
