@@ -4,11 +4,13 @@
 //! - `produce TOPIC PARTITION COUNT [CODEC]`: produces records with kcat;
 //! - `transaction ID TOPIC END`: writes a transaction to partition 0. END is `commit`, `abort`, `open`,
 //!   or `hanging` (open, but the partition was never added to the transaction);
+//! - `request KEY VERSION JSON`: sends a request in a flexible version, and prints the response;
 //! - `ottla ARGS`: runs a command of `ottla` against the broker;
 //! - `file NAME TEXT`: writes a file. In later arguments, `{dir}` stands for the file's directory, and `{data}-0` and
 //!   `{data}-1` for the broker's log directories;
 //! - `save NAME COMMAND`: runs a command and also writes its output to a file;
 //! - `member NAME ARGS`: starts a console consumer that runs in parallel with the following commands;
+//!   `share-member` starts a share consumer;
 //! - `ended NAME`: waits for that consumer to end and returns its output;
 //! - `kill NODE`, `stop NODE`, `start NODE`: kills, stops or starts a node of a cluster;
 //! - `await REGEX COMMAND`: repeats a command until its output matches.
@@ -77,10 +79,10 @@ pub fn compare(harness: &Harness, name: &str, script: &str, tested: &Target, ref
 fn is_read_only(line: &str) -> bool {
     let tool = line.split_whitespace().next().unwrap_or_default();
     match tool {
-        "member" | "ended" => false,
+        "member" | "share-member" | "share-consume" | "ended" => false,
         // A consumer in a group commits offsets, so it must not be run again.
         "consume" => !line.contains("--group"),
-        "kill" | "stop" | "start" | "transaction" => false,
+        "kill" | "stop" | "start" | "transaction" | "request" => false,
         "ottla" if line.starts_with("ottla consume ") => !line.contains("--group"),
         "ottla" => {
             let verbs = [" list", " describe", " get", " diff", " why", " consume", " producers", " hanging"];

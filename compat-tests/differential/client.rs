@@ -166,6 +166,14 @@ impl Client {
         self.normalizer.name_port(port, name)
     }
 
+    /// Registers `name` as the placeholder for `text` in recorded responses.
+    ///
+    /// # Errors
+    /// Never fails in practice: an escaped text is a valid regular expression.
+    pub fn name_text(&mut self, text: &str, name: &str) -> Result<()> {
+        self.normalizer.name_text(text, name)
+    }
+
     /// Returns the cluster id.
     ///
     /// # Errors
@@ -510,7 +518,7 @@ impl Client {
     }
 
     fn record(&mut self, label: &str, key: i16, version: i16, lines: Vec<String>) {
-        let api = kafka_protocol::messages::ApiKey::try_from(key).map_or("?".to_owned(), |key| format!("{key:?}"));
+        let api = wire::ApiKey::try_from(key).map_or("?".to_owned(), |key| format!("{key:?}"));
         self.push(&format!("{api} v{version} {label}"), Some((key, version)), lines);
     }
 

@@ -87,6 +87,11 @@ const SETS: &[(&str, &[Row])] = &[
     ("allowed for another user", &[(TOPICS, TOPIC, LITERAL, "User:bob", "*", ALL, ALLOW)]),
     ("allowed from another host", &[(TOPICS, TOPIC, LITERAL, PRINCIPAL, "10.0.0.1", ALL, ALLOW)]),
     ("allowed from this host", &[(TOPICS, TOPIC, LITERAL, PRINCIPAL, "127.0.0.1", ALL, ALLOW)]),
+    ("allowed from this subnet", &[(TOPICS, TOPIC, LITERAL, PRINCIPAL, "127.0.0.0/8", ALL, ALLOW)]),
+    (
+        "denied from this subnet",
+        &[allow(TOPICS, TOPIC, ALL), (TOPICS, TOPIC, LITERAL, PRINCIPAL, "127.000.000.002/30", ALL, DENY)],
+    ),
     ("describe the group", &[allow(GROUPS, GROUP, DESCRIBE)]),
     ("read the group", &[allow(GROUPS, GROUP, READ)]),
     ("read the group and the topic", &[allow(GROUPS, GROUP, READ), allow(TOPICS, TOPIC, READ)]),
@@ -118,15 +123,7 @@ const SETS: &[(&str, &[Row])] = &[
 /// # Errors
 /// The node does not start.
 pub fn run(kind: Kind, dir: &Path, layout: Layout) -> Result<(Vec<Step>, Vec<i16>)> {
-    let sasl_port = port::free()?;
-    let module = "org.apache.kafka.common.security.plain.PlainLoginModule";
-    let layout = layout
-        .with_listener("USERS", "SASL_PLAINTEXT", sasl_port)
-        .with("listener.name.users.sasl.enabled.mechanisms", "PLAIN")
-        .with("listener.name.users.plain.sasl.jaas.config", &format!("{module} required user_{USER}=\"secret\";"))
-        .with("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer")
-        .with("delegation.token.secret.key", "secret")
-        .with("super.users", "User:ANONYMOUS");
+    let (layout, sasl_port) = with_users(layout)?;
     let mut client = Client::new(Node::new(dir, layout)?.start(kind)?)?;
     let client = &mut client;
     client.name_port(sasl_port, "USERS_PORT")?;
@@ -147,6 +144,20 @@ pub fn run(kind: Kind, dir: &Path, layout: Layout) -> Result<(Vec<Step>, Vec<i16
     let served = client.advertised()?.into_iter().map(|(key, _, _)| key);
     let is_tried = |key: &i16| [generated::APIS, MORE_APIS, FREE_APIS].concat().contains(key);
     Ok((client.take_steps(), served.filter(|key| !is_tried(key)).collect()))
+}
+
+/// Adds an authorizer, and a listener on which [`USER`] logs in. Returns the port of that listener too.
+pub fn with_users(layout: Layout) -> Result<(Layout, u16)> {
+    let sasl_port = port::free()?;
+    let module = "org.apache.kafka.common.security.plain.PlainLoginModule";
+    let layout = layout
+        .with_listener("USERS", "SASL_PLAINTEXT", sasl_port)
+        .with("listener.name.users.sasl.enabled.mechanisms", "PLAIN")
+        .with("listener.name.users.plain.sasl.jaas.config", &format!("{module} required user_{USER}=\"secret\";"))
+        .with("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer")
+        .with("delegation.token.secret.key", "secret")
+        .with("super.users", "User:ANONYMOUS");
+    Ok((layout, sasl_port))
 }
 
 /// Creates, renews, describes and expires delegation tokens.
@@ -300,6 +311,8 @@ fn acls(client: &mut Client) -> Result<()> {
         ("operation 99", allow(TOPICS, "a", 99)),
         ("permission any", (TOPICS, "a", LITERAL, PRINCIPAL, "*", READ, 1)),
         ("an empty host", (TOPICS, "a", LITERAL, PRINCIPAL, "", READ, ALLOW)),
+        ("a subnet with too long a prefix", (TOPICS, "a", LITERAL, PRINCIPAL, "10.0.0.0/33", READ, ALLOW)),
+        ("a subnet without an address", (TOPICS, "a", LITERAL, PRINCIPAL, "::g/8", READ, ALLOW)),
     ];
     for v in 1..=3 {
         client.send("no ACLs", v, &CreateAclsRequest::default())?;

@@ -9,6 +9,7 @@ use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableT
 use kafka_protocol::messages::*;
 use kafka_protocol::protocol::{Request, StrBytes};
 use uuid::Uuid;
+use wire::ApiKey;
 
 use super::TOPIC;
 use crate::differential::{Names, one_of_each_named};
@@ -21,12 +22,16 @@ use crate::schema::Schemas;
 const GENERATED: &[&[i16]] = &[
     // Groups and their offsets.
     &[8, 9, 10, 11, 12, 13, 14, 15, 16, 42, 47, 68, 69],
+    // Streams groups.
+    &[88, 89, 93],
     // Transactions.
     &[22, 24, 25, 26, 27, 28, 65, 66],
+    // Share groups and their coordinator.
+    &[76, 77, 83, 84, 85, 86, 87, 90, 91, 92],
     // SASL, ACLs, delegation tokens and SCRAM credentials.
     &[17, 29, 30, 31, 36, 38, 39, 40, 41, 50, 51],
-    // AlterReplicaLogDirs and client quotas.
-    &[34, 48, 49],
+    // AlterReplicaLogDirs, client quotas and UnregisterController.
+    &[34, 48, 49, 94],
 ];
 
 /// Returns all seed frames with their names (`Api-vN` or `Api-vN-generated`).

@@ -1,19 +1,44 @@
 //! Which of Kafka's schemas are generated, and what Ottla adds to them. Run `cargo x schemas` after a change.
 
-/// The requests and responses of which `kafka-protocol` lacks a version, each with the first version to declare. Each
-/// becomes a module of `wire::messages`.
+/// The requests and responses that do not come from `kafka-protocol`, mostly because it lacks a version, each with the
+/// first version to declare. Each becomes a module of `wire::messages`.
 ///
 /// The name of an API gives both messages, the traits to serve and send them, and both shapes. The name of a single
 /// message gives only its type, for code that converts it to and from the type of `kafka-protocol`.
 pub const MESSAGES: &[(&str, i16)] = &[
+    ("ApiVersions", 0),             // v5: the ids of the cluster and the node (KIP-1242)
     ("BrokerHeartbeat", 0),         // v2: cordoned directories (KIP-1066)
+    ("DeleteGroups", 0),            // v3: error messages (KIP-1331)
     ("DescribeLogDirsResponse", 4), // v5: cordoned directories (KIP-1066)
     ("OffsetCommitRequest", 10),    // v10: topic ids (KIP-848)
     ("OffsetFetchRequest", 10),     // v10: topic ids (KIP-848)
+    ("TxnOffsetCommit", 0),         // v6: topic ids (KIP-1319)
     ("WriteTxnMarkers", 1),         // v2: the transaction version (KIP-1228)
+    // Share groups (KIP-932).
+    ("AlterShareGroupOffsets", 0),
+    ("DeleteShareGroupOffsets", 0),
+    ("DeleteShareGroupState", 0),
+    ("DescribeShareGroupOffsets", 0),
+    ("InitializeShareGroupState", 0),
+    ("ReadShareGroupState", 0),
+    ("ReadShareGroupStateSummary", 0),
+    ("ShareAcknowledge", 0),
+    ("ShareFetch", 0),
+    ("ShareGroupDescribe", 0),
+    ("ShareGroupHeartbeat", 0),
+    ("WriteShareGroupState", 0),
+    // Streams groups (KIP-1071).
+    ("StreamsGroupDescribe", 0),
+    ("StreamsGroupHeartbeat", 0),
+    ("StreamsGroupTopologyDescriptionUpdate", 0),
+    // Changes to the set of controllers (KIP-853).
+    ("AddRaftVoter", 0),
+    ("RemoveRaftVoter", 0),
+    ("UnregisterController", 0),
+    ("UpdateRaftVoter", 0),
 ];
 
-/// A file of records.
+/// A file of records. It declares the files of records in the folder of its name as its modules.
 pub struct Records {
     pub path: &'static str,
     pub doc: &'static str,
@@ -30,7 +55,7 @@ pub const RECORDS: &[Records] = &[
             ZkMigrationStateRecord TopicRecord RemoveTopicRecord PartitionRecord PartitionChangeRecord ClearElrRecord
             ConfigRecord ClientQuotaRecord AccessControlEntryRecord RemoveAccessControlEntryRecord
             UserScramCredentialRecord RemoveUserScramCredentialRecord DelegationTokenRecord RemoveDelegationTokenRecord
-            BeginTransactionRecord EndTransactionRecord AbortTransactionRecord NoOpRecord",
+            BeginTransactionRecord EndTransactionRecord AbortTransactionRecord NoOpRecord UnregisterControllerRecord",
     },
     Records {
         path: "src/groups/records.rs",
@@ -43,6 +68,31 @@ pub const RECORDS: &[Records] = &[
             ConsumerGroupTargetAssignmentMemberKey ConsumerGroupTargetAssignmentMemberValue
             ConsumerGroupCurrentMemberAssignmentKey ConsumerGroupCurrentMemberAssignmentValue
             ConsumerGroupRegularExpressionKey ConsumerGroupRegularExpressionValue",
+    },
+    Records {
+        path: "src/groups/records/share.rs",
+        doc: "The keys and values of share groups in `__consumer_offsets`.",
+        names: "
+            ShareGroupMemberMetadataKey ShareGroupMemberMetadataValue ShareGroupMetadataKey ShareGroupMetadataValue
+            ShareGroupTargetAssignmentMetadataKey ShareGroupTargetAssignmentMetadataValue
+            ShareGroupTargetAssignmentMemberKey ShareGroupTargetAssignmentMemberValue
+            ShareGroupCurrentMemberAssignmentKey ShareGroupCurrentMemberAssignmentValue
+            ShareGroupStatePartitionMetadataKey ShareGroupStatePartitionMetadataValue",
+    },
+    Records {
+        path: "src/share_state/records.rs",
+        doc: "The keys and values of `__share_group_state`.",
+        names: "ShareSnapshotKey ShareSnapshotValue ShareUpdateKey ShareUpdateValue",
+    },
+    Records {
+        path: "src/groups/records/streams.rs",
+        doc: "The keys and values of streams groups in `__consumer_offsets`.",
+        names: "
+            StreamsGroupMetadataKey StreamsGroupMetadataValue StreamsGroupMemberMetadataKey
+            StreamsGroupMemberMetadataValue StreamsGroupTargetAssignmentMetadataKey
+            StreamsGroupTargetAssignmentMetadataValue StreamsGroupTargetAssignmentMemberKey
+            StreamsGroupTargetAssignmentMemberValue StreamsGroupCurrentMemberAssignmentKey
+            StreamsGroupCurrentMemberAssignmentValue StreamsGroupTopologyKey StreamsGroupTopologyValue",
     },
     Records {
         path: "src/groups/protocol/messages.rs",
@@ -75,16 +125,16 @@ pub const SHAPES: &[Shapes] = &[
         with_messages: true,
         names: "
             AddOffsetsToTxn AddPartitionsToTxn AllocateProducerIds AlterClientQuotas AlterConfigs AlterPartition
-            AlterPartitionReassignments AlterReplicaLogDirs AlterUserScramCredentials ApiVersions AssignReplicasToDirs
+            AlterPartitionReassignments AlterReplicaLogDirs AlterUserScramCredentials AssignReplicasToDirs
             BrokerRegistration ConsumerGroupDescribe ConsumerGroupHeartbeat ControllerRegistration CreateAcls
-            CreateDelegationToken CreatePartitions CreateTopics DeleteAcls DeleteGroups DeleteRecords DeleteTopics
+            CreateDelegationToken CreatePartitions CreateTopics DeleteAcls DeleteRecords DeleteTopics
             DescribeAcls DescribeClientQuotas DescribeCluster DescribeConfigs DescribeDelegationToken DescribeGroups
             DescribeLogDirs DescribeProducers DescribeQuorum DescribeTopicPartitions DescribeTransactions
             DescribeUserScramCredentials ElectLeaders EndTxn Envelope ExpireDelegationToken Fetch FetchSnapshot
             FindCoordinator GetTelemetrySubscriptions Heartbeat IncrementalAlterConfigs InitProducerId JoinGroup
             LeaveGroup ListConfigResources ListGroups ListOffsets ListPartitionReassignments ListTransactions Metadata
             OffsetCommit OffsetDelete OffsetFetch OffsetForLeaderEpoch Produce PushTelemetry RenewDelegationToken
-            SaslAuthenticate SaslHandshake SyncGroup TxnOffsetCommit UnregisterBroker UpdateFeatures",
+            SaslAuthenticate SaslHandshake SyncGroup UnregisterBroker UpdateFeatures",
     },
     Shapes {
         path: "src/wire/response_shapes.rs",
@@ -92,7 +142,7 @@ pub const SHAPES: &[Shapes] = &[
         suffix: "Response",
         with_messages: true,
         names: "
-            AddPartitionsToTxn AllocateProducerIds AlterConfigs AlterPartition ApiVersions AssignReplicasToDirs
+            AddPartitionsToTxn AllocateProducerIds AlterConfigs AlterPartition AssignReplicasToDirs
             BrokerRegistration ControllerRegistration CreateTopics DeleteTopics DescribeQuorum Envelope Fetch
             FetchSnapshot IncrementalAlterConfigs ListOffsets Metadata SaslAuthenticate SaslHandshake",
     },
@@ -104,7 +154,7 @@ pub const SHAPES: &[Shapes] = &[
         names: "
             AlterClientQuotas AlterPartitionReassignments AlterReplicaLogDirs AlterUserScramCredentials
             ConsumerGroupDescribe ConsumerGroupHeartbeat CreateAcls CreateDelegationToken CreatePartitions DeleteAcls
-            DeleteGroups DeleteRecords DescribeAcls DescribeClientQuotas DescribeCluster DescribeConfigs
+            DeleteRecords DescribeAcls DescribeClientQuotas DescribeCluster DescribeConfigs
             DescribeDelegationToken DescribeGroups DescribeLogDirs DescribeProducers DescribeTopicPartitions
             DescribeTransactions DescribeUserScramCredentials ElectLeaders ExpireDelegationToken FindCoordinator
             InitProducerId LeaveGroup ListConfigResources ListGroups ListPartitionReassignments ListTransactions
@@ -120,11 +170,12 @@ pub const SHAPES: &[Shapes] = &[
 ];
 
 /// The types of the `model` crate, each with the type of Kafka's that it stands for and the fields that get it. A field
-/// is selected by `name`, `Structure.name`, `*end_of_name` or `@entityType`.
+/// is selected by `name`, `Structure.name`, `*end_of_name` or `@entityType`. The first entry that selects it counts.
 pub const TYPES: &[(&str, &str, &str)] = &[
+    ("i32", "int32", "TopicInfo.partitions"), // A number of partitions.
     ("BrokerEpoch", "int64", "broker_epoch FenceBrokerRecord.epoch UnfenceBrokerRecord.epoch"),
     ("LeaderEpoch", "int32", "*leader_epoch"),
-    ("NodeId", "int32", "@brokerId controller_id isr"),
+    ("NodeId", "int32", "@brokerId controller_id isr leader_id node_id voter_id"),
     ("Offset", "int64", "*offset"),
     ("PartitionEpoch", "int32", "partition_epoch"),
     ("PartitionIndex", "int32", "partition partitions partition_id partition_ids partition_index partition_indexes"),
@@ -133,6 +184,7 @@ pub const TYPES: &[(&str, &str, &str)] = &[
     ("Timestamp", "int64", "*timestamp *timestamp_ms"),
     ("TopicId", "uuid", "topic_id"),
     ("TopicName", "string", "@topicName topic topics topic_name subscribed_topic_names"),
+    ("TopicName", "string", "source_topics repartition_sink_topics TopicInfo.name"),
 ];
 
 /// Tagged fields that are null when they are absent, although Kafka reads an empty list. Both mean "not recorded".

@@ -11,6 +11,8 @@ mod process;
 mod rates;
 mod replicas;
 mod requests;
+mod share_groups;
+mod streams_groups;
 mod subscriptions;
 #[cfg(test)]
 mod tests;
@@ -26,7 +28,6 @@ use config::{METRICS_NAMING, NodeConfig};
 use host::clock::{Instant, monotonic};
 use host::net::{Listener, SocketOptions};
 use host::task::Worker;
-use kafka_protocol::messages::ApiKey;
 use model::NodeId;
 use net::ConnectionCounts;
 use parking_lot::Mutex;
@@ -36,12 +37,14 @@ use telemetry::clients::ClientTelemetry;
 use telemetry::{ChannelMetrics, Naming, Page, RequestMetrics};
 use tokio::sync::watch;
 use web::{PageFuture, StatusCode};
-use wire::Context;
+use wire::{ApiKey, Context};
 
 use crate::groups::GroupCoordinators;
 use crate::lifecycle::BrokerLifecycle;
 use crate::peers::Connector;
+use crate::share::Share;
 use groups::Groups;
+pub use groups::end_offsets;
 use metadata::UncleanElections;
 use rates::Rates;
 
@@ -83,6 +86,7 @@ pub fn request_slot(context: &Context) -> Option<usize> {
 pub struct BrokerSources {
     pub replicas: Arc<ReplicaManager>,
     pub groups: Arc<GroupCoordinators>,
+    pub share: Arc<Share>,
     pub metrics: Arc<BrokerMetrics>,
     pub lifecycle: Arc<BrokerLifecycle>,
     pub connector: Connector,
@@ -208,6 +212,8 @@ impl NodePages {
             metadata::write_cluster(&mut page, &applied.image, status.active, unclean_elections);
         }
         let (Some((broker, connections)), Some(pool)) = (broker, &self.pool) else { return page.into_text() };
+        share_groups::write(&mut page, &broker.groups, &broker.share.coordinators).await;
+        streams_groups::write(&mut page, &broker.groups).await;
         requests::write(&mut page, broker, connections, self.starts_interval());
         let groups = Groups::collect(&broker.replicas, &broker.groups, pool).await;
         // Write the remaining metrics on a blocking thread: thousands of partitions take milliseconds to format.

@@ -5,7 +5,6 @@ use std::sync::{Arc, Weak};
 use config::NodeConfig;
 use controller_server::{Controllers, is_forwardable};
 use host::task::BoxFuture;
-use kafka_protocol::messages::ApiKey;
 use model::NodeId;
 use replicas::{DelayedFetchLimit, MetadataCache, Published, ReplicaManager};
 use replication::fetch_sessions::FetchSessions;
@@ -13,13 +12,14 @@ use requests::admission::LONG_REQUEST_ENTRIES;
 use requests::own_requests::handle_own;
 use requests::{Admission, Authorization, FileSlice};
 use wire::client::ClientRequest;
-use wire::{ApiRequestHandler, Context, Handle, ServeResult, ThrottleTime, Work};
+use wire::{ApiKey, ApiRequestHandler, Context, Handle, ServeResult, ThrottleTime, Work};
 
 use crate::client_quotas::QuotaManagers;
 use crate::groups::GroupCoordinators;
 use crate::metrics::BrokerMetrics;
 use crate::peers::{Connector, OwnHandler};
 use crate::security::Security;
+use crate::share::Share;
 use crate::transactions::TransactionCoordinators;
 
 /// The components that request handlers use. None of them knows the node.
@@ -29,6 +29,7 @@ pub struct Node {
     pub replicas: Arc<ReplicaManager>,
     pub groups: Arc<GroupCoordinators>,
     pub transactions: Arc<TransactionCoordinators>,
+    pub share: Arc<Share>,
     pub security: Arc<Security>,
     pub quotas: Arc<QuotaManagers>,
     /// The channel to the active controller.
@@ -93,18 +94,22 @@ impl Node {
     pub fn new(replicas: Arc<ReplicaManager>, security: Security, connector: &Connector) -> Arc<Self> {
         let (metadata, config) = (replicas.metadata.clone(), replicas.metadata.config());
         let sessions = FetchSessions::new(usize::try_from(config.fetch.session_cache_slots).unwrap_or(0));
-        Arc::new_cyclic(|me: &Weak<Self>| Self {
-            me: me.clone(),
-            groups: Arc::new(GroupCoordinators::new(&config)),
-            transactions: Arc::new(TransactionCoordinators::new(connector, me.clone(), me.clone())),
-            security: Arc::new(security),
-            quotas: QuotaManagers::new(&config, &metadata.published().image),
-            controllers: connector.controllers.clone(),
-            metrics: Arc::default(),
-            fetches: Fetches { sessions, delayed_limit: DelayedFetchLimit::default() },
-            admission: Admissions::default(),
-            metadata,
-            replicas,
+        Arc::new_cyclic(|me: &Weak<Self>| {
+            let share = Arc::new(Share::new(connector, me));
+            Self {
+                me: me.clone(),
+                groups: Arc::new(GroupCoordinators::new(&config, share.persister.clone())),
+                share,
+                transactions: Arc::new(TransactionCoordinators::new(connector, me.clone(), me.clone())),
+                security: Arc::new(security),
+                quotas: QuotaManagers::new(&config, &metadata.published().image),
+                controllers: connector.controllers.clone(),
+                metrics: Arc::default(),
+                fetches: Fetches { sessions, delayed_limit: DelayedFetchLimit::default() },
+                admission: Admissions::default(),
+                metadata,
+                replicas,
+            }
         })
     }
 

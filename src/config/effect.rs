@@ -33,14 +33,17 @@ const NO_LINGER: &str = "records are appended immediately";
 const FOR_TESTS: &str = "it exists for Apache Kafka's own tests";
 const NO_TIERS: &str = "tiered storage is not supported";
 const NO_SHARE_GROUPS: &str = "share groups are not supported";
-const NO_STREAMS_GROUPS: &str = "streams groups are not supported";
+const NO_WARMUPS: &str = "as in Apache Kafka 4.4, no warm-up tasks are assigned";
 
 /// The refused keys, with the reason and the harmless values.
 const REFUSED: &[(&str, &str, &[&str])] = &[
     ("create.topic.policy.class.name", NO_JAVA, &[]),
     ("alter.config.policy.class.name", NO_JAVA, &[]),
+    ("group.share.persister.class.name", NO_JAVA, &[]),
+    ("group.share.assignors", NO_JAVA, &["org.apache.kafka.coordinator.group.assignor.SimpleAssignor"]),
     ("principal.builder.class", NO_JAVA, &[]),
     ("client.quota.callback.class", NO_JAVA, &[]),
+    ("group.streams.topology.description.plugin.class", NO_JAVA, &[]),
     (
         "sasl.oauthbearer.jwt.validator.class",
         NO_JAVA,
@@ -70,6 +73,11 @@ const IGNORED: &[(&str, &str)] = &[
     ("queued.max.requests", NO_POOLS),
     ("group.coordinator.threads", NO_POOLS),
     ("group.coordinator.background.threads", NO_POOLS),
+    ("group.consumer.assignor.offload.enable", NO_POOLS),
+    ("share.coordinator.threads", NO_POOLS),
+    ("group.share.assignor.offload.enable", NO_POOLS),
+    ("share.assignor.offload.enable", NO_POOLS),
+    ("consumer.assignor.offload.enable", NO_POOLS),
     ("compression.lz4.level", "lz4 always uses its fast mode"),
     ("security.providers", NO_JAVA),
     ("metric.reporters", NO_JAVA),
@@ -85,6 +93,7 @@ const IGNORED: &[(&str, &str)] = &[
     ("sasl.kerberos.ticket.renew.", NO_RENEWAL),
     ("sasl.kerberos.min.time.before.relogin", NO_RENEWAL),
     ("sasl.oauthbearer.assertion.", "tokens are requested with a client secret, not with an assertion"),
+    ("sasl.oauthbearer.allow.unverified.", "the expected audience and issuer are optional"),
     ("sasl.login.connect.timeout.ms", FIXED_TIME),
     ("sasl.login.read.timeout.ms", FIXED_TIME),
     ("sasl.login.retry.", FIXED_TIME),
@@ -100,6 +109,9 @@ const IGNORED: &[(&str, &str)] = &[
     ("delete.records.purgatory.", NO_PURGING),
     ("group.coordinator.append.linger.ms", NO_LINGER),
     ("group.coordinator.cached.buffer.max.bytes", NO_LINGER),
+    ("share.coordinator.append.linger.ms", NO_LINGER),
+    ("share.coordinator.cached.buffer.max.bytes", NO_LINGER),
+    ("group.share.initialize.retry.interval.ms", "a failed initialization is repeated at the next heartbeat"),
     ("controller.quorum.append.linger.ms", NO_LINGER),
     ("metadata.max.idle.interval.ms", "an idle controller writes no records"),
     ("controller.quorum.auto.join.enable", "adding voters at runtime is not supported"),
@@ -108,13 +120,15 @@ const IGNORED: &[(&str, &str)] = &[
     ("unstable.", FOR_TESTS),
     ("internal.metadata.", FOR_TESTS),
     ("remote.", NO_TIERS),
+    ("log.remote.", NO_TIERS),
     ("log.local.retention.", NO_TIERS),
     ("local.retention.", NO_TIERS),
     ("follower.fetch.last.tiered.offset.enable", NO_TIERS),
-    ("group.share.", NO_SHARE_GROUPS),
-    ("share.", NO_SHARE_GROUPS),
-    ("group.streams.", NO_STREAMS_GROUPS),
-    ("streams.", NO_STREAMS_GROUPS),
+    ("errors.deadletterqueue.", NO_SHARE_GROUPS),
+    ("group.streams.num.warmup.replicas", NO_WARMUPS),
+    ("streams.num.warmup.replicas", NO_WARMUPS),
+    ("group.streams.assignor.offload.enable", NO_POOLS),
+    ("streams.assignor.offload.enable", NO_POOLS),
 ];
 
 impl Key {

@@ -47,6 +47,7 @@ const REMOVED: &[(&str, &str)] = &[
 ];
 
 const DEPRECATED: &[(&str, &str)] = &[
+    ("broker.id", "use node.id"),
     ("log.cleaner.enable", "from Kafka 5.0 on, the log cleaner is always enabled"),
     ("group.coordinator.rebalance.protocols", "from Kafka 5.0 on, the feature group.version selects the protocols"),
 ];
@@ -80,7 +81,6 @@ pub fn lint(pairs: &[(String, String)], environment: &dyn Environment) -> Vec<Fi
         } else if NodeConfig::is_unknown(name) {
             let message = match hint(name) {
                 Hint::Similar(similar) => format!("unknown; did you mean {similar}?"),
-                Hint::Newer => "this key is from a newer Apache Kafka".to_owned(),
                 Hint::None => "unknown".to_owned(),
             };
             add(FindingKind::Unknown, Some(name), message);

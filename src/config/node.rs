@@ -10,7 +10,8 @@ use crate::layers::{Layers, Resolved, Settings, usable};
 use crate::listeners::{Listeners, ip_overrides};
 use crate::sections::{
     ControllerQuorumConfig, DelegationTokensConfig, FetchConfig, GroupCoordinatorConfig, KraftConfig, QuotasConfig,
-    ReplicationConfig, ServerConfig, ServerLogsConfig, SocketConfig, TopicsConfig, TransactionsConfig,
+    ReplicationConfig, ServerConfig, ServerLogsConfig, ShareGroupsConfig, SocketConfig, StreamsGroupsConfig,
+    TopicsConfig, TransactionsConfig,
 };
 use crate::{ConfigError, Hint, Scope, Value, address, hint, parse_override, parse_properties, rules};
 
@@ -28,7 +29,6 @@ pub const CONSOLE_ENABLE: &str = "ottla.console.enable";
 
 /// The key for the URL of the schema registry that the console uses.
 pub const SCHEMA_REGISTRY_URL: &str = "ottla.schema.registry.url";
-const MAX_DECOMPRESSED_MESSAGE_BYTES: &str = "max.decompressed.message.bytes";
 
 /// The configuration of a node (`KafkaConfig`). Use [`Self::value`] for keys that have no field in this struct.
 #[derive(Clone, Debug)]
@@ -60,10 +60,6 @@ pub struct NodeConfig {
     pub schema_registry_url: Option<String>,
     /// `ottla.metrics.naming`: the metric naming scheme.
     pub metrics_naming: Option<String>,
-    /// `max.decompressed.message.bytes`, the size limit of a decompressed record. The key was added in Apache Kafka
-    /// 4.3.2, so it is not in the `table` module, which lists the keys of 4.3.1. In Ottla the limit is static and
-    /// applies to all topics.
-    pub max_decompressed_message_bytes: i32,
     /// `max.connections.per.ip.overrides`.
     pub max_connections_per_ip_overrides: BTreeMap<String, i32>,
     /// Sockets, connections, request queue.
@@ -80,6 +76,10 @@ pub struct NodeConfig {
     pub replication: ReplicationConfig,
     /// The group coordinator.
     pub groups: GroupCoordinatorConfig,
+    /// The members of share groups, and the share coordinator.
+    pub share_groups: ShareGroupsConfig,
+    /// Streams groups.
+    pub streams_groups: StreamsGroupsConfig,
     /// Producers and transactions.
     pub transactions: TransactionsConfig,
     /// Broker registration, heartbeats and the metadata log.
@@ -176,7 +176,6 @@ impl NodeConfig {
             metrics_naming: r.raw.get(METRICS_NAMING).cloned(),
             console_enable: console_enable(r)?,
             schema_registry_url: r.raw.get(SCHEMA_REGISTRY_URL).filter(|url| !url.is_empty()).cloned(),
-            max_decompressed_message_bytes: max_decompressed_message_bytes(r)?,
             max_connections_per_ip_overrides: ip_overrides(r)?,
             socket: SocketConfig::read(r)?,
             server: ServerConfig::read(r)?,
@@ -185,6 +184,8 @@ impl NodeConfig {
             fetch: FetchConfig::read(r)?,
             replication: ReplicationConfig::read(r)?,
             groups: GroupCoordinatorConfig::read(r)?,
+            share_groups: ShareGroupsConfig::read(r)?,
+            streams_groups: StreamsGroupsConfig::read(r)?,
             transactions: TransactionsConfig::read(r)?,
             kraft: KraftConfig::read(r)?,
             quorum: ControllerQuorumConfig::read(r)?,
@@ -286,11 +287,4 @@ fn console_enable(resolved: &Resolved) -> Result<bool, ConfigError> {
     let Some(value) = resolved.raw.get(CONSOLE_ENABLE) else { return Ok(false) };
     let parsed = value.trim().to_lowercase().parse();
     parsed.map_err(|_| ConfigError::Rule(format!("{CONSOLE_ENABLE}: {value} is neither true nor false")))
-}
-
-fn max_decompressed_message_bytes(resolved: &Resolved) -> Result<i32, ConfigError> {
-    // The default is Java's maximum array size.
-    let Some(value) = resolved.raw.get(MAX_DECOMPRESSED_MESSAGE_BYTES) else { return Ok(i32::MAX - 8) };
-    let parsed = value.trim().parse().ok().filter(|bytes| *bytes >= 0);
-    parsed.ok_or_else(|| ConfigError::Rule(format!("{MAX_DECOMPRESSED_MESSAGE_BYTES}: {value} is not a valid size")))
 }

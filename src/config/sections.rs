@@ -110,6 +110,24 @@ sections! {
         selector_class: Option<String> = "replica.selector.class",
     }
 
+    /// The members of share groups, and the share coordinator.
+    ShareGroupsConfig {
+        share_session_timeout_ms: i32 = "group.share.session.timeout.ms",
+        share_heartbeat_interval_ms: i32 = "group.share.heartbeat.interval.ms",
+        share_assignment_interval_ms: i32 = "group.share.assignment.interval.ms",
+        share_max_size: i32 = "group.share.max.size",
+        state_topic_num_partitions: i32 = "share.coordinator.state.topic.num.partitions",
+        state_topic_replication_factor: i16 = "share.coordinator.state.topic.replication.factor",
+        state_topic_min_isr: i16 = "share.coordinator.state.topic.min.isr",
+        state_topic_segment_bytes: i32 = "share.coordinator.state.topic.segment.bytes",
+        state_topic_compression_codec: i32 = "share.coordinator.state.topic.compression.codec",
+        state_load_buffer_size: i32 = "share.coordinator.load.buffer.size",
+        state_write_timeout_ms: i32 = "share.coordinator.write.timeout.ms",
+        updates_per_snapshot: i32 = "share.coordinator.snapshot.update.records.per.snapshot",
+        prune_interval_ms: i32 = "share.coordinator.state.topic.prune.interval.ms",
+        cold_snapshot_interval_ms: i32 = "share.coordinator.cold.partition.snapshot.interval.ms",
+    }
+
     /// The group coordinator: the offsets topic, classic and consumer groups.
     GroupCoordinatorConfig {
         rebalance_protocols: Vec<String> = "group.coordinator.rebalance.protocols",
@@ -133,6 +151,19 @@ sections! {
         consumer_assignors: Vec<String> = "group.consumer.assignors",
         consumer_migration_policy: String = "group.consumer.migration.policy",
         consumer_regex_refresh_interval_ms: i32 = "group.consumer.regex.refresh.interval.ms",
+    }
+
+    /// Streams groups (KIP-1071).
+    StreamsGroupsConfig {
+        streams_session_timeout_ms: i32 = "group.streams.session.timeout.ms",
+        streams_heartbeat_interval_ms: i32 = "group.streams.heartbeat.interval.ms",
+        streams_assignment_interval_ms: i32 = "group.streams.assignment.interval.ms",
+        streams_initial_rebalance_delay_ms: i32 = "group.streams.initial.rebalance.delay.ms",
+        num_standby_replicas: i32 = "group.streams.num.standby.replicas",
+        rack_aware_assignment_tags: Vec<String> = "group.streams.rack.aware.assignment.tags",
+        streams_task_offset_interval_ms: i32 = "group.streams.task.offset.interval.ms",
+        streams_acceptable_recovery_lag: i64 = "group.streams.acceptable.recovery.lag",
+        streams_max_size: i32 = "group.streams.max.size",
     }
 
     /// Idempotent producers and transactions.
@@ -202,6 +233,7 @@ sections! {
         retention_bytes: i64 = "retention.bytes",
         retention_ms: i64 = "retention.ms",
         max_message_bytes: i32 = "max.message.bytes",
+        max_decompressed_message_bytes: i32 = "max.decompressed.message.bytes",
         index_interval_bytes: i32 = "index.interval.bytes",
         delete_retention_ms: i64 = "delete.retention.ms",
         min_compaction_lag_ms: i64 = "min.compaction.lag.ms",

@@ -9,8 +9,10 @@ mod api_error;
 pub mod batch;
 mod error;
 mod ids;
+pub mod java_order;
 mod numbers;
 mod security;
+mod subnet;
 mod text;
 mod topic;
 mod transaction_check;
@@ -23,6 +25,7 @@ pub use numbers::{
     ProducerIdAndEpoch, Sequence, Timestamp,
 };
 pub use security::{KafkaPrincipal, SecurityProtocol};
+pub use subnet::{InvalidSubnet, Subnet};
 pub use text::cut;
 pub use topic::{CLUSTER_METADATA, InvalidTopicName, TopicName, TopicPartition, collision_key};
 pub use transaction_check::{TransactionCheck, VerificationGuard};

@@ -4,9 +4,9 @@
 //! includes the new records, and an OffsetFetch behind an OffsetCommit returns the new offset. Ottla handles the next
 //! request while a write is still being replicated. To keep Kafka's guarantee, only writes of the same API overlap.
 
-use kafka_protocol::messages::ApiKey;
 use net::RequestOutcome;
 use tokio::sync::watch;
+use wire::ApiKey;
 
 /// The unfinished writes of one connection.
 #[derive(Default)]
@@ -50,5 +50,13 @@ impl WriteOrder {
 /// while its commits time out.
 fn ignores_writes(key: ApiKey) -> bool {
     use ApiKey as K;
-    matches!(key, K::ApiVersions | K::Metadata | K::FindCoordinator | K::Heartbeat | K::ConsumerGroupHeartbeat)
+    matches!(
+        key,
+        K::ApiVersions
+            | K::Metadata
+            | K::FindCoordinator
+            | K::Heartbeat
+            | K::ConsumerGroupHeartbeat
+            | K::StreamsGroupHeartbeat
+    )
 }

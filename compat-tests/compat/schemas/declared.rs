@@ -18,14 +18,22 @@ const SETS: &[Set] = &[
     Set {
         layouts: groups::Record::LAYOUTS,
         must_declare: |schema| {
-            is_record(schema) && !["Share", "Streams", "Transaction"].iter().any(|it| schema.name.starts_with(it))
+            is_record(schema)
+                && !["ShareSnapshot", "ShareUpdate", "Transaction"].iter().any(|it| schema.name.starts_with(it))
         },
+    },
+    Set {
+        layouts: share_state::Record::LAYOUTS,
+        must_declare: |schema| ["ShareSnapshot", "ShareUpdate"].iter().any(|it| schema.name.starts_with(it)),
     },
     Set {
         layouts: transactions::Record::LAYOUTS,
         must_declare: |schema| is_record(schema) && schema.name.starts_with("Transaction"),
     },
     Set { layouts: wire::broker_heartbeat::LAYOUTS, must_declare: |_| false },
+    Set { layouts: wire::messages::delete_groups::LAYOUTS, must_declare: |_| false },
+    Set { layouts: wire::messages::txn_offset_commit::LAYOUTS, must_declare: |_| false },
+    Set { layouts: wire::messages::unregister_controller::LAYOUTS, must_declare: |_| false },
     Set { layouts: wire::txn_markers::LAYOUTS, must_declare: |_| false },
 ];
 

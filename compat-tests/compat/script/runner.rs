@@ -14,11 +14,12 @@ use crate::kit::{Cluster, Output, Stopwatch, Tools, programs, stopwatch};
 use crate::raw::Connection;
 use crate::raw::record::{BatchOptions, Codec, NewRecord};
 use crate::raw::transaction::TransactionalProducer;
+use crate::schema;
 
 /// Kafka's tools: the name used in scripts, the main class, and the option for the broker's address.
 const TOOLS: &[(&str, &str, &str)] = &[
     ("topics", "org.apache.kafka.tools.TopicCommand", "--bootstrap-server"),
-    ("configs", "kafka.admin.ConfigCommand", "--bootstrap-server"),
+    ("configs", "org.apache.kafka.tools.ConfigCommand", "--bootstrap-server"),
     ("offsets", "org.apache.kafka.tools.GetOffsetShell", "--bootstrap-server"),
     ("delete-records", "org.apache.kafka.tools.DeleteRecordsCommand", "--bootstrap-server"),
     ("log-dirs", "org.apache.kafka.tools.LogDirsCommand", "--bootstrap-server"),
@@ -28,6 +29,9 @@ const TOOLS: &[(&str, &str, &str)] = &[
     ("consume", "org.apache.kafka.tools.consumer.ConsoleConsumer", "--bootstrap-server"),
     ("transactions", "org.apache.kafka.tools.TransactionsCommand", "--bootstrap-server"),
     ("groups", "org.apache.kafka.tools.consumer.group.ConsumerGroupCommand", "--bootstrap-server"),
+    ("share-groups", "org.apache.kafka.tools.consumer.group.ShareGroupCommand", "--bootstrap-server"),
+    ("share-consume", "org.apache.kafka.tools.consumer.ConsoleShareConsumer", "--bootstrap-server"),
+    ("streams-groups", "org.apache.kafka.tools.streams.StreamsGroupCommand", "--bootstrap-server"),
     ("all-groups", "org.apache.kafka.tools.GroupsCommand", "--bootstrap-server"),
     ("reassign", "org.apache.kafka.tools.reassign.ReassignPartitionsCommand", "--bootstrap-server"),
     ("acls", "org.apache.kafka.tools.AclCommand", "--bootstrap-server"),
@@ -41,7 +45,7 @@ const TOOLS: &[(&str, &str, &str)] = &[
     ("elect-by", "org.apache.kafka.tools.LeaderElectionCommand", ""),
     ("quorum-by", "org.apache.kafka.tools.MetadataQuorumCommand", ""),
     ("features-by", "org.apache.kafka.tools.FeatureCommand", ""),
-    ("configs-by", "kafka.admin.ConfigCommand", ""),
+    ("configs-by", "org.apache.kafka.tools.ConfigCommand", ""),
     ("consumer-perf", "org.apache.kafka.tools.ConsumerPerformance", "--bootstrap-server"),
 ];
 
@@ -161,9 +165,9 @@ impl<'a> ScriptRunner<'a> {
                 std::fs::write(self.dir.join(name), output.stdout.trim())?;
                 Ok(output)
             }
-            "member" => {
+            "member" | "share-member" => {
                 let (name, words) = name_and_rest()?;
-                let (main, words) = self.words("consume", words)?;
+                let (main, words) = self.words(&tool.replace("member", "consume"), words)?;
                 let words: Vec<&str> = words.iter().map(String::as_str).collect();
                 self.members().insert(name.to_owned(), self.tools.begin(main, &words)?);
                 Ok(silent)
@@ -189,6 +193,14 @@ impl<'a> ScriptRunner<'a> {
             "ottla" => {
                 let address = ["--bootstrap-server", self.target.address.as_str()];
                 programs::ottla(&rest.split_whitespace().chain(address).collect::<Vec<_>>(), b"")
+            }
+            "request" => {
+                let (key, rest) = name_and_rest()?;
+                let (version, json) = rest.split_once(' ').context("usage: request KEY VERSION JSON")?;
+                let connection = &mut Connection::open(&self.target.address)?;
+                let response =
+                    schema::json::call(connection, key.parse()?, version.parse()?, &serde_json::from_str(json)?)?;
+                Ok(Output { stdout: response.lines().join("\n"), ..silent })
             }
             "produce" => self.produce(rest),
             "transaction" => self.write_transaction(rest).map(|()| silent),

@@ -9,11 +9,12 @@ use std::time::Duration;
 
 use client::{Address, Pool};
 use host::task::{JoinSet, Worker};
-use kafka_protocol::messages::{ApiKey, DescribeClusterRequest};
+use kafka_protocol::messages::DescribeClusterRequest;
 use model::{PartitionIndex, TopicName};
 use parking_lot::Mutex;
 use replicas::{MetadataCache, ReplicaManager};
 use telemetry::activity::{Activity, BrokerSample, GroupSample, INTERVAL_MS, Requests, Sample, TopicSample};
+use wire::ApiKey;
 use wire::own_fields::{self, OwnField};
 
 use super::{BrokerMetrics, BrokerSources, groups};
@@ -193,7 +194,7 @@ async fn sample(own: &BrokerSources, pool: &Arc<Pool>) -> Sample {
 
     let groups = || reports.iter().flat_map(|(_, report)| &report.groups);
     let partitions: BTreeSet<_> = groups().flat_map(GroupReport::offsets).map(|(partition, _)| partition).collect();
-    let ends = groups::end_offsets(&own.replicas, pool, partitions).await;
+    let ends = groups::end_offsets(&own.replicas, pool, partitions, groups::TIMEOUT).await;
     for group in groups() {
         let mut progress = GroupSample { lag: Some(0), ..GroupSample::default() };
         for (partition, offset) in group.offsets() {

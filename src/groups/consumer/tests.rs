@@ -59,6 +59,7 @@ impl Kit {
         for effect in step.effects.into_iter().chain(self.shard.on_committed(self.shard.next_offset())) {
             match effect {
                 Effect::RefreshRegexes(regex_refresh) => responses.extend(self.event(regex_refresh.run())),
+                Effect::ChangeShareState(change) => panic!("a consumer group has no share state: {change:?}"),
                 Effect::Response { to, body } => responses.push((to, body)),
             }
         }
@@ -272,6 +273,7 @@ fn a_transactional_commit_with_a_future_epoch_fails_with_illegal_generation() {
         member: "m1".into(),
         instance: None,
         generation: epoch + 1,
+        knows_epochs: false,
         topics: vec![],
         check: model::TransactionCheck::Ongoing,
     });

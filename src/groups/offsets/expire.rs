@@ -23,8 +23,10 @@ impl Groups {
     /// Deletes expired offsets, and groups with neither members nor offsets
     /// (`GroupCoordinatorShard.cleanupGroupMetadata`).
     pub(crate) fn expire(&mut self, state: &State, now: Timestamp, out: &mut Decision) {
-        for (id, group) in state.groups.iter().filter(|(id, _)| !state.unsupported.contains_key(*id)) {
-            if self.expire_offsets(state, now, id, group, out) && self.is_empty(id, group) {
+        for (id, group) in &state.groups {
+            // A share group never expires: its progress is at the share coordinators, not in committed offsets.
+            let may_expire = !matches!(group, Group::Share(_));
+            if may_expire && self.expire_offsets(state, now, id, group, out) && self.is_empty(id, group) {
                 self.delete_group(id, group, out);
             }
         }
@@ -68,7 +70,11 @@ impl Groups {
     /// subscribes to. Returns `None` if no offsets expire in the group's current state
     /// (`ClassicGroup.offsetExpirationCondition`).
     fn expiration_base(&self, id: &GroupId, group: &Group) -> Option<ExpirationBase> {
-        let Group::Classic(saved) = group else { return Some(ExpirationBase::Commit) };
+        let saved = match group {
+            Group::Share(_) => return None,
+            Group::Classic(saved) => saved,
+            Group::Consumer(_) | Group::Streams(_) => return Some(ExpirationBase::Commit),
+        };
         let (state, is_simple_group, since) = match self.classic_group(id) {
             None => {
                 let since = Some(saved.current_state_timestamp).filter(|it| it.0 != -1);

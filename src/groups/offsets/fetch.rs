@@ -9,10 +9,11 @@ impl Groups {
     /// Returns committed offsets. A group that does not exist is not an error: it simply has no offsets.
     pub(crate) fn offset_fetch(&self, state: &State, request: &OffsetFetch) -> Result<Vec<FetchedTopic>, ErrorCode> {
         match state.group(&request.group) {
-            None | Some(Group::Classic(_)) => {}
+            None | Some(Group::Classic(_) | Group::Share(_)) => {}
             Some(Group::Consumer(group)) => {
                 group.check_offset_fetch(request.member.as_deref(), request.member_epoch)?
             }
+            Some(Group::Streams(group)) => group.check_offset_fetch(request.member.as_deref(), request.member_epoch)?,
         }
         let fetched = |name: &TopicName, index: PartitionIndex, committed: Option<&CommittedOffset>| {
             if request.require_stable && state.offsets.is_unstable(&request.group, name, index) {

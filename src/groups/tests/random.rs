@@ -165,7 +165,7 @@ struct World {
 fn responses(effects: Vec<Effect>) -> impl Iterator<Item = (Token, Response)> {
     effects.into_iter().filter_map(|effect| match effect {
         Effect::Response { to, body } => Some((to, body)),
-        Effect::RefreshRegexes(_) => None,
+        Effect::RefreshRegexes(_) | Effect::ChangeShareState(_) => None,
     })
 }
 
@@ -421,8 +421,16 @@ impl World {
                 let producer = ProducerIdAndEpoch { id: ProducerId(producer), epoch: ProducerEpoch(0) };
                 let group_id = GROUPS[group].into();
                 let check = TransactionCheck::Ongoing;
-                let request =
-                    TxnOffsetCommit { group: group_id, producer, member, instance, generation, topics, check };
+                let request = TxnOffsetCommit {
+                    group: group_id,
+                    producer,
+                    member,
+                    instance,
+                    generation,
+                    knows_epochs: false,
+                    topics,
+                    check,
+                };
                 self.send(group, 9, Request::TxnOffsetCommit(request));
             }
             Action::End { producer, commit } => {

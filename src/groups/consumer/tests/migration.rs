@@ -88,6 +88,7 @@ impl Scenario {
     fn expect(&mut self, expected: Expect) {
         let summary = match self.kit.shard.latest().group("g") {
             None => "no group".to_owned(),
+            Some(other @ (Group::Share(_) | Group::Streams(_))) => format!("{} group", other.type_name()),
             Some(Group::Classic(saved)) => format!("classic group, {} members in its record", saved.members.len()),
             Some(Group::Consumer(group)) => {
                 let member = |it: &Arc<super::super::Member>| {
