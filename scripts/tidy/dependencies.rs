@@ -18,6 +18,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("controller", &["model", "machine", "metadata", "config", "quotas", "security"]),
     ("groups", &["model", "machine", "wire"]),
     ("replication", &["model"]),
+    ("share", &["model", "share_state"]),
     ("security", &["model", "metadata"]),
     ("transactions", &["model", "machine", "wire"]),
     ("host", &["model", "config"]),
@@ -107,6 +108,7 @@ const ALL_BELOW_BROKER: &[&str] = &[
     "requests",
     "controller_server",
     "replicas",
+    "share",
     "coordinator_runtime",
 ];
 
@@ -141,6 +143,7 @@ pub const PURE: &[&str] = &[
     "groups",
     "quotas",
     "replication",
+    "share",
     "security",
     "transactions",
 ];

@@ -141,6 +141,12 @@ impl QuotaManagers {
         Some(time)
     }
 
+    /// Charges a ShareFetch response to the consumer's quota, and returns the throttle time. The records are sent in
+    /// any case: they are acquired, and would otherwise come back only when their locks expire.
+    pub fn record_share_fetch(&self, context: &Context, bytes: usize) -> Duration {
+        self.fetch.record(context, bytes as f64)
+    }
+
     /// Returns the size of the largest single response that stays within the consumer's quota. A larger response would
     /// be throttled on every attempt, and the consumer would never progress.
     pub fn max_fetch_bytes(&self, context: &Context) -> i32 {

@@ -25,6 +25,7 @@ mod lint;
 mod listeners;
 mod node;
 mod number;
+mod offset_reset;
 mod order;
 pub mod preset;
 mod properties;
@@ -49,6 +50,7 @@ pub use layers::{Layers, Settings};
 pub use lint::{Finding, FindingKind, lint};
 pub use listeners::Listeners;
 pub use node::{CONSOLE_ENABLE, METRICS_LISTENER, METRICS_NAMING, NodeConfig};
+pub use offset_reset::OffsetReset;
 pub use properties::{decode_properties, parse_override, parse_properties};
 pub use providers::{Environment, resolve_dynamic, resolve_providers};
 pub use sections::{

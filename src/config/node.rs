@@ -71,6 +71,8 @@ pub struct NodeConfig {
     pub logs: ServerLogsConfig,
     /// Fetch requests and sessions.
     pub fetch: FetchConfig,
+    /// The delivery of records to share groups.
+    pub share_delivery: crate::sections::ShareDeliveryConfig,
     /// Replication and leader election.
     pub replication: ReplicationConfig,
     /// The group coordinator.
@@ -177,6 +179,7 @@ impl NodeConfig {
             topics: TopicsConfig::read(r)?,
             logs: ServerLogsConfig::read(r)?,
             fetch: FetchConfig::read(r)?,
+            share_delivery: crate::sections::ShareDeliveryConfig::read(r)?,
             replication: ReplicationConfig::read(r)?,
             groups: GroupCoordinatorConfig::read(r)?,
             transactions: TransactionsConfig::read(r)?,

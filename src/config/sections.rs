@@ -84,6 +84,16 @@ sections! {
         remote_storage_enable: bool = "remote.log.storage.system.enable",
     }
 
+    /// The delivery of records to share groups, and their dead letter queues.
+    ShareDeliveryConfig {
+        record_lock_duration_ms: i32 = "group.share.record.lock.duration.ms",
+        delivery_count_limit: i32 = "group.share.delivery.count.limit",
+        partition_max_record_locks: i32 = "group.share.partition.max.record.locks",
+        max_share_sessions: i32 = "group.share.max.share.sessions",
+        dead_letter_auto_create: bool = "errors.deadletterqueue.auto.create.topics.enable",
+        dead_letter_topic_prefix: String = "errors.deadletterqueue.topic.name.prefix",
+    }
+
     /// Fetch requests and sessions.
     FetchConfig {
         max_bytes: i32 = "fetch.max.bytes",

@@ -107,7 +107,7 @@ impl Validator {
                     "{name} must be the literal '*' or a list of replicas in the following format: [partitionId]:[brokerId],[partitionId]:[brokerId],..."
                 )),
             },
-            Self::OffsetReset => match offset_reset(text()) {
+            Self::OffsetReset => match crate::OffsetReset::parse(text()).is_some() {
                 true => Ok(()),
                 false => reject(format!(
                     "Invalid value `{}` for configuration {name}. The value must be either 'earliest', 'latest' or of the format 'by_duration:<PnDTnHnMn.nS>'.",
@@ -177,50 +177,4 @@ fn throttled_replicas(list: &[String]) -> bool {
     let digits = |s: &str| !s.is_empty() && s.bytes().all(|b| b.is_ascii_digit());
     let pair = |s: &str| s.is_empty() || s.split_once(':').is_some_and(|(p, b)| digits(p) && digits(b));
     list.iter().all(|e| pair(e.trim())) || list.iter().map(|e| e.trim()).collect::<String>() == "*"
-}
-
-/// Returns whether the string is valid for `share.auto.offset.reset`: an `AutoOffsetResetStrategy` other than `none`
-/// (KIP-1106).
-fn offset_reset(text: &str) -> bool {
-    match text.split_once(':') {
-        None => text.eq_ignore_ascii_case("earliest") || text.eq_ignore_ascii_case("latest"),
-        Some((kind, duration)) => kind.eq_ignore_ascii_case("by_duration") && is_duration(duration),
-    }
-}
-
-/// Returns whether `java.time.Duration.parse` accepts the string as a non-negative duration, such as `P2DT3H4M5.6S`.
-fn is_duration(text: &str) -> bool {
-    let upper = text.to_ascii_uppercase();
-    let Some(rest) = upper.strip_prefix('P').or_else(|| upper.strip_prefix("+P")) else { return false };
-    let (days, time) = match rest.split_once('T') {
-        Some((days, time)) if !time.is_empty() => (days, time),
-        Some(_) => return false,
-        None => (rest, ""),
-    };
-    units(days, "D") && units(time, "HMS") && !(days.is_empty() && time.is_empty())
-}
-
-/// Returns whether the string is a sequence of numbers with units. `order` lists the valid unit letters. They must
-/// appear in that order, each at most once. Only seconds may have a fraction.
-fn units(mut text: &str, order: &str) -> bool {
-    let mut left = order;
-    while !text.is_empty() {
-        let Some(end) = text.find(|c: char| !c.is_ascii_digit() && c != '.' && c != '+') else { return false };
-        let (number, unit) = text.split_at(end);
-        let Some(unit) = unit.chars().next() else { return false };
-        let Some((_, after)) = left.split_once(unit) else { return false };
-        let unsigned = number.strip_prefix('+').unwrap_or(number);
-        let is_valid = match unsigned.split_once('.') {
-            Some((int, fraction)) => {
-                unit == 'S' && int.parse::<u64>().is_ok() && fraction.len() <= 9 && !fraction.contains('.')
-            }
-            None => unsigned.parse::<i64>().is_ok() && !unsigned.starts_with('+'),
-        };
-        if !is_valid {
-            return false;
-        }
-        left = after;
-        text = text.get(end + unit.len_utf8()..).unwrap_or_default();
-    }
-    true
 }

@@ -31,4 +31,4 @@ pub use metadata_cache::{BrokerAddress, MetadataCache, Published};
 pub use metrics::ReplicaMetrics;
 pub use partition::{LeaderAppend, LeaderAppendError, Partition};
 pub use partitions::Partitions;
-pub use purgatory::{DelayedFetchLimit, FetchIsolation};
+pub use purgatory::{DelayedFetchLimit, FetchIsolation, Watchers};

@@ -39,6 +39,8 @@ pub struct Partition {
     pub topic_id: TopicId,
     /// Fetches of consumers, parked until enough records are committed.
     pub consumer_fetches: DelayedFetches,
+    /// Share fetches, parked until the high watermark moves.
+    pub share_fetches: Watchers,
     /// Fetches of followers, parked until enough records are appended, committed or not.
     pub follower_fetches: DelayedFetches,
     /// The task that moves this replica to another log directory, parked until records are appended.
@@ -111,6 +113,7 @@ impl Partition {
             log: ArcSwap::new(log),
             future: ArcSwapOption::empty(),
             consumer_fetches: DelayedFetches::default(),
+            share_fetches: Watchers::default(),
             follower_fetches: DelayedFetches::default(),
             log_dir_move: Watchers::default(),
             delayed_produces: Watchers::default(),
@@ -320,7 +323,7 @@ impl Partition {
     pub fn wake(&self) {
         self.consumer_fetches.wake();
         self.follower_fetches.wake();
-        Watchers::wake_each(&[&self.log_dir_move, &self.delayed_produces, &self.delayed_deletes]);
+        Watchers::wake_each(&[&self.log_dir_move, &self.delayed_produces, &self.delayed_deletes, &self.share_fetches]);
     }
 
     fn isr_config(&self, lag_max_ms: i64) -> IsrConfig {
@@ -350,7 +353,7 @@ impl Partition {
         if let Some(high_watermark) = effects.high_watermark {
             log.set_high_watermark(high_watermark);
             self.consumer_fetches.on_new_records(log);
-            self.delayed_produces.wake();
+            Watchers::wake_each(&[&self.delayed_produces, &self.share_fetches]);
         }
         if effects.start_moved {
             self.delayed_deletes.wake();

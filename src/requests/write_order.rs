@@ -29,7 +29,7 @@ impl WriteOrder {
     /// Makes requests of other APIs wait for `outcome`, if it is an unfinished write.
     pub fn track(&mut self, key: ApiKey, outcome: RequestOutcome) -> RequestOutcome {
         // These requests wait for other clients, which may take minutes.
-        let is_long_poll = matches!(key, ApiKey::Fetch | ApiKey::JoinGroup | ApiKey::SyncGroup);
+        let is_long_poll = matches!(key, ApiKey::Fetch | ApiKey::ShareFetch | ApiKey::JoinGroup | ApiKey::SyncGroup);
         match outcome {
             RequestOutcome::Later(response) if !is_long_poll && !ignores_writes(key) => {
                 let (api, writes) = self.unfinished.get_or_insert_with(|| (key, watch::Sender::new(())));

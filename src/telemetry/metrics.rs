@@ -142,6 +142,37 @@ metrics! {
     Counter REPLICATION_BYTES_OUT "kafka.server:type=BrokerTopicMetrics,name=ReplicationBytesOutPerSec"
         "Bytes of records sent to other brokers.";
 
+    Counter SHARE_FETCH_REQUESTS "kafka.server:type=BrokerTopicMetrics,name=TotalShareFetchRequestsPerSec"
+        "ShareFetch requests that ask for records.";
+    Counter FAILED_SHARE_FETCH_REQUESTS "kafka.server:type=BrokerTopicMetrics,name=FailedShareFetchRequestsPerSec"
+        "ShareFetch requests in which a partition failed.";
+    Counter SHARE_ACKNOWLEDGE_REQUESTS
+        "kafka.server:type=BrokerTopicMetrics,name=TotalShareAcknowledgementRequestsPerSec"
+        "Requests of share consumers with acknowledgements.";
+    Counter FAILED_SHARE_ACKNOWLEDGE_REQUESTS
+        "kafka.server:type=BrokerTopicMetrics,name=FailedShareAcknowledgementRequestsPerSec"
+        "Requests of share consumers in which the acknowledgements of a partition failed.";
+    Counter SHARE_RECORD_ACKNOWLEDGEMENTS "kafka.server:type=ShareGroupMetrics,name=RecordAcknowledgementsPerSec"
+        "Records that share consumers have accepted, released, rejected or renewed.";
+    Gauge SHARE_SESSIONS "kafka.server:type=ShareSessionCache,name=ShareSessionsCount" "Share sessions.";
+    Gauge SHARE_SESSION_PARTITIONS "kafka.server:type=ShareSessionCache,name=SharePartitionsCount"
+        "Partitions in share sessions.";
+    Counter SHARE_SESSION_EVICTIONS "kafka.server:type=ShareSessionCache,name=ShareSessionEvictionsPerSec"
+        "Share sessions that ended because their connections did.";
+    Gauge SHARE_IN_FLIGHT_RECORDS "kafka.server:type=SharePartitionMetrics,name=InFlightMessageCount"
+        "Records from a share partition's start offset to the last one that was delivered.";
+    Gauge SHARE_IN_FLIGHT_BATCHES "kafka.server:type=SharePartitionMetrics,name=InFlightBatchCount"
+        "Ranges of records in the same state among those in flight.";
+    Counter SHARE_LOCK_TIMEOUTS "kafka.server:type=SharePartitionMetrics,name=AcquisitionLockTimeoutPerSec"
+        "Records whose acquisition locks have expired since this broker loaded the share partition.";
+    Counter DEAD_LETTER_RECORDS "kafka.server:type=ShareGroupMetrics,name=DeadLetterQueueRecordCount"
+        "Records written to a share group's dead letter queue.";
+    Counter DEAD_LETTER_REQUESTS "kafka.server:type=ShareGroupMetrics,name=DeadLetterQueueTotalProduceRequestsPerSec"
+        "Attempts to write to a share group's dead letter queue.";
+    Counter FAILED_DEAD_LETTER_REQUESTS
+        "kafka.server:type=ShareGroupMetrics,name=DeadLetterQueueFailedProduceRequestsPerSec"
+        "Attempts to write to a share group's dead letter queue that failed.";
+
     Gauge PARTITION_COUNT "kafka.server:type=ReplicaManager,name=PartitionCount"
         "Partitions with a replica on this broker.";
     Gauge LEADER_COUNT "kafka.server:type=ReplicaManager,name=LeaderCount" "Partitions that this broker leads.";

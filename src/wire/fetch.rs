@@ -1,6 +1,8 @@
 //! Encodes Fetch v4 to v18 responses for zero-copy transfer: the records stay in their files. This is the only
 //! hand-written encoder for a message that the `kafka-protocol` crate supports.
 
+pub mod share;
+
 use bytes::{BufMut, Bytes, BytesMut};
 use model::{ErrorCode, LeaderEpoch, NodeId, Offset, PartitionIndex, ProducerId, TopicId, TopicName};
 

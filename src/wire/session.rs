@@ -1,6 +1,7 @@
 //! The session of a client (Kafka's `Session`, and the part of `RequestContext` that is the same for all requests of a
 //! connection).
 
+use std::any::Any;
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::sync::{Arc, OnceLock};
@@ -47,6 +48,8 @@ pub struct Session {
     pub is_follower: Arc<AtomicBool>,
     /// The batches that the client has yet to retry.
     pub rejected_batches: Arc<crate::RejectedBatches>,
+    /// What ends the share sessions that the connection has opened. It is dropped with the connection.
+    pub share_sessions: Arc<OnceLock<Box<dyn Any + Send + Sync>>>,
 }
 
 impl Session {
@@ -67,6 +70,7 @@ impl Session {
             software: Arc::default(),
             is_follower: Arc::default(),
             rejected_batches: Arc::default(),
+            share_sessions: Arc::default(),
         }
     }
 

@@ -1,9 +1,10 @@
 //! The record batches that a read returns.
 
 use std::io;
+use std::ops::Range;
 
 use bytes::Bytes;
-use model::batch;
+use model::{Offset, batch};
 use storage::log::{Boundary, Slice};
 
 /// Complete batches, in the order of their offsets.
@@ -24,13 +25,26 @@ impl Batches {
         }
     }
 
-    /// Returns the offsets and the place of each batch. For a file, reads only the headers, and blocks on the disk.
+    /// Returns the batches in `bytes`, a range between two boundaries. A file's part keeps the offsets of the whole.
+    pub fn part(&self, bytes: Range<usize>) -> Self {
+        match self {
+            Self::File(slice) => Self::File(Slice {
+                position: slice.position + bytes.start as u64,
+                len: bytes.len() as u32,
+                ..slice.clone()
+            }),
+            Self::Memory(all) => Self::Memory(all.slice(bytes)),
+        }
+    }
+
+    /// Returns the offsets and the place of each batch, up to the first that reaches `upto` (exclusive). For a file,
+    /// reads only the headers, and blocks on the disk.
     ///
     /// # Errors
     /// The disk has failed, or a header is damaged.
-    pub fn boundaries(&self) -> io::Result<Vec<Boundary>> {
+    pub fn boundaries(&self, upto: Offset) -> io::Result<Vec<Boundary>> {
         let bytes = match self {
-            Self::File(slice) => return slice.boundaries(),
+            Self::File(slice) => return slice.boundaries(upto),
             Self::Memory(bytes) => bytes,
         };
         let mut end = 0;
@@ -38,8 +52,8 @@ impl Batches {
             let batch = batch.map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
             let start = end;
             end += batch.bytes().len();
-            Ok(Boundary { offsets: batch.base_offset()..=batch.last_offset(), bytes: start..end })
+            Ok(Boundary { offsets: batch.base_offset()..=batch.last_offset(), bytes: start..end, transaction_of: batch.is_transactional().then(|| batch.producer_id()), is_control: batch.is_control() })
         });
-        boundaries.collect()
+        Boundary::collect(boundaries, upto)
     }
 }

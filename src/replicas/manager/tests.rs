@@ -79,9 +79,12 @@ fn a_read_has_the_same_boundaries_in_a_file_and_in_memory() {
     };
     let (first, second) = (batch(3).len(), batch(2).len());
     for batches in [Batches::Memory(slice.read_all().unwrap()), Batches::File(slice)] {
-        let found: Vec<_> = batches.boundaries().unwrap().into_iter().map(|it| (it.offsets, it.bytes)).collect();
+        let found: Vec<_> = batches.boundaries(Offset(9)).unwrap().into_iter().map(|it| (it.offsets, it.bytes)).collect();
         assert_eq!(found, [(Offset(1)..=Offset(3), 0..first), (Offset(4)..=Offset(5), first..first + second)]);
         assert_eq!(batches.size(), first + second);
+        assert_eq!(batches.boundaries(Offset(4)).unwrap().len(), 1);
+        let part = batches.part(first..first + second).boundaries(Offset(9)).unwrap();
+        assert_eq!((part.len(), part[0].offsets.clone()), (1, Offset(4)..=Offset(5)));
     }
 }
 

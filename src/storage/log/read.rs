@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use host::fs::File;
-use model::Offset;
+use model::{Offset, ProducerId};
 
 use super::error::is_corruption;
 use super::scan::{BatchHeader, BatchHeaders};
@@ -58,16 +58,19 @@ impl Slice {
         Ok(bytes.into())
     }
 
-    /// Returns the boundaries of the batches, from their headers. Blocks on the disk.
-    pub fn boundaries(&self) -> io::Result<Vec<Boundary>> {
+    /// Returns the boundaries of the batches, from their headers, up to the first batch that reaches `upto`
+    /// (exclusive). Blocks on the disk.
+    pub fn boundaries(&self, upto: Offset) -> io::Result<Vec<Boundary>> {
         let Some(file) = &self.file else { return Ok(Vec::new()) };
         let mut headers = BatchHeaders::of_any_segment(file, self.position, self.position + u64::from(self.len));
         let within = |position: u64| (position - self.position) as usize;
         let boundary = |it: BatchHeader| Boundary {
             offsets: it.base_offset..=it.last_offset,
             bytes: within(it.position)..within(it.end()),
+            transaction_of: it.transaction_of,
+            is_control: it.is_control,
         };
-        std::iter::from_fn(|| headers.next().transpose()).map(|header| header.map(boundary)).collect()
+        Boundary::collect(std::iter::from_fn(|| headers.next().transpose()).map(|header| header.map(boundary)), upto)
     }
 }
 
@@ -78,6 +81,24 @@ pub struct Boundary {
     pub offsets: RangeInclusive<Offset>,
     /// Its place among the bytes that were read.
     pub bytes: Range<usize>,
+    /// The producer, if it belongs to a transaction.
+    pub transaction_of: Option<ProducerId>,
+    /// True for a control batch.
+    pub is_control: bool,
+}
+
+impl Boundary {
+    /// Collects boundaries up to the first that reaches `upto` (exclusive).
+    pub fn collect(boundaries: impl Iterator<Item = io::Result<Self>>, upto: Offset) -> io::Result<Vec<Self>> {
+        let mut collected = Vec::new();
+        for boundary in boundaries {
+            collected.push(boundary?);
+            if collected.last().is_some_and(|last| last.offsets.end().plus(1) >= upto) {
+                break;
+            }
+        }
+        Ok(collected)
+    }
 }
 
 impl Log {

@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 
 use host::fs::File;
 use model::batch::{Batch, BatchError, HEADER_LENGTH, LOG_OVERHEAD, crc32c_append};
-use model::{LeaderEpoch, Offset, Timestamp};
+use model::{LeaderEpoch, Offset, ProducerId, Timestamp};
 
 /// The read size in bytes when scanning headers. It usually exceeds the distance between two index entries.
 const WINDOW: u64 = 4096 + 1024;
@@ -13,6 +13,9 @@ const WINDOW: u64 = 4096 + 1024;
 const LARGE: u64 = 1 << 20;
 /// Position of a batch's checksum, which covers all bytes after it.
 const CRC_AT: u64 = 17;
+/// Flags in the low byte of a batch's attributes.
+const TRANSACTIONAL: u8 = 0x10;
+const CONTROL: u8 = 0x20;
 
 /// The header fields that are needed to read from a segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,6 +28,9 @@ pub(super) struct BatchHeader {
     pub(super) last_offset: Offset,
     pub(super) leader_epoch: LeaderEpoch,
     pub(super) max_timestamp: Timestamp,
+    /// The producer, if the batch belongs to a transaction.
+    pub(super) transaction_of: Option<ProducerId>,
+    pub(super) is_control: bool,
 }
 
 impl BatchHeader {
@@ -93,6 +99,8 @@ impl<'f> BatchHeaders<'f> {
             last_offset,
             leader_epoch: LeaderEpoch(i32::from_be_bytes(part(&header, 12))),
             max_timestamp: Timestamp(i64::from_be_bytes(part(&header, 35))),
+            transaction_of: (header[22] & TRANSACTIONAL != 0).then(|| ProducerId(i64::from_be_bytes(part(&header, 43)))),
+            is_control: header[22] & CONTROL != 0,
         };
         self.position = parsed.end();
         Ok(Some(parsed))

@@ -1,0 +1,157 @@
+//! Delivers the records of the partitions that this broker leads to share groups (`SharePartitionManager`).
+//!
+//! The crate `share` decides. Each share partition has a task, which stores its state, expires its locks and writes its
+//! dead letters, and sleeps while there is nothing of that to do.
+
+mod dead_letter_queue;
+mod driver;
+mod fetch;
+mod led_partition;
+mod log;
+mod metrics;
+mod sessions;
+mod settings;
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Weak};
+
+use kafka_protocol::messages::ProduceRequest;
+use metadata::Image;
+use model::{ApiError, ErrorCode, PartitionIndex, TopicId};
+use parking_lot::RwLock;
+use replicas::ReplicaManager;
+use share::{Acknowledgement, Rules, SessionKey, SessionPartition};
+use share_state::SharePartitionKey;
+
+use super::persister::Persister;
+use crate::peers::{Connector, OwnHandler};
+use dead_letter_queue::DeadLetterQueues;
+pub use fetch::{Delivered, FetchLimits, ShareFetch};
+use led_partition::LedPartition;
+pub use led_partition::PendingWrite;
+pub use metrics::DeliveryCounters;
+pub use sessions::Member;
+use sessions::Sessions;
+pub use settings::GroupSettings;
+
+/// The most share partitions on a broker. Each costs a few kilobytes.
+const MAX_SHARE_PARTITIONS: usize = 200_000;
+
+/// The share sessions and share partitions of this broker.
+pub struct Delivery {
+    replicas: Arc<ReplicaManager>,
+    persister: Arc<Persister>,
+    dead_letter_queues: DeadLetterQueues,
+    sessions: Sessions,
+    /// A share partition is here from its first fetch until the leader changes or its group's last session ends.
+    partitions: RwLock<BTreeMap<SharePartitionKey, Arc<LedPartition>>>,
+    pub counters: DeliveryCounters,
+}
+
+impl Delivery {
+    /// `producer` appends dead letters to the partitions that this broker leads.
+    pub fn new(
+        replicas: Arc<ReplicaManager>,
+        persister: Arc<Persister>,
+        connector: &Connector,
+        producer: Weak<dyn OwnHandler<ProduceRequest>>,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            sessions: Sessions::new(replicas.metadata.config().share_delivery.max_share_sessions),
+            dead_letter_queues: DeadLetterQueues::new(replicas.clone(), connector, producer),
+            replicas,
+            persister,
+            partitions: RwLock::default(),
+            counters: DeliveryCounters::default(),
+        })
+    }
+
+    /// Returns the current settings of a group.
+    pub fn settings(&self, group: &str) -> GroupSettings {
+        let metadata = &self.replicas.metadata;
+        metadata.with_image(|image| GroupSettings::of(&metadata.config(), image, group))
+    }
+
+    /// Applies a member's acknowledgements for one partition. Returns the write that they wait for, if any.
+    ///
+    /// # Errors
+    /// The errors of a partition in a ShareAcknowledge response. None of the acknowledgements is applied then.
+    pub fn acknowledge(
+        &self,
+        session: &SessionKey,
+        (topic_id, partition): SessionPartition,
+        acknowledgements: &[Acknowledgement],
+        rules: &Rules,
+    ) -> Result<Option<PendingWrite>, ApiError> {
+        let key = SharePartitionKey { group: session.group.clone(), topic_id, partition };
+        let led = self.partitions.read().get(&key).cloned();
+        led.and_then(|led| led.acknowledge(&session.member, acknowledgements, rules)).unwrap_or_else(|| {
+            let code = self.replicas.partitions.led(topic_id, partition).err();
+            Err(with_message(code.unwrap_or(ErrorCode::UnknownTopicOrPartition)))
+        })
+    }
+
+    /// Drops the share partitions that this broker has stopped leading. Call it after the replicas have applied `image`.
+    pub fn on_metadata(&self, image: &Image) {
+        if image.feature(settings::SHARE_VERSION) < 1 {
+            return self.resign();
+        }
+        self.partitions.write().extract_if(.., |_, led| !led.is_still_led()).for_each(|(_, led)| led.end(None));
+        self.dead_letter_queues.on_metadata(image);
+    }
+
+    /// Ends all sessions and share partitions. The next leaders continue from what the coordinators have stored.
+    pub fn resign(&self) {
+        self.sessions.clear();
+        std::mem::take(&mut *self.partitions.write()).into_values().for_each(|led| led.end(None));
+    }
+
+    /// Returns a share partition, and starts to load it if it is new.
+    fn get_or_load(self: &Arc<Self>, key: SharePartitionKey) -> Result<Arc<LedPartition>, ErrorCode> {
+        let find = |partitions: &BTreeMap<_, Arc<LedPartition>>| partitions.get(&key).filter(|it| !it.has_ended()).cloned();
+        if let Some(led) = find(&self.partitions.read()) {
+            return Ok(led);
+        }
+        let mut partitions = self.partitions.write();
+        if let Some(led) = find(&partitions) {
+            return Ok(led);
+        }
+        // Check the leadership under the lock, so that `on_metadata` sees every partition that it must drop.
+        let replica = self.replicas.partitions.led(key.topic_id, key.partition)?;
+        if partitions.len() >= MAX_SHARE_PARTITIONS {
+            return Err(ErrorCode::ShareSessionLimitReached);
+        }
+        let led = Arc::new(LedPartition::new(key.clone(), replica));
+        partitions.insert(key, led.clone());
+        host::task::spawn(driver::run(self.clone(), led.clone()));
+        Ok(led)
+    }
+
+    /// Removes a share partition whose task has ended, unless it has a successor.
+    fn remove(&self, led: &Arc<LedPartition>) {
+        let mut partitions = self.partitions.write();
+        if partitions.get(&led.key).is_some_and(|current| Arc::ptr_eq(current, led)) {
+            partitions.remove(&led.key);
+        }
+    }
+
+    /// Takes back the records of a member whose session has ended.
+    fn release(&self, session: &SessionKey) {
+        let first = SharePartitionKey {
+            group: session.group.clone(),
+            topic_id: TopicId::ZERO,
+            partition: PartitionIndex(0),
+        };
+        let partitions = self.partitions.read();
+        let of_group = partitions.range(first..).take_while(|(key, _)| key.group == session.group);
+        let of_group: Vec<_> = of_group.map(|(_, led)| led.clone()).collect();
+        drop(partitions);
+        let rules = self.settings(&session.group).rules;
+        of_group.iter().for_each(|led| led.release(&session.member, &rules));
+    }
+}
+
+/// Returns an error with Kafka's default message for its code.
+fn with_message(code: ErrorCode) -> ApiError {
+    ApiError::new(code, code.message())
+}

@@ -1,0 +1,229 @@
+//! Writes dead letters to their topics (KIP-1191, `ShareGroupDLQStateManager`).
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use bytes::Bytes;
+use controller_server::Controllers;
+use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
+use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
+use kafka_protocol::messages::{CreateTopicsRequest, ProduceRequest};
+use metadata::{ConfigResource, Image};
+use model::{ErrorCode, NodeId, PartitionIndex};
+use parking_lot::Mutex;
+use replicas::ReplicaManager;
+use replicas::batches::Batches;
+use replicas::fetch::ReadFailure;
+use requests::text::{text, topic_name};
+use share::dead_letters::{self, DeadLetter, Envelope, Originals};
+use tokio::sync::Semaphore;
+
+use super::led_partition::LedPartition;
+use super::log;
+use super::settings::{DeadLetterSettings, is_true};
+use crate::peers::{Connector, OwnHandler, Peers};
+
+/// The topic config that permits dead letters in a topic.
+const ENABLE: &str = "errors.deadletterqueue.group.enable";
+/// The most batches that are built or in flight at once.
+const MAX_BATCHES: usize = 32;
+/// The size of a read of original records. Its first batch may be larger.
+const READ_BYTES: usize = 1 << 20;
+const BACKOFF: Duration = Duration::from_millis(500);
+
+/// The counters of one group.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Counts {
+    pub records: u64,
+    pub requests: u64,
+    pub failed_requests: u64,
+}
+
+pub(super) struct DeadLetterQueues {
+    replicas: Arc<ReplicaManager>,
+    controllers: Arc<Controllers>,
+    peers: Peers<ProduceRequest>,
+    batches: Semaphore,
+    /// Has only groups with a dead letter queue.
+    pub counts: Mutex<BTreeMap<Arc<str>, Counts>>,
+}
+
+enum Failure {
+    /// A leader or the controller is not available.
+    Temporary,
+    /// The configuration does not permit the write.
+    Permanent(String),
+}
+
+/// A partition of a dead letter queue.
+struct Destination {
+    settings: DeadLetterSettings,
+    partition: PartitionIndex,
+    leader: NodeId,
+    max_bytes: usize,
+}
+
+impl DeadLetterQueues {
+    pub fn new(replicas: Arc<ReplicaManager>, connector: &Connector, own: Weak<dyn OwnHandler<ProduceRequest>>) -> Self {
+        Self {
+            replicas,
+            controllers: connector.controllers.clone(),
+            peers: Peers::new(connector, "dead-letters", own),
+            batches: Semaphore::new(MAX_BATCHES),
+            counts: Mutex::default(),
+        }
+    }
+
+    pub fn on_metadata(&self, image: &Image) {
+        self.counts.lock().retain(|group, _| DeadLetterSettings::of(image, group).is_some());
+    }
+
+    /// Writes one batch, and returns the letters that are done with: the first of `letters`, none if the write should
+    /// be tried again, or all if the configuration does not permit it.
+    pub async fn send(&self, led: &LedPartition, letters: Vec<DeadLetter>) -> Vec<DeadLetter> {
+        let sent = self.send_batch(led, &letters).await;
+        if !sent.as_ref().is_ok_and(Vec::is_empty) {
+            self.record(&led.key.group, sent.as_deref().ok());
+        }
+        match sent {
+            Ok(sent) => sent,
+            Err(Failure::Temporary) => {
+                host::task::sleep(BACKOFF).await;
+                Vec::new()
+            }
+            Err(Failure::Permanent(reason)) => {
+                let (group, partition, records) = (&*led.key.group, &led.replica.id, count(&letters));
+                tracing::warn!(group, %partition, records, reason, "archiving records without their dead letters");
+                letters
+            }
+        }
+    }
+
+    fn record(&self, group: &Arc<str>, sent: Option<&[DeadLetter]>) {
+        let mut counts = self.counts.lock();
+        let counts = counts.entry(group.clone()).or_default();
+        counts.requests += 1;
+        counts.records += sent.map_or(0, count);
+        counts.failed_requests += u64::from(sent.is_none());
+    }
+
+    async fn send_batch(&self, led: &LedPartition, letters: &[DeadLetter]) -> Result<Vec<DeadLetter>, Failure> {
+        let Some(destination) = self.destination(led).await? else { return Ok(Vec::new()) };
+        let _permit = self.batches.acquire().await;
+        let (batch, covered) = self.build(led, letters, &destination).await?;
+        let data = PartitionProduceData::default().with_index(destination.partition.0).with_records(Some(batch));
+        let topic = TopicProduceData::default().with_name(topic_name(&destination.settings.topic));
+        let request = ProduceRequest::default()
+            .with_acks(-1)
+            .with_timeout_ms(self.replicas.metadata.config().server.request_timeout_ms)
+            .with_topic_data(vec![topic.with_partition_data(vec![data])]);
+        let response = self.peers.send(destination.leader, request).await.map_err(|_| Failure::Temporary)?;
+        let partition = response.responses.first().and_then(|topic| topic.partition_responses.first());
+        check(partition.map(|partition| partition.error_code), &destination.settings.topic)?;
+        Ok(covered)
+    }
+
+    /// Checks the group's dead letter queue. Returns `None` if it had to be created first.
+    async fn destination(&self, led: &LedPartition) -> Result<Option<Destination>, Failure> {
+        let (config, published) = (self.replicas.metadata.config(), self.replicas.metadata.published());
+        let settings = DeadLetterSettings::of(&published.image, &led.key.group)
+            .ok_or_else(|| Failure::Permanent("the group has no dead letter queue".to_owned()))?;
+        let (name, prefix) = (&settings.topic, &config.share_delivery.dead_letter_topic_prefix);
+        let refuse = |reason: &str| Err(Failure::Permanent(format!("the topic {name} {reason}")));
+        if name.starts_with("__") {
+            return refuse("has the name of an internal topic");
+        }
+        if !name.starts_with(prefix) {
+            return refuse(&format!("lacks the prefix {prefix} (errors.deadletterqueue.topic.name.prefix)"));
+        }
+        let Some(topic) = published.image.topic(name) else {
+            if !config.share_delivery.dead_letter_auto_create {
+                return refuse("does not exist, and errors.deadletterqueue.auto.create.topics.enable is false");
+            }
+            return self.create(name).await.map(|()| None);
+        };
+        let get = |key: &str| published.image.config(&ConfigResource::topic(name))?.get(key);
+        if !get(ENABLE).is_some_and(|value| is_true(value)) {
+            return refuse(&format!("does not have {ENABLE}=true"));
+        }
+        let max_bytes = get("max.message.bytes").and_then(|value| value.trim().parse().ok());
+        let max_bytes = usize::try_from(max_bytes.unwrap_or(config.server.message_max_bytes)).unwrap_or(0);
+        let partition = PartitionIndex(led.key.partition.0 % (topic.partitions.len() as i32).max(1));
+        let leader = topic.partitions.get(&partition).ok_or(Failure::Temporary)?.leader;
+        Ok(Some(Destination { settings, partition, leader, max_bytes }))
+    }
+
+    async fn create(&self, name: &str) -> Result<(), Failure> {
+        let configs = [(ENABLE, "true"), ("message.timestamp.type", "CreateTime")]
+            .map(|(key, value)| CreatableTopicConfig::default().with_name(text(key)).with_value(Some(text(value))));
+        let topic = CreatableTopic::default().with_name(topic_name(name)).with_configs(configs.to_vec());
+        let request = CreateTopicsRequest::default()
+            .with_topics(vec![topic.with_num_partitions(-1).with_replication_factor(-1)])
+            .with_timeout_ms(self.replicas.metadata.config().server.request_timeout_ms);
+        let response = self.controllers.call(request).await.map_err(|_| Failure::Temporary)?;
+        check(response.topics.first().map(|topic| topic.error_code), name)?;
+        self.controllers.until_published(|_| self.replicas.metadata.topic_id(name).is_some()).await;
+        Ok(())
+    }
+
+    async fn build(
+        &self,
+        led: &LedPartition,
+        letters: &[DeadLetter],
+        destination: &Destination,
+    ) -> Result<(Bytes, Vec<DeadLetter>), Failure> {
+        let wanted = letters.first().zip(letters.last()).map(|(first, last)| first.offsets.start..last.offsets.end);
+        let (batches, end) = match wanted.filter(|_| destination.settings.copies_records) {
+            None => (None, Originals::NONE.end),
+            Some(wanted) => match log::locate(&self.replicas, &led.replica, wanted, READ_BYTES, false).await {
+                Ok(Some(located)) => {
+                    let end = located.read.batches.last().map_or(Originals::NONE.end, |last| last.offsets.end);
+                    (Some(located.part(0..located.read.batches.len())), end)
+                }
+                Err(ReadFailure::BelowLocalStart(start)) => (None, start),
+                // The high watermark of a new leader may still be below these records.
+                Ok(None) if led.replica.is_high_watermark_behind() => return Err(Failure::Temporary),
+                Ok(None) | Err(ReadFailure::Error(ErrorCode::OffsetOutOfRange | ErrorCode::CorruptMessage)) => {
+                    (None, Originals::NONE.end)
+                }
+                Err(ReadFailure::Error(_)) => return Err(Failure::Temporary),
+            },
+        };
+        let (group, source, letters) = (led.key.group.clone(), led.replica.id.clone(), letters.to_vec());
+        let max_bytes = destination.max_bytes;
+        let built = host::task::blocking(move || {
+            let batches = match batches {
+                None => Bytes::new(),
+                Some(Batches::Memory(bytes)) => bytes,
+                Some(Batches::File(slice)) => slice.read_all().map_err(|_| Failure::Temporary)?,
+            };
+            let envelope = Envelope { group: &group, source: &source, max_bytes, now: host::clock::now() };
+            dead_letters::build(envelope, &letters, &Originals { batches, end })
+                .map_err(|error| Failure::Permanent(error.to_string()))
+        });
+        built.await.unwrap_or(Err(Failure::Temporary))
+    }
+}
+
+fn count(letters: &[DeadLetter]) -> u64 {
+    letters.iter().map(|letter| letter.offsets.end.0.abs_diff(letter.offsets.start.0)).sum()
+}
+
+/// Interprets the error code of a Produce or CreateTopics response.
+fn check(code: Option<i16>, topic: &str) -> Result<(), Failure> {
+    use ErrorCode as E;
+    match code.and_then(E::from_code).unwrap_or(E::UnknownServerError) {
+        E::None | E::TopicAlreadyExists => Ok(()),
+        E::NotLeaderOrFollower
+        | E::LeaderNotAvailable
+        | E::UnknownTopicOrPartition
+        | E::NotEnoughReplicas
+        | E::NotEnoughReplicasAfterAppend
+        | E::RequestTimedOut
+        | E::KafkaStorageError
+        | E::NotController
+        | E::ThrottlingQuotaExceeded => Err(Failure::Temporary),
+        error => Err(Failure::Permanent(format!("the topic {topic} cannot be written: {error}"))),
+    }
+}

@@ -1,0 +1,240 @@
+//! A share fetch: acquires records in its partitions, and waits for some if there are none (`DelayedShareFetch`).
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use host::clock::Instant;
+use model::{ErrorCode, Offset};
+use replicas::FetchIsolation;
+use replicas::batches::Batches;
+use replicas::fetch::ReadFailure;
+use share::{AcquiredRecords, Demand, SessionPartition};
+use share_state::SharePartitionKey;
+use tokio::sync::Notify;
+
+use super::led_partition::{LedPartition, Phase};
+use super::log::{self, Located};
+use super::{Delivery, GroupSettings, Member};
+
+/// The most reads of one partition in a row that only pass over aborted or deleted records.
+const MAX_READS: usize = 32;
+/// Every batch has at least this many bytes.
+const SMALLEST_BATCH: usize = model::batch::HEADER_LENGTH;
+
+/// The limits of a request.
+pub struct FetchLimits {
+    pub demand: Demand,
+    pub min_bytes: usize,
+    pub max_bytes: usize,
+}
+
+/// The records that a fetch has acquired in one partition.
+pub struct Delivered {
+    pub records: Vec<AcquiredRecords>,
+    /// The batches that hold them.
+    pub batches: Batches,
+}
+
+/// What a response says about a partition.
+pub type Outcome = Result<Option<Delivered>, ErrorCode>;
+
+pub struct ShareFetch {
+    delivery: Arc<Delivery>,
+    member: Arc<Member>,
+    settings: GroupSettings,
+    /// What is left of the limits.
+    limits: FetchLimits,
+    targets: Vec<Target>,
+    /// Set while the fetch is parked.
+    woken: Option<Arc<Notify>>,
+    has_records: bool,
+    /// True if a read was cut short after it had made progress.
+    should_read_on: bool,
+}
+
+struct Target {
+    partition: SessionPartition,
+    led: Option<Arc<LedPartition>>,
+    /// `None` while the share partition is loading or has no room for more records in flight.
+    outcome: Option<Outcome>,
+}
+
+impl Target {
+    fn has_failed(&self) -> bool {
+        matches!(self.outcome, Some(Err(_)))
+    }
+}
+
+impl ShareFetch {
+    /// `partitions` are tried in their order. Those with an error are only reported.
+    pub fn new(
+        delivery: Arc<Delivery>,
+        (member, settings): (Arc<Member>, GroupSettings),
+        limits: FetchLimits,
+        partitions: impl Iterator<Item = (SessionPartition, Option<ErrorCode>)>,
+    ) -> Self {
+        let targets = partitions.map(|(partition, error)| Target { partition, led: None, outcome: error.map(Err) });
+        let targets = targets.collect();
+        Self { delivery, member, settings, limits, targets, woken: None, has_records: false, should_read_on: false }
+    }
+
+    pub fn partition_count(&self) -> usize {
+        self.targets.len()
+    }
+
+    /// Tries once, and returns true if the response is due. With `is_last`, `min_bytes` is ignored.
+    pub async fn attempt(&mut self, is_last: bool) -> bool {
+        if self.is_full() || self.member.has_left() {
+            return true;
+        }
+        let has_lost_leadership = self.find_share_partitions();
+        // Other errors do not end the wait, as in Kafka: the client would meet them again at once.
+        let is_hopeless = self.woken.is_none() && self.targets.iter().all(Target::has_failed);
+        let is_due = is_last || has_lost_leadership || is_hopeless;
+        if is_due || self.has_min_bytes().await {
+            for at in 0..self.targets.len() {
+                let target = &self.targets[at];
+                if let Some(led) = target.led.clone().filter(|_| !target.has_failed() && !self.is_full()) {
+                    self.targets[at].outcome = self.acquire(&led).await;
+                }
+            }
+        }
+        is_due || self.has_records
+    }
+
+    /// Parks the fetch until it has records, or until the deadline.
+    pub async fn wait(&mut self, deadline: Instant) {
+        let woken = Arc::new(Notify::new());
+        self.member.fetches.park(&woken);
+        self.targets.iter().filter_map(|target| target.led.as_deref()).for_each(|led| park(led, &woken));
+        self.woken = Some(woken.clone());
+        let mut is_last = false;
+        while !self.attempt(is_last).await {
+            if std::mem::take(&mut self.should_read_on) {
+                host::task::yield_now().await;
+                woken.notify_one();
+            }
+            is_last = host::task::timeout_at(deadline, woken.notified()).await.is_err();
+        }
+    }
+
+    /// Returns the partitions that the response must name.
+    pub fn finish(self) -> Vec<(SessionPartition, Outcome)> {
+        let outcomes = self.targets.into_iter().filter_map(|target| Some((target.partition, target.outcome?)));
+        let mut outcomes: Vec<_> = outcomes.collect();
+        // The member may have another session by now, which this response must not change.
+        if !self.member.has_left() {
+            self.delivery.sessions.cache.lock().select(&self.member.key, &mut outcomes, |(partition, outcome)| {
+                (*partition, matches!(outcome, Ok(Some(_))), outcome.is_err())
+            });
+        }
+        outcomes
+    }
+
+    fn is_full(&self) -> bool {
+        self.limits.demand.max_records <= 0 || self.limits.max_bytes == 0
+    }
+
+    /// Finds the share partition of each target, again if it has ended. Returns true if this broker has stopped leading
+    /// one of them.
+    fn find_share_partitions(&mut self) -> bool {
+        let mut has_lost_leadership = false;
+        for target in self.targets.iter_mut().filter(|target| !target.has_failed()) {
+            let load_error = match target.led.as_ref().map(|led| led.phase.lock()).as_deref() {
+                Some(Phase::Loading | Phase::Active { .. }) => continue,
+                Some(Phase::Ended(error)) => *error,
+                None => None,
+            };
+            let (group, (topic_id, partition)) = (self.member.key.group.clone(), target.partition);
+            let key = SharePartitionKey { group, topic_id, partition };
+            let found = load_error.map_or_else(|| self.delivery.get_or_load(key), Err);
+            has_lost_leadership |= target.led.is_some() && load_error.is_none() && found.is_err();
+            if let (Ok(led), Some(woken)) = (&found, &self.woken) {
+                park(led, woken);
+            }
+            (target.outcome, target.led) = (found.as_ref().err().map(|error| Err(*error)), found.ok());
+        }
+        has_lost_leadership
+    }
+
+    /// Returns the offsets to read; `None` if the share partition cannot hand out records.
+    fn wanted(&self, led: &LedPartition) -> Option<Range<Offset>> {
+        led.with_records(|records| records.wanted(self.limits.demand.max_records, &self.settings.rules))?
+    }
+
+    /// Returns true if the log has a record at or after `offset` that the group may see.
+    fn is_readable(&self, led: &LedPartition, offset: Offset) -> bool {
+        let isolation =
+            if self.settings.committed_only { FetchIsolation::TxnCommitted } else { FetchIsolation::HighWatermark };
+        offset < isolation.end_offset(&led.replica.log())
+    }
+
+    async fn locate(&self, led: &LedPartition, offsets: Range<Offset>) -> Result<Option<Located>, ReadFailure> {
+        let (max_bytes, committed_only) = (self.limits.max_bytes, self.settings.committed_only);
+        log::locate(&self.delivery.replicas, &led.replica, offsets, max_bytes, committed_only).await
+    }
+
+    async fn has_min_bytes(&self) -> bool {
+        if self.limits.min_bytes <= SMALLEST_BATCH {
+            return true;
+        }
+        let mut bytes = 0;
+        for led in self.targets.iter().filter_map(|target| target.led.as_deref()) {
+            let Some(Range { start, .. }) = self.wanted(led).filter(|it| self.is_readable(led, it.start)) else {
+                continue;
+            };
+            match self.locate(led, start..start).await {
+                Ok(None) => {}
+                Ok(Some(located)) if !located.ends_segment => bytes += located.available_bytes(),
+                Ok(Some(_)) | Err(_) => return true,
+            }
+            if bytes >= self.limits.min_bytes {
+                return true;
+            }
+        }
+        false
+    }
+
+    async fn acquire(&mut self, led: &LedPartition) -> Option<Outcome> {
+        // Most attempts of a parked fetch end here, without queueing for the lock.
+        if !self.is_readable(led, self.wanted(led)?.start) {
+            return Some(Ok(None));
+        }
+        let _fetching = led.fetch_lock.lock().await;
+        for _ in 0..MAX_READS {
+            let Some(offsets) = self.wanted(led).filter(|offsets| self.is_readable(led, offsets.start)) else {
+                return Some(Ok(None));
+            };
+            let located = match self.locate(led, offsets).await {
+                Ok(Some(located)) => located,
+                Ok(None) => return Some(Ok(None)),
+                Err(ReadFailure::Error(error)) => return Some(Err(error)),
+                Err(ReadFailure::BelowLocalStart(start)) => {
+                    led.with_records(|records| records.move_log_start(start));
+                    led.changed.notify_one();
+                    continue;
+                }
+            };
+            // Only the first batch of a response may exceed the limit.
+            if self.has_records && located.available_bytes() > self.limits.max_bytes {
+                return Some(Ok(None));
+            }
+            let acquisition = led.acquire(&self.member, &self.limits.demand, &located.read, &self.settings.rules)?;
+            if acquisition.count > 0 {
+                let batches = located.part(acquisition.batches);
+                led.replica.metrics.bytes_out.add(batches.size() as u64);
+                self.limits.demand.max_records -= acquisition.count;
+                self.limits.max_bytes = self.limits.max_bytes.saturating_sub(batches.size());
+                self.has_records = true;
+                return Some(Ok(Some(Delivered { records: acquisition.records, batches })));
+            }
+        }
+        self.should_read_on = true;
+        Some(Ok(None))
+    }
+}
+
+fn park(led: &LedPartition, woken: &Arc<Notify>) {
+    led.fetches.park(woken);
+    led.replica.share_fetches.park(woken);
+}

@@ -1,0 +1,142 @@
+//! A share partition on its leader: the state that requests and the partition's task share.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicI32, Ordering};
+
+use model::{ApiError, ErrorCode, LeaderEpoch};
+use parking_lot::Mutex;
+use replicas::{Partition, Watchers};
+use share::{Acknowledgement, Acquisition, Demand, LogRead, Rules, SharePartition};
+use share_state::SharePartitionKey;
+use telemetry::Counter;
+use tokio::sync::{Notify, oneshot};
+
+use super::{Member, with_message};
+
+/// The way to tell a request how the write of its acknowledgements has ended.
+pub(super) type Reply = oneshot::Sender<Result<(), ApiError>>;
+
+pub(super) struct LedPartition {
+    pub key: SharePartitionKey,
+    pub replica: Arc<Partition>,
+    pub phase: Mutex<Phase>,
+    /// Held from choosing the offsets to read until they are acquired, so that no two fetches read the same batches.
+    pub fetch_lock: tokio::sync::Mutex<()>,
+    /// The fetches that wait for the load, for released records, or for room among the records in flight.
+    pub fetches: Watchers,
+    /// Wakes the partition's task.
+    pub changed: Notify,
+    pub expired_locks: Counter,
+    /// The last leader epoch up to which this broker is known to have led without a break.
+    led_in: AtomicI32,
+}
+
+pub(super) enum Phase {
+    Loading,
+    /// `replies` wait for the next write.
+    Active { records: SharePartition, replies: Vec<Reply> },
+    /// With an error if the load has failed. Otherwise a fetch may load the share partition again.
+    Ended(Option<ErrorCode>),
+}
+
+/// The write that makes acknowledgements durable.
+pub struct PendingWrite(oneshot::Receiver<Result<(), ApiError>>);
+
+impl PendingWrite {
+    /// Waits for the share coordinator.
+    pub async fn stored(self) -> Result<(), ApiError> {
+        self.0.await.unwrap_or_else(|_| Err(with_message(ErrorCode::NotLeaderOrFollower)))
+    }
+}
+
+impl LedPartition {
+    pub fn new(key: SharePartitionKey, replica: Arc<Partition>) -> Self {
+        Self {
+            key,
+            led_in: AtomicI32::new(replica.leader_epoch().0),
+            replica,
+            phase: Mutex::new(Phase::Loading),
+            fetch_lock: tokio::sync::Mutex::new(()),
+            fetches: Watchers::default(),
+            changed: Notify::new(),
+            expired_locks: Counter::default(),
+        }
+    }
+
+    pub fn leader_epoch(&self) -> LeaderEpoch {
+        LeaderEpoch(self.led_in.load(Ordering::Relaxed))
+    }
+
+    /// Returns true if no other broker can have led the partition since the load. A broker may skip metadata images, so
+    /// that is certain only while the leader epoch rises by one at a time.
+    pub fn is_still_led(&self) -> bool {
+        let epoch = self.replica.leader_epoch().0;
+        let before = self.led_in.swap(epoch, Ordering::Relaxed);
+        self.replica.is_leader() && epoch.saturating_sub(before) <= 1
+    }
+
+    /// Calls `call` if the share partition is active.
+    pub fn with_records<T>(&self, call: impl FnOnce(&mut SharePartition) -> T) -> Option<T> {
+        match &mut *self.phase.lock() {
+            Phase::Active { records, .. } => Some(call(records)),
+            Phase::Loading | Phase::Ended(_) => None,
+        }
+    }
+
+    pub fn has_ended(&self) -> bool {
+        matches!(*self.phase.lock(), Phase::Ended(_))
+    }
+
+    /// Ends the share partition. Acknowledgements that were not yet sent to the coordinator fail.
+    pub fn end(&self, error: Option<ErrorCode>) {
+        let mut phase = self.phase.lock();
+        if !matches!(*phase, Phase::Ended(_)) {
+            *phase = Phase::Ended(error);
+        }
+        drop(phase);
+        self.changed.notify_one();
+        self.fetches.wake();
+    }
+
+    pub fn acquire(&self, member: &Member, demand: &Demand, read: &LogRead, rules: &Rules) -> Option<Acquisition> {
+        let acquired = self.with_records(|records| {
+            let before = records.next_expiry();
+            let acquisition = (!member.has_left()).then(|| records.acquire(demand, read, host::clock::uptime(), rules));
+            (acquisition, records.next_expiry() != before || records.has_unwritten_changes())
+        });
+        let (acquisition, concerns_task) = acquired?;
+        if concerns_task {
+            self.changed.notify_one();
+        }
+        acquisition
+    }
+
+    /// Returns `None` unless the share partition is active.
+    pub fn acknowledge(
+        &self,
+        member: &str,
+        acknowledgements: &[Acknowledgement],
+        rules: &Rules,
+    ) -> Option<Result<Option<PendingWrite>, ApiError>> {
+        let mut phase = self.phase.lock();
+        let Phase::Active { records, replies } = &mut *phase else { return None };
+        let pending = records.acknowledge(member, acknowledgements, host::clock::uptime(), rules).map(|needs_write| {
+            needs_write.then(|| {
+                let (reply, pending) = oneshot::channel();
+                replies.push(reply);
+                PendingWrite(pending)
+            })
+        });
+        drop(phase);
+        self.changed.notify_one();
+        Some(pending)
+    }
+
+    pub fn release(&self, member: &str, rules: &Rules) {
+        if self.with_records(|records| records.release(member, host::clock::uptime(), rules)) == Some(true) {
+            self.fetches.wake();
+        }
+        // Wake the task in any case: this may have been the group's last session.
+        self.changed.notify_one();
+    }
+}

@@ -1,0 +1,151 @@
+//! The records of a dead letter queue (KIP-1191, `ShareGroupDLQStateManager`). Each has headers that say which record
+//! was given up and why, and, if the group asks for it, that record's key and value.
+
+use std::ops::Range;
+
+use bytes::Bytes;
+use model::batch::{self, BatchBuilder, BatchError, BatchSettings, Batches, Header};
+use model::{Offset, Timestamp, TopicPartition};
+
+/// An upper bound for a record's lengths, deltas and attributes, and for the lengths of its six headers.
+const RECORD_OVERHEAD: usize = 64;
+/// The records of a compressed batch are copied up to this size.
+const MAX_DECOMPRESSED_BYTES: usize = 64 << 20;
+
+/// Why a record was given up.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Cause {
+    /// A member rejected it.
+    Rejected,
+    /// It reached `share.delivery.count.limit`.
+    DeliveryLimit,
+}
+
+/// Consecutive records for the dead letter queue.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DeadLetter {
+    /// Their offsets.
+    pub offsets: Range<Offset>,
+    /// How often they were delivered.
+    pub deliveries: i16,
+    /// Why they were given up.
+    pub cause: Cause,
+}
+
+/// Where dead letters come from, and what their batch must be like.
+#[derive(Clone, Copy, Debug)]
+pub struct Envelope<'a> {
+    /// The share group.
+    pub group: &'a str,
+    /// The partition of the original records.
+    pub source: &'a TopicPartition,
+    /// `max.message.bytes` of the dead letter queue.
+    pub max_bytes: usize,
+    /// The timestamp of the new records.
+    pub now: Timestamp,
+}
+
+/// What the log has of the original records.
+#[derive(Clone, Debug)]
+pub struct Originals {
+    /// Record batches.
+    pub batches: Bytes,
+    /// An offset below this one that is not in `batches` has no record to copy. Later ones need another read.
+    pub end: Offset,
+}
+
+impl Originals {
+    /// Nothing is copied.
+    pub const NONE: Self = Self { batches: Bytes::new(), end: Offset(i64::MAX) };
+}
+
+/// Returns a batch with the first of `letters`, and the letters that it covers. It covers at least one record if the
+/// first is below `originals.end`. A record that is damaged, or too large for the queue, gets only its headers.
+///
+/// # Errors
+/// The batch cannot be encoded.
+pub fn build(
+    envelope: Envelope<'_>,
+    letters: &[DeadLetter],
+    originals: &Originals,
+) -> Result<(Bytes, Vec<DeadLetter>), BatchError> {
+    let batch = BatchBuilder::new(BatchSettings::default());
+    let mut writer = Writer { envelope, letters, batch, next: Offset(0), is_full: false };
+    for batch in Batches::new(&originals.batches).map_while(Result::ok) {
+        let is_wanted = writer.due().is_some_and(|(offset, _)| offset < batch.next_offset());
+        if !is_wanted || batch.is_control() || batch.check_crc().is_err() {
+            continue;
+        }
+        // The records behind a damaged one count as missing.
+        let _ = batch::for_each_record::<BatchError>(&batch, MAX_DECOMPRESSED_BYTES, |record| {
+            let offset = batch.base_offset().plus(record.offset_delta.into());
+            writer.add_missing(offset);
+            if writer.due().is_some_and(|(due, _)| due == offset) {
+                writer.add(record.key, record.value);
+            }
+            Ok(())
+        });
+    }
+    writer.add_missing(originals.end);
+    let covered = letters.iter().take_while(|letter| letter.offsets.start < writer.next).map(|letter| DeadLetter {
+        offsets: letter.offsets.start..letter.offsets.end.min(writer.next),
+        ..letter.clone()
+    });
+    let covered = covered.collect();
+    Ok((writer.batch.build()?, covered))
+}
+
+struct Writer<'a> {
+    envelope: Envelope<'a>,
+    /// The letters that are not completely in the batch.
+    letters: &'a [DeadLetter],
+    batch: BatchBuilder,
+    /// The letters below this offset are in the batch.
+    next: Offset,
+    is_full: bool,
+}
+
+impl<'a> Writer<'a> {
+    /// Returns the next record to add.
+    fn due(&self) -> Option<(Offset, &'a DeadLetter)> {
+        self.letters.first().filter(|_| !self.is_full).map(|letter| (letter.offsets.start.max(self.next), letter))
+    }
+
+    /// Adds the records below `end`, without keys and values.
+    fn add_missing(&mut self, end: Offset) {
+        while self.due().is_some_and(|(offset, _)| offset < end) {
+            self.add(None, None);
+        }
+    }
+
+    fn add(&mut self, key: Option<&[u8]>, value: Option<&[u8]>) {
+        let Some((offset, letter)) = self.due() else { return };
+        let Envelope { group, source, max_bytes, now, .. } = self.envelope;
+        let numbers = [source.partition.to_string(), offset.to_string(), letter.deliveries.to_string()];
+        let message = match letter.cause {
+            Cause::Rejected => "Offset rejected by client.",
+            Cause::DeliveryLimit => "Offset delivery count exceeded the threshold.",
+        };
+        let headers = [
+            ("__dlq.errors.topic", source.topic.as_str()),
+            ("__dlq.errors.partition", &numbers[0]),
+            ("__dlq.errors.offset", &numbers[1]),
+            ("__dlq.errors.group", group),
+            ("__dlq.errors.delivery.count", &numbers[2]),
+            ("__dlq.errors.message", message),
+        ];
+        let bare = RECORD_OVERHEAD + headers.iter().map(|(key, value)| key.len() + value.len()).sum::<usize>();
+        let content = key.map_or(0, <[u8]>::len) + value.map_or(0, <[u8]>::len);
+        let fits = self.batch.uncompressed_len() + bare + content <= max_bytes;
+        if !fits && !self.batch.is_empty() {
+            self.is_full = true;
+            return;
+        }
+        let headers = headers.map(|(key, value)| Header { key: key.as_bytes(), value: Some(value.as_bytes()) });
+        self.batch.append(key.filter(|_| fits), value.filter(|_| fits), &headers, now);
+        self.next = offset.plus(1);
+        if self.next == letter.offsets.end {
+            self.letters = &self.letters[1..];
+        }
+    }
+}

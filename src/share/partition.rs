@@ -1,0 +1,192 @@
+//! One partition as one share group sees it (`SharePartition`).
+
+mod acknowledge;
+mod acquire;
+mod record;
+mod window;
+mod writes;
+
+use std::ops::Range;
+
+use model::{ApiError, ErrorCode, LeaderEpoch, Offset, Timestamp};
+use share_state::PartitionState;
+
+use crate::dead_letters::{Cause, DeadLetter};
+pub use acquire::{AcquiredRecords, Acquisition, Demand};
+use record::{Record, State, Write, id};
+use window::Window;
+
+/// The settings of a group. They may change between any two calls.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Rules {
+    /// `share.record.lock.duration.ms`.
+    pub lock_ms: i32,
+    /// `share.delivery.count.limit`.
+    pub delivery_limit: i16,
+    /// `share.partition.max.record.locks`.
+    pub max_in_flight: i64,
+    /// `share.renew.acknowledge.enable`.
+    pub may_renew: bool,
+    /// True if rejected records, and those at the delivery limit, go to a dead letter queue.
+    pub has_dead_letter_queue: bool,
+}
+
+/// The records of a partition that a share group has in flight.
+///
+/// - To serve a fetch, read the log at [`Self::wanted`], and pass the batches to [`Self::acquire`].
+/// - Pass acknowledgements to [`Self::acknowledge`], and answer them when the next write has ended.
+/// - After every call, send what [`Self::begin_write`] returns to the share coordinator, and report the result to
+///   [`Self::end_write`]. One write is in progress at a time, and the next carries all changes made meanwhile.
+/// - Call [`Self::expire`] at [`Self::next_expiry`].
+/// - Write [`Self::dead_letters`] to their topic, and then call [`Self::archive`].
+/// - Drop the share partition if the coordinator fences a write, or if the broker stops leading.
+#[derive(Clone, Debug)]
+pub struct SharePartition {
+    window: Window,
+    state_epoch: i32,
+    leader_epoch: LeaderEpoch,
+    /// The start offset that the share coordinator has.
+    stored_start: Offset,
+    /// The start offset in the write that is in progress.
+    writing: Option<Offset>,
+    /// No lock expires before this time.
+    next_expiry: Option<Timestamp>,
+}
+
+impl SharePartition {
+    /// Continues from the state that the share coordinator has stored, which must have a start offset.
+    ///
+    /// # Errors
+    /// UNKNOWN_SERVER_ERROR if the state's batches overlap, are out of order or have an unknown state.
+    pub fn load(stored: &PartitionState, leader_epoch: LeaderEpoch, rules: &Rules) -> Result<Self, ApiError> {
+        let mut window = Window::at(stored.start_offset);
+        for batch in &stored.batches {
+            let invalid = || ApiError::new(ErrorCode::UnknownServerError, format!("Invalid share state: {batch:?}"));
+            let (first, last, deliveries) = (batch.first_offset, batch.last_offset, batch.delivery_count);
+            if first < window.end() || last < first || last.0 == i64::MAX || deliveries < 0 {
+                return Err(invalid());
+            }
+            let mut record = Record { deliveries, cohort: (last.0 - first.0).saturating_add(1), ..Record::NEW };
+            record.set(match batch.delivery_state {
+                id::AVAILABLE => State::Available,
+                id::ACKNOWLEDGED => State::Acknowledged,
+                // The cause is not stored. Kafka infers it in the same way.
+                id::ARCHIVING if deliveries >= rules.delivery_limit => State::Archiving(Cause::DeliveryLimit),
+                id::ARCHIVING => State::Archiving(Cause::Rejected),
+                id::ARCHIVED => State::Archived,
+                _ => return Err(invalid()),
+            });
+            window.extend(first, Record::NEW);
+            window.extend(last.plus(1), record);
+        }
+        window.advance();
+        let (state_epoch, stored_start) = (stored.state_epoch, stored.start_offset);
+        Ok(Self { window, state_epoch, leader_epoch, stored_start, writing: None, next_expiry: None })
+    }
+
+    /// Returns the offset below which all records are done with.
+    pub fn start_offset(&self) -> Offset {
+        self.window.start()
+    }
+
+    /// Returns the number of records from the start offset to the last one that was delivered.
+    pub fn in_flight(&self) -> i64 {
+        self.window.iter().filter(|(_, record)| !record.is_void()).map(|(range, _)| length(&range)).sum()
+    }
+
+    /// Returns the number of ranges in which the records in flight are kept.
+    pub fn range_count(&self) -> usize {
+        self.window.range_count()
+    }
+
+    /// Returns a time at or before which the next lock expires; `None` if nothing has to be watched.
+    pub fn next_expiry(&self) -> Option<Timestamp> {
+        self.next_expiry
+    }
+
+    /// Takes back the records whose locks have expired, and returns their number.
+    pub fn expire(&mut self, now: Timestamp, rules: &Rules) -> i64 {
+        let mut expired = 0;
+        self.window.update_all(|length, record| {
+            if record.open_lock().is_some_and(|lock| lock.until <= now) {
+                record.change_to(State::released(record.deliveries, rules));
+                expired += length;
+            }
+        });
+        self.window.advance();
+        self.next_expiry = self.window.iter().filter_map(|(_, record)| Some(record.open_lock()?.until)).min();
+        expired
+    }
+
+    /// Takes back the records of a member whose session has ended, and returns true if it had any.
+    pub fn release(&mut self, member: &str, now: Timestamp, rules: &Rules) -> bool {
+        let mut had_records = false;
+        self.window.update_all(|_, record| match &mut record.state {
+            State::Acquired(lock) if *lock.member != *member => {}
+            // If the acknowledgement cannot be stored, the lock expires at once.
+            State::Acquired(lock) if lock.outcome.is_some() => lock.until = now,
+            State::Acquired(_) => {
+                record.change_to(State::released(record.deliveries, rules));
+                had_records = true;
+            }
+            _ => {}
+        });
+        self.window.advance();
+        had_records
+    }
+
+    /// Gives up the available records below the log start offset. Acquired ones can still be acknowledged.
+    pub fn move_log_start(&mut self, log_start: Offset) {
+        self.skip(self.window.start()..log_start);
+        self.window.advance();
+    }
+
+    /// Returns the records that are due in the dead letter queue. A record is due only when the coordinator has stored
+    /// that it is, so that the next leader does not deliver it again.
+    pub fn dead_letters(&self) -> Vec<DeadLetter> {
+        let due = self.window.iter().filter_map(|(offsets, record)| match (&record.state, record.write) {
+            (State::Archiving(cause), Write::Stored) => {
+                Some(DeadLetter { offsets, deliveries: record.deliveries, cause: *cause })
+            }
+            _ => None,
+        });
+        due.collect()
+    }
+
+    /// Finishes records that [`Self::dead_letters`] has returned.
+    pub fn archive(&mut self, letters: &[DeadLetter]) {
+        for letter in letters {
+            self.window.update(letter.offsets.clone(), |record| record.change_to(State::Archived));
+        }
+        self.window.advance();
+    }
+
+    /// Returns true if nothing would be lost by dropping the share partition.
+    pub fn is_settled(&self) -> bool {
+        let is_at_rest = |record: &Record| {
+            record.write == Write::Stored && !matches!(record.state, State::Acquired(_) | State::Archiving(_))
+        };
+        self.writing.is_none()
+            && self.stored_start >= self.window.start()
+            && self.window.iter().all(|(_, record)| is_at_rest(record))
+    }
+
+    /// Archives the available records among offsets that have nothing to deliver.
+    fn skip(&mut self, offsets: Range<Offset>) {
+        debug_assert!(offsets.start <= self.window.end(), "records before {offsets:?} were passed over");
+        self.window.extend(offsets.end, Record::NEW);
+        self.window.update(offsets, |record| {
+            if record.state == State::Available {
+                record.change_to(State::Archived);
+            }
+        });
+    }
+
+    fn watch(&mut self, expiry: Timestamp) {
+        self.next_expiry = Some(self.next_expiry.map_or(expiry, |next| next.min(expiry)));
+    }
+}
+
+fn length(offsets: &Range<Offset>) -> i64 {
+    offsets.end.0 - offsets.start.0
+}
