@@ -11,6 +11,7 @@ mod members;
 mod offsets;
 mod replicated;
 mod rows;
+mod share_groups;
 mod sheet;
 mod three;
 mod throttled;

@@ -23,6 +23,7 @@ mod metrics;
 mod node_logins;
 mod open_files;
 mod page;
+mod queues;
 mod quotas;
 mod releases;
 mod replicas;
@@ -107,6 +108,7 @@ fn selected(options: &Options) -> Result<Vec<Entry>> {
         kerberos::entries(options),
         node_logins::entries(options),
         groups::entries(),
+        queues::entries(),
         replication::entries(),
         command_line::entries(),
         open_files::entries(),

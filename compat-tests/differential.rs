@@ -33,6 +33,7 @@ mod records;
 pub mod requests;
 mod restart;
 mod rights;
+mod share_fetches;
 mod startup;
 mod three_nodes;
 mod topic_lifecycle;

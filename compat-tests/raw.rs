@@ -8,6 +8,7 @@ pub mod frames;
 pub mod quotas;
 pub mod reader;
 pub mod record;
+pub mod share;
 pub mod stored;
 pub mod transaction;
 

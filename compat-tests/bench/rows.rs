@@ -11,7 +11,7 @@ use super::contender::{Contender, Running, Site};
 use super::latency::Pace;
 use super::sheet::{Aim, Sheet, Unit};
 use super::{
-    compaction, java_tools, latency, members, offsets, replicated, throttled, throughput, tls, transactions, waiting,
+    compaction, java_tools, latency, members, offsets, replicated, share_groups, throttled, throughput, tls, transactions, waiting,
     wide,
 };
 use crate::kit::Stopwatch;
@@ -69,6 +69,7 @@ pub enum Row {
     Tls,
     Commits,
     Transactions,
+    Share,
     Waiting,
     Join,
     Groups,
@@ -79,7 +80,7 @@ pub enum Row {
 }
 
 impl Row {
-    pub const ALL: [Self; 18] = [
+    pub const ALL: [Self; 19] = [
         Self::One,
         Self::Twelve,
         Self::Slow,
@@ -91,6 +92,7 @@ impl Row {
         Self::Tls,
         Self::Commits,
         Self::Transactions,
+        Self::Share,
         Self::Waiting,
         Self::Join,
         Self::Groups,
@@ -113,6 +115,7 @@ impl Row {
             Self::Tls => "tls",
             Self::Commits => "commits",
             Self::Transactions => "transactions",
+            Self::Share => "share",
             Self::Waiting => "waiting",
             Self::Join => "join",
             Self::Groups => "groups",
@@ -223,12 +226,13 @@ fn one(it: &Running, row: Row, plan: &Plan, round: &str, sheet: &mut Sheet) -> R
         Row::Twelve => 12,
         Row::Commits => MANY as i32,
         Row::Transactions => TRANSACTIONAL,
+        Row::Share => share_groups::PARTITIONS,
         Row::Waiting => waiting::PARTITIONS,
         Row::Throttled => 2,
         _ => 1,
     };
     let has_topics = it.site.name != Contender::Floor;
-    if matches!(row, Row::Tools | Row::Throttled | Row::Commits | Row::Transactions | Row::Waiting | Row::Join)
+    if matches!(row, Row::Tools | Row::Throttled | Row::Commits | Row::Transactions | Row::Share | Row::Waiting | Row::Join)
         && !has_topics
     {
         return Ok(());
@@ -257,6 +261,7 @@ fn one(it: &Running, row: Row, plan: &Plan, round: &str, sheet: &mut Sheet) -> R
         }
         Row::Commits => paces(it, &topic, plan.seconds, sheet)?,
         Row::Transactions => transactional(it, &topic, plan.seconds, sheet)?,
+        Row::Share => share_groups::measure(it, &topic, plan.mib, sheet)?,
         Row::Waiting => {
             let measurement = waiting::measure(it, &topic, partitions, plan.seconds.div_ceil(4))?;
             let (fetches, producers) = (waiting::FETCHES, waiting::PRODUCERS);

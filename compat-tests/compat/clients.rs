@@ -7,6 +7,7 @@ mod install;
 mod matrix;
 mod partitioner;
 mod program;
+mod share;
 mod table;
 mod topic_state;
 
@@ -110,6 +111,10 @@ fn run_shared(target: &Target, client: &Client, scenario: &'static str, topic: &
             // with kcat, produce no records while a member is leaving.
             let without_load = client.name == "kcat";
             GroupScenario { address, topic, scenario, folder, without_load }.run(|| client.program.command())?
+        }
+        "share" => {
+            share::run(address, topic, || start()?.end())?;
+            String::new()
         }
         "admin" => {
             topic_state::check(&mut start()?, address, &format!("{topic}-made"))?;

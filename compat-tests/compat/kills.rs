@@ -26,6 +26,8 @@ pub fn start(kind: Kind, dir: &Path) -> Result<Nodes> {
     let settings = [
         ("transaction.state.log.replication.factor", "3"),
         ("transaction.state.log.min.isr", "2"),
+        ("share.coordinator.state.topic.replication.factor", "3"),
+        ("share.coordinator.state.topic.min.isr", "2"),
         ("auto.create.topics.enable", "true"),
     ];
     let mut nodes = Nodes::new(kind, dir, &settings)?;

@@ -1,7 +1,7 @@
 //! Runs the commands of the manual from its pages.
 //!
 //! The fenced blocks of the pages form one bash script. A block marked `sh` is run. One marked
-//! `properties title="NAME"` is written to the file NAME. Other blocks are only shown.
+//! `LANGUAGE title="NAME"` is written to the file NAME. Other blocks are only shown.
 
 use std::process::Command;
 
@@ -53,13 +53,13 @@ fn check(harness: &Harness, name: &str) -> Result<String> {
 }
 
 /// Returns the blocks of a page that are run or written, as shell commands.
-fn blocks(page: &str) -> Result<Vec<String>> {
+pub fn blocks(page: &str) -> Result<Vec<String>> {
     let mut commands = Vec::new();
     for block in page.split("\n```").skip(1).step_by(2) {
         let (kind, text) = block.split_once('\n').context("a block is empty")?;
         if kind == "sh" {
             commands.push(format!("{text}\n"));
-        } else if let Some(name) = kind.strip_prefix("properties title=") {
+        } else if let Some(name) = kind.split_once(" title=").map(|(_, name)| name) {
             commands.push(format!("cat > {name} <<'END_OF_FILE'\n{text}\nEND_OF_FILE\n"));
         }
     }

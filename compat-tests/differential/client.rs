@@ -410,6 +410,11 @@ impl Client {
         Ok(())
     }
 
+    /// Records lines that are not a response.
+    pub fn note(&mut self, label: &str, lines: Vec<String>) {
+        self.push(label, None, lines);
+    }
+
     /// Returns the first of the broker's log directories.
     pub fn log_dir(&self) -> String {
         self.log_dir.clone()

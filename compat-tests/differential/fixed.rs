@@ -27,6 +27,10 @@ pub const SCRIPTS: &[Script] = &[
         name: "retention",
         run: |kind, dir| groups::retention::run(Broker::start(kind, dir, groups::retention::layout(layout()))?),
     },
+    Script {
+        name: "share fetches",
+        run: |kind, dir| share_fetches::run(Broker::start(kind, dir, share_fetches::layout(layout()))?),
+    },
     Script { name: "bytes", run: unusual_bytes },
     Script { name: "cluster", run: |kind, dir| three_nodes::run(Cluster::start(kind, dir, &layout())?) },
     Script {

@@ -22,6 +22,7 @@ pub enum Release {
 
 const LAUNCHER: &str = include_str!("java/Launcher.java");
 const NEW_TOPICS: &str = include_str!("java/NewTopics.java");
+const WORKERS: &str = include_str!("java/Workers.java");
 const LOG4J: &str = include_str!("java/log4j2.xml");
 
 /// Everything that a JVM needs to run Kafka or one of its tools.
@@ -77,10 +78,10 @@ impl Release {
 
     fn fetch(self) -> Result<Jars> {
         let libs = checks::kafka::libs(self.version())?;
-        let sources = [("Launcher.java", LAUNCHER), ("NewTopics.java", NEW_TOPICS), ("log4j2.xml", LOG4J)];
+        let sources = [("Launcher.java", LAUNCHER), ("NewTopics.java", NEW_TOPICS), ("Workers.java", WORKERS), ("log4j2.xml", LOG4J)];
         let launcher = cached("launcher", &sources, |dir| {
             let mut javac = Command::new("javac");
-            javac.arg("-cp").arg(format!("{}/*", libs.display())).args(["Launcher.java", "NewTopics.java"]);
+            javac.arg("-cp").arg(format!("{}/*", libs.display())).args(["Launcher.java", "NewTopics.java", "Workers.java"]);
             run(javac, dir).map(drop)
         })?;
         Ok(Jars { libs, launcher })

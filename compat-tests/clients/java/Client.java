@@ -403,6 +403,11 @@ public class Client {
 
     public static void main(String[] args) {
         try {
+            if (args[2].equals("share")) {
+                // By reflection, because the older versions cannot compile that class.
+                Class.forName("Share").getMethod("main", String[].class).invoke(null, (Object) args);
+                System.exit(0);
+            }
             Client client = new Client(args[0], args[1], args[2]);
             client.run(args[2]);
             client.consumer.close();

@@ -1,6 +1,8 @@
 """confluent-kafka, librdkafka's Python binding."""
 
-from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
+import sys
+
+from confluent_kafka import AcknowledgeType, Consumer, KafkaError, KafkaException, Producer, ShareConsumer, TopicPartition
 from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, NewPartitions, NewTopic
 
 from contract import CERTIFICATES, SCENARIO, TIMEOUT, Record, main
@@ -153,5 +155,26 @@ class Client:
         self.consumer.close()
 
 
+def share(address, topic):
+    done = set()
+    with ShareConsumer({"bootstrap.servers": address, "group.id": topic, "share.acknowledgement.mode": "explicit"}) as member:
+        member.subscribe([topic])
+        while len(done) < 100:
+            for it in member.poll(0.2):
+                offset = it.offset()
+                if (offset, it.delivery_count()) == (3, 1):
+                    member.acknowledge(it, AcknowledgeType.RELEASE)
+                    continue
+                seen = (it.value(), it.delivery_count())
+                assert seen == (f"job {offset}".encode(), 2 if offset == 3 else 1), (offset, seen)
+                member.acknowledge(it, AcknowledgeType.REJECT if offset == 7 else AcknowledgeType.ACCEPT)
+                done.add(offset)
+            errors = member.commit_sync(TIMEOUT)
+            assert not any(errors.values()), errors
+
+
 if __name__ == "__main__":
-    main(Client)
+    if SCENARIO == "share":
+        share(*sys.argv[1:3])
+    else:
+        main(Client)

@@ -41,6 +41,7 @@ const NODE: &[File] = &[
 const JAVA: &[File] = &[
     ("pom.xml", include_str!("../../clients/java/pom.xml")),
     ("Client.java", include_str!("../../clients/java/Client.java")),
+    ("Share.java", include_str!("../../clients/java/Share.java")),
 ];
 
 const GO: &[File] = &[
@@ -49,6 +50,7 @@ const GO: &[File] = &[
     ("contract/contract.go", include_str!("../../clients/go/contract/contract.go")),
     ("kafka-go/main.go", include_str!("../../clients/go/kafka-go/main.go")),
     ("kgo/main.go", include_str!("../../clients/go/kgo/main.go")),
+    ("kgo/share.go", include_str!("../../clients/go/kgo/share.go")),
     ("sarama/main.go", include_str!("../../clients/go/sarama/main.go")),
 ];
 
@@ -171,6 +173,8 @@ fn java(dir: &Path, version: &str) -> Result<()> {
     run(maven, dir)?;
     let mut javac = Command::new("javac");
     javac.arg("-cp").arg(classpath(dir)).arg("Client.java");
+    // The share consumer came with version 4.
+    javac.args((!version.starts_with(['2', '3'])).then_some("Share.java"));
     run(javac, dir).map(drop)
 }
 

@@ -24,6 +24,7 @@ pub const SCENARIOS: &[&str] = &[
     "mtls",
     "group",
     "group-848",
+    "share",
 ];
 
 /// A client library, and the test program that runs the scenarios with it.
@@ -82,6 +83,17 @@ pub const UNSUPPORTED: &[(&str, &str, &str)] = &[
     ("rskafka", "transactions", "it has no transactional producer"),
     ("rskafka", "group", "it has no groups"),
     ("rskafka", "group-848", "it has no groups"),
+    ("java-3.9", "share", "it has no share consumer"),
+    ("java-2.8", "share", "it has no share consumer"),
+    ("kcat", "share", "it has no share consumer"),
+    ("rust-rdkafka", "share", "it has no share consumer"),
+    ("kafka-python", "share", "it has no share consumer"),
+    ("aiokafka", "share", "it has no share consumer"),
+    ("kafkajs", "share", "it has no share consumer"),
+    ("platformatic", "share", "it has no share consumer"),
+    ("sarama", "share", "it has no share consumer"),
+    ("kafka-go", "share", "it has no share consumer"),
+    ("rskafka", "share", "it has no share consumer"),
 ];
 
 /// Scenarios that Ottla does not support yet, with the reason. They run only against Apache Kafka. The list may only

@@ -10,8 +10,9 @@ use super::{Rules, SharePartition, length};
 use crate::LogRead;
 
 /// The most records that one fetch acquires in a partition. A batch is normally acquired whole, but a compressed one
-/// can have millions of records, and each may come to have a state of its own.
-const MAX_ACQUIRED: i64 = 50_000;
+/// can have millions of records, and each may come to have a state of its own. All states must fit into one record
+/// of the share coordinator.
+const MAX_ACQUIRED: i64 = 20_000;
 
 /// What a member asks for.
 #[derive(Clone, Debug)]

@@ -189,7 +189,7 @@ fn the_oldest_record_limits_those_in_flight() {
 
 #[test]
 fn a_huge_batch_is_acquired_in_parts() {
-    assert_eq!(Queue::new(1, 9_000_000).fetch("a", 1), [(0..50_000, 1)]);
+    assert_eq!(Queue::new(1, 9_000_000).fetch("a", 1), [(0..20_000, 1)]);
 }
 
 #[test]

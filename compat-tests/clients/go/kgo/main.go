@@ -3,6 +3,7 @@ package main
 
 import (
 	"context"
+	"os"
 	"time"
 
 	. "clients/contract"
@@ -51,6 +52,10 @@ type client struct {
 }
 
 func main() {
+	if os.Args[3] == "share" {
+		share(os.Args[1], os.Args[2])
+		return
+	}
 	Main(func(address, topic string) Client {
 		within, _ := context.WithTimeout(context.Background(), 2*Timeout)
 		admin := kadm.NewClient(newClient(address, kgo.MetadataMinAge(100*time.Millisecond)))

@@ -15,7 +15,7 @@ use parking_lot::Mutex;
 use replicas::ReplicaManager;
 use replicas::batches::Batches;
 use replicas::fetch::ReadFailure;
-use requests::text::{text, topic_name};
+use requests::text::text;
 use share::dead_letters::{self, DeadLetter, Envelope, Originals};
 use tokio::sync::Semaphore;
 
@@ -113,7 +113,7 @@ impl DeadLetterQueues {
         let _permit = self.batches.acquire().await;
         let (batch, covered) = self.build(led, letters, &destination).await?;
         let data = PartitionProduceData::default().with_index(destination.partition.0).with_records(Some(batch));
-        let topic = TopicProduceData::default().with_name(topic_name(&destination.settings.topic));
+        let topic = TopicProduceData::default().with_name(text(&destination.settings.topic).into());
         let request = ProduceRequest::default()
             .with_acks(-1)
             .with_timeout_ms(self.replicas.metadata.config().server.request_timeout_ms)
@@ -149,7 +149,7 @@ impl DeadLetterQueues {
         }
         let max_bytes = get("max.message.bytes").and_then(|value| value.trim().parse().ok());
         let max_bytes = usize::try_from(max_bytes.unwrap_or(config.server.message_max_bytes)).unwrap_or(0);
-        let partition = PartitionIndex(led.key.partition.0 % (topic.partitions.len() as i32).max(1));
+        let partition = PartitionIndex(led.key.partition.0 % (topic.partitions.size() as i32).max(1));
         let leader = topic.partitions.get(&partition).ok_or(Failure::Temporary)?.leader;
         Ok(Some(Destination { settings, partition, leader, max_bytes }))
     }
@@ -157,7 +157,7 @@ impl DeadLetterQueues {
     async fn create(&self, name: &str) -> Result<(), Failure> {
         let configs = [(ENABLE, "true"), ("message.timestamp.type", "CreateTime")]
             .map(|(key, value)| CreatableTopicConfig::default().with_name(text(key)).with_value(Some(text(value))));
-        let topic = CreatableTopic::default().with_name(topic_name(name)).with_configs(configs.to_vec());
+        let topic = CreatableTopic::default().with_name(text(name).into()).with_configs(configs.to_vec());
         let request = CreateTopicsRequest::default()
             .with_topics(vec![topic.with_num_partitions(-1).with_replication_factor(-1)])
             .with_timeout_ms(self.replicas.metadata.config().server.request_timeout_ms);
