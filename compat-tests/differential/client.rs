@@ -147,7 +147,11 @@ impl Client {
         }
     }
 
-    fn open(&self) -> Result<Connection> {
+    /// Opens another connection.
+    ///
+    /// # Errors
+    /// The broker does not accept it, or the login fails.
+    pub fn open(&self) -> Result<Connection> {
         let mut connection = Connection::open(&self.address)?;
         if let Some(user) = self.user {
             connection.call(1, &SaslHandshakeRequest::default().with_mechanism(requests::s("PLAIN")))?;

@@ -265,6 +265,7 @@ fn attempts(client: &mut Client, names: Names<'_>) -> Result<()> {
     client.send("authorized operations", 2, &cluster.with_endpoint_type(1))?;
     client.send("all", 5, &ListGroupsRequest::default())?;
     client.send_sorted("idempotent", 5, &idempotent_producer(), |it| it.producer_id = 0.into())?;
+    super::share_fetches::try_rights(client, names)?;
     for key in generated::APIS.iter().chain(MORE_APIS).filter(|key| !FREE_APIS.contains(key)) {
         let schema = Schemas::kafka()?.of(*key, "request")?;
         let newest = if *key == 22 { 5 } else { schema.versions.max };

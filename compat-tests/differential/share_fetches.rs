@@ -8,12 +8,13 @@ use wire::messages::share_fetch::{AcknowledgementBatch, FetchPartition, FetchTop
 
 use super::batches::draft;
 use super::client::{Client, Step};
+use super::generated::Names;
 use super::requests::{fetch, fetch_partition, produce, topic, topic_with};
 use super::topics::UNKNOWN_ID;
 use crate::kit::{Broker, Layout};
 use crate::raw::record::{BatchOptions, Codec, NewRecord};
 use crate::raw::transaction::TransactionalProducer;
-use crate::raw::{Connection, admin, share, split_batches, stored};
+use crate::raw::{admin, share, split_batches, stored};
 
 const GAP: i8 = 0;
 const ACCEPT: i8 = 1;
@@ -36,11 +37,11 @@ pub fn layout(layout: Layout) -> Layout {
 }
 
 pub fn run(broker: Broker) -> Result<Vec<Step>> {
-    let address = broker.address();
     let mut client = Client::new(broker)?;
     client.create(&[topic_with(DEAD_LETTERS, 1, &[("errors.deadletterqueue.group.enable", "true")])])?;
     type Part = fn(&mut Queue<'_>) -> Result<()>;
-    let parts: [(&str, i16, &[(&str, &str)], Part); 11] = [
+    type Configs = &'static [(&'static str, &'static str)];
+    let parts: [(&str, i16, Configs, Part); 11] = [
         ("sessions-1", 1, &[], sessions),
         ("sessions-2", 2, &[], sessions),
         ("acknowledgements-1", 1, &[], acknowledgements),
@@ -56,15 +57,22 @@ pub fn run(broker: Broker) -> Result<Vec<Step>> {
     for (name, version, configs, part) in parts {
         client.start_part(&format!("share {name}"));
         client.create(&[topic(name, 1)])?;
-        let (id, mut connection) = (TopicId::from(client.id(name)?), Connection::open(&address)?);
+        let (id, mut connection) = (TopicId::from(client.id(name)?), client.open()?);
         share::configure(&mut connection, name, &[("share.auto.offset.reset", "earliest")])?;
         share::configure(&mut connection, name, configs)?;
         share::initialize(&mut connection, name, name)?;
         client.settle()?;
-        let mut queue = Queue { client: &mut client, connection, name, id, version, member: "a", epochs: [0; 2] };
+        let mut queue = Queue { client: &mut client, name, id, version, member: "a", epochs: [0; 2] };
         part(&mut queue).with_context(|| format!("in the part {name}"))?;
     }
     Ok(client.take_steps())
+}
+
+/// Opens and closes a session whose requests need the rights to the group and the topic, and touch no record.
+pub fn try_rights(client: &mut Client, names: Names<'_>) -> Result<()> {
+    let mut queue = Queue { client, name: names.group, id: names.topic.1.into(), version: 2, member: "a", epochs: [0; 2] };
+    queue.fetch("opens a session", &[], |it| it.max_records = 0)?;
+    queue.ack_with("closes the session", &[(0, 0, &[ACCEPT])], |it| it.share_session_epoch = -1)
 }
 
 const DEAD_LETTER_CONFIGS: &[(&str, &str)] = &[
@@ -76,7 +84,6 @@ const DEAD_LETTER_CONFIGS: &[(&str, &str)] = &[
 /// A topic with one partition, and a group of the same name with the members `a` and `b`.
 struct Queue<'a> {
     client: &'a mut Client,
-    connection: Connection,
     name: &'a str,
     id: TopicId,
     version: i16,
@@ -271,7 +278,7 @@ fn locks(queue: &mut Queue<'_>) -> Result<()> {
 }
 
 fn transactions(queue: &mut Queue<'_>) -> Result<()> {
-    let Queue { connection, name, .. } = queue;
+    let (connection, name) = (&mut queue.client.open()?, queue.name);
     let mut producer = TransactionalProducer::new(connection, name)?;
     let records = vec![NewRecord { timestamp: 1, key: vec![], value: Some(vec![1]) }; 2];
     for commit in [true, false, true] {
@@ -286,7 +293,7 @@ fn transactions(queue: &mut Queue<'_>) -> Result<()> {
 fn deleted(queue: &mut Queue<'_>) -> Result<()> {
     queue.produce(4, 5)?;
     queue.fetch("by duration", &[], |_| {})?;
-    admin::delete_records(&mut queue.connection, queue.name, 0, 15)?;
+    admin::delete_records(&mut queue.client.open()?, queue.name, 0, 15)?;
     queue.ack("deleted records", &[(0, 4, &[ACCEPT])])
 }
 
@@ -302,7 +309,7 @@ fn dead_letters(queue: &mut Queue<'_>) -> Result<()> {
     queue.fetch("second", &[], |_| {})?;
     queue.ack("second", &[(1, 1, &[RELEASE])])?;
     wait_for(queue, 1)?;
-    let batches = stored::topic(&mut queue.connection, DEAD_LETTERS, 1)?.concat();
+    let batches = stored::topic(&mut queue.client.open()?, DEAD_LETTERS, 1)?.concat();
     let records = batches.iter().flat_map(|batch| &batch.records);
     let lines = records.map(|it| format!("{:?} {:?} {}", it.key, it.value, it.headers.escape_ascii()));
     queue.client.note("the dead letters", lines.collect());
