@@ -34,6 +34,7 @@ pub mod requests;
 mod restart;
 mod rights;
 mod share_fetches;
+mod share_groups;
 mod startup;
 mod three_nodes;
 mod topic_lifecycle;

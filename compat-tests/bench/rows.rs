@@ -11,8 +11,8 @@ use super::contender::{Contender, Running, Site};
 use super::latency::Pace;
 use super::sheet::{Aim, Sheet, Unit};
 use super::{
-    compaction, java_tools, latency, members, offsets, replicated, share_groups, throttled, throughput, tls, transactions, waiting,
-    wide,
+    compaction, java_tools, latency, members, offsets, replicated, share_groups, throttled, throughput, tls,
+    transactions, waiting, wide,
 };
 use crate::kit::Stopwatch;
 use crate::pause;
@@ -232,8 +232,10 @@ fn one(it: &Running, row: Row, plan: &Plan, round: &str, sheet: &mut Sheet) -> R
         _ => 1,
     };
     let has_topics = it.site.name != Contender::Floor;
-    if matches!(row, Row::Tools | Row::Throttled | Row::Commits | Row::Transactions | Row::Share | Row::Waiting | Row::Join)
-        && !has_topics
+    if matches!(
+        row,
+        Row::Tools | Row::Throttled | Row::Commits | Row::Transactions | Row::Share | Row::Waiting | Row::Join
+    ) && !has_topics
     {
         return Ok(());
     }

@@ -29,7 +29,8 @@ pub fn entries() -> Vec<Entry> {
 /// Appends one batch to partition 0.
 pub fn produce(connection: &mut Connection, topic: &str, values: impl Iterator<Item = String>) -> Result<()> {
     let timestamp = i64::try_from(crate::kit::stopwatch::now_ms())?;
-    let records: Vec<_> = values.map(|value| NewRecord { timestamp, key: Vec::new(), value: Some(value.into()) }).collect();
+    let records: Vec<_> =
+        values.map(|value| NewRecord { timestamp, key: Vec::new(), value: Some(value.into()) }).collect();
     let batch = encode_batch(&records, BatchOptions { codec: Codec::None, producer: None, is_transactional: false })?;
     let (_, parts) = frames::decode_produce(connection.exchange(frames::produce(topic, -1, &[(0, &batch)])?)?)?;
     ensure!(parts.iter().all(|(_, code, _)| *code == 0), "Produce returned an error: {parts:?}");

@@ -4,7 +4,9 @@ use anyhow::{Context, Result};
 use bytes::Bytes;
 use model::{Offset, PartitionIndex, TopicId};
 use wire::messages::share_acknowledge::{self as ack, AcknowledgePartition, AcknowledgeTopic, ShareAcknowledgeRequest};
-use wire::messages::share_fetch::{AcknowledgementBatch, FetchPartition, FetchTopic, ForgottenTopic, ShareFetchRequest};
+use wire::messages::share_fetch::{
+    AcknowledgementBatch, FetchPartition, FetchTopic, ForgottenTopic, ShareFetchRequest,
+};
 
 use super::batches::draft;
 use super::client::{Client, Step};
@@ -70,7 +72,8 @@ pub fn run(broker: Broker) -> Result<Vec<Step>> {
 
 /// Opens and closes a session whose requests need the rights to the group and the topic, and touch no record.
 pub fn try_rights(client: &mut Client, names: Names<'_>) -> Result<()> {
-    let mut queue = Queue { client, name: names.group, id: names.topic.1.into(), version: 2, member: "a", epochs: [0; 2] };
+    let mut queue =
+        Queue { client, name: names.group, id: names.topic.1.into(), version: 2, member: "a", epochs: [0; 2] };
     queue.fetch("opens a session", &[], |it| it.max_records = 0)?;
     queue.ack_with("closes the session", &[(0, 0, &[ACCEPT])], |it| it.share_session_epoch = -1)
 }
@@ -111,7 +114,8 @@ impl Queue<'_> {
             acknowledge_types: types.to_vec(),
             ..Default::default()
         };
-        let partition = FetchPartition { acknowledgement_batches: acks.iter().map(batch).collect(), ..Default::default() };
+        let partition =
+            FetchPartition { acknowledgement_batches: acks.iter().map(batch).collect(), ..Default::default() };
         let mut request = ShareFetchRequest {
             group_id: Some(self.name.to_owned()),
             member_id: Some(self.member.to_owned()),
@@ -146,7 +150,12 @@ impl Queue<'_> {
         self.ack_with(label, acks, |_| {})
     }
 
-    fn ack_with(&mut self, label: &str, acks: Acks<'_>, change: impl FnOnce(&mut ShareAcknowledgeRequest)) -> Result<()> {
+    fn ack_with(
+        &mut self,
+        label: &str,
+        acks: Acks<'_>,
+        change: impl FnOnce(&mut ShareAcknowledgeRequest),
+    ) -> Result<()> {
         let batch = |(first, last, types): &(i64, i64, &[i8])| ack::AcknowledgementBatch {
             first_offset: Offset(*first),
             last_offset: Offset(*last),
@@ -192,7 +201,8 @@ fn sessions(queue: &mut Queue<'_>) -> Result<()> {
     queue.fetch_nothing("the errors are repeated")?;
     let id = queue.id;
     queue.fetch("forgets all partitions", &[], |it| {
-        let forgotten = |topic_id| ForgottenTopic { topic_id, partitions: [0, 7].map(PartitionIndex).into(), ..Default::default() };
+        let forgotten =
+            |topic_id| ForgottenTopic { topic_id, partitions: [0, 7].map(PartitionIndex).into(), ..Default::default() };
         (it.topics, it.forgotten_topics_data) = (vec![], vec![forgotten(id), forgotten(UNKNOWN_ID.into())]);
     })?;
     queue.fetch_nothing("a new partition is named once")?;

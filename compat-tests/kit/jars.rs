@@ -78,10 +78,19 @@ impl Release {
 
     fn fetch(self) -> Result<Jars> {
         let libs = checks::kafka::libs(self.version())?;
-        let sources = [("Launcher.java", LAUNCHER), ("NewTopics.java", NEW_TOPICS), ("Workers.java", WORKERS), ("log4j2.xml", LOG4J)];
+        let sources = [
+            ("Launcher.java", LAUNCHER),
+            ("NewTopics.java", NEW_TOPICS),
+            ("Workers.java", WORKERS),
+            ("log4j2.xml", LOG4J),
+        ];
         let launcher = cached("launcher", &sources, |dir| {
             let mut javac = Command::new("javac");
-            javac.arg("-cp").arg(format!("{}/*", libs.display())).args(["Launcher.java", "NewTopics.java", "Workers.java"]);
+            javac.arg("-cp").arg(format!("{}/*", libs.display())).args([
+                "Launcher.java",
+                "NewTopics.java",
+                "Workers.java",
+            ]);
             run(javac, dir).map(drop)
         })?;
         Ok(Jars { libs, launcher })

@@ -26,10 +26,13 @@ fn text(text: &str) -> StrBytes {
 /// # Errors
 /// The broker rejects one.
 pub fn configure(connection: &mut Connection, group: &str, configs: &[(&str, &str)]) -> Result<()> {
-    let config = |(key, value): &(&str, &str)| AlterableConfig::default().with_name(text(key)).with_value(Some(text(value)));
+    let config =
+        |(key, value): &(&str, &str)| AlterableConfig::default().with_name(text(key)).with_value(Some(text(value)));
     let resource = AlterConfigsResource::default().with_resource_type(GROUP).with_resource_name(text(group));
     let resource = resource.with_configs(configs.iter().map(config).collect());
-    for response in connection.call(1, &IncrementalAlterConfigsRequest::default().with_resources(vec![resource]))?.responses {
+    for response in
+        connection.call(1, &IncrementalAlterConfigsRequest::default().with_resources(vec![resource]))?.responses
+    {
         ensure!(response.error_code == 0, "{group} cannot be configured: {:?}", response.error_message);
     }
     Ok(())
@@ -96,7 +99,9 @@ impl Session {
         for partition in response.responses.iter().flat_map(|topic| &topic.partitions) {
             let errors = (partition.error_code, partition.acknowledge_error_code);
             ensure!(errors == (0, 0), "ShareFetch returned the errors {errors:?} for a partition");
-            acquired.extend(partition.acquired_records.iter().map(|it| (it.first_offset, it.last_offset, it.delivery_count)));
+            acquired.extend(
+                partition.acquired_records.iter().map(|it| (it.first_offset, it.last_offset, it.delivery_count)),
+            );
         }
         let accept = |(first, last, _): &Acquired| {
             let batch = AcknowledgementBatch::default().with_first_offset(*first).with_last_offset(*last);

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use crate::consumer::ConsumerGroup;
 use crate::offsets::Offsets;
 use crate::records::GroupMetadataValue;
+use crate::share::ShareGroup;
 use crate::{GroupId, Map, Record};
 
 /// The durable state of a coordinator. A clone is a cheap snapshot.
@@ -18,12 +19,14 @@ pub struct State {
     pub unsupported: Map<GroupId, crate::record::UnsupportedKind>,
 }
 
-/// A classic group or a consumer group.
+/// A group of any kind.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Group {
     /// A group whose leader computes the assignment. This variant also represents a "simple" group, which has only
     /// offsets, never had a member and has no protocol type.
     Classic(Arc<GroupMetadataValue>),
+    /// A group whose members share partitions and acknowledge each record (KIP-932).
+    Share(ShareGroup),
     /// A group whose assignment the coordinator computes (KIP-848).
     Consumer(ConsumerGroup),
 }
@@ -58,7 +61,10 @@ impl State {
             Record::Unsupported(_, key, None) => {
                 self.unsupported.remove_mut(key.group.as_str());
             }
-            record => self.replay_consumer(record),
+            record => {
+                self.replay_modern::<ConsumerGroup>(record);
+                self.replay_modern::<ShareGroup>(record);
+            }
         }
     }
 
@@ -66,29 +72,6 @@ impl State {
     fn ensure_group(&mut self, id: &str) {
         if !self.groups.contains_key(id) {
             self.groups.insert_mut(id.into(), Group::Classic(Arc::default()));
-        }
-    }
-
-    /// Applies a record of a consumer group. If the consumer group does not exist yet, any record other than a
-    /// tombstone creates it.
-    ///
-    /// The new group replaces any classic group with the same id. This can happen after compaction: a consumer group's
-    /// offset commits may then come before its other records, and replaying those commits creates a simple (classic)
-    /// group.
-    fn replay_consumer(&mut self, record: &Record) {
-        let Some((id, tombstone)) = ConsumerGroup::of(record) else { return };
-        if matches!(self.groups.get(id), Some(Group::Consumer(_))) {
-            if tombstone && matches!(record, Record::ConsumerGroupMetadata(..)) {
-                self.groups.remove_mut(id);
-                return;
-            }
-        } else if tombstone {
-            return;
-        } else {
-            self.groups.insert_mut(id.into(), Group::Consumer(ConsumerGroup::default()));
-        }
-        if let Some(Group::Consumer(group)) = self.groups.get_mut(id) {
-            group.replay(record);
         }
     }
 }

@@ -3,11 +3,15 @@
 use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
-use kafka_protocol::messages::{CreateTopicsRequest, FindCoordinatorRequest, IncrementalAlterConfigsRequest, ProduceRequest};
+use kafka_protocol::messages::{
+    CreateTopicsRequest, FindCoordinatorRequest, IncrementalAlterConfigsRequest, ProduceRequest,
+};
 use model::batch::{BatchBuilder, BatchSettings};
 use model::{ErrorCode, Offset, PartitionIndex, TopicId};
 use requests::text::text;
-use wire::messages::share_fetch::{AcknowledgementBatch, FetchPartition, FetchTopic, ShareFetchRequest, ShareFetchResponse};
+use wire::messages::share_fetch::{
+    AcknowledgementBatch, FetchPartition, FetchTopic, ShareFetchRequest, ShareFetchResponse,
+};
 use wire::messages::share_group_heartbeat::ShareGroupHeartbeatRequest;
 
 use super::{node, send, start, until};
@@ -39,7 +43,8 @@ async fn create_queue(running: &Running, configs: &[(&str, &str)]) -> TopicId {
     let topic = CreatableTopic::default().with_name(text(TOPIC).into()).with_configs(vec![keep]);
     let topics = vec![topic.with_num_partitions(1).with_replication_factor(1)];
     let id = send(address, 7, CreateTopicsRequest::default().with_topics(topics)).await.topics[0].topic_id;
-    let config = |(key, value): &(&str, &str)| AlterableConfig::default().with_name(text(*key)).with_value(Some(text(*value)));
+    let config =
+        |(key, value): &(&str, &str)| AlterableConfig::default().with_name(text(*key)).with_value(Some(text(*value)));
     let group = AlterConfigsResource::default().with_resource_type(32).with_resource_name(text(GROUP));
     let resources = vec![group.with_configs(configs.iter().map(config).collect())];
     let altered = send(address, 1, IncrementalAlterConfigsRequest::default().with_resources(resources)).await;
@@ -65,7 +70,8 @@ async fn produce(running: &Running, records: usize) {
     (0..records).for_each(|_| batch.append(None, Some(b"job"), &[], model::Timestamp(1)));
     let data = PartitionProduceData::default().with_records(Some(batch.build().unwrap()));
     let topic = TopicProduceData::default().with_name(text(TOPIC).into()).with_partition_data(vec![data]);
-    let response = send(running.addresses()[0], 12, ProduceRequest::default().with_acks(-1).with_topic_data(vec![topic])).await;
+    let response =
+        send(running.addresses()[0], 12, ProduceRequest::default().with_acks(-1).with_topic_data(vec![topic])).await;
     assert_eq!(response.responses[0].partition_responses[0].error_code, 0);
 }
 

@@ -108,7 +108,8 @@ impl Delivery {
 
     /// Returns a share partition, and starts to load it if it is new.
     fn get_or_load(self: &Arc<Self>, key: SharePartitionKey) -> Result<Arc<LedPartition>, ErrorCode> {
-        let find = |partitions: &BTreeMap<_, Arc<LedPartition>>| partitions.get(&key).filter(|it| !it.has_ended()).cloned();
+        let find =
+            |partitions: &BTreeMap<_, Arc<LedPartition>>| partitions.get(&key).filter(|it| !it.has_ended()).cloned();
         if let Some(led) = find(&self.partitions.read()) {
             return Ok(led);
         }
@@ -137,11 +138,8 @@ impl Delivery {
 
     /// Takes back the records of a member whose session has ended.
     fn release(&self, session: &SessionKey) {
-        let first = SharePartitionKey {
-            group: session.group.clone(),
-            topic_id: TopicId::ZERO,
-            partition: PartitionIndex(0),
-        };
+        let first =
+            SharePartitionKey { group: session.group.clone(), topic_id: TopicId::ZERO, partition: PartitionIndex(0) };
         let partitions = self.partitions.read();
         let of_group = partitions.range(first..).take_while(|(key, _)| key.group == session.group);
         let of_group: Vec<_> = of_group.map(|(_, led)| led.clone()).collect();

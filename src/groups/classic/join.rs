@@ -35,16 +35,20 @@ impl Groups {
                 Some(Group::Classic(saved)) => {
                     self.classic_groups.insert(id.clone(), Box::new(ClassicGroup::from_record(id, saved, out.wall)));
                 }
+                Some(Group::Share(_)) => {
+                    out.respond(to, JoinGroupResult::failed(ErrorCode::InconsistentGroupProtocol, ""));
+                    return;
+                }
                 Some(Group::Consumer(group)) if !group.is_empty() => {
                     let joined = self.classic_join_to_consumer_group(now, group, request, out);
                     out.respond(to, joined);
                     return;
                 }
-                _ if !request.member.is_empty() => {
+                None | Some(Group::Consumer(_)) if !request.member.is_empty() => {
                     out.respond(to, JoinGroupResult::failed(ErrorCode::UnknownMemberId, &request.member));
                     return;
                 }
-                other => {
+                other @ (None | Some(Group::Consumer(_))) => {
                     // Create the classic group. If an empty consumer group has the same id, delete that group first.
                     if let Some(Group::Consumer(group)) = other {
                         group.tombstones(&id, &mut creation_records);

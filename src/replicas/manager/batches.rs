@@ -52,7 +52,12 @@ impl Batches {
             let batch = batch.map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
             let start = end;
             end += batch.bytes().len();
-            Ok(Boundary { offsets: batch.base_offset()..=batch.last_offset(), bytes: start..end, transaction_of: batch.is_transactional().then(|| batch.producer_id()), is_control: batch.is_control() })
+            Ok(Boundary {
+                offsets: batch.base_offset()..=batch.last_offset(),
+                bytes: start..end,
+                transaction_of: batch.is_transactional().then(|| batch.producer_id()),
+                is_control: batch.is_control(),
+            })
         });
         Boundary::collect(boundaries, upto)
     }

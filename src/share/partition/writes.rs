@@ -35,7 +35,12 @@ impl SharePartition {
                 {
                     last.last_offset = last_offset;
                 }
-                _ => batches.push(StateBatch { first_offset: offsets.start, last_offset, delivery_state, delivery_count }),
+                _ => batches.push(StateBatch {
+                    first_offset: offsets.start,
+                    last_offset,
+                    delivery_state,
+                    delivery_count,
+                }),
             }
         }
         self.window.update_all(|_, record| {

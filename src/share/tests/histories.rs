@@ -215,7 +215,8 @@ impl World {
             return assert!(!is_valid, "{member} holds {range:?}, but: {error}");
         }
         // After a change of the leader, offsets that were delivered once may turn out to be compacted.
-        for offset in range.filter(|offset| *offset >= start && (held.contains(offset) || !self.lost.contains(offset))) {
+        for offset in range.filter(|offset| *offset >= start && (held.contains(offset) || !self.lost.contains(offset)))
+        {
             assert!(held.contains(&offset), "{member} has acknowledged {offset} without holding it");
             match (kind, self.holders.get_mut(&offset)) {
                 (AcknowledgeType::Renew, Some(holder)) => holder.until = self.now.plus_ms(self.rules.lock_ms.into()),
@@ -234,7 +235,8 @@ impl World {
                 self.stored.apply(&update);
             }
             if is_applied && !is_confirmed {
-                let ended = acknowledged.iter().filter(|(_, it)| matches!(it, AcknowledgeType::Accept | AcknowledgeType::Gap));
+                let ended =
+                    acknowledged.iter().filter(|(_, it)| matches!(it, AcknowledgeType::Accept | AcknowledgeType::Gap));
                 self.unconfirmed.extend(ended.map(|(offset, _)| *offset));
             }
             self.records.end_write(is_confirmed);

@@ -37,8 +37,10 @@ impl Queue {
 
     fn fetch(&mut self, member: &str, max_records: i64) -> Vec<(Range<i64>, i16)> {
         let Some(wanted) = self.records.wanted(max_records, &self.rules) else { return vec![] };
-        let read = LogRead { from: wanted.start, batches: batches_of(&self.log, &wanted), aborted: self.aborted.clone() };
-        let demand = Demand { member: member.into(), max_records, is_strict: self.is_strict, batch_size: self.batch_size };
+        let read =
+            LogRead { from: wanted.start, batches: batches_of(&self.log, &wanted), aborted: self.aborted.clone() };
+        let demand =
+            Demand { member: member.into(), max_records, is_strict: self.is_strict, batch_size: self.batch_size };
         let acquired = self.records.acquire(&demand, &read, self.now, &self.rules).records;
         acquired.into_iter().map(|it| (it.offsets.start.0..it.offsets.end.0, it.deliveries)).collect()
     }
@@ -194,7 +196,11 @@ fn a_huge_batch_is_acquired_in_parts() {
 
 #[test]
 fn aborted_compacted_and_deleted_offsets_are_passed_over() {
-    let of = |producer, is_control, range| LogBatch { transaction_of: Some(ProducerId(producer)), is_control, ..batch(range) };
+    let of = |producer, is_control, range| LogBatch {
+        transaction_of: Some(ProducerId(producer)),
+        is_control,
+        ..batch(range)
+    };
     let log = [of(1, false, 2..4), of(2, false, 4..6), of(1, true, 6..7), of(1, false, 7..9), batch(5000..5002)];
     let mut queue = Queue::of(log.to_vec());
     queue.aborted = vec![(ProducerId(1), Offset(2))];
@@ -212,7 +218,8 @@ fn aborted_compacted_and_deleted_offsets_are_passed_over() {
 #[test]
 fn a_new_leader_delivers_what_the_stored_state_leaves_open() {
     let mut queue = Queue::new(3, 10);
-    queue.records = load(2, vec![stored(2, 3, 2, 1), stored(6, 7, 0, 2), stored(8, 9, 4, 1), stored(10, 10, 0, 5)], &RULES);
+    queue.records =
+        load(2, vec![stored(2, 3, 2, 1), stored(6, 7, 0, 2), stored(8, 9, 4, 1), stored(10, 10, 0, 5)], &RULES);
     assert_eq!(queue.records.start_offset(), Offset(4));
     assert_eq!(queue.fetch("a", 10), [(4..6, 1), (6..8, 3), (11..20, 1)]);
     for invalid in [stored(1, 3, 0, 1), stored(4, 3, 0, 1), stored(2, 3, 1, 1), stored(2, i64::MAX, 0, 1)] {

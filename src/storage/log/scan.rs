@@ -99,7 +99,8 @@ impl<'f> BatchHeaders<'f> {
             last_offset,
             leader_epoch: LeaderEpoch(i32::from_be_bytes(part(&header, 12))),
             max_timestamp: Timestamp(i64::from_be_bytes(part(&header, 35))),
-            transaction_of: (header[22] & TRANSACTIONAL != 0).then(|| ProducerId(i64::from_be_bytes(part(&header, 43)))),
+            transaction_of: (header[22] & TRANSACTIONAL != 0)
+                .then(|| ProducerId(i64::from_be_bytes(part(&header, 43)))),
             is_control: header[22] & CONTROL != 0,
         };
         self.position = parsed.end();

@@ -16,7 +16,8 @@ pub fn encode<S: Slice>(
     response: &ShareFetchResponse,
     records: Vec<Option<Chunk<S>>>,
 ) -> Vec<Chunk<S>> {
-    let mut out = Writer { chunks: Vec::with_capacity(3), bytes: BytesMut::with_capacity(160), total: 0, version: FLEXIBLE };
+    let mut out =
+        Writer { chunks: Vec::with_capacity(3), bytes: BytesMut::with_capacity(160), total: 0, version: FLEXIBLE };
     let mut records = records.into_iter();
     out.bytes.put_i32(0); // Placeholder for the frame length, which `finish` fills in.
     out.bytes.put_i32(context.correlation_id());
@@ -92,8 +93,12 @@ mod tests {
 
     #[test]
     fn the_bytes_equal_those_of_the_generated_codec() {
-        let acquired =
-            AcquiredRecords { first_offset: Offset(3), last_offset: Offset(9), delivery_count: 2, ..Default::default() };
+        let acquired = AcquiredRecords {
+            first_offset: Offset(3),
+            last_offset: Offset(9),
+            delivery_count: 2,
+            ..Default::default()
+        };
         let with_records = PartitionData {
             partition_index: PartitionIndex(1),
             acknowledge_error_code: 121,

@@ -34,8 +34,10 @@ impl Handle<ShareAcknowledgeRequest> for Node {
         }
         let Some(node) = self.me() else { return HandlerResponse::Close };
         let (context, lock_ms) = (context.clone(), begun.settings.rules.lock_ms);
-        HandlerResponse::from_future(async move { response(&node, &context, acknowledging.stored().await, lock_ms).into() })
-            .await
+        HandlerResponse::from_future(
+            async move { response(&node, &context, acknowledging.stored().await, lock_ms).into() },
+        )
+        .await
     }
 }
 

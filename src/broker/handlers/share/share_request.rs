@@ -88,7 +88,8 @@ impl ShareRequest {
                 }
                 (None, Ok(acknowledgements)) => {
                     has_applied = true;
-                    let write = self.delivery.acknowledge(&self.key, partition, &acknowledgements, &self.settings.rules);
+                    let write =
+                        self.delivery.acknowledge(&self.key, partition, &acknowledgements, &self.settings.rules);
                     write.map(|write| Applied { write, counts: count(&acknowledgements) })
                 }
             };

@@ -65,7 +65,11 @@ struct Destination {
 }
 
 impl DeadLetterQueues {
-    pub fn new(replicas: Arc<ReplicaManager>, connector: &Connector, own: Weak<dyn OwnHandler<ProduceRequest>>) -> Self {
+    pub fn new(
+        replicas: Arc<ReplicaManager>,
+        connector: &Connector,
+        own: Weak<dyn OwnHandler<ProduceRequest>>,
+    ) -> Self {
         Self {
             replicas,
             controllers: connector.controllers.clone(),

@@ -34,7 +34,10 @@ pub(super) struct LedPartition {
 pub(super) enum Phase {
     Loading,
     /// `replies` wait for the next write.
-    Active { records: SharePartition, replies: Vec<Reply> },
+    Active {
+        records: SharePartition,
+        replies: Vec<Reply>,
+    },
     /// With an error if the load has failed. Otherwise a fetch may load the share partition again.
     Ended(Option<ErrorCode>),
 }

@@ -57,8 +57,15 @@ pub async fn locate(
         log_start: Offset::NONE,
     };
     let reader = Reader::Consumer { from_followers: false };
-    let params =
-        FetchParams { committed_only, by_id: false, max_bytes, reader, client_rack: None, min_bytes: 0, max_wait_ms: 0 };
+    let params = FetchParams {
+        committed_only,
+        by_id: false,
+        max_bytes,
+        reader,
+        client_rack: None,
+        min_bytes: 0,
+        max_wait_ms: 0,
+    };
     let read = replicas.read_now(&[partition], &params).partitions.pop().transpose()?;
     let Some(Found::Batches { batches, aborted, ends_segment }) = read.map(|read| read.found) else { return Ok(None) };
     let boundaries = batches
