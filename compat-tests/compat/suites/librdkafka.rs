@@ -156,6 +156,7 @@ impl Suite for Librdkafka {
         let layout = Layout::default()
             .with("broker.rack", "RACK1")
             .with("group.initial.rebalance.delay.ms", "500")
+            .with("group.share.min.record.lock.duration.ms", "1000")
             .with("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer")
             .with("allow.everyone.if.no.acl.found", "true");
         // Make ANONYMOUS a super user. The nodes connect to each other as that principal, and need access before any

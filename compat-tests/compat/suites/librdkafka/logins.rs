@@ -1,5 +1,5 @@
 //! Runs librdkafka's SASL tests on three nodes: 0126 (OIDC), 0135 (new credentials) and 0142 (re-authentication).
-//! The subtests are selected by name, to leave out those that need share groups.
+//! The subtests are selected by name, because each needs a listener of its kind.
 
 use std::process::Command;
 
