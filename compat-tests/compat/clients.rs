@@ -113,7 +113,7 @@ fn run_shared(target: &Target, client: &Client, scenario: &'static str, topic: &
             GroupScenario { address, topic, scenario, folder, without_load }.run(|| client.program.command())?
         }
         "share" => {
-            share::run(address, topic, || start()?.end())?;
+            share::run(address, topic, || start()?.end().map(drop))?;
             String::new()
         }
         "admin" => {
