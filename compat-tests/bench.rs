@@ -14,6 +14,7 @@ mod page;
 mod replicated;
 mod rows;
 mod scale;
+mod share_groups;
 mod sheet;
 pub mod stall;
 mod three;

@@ -11,7 +11,7 @@ use super::contender::{Contender, Running, Site};
 use super::latency::Pace;
 use super::sheet::{Aim, Sheet, Unit};
 use super::{
-    beside, compaction, java_tools, latency, members, offsets, replicated, scale, stall, throttled, throughput, tls,
+    beside, compaction, java_tools, latency, members, offsets, replicated, scale, share_groups, stall, throttled, throughput, tls,
     transactions, waiting, wide,
 };
 use crate::kit::Stopwatch;
@@ -74,6 +74,7 @@ pub enum Row {
     Tls,
     Commits,
     Transactions,
+    Share,
     Waiting,
     Join,
     Groups,
@@ -87,7 +88,7 @@ pub enum Row {
 }
 
 impl Row {
-    pub const ALL: [Self; 21] = [
+    pub const ALL: [Self; 22] = [
         Self::One,
         Self::Twelve,
         Self::Slow,
@@ -99,6 +100,7 @@ impl Row {
         Self::Tls,
         Self::Commits,
         Self::Transactions,
+        Self::Share,
         Self::Waiting,
         Self::Join,
         Self::Groups,
@@ -124,6 +126,7 @@ impl Row {
             Self::Tls => "tls",
             Self::Commits => "commits",
             Self::Transactions => "transactions",
+            Self::Share => "share",
             Self::Waiting => "waiting",
             Self::Join => "join",
             Self::Groups => "groups",
@@ -253,13 +256,16 @@ fn one(it: &Running, row: Row, plan: &Plan, round: &str, sheet: &mut Sheet) -> R
         Row::Twelve => 12,
         Row::Commits => MANY as i32,
         Row::Transactions => TRANSACTIONAL,
+        Row::Share => share_groups::PARTITIONS,
         Row::Waiting => waiting::PARTITIONS,
         Row::Throttled => 2,
         _ => 1,
     };
     let has_topics = it.site.name != Contender::Floor;
-    if matches!(row, Row::Tools | Row::Throttled | Row::Commits | Row::Transactions | Row::Waiting | Row::Join)
-        && !has_topics
+    if matches!(
+        row,
+        Row::Tools | Row::Throttled | Row::Commits | Row::Transactions | Row::Share | Row::Waiting | Row::Join
+    ) && !has_topics
     {
         return Ok(());
     }
@@ -288,6 +294,7 @@ fn one(it: &Running, row: Row, plan: &Plan, round: &str, sheet: &mut Sheet) -> R
         }
         Row::Commits => paces(it, &topic, plan.seconds, sheet)?,
         Row::Transactions => transactional(it, &topic, plan.seconds, sheet)?,
+        Row::Share => share_groups::measure(it, &topic, plan.mib, sheet)?,
         Row::Waiting => {
             let measurement = waiting::measure(it, &topic, partitions, plan.seconds.div_ceil(4))?;
             let (fetches, producers) = (waiting::FETCHES, waiting::PRODUCERS);

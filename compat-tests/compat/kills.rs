@@ -34,6 +34,8 @@ pub fn start_with(kind: Kind, dir: &Path, more: &[(&'static str, &'static str)])
     let settings = [
         ("transaction.state.log.replication.factor", "3"),
         ("transaction.state.log.min.isr", "2"),
+        ("share.coordinator.state.topic.replication.factor", "3"),
+        ("share.coordinator.state.topic.min.isr", "2"),
         ("auto.create.topics.enable", "true"),
     ];
     let mut nodes = Nodes::new(kind, dir, &[&settings, more].concat())?;

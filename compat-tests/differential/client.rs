@@ -147,7 +147,11 @@ impl Client {
         }
     }
 
-    fn open(&self) -> Result<Connection> {
+    /// Opens another connection.
+    ///
+    /// # Errors
+    /// The broker does not accept it, or the login fails.
+    pub fn open(&self) -> Result<Connection> {
         let mut connection = Connection::open(&self.address)?;
         if let Some(user) = self.user {
             connection.call(1, &SaslHandshakeRequest::default().with_mechanism(requests::s("PLAIN")))?;
@@ -416,6 +420,11 @@ impl Client {
         let lines = self.normalizer.lines(&R::Response::decode(&mut body, version)?);
         self.record(label, R::KEY, version, lines);
         Ok(())
+    }
+
+    /// Records lines that are not a response.
+    pub fn note(&mut self, label: &str, lines: Vec<String>) {
+        self.push(label, None, lines);
     }
 
     /// Returns the first of the broker's log directories.

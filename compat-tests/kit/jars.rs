@@ -24,6 +24,7 @@ pub enum Release {
 
 const LAUNCHER: &str = include_str!("java/Launcher.java");
 const NEW_TOPICS: &str = include_str!("java/NewTopics.java");
+const WORKERS: &str = include_str!("java/Workers.java");
 const LOG4J: &str = include_str!("java/log4j2.xml");
 
 /// Everything that a JVM needs to run Kafka or one of its tools.
@@ -87,10 +88,19 @@ impl Release {
         let libs = checks::kafka::libs(self.version())?;
         // The tools that the launcher runs are those of the judge.
         let judge = checks::kafka::libs(VERSION)?;
-        let sources = [("Launcher.java", LAUNCHER), ("NewTopics.java", NEW_TOPICS), ("log4j2.xml", LOG4J)];
+        let sources = [
+            ("Launcher.java", LAUNCHER),
+            ("NewTopics.java", NEW_TOPICS),
+            ("Workers.java", WORKERS),
+            ("log4j2.xml", LOG4J),
+        ];
         let launcher = cached("launcher", &sources, |dir| {
             let mut javac = Command::new("javac");
-            javac.arg("-cp").arg(format!("{}/*", judge.display())).args(["Launcher.java", "NewTopics.java"]);
+            javac.arg("-cp").arg(format!("{}/*", judge.display())).args([
+                "Launcher.java",
+                "NewTopics.java",
+                "Workers.java",
+            ]);
             run(javac, dir).map(drop)
         })?;
         Ok(Jars { libs, launcher })

@@ -18,6 +18,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("controller", &["model", "machine", "metadata", "config", "quotas", "security"]),
     ("groups", &["model", "machine", "wire"]),
     ("replication", &["model"]),
+    ("share", &["model", "share_state"]),
     ("security", &["model", "metadata"]),
     ("share_state", &["model", "machine", "wire"]),
     ("transactions", &["model", "machine", "wire"]),
@@ -121,6 +122,7 @@ const ALL_BELOW_BROKER: &[&str] = &[
     "requests",
     "controller_server",
     "replicas",
+    "share",
     "coordinator_runtime",
 ];
 
@@ -155,6 +157,7 @@ pub const PURE: &[&str] = &[
     "groups",
     "quotas",
     "replication",
+    "share",
     "security",
     "share_state",
     "transactions",

@@ -27,6 +27,8 @@ use wire::messages::describe_share_group_offsets::DescribeShareGroupOffsetsReque
 use wire::messages::initialize_share_group_state::InitializeShareGroupStateRequest;
 use wire::messages::read_share_group_state::ReadShareGroupStateRequest;
 use wire::messages::read_share_group_state_summary::ReadShareGroupStateSummaryRequest;
+use wire::messages::share_acknowledge::ShareAcknowledgeRequest;
+use wire::messages::share_fetch::ShareFetchRequest;
 use wire::messages::share_group_describe::ShareGroupDescribeRequest;
 use wire::messages::share_group_heartbeat::ShareGroupHeartbeatRequest;
 use wire::messages::streams_group_describe::StreamsGroupDescribeRequest;
@@ -105,6 +107,8 @@ wire::apis!(Node {
     DescribeTopicPartitions(DescribeTopicPartitionsRequest) 0..=0;
     ShareGroupHeartbeat(ShareGroupHeartbeatRequest) 1..=1;
     ShareGroupDescribe(ShareGroupDescribeRequest) 1..=1;
+    ShareFetch(ShareFetchRequest) 1..=2;
+    ShareAcknowledge(ShareAcknowledgeRequest) 1..=2;
     InitializeShareGroupState(InitializeShareGroupStateRequest) 0..=0, throttle time |_, _| {};
     ReadShareGroupState(ReadShareGroupStateRequest) 0..=0, throttle time |_, _| {};
     WriteShareGroupState(WriteShareGroupStateRequest) 0..=1, throttle time |_, _| {};

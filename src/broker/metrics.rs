@@ -221,6 +221,7 @@ impl NodePages {
         let written = host::task::blocking(move || {
             replicas::write(&mut page, &broker.replicas);
             groups.write(&mut page);
+            broker.share.delivery.write_metrics(&mut page);
             broker.metrics.clients.write(&mut page, host::clock::uptime());
             page.into_text()
         });

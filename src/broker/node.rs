@@ -95,7 +95,7 @@ impl Node {
         let (metadata, config) = (replicas.metadata.clone(), replicas.metadata.config());
         let sessions = FetchSessions::new(usize::try_from(config.fetch.session_cache_slots).unwrap_or(0));
         Arc::new_cyclic(|me: &Weak<Self>| {
-            let share = Arc::new(Share::new(connector, me));
+            let share = Arc::new(Share::new(connector, replicas.clone(), me));
             Self {
                 me: me.clone(),
                 groups: Arc::new(GroupCoordinators::new(&config, share.persister.clone())),

@@ -2,22 +2,26 @@
 //! manage.
 
 mod coordinators;
+pub mod delivery;
 mod persister;
 pub mod state_apis;
 
 use std::sync::{Arc, Weak};
 
 use client::Pool;
+use kafka_protocol::messages::ProduceRequest;
 use metadata::{Delta, Image};
 use replicas::{MetadataCache, ReplicaManager};
 
 pub use self::coordinators::{ShareCoordinators, ShareShard, has_partition};
+use self::delivery::Delivery;
 pub use self::persister::{OwnStateHandler, Persister};
-use crate::peers::Connector;
+use crate::peers::{Connector, OwnHandler};
 
-/// The share coordinators of this broker, and its way to those of all brokers.
+/// The share partitions and share coordinators of this broker, and its way to the coordinators of all brokers.
 pub struct Share {
     pub persister: Arc<Persister>,
+    pub delivery: Arc<Delivery>,
     pub coordinators: ShareCoordinators,
     /// Connections to the leaders of partitions, whose end offsets give the lag of a group.
     pub leaders: Arc<Pool>,
@@ -25,9 +29,15 @@ pub struct Share {
 
 impl Share {
     /// Creates the parts; no task is started.
-    pub fn new(connector: &Connector, own: &Weak<impl OwnStateHandler>) -> Self {
+    pub fn new<H: OwnStateHandler + OwnHandler<ProduceRequest>>(
+        connector: &Connector,
+        replicas: Arc<ReplicaManager>,
+        own: &Weak<H>,
+    ) -> Self {
+        let persister = Arc::new(Persister::new(connector, own));
         Self {
-            persister: Arc::new(Persister::new(connector, own)),
+            delivery: Delivery::new(replicas, persister.clone(), connector, Weak::<H>::clone(own)),
+            persister,
             coordinators: ShareCoordinators::new(connector.metadata.clone()),
             leaders: Arc::new(connector.pool("share-lag")),
         }
@@ -36,6 +46,7 @@ impl Share {
     /// Applies new metadata; `delta` has the changes, or is `None` to apply everything.
     pub fn on_metadata(&self, replicas: &ReplicaManager, image: &Image, delta: Option<&Delta>) {
         self.coordinators.on_metadata(replicas, image, delta);
+        self.delivery.on_metadata(image);
     }
 }
 

@@ -32,7 +32,6 @@ const NO_PURGING: &str = "the purging of purgatories is not configurable";
 const NO_LINGER: &str = "records are appended immediately";
 const FOR_TESTS: &str = "it exists for Apache Kafka's own tests";
 const NO_TIERS: &str = "tiered storage is not supported";
-const NO_SHARE_GROUPS: &str = "share groups are not supported";
 const NO_WARMUPS: &str = "as in Apache Kafka 4.4, no warm-up tasks are assigned";
 
 /// The refused keys, with the reason and the harmless values.
@@ -40,6 +39,7 @@ const REFUSED: &[(&str, &str, &[&str])] = &[
     ("create.topic.policy.class.name", NO_JAVA, &[]),
     ("alter.config.policy.class.name", NO_JAVA, &[]),
     ("group.share.persister.class.name", NO_JAVA, &[]),
+    ("group.share.dlq.manager.class.name", NO_JAVA, &[]),
     ("group.share.assignors", NO_JAVA, &["org.apache.kafka.coordinator.group.assignor.SimpleAssignor"]),
     ("principal.builder.class", NO_JAVA, &[]),
     ("client.quota.callback.class", NO_JAVA, &[]),
@@ -105,6 +105,7 @@ const IGNORED: &[(&str, &str)] = &[
     ("metrics.", "the sampling of metrics is not configurable"),
     ("controller.performance.", "the controller's slowest events are not logged"),
     ("fetch.purgatory.", NO_PURGING),
+    ("share.fetch.purgatory.", NO_PURGING),
     ("producer.purgatory.", NO_PURGING),
     ("delete.records.purgatory.", NO_PURGING),
     ("group.coordinator.append.linger.ms", NO_LINGER),
@@ -124,7 +125,6 @@ const IGNORED: &[(&str, &str)] = &[
     ("log.local.retention.", NO_TIERS),
     ("local.retention.", NO_TIERS),
     ("follower.fetch.last.tiered.offset.enable", NO_TIERS),
-    ("errors.deadletterqueue.", NO_SHARE_GROUPS),
     ("group.streams.num.warmup.replicas", NO_WARMUPS),
     ("streams.num.warmup.replicas", NO_WARMUPS),
     ("group.streams.assignor.offload.enable", NO_POOLS),

@@ -3,9 +3,12 @@
 mod alter_share_group_offsets;
 mod delete_share_group_offsets;
 mod describe_share_group_offsets;
+mod share_acknowledge;
+mod share_fetch;
 mod share_group_describe;
 mod share_group_heartbeat;
 mod share_group_state;
+mod share_request;
 
 use model::acl::AclOperation;
 use model::{ApiError, ErrorCode};

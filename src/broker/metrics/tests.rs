@@ -10,7 +10,7 @@ use model::batch::{BatchBuilder, BatchSettings};
 use telemetry::{Kind, Naming, metrics};
 
 use super::{Console, NodePages};
-use crate::node_tests::start;
+use crate::node_tests::{share_fetches, start};
 use crate::test_client::TestClient;
 
 fn text(text: &'static str) -> StrBytes {
@@ -66,7 +66,8 @@ async fn share_groups_are_counted_by_state() {
 #[tokio::test(flavor = "multi_thread")]
 async fn every_metric_is_reported_and_the_traffic_counted() {
     let dir = tempfile::tempdir().unwrap();
-    let running = start(1, &dir, &[("ottla.metrics.listener", "127.0.0.1:0")]).await;
+    let running =
+        start(1, &dir, &[share_fetches::SETTINGS, &[("ottla.metrics.listener", "127.0.0.1:0")]].concat()).await;
     let mut client = TestClient::connect(running.addresses()[0]).await;
     create_orders(&mut client, 2).await;
     let mut batch = BatchBuilder::new(BatchSettings::default());
@@ -79,15 +80,22 @@ async fn every_metric_is_reported_and_the_traffic_counted() {
 
     let pages = NodePages::new(running.metrics_sources().unwrap(), Console::default());
     let page = pages.collect().await;
+    let _worker = share_fetches::reject_a_record(&running).await;
+    let with_queue = pages.collect().await;
+    assert_eq!(value(&with_queue, "kafka_server_sharesessioncache_sharesessionscount"), 1.0);
+    assert_eq!(
+        value(&with_queue, "kafka_server_sharegroupmetrics_recordacknowledgements_total{ackType=\"Reject\"}"),
+        1.0
+    );
     for metric in metrics::ALL {
         assert!(
-            page.contains(&format!("\n# TYPE {} ", metric.name(Naming::Strimzi))),
+            with_queue.contains(&format!("\n# TYPE {} ", metric.name(Naming::Strimzi))),
             "{} is not reported",
             metric.name(Naming::Strimzi)
         );
         let suffix = if metric.kind == Kind::Summary { "_count{" } else { "" };
         assert!(
-            page.contains(&format!("\n{}{suffix}", metric.name(Naming::Strimzi))),
+            with_queue.contains(&format!("\n{}{suffix}", metric.name(Naming::Strimzi))),
             "{} has no value",
             metric.name(Naming::Strimzi)
         );

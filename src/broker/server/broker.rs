@@ -152,6 +152,7 @@ impl RunningBroker {
         self.node.replicas.stop().await;
         self.node.groups.resign();
         self.node.transactions.resign();
+        self.node.share.delivery.resign();
         self.node.share.coordinators.resign();
         self.heartbeats.stop().await;
     }

@@ -1,5 +1,6 @@
 //! Sends every version of the main APIs over a socket, and checks the responses and their error codes.
 
+mod share_fetches;
 mod share_groups;
 mod streams_groups;
 

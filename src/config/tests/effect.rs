@@ -19,7 +19,7 @@ const READERS: [&str; 4] = ["node.rs", "listeners.rs", "providers.rs", "topic.rs
 fn is_limit(name: &str) -> bool {
     name == "broker.id"
         || name.starts_with("group.share.min.")
-        || name.starts_with("group.share.max.") && name.ends_with(".ms")
+        || name.starts_with("group.share.max.") && !name.ends_with(".size") && !name.ends_with(".sessions")
         || name.starts_with("group.streams.min.")
         || name.starts_with("group.streams.max.") && name != "group.streams.max.size"
         // Their only valid value is the one assignor.
