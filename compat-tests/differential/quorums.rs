@@ -73,23 +73,23 @@ pub fn features(client: &mut Client) -> Result<()> {
     for v in 0..=2 {
         for (label, updates) in [
             ("nothing", vec![]),
-            ("the current version", vec![("metadata.version", 30)]),
-            ("a version in development", vec![("metadata.version", 31)]),
+            ("the current version", vec![("metadata.version", 33)]),
+            ("a version in development", vec![("metadata.version", 34)]),
             ("an unknown version", vec![("metadata.version", 99)]),
             ("the oldest version", vec![("metadata.version", 7)]),
             ("below the oldest version", vec![("metadata.version", 6)]),
-            ("one lower", vec![("metadata.version", 29)]),
+            ("one lower", vec![("metadata.version", 32)]),
             ("transactions", vec![("transaction.version", 1)]),
             ("groups off", vec![("group.version", 0)]),
-            ("shares", vec![("share.version", 1)]),
+            ("shares", vec![("share.version", 2)]),
             ("the quorum", vec![("kraft.version", 1)]),
             ("the current kraft.version", vec![("kraft.version", 0)]),
             ("eligible leaders off", vec![("eligible.leader.replicas.version", 0)]),
             ("unknown", vec![("nonsense", 1)]),
             ("without a name", vec![("", 1)]),
             ("a negative level", vec![("share.version", -1)]),
-            ("good and bad", vec![("share.version", 1), ("nonsense", 1)]),
-            ("twice", vec![("share.version", 1), ("share.version", 0)]),
+            ("good and bad", vec![("share.version", 2), ("nonsense", 1)]),
+            ("twice", vec![("share.version", 2), ("share.version", 0)]),
         ] {
             for kind in if v == 0 { &[1][..] } else { &[1, 2, 3, 0, 9] } {
                 for downgrade in if v == 0 { &[false, true][..] } else { &[false] } {

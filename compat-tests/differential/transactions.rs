@@ -282,8 +282,11 @@ fn offsets_by_id(client: &mut Client, producer: &Producer) -> Result<()> {
             topics: [known, uuid::Uuid::from_u128(77), uuid::Uuid::nil()].map(topic).into(),
             ..Default::default()
         };
-        // Random ids have no order, so the known topic is put first.
-        client.send_sorted(label, 6, &request, |it| it.topics.sort_by_key(|it| it.topic_id.0 != known))?;
+        client.send_sorted(label, 6, &request, |response| {
+            let of_known = response.topics.iter_mut().filter(|topic| topic.topic_id.0 == known);
+            of_known.for_each(|topic| topic.topic_id = uuid::Uuid::from_u128(1).into());
+            response.topics.sort_by_key(|topic| topic.topic_id.0);
+        })?;
     }
     Ok(())
 }

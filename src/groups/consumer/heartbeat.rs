@@ -68,9 +68,13 @@ impl Groups {
         Self::explain_subscription(&before, (&member, &updated), None, &mut draft);
         let names_changed = updated.topics != member.topics;
         let regex = self.update_regex(out.wall, &before, (&member, &updated), &mut draft)?;
-        // Bump the group epoch if the subscription has changed. A new regular expression counts as a change only once
-        // it has been resolved to topics.
-        self.refresh_group_epoch(&mut draft, names_changed || regex.resolved);
+        let default_assignor = self.default_assignor().name();
+        let assignor_changed = updated.assignor != member.assignor
+            && before.preferred_assignor().unwrap_or(default_assignor)
+                != draft.group.preferred_assignor().unwrap_or(default_assignor);
+        // Bump the group epoch if the subscription or the group's assignor has changed (KAFKA-20434). A new regular
+        // expression counts as a change only once it has been resolved to topics.
+        self.refresh_group_epoch(&mut draft, names_changed || regex.resolved || assignor_changed);
         // 2. Compute the target assignment, if there is none for this epoch.
         self.update_target(out.wall, &mut draft);
         // 3. Reconcile the member's assignment with its target assignment.

@@ -77,6 +77,11 @@ impl Groups {
             }
         }
         self.bump_group_epoch(&mut draft, true);
+        // An empty group has nothing to assign. With no timestamp, the next member need not wait for the assignment
+        // interval (KAFKA-20442).
+        if draft.group.is_empty() {
+            draft.write_target_epoch(draft.group.epoch, Timestamp(0));
+        }
         self.write_draft(now, draft, out);
     }
 

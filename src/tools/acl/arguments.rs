@@ -57,10 +57,10 @@ pub struct AddArgs {
     /// A principal that is denied the operations. May be repeated.
     #[arg(long, value_name = "PRINCIPAL", value_parser = principal)]
     deny_principal: Vec<String>,
-    /// Limits --allow-principal to clients at this address.
+    /// Limits --allow-principal to clients at this address, or in this subnet.
     #[arg(long, value_name = "ADDRESS")]
     allow_host: Vec<String>,
-    /// Limits --deny-principal to clients at this address.
+    /// Limits --deny-principal to clients at this address, or in this subnet.
     #[arg(long, value_name = "ADDRESS")]
     deny_host: Vec<String>,
     /// An operation, such as Read; the default is All. May be repeated.
