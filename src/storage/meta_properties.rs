@@ -10,7 +10,8 @@ use crate::properties;
 /// The file's name, in each log directory.
 pub const FILE_NAME: &str = "meta.properties";
 
-/// The content of `meta.properties`. Only version 1, the KRaft format, is supported.
+/// The content of `meta.properties`. Version 1, the KRaft format, is written. Version 0 is read too, because a
+/// broker keeps it after a migration from ZooKeeper.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MetaProperties {
     /// The cluster id.
@@ -31,7 +32,7 @@ pub enum MetaPropertiesError {
     #[error("{FILE_NAME}: {0}")]
     Syntax(config::ConfigError),
     /// The version is not supported.
-    #[error("{FILE_NAME} has version {0:?}; only version 1 is known (version 0 belongs to a cluster with ZooKeeper)")]
+    #[error("{FILE_NAME} has version {0:?}; only versions 0 and 1 are known")]
     Version(String),
     /// A required key is missing.
     #[error("{FILE_NAME} has no {0}")]
@@ -58,6 +59,12 @@ impl MetaProperties {
         }
     }
 
+    /// Returns true if a broker that used ZooKeeper has formatted `dir`; false also if the file cannot be read.
+    pub fn is_from_zookeeper(dir: &Path) -> bool {
+        let text = host::fs::read_to_string(dir.join(FILE_NAME)).unwrap_or_default();
+        config::parse_properties(&text).is_ok_and(|pairs| pairs.iter().any(|(key, _)| key == "broker.id"))
+    }
+
     /// Writes `meta.properties` to `dir` atomically. `now` goes into the date comment at the top, as in Java.
     pub fn write(&self, dir: &Path, now: Timestamp) -> Result<(), MetaPropertiesError> {
         host::fs::write_atomically(dir.join(FILE_NAME), self.to_text(now).as_bytes())?;
@@ -72,13 +79,15 @@ impl MetaProperties {
             config::parse_properties(text).map_err(MetaPropertiesError::Syntax)?.into_iter().collect();
         let get = |key: &'static str| found.get(key).ok_or(MetaPropertiesError::Missing(key));
         let version = found.get("version").map_or("0", String::as_str);
-        if version != "1" {
-            return Err(MetaPropertiesError::Version(version.to_owned()));
-        }
+        let node_key = match version {
+            "0" => "broker.id",
+            "1" => "node.id",
+            _ => return Err(MetaPropertiesError::Version(version.to_owned())),
+        };
         let malformed =
             |key, value: &str, expected| MetaPropertiesError::Malformed { key, value: value.into(), expected };
-        let node = get("node.id")?;
-        let node_id = node.parse().map(NodeId).map_err(|_| malformed("node.id", node, "a number"))?;
+        let node = get(node_key)?;
+        let node_id = node.parse().map(NodeId).map_err(|_| malformed(node_key, node, "a number"))?;
         let directory_id = match found.get("directory.id") {
             Some(id) => Some(id.parse().map_err(|_| malformed("directory.id", id, "a directory's id"))?),
             None => None,
@@ -111,6 +120,12 @@ mod tests {
     }
 
     #[test]
+    fn version_0_has_the_node_id_under_another_key() {
+        let migrated = KAFKAS.replace("node.id", "broker.id").replace("version=1", "version=0");
+        assert_eq!(MetaProperties::parse(&migrated).unwrap(), MetaProperties::parse(KAFKAS).unwrap());
+    }
+
+    #[test]
     fn special_characters_in_a_cluster_id_are_escaped() {
         let dir = tempfile::tempdir().unwrap();
         assert!(MetaProperties::read(dir.path()).unwrap().is_none());
@@ -122,7 +137,8 @@ mod tests {
     #[test]
     fn errors_name_the_invalid_key() {
         for (text, message) in [
-            ("broker.id=1\n", "has version \"0\""),
+            ("version=2\n", "has version \"2\""),
+            ("node.id=1\n", "has no broker.id"),
             ("version=1\ncluster.id=\\u12\n", "meta.properties: Malformed"),
             ("version=1\nnode.id=1\n", "has no cluster.id"),
             ("version=1\ncluster.id=x\n", "has no node.id"),

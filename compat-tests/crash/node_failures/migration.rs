@@ -2,15 +2,19 @@
 
 use std::collections::BTreeMap;
 use std::path::Path;
+use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use seed::Dice;
 
 use super::figures::ms;
 use super::nodes::Nodes;
-use super::{Act, Cluster, transactions, under_load};
+use super::{Act, Cluster, state, transactions, under_load};
 use crate::kit::jars::Release;
-use crate::kit::{Kind, programs};
+use crate::kit::{Kind, Stopwatch, programs};
+use crate::pause;
+
+const CONTROLLER_START: Duration = Duration::from_secs(180);
 
 /// Migrates three brokers and a dedicated controller, which connect to each other over SASL_SSL. Returns how long the
 /// clients had to wait in each step.
@@ -54,8 +58,20 @@ fn switch(cluster: &mut Cluster<'_>, kind: Kind) -> Result<Vec<String>> {
     }
     let from = cluster.run.now();
     cluster.nodes.restart_controllers_as(kind)?;
+    wait_for_controller(cluster)?;
+    steps.push(format!("controller to {} {} ms", kind.name(), ms(cluster.longest_gap(from))));
     // Only a working controller can take a broker out of the ISRs, and put it back.
     cluster.kill_node(1, Act::Term).context("under the new controller")?;
-    steps.push(format!("controller to {} {} ms", kind.name(), ms(cluster.longest_gap(from))));
     Ok(steps)
+}
+
+fn wait_for_controller(cluster: &Cluster<'_>) -> Result<()> {
+    let since = Stopwatch::start();
+    // A broker does not respond until it reaches the controller, so a request that times out is repeated.
+    while !state::active_controller(&mut cluster.connect_except(0)?).is_ok_and(|id| id >= 0) {
+        ensure!(since.left_of(CONTROLLER_START).is_some(), "the controller does not become active");
+        cluster.nodes.check_health()?;
+        pause::short();
+    }
+    Ok(())
 }

@@ -64,6 +64,7 @@ pub async fn open(config: Arc<NodeConfig>) -> anyhow::Result<LogManager> {
     format_if_new(config.clone()).await?;
     host::task::blocking(move || {
         let dirs = paths(&config)?;
+        check_migrated(&config, &dirs)?;
         let logs = &config.logs;
         let settings = LogManagerConfig {
             recovery_threads_per_dir: NonZeroUsize::new(logs.recovery_threads_per_data_dir.max(1) as usize)
@@ -81,6 +82,20 @@ pub async fn open(config: Arc<NodeConfig>) -> anyhow::Result<LogManager> {
         Ok(LogManager::open(settings, host::clock::now())?)
     })
     .await?
+}
+
+/// Refuses the directories of a broker that still uses ZooKeeper: no metadata log knows its logs, so all of them would be
+/// strays. A broker that was migrated has a copy of the metadata log, and is not a controller (KIP-866).
+fn check_migrated(config: &NodeConfig, dirs: &[PathBuf]) -> anyhow::Result<()> {
+    let Some(dir) = dirs.iter().find(|dir| MetaProperties::is_from_zookeeper(dir)) else { return Ok(()) };
+    if config.is_controller || !host::fs::exists(absolute(&config.metadata_log_dir)?.join(quorum::METADATA_DIR)) {
+        bail!(
+            "{} was formatted by a broker that used ZooKeeper: migrate its cluster to KRaft with Apache Kafka first, \
+             and keep the node a broker only",
+            dir.display()
+        );
+    }
+    Ok(())
 }
 
 /// Formats the directories for a new cluster of one node, unless one of them is formatted.

@@ -254,3 +254,17 @@ fn systemd_learns_when_the_node_is_ready_and_when_it_stops() {
     kill_process(Pid::from_child(&node.process), Signal::TERM).unwrap();
     assert_eq!(next(), "STOPPING=1");
 }
+
+#[test]
+fn a_directory_that_was_not_migrated_from_zookeeper_is_refused_untouched() {
+    let broker = "process.roles=broker\nlisteners=PLAINTEXT://127.0.0.1:0\n";
+    for (settings, folder) in [("", "__cluster_metadata-0"), (broker, "orders-0")] {
+        let setup = Setup::new(settings);
+        let data = setup.dir.path().join("ottla-data");
+        fs::create_dir_all(data.join(folder)).unwrap();
+        setup.write("ottla-data/meta.properties", "version=0\nbroker.id=1\ncluster.id=MkU3OEVBNTcwNTJENDM2Qg\n");
+        let log = setup.start().err().expect("the node should not start");
+        assert!(log.contains("migrate its cluster to KRaft"), "{log}");
+        assert_eq!(fs::read_dir(data).unwrap().count(), 2);
+    }
+}
