@@ -20,9 +20,6 @@ impl Groups {
         if let Some(Group::Consumer(group)) = state.group(&request.group) {
             return Ok(self.leave_consumer_group(now, group, request, out));
         }
-        if let Some(Group::Share(_) | Group::Streams(_)) = state.group(&request.group) {
-            return Err(ErrorCode::UnknownMemberId);
-        }
         if !self.classic_groups.contains_key(request.group.as_str()) {
             let unknown_member = |it: MemberIdentity| LeaveMemberResult {
                 member: it.member,

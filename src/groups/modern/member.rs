@@ -94,9 +94,14 @@ pub(crate) fn check_epoch<G: ModernGroup>(
         return Ok(());
     }
     let (kind, relation) = (G::KIND, if received > known { "greater" } else { "smaller" });
+    // Only the message for share groups names the previous epoch.
+    let previous = match kind == "share" && received < known {
+        true => format!(", and it does not match the previous member epoch ({})", member.previous_epoch()),
+        false => String::new(),
+    };
     let message = format!(
         "The {kind} group member has a {relation} member epoch ({received}) than the one known by the group \
-         coordinator ({known}). The member must abandon all its partitions and rejoin."
+         coordinator ({known}){previous}. The member must abandon all its partitions and rejoin."
     );
     Err(ApiError::new(ErrorCode::FencedMemberEpoch, message))
 }
