@@ -62,12 +62,15 @@ impl Groups {
         }
         let written = open_or_create(state, &request.group).and_then(|mut draft| {
             self.check_at_rest(&draft)?;
+            if starts.is_empty() {
+                return Ok(None);
+            }
             // The new epoch fences the leaders that still have the old state.
             let epoch = (draft.group.epoch.saturating_add(1), draft.group.metadata_hash);
             draft.write(records::epoch(&draft.id, Some(epoch)));
             draft.explain(NO_MEMBER, "its offsets were altered");
-            let change = (!starts.is_empty()).then(|| self.begin_initializing(&mut draft, starts));
-            self.close_draft(draft, out).map(|()| change)
+            let change = self.begin_initializing(&mut draft, starts);
+            self.close_draft(draft, out).map(|()| Some(change))
         });
         match written {
             Ok(Some(change)) => self.start_state_change(now, change, Waiter::AlterOffsets(to, rejected), out),

@@ -28,19 +28,22 @@ impl Handle<AlterShareGroupOffsetsRequest> for Node {
         }
         let (mut topics, mut offsets) = (Vec::with_capacity(request.topics.len()), BTreeMap::new());
         for topic in request.topics.into_iter().filter(|topic| !topic.partitions.is_empty()) {
+            let found = self.metadata.topic_id(&topic.topic_name);
             let id = match rights.topic(AclOperation::Read, &topic.topic_name) {
-                true => self.metadata.topic_id(&topic.topic_name).ok_or(ErrorCode::UnknownTopicOrPartition),
+                true => found.ok_or(ErrorCode::UnknownTopicOrPartition),
                 false => Err(ErrorCode::TopicAuthorizationFailed),
             };
             if let Ok(id) = id {
                 offsets.extend(topic.partitions.iter().map(|it| ((id, it.partition_index), it.start_offset)));
             }
-            topics.push((topic, id));
+            // As in Kafka, the response has the id even of a topic that the client may not read.
+            topics.push((topic, found.unwrap_or_default(), id.err()));
         }
         let pending = self.groups.send(&group.clone(), AlterShareGroupOffsets { group, offsets });
         coordinator_response(pending, |result| match result.map_err(ApiError::code).flatten() {
             Ok(errors) => {
-                let responses = topics.into_iter().map(|(topic, id)| to_response(topic, id, &errors)).collect();
+                let responses =
+                    topics.into_iter().map(|(topic, id, error)| to_response(topic, id, error, &errors)).collect();
                 AlterShareGroupOffsetsResponse { responses, ..Default::default() }
             }
             Err(error) => failed(error),
@@ -48,15 +51,14 @@ impl Handle<AlterShareGroupOffsetsRequest> for Node {
     }
 }
 
-fn to_response(topic: RequestTopic, id: Result<TopicId, ErrorCode>, errors: &PartitionErrors) -> Topic {
+fn to_response(topic: RequestTopic, id: TopicId, of_topic: Option<ErrorCode>, errors: &PartitionErrors) -> Topic {
     let partitions = topic.partitions.iter().map(|it| it.partition_index).map(|partition_index| {
-        let error =
-            id.map_or_else(|error| Some(ApiError::code(error)), |id| errors.get(&(id, partition_index)).cloned());
+        let error = of_topic.map(ApiError::code).or_else(|| errors.get(&(id, partition_index)).cloned());
         let (error_code, error_message) = error.map(code_and_message).unwrap_or_default();
         Partition { partition_index, error_code, error_message, ..Default::default() }
     });
     let partitions = partitions.collect();
-    Topic { topic_name: topic.topic_name, topic_id: id.unwrap_or_default(), partitions, ..Default::default() }
+    Topic { topic_name: topic.topic_name, topic_id: id, partitions, ..Default::default() }
 }
 
 fn failed(error: ApiError) -> AlterShareGroupOffsetsResponse {
