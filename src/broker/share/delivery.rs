@@ -15,10 +15,10 @@ mod settings;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 
+use host::sync::RwLock;
 use kafka_protocol::messages::ProduceRequest;
 use metadata::Image;
 use model::{ApiError, ErrorCode, PartitionIndex, TopicId};
-use parking_lot::RwLock;
 use replicas::ReplicaManager;
 use share::{Acknowledgement, Rules, SessionKey, SessionPartition};
 use share_state::SharePartitionKey;

@@ -152,6 +152,11 @@ impl FetchResult {
         self.bytes >= params.min_bytes || self.urgent || params.max_wait_ms == 0 || self.partitions.is_empty()
     }
 
+    /// Returns true if records were left out because their disk is busy.
+    pub fn is_disk_busy(&self) -> bool {
+        self.is_disk_busy
+    }
+
     /// Returns the size of all batches in bytes.
     pub fn bytes(&self) -> usize {
         self.bytes

@@ -161,7 +161,9 @@ impl Driver {
             Err(error) if is_temporary(error.code) => work.backoff = Some(Box::pin(host::task::sleep(BACKOFF))),
             Err(error) => {
                 tracing::info!(partition = %self.led.key, %error, "the share coordinator has refused a write");
-                self.led.end(None);
+                // After a change of an epoch, parked fetches may load the new state at once. Any other refusal would
+                // only be repeated.
+                self.led.end(Some(for_client(error.code)).filter(|code| *code != ErrorCode::NotLeaderOrFollower));
             }
         }
         self.led.with_records(|records| records.end_write(result.is_ok()));

@@ -38,7 +38,7 @@ pub(super) enum Phase {
         records: SharePartition,
         replies: Vec<Reply>,
     },
-    /// With an error if the load has failed. Otherwise a fetch may load the share partition again.
+    /// With the error for the fetches that wait for it. Without one, they load the share partition again.
     Ended(Option<ErrorCode>),
 }
 

@@ -1,6 +1,8 @@
 //! The reads of a share partition's log.
 
+use std::io::ErrorKind;
 use std::ops::Range;
+use std::time::Duration;
 
 use config::OffsetReset;
 use model::{ErrorCode, Offset};
@@ -14,6 +16,8 @@ use storage::log::StorageError;
 /// The timestamps with which ListOffsets asks for the ends of a log.
 const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;
+/// Time after which a read is tried again that found its disk busy.
+const DISK_RETRY: Duration = Duration::from_millis(10);
 
 /// Batches of a log, of which only the headers have been read.
 pub struct Located {
@@ -66,11 +70,25 @@ pub async fn locate(
         min_bytes: 0,
         max_wait_ms: 0,
     };
-    let read = replicas.read_now(&[partition], &params).partitions.pop().transpose()?;
+    let turns = replica.log().disk().reads.clone();
+    let mut result = replicas.read_now(std::slice::from_ref(&partition), &params);
+    while result.is_disk_busy() {
+        host::task::sleep(DISK_RETRY).await;
+        result = replicas.read_now(std::slice::from_ref(&partition), &params);
+    }
+    let read = result.partitions.pop().transpose()?;
     let Some(Found::Batches { batches, aborted, ends_segment }) = read.map(|read| read.found) else { return Ok(None) };
-    let boundaries = batches
-        .boundaries(offsets.end)
-        .map_err(|error| replicas.partitions.storage_failed(&replica.id, &StorageError::from(error)))?;
+    // Without a free turn at the disk, wait for one only if the headers are not in the page cache.
+    let mut boundaries = match turns.try_take() {
+        Some(_turn) => batches.boundaries(offsets.end),
+        None => host::fs::only_cached(|| batches.boundaries(offsets.end)),
+    };
+    if boundaries.as_ref().is_err_and(|error| error.kind() == ErrorKind::WouldBlock) {
+        let _turn = turns.take().await;
+        boundaries = batches.boundaries(offsets.end);
+    }
+    let boundaries =
+        boundaries.map_err(|error| replicas.partitions.storage_failed(&replica.id, &StorageError::from(error)))?;
     let split = boundaries.into_iter().map(|it| {
         let offsets = *it.offsets.start()..it.offsets.end().plus(1);
         (LogBatch { offsets, transaction_of: it.transaction_of, is_control: it.is_control }, it.bytes)
