@@ -130,6 +130,7 @@ impl Queue<'_> {
         change(&mut request);
         let response = self.client.send_sorted(label, self.version, &request, |response| {
             response.responses.sort_by_key(|topic| topic.topic_id == TopicId::from(UNKNOWN_ID));
+            response.responses.iter_mut().for_each(|topic| mask(&mut topic.topic_id));
             response.responses.iter_mut().for_each(|topic| topic.partitions.sort_by_key(|it| it.partition_index));
             for partition in response.responses.iter_mut().flat_map(|topic| &mut topic.partitions) {
                 let bases: Vec<_> = split_batches(&partition.records).map(|batch| batch.base).collect();
@@ -172,10 +173,20 @@ impl Queue<'_> {
             ..Default::default()
         };
         change(&mut request);
-        if self.client.send(label, self.version, &request)?.is_some_and(|response| response.error_code == 0) {
+        let response = self.client.send_sorted(label, self.version, &request, |response| {
+            response.responses.iter_mut().for_each(|topic| mask(&mut topic.topic_id));
+        })?;
+        if response.is_some_and(|response| response.error_code == 0) {
             *self.epoch() = request.share_session_epoch + 1;
         }
         Ok(())
+    }
+}
+
+/// Replaces the random id of the part's topic with a fixed one.
+fn mask(id: &mut TopicId) {
+    if *id != TopicId::from(UNKNOWN_ID) {
+        *id = TopicId::from_bytes([0x55; 16]);
     }
 }
 
@@ -290,7 +301,9 @@ fn locks(queue: &mut Queue<'_>) -> Result<()> {
 fn transactions(queue: &mut Queue<'_>) -> Result<()> {
     let (connection, name) = (&mut queue.client.open()?, queue.name);
     let mut producer = TransactionalProducer::new(connection, name)?;
-    let records = vec![NewRecord { timestamp: 1, key: vec![], value: Some(vec![1]) }; 2];
+    // Old timestamps would put each batch and each marker into a segment of its own.
+    let timestamp = i64::try_from(crate::kit::stopwatch::now_ms())?;
+    let records = vec![NewRecord { timestamp, key: vec![], value: Some(vec![1]) }; 2];
     for commit in [true, false, true] {
         let options = BatchOptions { codec: Codec::None, producer: None, is_transactional: true };
         producer.write(connection, name, &records, options)?;
