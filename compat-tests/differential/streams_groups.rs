@@ -1,6 +1,7 @@
 //! Streams groups (KIP-1071): members join, get tasks and leave; internal topics are created; statuses are reported.
 //!
-//! Apache Kafka's assignor breaks ties by hash order, so the scenarios have none.
+//! Apache Kafka's assignor breaks ties by hash order, so the scenarios have none. It describes the partition counts of
+//! internal topics only after a group's second write, so the scenarios make one first.
 
 mod other_apis;
 mod requests;
@@ -57,6 +58,7 @@ pub fn run_reproducible(client: &mut Client) -> Result<()> {
         send_version(client, "joins", version, &joins(group, "a"))?;
         send_version(client, "reports its tasks", version, &owns(beat(group, "a", 2), &[0, 1, 2, 3], &[]))?;
         send_version(client, "joins again", version, &joins(group, "a"))?;
+        send_version(client, "names a rack", version, &with(beat(group, "a", 2), json!({"RackId": "r"})))?;
         describe(client, "one member", group)?;
         send_version(client, "leaves", version, &beat(group, "a", -1))?;
         describe(client, "empty", group)?;
@@ -208,6 +210,7 @@ fn group_configs(client: &mut Client) -> Result<()> {
     configure(client, "s-delayed", "streams.initial.rebalance.delay.ms", &LONG_TIMEOUT_MS.to_string())?;
     send(client, "joins within the initial delay", &joins("s-delayed", "a"))?;
     send(client, "waits", &beat("s-delayed", "a", 1))?;
+    send(client, "another joins within the initial delay", &joins("s-delayed", "b"))?;
     describe(client, "within the initial delay", "s-delayed")
 }
 
