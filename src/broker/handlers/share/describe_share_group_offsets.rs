@@ -91,6 +91,10 @@ impl Node {
                 visible.map(|it| absent(Some(it.id), it.name, it.partitions)).collect()
             }
         };
+        // Kafka's persister throws an exception for an empty group id.
+        if id.is_empty() && topics.iter().any(|topic| !topic.topic_id.is_zero()) {
+            return Err(ApiError::new(ErrorCode::UnknownServerError, ErrorCode::UnknownServerError.message()));
+        }
         // No state is stored under a blank group id, which FindCoordinator rejects.
         if !id.trim().is_empty() {
             self.fill_share_offsets(&id, &mut topics).await;
