@@ -93,7 +93,12 @@ fn fields(layout: &ours::Layout, path: &str, theirs: &[Field], faults: &mut Vec<
                 faults.push(format!("{at}: {what} is {mine}, Apache Kafka has {other}"));
             }
         };
-        same("its type", kind_of_ours(&mine.kind), kind_of_theirs(&other.kind));
+        // If two messages of a module define a structure differently, the later one has its message's name before it.
+        let (kind, expected) = (kind_of_ours(&mine.kind), kind_of_theirs(&other.kind));
+        let message = path.split('.').next().unwrap_or_default();
+        if kind.replacen(message, "", 1) != expected {
+            same("its type", kind, expected);
+        }
         same("its version range", range(mine.versions), format!("{:?}", other.versions));
         same("its tag", format!("{:?}", mine.tag), format!("{:?}", other.tag));
         if other.tag.is_some() {
