@@ -23,6 +23,9 @@ pub trait StateApi: Clone + Send + Sync + 'static {
     /// The result of a successful operation.
     type Output: Send + 'static;
 
+    /// What the operation does, for error messages.
+    const ACTION: &str;
+
     fn request(group: &str, operations: ByTopic<Self>) -> Self::Request;
 
     /// Returns the group id and the operations of a request.
@@ -36,13 +39,15 @@ pub trait StateApi: Clone + Send + Sync + 'static {
 /// Implements [`StateApi`]. The four closures convert the fields that a partition has besides its index and its error.
 macro_rules! state_api {
     (
-        $operation:ty => $output:ty, $api:ident::{$request:ident, $topic:ident, $response:ident, $result:ident};
+        $action:literal, $operation:ty => $output:ty, $api:ident::{$request:ident, $topic:ident, $response:ident, $result:ident};
         to request $to_request:expr; from request $from_request:expr;
         to response $to_response:expr; from response $from_response:expr;
     ) => {
         impl StateApi for $operation {
             type Request = $api::$request;
             type Output = $output;
+
+            const ACTION: &str = $action;
 
             fn request(group: &str, operations: ByTopic<Self>) -> Self::Request {
                 let fields: fn(Self) -> $api::PartitionData = $to_request;
@@ -97,7 +102,7 @@ macro_rules! state_api {
 }
 
 state_api! {
-    Initialize => (), initialize::{
+    "initialize share group state", Initialize => (), initialize::{
         InitializeShareGroupStateRequest, InitializeStateData, InitializeShareGroupStateResponse, InitializeStateResult
     };
     to request |Initialize { state_epoch, start_offset }| {
@@ -109,7 +114,7 @@ state_api! {
 }
 
 state_api! {
-    Read => PartitionState, read::{
+    "read share group state", Read => PartitionState, read::{
         ReadShareGroupStateRequest, ReadStateData, ReadShareGroupStateResponse, ReadStateResult
     };
     to request |Read(leader_epoch)| read::PartitionData { leader_epoch, ..Default::default() };
@@ -128,7 +133,7 @@ state_api! {
 }
 
 state_api! {
-    StateUpdate => (), write::{
+    "write share group state", StateUpdate => (), write::{
         WriteShareGroupStateRequest, WriteStateData, WriteShareGroupStateResponse, WriteStateResult
     };
     to request |StateUpdate { state_epoch, leader_epoch, start_offset, delivery_complete_count, batches }| {
@@ -154,7 +159,7 @@ state_api! {
 }
 
 state_api! {
-    Delete => (), delete::{
+    "delete share group state", Delete => (), delete::{
         DeleteShareGroupStateRequest, DeleteStateData, DeleteShareGroupStateResponse, DeleteStateResult
     };
     to request |Delete| Default::default();
@@ -164,7 +169,7 @@ state_api! {
 }
 
 state_api! {
-    Summarize => Summary, summary::{
+    "read share group state summary", Summarize => Summary, summary::{
         ReadShareGroupStateSummaryRequest, ReadStateSummaryData, ReadShareGroupStateSummaryResponse,
         ReadStateSummaryResult
     };

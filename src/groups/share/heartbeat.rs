@@ -157,8 +157,8 @@ impl Groups {
     pub(super) fn begin_initializing(&self, draft: &mut Draft, partitions: Vec<Start>) -> StateChange {
         let mut listed = StatePartitions::clone(&draft.group.partitions);
         for (topic, index, _) in &partitions {
-            if let Some(name) = self.cluster.name(*topic) {
-                listed.begin_initializing(*topic, name, *index);
+            if let (Some(name), Some(count)) = (self.cluster.name(*topic), self.partition_count(*topic)) {
+                listed.begin_initializing(*topic, name, count, *index);
             }
         }
         draft.write(records::state_partitions(&draft.id, Some(&listed)));

@@ -176,7 +176,7 @@ impl Groups {
         Ok(())
     }
 
-    fn partition_count(&self, topic: TopicId) -> Option<i32> {
+    pub(super) fn partition_count(&self, topic: TopicId) -> Option<i32> {
         Some(self.cluster.topic(self.cluster.name(topic)?)?.partitions())
     }
 }

@@ -58,9 +58,18 @@ impl StatePartitions {
         }
     }
 
-    /// Lists a partition whose state is about to be created.
-    pub(super) fn begin_initializing(&mut self, topic: TopicId, name: &TopicName, partition: PartitionIndex) {
-        self.deleting.remove(&topic);
+    /// Lists a partition whose state is about to be created. Its topic has `count` partitions.
+    pub(super) fn begin_initializing(
+        &mut self,
+        topic: TopicId,
+        name: &TopicName,
+        count: i32,
+        partition: PartitionIndex,
+    ) {
+        // After a failed deletion any partition may still have state, so all stay listed.
+        if self.deleting.remove(&topic).is_some() {
+            (0..count).for_each(|index| add(&mut self.initializing, topic, name, PartitionIndex(index)));
+        }
         add(&mut self.initializing, topic, name, partition);
     }
 

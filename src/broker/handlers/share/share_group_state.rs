@@ -88,12 +88,20 @@ impl Node {
                 let mut results = Vec::with_capacity(pending.len());
                 for (partition, reply) in pending {
                     let reply = coordinator_result(reply).await;
-                    results.push((partition, reply.unwrap_or_else(|error| Err(ApiError::new(error, error.message())))));
+                    results.push((partition, reply.unwrap_or_else(|error| Err(failure::<T>(error)))));
                 }
                 topics.push((topic, results));
             }
             T::response(topics).into()
         })
         .await
+    }
+}
+
+/// Returns the error of an operation that its coordinator has not decided.
+fn failure<T: StateApi>(error: ErrorCode) -> ApiError {
+    match error {
+        ErrorCode::ClusterAuthorizationFailed => ApiError::new(error, error.message()),
+        _ => ApiError::new(error, format!("Unable to {}: {}", T::ACTION, error.message())),
     }
 }
