@@ -114,5 +114,11 @@ fn a_subnet_as_host_needs_its_metadata_version() {
         create(&mut script, "create", 1, vec![from("10.0.0.0/8"), from("10.0.0.0/33")]);
         script.text()
     };
-    expect![[""]].assert_eq(&(attempt(31) + &attempt(32)));
+    expect![[r#"
+        > create
+        < Reply { to: Token(7), body: CreateAcls([Err(UNSUPPORTED_VERSION "CIDR-based ACL host patterns require metadata version 4.4-IV1 or higher."), Err(UNSUPPORTED_VERSION "CIDR-based ACL host patterns require metadata version 4.4-IV1 or higher.")]) }
+        > create
+        + AccessControlEntryRecord { id: AQEBAQEBAQEBAQEBAQEBAQ, resource_type: 2, resource_name: "t", pattern_type: 3, principal: "User:alice", host: "10.0.0.0/8", operation: 3, permission_type: 3 }
+        < Reply { to: Token(7), body: CreateAcls([Ok(()), Err(INVALID_REQUEST "Invalid CIDR notation '10.0.0.0/33': Value [33] not in range [0,32]")]) }
+    "#]].assert_eq(&(attempt(31) + &attempt(32)));
 }

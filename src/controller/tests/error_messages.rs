@@ -1,4 +1,4 @@
-//! Error codes and messages. The expected values are the responses of Apache Kafka 4.3.1 to the same requests.
+//! Error codes and messages. The expected values are the responses of Apache Kafka to the same requests.
 
 use expect_test::expect;
 use metadata::{ConfigResource, ResourceType};
@@ -251,7 +251,7 @@ fn errors_of_alter_configs() {
         16 m2 -> INVALID_CONFIG | Can't APPEND to key metrics because its type is not LIST.
         32  -> INVALID_REQUEST | Default group resources are not allowed.
         32 g -> INVALID_CONFIG | Unknown group config name: nope
-        32 g -> INVALID_CONFIG | consumer.session.timeout.ms must be greater than or equal to group.consumer.min.session.timeout.ms
+        32 g -> INVALID_CONFIG | consumer.session.timeout.ms must be in the range 45000 to 60000 inclusive.
         99 g -> INVALID_REQUEST | Unknown resource type 99
         2 t1 -> INVALID_REQUEST | Null value not supported for : segment.ms
         2 nosuch -> UNKNOWN_TOPIC_OR_PARTITION | The topic 'nosuch' does not exist.

@@ -202,5 +202,19 @@ fn another_controller_is_unregistered_once_if_the_metadata_version_permits() {
         }
         script.text()
     };
-    expect![[""]].assert_eq(&(attempt(32) + &attempt(33)));
+    expect![[r#"
+        > unregister 1
+        < Reply { to: Token(7), body: UnregisterController(Err(INVALID_REQUEST "Controller cannot unregister itself while it is active.")) }
+        > unregister 3
+        < Reply { to: Token(7), body: UnregisterController(Err(UNSUPPORTED_VERSION "The current MetadataVersion is too old to support controller unregistration.")) }
+        > unregister 3
+        < Reply { to: Token(7), body: UnregisterController(Err(UNSUPPORTED_VERSION "The current MetadataVersion is too old to support controller unregistration.")) }
+        > unregister 1
+        < Reply { to: Token(7), body: UnregisterController(Err(INVALID_REQUEST "Controller cannot unregister itself while it is active.")) }
+        > unregister 3
+        + UnregisterControllerRecord { controller_id: 3 }
+        < Reply { to: Token(7), body: UnregisterController(Ok(())) }
+        > unregister 3
+        < Reply { to: Token(7), body: UnregisterController(Err(CONTROLLER_ID_NOT_REGISTERED "Controller ID 3 is not currently registered.")) }
+    "#]].assert_eq(&(attempt(32) + &attempt(33)));
 }

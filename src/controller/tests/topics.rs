@@ -63,7 +63,7 @@ fn the_create_topics_response_includes_the_topic_configs() {
     let configs = created.configs.as_ref().unwrap();
     let non_default: Vec<_> =
         configs.iter().filter(|it| it.source != 5).map(|it| (&*it.name, it.value.as_deref(), it.source)).collect();
-    assert_eq!(configs.len(), 33);
+    assert_eq!(configs.len(), 37);
     assert_eq!(
         non_default,
         [("min.insync.replicas", Some("1"), 3), ("retention.ms", Some("3600000"), 3), ("segment.ms", Some("77"), 1)]
