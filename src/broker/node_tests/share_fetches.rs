@@ -1,20 +1,22 @@
 //! Share fetches on one node: what wakes them, and what outlasts a connection or a restart.
 
+use kafka_protocol::messages::alter_client_quotas_request::{EntityData, EntryData, OpData};
 use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use kafka_protocol::messages::{
-    CreateTopicsRequest, FindCoordinatorRequest, IncrementalAlterConfigsRequest, ProduceRequest,
+    AlterClientQuotasRequest, CreateTopicsRequest, FindCoordinatorRequest, IncrementalAlterConfigsRequest,
+    ProduceRequest,
 };
 use model::batch::{BatchBuilder, BatchSettings};
-use model::{ErrorCode, Offset, PartitionIndex, TopicId};
+use model::{ErrorCode, NodeId, Offset, PartitionIndex, TopicId};
 use requests::text::text;
 use wire::messages::share_fetch::{
     AcknowledgementBatch, FetchPartition, FetchTopic, ShareFetchRequest, ShareFetchResponse,
 };
 use wire::messages::share_group_heartbeat::ShareGroupHeartbeatRequest;
 
-use super::{node, send, start, until};
+use super::{Pair, node, send, start, until};
 use crate::Running;
 use crate::test_client::TestClient;
 
@@ -216,6 +218,8 @@ async fn the_latest_offset_and_acknowledgements_outlast_a_restart() {
     let mut expected = vec![(5, 9, 1)];
     for is_first in [true, false] {
         let running = start(1, &dir, SETTINGS).await;
+        let partitions = &node(&running).replicas.partitions;
+        until("the node leads again", || partitions.led(topic, PartitionIndex(0)).is_ok()).await;
         if is_first {
             produce(&running, 5).await;
         }
@@ -261,5 +265,40 @@ async fn a_parked_fetch_learns_that_its_topic_is_deleted() {
     send(running.addresses()[0], 5, delete).await;
     let error = worker.response().await.responses[0].partitions[0].error_code;
     assert_eq!(error, ErrorCode::UnknownTopicOrPartition.code());
+    running.stop().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_follower_names_the_leader() {
+    let pair = Pair::start("1").await;
+    pair.publish_to_follower().await;
+    let mut worker = Worker::new(&pair.follower, pair.topic, "a").await;
+    worker.send(500, &[]).await;
+    let response = worker.response().await;
+    let partition = &response.responses[0].partitions[0];
+    assert_eq!(partition.error_code, ErrorCode::NotLeaderOrFollower.code());
+    assert_eq!((partition.current_leader.leader_id, response.node_endpoints[0].node_id), (NodeId(1), NodeId(1)));
+    assert_eq!(response.node_endpoints[0].port, i32::from(pair.leader.addresses()[0].port()));
+    pair.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_fetch_over_its_quota_gets_its_records_and_a_throttle_time() {
+    let dir = tempfile::tempdir().unwrap();
+    let running = start(1, &dir, SETTINGS).await;
+    let topic = create_queue(&running, &[EARLIEST]).await;
+    produce(&running, 1000).await;
+    let entity = EntityData::default().with_entity_type(text("client-id")).with_entity_name(None);
+    let quota = OpData::default().with_key(text("consumer_byte_rate")).with_value(100.0);
+    let entries = vec![EntryData::default().with_entity(vec![entity]).with_ops(vec![quota])];
+    let version = node(&running).quotas.version();
+    send(running.addresses()[0], 1, AlterClientQuotasRequest::default().with_entries(entries)).await;
+    until("the quota applies", || node(&running).quotas.version() > version).await;
+    let mut worker = Worker::new(&running, topic, "a").await;
+    worker.send(500, &[]).await;
+    let response = worker.response().await;
+    assert!(response.throttle_time_ms > 0, "the fetch should be throttled");
+    assert_eq!(response.responses[0].partitions[0].acquired_records[0].last_offset, Offset(999));
+    drop(worker);
     running.stop().await.unwrap();
 }
