@@ -1,6 +1,6 @@
 //! Share groups (KIP-932): members join and leave, administrators change offsets, and other APIs meet a share group.
 //!
-//! Which member gets which partition depends on hash order in Apache Kafka, so only the number of partitions is compared.
+//! Which member gets which partition depends on hash order in Apache Kafka, so only their number is compared.
 
 mod offsets;
 mod state;

@@ -10,7 +10,7 @@
 //!    same token. It may come only after later events, because JoinGroup and SyncGroup wait for the other members.
 //!    `calls.rs` lists the type of each request's reply.
 //! 3. Carry out [`Effect::RefreshRegexes`] on a blocking thread and send back the event that [`RegexRefresh::run`]
-//!    returns. Carry out [`Effect::ChangeShareState`] and send back the event that [`share::StateChange::done`] returns.
+//!    returns. Carry out [`Effect::ChangeShareState`] and send back the event of [`share::StateChange::done`].
 //! 4. After each event, ask [`Groups::next_deadline`] when the next [`Event::Tick`] is due.
 //! 5. Send [`Event::ClusterView`] when topics or group configurations change, [`Event::TopicsDeleted`] when topics are
 //!    deleted, and [`Event::Expire`] periodically.

@@ -73,8 +73,8 @@ impl Persister {
         }
     }
 
-    /// Reads the state as the leader of this epoch, which fences earlier leaders. The read is queued at once, behind the
-    /// earlier reads and writes of `key`.
+    /// Reads the state as the leader of this epoch, which fences earlier leaders. The read is queued at once, behind
+    /// the earlier reads and writes of `key`.
     pub fn read(
         self: &Arc<Self>,
         key: SharePartitionKey,

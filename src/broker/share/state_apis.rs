@@ -39,7 +39,8 @@ pub trait StateApi: Clone + Send + Sync + 'static {
 /// Implements [`StateApi`]. The four closures convert the fields that a partition has besides its index and its error.
 macro_rules! state_api {
     (
-        $action:literal, $operation:ty => $output:ty, $api:ident::{$request:ident, $topic:ident, $response:ident, $result:ident};
+        $action:literal, $operation:ty => $output:ty,
+        $api:ident::{$request:ident, $topic:ident, $response:ident, $result:ident};
         to request $to_request:expr; from request $from_request:expr;
         to response $to_response:expr; from response $from_response:expr;
     ) => {
@@ -175,8 +176,8 @@ state_api! {
     };
     to request |Summarize| Default::default();
     from request |_| Summarize;
-    to response |Summary { state_epoch, leader_epoch, start_offset, delivery_complete_count }| {
-        summary::PartitionResult { state_epoch, leader_epoch, start_offset, delivery_complete_count, ..Default::default() }
+    to response |Summary { state_epoch, leader_epoch, start_offset, delivery_complete_count }| summary::PartitionResult {
+        state_epoch, leader_epoch, start_offset, delivery_complete_count, ..Default::default()
     };
     from response |it| Summary {
         state_epoch: it.state_epoch,

@@ -47,7 +47,7 @@ pub trait GroupMember {
     }
 }
 
-/// The state of a member's reconciliation (`MemberState`). A streams member revokes and waits for tasks in the same way.
+/// The state of a member's reconciliation (`MemberState`). It applies to the tasks of a streams member too.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MemberState {
     /// The member holds its full assignment for its member epoch.

@@ -195,7 +195,8 @@ fn step() -> impl Strategy<Value = Step> {
         }),
         6 => (partition(), 0..4).prop_map(|(partition, epoch)| Step::Read(partition, epoch)),
         12 => (partition(), 2..4, 2..4, changes).prop_map(|(partition, state, leader, changes)| {
-            Step::Write(partition, changes.iter().map(|(start, batches)| update(state, leader, *start, batches)).collect())
+            let updates = changes.iter().map(|(start, batches)| update(state, leader, *start, batches));
+            Step::Write(partition, updates.collect())
         }),
         1 => partition().prop_map(Step::Delete),
         3 => any::<prop::sample::Index>().prop_map(Step::Repeat),

@@ -1,5 +1,5 @@
-//! FindCoordinator v0 to v6: the coordinators of groups, transactional ids and share partitions (KIP-699). Creates their
-//! internal topic on first use.
+//! FindCoordinator v0 to v6: the coordinators of groups, transactional ids and share partitions (KIP-699). Creates
+//! their internal topic on first use.
 
 use std::borrow::Cow;
 

@@ -152,7 +152,10 @@ impl History {
         assert_eq!(&state, self.kit.shard.latest(), "replay should give the same state");
         self.kit.shard = Shard::resume(Groups::new(settings()), state, self.kit.shard.next_offset());
         // An altered offset that arrives late is meant to reset the partition.
-        let is_first = |change: &StateChange| matches!(&change.operation, StateOperation::Initialize { partitions, .. } if partitions[0].2 != Offset(7));
+        let is_first = |change: &StateChange| match &change.operation {
+            StateOperation::Initialize { partitions, .. } => partitions[0].2 != Offset(7),
+            StateOperation::Delete(_) => false,
+        };
         self.stragglers.extend(self.kit.changes.drain(..).filter(is_first));
         self.abandoned = self.kit.tokens;
         self.kit.event(Event::ClusterView(Arc::new(self.kit.cluster.clone())));
@@ -211,7 +214,8 @@ proptest! {
             history.check();
         }
         let History { kit, clients, abandoned, .. } = &history;
-        prop_assert!((abandoned + 1..=kit.tokens).all(|token| kit.responses.contains_key(&token)), "a response is missing");
+        let unanswered = (abandoned + 1..=kit.tokens).find(|token| !kit.responses.contains_key(token));
+        prop_assert_eq!(unanswered, None);
         let group = kit.group().cloned().unwrap_or_default();
         prop_assert_eq!(group.len(), clients.len());
         for topic in group.topics.keys().filter_map(|name| kit.cluster.topic(name)) {
