@@ -1,5 +1,5 @@
-//! Checks that a Kafka Streams application with `group.protocol=streams` runs on while Apache Kafka and Ottla take turns
-//! on one data directory: it stays the same member with the same tasks, and counts every word once.
+//! Checks that a Kafka Streams application with `group.protocol=streams` runs on while Apache Kafka and Ottla take
+//! turns on one data directory: it stays the same member with the same tasks, and counts every word once.
 
 use std::time::Duration;
 

@@ -21,7 +21,8 @@ pub fn delete(client: &mut Client, label: &str, group: &str) -> Result<()> {
 
 fn commit(group: &str, member: &str, epoch: i32, partition: i32) -> Json {
     let partitions = json!([{"PartitionIndex": partition, "CommittedOffset": 10 + epoch}]);
-    json!({"GroupId": group, "MemberId": member, "GenerationIdOrMemberEpoch": epoch, "Topics": [{"Name": INPUT, "Partitions": partitions}]})
+    let topics = json!([{"Name": INPUT, "Partitions": partitions}]);
+    json!({"GroupId": group, "MemberId": member, "GenerationIdOrMemberEpoch": epoch, "Topics": topics})
 }
 
 fn fetch(client: &mut Client, label: &str, group: &str, member: Option<&str>, epoch: i32) -> Result<()> {
@@ -82,7 +83,9 @@ fn other_protocols(client: &mut Client) -> Result<()> {
         "GroupId": group, "SessionTimeoutMs": 600_000, "RebalanceTimeoutMs": 600_000, "ProtocolType": "consumer",
         "Protocols": [{"Name": "stream"}],
     });
-    let consumer = json!({"GroupId": group, "MemberId": "c", "RebalanceTimeoutMs": 1, "SubscribedTopicNames": [], "TopicPartitions": []});
+    let consumer = json!({
+        "GroupId": group, "MemberId": "c", "RebalanceTimeoutMs": 1, "SubscribedTopicNames": [], "TopicPartitions": [],
+    });
     for label in ["with a member", "empty"] {
         request(client, label, 12, 4, &classic)?;
         request(client, label, 14, 5, &classic)?;

@@ -35,8 +35,8 @@ pub fn run(client: &mut Client, users_port: u16) -> Result<()> {
 
 fn grant(client: &mut Client, resource: i8, name: &str, operation: i8) -> Result<()> {
     let acl = json!({
-        "ResourceType": resource, "ResourceName": name, "ResourcePatternType": 3, "Principal": "User:alice", "Host": "*",
-        "Operation": operation, "PermissionType": 3,
+        "ResourceType": resource, "ResourceName": name, "ResourcePatternType": 3, "Principal": "User:alice",
+        "Host": "*", "Operation": operation, "PermissionType": 3,
     });
     request(client, "grants", 30, 3, &json!({"Creations": [acl]}))?;
     client.settle()

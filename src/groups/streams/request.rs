@@ -84,21 +84,26 @@ pub struct StreamsGroupHeartbeatResult {
 }
 
 impl StreamsGroupHeartbeat {
+    /// Runs the first part of [`Self::check`], which does not look at tasks and offsets.
+    ///
+    /// # Errors
+    /// INVALID_REQUEST.
+    pub fn check_names(&self) -> Result<(), ApiError> {
+        if self.topology.iter().flat_map(|it| &it.subtopologies).any(|it| !it.source_patterns.is_empty()) {
+            return invalid("Regular expressions for source topics are not supported yet.");
+        }
+        let ids = [Some(&self.member), Some(&self.group), self.instance.as_ref(), self.rack.as_ref()];
+        let mut named = ["MemberId", "GroupId", "InstanceId", "RackId"].into_iter().zip(ids);
+        let blank = named.find(|(_, id)| id.is_some_and(|id| id.trim().is_empty()));
+        blank.map_or(Ok(()), |(name, _)| invalid(&format!("{name} can't be empty.")))
+    }
+
     /// Validates the request. Call this before looking up the group's coordinator.
     ///
     /// # Errors
     /// INVALID_REQUEST, STREAMS_INVALID_TOPOLOGY.
     pub fn check(&self) -> Result<(), ApiError> {
-        let invalid = |message: &str| Err(ApiError::new(ErrorCode::InvalidRequest, message));
-        if self.topology.iter().flat_map(|it| &it.subtopologies).any(|it| !it.source_patterns.is_empty()) {
-            return invalid("Regular expressions for source topics are not supported yet.");
-        }
-        let ids = [Some(&self.member), Some(&self.group), self.instance.as_ref(), self.rack.as_ref()];
-        for (name, id) in ["MemberId", "GroupId", "InstanceId", "RackId"].into_iter().zip(ids) {
-            if id.is_some_and(|id| id.trim().is_empty()) {
-                return invalid(&format!("{name} can't be empty."));
-            }
-        }
+        self.check_names()?;
         match (self.member_epoch, &self.topology) {
             (0, _) if self.rebalance_timeout_ms.is_none() => {
                 invalid("RebalanceTimeoutMs must be provided in first request.")
@@ -156,4 +161,8 @@ impl StreamsGroupHeartbeat {
         let offsets = self.offsets.iter().chain(&self.end_offsets).map(BTreeMap::len).sum::<usize>();
         offsets + self.owned.as_ref().map_or(0, Tasks::len) + self.tags.as_ref().map_or(0, BTreeMap::len)
     }
+}
+
+fn invalid(message: &str) -> Result<(), ApiError> {
+    Err(ApiError::new(ErrorCode::InvalidRequest, message))
 }

@@ -17,6 +17,7 @@ use wire::messages::streams_group_describe::{
 use wire::own_fields::{GroupHistory, OwnField, TaggedFields};
 use wire::{Context, Handle, HandlerResponse};
 
+use super::streams_group_heartbeat::bounded;
 use crate::groups::has_streams_groups;
 use crate::node::Node;
 
@@ -41,7 +42,7 @@ impl Handle<StreamsGroupDescribeRequest> for Node {
                     Ok(group) => to_response(group),
                     Err(error) => DescribedGroup {
                         error_code: error.code.code(),
-                        error_message: error.message,
+                        error_message: error.message.as_deref().map(bounded),
                         ..Default::default()
                     },
                 };

@@ -70,8 +70,7 @@ fn admit(
             return Err(ApiError::code(ErrorCode::TopicAuthorizationFailed));
         }
     }
-    let heartbeat = StreamsGroupHeartbeat { topology, ..request::heartbeat(context, request)? };
-    heartbeat.check().map(|()| heartbeat)
+    request::heartbeat(context, request, topology)
 }
 
 /// Starts to create the internal topics that the group lacks. Returns what stands in the way, if anything is known to.
@@ -113,7 +112,11 @@ fn to_response(result: StreamsGroupHeartbeatResult) -> StreamsGroupHeartbeatResp
         )
     });
     let status = result.status.into_iter();
-    let status = status.map(|it| Status { status_code: it.code as i8, status_detail: it.detail, ..Default::default() });
+    let status = status.map(|it| Status {
+        status_code: it.code as i8,
+        status_detail: bounded(&it.detail),
+        ..Default::default()
+    });
     StreamsGroupHeartbeatResponse {
         member_id: result.member,
         member_epoch: result.epoch,
@@ -145,7 +148,12 @@ fn endpoint(EndpointPartitions { endpoint, active, standby }: EndpointPartitions
     }
 }
 
+/// Cuts a message that quotes the client's ids or lists its topics. A string in a response has at most 32,767 bytes.
+pub(super) fn bounded(message: &str) -> String {
+    model::cut(message, 8_000).to_owned()
+}
+
 fn error_response(error: ApiError) -> StreamsGroupHeartbeatResponse {
-    let (error_code, error_message) = (error.code.code(), error.message);
+    let (error_code, error_message) = (error.code.code(), error.message.as_deref().map(bounded));
     StreamsGroupHeartbeatResponse { error_code, error_message, status: Some(vec![]), ..Default::default() }
 }

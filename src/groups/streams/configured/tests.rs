@@ -69,7 +69,7 @@ fn counts_that_cannot_be_derived_make_the_topology_invalid() {
     ];
     for (subtopologies, reason) in cases {
         let outcome = outcome(subtopologies, &[]);
-        assert!(outcome.starts_with("StreamsInvalidTopology") && outcome.contains(reason), "{outcome}");
+        assert!(outcome.starts_with("STREAMS_INVALID_TOPOLOGY") && outcome.contains(reason), "{outcome}");
     }
 }
 

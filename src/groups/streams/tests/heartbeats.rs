@@ -54,8 +54,8 @@ fn a_member_that_missed_a_response_gets_its_tasks_again() {
     assert_eq!(kit.send(beat("y", 3)), "3 [A0_1]");
     assert_eq!(kit.send(owning("y", 3, "")), "3 [A0_1]");
     assert_eq!(kit.send(owning("x", 2, "A0_0")), "3");
-    assert_eq!(kit.send(owning("x", 2, "A0_0 A0_1")), "FencedMemberEpoch");
-    assert_eq!(kit.send(beat("x", 4)), "FencedMemberEpoch");
+    assert_eq!(kit.send(owning("x", 2, "A0_0 A0_1")), "FENCED_MEMBER_EPOCH");
+    assert_eq!(kit.send(beat("x", 4)), "FENCED_MEMBER_EPOCH");
 }
 
 #[test]
@@ -63,7 +63,7 @@ fn members_that_miss_a_deadline_are_removed() {
     let mut kit = second_member_joined(0);
     kit.send(beat("x", 2));
     kit.pass(9_000);
-    assert_eq!(kit.send(beat("x", 2)), "UnknownMemberId");
+    assert_eq!(kit.send(beat("x", 2)), "UNKNOWN_MEMBER_ID");
     assert_eq!(kit.send(beat("y", 3)), "4 [A0_0 A0_1]");
     kit.reload(true);
     kit.pass(44_999);
@@ -114,12 +114,12 @@ fn a_static_member_returns_to_its_tasks_without_a_rebalance() {
     let mut kit = Kit::new();
     assert_eq!(kit.send(fixed(join("x"))), "2 [A0_0 A0_1]");
     assert_eq!(kit.send(fixed(join("x"))), "2 [A0_0 A0_1]");
-    assert_eq!(kit.send(fixed(join("y"))), "UnreleasedInstanceId");
+    assert_eq!(kit.send(fixed(join("y"))), "UNRELEASED_INSTANCE_ID");
     assert_eq!(kit.send(fixed(beat("x", -2))), "-2");
     kit.pass(40_000);
     assert_eq!(kit.send(fixed(join("y"))), "2 [A0_0 A0_1]");
     kit.pass(40_000);
-    assert_eq!(kit.send(fixed(beat("x", 2))), "FencedInstanceId");
+    assert_eq!(kit.send(fixed(beat("x", 2))), "FENCED_INSTANCE_ID");
     assert_eq!(kit.send(fixed(beat("y", 2))), "2");
 }
 
@@ -140,8 +140,8 @@ fn only_an_older_topology_may_differ_from_the_groups() {
     };
     let mut kit = Kit::new();
     kit.send(with("x", 1, "a > c"));
-    assert_eq!(kit.send(with("y", 1, "a >")), "InvalidRequest");
-    assert_eq!(kit.send(with("y", 2, "a > c")), "InvalidRequest");
+    assert_eq!(kit.send(with("y", 1, "a >")), "INVALID_REQUEST");
+    assert_eq!(kit.send(with("y", 2, "a > c")), "INVALID_REQUEST");
     assert_eq!(kit.send(with("y", 0, "a >")), "3 [] StaleTopology");
 }
 
@@ -173,12 +173,12 @@ fn what_a_member_can_make_the_coordinator_hold_is_limited() {
     let mut kit = Kit::new();
     kit.change(|cluster| cluster.streams.max_size = 1);
     let tags = Some((0..1_000).map(|n| (n.to_string(), String::new())).collect());
-    assert_eq!(kit.send(StreamsGroupHeartbeat { tags, ..join("x") }), "InvalidRequest");
+    assert_eq!(kit.send(StreamsGroupHeartbeat { tags, ..join("x") }), "INVALID_REQUEST");
     let offsets = |count| -> Option<TaskOffsets> {
         Some((0..count).map(|n| (TaskId { partition: model::PartitionIndex(n), ..task("A0_0").1 }, 7)).collect())
     };
     kit.send(StreamsGroupHeartbeat { offsets: offsets(2), ..join("x") });
-    assert_eq!(kit.send(join("y")), "GroupMaxSizeReached");
+    assert_eq!(kit.send(join("y")), "GROUP_MAX_SIZE_REACHED");
     assert_eq!(kit.described().members[0].reported.offsets.len(), 2);
     assert_eq!(kit.send(StreamsGroupHeartbeat { offsets: offsets(110_000), ..beat("x", 2) }), "2");
     assert!(kit.described().members[0].reported.offsets.is_empty());

@@ -70,7 +70,7 @@ fn an_empty_group_changes_its_protocol_and_keeps_its_offsets() {
     commit(&mut kit, "", -1, 0).unwrap();
     for _ in 0..2 {
         kit.call(joining("c"));
-        assert_eq!(kit.send(join("x")), "GroupIdNotFound");
+        assert_eq!(kit.send(join("x")), "GROUP_ID_NOT_FOUND");
         kit.pass(120_000);
         assert_eq!(listed(&mut kit, &[]), "classic Empty");
         kit.rejects = true;

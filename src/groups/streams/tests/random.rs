@@ -41,7 +41,8 @@ enum Step {
 
 fn step() -> impl Strategy<Value = Step> {
     prop_oneof![
-        16 => (0..SLOTS, 1..3_u8, prop::bool::weighted(0.8)).prop_map(|(slot, copies, arrives)| Step::Heartbeat(slot, copies, arrives)),
+        16 => (0..SLOTS, 1..3_u8, prop::bool::weighted(0.8))
+            .prop_map(|(slot, copies, arrives)| Step::Heartbeat(slot, copies, arrives)),
         8 => (0..SLOTS).prop_map(Step::Follow),
         1 => (0..SLOTS).prop_map(Step::Leave),
         1 => (0..SLOTS).prop_map(Step::Crash),
@@ -95,7 +96,7 @@ impl World {
             0 => StreamsGroupHeartbeat { topology, ..join(&client.id) },
             epoch => StreamsGroupHeartbeat { owned, ..beat(&client.id, epoch) },
         };
-        // A client that gets no response sends all its fields again, so only the first response may be missed unnoticed.
+        // A client that misses a response sends all its fields again.
         let replies: Vec<_> = (0..copies).map(|_| self.kit.try_send(of_slot(slot, request.clone()))).collect();
         client.reported = None;
         match replies.into_iter().next().flatten().filter(|_| arrives) {
@@ -164,7 +165,8 @@ proptest! {
     fn a_task_is_active_on_one_member_and_all_tasks_run_in_the_end(steps in prop::collection::vec(step(), 1..150)) {
         let mut world = World { kit: Kit::new(), clients: BTreeMap::new(), started: 0, standbys: 0 };
         world.kit.create(&[("b", 3), ("d", 3)]);
-        world.kit.change(|cluster| cluster.streams.assignment_interval_ms = if steps.len() % 3 == 0 { 1_000 } else { 0 });
+        let interval_ms = if steps.len() % 3 == 0 { 1_000 } else { 0 };
+        world.kit.change(|cluster| cluster.streams.assignment_interval_ms = interval_ms);
         steps.iter().for_each(|step| world.run(step));
         world.run(&Step::Heartbeat(0, 1, true));
         world.settle();

@@ -9,18 +9,16 @@ use wire::messages::streams_group_heartbeat::{self as sent, StreamsGroupHeartbea
 /// The most tasks that a heartbeat may report. No group has more.
 const MAX_TASKS: usize = groups::streams::MAX_INPUT_PARTITIONS as usize * Role::ALL.len();
 
-/// Converts all but the topology.
+/// Converts and validates a request whose topology is converted already.
 ///
 /// # Errors
-/// INVALID_REQUEST.
+/// INVALID_REQUEST, STREAMS_INVALID_TOPOLOGY.
 pub(super) fn heartbeat(
     context: &Context,
     request: StreamsGroupHeartbeatRequest,
+    topology: Option<Topology>,
 ) -> Result<StreamsGroupHeartbeat, ApiError> {
-    Ok(StreamsGroupHeartbeat {
-        owned: owned([request.active_tasks, request.standby_tasks, request.warmup_tasks])?,
-        offsets: request.task_offsets.map(offsets).transpose()?,
-        end_offsets: request.task_end_offsets.map(offsets).transpose()?,
+    let heartbeat = StreamsGroupHeartbeat {
         group: request.group_id,
         member: request.member_id,
         member_epoch: request.member_epoch,
@@ -28,7 +26,7 @@ pub(super) fn heartbeat(
         instance: request.instance_id,
         rack: request.rack_id,
         rebalance_timeout_ms: Some(request.rebalance_timeout_ms).filter(|ms| *ms != -1),
-        topology: None,
+        topology,
         process: request.process_id,
         endpoint: request.user_endpoint.map(|it| Endpoint { host: it.host, port: it.port }),
         tags: request.client_tags.map(|tags| tags.into_iter().map(|tag| (tag.key, tag.value)).collect()),
@@ -36,7 +34,17 @@ pub(super) fn heartbeat(
         client_id: context.client_id().to_owned(),
         client_host: format!("/{}", context.session().host()),
         knows_missing_tags: context.knows_missing_client_tags(),
-    })
+        ..StreamsGroupHeartbeat::default()
+    };
+    // Apache Kafka reports these faults first.
+    heartbeat.check_names()?;
+    let heartbeat = StreamsGroupHeartbeat {
+        owned: owned([request.active_tasks, request.standby_tasks, request.warmup_tasks])?,
+        offsets: request.task_offsets.map(offsets).transpose()?,
+        end_offsets: request.task_end_offsets.map(offsets).transpose()?,
+        ..heartbeat
+    };
+    heartbeat.check().map(|()| heartbeat)
 }
 
 fn invalid(message: impl Into<String>) -> ApiError {
