@@ -169,7 +169,9 @@ impl Suite for Librdkafka {
         } else if check.ends_with(NO_AUTO_CREATE_WORD) {
             ("librdkafka-noautocreate", layout.with("auto.create.topics.enable", "false"))
         } else {
-            ("librdkafka", layout)
+            // Each of the hundreds of share consumers waits for a heartbeat or two before it gets its partitions.
+            let intervals = ["group.share.heartbeat.interval.ms", "group.share.min.heartbeat.interval.ms"];
+            ("librdkafka", intervals.iter().fold(layout, |layout, key| layout.with(key, "500")))
         }
     }
 
