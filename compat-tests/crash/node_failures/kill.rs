@@ -9,7 +9,7 @@ use super::choice::{Act, Target};
 use super::figures::ms;
 use super::timeline::RequestKind;
 use crate::crash::torn;
-use crate::kit::Stopwatch;
+use crate::kit::{Kind, Stopwatch};
 use crate::pause;
 use crate::raw::split_batches;
 
@@ -110,6 +110,11 @@ impl Cluster<'_> {
     pub fn restart(&mut self, id: i32) -> Result<(Duration, Duration)> {
         let from = self.run.now();
         self.nodes.spawn(id)?;
+        let server = self.nodes.server(id)?;
+        if server.kind == Kind::Kafka {
+            // On a busy machine, the start of a JVM alone can exceed the time limit for rejoining.
+            server.node.wait_until_ready(self.nodes.process(id)?)?;
+        }
         let time_to_rejoin = self.wait_back_in_sync(id, from)?;
         self.nodes.server(id)?.node.wait_until_ready(self.nodes.process(id)?)?;
         Ok((time_to_rejoin, self.longest_gap(from)))
