@@ -7,7 +7,7 @@ use std::time::Duration;
 use maud::{Markup, html};
 use model::TopicPartition;
 use model::acl::AclOperation;
-use tools::queries::{self, DescribedGroup, ListedGroup, Member, PartitionOffset};
+use tools::queries::{self, DescribedGroup, ListedGroup, Member, PartitionOffset, Subtopology, Tasks};
 use web::{Request, StatusCode};
 
 use crate::failure::{self, Failure, or_missing};
@@ -97,7 +97,7 @@ pub async fn page(visit: &mut Visit<'_>) -> Result<View, Failure> {
         Err(error) => return Err(error.into()),
     };
     let rebalances = activity::rebalances(queries::group_events(&mut visit.cluster, &group).await);
-    let rights = queries::group_rights(&mut visit.cluster, group.coordinator, name).await.unwrap_or_default();
+    let rights = queries::group_rights(&mut visit.cluster, &group).await.unwrap_or_default();
     let needed = &group.offsets[table::needed(request, group.offsets.len())];
     let unread = queries::first_unread_timestamps(visit.connect().await?, needed, LAG_TIMEOUT).await;
     let committed = group.offsets.iter().filter(|it| it.committed_offset.is_some()).count();
@@ -111,9 +111,11 @@ pub async fn page(visit: &mut Visit<'_>) -> Result<View, Failure> {
     let assignor = html! { @if !group.assignor.is_empty() { span.quiet { "Assignor " (group.assignor) } } };
     let content = html! {
         (layout::figures(&figures))
-        (charts::of_group(&activity, name, committed))
+        // Brokers sample committed offsets, which a share group does not have.
+        @if !group.group.is_share() { (charts::of_group(&activity, name, committed)) }
         (layout::card_with("Members", assignor, members(&group)))
         (layout::card("Offsets", offsets(request, &group, &unread)))
+        @if !group.topology.is_empty() { (layout::card("Topology", topology(&group.topology))) }
         (rebalances)
     };
     let actions = html! {
@@ -129,25 +131,58 @@ pub async fn page(visit: &mut Visit<'_>) -> Result<View, Failure> {
 }
 
 fn members(group: &DescribedGroup) -> Markup {
-    Table::<Member>::new("The group has no members.")
+    let table = Table::<Member>::new("The group has no members.")
         .text("Client", |it| html! { (it.client_id) })
         .text("Host", |it| html! { (it.host.trim_start_matches('/')) })
         .text("Member", |it| html! { code { (it.instance_id.as_ref().unwrap_or(&it.id)) } })
+        .wide();
+    if group.group.r#type != "streams" {
+        return table.number("Partitions", |it| Some(it.partitions.len() as i64), format::number).all(&group.members);
+    }
+    table
+        .text("Active tasks", |it| tasks(it, |tasks| &tasks.active))
+        .text("Standby tasks", |it| tasks(it, |tasks| &tasks.standby))
+        .text("Warm-up tasks", |it| tasks(it, |tasks| &tasks.warmup))
         .wide()
-        .number("Partitions", |it| Some(it.partitions.len() as i64), format::number)
         .all(&group.members)
 }
 
-/// Returns the table of committed offsets. `unread` contains the timestamps of the first unread records.
+fn tasks(member: &Member, of_role: fn(&Tasks) -> &Vec<String>) -> Markup {
+    let names = member.tasks.as_ref().map(of_role).filter(|names| !names.is_empty());
+    html! { (format::known(names, |names| names.join(", "))) }
+}
+
+fn topology(subtopologies: &[Subtopology]) -> Markup {
+    let topics = |names: &[String]| html! { @for name in names { div { (layout::topic_link(name)) } } };
+    Table::<Subtopology>::new("The group has no topology.")
+        .text("Subtopology", |it| html! { (it.id) })
+        .text("Reads", move |it| topics(&it.source_topics))
+        .text("Repartitions to", move |it| topics(&it.repartition_sink_topics))
+        .wide()
+        .text("Changelogs", move |it| topics(&it.changelog_topics))
+        .wide()
+        .all(subtopologies)
+}
+
+/// Returns the table of offsets. `unread` contains the timestamps of the first unread records.
 fn offsets(request: &Request, group: &DescribedGroup, unread: &BTreeMap<TopicPartition, i64>) -> Markup {
     let client = |id: &String| group.members.iter().find(|member| member.id == *id).map(|member| &member.client_id);
     let timestamp = |it: &PartitionOffset| unread.get(&TopicPartition::new(it.topic.as_str(), it.partition)).copied();
-    Table::<&PartitionOffset>::new("No offsets are committed.")
+    let is_share = group.group.is_share();
+    let if_empty = if is_share { "The group has not started in any partition." } else { "No offsets are committed." };
+    let table = Table::<&PartitionOffset>::new(if_empty)
         .text("Partition", |it| html! { (layout::topic_link(&it.topic)) " " span.tag { (it.partition) } })
-        .by_text(|it| &it.topic)
-        .text("Client", |it| html! { (it.member.as_ref().and_then(client).map_or(format::UNKNOWN, String::as_str)) })
+        .by_text(|it| &it.topic);
+    let table = match is_share {
+        true => table.number("Members", |it| Some(group.readers(it) as i64), format::number),
+        false => table.text(
+            "Client",
+            |it| html! { (it.member.as_ref().and_then(client).map_or(format::UNKNOWN, String::as_str)) },
+        ),
+    };
+    table
         .wide()
-        .number("Committed", |it| it.committed_offset, format::number)
+        .number(if is_share { "Start offset" } else { "Committed" }, |it| it.committed_offset, format::number)
         .wide()
         .number("End offset", |it| it.end_offset, format::number)
         .wide()

@@ -12,7 +12,7 @@ pub mod search;
 
 use std::io::{self, IsTerminal as _};
 
-use client::consumer::{Fetcher, GroupConsumer, Position, Progress};
+use client::consumer::{Fetcher, GroupConsumer, Position, Progress, ShareConsumer};
 
 use crate::completion;
 use crate::connect::connect;
@@ -22,6 +22,7 @@ use crate::patterns::TopicArguments;
 use crate::report::{Report, note_missing, write_stdout};
 use crate::selection::{self, TopicPartitions};
 use format::Format;
+use group::Consumer;
 
 /// The options of `ottla consume`.
 #[derive(Debug, clap::Args)]
@@ -33,6 +34,11 @@ pub struct ConsumeArgs {
     /// `--from` applies only to partitions without a committed offset.
     #[arg(long, short, value_name = "GROUP", conflicts_with = "until", add = completion::groups())]
     group: Option<String>,
+    /// Joins this share group, and accepts each record that it has printed. The group's `share.auto.offset.reset` and
+    /// `share.isolation.level` decide what it gets; a new group starts at the end.
+    #[arg(long, value_name = "GROUP", add = completion::groups())]
+    #[arg(conflicts_with_all = ["group", "from", "from_beginning", "until", "isolation_level"])]
+    share: Option<String>,
     /// The start position in each partition: earliest, latest, an offset, -10 for ten offsets before the end,
     /// @2026-01-31T12:00:00 for a time, or @2h for two hours ago.
     #[arg(long, value_name = "POSITION", default_value = "latest", allow_hyphen_values = true, value_parser = position::parse)]
@@ -83,13 +89,20 @@ impl Run for ConsumeArgs {
         };
         let format = format.decoding(self.schema_registry);
         let mut left = self.max_messages.unwrap_or(u64::MAX);
+        let whole_topics = |option: &str| {
+            selection::whole_topics(&self.partitions).ok_or_else(|| {
+                ToolError::Usage(format!("partitions cannot be specified with {option}: give only topic names"))
+            })
+        };
+        if let Some(group) = self.share {
+            let (topics, heartbeats) = (whole_topics("--share")?, connect(options).await?);
+            let consumer = ShareConsumer::join(cluster, heartbeats, group, topics, group::note_unacknowledged);
+            return group::run(Consumer::Share(Box::new(consumer)), left, &format).await;
+        }
         if let Some(group) = self.group {
-            let topics = selection::whole_topics(&self.partitions).ok_or_else(|| {
-                ToolError::Usage("partitions cannot be specified with --group: give only topic names".to_owned())
-            })?;
-            let heartbeats = connect(options).await?;
+            let (topics, heartbeats) = (whole_topics("--group")?, connect(options).await?);
             let consumer = GroupConsumer::join(cluster, heartbeats, group, topics, from, is_read_committed);
-            return group::run(consumer, left, &format).await;
+            return group::run(Consumer::Group(Box::new(consumer)), left, &format).await;
         }
         // An endless command must not go on without a partition: it would never read it.
         if self.until.is_some() {

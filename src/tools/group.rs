@@ -1,4 +1,4 @@
-//! `ottla group` (`ConsumerGroupCommand`, `GroupsCommand`).
+//! `ottla group` (`ConsumerGroupCommand`, `ShareGroupCommand`, `StreamsGroupCommand`, `GroupsCommand`).
 
 mod delete;
 pub mod describe;
@@ -6,6 +6,8 @@ pub mod events;
 pub mod lag;
 pub mod list;
 pub mod seek;
+mod share;
+pub mod streams;
 
 use client::cluster::Cluster;
 
@@ -19,13 +21,13 @@ use crate::report::Report;
 pub enum Command {
     /// Lists groups of all types with their states.
     List(list::ListArgs),
-    /// Shows the members of groups, their committed offsets and their lag.
+    /// Shows the members of groups, their offsets and their lag, and the tasks of streams groups.
     Describe(describe::DescribeArgs),
-    /// Resets the committed offsets of a group that has no members.
+    /// Resets the committed offsets of a group that has no members, or the start offsets of a share group.
     Seek(seek::SeekArgs),
     /// Deletes groups that have no members.
     Delete(delete::DeleteArgs),
-    /// Deletes the committed offsets of topics that no member subscribes to.
+    /// Deletes the offsets of topics that no member subscribes to. A share group must have no members.
     DeleteOffsets(delete::DeleteOffsetsArgs),
 }
 

@@ -7,11 +7,16 @@ use client::leaders::{self, EARLIEST, LATEST, Results};
 use client::protocol::{node_ids, string, topic_name};
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::metadata_response::MetadataResponsePartition;
-use kafka_protocol::messages::{DescribeClusterRequest, DescribeGroupsRequest, GroupId, MetadataRequest};
+use kafka_protocol::messages::{
+    ConsumerGroupDescribeRequest, DescribeClusterRequest, DescribeGroupsRequest, GroupId, MetadataRequest,
+};
 use model::acl::AclOperation;
 use model::{ErrorCode, TopicPartition, Uuid};
+use wire::messages::share_group_describe::ShareGroupDescribeRequest;
+use wire::messages::streams_group_describe::StreamsGroupDescribeRequest;
 
 use crate::error::{self, ToolError};
+use crate::group::describe::DescribedGroup;
 use crate::topic::describe::{self, DescribedPartition, DescribedTopic};
 
 /// The operations that the user may perform on a resource (KIP-430), as one bit each.
@@ -68,17 +73,31 @@ pub async fn cluster_rights(cluster: &mut Cluster) -> Result<Rights, ToolError> 
 ///
 /// # Errors
 /// The coordinator does not respond.
-pub async fn group_rights(cluster: &mut Cluster, coordinator: i32, name: &str) -> Result<Rights, ToolError> {
-    let id = GroupId(string(name));
-    let request =
-        DescribeGroupsRequest::default().with_groups(vec![id.clone()]).with_include_authorized_operations(true);
-    let classic = cluster.call_broker(coordinator, &request).await?.groups.pop().unwrap_or_default();
-    if classic.error_code == 0 {
-        return Ok(Rights(classic.authorized_operations));
-    }
-    let request = kafka_protocol::messages::ConsumerGroupDescribeRequest::default().with_group_ids(vec![id]);
-    let mut response = cluster.call_broker(coordinator, &request.with_include_authorized_operations(true)).await?;
-    Ok(Rights(response.groups.pop().unwrap_or_default().authorized_operations))
+pub async fn group_rights(cluster: &mut Cluster, group: &DescribedGroup) -> Result<Rights, ToolError> {
+    let (name, coordinator) = (&group.group.name, group.coordinator);
+    let (ids, group_ids) = (vec![GroupId(string(name))], vec![name.clone()]);
+    let operations = match group.group.r#type.as_str() {
+        "consumer" => {
+            let request = ConsumerGroupDescribeRequest::default().with_group_ids(ids);
+            let request = request.with_include_authorized_operations(true);
+            cluster.call_broker(coordinator, &request).await?.groups.pop().unwrap_or_default().authorized_operations
+        }
+        "share" => {
+            let request =
+                ShareGroupDescribeRequest { group_ids, include_authorized_operations: true, ..Default::default() };
+            cluster.call_broker(coordinator, &request).await?.groups.pop().unwrap_or_default().authorized_operations
+        }
+        "streams" => {
+            let request =
+                StreamsGroupDescribeRequest { group_ids, include_authorized_operations: true, ..Default::default() };
+            cluster.call_broker(coordinator, &request).await?.groups.pop().unwrap_or_default().authorized_operations
+        }
+        _ => {
+            let request = DescribeGroupsRequest::default().with_groups(ids).with_include_authorized_operations(true);
+            cluster.call_broker(coordinator, &request).await?.groups.pop().unwrap_or_default().authorized_operations
+        }
+    };
+    Ok(Rights(operations))
 }
 
 /// Returns the partitions of a topic, and the user's operations on it.

@@ -15,6 +15,7 @@ pub use crate::group::describe::{DescribedGroup, Member, PartitionOffset, groups
 pub use crate::group::events::{GroupEvent, events as group_events};
 pub use crate::group::lag::{first_unread_timestamps, lags};
 pub use crate::group::list::{ListedGroup, groups};
+pub use crate::group::streams::{Subtopology, Tasks};
 pub use crate::inventory::{Extent, Rights, TopicOutline, cluster_rights, extents, group_rights, topic_outline};
 pub use crate::options::Options;
 pub use crate::partition::Move;

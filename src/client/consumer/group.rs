@@ -25,7 +25,7 @@ const COMMIT_INTERVAL_MS: u64 = 5_000;
 /// The time limit for retries when the start positions of newly assigned partitions cannot be looked up.
 const RETRY_TIMEOUT_MS: u64 = 120_000;
 
-/// The receiver of the records of a [`GroupConsumer`].
+/// The receiver of the records of a [`GroupConsumer`] or a [`ShareConsumer`](super::ShareConsumer).
 pub trait Sink {
     /// The error with which consuming ends.
     type Error: From<ClientError>;
@@ -33,7 +33,7 @@ pub trait Sink {
     /// Takes a record.
     fn write(&mut self, record: ConsumedRecord<'_>);
 
-    /// Delivers the records taken so far. Returns false if the sink is closed; their offsets are then not committed.
+    /// Delivers the records taken so far. Returns false if the sink is closed; they then do not count as read.
     ///
     /// # Errors
     /// The records cannot be delivered.

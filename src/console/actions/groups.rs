@@ -47,7 +47,10 @@ pub fn delete(visit: &Visit<'_>) -> Result<Action, Failure> {
     let group = visit.required("group")?;
     Ok(Action {
         command: Some(Command::new(["group", "delete"]).argument(group)),
-        warning: Some("The committed offsets are lost. Consumers start again where auto.offset.reset says.".to_owned()),
+        warning: Some(
+            "The offsets are lost. Consumers start again where auto.offset.reset or share.auto.offset.reset says."
+                .to_owned(),
+        ),
         next: Some(("Groups".to_owned(), "/groups".to_owned())),
         ..Action::new(format!("Delete the group {group}"), "Groups", (group, &link("/group", &[("name", group)])))
     })

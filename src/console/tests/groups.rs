@@ -28,3 +28,17 @@ async fn the_time_lag_is_the_age_of_the_first_unread_record() {
     }
     running.stop().await.unwrap();
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_share_group_has_start_offsets_and_lag() {
+    let (_dir, running, console) = start(&[("share.coordinator.state.topic.num.partitions", "1")]).await;
+    let mut cluster = connect(&console).await;
+    write(&mut cluster, "jobs", &[("key", "value"); 6]).await;
+    let seek = ["group", "seek", "workers", "jobs", "--to-offset=2", "--share"].map(str::to_owned);
+    assert!(!tools::queries::run(cluster, &seek).await.unwrap().has_failures());
+    let (_, page) = get(&console, request("/group", &[("name", "workers")], None)).await;
+    for part in ["Start offset", ">4</td><td class=\"number\">3 h</td>", "Reset the offsets", "Delete the group"] {
+        assert!(page.contains(part), "{part}: {page}");
+    }
+    running.stop().await.unwrap();
+}

@@ -1,19 +1,67 @@
-//! `ottla consume --group`.
+//! `ottla consume --group` and `ottla consume --share`.
 
-use client::consumer::{ConsumedRecord, GroupConsumer, Sink};
+use client::ClientError;
+use client::consumer::{ConsumedRecord, GroupConsumer, ShareConsumer, Sink};
 use host::signals::Stop;
 use model::ErrorCode;
 
 use super::format::Format;
 use crate::error::ToolError;
-use crate::report::{Report, write_stdout};
+use crate::report::{Report, note, write_stdout};
+
+/// A member of either kind of group.
+pub enum Consumer {
+    Group(Box<GroupConsumer>),
+    Share(Box<ShareConsumer>),
+}
+
+impl Consumer {
+    async fn consume(&mut self, max_records: u64, printer: &mut Printer<'_>) -> Result<(), ToolError> {
+        match self {
+            Self::Group(consumer) => consumer.consume(max_records, printer).await,
+            Self::Share(consumer) => consumer.consume(max_records, printer).await,
+        }
+    }
+
+    async fn leave(&mut self) -> Result<(), ClientError> {
+        match self {
+            Self::Group(consumer) => consumer.leave().await,
+            Self::Share(consumer) => consumer.leave().await,
+        }
+    }
+
+    /// Says what is left undone if [`Consumer::leave`] is interrupted.
+    fn interruption(&self) -> &'static str {
+        match self {
+            Self::Group(_) => "interrupted before the offsets were committed",
+            Self::Share(_) => "interrupted before the last records were acknowledged",
+        }
+    }
+
+    /// A broker that serves the group's heartbeat serves all other requests of a consumer.
+    fn explain(&self, error: ToolError) -> ToolError {
+        if !error.is(ErrorCode::UnsupportedVersion) {
+            return error;
+        }
+        let message = match self {
+            Self::Group(_) => "--group needs brokers with the consumer protocol (KIP-848), such as Apache Kafka 4.0",
+            Self::Share(_) => "--share needs a cluster with the feature share.version, such as Apache Kafka 4.2",
+        };
+        ToolError::kafka(ErrorCode::UnsupportedVersion, message)
+    }
+}
+
+/// Tells the user that an acknowledgement of a share consumer has failed.
+pub fn note_unacknowledged(error: &ClientError) {
+    note(format!("warning: some printed records were not acknowledged, and may be delivered again: {error}"));
+}
 
 /// Runs until `max_records` records have been printed, stdout is closed, or a signal arrives. Then commits the offsets
-/// and leaves the group. A signal during this cleanup aborts it.
+/// or acknowledges the records, and leaves the group. A signal during this cleanup aborts it.
 ///
 /// # Errors
-/// The group or a partition cannot be read, or the last offsets cannot be committed.
-pub async fn run(mut consumer: GroupConsumer, max_records: u64, format: &Format) -> Result<Report, ToolError> {
+/// The group or a partition cannot be read, or the last progress cannot be stored.
+pub async fn run(mut consumer: Consumer, max_records: u64, format: &Format) -> Result<Report, ToolError> {
     let mut stop =
         Stop::listen().map_err(|error| ToolError::Usage(format!("cannot install signal handlers: {error}")))?;
     let mut printer = Printer { format, out: Vec::new() };
@@ -22,12 +70,13 @@ pub async fn run(mut consumer: GroupConsumer, max_records: u64, format: &Format)
         _ = stop.requested() => Ok(()),
         consumed = consumer.consume(max_records, &mut printer) => consumed,
     };
+    let interruption = consumer.interruption();
     let left = tokio::select! {
         biased;
-        _ = stop.requested() => Err(ToolError::Connection("interrupted before the offsets were committed".to_owned())),
+        _ = stop.requested() => Err(ToolError::Connection(interruption.to_owned())),
         left = consumer.leave() => left.map_err(ToolError::from),
     };
-    consumed.and(left).map(|()| format.report()).map_err(explain)
+    consumed.and(left).map(|()| format.report()).map_err(|error| consumer.explain(error))
 }
 
 /// Prints records to stdout.
@@ -48,13 +97,4 @@ impl Sink for Printer<'_> {
         self.out.clear();
         Ok(is_open)
     }
-}
-
-/// A broker that serves ConsumerGroupHeartbeat serves all other requests of a consumer.
-fn explain(error: ToolError) -> ToolError {
-    if !error.is(ErrorCode::UnsupportedVersion) {
-        return error;
-    }
-    let message = "--group needs brokers with the consumer protocol (KIP-848), such as Apache Kafka 4.0";
-    ToolError::kafka(ErrorCode::UnsupportedVersion, message)
 }

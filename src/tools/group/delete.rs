@@ -8,7 +8,8 @@ use kafka_protocol::messages::{DeleteGroupsRequest, GroupId, OffsetDeleteRequest
 use model::acl::AclOperation;
 use model::{ErrorCode, TopicPartition};
 
-use super::{describe, list};
+use super::list::ListedGroup;
+use super::{describe, list, share};
 use crate::changes::Changes;
 use crate::completion;
 use crate::error::{self, ToolError};
@@ -33,7 +34,7 @@ pub struct DeleteOffsetsArgs {
     /// The name of the group.
     #[arg(add = completion::groups())]
     group: String,
-    /// Topics or patterns, or some of their partitions.
+    /// Topics or patterns, or some of their partitions. The offsets of a share group are deleted for whole topics.
     #[arg(required = true, value_name = "TOPIC[:PARTITION,...]", add = completion::topics())]
     pub(super) partitions: Vec<TopicPartitions>,
     /// Only checks whether the offsets could be deleted.
@@ -61,7 +62,7 @@ pub async fn delete(cluster: &mut Cluster, args: &DeleteArgs) -> Result<Report, 
 async fn check_delete(cluster: &mut Cluster, group: &str) -> Result<(), ToolError> {
     let code = match list::find(cluster, group).await? {
         None => ErrorCode::GroupIdNotFound,
-        Some(group) if group.state == "Empty" || group.state == "Dead" => ErrorCode::None,
+        Some(group) if group.is_empty() => ErrorCode::None,
         Some(_) => ErrorCode::NonEmptyGroup,
     };
     rights::on_group(cluster, group, AclOperation::Delete).await?;
@@ -70,6 +71,9 @@ async fn check_delete(cluster: &mut Cluster, group: &str) -> Result<(), ToolErro
 
 pub async fn delete_offsets(cluster: &mut Cluster, args: &DeleteOffsetsArgs) -> Result<Report, ToolError> {
     let selected = selection::select(cluster, &args.partitions).await?;
+    if let Some(group) = list::find(cluster, &args.group).await?.filter(ListedGroup::is_share) {
+        return delete_share_offsets(cluster, &group, args).await;
+    }
     let mut changes = Changes::new(args.dry_run);
     if args.dry_run {
         let groups = describe::groups(cluster, std::slice::from_ref(&args.group)).await?;
@@ -101,6 +105,29 @@ pub async fn delete_offsets(cluster: &mut Cluster, args: &DeleteOffsetsArgs) -> 
         for partition in topic.partitions {
             let name = TopicPartition::new(topic.name.as_str(), partition.partition_index).to_string();
             changes.add(name, error::check(partition.error_code, None));
+        }
+    }
+    Ok(changes.report("deleted"))
+}
+
+async fn delete_share_offsets(
+    cluster: &mut Cluster,
+    group: &ListedGroup,
+    args: &DeleteOffsetsArgs,
+) -> Result<Report, ToolError> {
+    let topics = selection::whole_topics(&args.partitions).ok_or_else(|| {
+        ToolError::Usage("partitions cannot be specified for a share group: give only topic names".to_owned())
+    })?;
+    group.require_empty()?;
+    let mut changes = Changes::new(args.dry_run);
+    if args.dry_run {
+        for topic in topics {
+            let result = rights::on_topic(cluster, &topic, AclOperation::Read).await;
+            changes.add(topic, result);
+        }
+    } else {
+        for (topic, result) in share::delete_offsets(cluster, &group.name, &topics).await? {
+            changes.add(topic, result);
         }
     }
     Ok(changes.report("deleted"))

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use client::cluster::{Cluster, CoordinatorType};
 use client::consumer::offsets;
-use client::leaders::{self, LATEST};
+use client::leaders::{self, LATEST, Results};
 use client::protocol::string;
 use groups::protocol::ConsumerProtocolAssignment;
 use kafka_protocol::messages::{
@@ -16,6 +16,8 @@ use serde::Serialize;
 
 use super::events::{self, GroupEvent};
 use super::list::{self, ListedGroup};
+use super::share;
+use super::streams::{self, Subtopology, Tasks};
 use crate::completion;
 use crate::error::{self, ToolError};
 use crate::report::{Report, Table, lines};
@@ -53,9 +55,20 @@ pub struct DescribedGroup {
     pub offsets: Vec<PartitionOffset>,
     /// The sum of the lags; null if the group has no committed offsets, or a part of the sum is unknown.
     pub total_lag: Option<i64>,
+    /// The subtopologies of a streams group, once its coordinator has found their topics.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub topology: Vec<Subtopology>,
     /// The group's recent rebalance events, oldest first; only with `--events`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub events: Vec<GroupEvent>,
+}
+
+impl DescribedGroup {
+    /// Returns the number of members to which a partition is assigned. Only in a share group can it exceed one.
+    pub fn readers(&self, offset: &PartitionOffset) -> usize {
+        let name = TopicPartition::new(offset.topic.as_str(), offset.partition).to_string();
+        self.members.iter().filter(|member| member.partitions.contains(&name)).count()
+    }
 }
 
 /// A member of a group.
@@ -70,8 +83,11 @@ pub struct Member {
     pub client_id: String,
     /// The address that the member connects from.
     pub host: String,
-    /// The assigned partitions, as `TOPIC-PARTITION`.
+    /// The assigned partitions, as `TOPIC-PARTITION`. In a streams group, those that its active tasks read.
     pub partitions: BTreeSet<String>,
+    /// The tasks of a member of a streams group.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub tasks: Option<Tasks>,
 }
 
 /// The progress of a group on a partition.
@@ -81,13 +97,14 @@ pub struct PartitionOffset {
     pub topic: String,
     /// The partition number.
     pub partition: i32,
-    /// The committed offset; null if there is none.
+    /// The committed offset, or the start offset of a share group; null if there is none.
     pub committed_offset: Option<i64>,
     /// The high watermark; null if the partition has no leader.
     pub end_offset: Option<i64>,
-    /// The high watermark minus the committed offset. Includes records of open transactions.
+    /// The high watermark minus the committed offset. Includes records of open transactions. In a share group, the
+    /// records behind the start offset that are already finished do not count.
     pub lag: Option<i64>,
-    /// The id of the member to which the partition is assigned.
+    /// The id of the member to which the partition is assigned. Absent in a share group, where there may be several.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub member: Option<String>,
 }
@@ -138,13 +155,50 @@ pub async fn groups(cluster: &mut Cluster, names: &[String]) -> Result<Vec<Descr
 }
 
 async fn describe_group(cluster: &mut Cluster, group: ListedGroup) -> Result<DescribedGroup, ToolError> {
-    let (assignor, members) = match group.r#type.as_str() {
-        "classic" => classic_members(cluster, &group.name).await?,
-        "consumer" => consumer_members(cluster, &group.name).await?,
-        // List no members for share and streams groups: this command does not call their describe APIs.
-        _ => (String::new(), Vec::new()),
+    let ((assignor, members), topology) = match group.r#type.as_str() {
+        "classic" => (classic_members(cluster, &group.name).await?, Vec::new()),
+        "consumer" => (consumer_members(cluster, &group.name).await?, Vec::new()),
+        "share" => (share::members(cluster, &group.name).await?, Vec::new()),
+        "streams" => streams::describe(cluster, &group.name).await?,
+        // A newer broker may have further types.
+        _ => Default::default(),
     };
-    let committed = offsets::committed(cluster, &group.name).await?;
+    let (offsets, total_lag) = match group.is_share() {
+        true => start_offsets(cluster, &group.name, &members).await?,
+        false => committed_offsets(cluster, &group.name, &members).await?,
+    };
+    let coordinator = cluster.coordinator(CoordinatorType::Group, &group.name).await?;
+    let members = members.into_iter().map(|(member, _)| member).collect();
+    Ok(DescribedGroup { group, coordinator, assignor, members, offsets, total_lag, topology, events: Vec::new() })
+}
+
+/// The progress on each partition, and the total lag.
+type Offsets = (Vec<PartitionOffset>, Option<i64>);
+
+async fn start_offsets(cluster: &mut Cluster, name: &str, members: &Members) -> Result<Offsets, ToolError> {
+    let progress: Results<share::Progress> = share::progress(cluster, name).await?;
+    cluster.missing().add_partitions("the lag and start offsets", true, leaders::failures(&progress));
+    let assigned = members.iter().flat_map(|(_, partitions)| partitions);
+    let partitions: BTreeSet<&TopicPartition> = progress.keys().chain(assigned).collect();
+    let mut ends = leaders::list_offsets(cluster, &leaders::at(partitions.clone(), LATEST), false).await?;
+    cluster.missing().add_partitions("the end offsets", true, leaders::failures(&ends));
+    let offset = |partition: &TopicPartition| {
+        let progress = progress.get(partition).and_then(|progress| progress.as_ref().ok());
+        PartitionOffset {
+            topic: partition.topic.to_string(),
+            partition: partition.partition.0,
+            committed_offset: progress.map(|progress| progress.start_offset),
+            end_offset: ends.remove(partition).and_then(Result::ok),
+            lag: progress.and_then(|progress| progress.lag),
+            member: None,
+        }
+    };
+    let offsets = partitions.into_iter().map(offset).collect();
+    Ok((offsets, share::total_lag(progress.values()).filter(|_| !progress.is_empty())))
+}
+
+async fn committed_offsets(cluster: &mut Cluster, name: &str, members: &Members) -> Result<Offsets, ToolError> {
+    let committed = offsets::committed(cluster, name).await?;
     let assigned: BTreeMap<&TopicPartition, &str> =
         members.iter().flat_map(|(member, partitions)| partitions.iter().map(|it| (it, member.id.as_str()))).collect();
     let partitions: BTreeSet<&TopicPartition> = committed.keys().chain(assigned.keys().copied()).collect();
@@ -166,18 +220,16 @@ async fn describe_group(cluster: &mut Cluster, group: ListedGroup) -> Result<Des
     };
     let offsets: Vec<PartitionOffset> = partitions.into_iter().map(offset).collect();
     let total_lag = is_lag_known.then(|| known_lag(&offsets));
-    let coordinator = cluster.coordinator(CoordinatorType::Group, &group.name).await?;
-    let members = members.into_iter().map(|(member, _)| member).collect();
-    Ok(DescribedGroup { group, coordinator, assignor, members, offsets, total_lag, events: Vec::new() })
+    Ok((offsets, total_lag))
 }
 
 fn known_lag(offsets: &[PartitionOffset]) -> i64 {
     offsets.iter().filter_map(|offset| offset.lag).map(|lag| lag.max(0)).sum()
 }
 
-type Members = Vec<(Member, BTreeSet<TopicPartition>)>;
+pub(super) type Members = Vec<(Member, BTreeSet<TopicPartition>)>;
 
-fn member(member: Member, partitions: BTreeSet<TopicPartition>) -> (Member, BTreeSet<TopicPartition>) {
+pub(super) fn member(member: Member, partitions: BTreeSet<TopicPartition>) -> (Member, BTreeSet<TopicPartition>) {
     (Member { partitions: partitions.iter().map(TopicPartition::to_string).collect(), ..member }, partitions)
 }
 
@@ -198,7 +250,7 @@ async fn classic_members(cluster: &mut Cluster, name: &str) -> Result<(String, M
             instance_id: found.group_instance_id.map(|id| id.to_string()),
             client_id: found.client_id.to_string(),
             host: found.client_host.to_string(),
-            partitions: BTreeSet::new(),
+            ..Member::default()
         };
         member(described, partitions.collect())
     });
@@ -221,7 +273,7 @@ async fn consumer_members(cluster: &mut Cluster, name: &str) -> Result<(String, 
             instance_id: found.instance_id.map(|id| id.to_string()),
             client_id: found.client_id.to_string(),
             host: found.client_host.to_string(),
-            partitions: BTreeSet::new(),
+            ..Member::default()
         };
         member(described, partitions.collect())
     });
@@ -233,7 +285,9 @@ fn text(group: &DescribedGroup) -> String {
     let mut text = lines([format!("{name} ({type}, {state}, coordinator {})", group.coordinator)]);
     let number = |number: Option<i64>| number.map(|number| number.to_string()).unwrap_or_default();
     if !group.offsets.is_empty() {
-        let mut table = Table::new(["TOPIC", "PARTITION", "COMMITTED", "END", "LAG", "MEMBER"]);
+        let is_share = group.group.is_share();
+        let (position, reader) = if is_share { ("START", "MEMBERS") } else { ("COMMITTED", "MEMBER") };
+        let mut table = Table::new(["TOPIC", "PARTITION", position, "END", "LAG", reader]);
         for offset in &group.offsets {
             table.row([
                 offset.topic.clone(),
@@ -241,7 +295,7 @@ fn text(group: &DescribedGroup) -> String {
                 number(offset.committed_offset),
                 number(offset.end_offset),
                 number(offset.lag),
-                offset.member.clone().unwrap_or_default(),
+                if is_share { group.readers(offset).to_string() } else { offset.member.clone().unwrap_or_default() },
             ]);
         }
         text += &table.to_string();
@@ -260,6 +314,12 @@ fn text(group: &DescribedGroup) -> String {
             table.row([member.id.clone(), instance, member.client_id.clone(), member.host.clone(), partitions]);
         }
         text += &table.to_string();
+    }
+    if group.members.iter().any(|member| member.tasks.is_some()) {
+        text += &streams::task_table(&group.members);
+    }
+    if !group.topology.is_empty() {
+        text += &streams::topology_table(&group.topology);
     }
     if !group.events.is_empty() {
         text += &events::table(&group.events);

@@ -3,9 +3,13 @@
 use client::cluster::Cluster;
 use client::protocol::string;
 use kafka_protocol::messages::{ConsumerGroupDescribeRequest, DescribeGroupsRequest, GroupId};
+use kafka_protocol::protocol::StrBytes;
 use schemars::JsonSchema;
 use serde::Serialize;
-use wire::own_fields::{self, GroupHistory};
+use wire::messages::share_group_describe::ShareGroupDescribeRequest;
+use wire::messages::streams_group_describe::StreamsGroupDescribeRequest;
+use wire::own_fields::{self, GroupHistory, TaggedFields};
+use wire::schema::Tags;
 
 use super::describe::DescribedGroup;
 use crate::error::{self, ToolError};
@@ -45,6 +49,24 @@ pub async fn events(cluster: &mut Cluster, group: &DescribedGroup) -> Result<Vec
             let response = cluster.call_broker(group.coordinator, &request).await?;
             response.groups.into_iter().next().map(|it| (it.error_code, it.error_message, it.unknown_tagged_fields))
         }
+        "share" => {
+            let request = ShareGroupDescribeRequest {
+                group_ids: vec![id.to_string()],
+                unknown_tags: tags(fields),
+                ..Default::default()
+            };
+            let response = cluster.call_broker(group.coordinator, &request).await?;
+            response.groups.into_iter().next().map(|it| entry(it.error_code, it.error_message, it.unknown_tags))
+        }
+        "streams" => {
+            let request = StreamsGroupDescribeRequest {
+                group_ids: vec![id.to_string()],
+                unknown_tags: tags(fields),
+                ..Default::default()
+            };
+            let response = cluster.call_broker(group.coordinator, &request).await?;
+            response.groups.into_iter().next().map(|it| entry(it.error_code, it.error_message, it.unknown_tags))
+        }
         _ => None,
     };
     let Some((code, message, fields)) = described else { return Ok(Vec::new()) };
@@ -57,6 +79,16 @@ pub async fn events(cluster: &mut Cluster, group: &DescribedGroup) -> Result<Vec
         host: event.client_host,
     };
     Ok(own_fields::get::<GroupHistory>(&fields).unwrap_or_default().events.into_iter().map(event).collect())
+}
+
+fn tags(fields: TaggedFields) -> Tags {
+    fields.into_iter().map(|(tag, value)| (tag.cast_unsigned(), value)).collect()
+}
+
+/// Converts the parts of a described group to the types of the codec crate.
+fn entry(code: i16, message: Option<String>, tags: Tags) -> (i16, Option<StrBytes>, TaggedFields) {
+    let fields = tags.into_iter().map(|(tag, value)| (tag.cast_signed(), value));
+    (code, message.map(StrBytes::from_string), fields.collect())
 }
 
 /// Returns a table of events.

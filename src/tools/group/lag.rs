@@ -1,4 +1,4 @@
-//! The lag of consumer groups, measured as a number of records and as a duration.
+//! The lag of groups, measured as a number of records and as a duration.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -16,6 +16,7 @@ use model::{ErrorCode, TopicPartition};
 
 use super::describe::PartitionOffset;
 use super::list::ListedGroup;
+use super::share;
 use crate::error::ToolError;
 
 /// The fetch size per partition when only one record is needed. It equals the producer's default `batch.size`.
@@ -32,8 +33,8 @@ pub async fn lags(
     groups: &[ListedGroup],
     topic: Option<&str>,
 ) -> Result<BTreeMap<String, Option<i64>>, ToolError> {
-    let groups: Vec<&ListedGroup> = groups.iter().filter(|group| group.r#type != "share").collect();
-    let (mut lags, mut committed) = (BTreeMap::new(), BTreeMap::new());
+    let (shares, groups): (Vec<&ListedGroup>, Vec<&ListedGroup>) = groups.iter().partition(|group| group.is_share());
+    let (mut lags, mut committed) = (share_lags(cluster, &shares, topic).await?, BTreeMap::new());
     for (group, offsets) in committed_offsets(cluster, &groups).await {
         match offsets {
             Ok(mut offsets) => {
@@ -57,6 +58,30 @@ pub async fn lags(
         Err(error) => error.is(ErrorCode::UnknownTopicOrPartition).then_some(0),
     };
     lags.extend(committed.iter().map(|(name, offsets)| (name.clone(), offsets.iter().map(lag).sum())));
+    Ok(lags)
+}
+
+/// Works like [`lags`] for share groups, whose coordinators compute the lag.
+async fn share_lags(
+    cluster: &mut Cluster,
+    groups: &[&ListedGroup],
+    topic: Option<&str>,
+) -> Result<BTreeMap<String, Option<i64>>, ToolError> {
+    let mut lags = BTreeMap::new();
+    for ListedGroup { name, .. } in groups.iter().copied() {
+        match share::progress(cluster, name).await {
+            Ok(mut progress) => {
+                progress.retain(|partition, _| topic.is_none_or(|topic| *partition.topic == *topic));
+                cluster.missing().add_partitions("the lag and start offsets", true, leaders::failures(&progress));
+                lags.extend((!progress.is_empty()).then(|| (name.clone(), share::total_lag(progress.values()))));
+            }
+            Err(error) if error.is_transient() => {
+                cluster.tolerate::<(), _>(format!("the lag of group {name}"), Err(error))?;
+                lags.extend(topic.is_none().then(|| (name.clone(), None)));
+            }
+            Err(_) => {}
+        }
+    }
     Ok(lags)
 }
 

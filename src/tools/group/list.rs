@@ -33,7 +33,7 @@ pub struct ListArgs {
 #[derive(Debug, Serialize, JsonSchema)]
 pub struct GroupList {
     groups: Vec<ListedGroup>,
-    /// The total lag of each group that has committed offsets, by name; null if it is not known. Only with `--lag`.
+    /// The total lag of each group that has offsets, by name; null if it is not known. Only with `--lag`.
     #[serde(skip_serializing_if = "Option::is_none")]
     lags: Option<BTreeMap<String, Option<i64>>>,
 }
@@ -52,6 +52,27 @@ pub struct ListedGroup {
     /// The node id of the coordinator.
     #[serde(skip)]
     pub coordinator: i32,
+}
+
+impl ListedGroup {
+    /// Returns true for a share group, which has start offsets in place of committed ones.
+    pub fn is_share(&self) -> bool {
+        self.r#type == "share"
+    }
+
+    /// Returns true if the group has no members.
+    pub fn is_empty(&self) -> bool {
+        self.state == "Empty" || self.state == "Dead"
+    }
+
+    /// Fails if the group has members.
+    pub(super) fn require_empty(&self) -> Result<(), ToolError> {
+        if self.is_empty() {
+            return Ok(());
+        }
+        let message = format!("group {} is {}: stop its members first", self.name, self.state);
+        Err(ToolError::kafka(ErrorCode::NonEmptyGroup, message))
+    }
 }
 
 pub async fn list(cluster: &mut Cluster, args: &ListArgs) -> Result<Report, ToolError> {

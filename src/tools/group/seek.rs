@@ -8,12 +8,13 @@ use std::path::Path;
 use client::cluster::Cluster;
 use client::consumer::offsets;
 use client::leaders;
+use model::TopicPartition;
 use model::acl::AclOperation;
-use model::{ErrorCode, TopicPartition};
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use super::list;
+use super::list::{self, ListedGroup};
+use super::share;
 use crate::completion;
 use crate::error::{ErrorReport, ToolError};
 use crate::report::{Report, Table};
@@ -32,6 +33,9 @@ pub struct SeekArgs {
     pub(super) partitions: Vec<TopicPartitions>,
     #[command(flatten)]
     target: Target,
+    /// Creates the group as a share group if it does not exist.
+    #[arg(long)]
+    share: bool,
     /// Shows the new offsets and changes nothing.
     #[arg(long)]
     dry_run: bool,
@@ -64,12 +68,15 @@ struct NewOffset {
 
 pub async fn seek(cluster: &mut Cluster, args: &SeekArgs) -> Result<Report, ToolError> {
     let is_dry_run = args.dry_run || args.export;
-    let state = list::find(cluster, &args.group).await?.map(|group| group.state);
-    if let Some(state) = state.filter(|state| state != "Empty" && state != "Dead") {
-        let message = format!("group {} is {state}: stop its members first", args.group);
-        return Err(ToolError::kafka(ErrorCode::NonEmptyGroup, message));
+    let found = list::find(cluster, &args.group).await?;
+    if let Some(group) = &found {
+        if args.share && !group.is_share() {
+            return Err(ToolError::Usage(format!("--share: group {} is a {} group", group.name, group.r#type)));
+        }
+        group.require_empty()?;
     }
-    let committed = offsets::committed(cluster, &args.group).await?;
+    let is_share = args.share || found.as_ref().is_some_and(ListedGroup::is_share);
+    let committed = current_offsets(cluster, &args.group, found.as_ref()).await?;
     let selected = match args.partitions.as_slice() {
         [] => None,
         arguments => Some(selection::select(cluster, arguments).await?),
@@ -84,8 +91,11 @@ pub async fn seek(cluster: &mut Cluster, args: &SeekArgs) -> Result<Report, Tool
             rights::on_topic(cluster, topic, AclOperation::Read).await?;
         }
     }
-    let mut results =
-        if is_dry_run { BTreeMap::new() } else { offsets::commit(cluster, &args.group, None, &new).await? };
+    let mut results = match (is_dry_run, is_share) {
+        (true, _) => BTreeMap::new(),
+        (false, true) => share::seek(cluster, &args.group, &new).await?,
+        (false, false) => offsets::commit(cluster, &args.group, None, &new).await?,
+    };
     let offset = |(partition, offset): (TopicPartition, i64)| NewOffset {
         topic: partition.topic.to_string(),
         partition: partition.partition.0,
@@ -97,6 +107,18 @@ pub async fn seek(cluster: &mut Cluster, args: &SeekArgs) -> Result<Report, Tool
     let has_failures = offsets.iter().any(|offset| offset.error.is_some());
     let text = if args.export { csv(&offsets) } else { table(&offsets) };
     Ok(Report::new(text, &NewOffsets { group: args.group.clone(), is_dry_run, offsets }).failed_if(has_failures))
+}
+
+/// Returns the committed offsets of a group, or its start offsets if it was `found` to be a share group.
+async fn current_offsets(
+    cluster: &mut Cluster,
+    name: &str,
+    found: Option<&ListedGroup>,
+) -> Result<BTreeMap<TopicPartition, i64>, ToolError> {
+    match found.is_some_and(ListedGroup::is_share) {
+        true => share::start_offsets(cluster, name).await,
+        false => Ok(offsets::committed(cluster, name).await?),
+    }
 }
 
 fn csv(offsets: &[NewOffset]) -> String {

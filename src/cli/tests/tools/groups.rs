@@ -14,13 +14,13 @@ use tools::queries::{Options, described_groups};
 /// Time limit for each state that a test waits for.
 const TIMEOUT_MS: u64 = 60_000;
 
-struct Test {
+pub struct Test {
     dir: tempfile::TempDir,
-    address: String,
+    pub address: String,
 }
 
-/// A running `ottla consume --group`.
-struct Member {
+/// A running `ottla consume`.
+pub struct Member {
     process: Child,
     output: PathBuf,
 }
@@ -32,28 +32,31 @@ impl Member {
     }
 
     /// Sends a signal, waits for the process to exit, and returns its exit code. Returns `None` after SIGKILL.
-    fn end(&mut self, signal: Signal) -> Option<i32> {
+    pub fn end(&mut self, signal: Signal) -> Option<i32> {
         kill_process(Pid::from_child(&self.process), signal).unwrap();
         self.process.wait().unwrap().code()
     }
 }
 
 impl Test {
-    fn ottla(&self, arguments: &str) -> Command {
+    pub fn ottla(&self, arguments: &str) -> Command {
         let mut command = Command::new(env!("CARGO_BIN_EXE_ottla"));
         command.args(arguments.split_whitespace()).args(["--bootstrap-server", &self.address]);
         command
     }
 
     fn join(&self, name: &str, options: &str) -> Member {
+        self.spawn(name, &format!("consume orders --group readers --from-beginning {options}"))
+    }
+
+    pub fn spawn(&self, name: &str, arguments: &str) -> Member {
         let output = self.dir.path().join(name);
-        let mut command = self.ottla(&format!("consume orders --group readers --from-beginning {options}"));
-        let process = command.stdout(File::create(&output).unwrap()).spawn().unwrap();
+        let process = self.ottla(arguments).stdout(File::create(&output).unwrap()).spawn().unwrap();
         Member { process, output }
     }
 
     /// Produces `values`, spread round-robin over the partitions.
-    fn produce(&self, values: Range<u32>) {
+    pub fn produce(&self, values: Range<u32>) {
         for partition in 0..4 {
             let mut command = self.ottla(&format!("produce orders --partition {partition}"));
             let mut process = command.stdin(Stdio::piped()).stdout(Stdio::null()).spawn().unwrap();
@@ -78,7 +81,7 @@ impl Test {
     }
 }
 
-async fn wait(state: &str, mut is_reached: impl AsyncFnMut() -> bool) {
+pub async fn wait(state: &str, mut is_reached: impl AsyncFnMut() -> bool) {
     let since = host::clock::monotonic();
     while !is_reached().await {
         assert!(since.elapsed_ms() < TIMEOUT_MS, "timed out waiting for {state}");
@@ -87,7 +90,7 @@ async fn wait(state: &str, mut is_reached: impl AsyncFnMut() -> bool) {
 }
 
 /// Waits until the members have printed at least `count` values in total, and returns them, sorted.
-async fn printed(members: &[&Member], count: usize) -> Vec<u32> {
+pub async fn printed(members: &[&Member], count: usize) -> Vec<u32> {
     let all = || members.iter().flat_map(|member| member.printed()).collect::<Vec<u32>>();
     wait("records", async || all().len() >= count).await;
     let mut all = all();
@@ -95,12 +98,12 @@ async fn printed(members: &[&Member], count: usize) -> Vec<u32> {
     all
 }
 
-fn values(range: Range<u32>) -> Vec<u32> {
+pub fn values(range: Range<u32>) -> Vec<u32> {
     range.collect()
 }
 
 /// Starts a node that removes members after `session_timeout_ms` without heartbeats.
-async fn start(session_timeout_ms: &str) -> (Test, broker::Running) {
+pub async fn start(session_timeout_ms: &str) -> (Test, broker::Running) {
     let dir = tempfile::tempdir().unwrap();
     let settings = [
         ("num.partitions", "4"),
@@ -109,6 +112,10 @@ async fn start(session_timeout_ms: &str) -> (Test, broker::Running) {
         ("group.consumer.min.session.timeout.ms", session_timeout_ms),
         ("group.consumer.session.timeout.ms", session_timeout_ms),
         ("group.consumer.assignment.interval.ms", "0"),
+        ("group.share.min.heartbeat.interval.ms", "50"),
+        ("group.share.heartbeat.interval.ms", "50"),
+        ("group.share.assignment.interval.ms", "0"),
+        ("share.coordinator.state.topic.num.partitions", "1"),
     ];
     let running = super::start(dir.path(), &settings).await;
     let test = Test { dir, address: running.addresses()[0].to_string() };

@@ -12,6 +12,7 @@ mod password;
 mod records;
 mod routes;
 mod run;
+mod share_groups;
 mod shell;
 mod stand_ins;
 mod startup;

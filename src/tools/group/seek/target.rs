@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use client::cluster::Cluster;
-use client::consumer::offsets;
 use client::leaders::{self, EARLIEST, LATEST};
 use host::clock::now;
 use model::TopicPartition;
 
-use super::read_file;
+use super::{current_offsets, read_file};
 use crate::error::ToolError;
+use crate::group::list;
 use crate::time::{parse_datetime, parse_duration};
 
 /// The options that choose the new offsets, modelled on `kafka-consumer-groups --reset-offsets`.
@@ -41,7 +41,7 @@ pub struct Target {
     /// Moves to the offsets in a file with lines of TOPIC,PARTITION,OFFSET.
     #[arg(long, value_name = "FILE")]
     from_file: Option<PathBuf>,
-    /// Moves to the committed offsets of another group.
+    /// Moves to the offsets of another group, which may be of another type.
     #[arg(long, value_name = "GROUP")]
     from_group: Option<String>,
 }
@@ -63,7 +63,10 @@ impl Target {
     ) -> Result<BTreeMap<TopicPartition, i64>, ToolError> {
         let source = match (&self.from_file, &self.from_group) {
             (Some(file), _) => Some(read_file(file, group)?),
-            (_, Some(other)) => Some(offsets::committed(cluster, other).await?),
+            (_, Some(other)) => {
+                let found = list::find(cluster, other).await?;
+                Some(current_offsets(cluster, other, found.as_ref()).await?)
+            }
             _ => None,
         };
         let selected = selected.unwrap_or_else(|| source.as_ref().unwrap_or(committed).keys().cloned().collect());

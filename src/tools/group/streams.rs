@@ -1,0 +1,135 @@
+//! The members, tasks and topology of streams groups (`StreamsGroupCommand`).
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use client::cluster::{Cluster, CoordinatorType};
+use client::leaders;
+use client::protocol::topic_name;
+use kafka_protocol::messages::MetadataRequest;
+use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
+use model::{TopicName, TopicPartition};
+use schemars::JsonSchema;
+use serde::Serialize;
+use wire::messages::streams_group_describe::{
+    self as described, StreamsGroupDescribeRequest, StreamsGroupDescribeResponse, TaskIds, TopicInfo,
+};
+
+use super::describe::{Member, Members, member};
+use crate::error::{self, ToolError};
+use crate::report::Table;
+
+/// The tasks of a member of a streams group, each as `SUBTOPOLOGY_PARTITION`.
+#[derive(Debug, Default, Serialize, JsonSchema)]
+pub struct Tasks {
+    /// The id of the application's instance. Its threads are members with the same process id.
+    pub process_id: String,
+    /// The tasks that the member runs.
+    pub active: Vec<String>,
+    /// The tasks whose state the member keeps a copy of.
+    pub standby: Vec<String>,
+    /// The tasks whose state the member copies in order to take them over.
+    pub warmup: Vec<String>,
+}
+
+/// A part of a streams group's topology. It has one task for each partition of its sources.
+#[derive(Debug, Serialize, JsonSchema)]
+pub struct Subtopology {
+    /// The id, with which the names of its tasks start.
+    pub id: String,
+    /// The topics that it reads, including repartition topics.
+    pub source_topics: Vec<String>,
+    /// The repartition topics that it writes.
+    pub repartition_sink_topics: Vec<String>,
+    /// The topics that back its state stores.
+    pub changelog_topics: Vec<String>,
+}
+
+impl From<&described::Subtopology> for Subtopology {
+    fn from(found: &described::Subtopology) -> Self {
+        let name = |topic: &TopicInfo| topic.name.to_string();
+        let sources = found.source_topics.iter().map(TopicName::to_string);
+        Self {
+            id: found.subtopology_id.clone(),
+            source_topics: sources.chain(found.repartition_source_topics.iter().map(name)).collect(),
+            repartition_sink_topics: found.repartition_sink_topics.iter().map(TopicName::to_string).collect(),
+            changelog_topics: found.state_changelog_topics.iter().map(name).collect(),
+        }
+    }
+}
+
+/// Returns the assignor, the members with the partitions of their active tasks, and the topology.
+pub async fn describe(cluster: &mut Cluster, name: &str) -> Result<((String, Members), Vec<Subtopology>), ToolError> {
+    let request = StreamsGroupDescribeRequest { group_ids: vec![name.to_owned()], ..Default::default() };
+    let code = |response: &StreamsGroupDescribeResponse| response.groups.first().map_or(0, |group| group.error_code);
+    let response = cluster.call_coordinator(CoordinatorType::Group, name, &request, code).await?;
+    let group = response.groups.into_iter().next().unwrap_or_default();
+    error::check(group.error_code, group.error_message.as_deref())?;
+    let subtopologies = group.topology.and_then(|topology| topology.subtopologies).unwrap_or_default();
+    let topology: Vec<Subtopology> = subtopologies.iter().map(Subtopology::from).collect();
+    let existing = source_partitions(cluster, &topology).await?;
+    let sources: BTreeMap<&str, &[String]> =
+        topology.iter().map(|it| (it.id.as_str(), it.source_topics.as_slice())).collect();
+    let members = group.members.into_iter().map(|found| {
+        let mut partitions = BTreeSet::new();
+        for tasks in &found.assignment.active_tasks {
+            for topic in sources.get(tasks.subtopology_id.as_str()).copied().unwrap_or_default() {
+                partitions.extend(tasks.partitions.iter().map(|index| TopicPartition::new(topic.as_str(), *index)));
+            }
+        }
+        // A subtopology has as many tasks as its largest source has partitions.
+        partitions.retain(|partition| existing.contains(partition));
+        let tasks = Tasks {
+            process_id: found.process_id,
+            active: task_names(&found.assignment.active_tasks),
+            standby: task_names(&found.assignment.standby_tasks),
+            warmup: task_names(&found.assignment.warmup_tasks),
+        };
+        let described = Member {
+            id: found.member_id,
+            instance_id: found.instance_id,
+            client_id: found.client_id,
+            host: found.client_host,
+            partitions: BTreeSet::new(),
+            tasks: Some(tasks),
+        };
+        member(described, partitions)
+    });
+    let members: Members = members.collect();
+    Ok(((group.assignor_name.unwrap_or_default(), members), topology))
+}
+
+/// Returns the partitions of those source topics that exist.
+async fn source_partitions(
+    cluster: &mut Cluster,
+    topology: &[Subtopology],
+) -> Result<BTreeSet<TopicPartition>, ToolError> {
+    let names: BTreeSet<&String> = topology.iter().flat_map(|it| &it.source_topics).collect();
+    let topics = names.into_iter().map(|name| MetadataRequestTopic::default().with_name(Some(topic_name(name))));
+    let request = MetadataRequest::default().with_topics(Some(topics.collect())).with_allow_auto_topic_creation(false);
+    let response = cluster.metadata(&request).await?;
+    Ok(response.topics.iter().flat_map(leaders::partitions_of).collect())
+}
+
+fn task_names(tasks: &[TaskIds]) -> Vec<String> {
+    let ids = tasks.iter().flat_map(|it| it.partitions.iter().map(|index| (it.subtopology_id.as_str(), index.0)));
+    ids.collect::<BTreeSet<_>>().into_iter().map(|(subtopology, index)| format!("{subtopology}_{index}")).collect()
+}
+
+/// Returns a table of the members' tasks.
+pub fn task_table(members: &[Member]) -> String {
+    let mut table = Table::new(["MEMBER", "PROCESS", "ACTIVE", "STANDBY", "WARM-UP"]);
+    for member in members {
+        let Some(Tasks { process_id, active, standby, warmup }) = &member.tasks else { continue };
+        table.row([member.id.clone(), process_id.clone(), active.join(","), standby.join(","), warmup.join(",")]);
+    }
+    table.to_string()
+}
+
+/// Returns a table of the subtopologies.
+pub fn topology_table(topology: &[Subtopology]) -> String {
+    let mut table = Table::new(["SUBTOPOLOGY", "READS", "REPARTITIONS TO", "CHANGELOGS"]);
+    for Subtopology { id, source_topics, repartition_sink_topics, changelog_topics } in topology {
+        table.row([id.clone(), source_topics.join(","), repartition_sink_topics.join(","), changelog_topics.join(",")]);
+    }
+    table.to_string()
+}
