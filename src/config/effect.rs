@@ -38,8 +38,6 @@ const NO_WARMUPS: &str = "as in Apache Kafka 4.4, no warm-up tasks are assigned"
 const REFUSED: &[(&str, &str, &[&str])] = &[
     ("create.topic.policy.class.name", NO_JAVA, &[]),
     ("alter.config.policy.class.name", NO_JAVA, &[]),
-    ("group.share.dlq.manager.class.name", NO_JAVA, &[]),
-    ("group.share.assignors", NO_JAVA, &["org.apache.kafka.coordinator.group.assignor.SimpleAssignor"]),
     ("principal.builder.class", NO_JAVA, &[]),
     ("client.quota.callback.class", NO_JAVA, &[]),
     ("group.streams.topology.description.plugin.class", NO_JAVA, &[]),
@@ -81,6 +79,8 @@ const IGNORED: &[(&str, &str)] = &[
     ("security.providers", NO_JAVA),
     ("metric.reporters", NO_JAVA),
     ("group.share.persister.class.name", NO_JAVA),
+    ("group.share.dlq.manager.class.name", NO_JAVA),
+    ("group.share.assignors", "share groups always use the simple assignor"),
     ("kafka.metrics.", NO_JAVA),
     ("sasl.login.class", NO_JAVA),
     ("sasl.client.callback.handler.class", NO_JAVA),

@@ -48,6 +48,8 @@ fn is_long(api: ApiKey, entries: usize) -> bool {
         | ApiKey::DescribeGroups
         | ApiKey::ConsumerGroupDescribe
         | ApiKey::ListGroups
+        | ApiKey::ShareGroupDescribe
+        | ApiKey::DescribeShareGroupOffsets
         | ApiKey::DescribeLogDirs
         | ApiKey::DescribeProducers
         | ApiKey::DescribeTopicPartitions
