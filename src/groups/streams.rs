@@ -41,4 +41,4 @@ pub use settings::StreamsSettings;
 pub use soft_state::ReportedOffsets;
 pub(crate) use soft_state::SoftState;
 pub use status::{Status, StatusCode};
-pub use topology::{CopartitionGroup, InternalTopic, Subtopology, Topology};
+pub use topology::{CopartitionGroup, InternalTopic, MAX_ID_BYTES, Subtopology, Topology};

@@ -48,6 +48,7 @@ fn is_long(api: ApiKey, entries: usize) -> bool {
         | ApiKey::DescribeGroups
         | ApiKey::ConsumerGroupDescribe
         | ApiKey::ListGroups
+        | ApiKey::StreamsGroupDescribe
         | ApiKey::ShareGroupDescribe
         | ApiKey::DescribeShareGroupOffsets
         | ApiKey::DescribeLogDirs

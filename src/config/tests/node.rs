@@ -120,6 +120,15 @@ fn assignors_are_given_by_name_or_class() {
 }
 
 #[test]
+fn streams_groups_take_no_java_classes_but_the_sticky_assignor() {
+    let sticky = "org.apache.kafka.coordinator.group.streams.assignor.StickyTaskAssignor";
+    assert!(node(&format!("group.streams.assignors={sticky}")).is_ok());
+    for key in ["group.streams.assignors", "group.streams.topology.description.plugin.class"] {
+        assert!(node(&format!("{key}=com.example.Own")).is_err_and(|error| error.to_string().contains(key)), "{key}");
+    }
+}
+
+#[test]
 fn group_overrides_stay_within_the_brokers_bounds() {
     let node = node("group.consumer.max.session.timeout.ms=50000").expect("the config should be valid");
     let bounded = |value| config::bounded_group_value(&node, "consumer.session.timeout.ms", value);

@@ -43,8 +43,9 @@ pub fn validate_group_configs(node: &NodeConfig, new: &Settings) -> Result<(), A
         }
     }
     let assignors = node.resolved.list("group.streams.assignors");
+    let assignors: Vec<_> = assignors.iter().map(|it| crate::rules::streams_assignor(it)).collect();
     if let Some(name) = new.get(ASSIGNOR).map(|name| name.trim())
-        && !assignors.iter().any(|it| it == name)
+        && !assignors.contains(&name)
     {
         let registered = format!("Registered assignors are: [{}].", assignors.join(", "));
         return reject(format!("{ASSIGNOR} '{name}' is not a registered task assignor. {registered}"));

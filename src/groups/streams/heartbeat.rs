@@ -18,6 +18,9 @@ use super::topology::Topology;
 use crate::modern::{Draft, GroupMember, LEAVE, STATIC_LEAVE};
 use crate::{Decision, Groups, State, Timer};
 
+/// The most members of a group, whatever `group.streams.max.size` allows. It bounds the list of endpoints.
+const MAX_MEMBERS: i32 = 10_000;
+
 impl Groups {
     /// Handles a heartbeat that has passed [`StreamsGroupHeartbeat::check`].
     pub(crate) fn streams_heartbeat(
@@ -34,7 +37,8 @@ impl Groups {
         let mut draft = self.open_streams_draft(state, &request.group, joins)?;
         let (id, was) = (draft.id.clone(), draft.group.clone());
         if joins {
-            was.check_size("streams", settings.max_size, &request.member, request.instance.as_deref())?;
+            let max_size = settings.max_size.min(MAX_MEMBERS);
+            was.check_size("streams", max_size, &request.member, request.instance.as_deref())?;
         }
 
         // 1. Update the member, the topology and the group epoch.

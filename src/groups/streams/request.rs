@@ -12,8 +12,10 @@ use super::tasks::{HeldTasks, Role, TaskOffsets, Tasks};
 use super::topology::{InternalTopic, Topology};
 use crate::modern::STATIC_LEAVE;
 
-/// The most that a member's ids, endpoint and tags may take together, in bytes. Endpoints are sent to all members.
+/// The most that a member's ids, endpoint and tags may take together, in bytes.
 const MAX_METADATA_BYTES: usize = 16 << 10;
+/// The longest host of an endpoint, in bytes, as in DNS. Every member gets the endpoints of all.
+const MAX_HOST_BYTES: usize = 255;
 
 /// A heartbeat of a member. A field that is `None` has not changed since its last heartbeat.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -104,6 +106,9 @@ impl StreamsGroupHeartbeat {
     /// INVALID_REQUEST, STREAMS_INVALID_TOPOLOGY.
     pub fn check(&self) -> Result<(), ApiError> {
         self.check_names()?;
+        if self.endpoint.as_ref().is_some_and(|endpoint| endpoint.host.len() > MAX_HOST_BYTES) {
+            return invalid(&format!("The host of the endpoint is longer than {MAX_HOST_BYTES} bytes."));
+        }
         match (self.member_epoch, &self.topology) {
             (0, _) if self.rebalance_timeout_ms.is_none() => {
                 invalid("RebalanceTimeoutMs must be provided in first request.")

@@ -10,7 +10,7 @@ use super::tasks::SubtopologyId;
 const MAX_SUBTOPOLOGIES: usize = 1_000;
 const MAX_TOPICS: usize = 10_000;
 /// The longest subtopology id, in bytes. Each member's records repeat the ids. Kafka Streams uses numbers.
-const MAX_ID_BYTES: usize = 255;
+pub const MAX_ID_BYTES: usize = 255;
 
 /// The subtopologies of an application, and their topics.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -174,6 +174,8 @@ fn what_a_member_can_make_the_coordinator_hold_is_limited() {
     kit.change(|cluster| cluster.streams.max_size = 1);
     let tags = Some((0..1_000).map(|n| (n.to_string(), String::new())).collect());
     assert_eq!(kit.send(StreamsGroupHeartbeat { tags, ..join("x") }), "INVALID_REQUEST");
+    let endpoint = Some(Endpoint { host: "h".repeat(256), port: 1 });
+    assert_eq!(kit.send(StreamsGroupHeartbeat { endpoint, ..join("x") }), "INVALID_REQUEST");
     let offsets = |count| -> Option<TaskOffsets> {
         Some((0..count).map(|n| (TaskId { partition: model::PartitionIndex(n), ..task("A0_0").1 }, 7)).collect())
     };

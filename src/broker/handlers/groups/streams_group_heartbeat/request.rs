@@ -1,7 +1,9 @@
 //! Converts a StreamsGroupHeartbeat request for the coordinator.
 
 use groups::streams::tasks::{Role, TaskId, TaskOffsets, Tasks, tasks_of};
-use groups::streams::{CopartitionGroup, Endpoint, InternalTopic, StreamsGroupHeartbeat, Subtopology, Topology};
+use groups::streams::{
+    CopartitionGroup, Endpoint, InternalTopic, MAX_ID_BYTES, StreamsGroupHeartbeat, Subtopology, Topology,
+};
 use model::{ApiError, ErrorCode};
 use wire::Context;
 use wire::messages::streams_group_heartbeat::{self as sent, StreamsGroupHeartbeatRequest, TaskIds, TaskOffset};
@@ -51,6 +53,14 @@ fn invalid(message: impl Into<String>) -> ApiError {
     ApiError::new(ErrorCode::InvalidRequest, message)
 }
 
+/// Rejects ids that no topology has. Tasks are sorted by their ids, which takes too long with huge ones.
+fn check_ids<'a>(mut ids: impl Iterator<Item = &'a String>) -> Result<(), ApiError> {
+    if ids.any(|id| id.len() > MAX_ID_BYTES) {
+        return Err(invalid(format!("A subtopology id is longer than {MAX_ID_BYTES} bytes.")));
+    }
+    Ok(())
+}
+
 fn owned(lists: [Option<Vec<TaskIds>>; 3]) -> Result<Option<Tasks>, ApiError> {
     if lists.iter().all(Option::is_none) {
         return Ok(None);
@@ -58,6 +68,7 @@ fn owned(lists: [Option<Vec<TaskIds>>; 3]) -> Result<Option<Tasks>, ApiError> {
     if lists.iter().flatten().flatten().map(|ids| ids.partitions.len()).sum::<usize>() > MAX_TASKS {
         return Err(invalid(format!("The heartbeat reports more than {MAX_TASKS} tasks.")));
     }
+    check_ids(lists.iter().flatten().flatten().map(|ids| &ids.subtopology_id))?;
     let mut tasks = Tasks::new();
     for (role, list) in Role::ALL.into_iter().zip(lists) {
         let list = list.ok_or_else(|| invalid("If one task-type is non-null, all must be non-null."))?;
@@ -67,6 +78,7 @@ fn owned(lists: [Option<Vec<TaskIds>>; 3]) -> Result<Option<Tasks>, ApiError> {
 }
 
 fn offsets(list: Vec<TaskOffset>) -> Result<TaskOffsets, ApiError> {
+    check_ids(list.iter().map(|offset| &offset.subtopology_id))?;
     let mut offsets = TaskOffsets::new();
     for TaskOffset { subtopology_id: id, partition, offset, .. } in list {
         if offsets.insert(TaskId { subtopology: id.as_str().into(), partition }, offset.0).is_some() {
@@ -107,5 +119,26 @@ fn internal_topic(topic: sent::TopicInfo) -> InternalTopic {
         partitions: topic.partitions,
         replication_factor: topic.replication_factor,
         configs,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use model::PartitionIndex;
+
+    use super::*;
+
+    #[test]
+    fn oversized_task_lists_are_refused_before_they_are_sorted() {
+        let tasks = |id_bytes: usize, count: usize| {
+            let partitions = vec![PartitionIndex(0); count];
+            let ids = TaskIds { subtopology_id: "x".repeat(id_bytes), partitions, ..Default::default() };
+            owned([Some(vec![ids]), Some(vec![]), Some(vec![])])
+        };
+        assert!(tasks(MAX_ID_BYTES, 1).is_ok());
+        assert!(tasks(MAX_ID_BYTES + 1, 1).is_err());
+        assert!(tasks(1, MAX_TASKS + 1).is_err());
+        let offset = TaskOffset { subtopology_id: "x".repeat(MAX_ID_BYTES + 1), ..Default::default() };
+        assert!(offsets(vec![offset]).is_err());
     }
 }
