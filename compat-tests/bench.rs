@@ -66,11 +66,6 @@ pub fn bench(options: &Bench) -> Result<bool> {
     let mut sheet = Sheet::default();
     let outcome = rows::run(scratch.path(), &plan, &rows, &contenders, &mut sheet);
     show(&sheet.markdown());
-    outcome?;
-    if options.page {
-        let arguments: Vec<String> = std::env::args().skip(1).collect();
-        page::write(&crate::kit::paths::checkout()?.join("docs"), &sheet, &format!("cargo x {}", arguments.join(" ")))?;
-    }
     let json = match &options.json {
         Some(path) => path.clone(),
         None => crate::kit::paths::checkout()?.join("target/bench.json"),
@@ -80,6 +75,11 @@ pub fn bench(options: &Bench) -> Result<bool> {
     }
     std::fs::write(&json, serde_json::to_vec_pretty(&sheet.json())?)
         .with_context(|| format!("cannot write {}", json.display()))?;
+    outcome?;
+    if options.page {
+        let arguments: Vec<String> = std::env::args().skip(1).collect();
+        page::write(&crate::kit::paths::checkout()?.join("docs"), &sheet, &format!("cargo x {}", arguments.join(" ")))?;
+    }
     let missed = sheet.missed();
     if !options.assert {
         show(&format!("{} aims missed; the results are in {}", missed.len(), json.display()));

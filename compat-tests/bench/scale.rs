@@ -19,17 +19,19 @@ const PRODUCERS: usize = 1000;
 /// Time for the work that follows the creation of partitions to end.
 const SETTLING: Duration = Duration::from_secs(6);
 
-/// Measures a new node of each contender in each round.
+/// Measures a new node of each contender for each measurement. Apache Kafka keeps a file open for each
+/// partition, so both together would need more than 20,000.
 ///
 /// # Errors
 /// A contender fails.
 pub fn rounds(dir: &Path, plan: &Plan, contenders: &[Contender], sheet: &mut Sheet) -> Result<()> {
     crate::kit::process::raise_open_files()?;
     for _ in 0..plan.rounds {
-        for contender in contenders {
+        for (measure, contender) in
+            [partitions, connections].iter().flat_map(|it| contenders.iter().map(move |c| (it, c)))
+        {
             let running = Site::new(*contender, dir, &[])?.start()?;
-            partitions(&running, plan, sheet).with_context(|| contender.text())?;
-            connections(&running, plan, sheet).with_context(|| contender.text())?;
+            measure(&running, plan, sheet).with_context(|| contender.text())?;
             running.kill();
             std::fs::remove_dir_all(dir)?;
         }
@@ -70,7 +72,8 @@ fn partitions(it: &Running, plan: &Plan, sheet: &mut Sheet) -> Result<()> {
 
 fn connections(it: &Running, plan: &Plan, sheet: &mut Sheet) -> Result<()> {
     let batch = throughput::filled(1)?;
-    let frame_for = |n: usize| frames::produce("idle-0", -1, &[((n % 12) as i32, &batch)]);
+    admin::create(&mut Connection::open(&it.address())?, "small", 12)?;
+    let frame_for = |n: usize| frames::produce("small", -1, &[((n % 12) as i32, &batch)]);
     let (mut open, watch, (before, _)) = (Vec::new(), Stopwatch::start(), it.process.resident_kib()?);
     for count in [1_000, 10_000] {
         while open.len() < count {

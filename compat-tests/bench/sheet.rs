@@ -131,7 +131,7 @@ impl Sheet {
                     (contender.text(), json!({ "median": median(samples), "samples": samples }))
                 })
                 .collect();
-            json!({ "row": line.title, "unit": line.unit.text(), "figures": figures,
+            json!({ "workload": line.workload, "row": line.title, "unit": line.unit.text(), "figures": figures,
                 "ottla_to_kafka": line.ratio(Contender::Kafka), "aim_met": line.is_met() })
         };
         Value::Array(self.lines.iter().map(line).collect())

@@ -127,7 +127,7 @@ pub struct Bench {
     #[arg(long, value_name = "N")]
     pub scale: Option<i32>,
     /// Writes the results as docs/performance.md
-    #[arg(long, conflicts_with_all = ["only", "against", "json"])]
+    #[arg(long)]
     pub page: bool,
     /// Fails if a target is missed; without --only, also runs `compat --tight`
     #[arg(long)]
