@@ -36,6 +36,8 @@ pub enum Client {
     Member(i32),
     /// Commits offsets for a group with this partition of the offsets topic.
     Committer(i32),
+    /// Deletes all records of this partition.
+    Deleter(i32),
 }
 
 /// A client, and the address of its broker.
@@ -85,8 +87,8 @@ pub fn longest_waits(disk: &Disk, stalled: &[Placed], healthy: &[Placed]) -> Res
     Ok(longest)
 }
 
-/// Measures one node with two directories, with `producers` on the one that stalls. If `has_committers`, offsets are
-/// committed there too.
+/// Measures one node with two directories, with `producers` on the one that stalls. If `is_mixed`, offsets are
+/// committed and records deleted there too.
 ///
 /// # Errors
 /// As [`mount`] and [`longest_waits`].
@@ -94,7 +96,7 @@ pub fn on_one_node(
     dir: &Path,
     contender: Contender,
     producers: usize,
-    has_committers: bool,
+    is_mixed: bool,
 ) -> Result<BTreeMap<&'static str, Duration>> {
     const PARTITIONS: i32 = 16;
     let node = Node::new(dir, Layout { dirs: 2, ..Layout::default() })?;
@@ -106,8 +108,10 @@ pub fn on_one_node(
     let split = |topic, count| (0..count).partition::<Vec<i32>, _>(|it| holds(&disk, topic, *it));
     let ((slow, quick), (slow_groups, quick_groups)) = (split(TOPIC, PARTITIONS), split(OFFSETS, 50));
     let (partition, group) = quick.first().zip(quick_groups.first()).context("the healthy directory is empty")?;
-    let committers = slow_groups.into_iter().filter(|_| has_committers).map(Client::Committer);
-    let stalled = slow.into_iter().cycle().take(producers).map(Client::Producer).chain(committers);
+    let committers = slow_groups.into_iter().filter(|_| is_mixed).map(Client::Committer);
+    let written = slow.into_iter().cycle().take(producers);
+    let deleters = written.clone().filter(|_| is_mixed).map(Client::Deleter);
+    let stalled = written.map(Client::Producer).chain(committers).chain(deleters);
     let healthy = [Client::Producer(*partition), Client::Consumer(*partition), Client::Member(*group)];
     let placed = |client| (running.address(), client);
     longest_waits(&disk, &stalled.map(placed).collect::<Vec<_>>(), &healthy.map(placed))
@@ -143,6 +147,7 @@ impl Client {
             Self::Consumer(_) => "fetch",
             Self::Member(_) => "heartbeat",
             Self::Committer(_) => "commit",
+            Self::Deleter(_) => "delete",
         }
     }
 
@@ -173,6 +178,7 @@ impl Client {
                     let error = connection.call(members::HEARTBEAT, &heartbeat)?.error_code;
                     ensure!(error == 0, "Heartbeat returned error {error}");
                 }
+                Self::Deleter(partition) => admin::delete_records(&mut connection, TOPIC, *partition, -1)?,
                 Self::Committer(partition) => {
                     let commit = commits::commit(&group_of(*partition), TOPIC, 0..1, 1)?;
                     commits::check_committed(connection.exchange(commit)?)?;

@@ -25,7 +25,8 @@ pub fn entries() -> Vec<Entry> {
         Entry::isolated("a stalled disk on one node", on_one_node),
         Entry::isolated("a stalled disk on each of three nodes", |harness, name| on_three_nodes(harness, name, 1)),
         Entry::isolated("a stalled disk with the metadata log", |harness, name| on_three_nodes(harness, name, 0)),
-        Entry::isolated("a disk that stays stalled", hand_over),
+        Entry::isolated("a disk that stays stalled", |harness, name| hand_over(harness, name, 1)),
+        Entry::isolated("a disk with the metadata log that stays stalled", |harness, name| hand_over(harness, name, 0)),
     ];
     entries.map(|it| it.needs(&[Need::FileSystems]).tier(Tier::All).in_phase(Phase::Alone)).into()
 }
@@ -126,9 +127,10 @@ fn on_three_nodes(harness: &Harness, name: &str, dir: usize) -> Result<String> {
 }
 
 /// The partitions get other leaders while the disk is frozen, and their replicas are in sync again afterwards.
-fn hand_over(harness: &Harness, name: &str) -> Result<String> {
-    let three = Three::start(harness, name, 1)?;
-    let (id, disk) = three.disks.first_key_value().context("there is no node")?;
+fn hand_over(harness: &Harness, name: &str, dir: usize) -> Result<String> {
+    let three = Three::start(harness, name, dir)?;
+    let controller = state::active_controller(&mut three.connect(crate::kit::cluster::IDS[0])?)?;
+    let (id, disk) = three.disks.iter().find(|(id, _)| **id != controller).context("there is no node")?;
     let before = state::partitions(&mut three.connect(*id)?)?;
     let (affected, others): (Partitions, Partitions) =
         before.into_iter().partition(|((topic, index), it)| it.leader == *id && stall::holds(disk, topic, *index));
@@ -145,10 +147,11 @@ fn hand_over(harness: &Harness, name: &str) -> Result<String> {
     let (took, leader) = std::thread::scope(|scope| {
         let frozen = disk.freeze()?;
         let waiting = scope.spawn(|| produce(&mut stuck, 1));
-        // Ask the stalled node itself, which must go on applying metadata.
+        // Ask the stalled node itself if its metadata log has another disk: it must go on applying metadata.
+        let asked = if dir == 0 { controller } else { *id };
         let is_handed_over =
             |all: &Partitions| affected.keys().all(|at| all.get(at).is_some_and(|it| it.leader != *id));
-        let during = three.wait_for(*id, "the leaderships are handed over", is_handed_over)?;
+        let during = three.wait_for(asked, "the leaderships are handed over", is_handed_over)?;
         ensure!(others.iter().all(|(at, it)| during.get(at) == Some(it)), "other partitions changed: {during:?}");
         let leader = during.get(&(TOPIC.to_owned(), *index)).context("the partition is gone")?.leader;
         three.wait_for(leader, "the new leader knows", is_handed_over)?;
@@ -160,7 +163,7 @@ fn hand_over(harness: &Harness, name: &str) -> Result<String> {
         ensure!(late.0 == 6, "the write that outlasted the leadership returned {late:?}");
         anyhow::Ok((took, leader))
     })?;
-    three.wait_for(*id, "the replicas are in sync again", in_sync)?;
+    three.wait_for(leader, "the replicas are in sync again", in_sync)?;
     let segment = |id: i32| {
         let dirs = three.cluster.broker(id)?.node().log_dirs();
         let mut paths = dirs.iter().map(|dir| dir.join(format!("{TOPIC}-{index}/{:020}.log", 0)));

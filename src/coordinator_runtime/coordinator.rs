@@ -200,7 +200,9 @@ impl<M: CoordinatorShard> Coordinator<M> {
     /// Sends an event that has no reply. If the coordinator is still loading, the event is dropped. This is safe,
     /// because the `initial_events` of [`Coordinator::load`] bring the state machine up to date afterwards.
     pub fn notify(self: &Arc<Self>, event: M::Event) {
-        match self.lock_if_idle(&event) {
+        // The caller serves all coordinators, so it must not wait for the disk of one.
+        let is_stalled = self.partition.log().disk().is_stalled();
+        match self.lock_if_idle(&event).map(|locked| locked.filter(|_| !is_stalled)) {
             Ok(Some((mut core, _turn))) => self.handle_event(&mut core, event),
             Ok(None) => self.enqueue(Job::Event(event, None)),
             Err(_) => {}

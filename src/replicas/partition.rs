@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicBool, AtomicI32, Ordering};
 use std::time::Duration;
 
 use arc_swap::{ArcSwap, ArcSwapOption};
-use host::sync::{Mutex, RwLock};
+use host::sync::{Mutex, RwLock, RwLockReadGuard};
 use host::task::Turn;
 use model::{ErrorCode, LeaderEpoch, NodeId, Offset, Timestamp, TopicId, TopicPartition};
 use replication::leader::{
@@ -236,7 +236,7 @@ impl Partition {
         let writes = self.log().disk().writes.clone();
         Box::pin(async {
             let mut turn = std::pin::pin!(writes.take());
-            while self.is_leader() {
+            while self.is_leader() && !self.may_be_replaced() {
                 if let Ok(turn) = host::task::timeout(LEADERSHIP_CHECK, &mut turn).await {
                     return Some(turn);
                 }
@@ -269,7 +269,7 @@ impl Partition {
             return Err(LeaderAppendError::Rejected(ErrorCode::NotLeaderOrFollower));
         };
         let current = self.leader_epoch();
-        if self.is_suspended() || epoch.is_some_and(|epoch| epoch != current) {
+        if self.may_be_replaced() || epoch.is_some_and(|epoch| epoch != current) {
             return Err(LeaderAppendError::Rejected(ErrorCode::NotLeaderOrFollower));
         }
         if acks_all {
@@ -282,20 +282,20 @@ impl Partition {
         let effects = leader.on_appended(end, host::clock::uptime(), &*self.brokers);
         let acknowledged = leader.acknowledged(appended.last_offset.plus(1));
         drop(leader);
-        if self.is_suspended() {
-            // The write has outlasted the leadership. Not even acks=1 may be acknowledged, as the log will be truncated.
-            return Err(LeaderAppendError::Rejected(ErrorCode::NotLeaderOrFollower));
-        }
         self.apply_effects(&log, &effects);
         self.follower_fetches.on_new_records(&log);
         self.log_dir_move.wake();
+        if self.may_be_replaced() {
+            // The write has outlasted the leadership. Not even acks=1 may be acknowledged, as the log may be truncated.
+            return Err(LeaderAppendError::Rejected(ErrorCode::NotLeaderOrFollower));
+        }
         Ok(LeaderAppend { appended, acknowledged, leader_term: *leader_term })
     }
 
     /// Returns the outcome of an acks=all append that ends at `end_offset` (exclusive), or `None` while it is still
     /// being replicated.
     pub fn acknowledged(&self, end_offset: Offset, leader_term: u64) -> Option<Result<(), ErrorCode>> {
-        match &*self.role.read() {
+        match &*self.role() {
             Role::Leader { leader, leader_term: current } if *current == leader_term && !self.is_suspended() => {
                 leader.lock().acknowledged(end_offset)
             }
@@ -337,7 +337,7 @@ impl Partition {
 
     /// Returns true if this broker leads the partition.
     pub fn is_leader(&self) -> bool {
-        !self.is_suspended() && matches!(*self.role.read(), Role::Leader { .. })
+        !self.is_suspended() && matches!(*self.role(), Role::Leader { .. })
     }
 
     /// Returns the newest leader epoch that this broker knows of.
@@ -389,6 +389,16 @@ impl Partition {
         Watchers::wake_each(&[&self.log_dir_move, &self.delayed_produces, &self.delayed_deletes]);
     }
 
+    /// Reads the role, also while a change of it waits for an append to a stalled disk.
+    fn role(&self) -> RwLockReadGuard<'_, Role> {
+        self.role.read_ahead_of_writers()
+    }
+
+    /// Returns true if another broker may be the leader by now, although `role` does not say so.
+    fn may_be_replaced(&self) -> bool {
+        self.is_suspended() || self.is_given_up.load(Ordering::Acquire)
+    }
+
     fn isr_config(&self, lag_max_ms: i64) -> IsrConfig {
         let min_insync = self.min_insync_replicas.load(Ordering::Relaxed).max(1) as usize;
         IsrConfig { min_insync, lag_max_ms }
@@ -400,7 +410,7 @@ impl Partition {
         &self,
         handle_event: impl FnOnce(&mut Leader, Timestamp) -> Result<LeaderEffects, ErrorCode>,
     ) -> Option<Result<Option<IsrChange>, ErrorCode>> {
-        let role = self.role.read();
+        let role = self.role();
         let Role::Leader { leader, .. } = &*role else { return None };
         let decided = handle_event(&mut leader.lock(), host::clock::uptime());
         Some(decided.map(|effects| {

@@ -89,7 +89,10 @@ impl Housekeeping {
             let interval_ms = config.transactions.remove_expired_interval_ms.unsigned_abs();
             if last_id_expiry.elapsed_ms() >= u64::from(interval_ms) {
                 last_id_expiry = host::clock::monotonic();
-                self.transactions.expire();
+                let transactions = self.transactions.clone();
+                if let Err(error) = host::task::blocking(move || transactions.expire()).await {
+                    warn!(%error, "failed to expire transactional ids");
+                }
             }
             warnings.update(&metadata.published().image);
             let failed = logs.offline_dirs();

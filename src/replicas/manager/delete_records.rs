@@ -26,7 +26,7 @@ impl ReplicaManager {
     ///
     /// # Errors
     /// The errors of a partition in a DeleteRecords response.
-    pub fn delete_before(
+    pub async fn delete_before(
         &self,
         topic: &str,
         index: PartitionIndex,
@@ -45,6 +45,7 @@ impl ReplicaManager {
         if delete_offset.0 < 0 || delete_offset > high_watermark {
             return Err(ErrorCode::OffsetOutOfRange);
         }
+        let _turn = partition.write_turn().await.ok_or(ErrorCode::NotLeaderOrFollower)?;
         partition.delete_records(delete_offset)?.map_err(|error| self.partitions.read_failed(&partition.id, &error))?;
         partition.consumer_fetches.wake();
         Ok((partition, delete_offset))

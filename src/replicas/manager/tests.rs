@@ -90,7 +90,7 @@ fn a_read_below_the_local_start_differs_from_one_past_the_end() {
     let broker = TestBroker::new();
     let partition = broker.create("t", &[1], &[1]);
     broker.produce(&partition, 5);
-    broker.replicas.delete_before("t", PartitionIndex(0), 3).map(drop).unwrap();
+    broker.replicas.delete_before("t", PartitionIndex(0), 3).await.map(drop).unwrap();
     assert_eq!(broker.read(&partition, 2, CONSUMER).unwrap_err(), ReadFailure::BelowLocalStart(Offset(3)));
     assert_eq!(broker.read(&partition, 6, CONSUMER).unwrap_err(), ErrorCode::OffsetOutOfRange.into());
     let requester = Requester { isolation: FetchIsolation::HighWatermark, of_any_replica: false };

@@ -35,7 +35,7 @@ impl Handle<DeleteRecordsRequest> for Node {
             for (index, offset) in requested {
                 let mut response = DeleteRecordsPartitionResult::default().with_partition_index(index);
                 let deleted = match is_authorized {
-                    true => self.replicas.delete_before(&name, PartitionIndex(index), offset),
+                    true => self.replicas.delete_before(&name, PartitionIndex(index), offset).await,
                     false => Err(ErrorCode::TopicAuthorizationFailed),
                 };
                 let low_watermark = deleted.as_ref().map_err(|error| *error).and_then(|(it, _)| it.low_watermark());
