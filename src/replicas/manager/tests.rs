@@ -85,8 +85,8 @@ fn a_read_has_the_same_boundaries_in_a_file_and_in_memory() {
     }
 }
 
-#[test]
-fn a_read_below_the_local_start_differs_from_one_past_the_end() {
+#[tokio::test]
+async fn a_read_below_the_local_start_differs_from_one_past_the_end() {
     let broker = TestBroker::new();
     let partition = broker.create("t", &[1], &[1]);
     broker.produce(&partition, 5);
