@@ -196,7 +196,7 @@ async fn a_forbidden_dead_letter_and_deleted_records_do_not_stop_a_partition() {
     }
     let mut worker = Worker::new(&running, topic, "a").await;
     assert_eq!(worker.fetch(500, &[]).await, [(0, 99, 1)]);
-    node(&running).replicas.delete_before(TOPIC, PartitionIndex(0), 250).map(drop).unwrap();
+    node(&running).replicas.delete_before(TOPIC, PartitionIndex(0), 250).await.map(drop).unwrap();
     assert_eq!(worker.fetch(500, &[(0, 99, REJECT)]).await, [(250, 299, 1)]);
     running.stop().await.unwrap();
 }
