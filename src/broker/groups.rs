@@ -10,6 +10,7 @@ mod tests;
 use std::sync::Arc;
 
 use config::NodeConfig;
+use controller_server::Controllers;
 use coordinator_runtime::{Coordinators, Pending, Runtime, RuntimeConfig, coordinator_result};
 use groups::consumer::assignor::Assignor;
 use groups::{ClusterView, ConsumerSettings, Event, Groups, MigrationPolicy, Request, Response, Settings};
@@ -48,7 +49,7 @@ pub type PendingGroupReply<C> = Pending<GroupShard, C>;
 impl GroupCoordinators {
     /// Creates an empty set of coordinators. A coordinator starts whenever this broker becomes the leader of a
     /// partition of the offsets topic.
-    pub fn new(config: &NodeConfig, persister: Arc<Persister>) -> Self {
+    pub fn new(config: &NodeConfig, persister: Arc<Persister>, controllers: Arc<Controllers>) -> Self {
         let settings = settings(config);
         let assignors = settings.consumer.assignors.clone();
         let new_state_machine = move || Groups::new(settings.clone());
@@ -57,7 +58,7 @@ impl GroupCoordinators {
             load_buffer: usize::try_from(config.groups.offsets_load_buffer_size).unwrap_or_default(),
             commit_timeout_ms: config.groups.offsets_commit_timeout_ms.into(),
         };
-        let runtime = Runtime::new(runtime_config, Services::new(persister), new_state_machine);
+        let runtime = Runtime::new(runtime_config, Services::new(persister, controllers), new_state_machine);
         Self {
             share_rebalances: Arc::default(),
             shards: Coordinators::new(runtime),

@@ -23,7 +23,7 @@ use std::time::Duration;
 use host::sync::RwLock;
 use metadata::Image;
 use model::batch::Compression;
-use model::{BrokerEpoch, ErrorCode, NodeId, PartitionIndex, TopicPartition};
+use model::{BrokerEpoch, ErrorCode, LeaderEpoch, NodeId, PartitionIndex, TopicPartition};
 use replicas::ReplicaManager;
 use tokio::sync::Semaphore;
 
@@ -234,4 +234,10 @@ pub fn leader_for(image: &Image, topic: &str, name: &str) -> Option<NodeId> {
     let topic = image.topic(topic)?;
     let leader = topic.partitions.get(&partition_of(name, topic.partitions.size()))?.leader;
     (leader != NodeId::NONE).then_some(leader)
+}
+
+/// As [`leader_for`], but returns the partition's leader epoch; `None` if the topic does not exist.
+pub fn leader_epoch_for(image: &Image, topic: &str, name: &str) -> Option<LeaderEpoch> {
+    let topic = image.topic(topic)?;
+    Some(topic.partitions.get(&partition_of(name, topic.partitions.size()))?.leader_epoch)
 }

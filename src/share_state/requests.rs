@@ -81,7 +81,9 @@ impl<'a> Decision<'a> {
         not_negative("leader epoch", update.leader_epoch.0)?;
         not_negative("state epoch", update.state_epoch)?;
         let current = self.as_leader("Write", &request.key, update.leader_epoch)?;
-        require(current.state_epoch <= update.state_epoch, ErrorCode::FencedStateEpoch)?;
+        // Kafka accepts a higher epoch. That can only come from a deleted group with the same id, whose start offset
+        // would make the new group skip records.
+        require(current.state_epoch == update.state_epoch, ErrorCode::FencedStateEpoch)?;
         require(request.exists, ErrorCode::UnknownTopicOrPartition)?;
         let (start_offset, count) = update.after(current.start_offset, current.delivery_complete_count);
         let value = ShareUpdateValue {

@@ -72,6 +72,7 @@ fn earlier_leaders_and_earlier_states_are_fenced() {
 
     assert_eq!(kit.on(0, Initialize { state_epoch: 3, start_offset: Offset(5) }), Ok(()));
     assert_eq!(kit.on(0, update(2, 4, 20, &[])), Err(ErrorCode::FencedStateEpoch));
+    assert_eq!(kit.on(0, update(9, 4, 20, &[])), Err(ErrorCode::FencedStateEpoch));
     assert_eq!(
         kit.on(0, update(3, 3, 20, &[])),
         Err(ErrorCode::FencedLeaderEpoch),

@@ -118,7 +118,7 @@ pub fn run(client: &mut Client, id: TopicId) -> Result<()> {
     read(client, "the old leader", key, 3)?;
     write(client, "the old leader", 1, key, (3, 3), (20, 0), &[])?;
     write(client, "an old state", 1, key, (2, 4), (20, 0), &[])?;
-    write(client, "epochs from the future", 1, key, (9, 9), (10, 1), &[])?;
+    write(client, "a leader epoch from the future", 1, key, (3, 9), (10, 1), &[])?;
     initialize(client, "an old state", key, 2, 0)?;
     initialize(client, "the same state", key, 3, 10)?;
     show(client, "reset in the same epoch", key, 4)?;

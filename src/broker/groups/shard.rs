@@ -3,9 +3,11 @@
 use std::sync::Arc;
 
 use bytes::BytesMut;
-use coordinator_runtime::{CoordinatorShard, EncodedRecord, ShardEffect};
+use controller_server::Controllers;
+use coordinator_runtime::{CoordinatorShard, EncodedRecord, ShardEffect, leader_epoch_for};
 use groups::share::{PartitionErrors, StateChange, StateOperation};
 use groups::{BatchKind, Effect, Event, Groups, Record, RegexRefresh, Request, Response, State, Token};
+use metadata::Image;
 use model::batch::{Batch, BatchSettings, EndTransactionMarker, Record as Stored};
 use model::{LeaderEpoch, ProducerIdAndEpoch, Timestamp, TransactionCheck};
 use tokio::sync::Semaphore;
@@ -24,11 +26,12 @@ pub struct Services {
     /// Matching is slow, so concurrent refreshes could occupy all CPUs.
     regex_refreshes: Semaphore,
     persister: Arc<Persister>,
+    controllers: Arc<Controllers>,
 }
 
 impl Services {
-    pub fn new(persister: Arc<Persister>) -> Self {
-        Self { regex_refreshes: Semaphore::new(1), persister }
+    pub fn new(persister: Arc<Persister>, controllers: Arc<Controllers>) -> Self {
+        Self { regex_refreshes: Semaphore::new(1), persister, controllers }
     }
 
     async fn refresh_regexes(&self, refresh: RegexRefresh) -> Option<Event> {
@@ -37,7 +40,19 @@ impl Services {
         refreshed.inspect_err(|error| tracing::error!(%error, "regular expressions could not be refreshed")).ok()
     }
 
-    async fn change_share_state(&self, change: StateChange) -> Event {
+    /// Makes the request until the coordinator of this `epoch` is replaced. A deletion has no epoch, so one that went
+    /// on being retried could remove the state that the next coordinator has initialized.
+    async fn change_share_state(&self, change: StateChange, epoch: LeaderEpoch) -> Option<Event> {
+        let group = change.group.clone();
+        let has_moved = |image: &Image| leader_epoch_for(image, GroupShard::TOPIC, &group) > Some(epoch);
+        tokio::select! {
+            biased;
+            _ = self.controllers.until_applied(has_moved) => None,
+            event = self.call_share_coordinators(change) => Some(event),
+        }
+    }
+
+    async fn call_share_coordinators(&self, change: StateChange) -> Event {
         let group = &change.group;
         let results = match &change.operation {
             StateOperation::Initialize { state_epoch, partitions } => {
@@ -94,10 +109,10 @@ impl CoordinatorShard for GroupShard {
         matches!(effect, Effect::Response { .. })
     }
 
-    async fn run_command(command: Command, _: LeaderEpoch, services: Arc<Services>) -> Option<Event> {
+    async fn run_command(command: Command, epoch: LeaderEpoch, services: Arc<Services>) -> Option<Event> {
         match command {
             Command::RefreshRegexes(refresh) => services.refresh_regexes(refresh).await,
-            Command::ChangeShareState(change) => Some(services.change_share_state(change).await),
+            Command::ChangeShareState(change) => services.change_share_state(change, epoch).await,
         }
     }
 

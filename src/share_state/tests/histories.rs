@@ -128,7 +128,7 @@ impl History {
                 assert!(updates[1..].iter().all(|later| merged.absorb(later)));
                 let result = self.call(partition, merged.clone())?;
                 let model = self.admit(partition, merged.leader_epoch.0, result.err())?;
-                assert_eq!(result.is_ok(), merged.state_epoch >= model.state_epoch);
+                assert_eq!(result.is_ok(), merged.state_epoch == model.state_epoch);
                 for update in updates.iter().filter(|_| result.is_ok()) {
                     for batch in &update.batches {
                         for offset in batch.first_offset.0..=batch.last_offset.0 {
@@ -190,7 +190,7 @@ fn step() -> impl Strategy<Value = Step> {
         .prop_map(|(first, more, state, count)| batch(first, first + more, state, count));
     let changes = prop::collection::vec((start(), prop::collection::vec(batches, 0..4)), 1..4);
     prop_oneof![
-        3 => (partition(), 0..4, start()).prop_map(|(partition, state_epoch, start)| {
+        3 => (partition(), 2..4, start()).prop_map(|(partition, state_epoch, start)| {
             Step::Initialize(partition, Initialize { state_epoch, start_offset: Offset(start) })
         }),
         6 => (partition(), 0..4).prop_map(|(partition, epoch)| Step::Read(partition, epoch)),

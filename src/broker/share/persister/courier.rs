@@ -166,7 +166,9 @@ impl<T: StateApi> Courier<T> {
         let mut outboxes = self.outboxes.lock();
         let mut taken = std::collections::BTreeSet::new();
         let fits = |parcel: &mut Parcel<T>| taken.len() < MAX_PARTITIONS && taken.insert(parcel.at);
-        let parcels: Vec<_> = outboxes.get_mut(to)?.extract_if(.., fits).collect();
+        let outbox = outboxes.get_mut(to)?;
+        outbox.retain(|parcel| !parcel.waiter.is_closed()); // What its caller has given up must not be sent.
+        let parcels: Vec<_> = outbox.extract_if(.., fits).collect();
         if parcels.is_empty() {
             outboxes.remove(to);
             return None;

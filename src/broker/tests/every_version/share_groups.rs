@@ -74,7 +74,9 @@ macro_rules! state_request {
 }
 
 fn write_start(s: &mut TestClient, version: i16, id: TopicId, start: i64) {
-    let partition = write::PartitionData { state_epoch: 99, start_offset: Offset(start), ..Default::default() };
+    let read = state_request!(read::ReadShareGroupStateRequest, ReadStateData, id, Default::default());
+    let state_epoch = send(s, 0, 0, &read).results[0].partitions[0].state_epoch;
+    let partition = write::PartitionData { state_epoch, start_offset: Offset(start), ..Default::default() };
     let request = state_request!(write::WriteShareGroupStateRequest, WriteStateData, id, partition);
     assert_eq!(send(s, version, version, &request).results[0].partitions[0].error_code, 0);
 }
