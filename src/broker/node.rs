@@ -98,7 +98,11 @@ impl Node {
             let share = Arc::new(Share::new(connector, replicas.clone(), me));
             Self {
                 me: me.clone(),
-                groups: Arc::new(GroupCoordinators::new(&config, share.persister.clone(), connector.controllers.clone())),
+                groups: Arc::new(GroupCoordinators::new(
+                    &config,
+                    share.persister.clone(),
+                    connector.controllers.clone(),
+                )),
                 share,
                 transactions: Arc::new(TransactionCoordinators::new(connector, me.clone(), me.clone())),
                 security: Arc::new(security),
