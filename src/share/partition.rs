@@ -49,6 +49,9 @@ pub struct SharePartition {
     stored_start: Offset,
     /// The start offset in the write that is in progress.
     writing: Option<Offset>,
+    /// True from a failed write until one succeeds. Nothing is handed out meanwhile: acknowledgements would fail, and
+    /// records that were processed would reach the delivery limit.
+    is_unwritable: bool,
     /// No lock expires before this time.
     next_expiry: Option<Timestamp>,
 }
@@ -81,7 +84,15 @@ impl SharePartition {
         }
         window.advance();
         let (state_epoch, stored_start) = (stored.state_epoch, stored.start_offset);
-        Ok(Self { window, state_epoch, leader_epoch, stored_start, writing: None, next_expiry: None })
+        Ok(Self {
+            window,
+            state_epoch,
+            leader_epoch,
+            stored_start,
+            writing: None,
+            is_unwritable: false,
+            next_expiry: None,
+        })
     }
 
     /// Returns the offset below which all records are done with.

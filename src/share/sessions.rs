@@ -61,6 +61,11 @@ impl<T> ShareSessions<T> {
         (self.sessions.len(), self.partitions)
     }
 
+    /// Returns true if the member has a session.
+    pub fn has(&self, key: &SessionKey) -> bool {
+        self.sessions.contains_key(key)
+    }
+
     /// Returns true if any member of the group has a session.
     pub fn has_group(&self, group: &Arc<str>) -> bool {
         let first = SessionKey { group: group.clone(), member: Arc::default() };

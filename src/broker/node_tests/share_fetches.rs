@@ -2,15 +2,19 @@
 
 use kafka_protocol::messages::alter_client_quotas_request::{EntityData, EntryData, OpData};
 use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
+use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
 use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use kafka_protocol::messages::{
-    AlterClientQuotasRequest, CreateTopicsRequest, FindCoordinatorRequest, IncrementalAlterConfigsRequest,
-    ProduceRequest,
+    AlterClientQuotasRequest, CreateTopicsRequest, DeleteRecordsRequest, FindCoordinatorRequest,
+    IncrementalAlterConfigsRequest, ProduceRequest,
 };
 use model::batch::{BatchBuilder, BatchSettings};
 use model::{ErrorCode, NodeId, Offset, PartitionIndex, TopicId};
 use requests::text::text;
+use wire::messages::alter_share_group_offsets::{
+    AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsRequestPartition, AlterShareGroupOffsetsRequestTopic,
+};
 use wire::messages::share_fetch::{
     AcknowledgementBatch, FetchPartition, FetchTopic, ShareFetchRequest, ShareFetchResponse,
 };
@@ -61,6 +65,7 @@ async fn create_queue(running: &Running, configs: &[(&str, &str)]) -> TopicId {
     loop {
         let response = send(address, 1, heartbeat.clone()).await;
         if response.assignment.is_some_and(|assignment| !assignment.topic_partitions.is_empty()) {
+            send(address, 1, ShareGroupHeartbeatRequest { member_epoch: -1, ..heartbeat }).await;
             return id.into();
         }
         heartbeat.member_epoch = response.member_epoch;
@@ -196,7 +201,9 @@ async fn a_forbidden_dead_letter_and_deleted_records_do_not_stop_a_partition() {
     }
     let mut worker = Worker::new(&running, topic, "a").await;
     assert_eq!(worker.fetch(500, &[]).await, [(0, 99, 1)]);
-    node(&running).replicas.delete_before(TOPIC, PartitionIndex(0), 250).await.map(drop).unwrap();
+    let partition = DeleteRecordsPartition::default().with_offset(250);
+    let topics = vec![DeleteRecordsTopic::default().with_name(text(TOPIC).into()).with_partitions(vec![partition])];
+    send(running.addresses()[0], 2, DeleteRecordsRequest::default().with_topics(topics).with_timeout_ms(60_000)).await;
     assert_eq!(worker.fetch(500, &[(0, 99, REJECT)]).await, [(250, 299, 1)]);
     running.stop().await.unwrap();
 }
@@ -300,5 +307,37 @@ async fn a_fetch_over_its_quota_gets_its_records_and_a_throttle_time() {
     assert!(response.throttle_time_ms > 0, "the fetch should be throttled");
     assert_eq!(response.responses[0].partitions[0].acquired_records[0].last_offset, Offset(999));
     drop(worker);
+    running.stop().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn altered_offsets_apply_although_a_former_member_still_has_its_session() {
+    let dir = tempfile::tempdir().unwrap();
+    let running = start(1, &dir, SETTINGS).await;
+    let topic = create_queue(&running, &[EARLIEST]).await;
+    produce(&running, 3).await;
+    let mut former = Worker::new(&running, topic, "a").await;
+    former.fetch(500, &[]).await;
+    former.fetch(0, &[(0, 2, ACCEPT)]).await;
+    let partitions = vec![AlterShareGroupOffsetsRequestPartition { start_offset: Offset(1), ..Default::default() }];
+    let topics =
+        vec![AlterShareGroupOffsetsRequestTopic { topic_name: TOPIC.into(), partitions, ..Default::default() }];
+    let alter = AlterShareGroupOffsetsRequest { group_id: GROUP.to_owned(), topics, ..Default::default() };
+    assert_eq!(send(running.addresses()[0], 0, alter).await.error_code, 0);
+    assert_eq!(Worker::new(&running, topic, "b").await.fetch(500, &[]).await, [(1, 2, 1)]);
+    running.stop().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_session_of_many_unknown_partitions_is_refused() {
+    let dir = tempfile::tempdir().unwrap();
+    let running = start(1, &dir, SETTINGS).await;
+    let mut worker = Worker::new(&running, TopicId::from_bytes([7; 16]), "a").await;
+    let partition = |index| FetchPartition { partition_index: PartitionIndex(index), ..Default::default() };
+    (worker.request.topics[0].partitions, worker.request.max_wait_ms) = ((0..=1000).map(partition).collect(), 1);
+    for expected in [ErrorCode::ShareSessionLimitReached, ErrorCode::ShareSessionNotFound] {
+        worker.send(500, &[]).await;
+        assert_eq!(worker.response().await.error_code, expected.code());
+    }
     running.stop().await.unwrap();
 }

@@ -13,6 +13,7 @@ mod sessions;
 mod settings;
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
 use std::sync::{Arc, Weak};
 
 use host::sync::RwLock;
@@ -36,6 +37,7 @@ pub use settings::GroupSettings;
 
 /// The most share partitions on a broker. Each costs a few kilobytes.
 const MAX_SHARE_PARTITIONS: usize = 200_000;
+const WARNING_INTERVAL_MS: i64 = 10_000;
 
 /// The share sessions and share partitions of this broker.
 pub struct Delivery {
@@ -46,6 +48,8 @@ pub struct Delivery {
     /// A share partition is here from its first fetch until the leader changes or its group's last session ends.
     partitions: RwLock<BTreeMap<SharePartitionKey, Arc<LedPartition>>>,
     pub counters: DeliveryCounters,
+    /// The uptime from which the next warning may be logged.
+    next_warning: AtomicI64,
 }
 
 impl Delivery {
@@ -63,6 +67,7 @@ impl Delivery {
             persister,
             partitions: RwLock::default(),
             counters: DeliveryCounters::default(),
+            next_warning: AtomicI64::new(i64::MIN),
         })
     }
 
@@ -91,7 +96,7 @@ impl Delivery {
         })
     }
 
-    /// Drops the share partitions that this broker has stopped leading. Call it after the replicas have applied `image`.
+    /// Drops the share partitions that this broker has stopped leading. The replicas must have applied `image`.
     pub fn on_metadata(&self, image: &Image) {
         if image.feature(settings::SHARE_VERSION) < 1 {
             return self.resign();
@@ -120,12 +125,33 @@ impl Delivery {
         // Check the leadership under the lock, so that `on_metadata` sees every partition that it must drop.
         let replica = self.replicas.partitions.led(key.topic_id, key.partition)?;
         if partitions.len() >= MAX_SHARE_PARTITIONS {
-            return Err(ErrorCode::ShareSessionLimitReached);
+            if self.may_warn() {
+                tracing::warn!(limit = MAX_SHARE_PARTITIONS, "no more share partitions can be loaded");
+            }
+            // Kafka's consumer retries after this error. It would pass a more specific one on to the application.
+            return Err(ErrorCode::UnknownServerError);
         }
         let led = Arc::new(LedPartition::new(key.clone(), replica));
         partitions.insert(key, led.clone());
         host::task::spawn(driver::run(self.clone(), led.clone()));
         Ok(led)
+    }
+
+    /// Returns true once in a while, for warnings that clients can cause with every request.
+    fn may_warn(&self) -> bool {
+        let now = host::clock::uptime().0;
+        let is_due = |next: i64| (now >= next).then_some(now + WARNING_INTERVAL_MS);
+        self.next_warning.fetch_update(Relaxed, Relaxed, is_due).is_ok()
+    }
+
+    /// Makes the next fetch load these share partitions again if they are idle. A group's offsets can be altered or
+    /// deleted while a member that has left it still has a session, and an idle share partition would not notice.
+    fn refresh(&self, group: &Arc<str>, partitions: &[SessionPartition]) {
+        for &(topic_id, partition) in partitions {
+            let key = SharePartitionKey { group: group.clone(), topic_id, partition };
+            let led = self.partitions.read().get(&key).cloned();
+            led.iter().for_each(|led| led.end_if_settled());
+        }
     }
 
     /// Removes a share partition whose task has ended, unless it has a successor.
@@ -145,7 +171,9 @@ impl Delivery {
         let of_group: Vec<_> = of_group.map(|(_, led)| led.clone()).collect();
         drop(partitions);
         let rules = self.settings(&session.group).rules;
-        of_group.iter().for_each(|led| led.release(&session.member, &rules));
+        of_group
+            .iter()
+            .for_each(|led| led.release(&session.member, &rules, || self.sessions.cache.lock().has(session)));
     }
 }
 

@@ -23,8 +23,10 @@ impl SharePartition {
         rules: &Rules,
     ) -> Result<bool, ApiError> {
         let (start, mut checked) = (self.window.start(), Offset::NONE);
-        for acknowledgement in acknowledgements.iter().filter(|it| it.offsets.end > start) {
-            if acknowledgement.offsets.start < checked {
+        for acknowledgement in acknowledgements.iter().filter(|it| it.offsets.end > self.stored_start.min(start)) {
+            // Records below the start offset are done with for good only once the coordinator has that offset.
+            let may_return = acknowledgement.offsets.start < start && self.stored_start < start;
+            if may_return || acknowledgement.offsets.start < checked {
                 return Err(ApiError::new(ErrorCode::InvalidRecordState, NOT_ACQUIRED));
             }
             self.check(member, acknowledgement, rules)?;

@@ -72,8 +72,11 @@ struct Plan<'a> {
 
 impl SharePartition {
     /// Returns the offsets that a fetch of `max_records` should read, if the log has them. Returns `None` if no record
-    /// is available and the limit on records in flight is reached.
+    /// is available and the limit on records in flight is reached, and while writes fail.
     pub fn wanted(&self, max_records: i64, rules: &Rules) -> Option<Range<Offset>> {
+        if self.is_unwritable {
+            return None;
+        }
         let (mut wanted, mut missing) = (None::<Range<Offset>>, max_records.min(MAX_ACQUIRED));
         let room = rules.max_in_flight - self.in_flight();
         for Candidates { offsets, are_new, .. } in self.candidates() {

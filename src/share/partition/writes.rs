@@ -62,6 +62,7 @@ impl SharePartition {
     /// the records again, and its other changes go into the next write.
     pub fn end_write(&mut self, is_stored: bool) {
         let Some(start_offset) = self.writing.take() else { return };
+        self.is_unwritable = !is_stored;
         let mut restored = None;
         self.window.update_all(|_, record| {
             if record.write != Write::Sent {

@@ -124,8 +124,19 @@ fn a_refused_write_gives_the_records_back_to_their_member() {
     queue.write(false);
     assert_eq!(queue.records.next_expiry(), Some(Timestamp(1000)));
     assert_eq!(queue.wait(0), 5);
-    assert_eq!(queue.fetch("b", 10), [(0..10, 2)]);
+    assert_eq!(queue.fetch("b", 10), [], "nothing is delivered while writes fail");
     assert_eq!(queue.write(true), (0, 0, vec![(0, 9, 0, 1)]));
+    assert_eq!(queue.fetch("b", 10), [(0..10, 2)]);
+}
+
+#[test]
+fn a_late_acknowledgement_is_not_confirmed_before_the_start_offset_is_stored() {
+    let mut queue = Queue::new(1, 1);
+    queue.records = load(0, vec![stored(0, 0, 0, 4)], &RULES);
+    assert_eq!((queue.fetch("a", 1), queue.wait(1000)), (vec![(0..1, 5)], 1));
+    assert_eq!(queue.ack("a", &[(0..1, Accept)]), Err(ErrorCode::InvalidRecordState));
+    queue.write(true);
+    assert_eq!(queue.ack("a", &[(0..1, Accept)]), Ok(false));
 }
 
 #[test]

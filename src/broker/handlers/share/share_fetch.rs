@@ -22,6 +22,9 @@ use crate::share::delivery::{Delivered, FetchLimits, ShareFetch};
 /// The values of `ShareAcquireMode`.
 const BATCH_OPTIMIZED: i8 = 0;
 const RECORD_LIMIT: i8 = 1;
+/// The most partitions in a session that do not exist or may not be read. Each costs work and an error in every
+/// response, however small the request is.
+const MAX_REFUSED: usize = 1000;
 /// The wait of a fetch that finds the purgatory full.
 const NO_ROOM_DELAY: Duration = Duration::from_millis(100);
 
@@ -85,6 +88,11 @@ fn begin(node: &Node, context: &Context, request: &ShareFetchRequest) -> Result<
     let forgotten = request.forgotten_topics_data.iter();
     let forgotten: Vec<_> = forgotten.flat_map(|it| it.partitions.iter().map(|index| (it.topic_id, *index))).collect();
     let (member, partitions) = delivery.begin_fetch(context.session(), (&begun.key, epoch), &added, &forgotten)?;
+    let partitions: Vec<_> = partitions.into_iter().map(|partition| (partition, begun.refusal(partition))).collect();
+    if epoch != FINAL_EPOCH && partitions.iter().filter(|(_, refusal)| refusal.is_some()).count() > MAX_REFUSED {
+        delivery.close_session(&begun.key);
+        return Err(ErrorCode::ShareSessionLimitReached);
+    }
     let parsed = named().filter(|_| acknowledges).map(|(topic, partition)| {
         let batches = partition.acknowledgement_batches.iter();
         let batches = batches.map(|it| (it.first_offset.0, it.last_offset.0, &it.acknowledge_types[..]));
@@ -104,7 +112,7 @@ fn begin(node: &Node, context: &Context, request: &ShareFetchRequest) -> Result<
             batch_size: request.batch_size.into(),
         };
         let [min_bytes, max_bytes] = [request.min_bytes.min(max_bytes), max_bytes].map(|bytes| bytes.max(0) as usize);
-        let partitions = partitions.into_iter().map(|partition| (partition, begun.refusal(partition)));
+        let partitions = partitions.into_iter();
         delivery.counters.fetches.increment();
         ShareFetch::new(delivery.clone(), (member, settings), FetchLimits { demand, min_bytes, max_bytes }, partitions)
     });

@@ -20,7 +20,7 @@ use share::dead_letters::{self, DeadLetter, Envelope, Originals};
 use tokio::sync::Semaphore;
 
 use super::led_partition::LedPartition;
-use super::log;
+use super::log::{self, Search};
 use super::settings::{DeadLetterSettings, is_true};
 use crate::peers::{Connector, OwnHandler, Peers};
 
@@ -52,7 +52,7 @@ pub(super) struct DeadLetterQueues {
 enum Failure {
     /// A leader or the controller is not available.
     Temporary,
-    /// The configuration does not permit the write.
+    /// The configuration of the group, the topic or the ACLs does not permit the write.
     Permanent(String),
 }
 
@@ -84,9 +84,9 @@ impl DeadLetterQueues {
     }
 
     /// Writes one batch, and returns the letters that are done with: the first of `letters`, none if the write should
-    /// be tried again, or all if the configuration does not permit it.
-    pub async fn send(&self, led: &LedPartition, letters: Vec<DeadLetter>) -> Vec<DeadLetter> {
-        let sent = self.send_batch(led, &letters).await;
+    /// be tried again, or those that the configuration does not permit.
+    pub async fn send(&self, led: &LedPartition, mut letters: Vec<DeadLetter>) -> Vec<DeadLetter> {
+        let sent = self.send_batch(led, &mut letters).await;
         if !sent.as_ref().is_ok_and(Vec::is_empty) {
             self.record(&led.key.group, sent.as_deref().ok());
         }
@@ -112,10 +112,12 @@ impl DeadLetterQueues {
         counts.failed_requests += u64::from(sent.is_none());
     }
 
-    async fn send_batch(&self, led: &LedPartition, letters: &[DeadLetter]) -> Result<Vec<DeadLetter>, Failure> {
+    /// Reduces `letters` to those in the batch, so that a refusal of it concerns no others.
+    async fn send_batch(&self, led: &LedPartition, letters: &mut Vec<DeadLetter>) -> Result<Vec<DeadLetter>, Failure> {
         let Some(destination) = self.destination(led).await? else { return Ok(Vec::new()) };
         let _permit = self.batches.acquire().await;
         let (batch, covered) = self.build(led, letters, &destination).await?;
+        letters.clone_from(&covered);
         let data = PartitionProduceData::default().with_index(destination.partition.0).with_records(Some(batch));
         let topic = TopicProduceData::default().with_name(text(&destination.settings.topic).into());
         let request = ProduceRequest::default()
@@ -180,18 +182,19 @@ impl DeadLetterQueues {
         let wanted = letters.first().zip(letters.last()).map(|(first, last)| first.offsets.start..last.offsets.end);
         let (batches, end) = match wanted.filter(|_| destination.settings.copies_records) {
             None => (None, Originals::NONE.end),
-            Some(wanted) => match log::locate(&self.replicas, &led.replica, wanted, READ_BYTES, false).await {
-                Ok(Some(located)) => {
+            Some(wanted) => match log::locate(&self.replicas, &led.replica, wanted, READ_BYTES, false) {
+                Ok(Search::Found(located)) => {
                     let end = located.read.batches.last().map_or(Originals::NONE.end, |last| last.offsets.end);
                     (Some(located.part(0..located.read.batches.len())), end)
                 }
                 Err(ReadFailure::BelowLocalStart(start)) => (None, start),
                 // The high watermark of a new leader may still be below these records.
-                Ok(None) if led.replica.is_high_watermark_behind() => return Err(Failure::Temporary),
-                Ok(None) | Err(ReadFailure::Error(ErrorCode::OffsetOutOfRange | ErrorCode::CorruptMessage)) => {
+                Ok(Search::Nothing) if led.replica.is_high_watermark_behind() => return Err(Failure::Temporary),
+                Ok(Search::Nothing)
+                | Err(ReadFailure::Error(ErrorCode::OffsetOutOfRange | ErrorCode::CorruptMessage)) => {
                     (None, Originals::NONE.end)
                 }
-                Err(ReadFailure::Error(_)) => return Err(Failure::Temporary),
+                Ok(Search::Busy) | Err(ReadFailure::Error(_)) => return Err(Failure::Temporary),
             },
         };
         let (group, source, letters) = (led.key.group.clone(), led.replica.id.clone(), letters.to_vec());
@@ -219,15 +222,18 @@ fn check(code: Option<i16>, topic: &str) -> Result<(), Failure> {
     use ErrorCode as E;
     match code.and_then(E::from_code).unwrap_or(E::UnknownServerError) {
         E::None | E::TopicAlreadyExists => Ok(()),
-        E::NotLeaderOrFollower
-        | E::LeaderNotAvailable
-        | E::UnknownTopicOrPartition
-        | E::NotEnoughReplicas
-        | E::NotEnoughReplicasAfterAppend
-        | E::RequestTimedOut
-        | E::KafkaStorageError
-        | E::NotController
-        | E::ThrottlingQuotaExceeded => Err(Failure::Temporary),
-        error => Err(Failure::Permanent(format!("the topic {topic} cannot be written: {error}"))),
+        error @ (E::TopicAuthorizationFailed
+        | E::ClusterAuthorizationFailed
+        | E::MessageTooLarge
+        | E::RecordListTooLarge
+        | E::InvalidRecord
+        | E::InvalidTimestamp
+        | E::InvalidTopicException
+        | E::InvalidRequest
+        | E::InvalidConfig
+        | E::InvalidPartitions
+        | E::InvalidReplicationFactor
+        | E::PolicyViolation) => Err(Failure::Permanent(format!("the topic {topic} cannot be written: {error}"))),
+        _ => Err(Failure::Temporary),
     }
 }

@@ -64,7 +64,9 @@ impl Driver {
                 Ok(records) => break records,
                 Err(error) if is_temporary(error.code) => host::task::sleep(BACKOFF).await,
                 Err(error) => {
-                    tracing::debug!(partition = %self.led.key, %error, "a share partition cannot be loaded");
+                    if self.delivery.may_warn() {
+                        tracing::warn!(partition = %self.led.key, %error, "a share partition cannot be loaded");
+                    }
                     self.led.end(Some(for_client(error.code)));
                 }
             }

@@ -2,8 +2,9 @@
 
 use std::ops::Range;
 use std::sync::Arc;
+use std::time::Duration;
 
-use host::clock::Instant;
+use host::clock::{Instant, monotonic};
 use model::{ErrorCode, Offset};
 use replicas::FetchIsolation;
 use replicas::batches::Batches;
@@ -13,11 +14,13 @@ use share_state::SharePartitionKey;
 use tokio::sync::Notify;
 
 use super::led_partition::{LedPartition, Phase};
-use super::log::{self, Located};
+use super::log::{self, Search};
 use super::{Delivery, GroupSettings, Member};
 
 /// The most reads of one partition in a row that only pass over aborted or deleted records.
 const MAX_READS: usize = 32;
+/// For how long a fetch waits for a busy disk before it turns to its other partitions, and until it tries again.
+const DISK_RETRY: Duration = Duration::from_millis(10);
 /// Every batch has at least this many bytes.
 const SMALLEST_BATCH: usize = model::batch::HEADER_LENGTH;
 
@@ -48,8 +51,8 @@ pub struct ShareFetch {
     /// Set while the fetch is parked.
     woken: Option<Arc<Notify>>,
     has_records: bool,
-    /// True if a read was cut short after it had made progress.
-    should_read_on: bool,
+    /// Set if a read was cut short: the time after which it should go on.
+    retry_after: Option<Duration>,
 }
 
 struct Target {
@@ -75,7 +78,7 @@ impl ShareFetch {
     ) -> Self {
         let targets = partitions.map(|(partition, error)| Target { partition, led: None, outcome: error.map(Err) });
         let targets = targets.collect();
-        Self { delivery, member, settings, limits, targets, woken: None, has_records: false, should_read_on: false }
+        Self { delivery, member, settings, limits, targets, woken: None, has_records: false, retry_after: None }
     }
 
     pub fn partition_count(&self) -> usize {
@@ -91,7 +94,7 @@ impl ShareFetch {
         // Other errors do not end the wait, as in Kafka: the client would meet them again at once.
         let is_hopeless = self.woken.is_none() && self.targets.iter().all(Target::has_failed);
         let is_due = is_last || has_lost_leadership || is_hopeless;
-        if is_due || self.has_min_bytes().await {
+        if is_due || self.has_min_bytes() {
             for at in 0..self.targets.len() {
                 let target = &self.targets[at];
                 if let Some(led) = target.led.clone().filter(|_| !target.has_failed() && !self.is_full()) {
@@ -110,11 +113,8 @@ impl ShareFetch {
         self.woken = Some(woken.clone());
         let mut is_last = false;
         while !self.attempt(is_last).await {
-            if std::mem::take(&mut self.should_read_on) {
-                host::task::yield_now().await;
-                woken.notify_one();
-            }
-            is_last = host::task::timeout_at(deadline, woken.notified()).await.is_err();
+            let until = self.retry_after.take().map_or(deadline, |pause| deadline.min(monotonic().plus(pause)));
+            is_last = host::task::timeout_at(until, woken.notified()).await.is_err() && until == deadline;
         }
     }
 
@@ -169,12 +169,15 @@ impl ShareFetch {
         offset < isolation.end_offset(&led.replica.log())
     }
 
-    async fn locate(&self, led: &LedPartition, offsets: Range<Offset>) -> Result<Option<Located>, ReadFailure> {
+    /// A fetch that holds records does not wait for a disk, because their locks run meanwhile. The next fetch starts
+    /// with the partitions that it has left out.
+    fn locate(&self, led: &LedPartition, offsets: Range<Offset>) -> Result<Search, ReadFailure> {
         let (max_bytes, committed_only) = (self.limits.max_bytes, self.settings.committed_only);
-        log::locate(&self.delivery.replicas, &led.replica, offsets, max_bytes, committed_only).await
+        let locate = || log::locate(&self.delivery.replicas, &led.replica, offsets, max_bytes, committed_only);
+        if self.has_records { host::fs::only_cached(locate) } else { locate() }
     }
 
-    async fn has_min_bytes(&self) -> bool {
+    fn has_min_bytes(&self) -> bool {
         if self.limits.min_bytes <= SMALLEST_BATCH {
             return true;
         }
@@ -183,10 +186,10 @@ impl ShareFetch {
             let Some(Range { start, .. }) = self.wanted(led).filter(|it| self.is_readable(led, it.start)) else {
                 continue;
             };
-            match self.locate(led, start..start).await {
-                Ok(None) => {}
-                Ok(Some(located)) if !located.ends_segment => bytes += located.available_bytes(),
-                Ok(Some(_)) | Err(_) => return true,
+            match self.locate(led, start..start) {
+                Ok(Search::Nothing | Search::Busy) => {}
+                Ok(Search::Found(located)) if !located.ends_segment => bytes += located.available_bytes(),
+                Ok(Search::Found(_)) | Err(_) => return true,
             }
             if bytes >= self.limits.min_bytes {
                 return true;
@@ -200,14 +203,17 @@ impl ShareFetch {
         if !self.is_readable(led, self.wanted(led)?.start) {
             return Some(Ok(None));
         }
-        let _fetching = led.fetch_lock.lock().await;
+        let Ok(_fetching) = host::task::timeout(DISK_RETRY, led.fetch_lock.lock()).await else {
+            return self.postpone(Duration::ZERO);
+        };
         for _ in 0..MAX_READS {
             let Some(offsets) = self.wanted(led).filter(|offsets| self.is_readable(led, offsets.start)) else {
                 return Some(Ok(None));
             };
-            let located = match self.locate(led, offsets).await {
-                Ok(Some(located)) => located,
-                Ok(None) => return Some(Ok(None)),
+            let located = match self.locate(led, offsets) {
+                Ok(Search::Found(located)) => located,
+                Ok(Search::Nothing) => return Some(Ok(None)),
+                Ok(Search::Busy) => return self.postpone(DISK_RETRY),
                 Err(ReadFailure::Error(error)) => return Some(Err(error)),
                 Err(ReadFailure::BelowLocalStart(start)) => {
                     led.with_records(|records| records.move_log_start(start));
@@ -229,7 +235,12 @@ impl ShareFetch {
                 return Some(Ok(Some(Delivered { records: acquisition.records, batches })));
             }
         }
-        self.should_read_on = true;
+        self.postpone(Duration::ZERO)
+    }
+
+    /// Leaves a partition out of this attempt.
+    fn postpone(&mut self, pause: Duration) -> Option<Outcome> {
+        self.retry_after = Some(pause);
         Some(Ok(None))
     }
 }

@@ -101,6 +101,16 @@ impl LedPartition {
         self.fetches.wake();
     }
 
+    /// Ends the share partition if that loses nothing.
+    pub fn end_if_settled(&self) {
+        let mut phase = self.phase.lock();
+        if matches!(&*phase, Phase::Active { records, .. } if records.is_settled()) {
+            *phase = Phase::Ended(None);
+            drop(phase);
+            self.end(None);
+        }
+    }
+
     pub fn acquire(&self, member: &Member, demand: &Demand, read: &LogRead, rules: &Rules) -> Option<Acquisition> {
         let acquired = self.with_records(|records| {
             let before = records.next_expiry();
@@ -135,8 +145,10 @@ impl LedPartition {
         Some(pending)
     }
 
-    pub fn release(&self, member: &str, rules: &Rules) {
-        if self.with_records(|records| records.release(member, host::clock::uptime(), rules)) == Some(true) {
+    /// Takes back a member's records, unless it has a new session by now, whose records they may be.
+    pub fn release(&self, member: &str, rules: &Rules, is_back: impl FnOnce() -> bool) {
+        let released = self.with_records(|records| !is_back() && records.release(member, host::clock::uptime(), rules));
+        if released == Some(true) {
             self.fetches.wake();
         }
         // Wake the task in any case: this may have been the group's last session.

@@ -2,7 +2,6 @@
 
 use std::io::ErrorKind;
 use std::ops::Range;
-use std::time::Duration;
 
 use config::OffsetReset;
 use model::{ErrorCode, Offset};
@@ -16,8 +15,15 @@ use storage::log::StorageError;
 /// The timestamps with which ListOffsets asks for the ends of a log.
 const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;
-/// Time after which a read is tried again that found its disk busy.
-const DISK_RETRY: Duration = Duration::from_millis(10);
+
+/// The result of [`locate`].
+pub enum Search {
+    Found(Located),
+    /// The log has no such batch yet.
+    Nothing,
+    /// The headers are not in the page cache, and too many reads wait for the disk.
+    Busy,
+}
 
 /// Batches of a log, of which only the headers have been read.
 pub struct Located {
@@ -42,14 +48,14 @@ impl Located {
     }
 }
 
-/// Finds the batches that hold `offsets`, up to `max_bytes` but at least one. Returns `None` if there is none yet.
-pub async fn locate(
+/// Finds the batches that hold `offsets`, up to `max_bytes` but at least one.
+pub fn locate(
     replicas: &ReplicaManager,
     replica: &Partition,
     offsets: Range<Offset>,
     max_bytes: usize,
     committed_only: bool,
-) -> Result<Option<Located>, ReadFailure> {
+) -> Result<Search, ReadFailure> {
     let partition = FetchPartition {
         topic: replica.topic_id,
         denial: None,
@@ -70,32 +76,29 @@ pub async fn locate(
         min_bytes: 0,
         max_wait_ms: 0,
     };
-    let turns = replica.log().disk().reads.clone();
-    let mut result = replicas.read_now(std::slice::from_ref(&partition), &params);
-    while result.is_disk_busy() {
-        host::task::sleep(DISK_RETRY).await;
-        result = replicas.read_now(std::slice::from_ref(&partition), &params);
+    let mut result = replicas.read_now(&[partition], &params);
+    if result.is_disk_busy() {
+        return Ok(Search::Busy);
     }
-    let read = result.partitions.pop().transpose()?;
-    let Some(Found::Batches { batches, aborted, ends_segment }) = read.map(|read| read.found) else { return Ok(None) };
-    // Without a free turn at the disk, wait for one only if the headers are not in the page cache.
-    let mut boundaries = match turns.try_take() {
+    let found = result.partitions.pop().transpose()?.map(|read| read.found);
+    let Some(Found::Batches { batches, aborted, ends_segment }) = found else { return Ok(Search::Nothing) };
+    let turn = replica.log().disk().reads.try_take();
+    let boundaries = match turn {
         Some(_turn) => batches.boundaries(offsets.end),
         None => host::fs::only_cached(|| batches.boundaries(offsets.end)),
     };
-    if boundaries.as_ref().is_err_and(|error| error.kind() == ErrorKind::WouldBlock) {
-        let _turn = turns.take().await;
-        boundaries = batches.boundaries(offsets.end);
-    }
-    let boundaries =
-        boundaries.map_err(|error| replicas.partitions.storage_failed(&replica.id, &StorageError::from(error)))?;
+    let boundaries = match boundaries {
+        Ok(boundaries) => boundaries,
+        Err(error) if error.kind() == ErrorKind::WouldBlock => return Ok(Search::Busy),
+        Err(error) => return Err(replicas.partitions.storage_failed(&replica.id, &StorageError::from(error)).into()),
+    };
     let split = boundaries.into_iter().map(|it| {
         let offsets = *it.offsets.start()..it.offsets.end().plus(1);
         (LogBatch { offsets, transaction_of: it.transaction_of, is_control: it.is_control }, it.bytes)
     });
     let (headers, places) = split.unzip();
     let read = LogRead { from: offsets.start, batches: headers, aborted };
-    Ok(Some(Located { read, ends_segment, batches, places }))
+    Ok(Search::Found(Located { read, ends_segment, batches, places }))
 }
 
 /// Returns the offset at which a group starts in a partition that is new to it. Blocks on the disk.

@@ -80,7 +80,10 @@ impl Delivery {
         if let Some(replaced) = cache.open(key, guard.number, added, member.clone())? {
             replaced.leave();
         }
-        Ok((member, cache.partitions(key)))
+        let partitions = cache.partitions(key);
+        drop(cache);
+        self.refresh(&key.group, &partitions);
+        Ok((member, partitions))
     }
 
     /// Applies a ShareAcknowledge request to its session.
