@@ -61,13 +61,6 @@ impl<T> RwLock<T> {
         self.0.try_read().unwrap_or_else(|| contended(|| self.0.read()))
     }
 
-    /// Waits for shared access, but not for a writer that is itself waiting. For short reads, if other readers may hold
-    /// the lock for long.
-    #[inline]
-    pub fn read_ahead_of_writers(&self) -> RwLockReadGuard<'_, T> {
-        self.0.try_read_recursive().unwrap_or_else(|| contended(|| self.0.read_recursive()))
-    }
-
     /// Waits for exclusive access.
     #[inline]
     pub fn write(&self) -> RwLockWriteGuard<'_, T> {

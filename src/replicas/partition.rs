@@ -3,6 +3,7 @@
 mod following;
 mod future_replica;
 mod queries;
+mod role_lock;
 #[cfg(test)]
 mod tests;
 
@@ -11,7 +12,7 @@ use std::sync::atomic::{AtomicBool, AtomicI32, Ordering};
 use std::time::Duration;
 
 use arc_swap::{ArcSwap, ArcSwapOption};
-use host::sync::{Mutex, RwLock, RwLockReadGuard};
+use host::sync::Mutex;
 use host::task::Turn;
 use model::{ErrorCode, LeaderEpoch, NodeId, Offset, Timestamp, TopicId, TopicPartition};
 use replication::leader::{
@@ -25,6 +26,7 @@ use crate::brokers::Brokers;
 use crate::purgatory::{DelayedFetches, Watchers};
 pub use following::{FetchedRecords, FollowerError};
 pub use future_replica::{FutureReplica, ReplaceLogError};
+use role_lock::RoleLock;
 
 /// How often a request that waits for a stalled disk checks whether the leadership has moved.
 const LEADERSHIP_CHECK: Duration = Duration::from_millis(100);
@@ -68,8 +70,8 @@ pub struct Partition {
     pub is_given_up: AtomicBool,
     /// True while `role` is outdated, and cannot be changed because a write to a stalled disk may hold it.
     is_suspended: AtomicBool,
-    /// Appends hold the read lock, so that no append is in progress when the role changes or the log is replaced.
-    role: RwLock<Role>,
+    /// Appends hold this lock, so that no append is in progress when the role changes or the log is replaced.
+    role: RoleLock,
     log: ArcSwap<Log>,
     /// The future replica, while this replica is moving to another log directory. Changed only with `role` held for
     /// writing.
@@ -133,7 +135,7 @@ impl Partition {
             is_behind_tiered_storage: AtomicBool::new(false),
             is_given_up: AtomicBool::new(false),
             is_suspended: AtomicBool::new(false),
-            role: RwLock::new(Role::Follower { last_term: 0 }),
+            role: RoleLock::new(Role::Follower { last_term: 0 }),
             brokers,
             leader_epoch: AtomicI32::new(LeaderEpoch::NONE.0),
             min_insync_replicas: AtomicI32::new(1),
@@ -267,7 +269,7 @@ impl Partition {
         acks_all: bool,
         now: Timestamp,
     ) -> Result<LeaderAppend, LeaderAppendError> {
-        let role = self.role.read();
+        let role = self.role.hold();
         let Role::Leader { leader, leader_term } = &*role else {
             return Err(LeaderAppendError::Rejected(ErrorCode::NotLeaderOrFollower));
         };
@@ -298,7 +300,7 @@ impl Partition {
     /// Returns the outcome of an acks=all append that ends at `end_offset` (exclusive), or `None` while it is still
     /// being replicated.
     pub fn acknowledged(&self, end_offset: Offset, leader_term: u64) -> Option<Result<(), ErrorCode>> {
-        match &*self.role() {
+        match &*self.role.read() {
             Role::Leader { leader, leader_term: current } if *current == leader_term && !self.is_suspended() => {
                 leader.lock().acknowledged(end_offset)
             }
@@ -340,7 +342,7 @@ impl Partition {
 
     /// Returns true if this broker leads the partition.
     pub fn is_leader(&self) -> bool {
-        !self.is_suspended() && matches!(*self.role(), Role::Leader { .. })
+        !self.is_suspended() && matches!(*self.role.read(), Role::Leader { .. })
     }
 
     /// Returns the newest leader epoch that this broker knows of.
@@ -392,11 +394,6 @@ impl Partition {
         Watchers::wake_each(&[&self.log_dir_move, &self.delayed_produces, &self.delayed_deletes, &self.share_fetches]);
     }
 
-    /// Reads the role, also while a change of it waits for an append to a stalled disk.
-    fn role(&self) -> RwLockReadGuard<'_, Role> {
-        self.role.read_ahead_of_writers()
-    }
-
     /// Returns true if another broker may be the leader by now, although `role` does not say so.
     fn may_be_replaced(&self) -> bool {
         self.is_suspended() || self.is_given_up.load(Ordering::Acquire)
@@ -413,7 +410,7 @@ impl Partition {
         &self,
         handle_event: impl FnOnce(&mut Leader, Timestamp) -> Result<LeaderEffects, ErrorCode>,
     ) -> Option<Result<Option<IsrChange>, ErrorCode>> {
-        let role = self.role();
+        let role = self.role.read();
         let Role::Leader { leader, .. } = &*role else { return None };
         let decided = handle_event(&mut leader.lock(), host::clock::uptime());
         Some(decided.map(|effects| {

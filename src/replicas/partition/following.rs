@@ -95,7 +95,7 @@ impl Partition {
         epoch: LeaderEpoch,
         act: impl FnOnce() -> Result<(), FollowerError>,
     ) -> Result<(), FollowerError> {
-        let role = self.role.read();
+        let role = self.role.hold();
         match *role {
             Role::Follower { .. } if self.leader_epoch() == epoch => act(),
             _ => Err(FollowerError::StaleEpoch),

@@ -11,7 +11,7 @@ use super::{Partition, Role};
 impl Partition {
     /// Returns the followers that can serve a consumer from offset `from`, or `None` if this broker does not lead.
     pub fn candidates(&self, from: Offset) -> Option<Vec<Candidate>> {
-        match &*self.role() {
+        match &*self.role.read() {
             Role::Leader { leader, .. } => Some(leader.lock().candidates(from, host::clock::uptime()).collect()),
             Role::Follower { .. } => None,
         }
@@ -20,7 +20,7 @@ impl Partition {
     /// Returns true if the high watermark has not reached the start of this leader epoch yet. In that state, records
     /// above this leader's high watermark may already have been committed by the previous leader.
     pub fn is_high_watermark_behind(&self) -> bool {
-        match &*self.role() {
+        match &*self.role.read() {
             Role::Leader { leader, .. } => leader.lock().epoch_start() > self.log().high_watermark(),
             Role::Follower { .. } => false,
         }
@@ -32,7 +32,7 @@ impl Partition {
     /// The outer error is NOT_LEADER_OR_FOLLOWER. The inner error means that the offset is out of range or that storage
     /// failed.
     pub fn delete_records(&self, before: Offset) -> Result<Result<(), ReadError>, ErrorCode> {
-        match &*self.role.read() {
+        match &*self.role.hold() {
             Role::Leader { .. } => Ok(self.log().increment_log_start_offset(before)),
             Role::Follower { .. } => Err(ErrorCode::NotLeaderOrFollower),
         }
@@ -44,7 +44,7 @@ impl Partition {
     /// # Errors
     /// NOT_LEADER_OR_FOLLOWER.
     pub fn low_watermark(&self) -> Result<Offset, ErrorCode> {
-        match &*self.role() {
+        match &*self.role.read() {
             Role::Leader { leader, .. } => {
                 let start = self.log().start_offset();
                 let start = self.future.load().as_ref().map_or(start, |future| start.min(future.log.start_offset()));
@@ -77,7 +77,7 @@ impl Partition {
 
     /// Returns the size of the ISR that the controller has confirmed; 0 if this broker does not lead.
     pub fn isr_size(&self) -> usize {
-        match &*self.role() {
+        match &*self.role.read() {
             Role::Leader { leader, .. } => leader.lock().isr().len(),
             Role::Follower { .. } => 0,
         }
@@ -85,7 +85,7 @@ impl Partition {
 
     /// Returns true if this broker leads and `broker` is in the ISR that the controller has confirmed.
     pub fn is_in_sync(&self, broker: NodeId) -> bool {
-        match &*self.role() {
+        match &*self.role.read() {
             Role::Leader { leader, .. } => leader.lock().isr().contains(&broker),
             Role::Follower { .. } => false,
         }
