@@ -11,8 +11,8 @@ use super::contender::{Contender, Running, Site};
 use super::latency::Pace;
 use super::sheet::{Aim, Sheet, Unit};
 use super::{
-    beside, compaction, java_tools, latency, members, offsets, replicated, scale, share_groups, stall, throttled, throughput, tls,
-    transactions, waiting, wide,
+    beside, compaction, java_tools, latency, members, offsets, replicated, scale, share_groups, stall, throttled,
+    throughput, tls, transactions, waiting, wide,
 };
 use crate::kit::Stopwatch;
 use crate::pause;

@@ -35,10 +35,17 @@ impl ControllerRegistration {
     }
 
     /// Cancels the task and waits for it to exit.
-    pub async fn stop(self) {
+    pub async fn stop(mut self) {
         self.abort();
         // Ignore the error, which says only that the task was cancelled.
-        let _ = self.task.await;
+        let _ = (&mut self.task).await;
+    }
+}
+
+/// The task never ends by itself, and would keep the quorum and its directory open.
+impl Drop for ControllerRegistration {
+    fn drop(&mut self) {
+        self.abort();
     }
 }
 
