@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use checks::Need;
+use kafka_protocol::messages::{ElectLeadersRequest, FindCoordinatorRequest};
 
 use super::entry::Phase;
 use super::{Entry, Harness, Tier};
@@ -56,7 +57,7 @@ impl Three {
         for node in three.cluster.nodes().iter().take(1) {
             let mut connection = Connection::open(&node.address())?;
             state::create(&mut connection, TOPIC, PARTITIONS)?;
-            let find = kafka_protocol::messages::FindCoordinatorRequest::default().with_key("any".into());
+            let find = FindCoordinatorRequest::default().with_key("any".into());
             connection.call(3, &find)?;
         }
         for id in three.disks.keys() {
@@ -126,7 +127,7 @@ fn on_three_nodes(harness: &Harness, name: &str, dir: usize) -> Result<String> {
     Ok(reports.join("; "))
 }
 
-/// The partitions get other leaders while the disk is frozen, and their replicas are in sync again afterwards.
+/// The partitions get other leaders while the disk is frozen, and their replicas can lead again afterwards.
 fn hand_over(harness: &Harness, name: &str, dir: usize) -> Result<String> {
     let three = Three::start(harness, name, dir)?;
     let controller = state::active_controller(&mut three.connect(crate::kit::cluster::IDS[0])?)?;
@@ -172,6 +173,14 @@ fn hand_over(harness: &Harness, name: &str, dir: usize) -> Result<String> {
     ensure!(segment(*id)? == segment(leader)?, "the replica kept the write that was refused");
     let end = admin::end_offsets(&mut three.connect(leader)?, TOPIC, PARTITIONS)?.get(*index as usize).copied();
     ensure!(end == Some(Some(2)), "the partition ends at {end:?}");
+    // A preferred election succeeds only once the replica is offered again.
+    let (since, mut connection) = (Stopwatch::start(), three.connect(leader)?);
+    let preferred = ElectLeadersRequest::default().with_topic_partitions(None).with_timeout_ms(30_000);
+    while produce(&mut three.connect(*id)?, -1)?.0 != 0 {
+        ensure!(since.left_of(TIMEOUT).is_some(), "the node does not lead the partition again");
+        connection.call(2, &preferred)?;
+        pause::short();
+    }
     let log = std::fs::read_to_string(three.cluster.broker(*id)?.node().log(Kind::Ottla))?;
     ensure!(log.contains("has stalled") && log.contains("works again"), "the node's log does not tell:\n{log}");
     Ok(format!("{} leaderships handed over after {took:.1?}", affected.len()))
