@@ -76,9 +76,6 @@ fn run(harness: &Harness, name: &str) -> Result<String> {
     let node_id = layout.node_id;
     let state_of = |broker: &Broker| state::state(&harness.tools, &broker.address(), node_id);
     let check_files = |kind: Kind, node: &Node| {
-        // Apache Kafka 4.4.0 leaves the indexes of its metadata log preallocated even after a clean shutdown, so check
-        // its files as if it had crashed.
-        let clean = clean && (kind == Kind::Ottla || release != Release::Judge);
         dump::dump(&harness.tools, &node.log_dirs(), clean).with_context(|| format!("files of {}", kind.name()))
     };
 

@@ -18,6 +18,8 @@ pub fn dump(tools: &Tools, log_dirs: &[PathBuf], is_clean_shutdown: bool) -> Res
             match file.rsplit('.').next() {
                 Some("log" | "checkpoint") if is_metadata => metadata.push(file),
                 Some("log" | "snapshot" | "txnindex") => logs.push(file),
+                // Apache Kafka 4.4.0 leaves these preallocated even after a clean shutdown.
+                Some("index" | "timeindex") if is_metadata && std::fs::metadata(&file)?.len() > 10_000_000 => {}
                 Some("index" | "timeindex") if is_clean_shutdown => indexes.push(file),
                 _ => {}
             }
