@@ -36,7 +36,7 @@ impl Security {
             // The authorizer's settings were validated at startup. If they are invalid anyway, fall back to an
             // authorizer that grants nothing by default.
             authorizer: authorizer(&config).unwrap_or_else(|_| Some(Arc::default())),
-            json_web_keys: JsonWebKeys::default(),
+            json_web_keys: JsonWebKeys::new(&config, false),
             listener_tls,
             logins: LoginSettings::default(),
             tokens: DelegationTokens::new(&config),

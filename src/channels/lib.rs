@@ -6,7 +6,8 @@
 //! - [`JsonWebKeys`] caches the keys that verify OAUTHBEARER tokens.
 //!
 //! For the connections that a node opens:
-//! - [`inter_broker_channel`] and [`controller_channel`] lead to other nodes.
+//! - [`inter_broker_channel`] and [`controller_channel`] lead to other nodes, and [`client_channel`] leads a command
+//!   to a cluster.
 //! - [`UserListener`] leads to the node itself, on behalf of the web console's users.
 
 mod error;
@@ -21,7 +22,7 @@ mod user_listener;
 pub use error::{SaslProblem, SettingsError};
 pub use json_web_keys::{JsonWebKeys, KeySource};
 pub use login_settings::LoginSettings;
-pub use outbound::{controller_channel, inter_broker_channel};
+pub use outbound::{client_channel, controller_channel, inter_broker_channel};
 pub use principal::{CertificateError, MappingRulesError, principal_mapper, principal_of_certificate};
 pub use sasl_listener::{KerberosRules, SaslListener, TokenRules};
 pub use user_listener::UserListener;

@@ -11,37 +11,52 @@ use crate::sasl_listener::{kerberos_login, login_module};
 use crate::token_login::token_login;
 use crate::{SaslProblem, SettingsError};
 
-/// Returns the channel builder for this node's connections to the inter-broker listener of other brokers.
+const INTER_BROKER_MECHANISM: &str = "sasl.mechanism.inter.broker.protocol";
+
+/// Returns the channel builder for this node's connections to the inter-broker listener of other brokers. As in Apache
+/// Kafka, its login module need not have credentials: the result then has a [`Login::Missing`].
 ///
 /// # Errors
 /// The TLS configuration is invalid; the SASL mechanism is not supported, or its `sasl.jaas.config` is missing or
 /// invalid.
-pub fn inter_broker_channel(config: &SharedConfig) -> Result<ChannelBuilder, SettingsError> {
-    channel(config, &config.load().listeners.inter_broker, "sasl.mechanism.inter.broker.protocol")
+pub fn inter_broker_channel(shared_config: &SharedConfig) -> Result<ChannelBuilder, SettingsError> {
+    let config = shared_config.load_full();
+    let listener = &config.listeners.inter_broker;
+    let login = match login(&config, listener, INTER_BROKER_MECHANISM) {
+        Err(error @ SettingsError::Sasl(_, SaslProblem::NoOption(mechanism, _))) => {
+            Some(Login::Missing { mechanism, reason: error.to_string() })
+        }
+        other => other?,
+    };
+    channel(shared_config, listener, login)
+}
+
+/// Returns the channel builder of a command, whose settings are those of an inter-broker listener.
+///
+/// # Errors
+/// As for [`inter_broker_channel`], or the login module has no credentials.
+pub fn client_channel(shared_config: &SharedConfig) -> Result<ChannelBuilder, SettingsError> {
+    let config = shared_config.load_full();
+    let listener = &config.listeners.inter_broker;
+    channel(shared_config, listener, login(&config, listener, INTER_BROKER_MECHANISM)?)
 }
 
 /// Returns the channel builder for this node's connections to the controller listener.
 ///
 /// # Errors
-/// As for [`inter_broker_channel`].
-pub fn controller_channel(config: &SharedConfig) -> Result<ChannelBuilder, SettingsError> {
-    match config.load().listeners.controller_names.first() {
-        Some(listener) => channel(config, listener, "sasl.mechanism.controller.protocol"),
-        None => Ok(ChannelBuilder::default()),
-    }
+/// As for [`client_channel`].
+pub fn controller_channel(shared_config: &SharedConfig) -> Result<ChannelBuilder, SettingsError> {
+    let config = shared_config.load_full();
+    let Some(listener) = config.listeners.controller_names.first() else { return Ok(ChannelBuilder::default()) };
+    channel(shared_config, listener, login(&config, listener, "sasl.mechanism.controller.protocol")?)
 }
 
-fn channel(
-    shared_config: &SharedConfig,
-    listener: &str,
-    mechanism_key: &'static str,
-) -> Result<ChannelBuilder, SettingsError> {
-    let config = &*shared_config.load_full();
-    let tls = match config.listeners.protocol(listener).has_tls() {
-        true => Some(ClientTls::new(shared_config, listener)?),
+fn channel(config: &SharedConfig, listener: &str, login: Option<Login>) -> Result<ChannelBuilder, SettingsError> {
+    let tls = match config.load().listeners.protocol(listener).has_tls() {
+        true => Some(ClientTls::new(config, listener)?),
         false => None,
     };
-    Ok(ChannelBuilder { tls, login: login(config, listener, mechanism_key)?, ..ChannelBuilder::default() })
+    Ok(ChannelBuilder { tls, login, ..ChannelBuilder::default() })
 }
 
 fn login(config: &NodeConfig, listener: &str, key: &'static str) -> Result<Option<Login>, SettingsError> {

@@ -19,6 +19,9 @@ pub enum CertificateError {
     /// The listener's rules are invalid.
     #[error(transparent)]
     Rules(#[from] MappingRulesError),
+    /// A rule cannot be evaluated for this distinguished name.
+    #[error("{RULES}: a rule fails for {0}: {1}")]
+    FailedRule(String, String),
     /// No rule matches this distinguished name.
     #[error("No rules apply to {0}")]
     NoRule(String),
@@ -33,7 +36,10 @@ pub fn principal_of_certificate(
     certificate: &[u8],
 ) -> Result<String, CertificateError> {
     let name = tls::distinguished_name(certificate).ok_or(CertificateError::MalformedSubject)?;
-    mapper.as_ref().map_err(Clone::clone)?.name(&name).ok_or(CertificateError::NoRule(name))
+    match mapper.as_ref().map_err(Clone::clone)?.name(&name) {
+        Ok(principal) => principal.ok_or(CertificateError::NoRule(name)),
+        Err(reason) => Err(CertificateError::FailedRule(name, reason)),
+    }
 }
 
 /// Reads `ssl.principal.mapping.rules` of a listener.

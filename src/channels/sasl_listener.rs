@@ -7,6 +7,7 @@ use config::{NodeConfig, Value};
 use security::bearer_token::{SignedTokenRules, UnsecuredTokenRules};
 use security::jaas::{self, LoginModule};
 use security::{KerberosLogin, KerberosShortNamer, Mechanism};
+use tls::https::{Endpoint, LoginOptions};
 
 use crate::json_web_keys::KeySource;
 use crate::{SaslProblem, SettingsError};
@@ -29,7 +30,7 @@ pub enum TokenRules {
     /// Tokens are unsigned.
     Unsecured(UnsecuredTokenRules),
     /// Tokens are signed with one of these keys.
-    Signed(KeySource, SignedTokenRules),
+    Signed(Box<KeySource>, SignedTokenRules),
 }
 
 /// The configuration of GSSAPI.
@@ -125,6 +126,27 @@ impl SaslListener {
         }
     }
 
+    /// Returns what is doubtful about the validation of signed tokens. Apache Kafka 4.4 does not start with any of it.
+    /// Reads the stores for the connection to the authorization server.
+    pub fn warnings(&self, config: &NodeConfig, listener: &str) -> Vec<String> {
+        let Some(TokenRules::Signed(keys, rules)) = &self.token_rules else { return Vec::new() };
+        let mut warnings = Vec::new();
+        if rules.audiences.is_empty() && !rules.allows_any_audience {
+            let warning = "sasl.oauthbearer.expected.audience is not set, so tokens that name an audience are \
+                           rejected; set it, or sasl.oauthbearer.allow.unverified.audience=true";
+            warnings.push(warning.to_owned());
+        }
+        let allows_any_issuer = oauthbearer_value(config, listener, "allow.unverified.issuer").and_then(Value::as_bool);
+        if rules.issuer.is_none() && allows_any_issuer != Some(true) {
+            let warning = "sasl.oauthbearer.expected.issuer is not set, so tokens of any issuer are accepted; \
+                           set it, or sasl.oauthbearer.allow.unverified.issuer=true";
+            warnings.push(warning.to_owned());
+        }
+        let stores = keys.endpoint.check_stores().err();
+        warnings.extend(stores.map(|error| format!("the JWKS cannot be fetched, so all tokens are rejected: {error}")));
+        warnings
+    }
+
     /// Returns the password of a PLAIN user.
     pub fn password(&self, user: &str) -> Option<String> {
         self.plain.as_ref()?.options.get(&format!("{USER}{user}")).cloned()
@@ -159,15 +181,28 @@ fn token_rules(config: &NodeConfig, listener: &str) -> Result<TokenRules, Settin
     let text = |key: &str| value(key).and_then(Value::as_str).map(str::to_owned);
     let number = |key: &str| value(key).and_then(Value::as_i64).unwrap_or_default();
     let url = text("jwks.endpoint.url").ok_or_else(|| SaslProblem::NoKeys.on(listener))?;
-    let keys = KeySource { url, refresh_ms: number("jwks.endpoint.refresh.ms").max(0).unsigned_abs() };
+    let endpoint = Endpoint {
+        url,
+        tls: LoginOptions::new(&module.options),
+        retry_backoff: duration(value("jwks.endpoint.retry.backoff.ms")).unwrap_or_default(),
+        retry_limit: duration(value("jwks.endpoint.retry.backoff.max.ms")).unwrap_or_default(),
+        ..Endpoint::default()
+    };
+    let keys = KeySource { endpoint, refresh_ms: number("jwks.endpoint.refresh.ms").max(0).unsigned_abs() };
     let rules = SignedTokenRules {
         principal_claim: text("sub.claim.name").unwrap_or_default(),
         scope_claim: text("scope.claim.name").unwrap_or_default(),
         audiences: value("expected.audience").and_then(Value::as_list).unwrap_or_default().to_vec(),
+        allows_any_audience: value("allow.unverified.audience").and_then(Value::as_bool) == Some(true),
         issuer: text("expected.issuer"),
         clock_skew_seconds: number("clock.skew.seconds"),
     };
-    Ok(TokenRules::Signed(keys, rules))
+    Ok(TokenRules::Signed(Box::new(keys), rules))
+}
+
+/// Reads a number of milliseconds.
+pub(crate) fn duration(value: Option<&Value>) -> Option<Duration> {
+    value?.as_i64().map(|ms| Duration::from_millis(ms.max(0).unsigned_abs()))
 }
 
 /// Returns the value of `sasl.oauthbearer.KEY` for a listener.
@@ -215,6 +250,30 @@ mod tests {
     use config::preset;
 
     use super::*;
+
+    #[test]
+    fn doubtful_settings_for_tokens_are_warned_about() {
+        let warnings = |more: &str, options: &str| {
+            let own = "listener.name.plaintext.oauthbearer.sasl";
+            let text = format!(
+                "sasl.enabled.mechanisms=OAUTHBEARER\nsasl.oauthbearer.jwks.endpoint.url=http://127.0.0.1/keys\n\
+                 {own}.jaas.config=x.OAuthBearerLoginModule required {options};\n\
+                 {own}.server.callback.handler.class={}\n{}",
+                SIGNED_TOKENS[0],
+                more.split(' ').map(|setting| format!("sasl.oauthbearer.{setting}\n")).collect::<String>()
+            );
+            let mut settings = preset::single_node();
+            settings.extend(config::parse_properties(&text).unwrap());
+            let config = NodeConfig::from_settings(settings).unwrap();
+            SaslListener::new(&config, "PLAINTEXT").unwrap().warnings(&config, "PLAINTEXT").join("\n")
+        };
+        assert_eq!(warnings("expected.audience=a expected.issuer=i", ""), "");
+        assert_eq!(warnings("allow.unverified.audience=true allow.unverified.issuer=true", ""), "");
+        assert!(warnings("expected.audience=a", "").starts_with("sasl.oauthbearer.expected.issuer is not set"));
+        assert!(warnings("expected.issuer=i", "").starts_with("sasl.oauthbearer.expected.audience is not set"));
+        let absent = warnings("jwks.endpoint.url=https://127.0.0.1/keys", r#"ssl.truststore.location="/absent""#);
+        assert!(absent.contains("/absent: No such file"), "{absent}");
+    }
 
     #[test]
     fn kerberos_needs_the_gssapi_feature() {

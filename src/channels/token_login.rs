@@ -6,8 +6,9 @@ use client::{TokenLogin, TokenSource};
 use config::{NodeConfig, Value};
 use security::Mechanism;
 use security::bearer_login::{RefreshRules, TokenRequest, UnsecuredTokens};
+use tls::https::{Endpoint, LoginOptions};
 
-use crate::sasl_listener::{login_module, oauthbearer_value};
+use crate::sasl_listener::{duration, login_module, oauthbearer_value};
 use crate::{SaslProblem, SettingsError};
 
 /// The configuration key for the class that retrieves tokens. Ottla cannot load Java classes, so it
@@ -27,6 +28,9 @@ pub(crate) fn token_login(config: &NodeConfig, listener: &str) -> Result<TokenLo
     let handler = config.own_listener_value(listener, &format!("oauthbearer.{CALLBACK_HANDLER}"));
     let handler = handler.and_then(Value::as_str).map(|class| class.strip_prefix(PACKAGE).unwrap_or(class));
     let source = match handler {
+        None if module.options.is_empty() => {
+            return Err(invalid(SaslProblem::NoOption(Mechanism::OAuthBearer, "unsecuredLoginStringClaim_sub")));
+        }
         None | Some(".internals.unsecured.OAuthBearerUnsecuredLoginCallbackHandler") => TokenSource::Unsecured(
             UnsecuredTokens::new(&module.options).map_err(SaslProblem::Options).map_err(invalid)?,
         ),
@@ -64,5 +68,16 @@ fn source(config: &NodeConfig, listener: &str, options: &BTreeMap<String, String
     let id = required("client.credentials.client.id", "clientId")?;
     let secret = required("client.credentials.client.secret", "clientSecret")?;
     let request = TokenRequest::new(id, secret, value("scope", "scope"));
-    Ok(TokenSource::Endpoint(url.to_owned(), request))
+    let time = |key: &str| duration(config.listener_value(listener, key));
+    // To Java, 0 means that there is no timeout.
+    let timeout = |key: &str| time(key).filter(|timeout| !timeout.is_zero());
+    let endpoint = Endpoint {
+        url: url.to_owned(),
+        tls: LoginOptions::new(options),
+        retry_backoff: time("sasl.login.retry.backoff.ms").unwrap_or_default(),
+        retry_limit: time("sasl.login.retry.backoff.max.ms").unwrap_or_default(),
+        connect_timeout: timeout("sasl.login.connect.timeout.ms"),
+        read_timeout: timeout("sasl.login.read.timeout.ms"),
+    };
+    Ok(TokenSource::Endpoint(Box::new(endpoint), request))
 }

@@ -43,6 +43,13 @@ pub enum Login {
     Token(Arc<TokenLogin>),
     /// GSSAPI.
     Kerberos(KerberosLogin),
+    /// No credentials are configured, so every login fails. A broker that is alone needs none.
+    Missing {
+        /// The SASL mechanism.
+        mechanism: Mechanism,
+        /// What the configuration lacks.
+        reason: String,
+    },
 }
 
 impl fmt::Debug for Login {
@@ -111,6 +118,7 @@ impl Login {
             Self::Password { mechanism, user, password } => (*mechanism, user.clone(), password.clone()),
             Self::DelegationToken { mechanism, id, hmac } => (*mechanism, id.clone(), hmac.clone()),
             Self::Token(login) => (Mechanism::OAuthBearer, String::new(), login.token().await?),
+            Self::Missing { reason, .. } => return Err(io::Error::new(ErrorKind::PermissionDenied, reason.clone())),
             Self::Kerberos(login) => {
                 let started = kerberos::SaslClient::new(login, host).await;
                 let (client, token) = started.map_err(|error| {
@@ -127,7 +135,9 @@ impl Login {
 
     fn mechanism(&self) -> Mechanism {
         match self {
-            Self::Password { mechanism, .. } | Self::DelegationToken { mechanism, .. } => *mechanism,
+            Self::Password { mechanism, .. }
+            | Self::DelegationToken { mechanism, .. }
+            | Self::Missing { mechanism, .. } => *mechanism,
             Self::Token(_) => Mechanism::OAuthBearer,
             Self::Kerberos(_) => Mechanism::Gssapi,
         }
@@ -139,6 +149,7 @@ impl Login {
             Self::Password { user, .. } | Self::DelegationToken { id: user, .. } => user,
             Self::Token(_) => "the user of the token",
             Self::Kerberos(login) => &login.principal,
+            Self::Missing { .. } => "no user",
         }
     }
 }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use model::Timestamp;
 use parking_lot::Mutex;
 use security::bearer_login::{BearerToken, RefreshRules, TokenRequest, UnsecuredTokens};
+use tls::https::Endpoint;
 use tokio::sync::OwnedMutexGuard;
 use tracing::{info, warn};
 
@@ -19,8 +20,8 @@ pub enum TokenSource {
     Unsecured(UnsecuredTokens),
     /// The path of a token file, which another program keeps up to date.
     File(String),
-    /// The URL of an authorization server's token endpoint, and the request to send to it.
-    Endpoint(String, TokenRequest),
+    /// An authorization server's token endpoint, and the request to send to it.
+    Endpoint(Box<Endpoint>, TokenRequest),
 }
 
 /// The current token. It is fetched lazily, when a connection needs it, so a node can start while the authorization
@@ -97,16 +98,19 @@ impl TokenLogin {
     }
 
     async fn retrieve(&self, now: Timestamp) -> Result<BearerToken, String> {
-        let source = self.source.clone();
-        let retrieved = host::task::blocking(move || match source {
-            TokenSource::Unsecured(tokens) => Ok(tokens.token(now)),
-            TokenSource::File(path) => host::fs::read_to_string(&path).map_err(|error| format!("{path}: {error}")),
-            TokenSource::Endpoint(url, request) => {
-                let response = tls::https::post(&url, &request.authorization, &request.body);
-                response.and_then(|response| TokenRequest::token(&response)).map_err(|error| format!("{url}: {error}"))
+        let token = match self.source.clone() {
+            TokenSource::Unsecured(tokens) => tokens.token(now),
+            TokenSource::File(path) => {
+                let read = move || host::fs::read_to_string(&path).map_err(|error| format!("{path}: {error}"));
+                host::task::blocking(read).await.map_err(|error| error.to_string())??
             }
-        });
-        BearerToken::new(&retrieved.await.map_err(|error| error.to_string())??)
+            TokenSource::Endpoint(endpoint, request) => {
+                let response = endpoint.post(request.authorization, request.body).await;
+                let token = response.and_then(|response| TokenRequest::token(&response));
+                token.map_err(|error| format!("{}: {error}", endpoint.url))?
+            }
+        };
+        BearerToken::new(&token)
     }
 }
 
@@ -150,7 +154,8 @@ mod tests {
         let options = [("unsecuredLoginStringClaim_sub".to_owned(), "node".to_owned())];
         let token = UnsecuredTokens::new(&options.into()).unwrap().token(host::clock::now());
         let current = Mutex::new(Some((BearerToken::new(&token).unwrap(), 0)));
-        let login = Arc::new(TokenLogin { current, ..TokenLogin::new(TokenSource::Endpoint(url, request), rules) });
+        let source = TokenSource::Endpoint(Box::new(Endpoint { url, ..Endpoint::default() }), request);
+        let login = Arc::new(TokenLogin { current, ..TokenLogin::new(source, rules) });
         for _ in 0..2 {
             let found = host::task::timeout(std::time::Duration::from_secs(2), login.token()).await;
             assert_eq!(found.unwrap().unwrap(), token);

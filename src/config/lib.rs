@@ -49,7 +49,7 @@ pub use layers::{Layers, Settings};
 pub use lint::{Finding, FindingKind, lint};
 pub use listeners::Listeners;
 pub use node::{CONSOLE_ENABLE, METRICS_LISTENER, METRICS_NAMING, NodeConfig};
-pub use properties::{decode_properties, parse_override, parse_properties};
+pub use properties::{decode_properties, java_properties, parse_override, parse_properties};
 pub use providers::{Environment, resolve_dynamic, resolve_providers};
 pub use sections::{
     ControllerQuorumConfig, FetchConfig, GroupCoordinatorConfig, KraftConfig, QuotasConfig, ReplicationConfig,

@@ -15,6 +15,12 @@ pub fn decode_properties(bytes: &[u8]) -> String {
     bytes.iter().copied().map(char::from).collect()
 }
 
+/// Returns the names and values of the `-Dname=value` options of a JVM, in their order.
+pub fn java_properties(options: &str) -> impl Iterator<Item = (&str, &str)> {
+    let given = options.split_whitespace().filter_map(|option| option.strip_prefix("-D"));
+    given.map(|property| property.split_once('=').unwrap_or((property, "")))
+}
+
 /// Returns the logical lines: without blank lines, comments and leading white space, and with continued lines joined.
 fn logical_lines(text: &str) -> Vec<String> {
     let mut lines = Vec::new();

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use regex::Regex;
+use java_regex::Pattern;
 
 use crate::synonyms::listener_key;
 use crate::{ConfigError, NodeConfig, Scope, Settings, parse_properties};
@@ -28,7 +28,7 @@ pub trait Environment {
 /// A provider declared in `config.providers`.
 enum Provider {
     /// `EnvVarConfigProvider`: reads environment variables. Holds the pattern of allowed names (`allowlist.pattern`).
-    Env(Option<Regex>),
+    Env(Option<Pattern>),
     /// `FileConfigProvider`: reads a key from a properties file. Holds the allowed directories (`allowed.paths`).
     File(Vec<String>),
     /// `DirectoryConfigProvider`: reads a whole file as the value. Holds the allowed directories (`allowed.paths`).
@@ -89,8 +89,7 @@ fn providers(settings: &Settings) -> Result<BTreeMap<String, Provider>, ConfigEr
         let rule = |why: String| ConfigError::Rule(format!("{PROVIDERS}.{name}.{why}"));
         let provider = match class.strip_prefix(PACKAGE) {
             Some("EnvVarConfigProvider") => {
-                let pattern =
-                    setting("param.allowlist.pattern").map(|it| Regex::new(&format!("^(?:{it})$"))).transpose();
+                let pattern = setting("param.allowlist.pattern").map(|it| Pattern::new(it)).transpose();
                 Provider::Env(pattern.map_err(|error| rule(format!("param.allowlist.pattern: {error}")))?)
             }
             Some("FileConfigProvider") => Provider::File(list(setting("param.allowed.paths"))),
@@ -137,7 +136,8 @@ impl Provider {
         let read = |path: &str| environment.file(path).map_err(|error| format!("{path}: {error}"));
         match self {
             Self::Env(allowed) => {
-                let is_allowed = path.is_empty() && allowed.as_ref().is_none_or(|pattern| pattern.is_match(key));
+                let is_allowed =
+                    path.is_empty() && allowed.as_ref().is_none_or(|pattern| pattern.matches(key) == Ok(true));
                 let value = environment.variable(key).filter(|_| is_allowed);
                 value.ok_or(format!("the environment variable {reference:?} is not set or not allowed"))
             }

@@ -76,7 +76,7 @@ impl ControllerNode {
             authorizer: authorizer(&config).unwrap_or_else(|_| Some(Arc::default())),
             logins: LoginSettings::default(),
             tokens: DelegationTokens::new(&config),
-            json_web_keys: JsonWebKeys::default(),
+            json_web_keys: JsonWebKeys::new(&config, true),
             config,
             addresses,
             cluster_id,

@@ -136,8 +136,14 @@ fn invalid(reason: impl Into<String>) -> TokenRejection {
     TokenRejection::new(reason)
 }
 
-pub(crate) fn decode(part: &str) -> Option<Claims> {
-    serde_json::from_slice(&BASE64.decode(part).ok()?).ok()
+/// Decodes the header or the claims of a token.
+pub fn decode(part: &str) -> Option<Claims> {
+    serde_json::from_slice(&decode_bytes(part)?).ok()
+}
+
+/// Decodes base64url, with or without padding.
+pub fn decode_bytes(text: &str) -> Option<Vec<u8>> {
+    BASE64.decode(text).ok()
 }
 
 /// The rules for the claims of a token whose signature is valid (`BrokerJwtValidator`).
@@ -149,6 +155,8 @@ pub struct SignedTokenRules {
     pub scope_claim: String,
     /// `sasl.oauthbearer.expected.audience`. If empty, tokens that name an audience are rejected.
     pub audiences: Vec<String>,
+    /// `sasl.oauthbearer.allow.unverified.audience`. If `audiences` is empty, tokens may then name any audience.
+    pub allows_any_audience: bool,
     /// `sasl.oauthbearer.expected.issuer`.
     pub issuer: Option<String>,
     /// `sasl.oauthbearer.clock.skew.seconds`.
@@ -182,6 +190,7 @@ impl SignedTokenRules {
 
     fn check_audience(&self, claims: &Claims) -> Result<(), TokenRejection> {
         let audiences = match claim(claims, "aud") {
+            _ if self.audiences.is_empty() && self.allows_any_audience => return Ok(()),
             None if self.audiences.is_empty() => return Ok(()),
             None => return Err(TokenRejection::new("aud is missing")),
             Some(Value::Array(audiences)) => audiences.as_slice(),
@@ -291,6 +300,7 @@ mod tests {
             principal_claim: "sub".into(),
             scope_claim: "scope".into(),
             audiences: vec!["kafka".into()],
+            allows_any_audience: true,
             issuer: Some("idp".into()),
             clock_skew_seconds: 10,
         };
@@ -313,10 +323,9 @@ mod tests {
             claims[key] = value;
             assert!(validate(&claims).is_err(), "{claims}");
         }
-        let without_audiences = SignedTokenRules { audiences: Vec::new(), ..rules.clone() };
-        assert!(
-            without_audiences.validate(valid.as_object().unwrap(), NOW).is_err(),
-            "an unexpected audience should be rejected"
-        );
+        for allows_any_audience in [false, true] {
+            let rules = SignedTokenRules { audiences: Vec::new(), allows_any_audience, ..rules.clone() };
+            assert_eq!(rules.validate(valid.as_object().unwrap(), NOW).is_ok(), allows_any_audience);
+        }
     }
 }

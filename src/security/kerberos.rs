@@ -7,9 +7,8 @@
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
-use regex::{Captures, Regex};
-
-use crate::principal_mapping::expand;
+use java_regex::{Pattern, Replacer};
+use regex::Regex;
 
 /// The Kerberos identity with which this node authenticates itself and verifies clients (`Krb5LoginModule`).
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -52,7 +51,7 @@ pub struct KerberosShortNamer(Vec<Rule>);
 enum Rule {
     /// `DEFAULT`: maps a principal in the default realm to its first component.
     Default,
-    Replace(Replace),
+    Replace(Box<Replace>),
 }
 
 /// `RULE:[components:format](pattern)s/from/to/g/L`.
@@ -63,15 +62,14 @@ struct Replace {
     /// `$0` is the realm, `$1` and `$2` are the components.
     format: String,
     /// Must match the whole formatted name.
-    pattern: Option<Regex>,
+    pattern: Option<Pattern>,
     substitution: Option<Substitution>,
     case: Option<Case>,
 }
 
 #[derive(Clone, Debug)]
 struct Substitution {
-    from: Regex,
-    to: String,
+    replacer: Replacer,
     /// The `g` flag: replace every match, not only the first.
     is_repeated: bool,
 }
@@ -88,8 +86,7 @@ impl KerberosShortNamer {
     /// # Errors
     /// A rule is invalid; the message says which.
     pub fn new(rules: &[String]) -> Result<Self, String> {
-        let parse = |text: &String| Rule::parse(text).ok_or_else(|| format!("Invalid rule: {text}"));
-        rules.iter().map(parse).collect::<Result<_, _>>().map(Self)
+        rules.iter().map(|text| Rule::parse(text)).collect::<Result<_, _>>().map(Self)
     }
 
     /// Returns the short name of a principal such as `alice@EXAMPLE.COM`.
@@ -117,29 +114,25 @@ impl KerberosShortNamer {
 }
 
 impl Rule {
-    fn parse(text: &str) -> Option<Self> {
+    fn parse(text: &str) -> Result<Self, String> {
         static RULE: LazyLock<Option<Regex>> = LazyLock::new(|| {
             let replace = r"RULE:\[(\d*):([^\]]*)\](?:\(([^)]*)\))?(?:s/([^/]*)/([^/]*)/(g)?)?/?(L|U)?";
             Regex::new(&format!("^(?:DEFAULT|{replace})")).ok()
         });
-        let found = RULE.as_ref()?.captures(text).filter(|found| found[0].len() == text.len())?;
+        let invalid = || format!("Invalid rule: {text}");
+        let unusable = |error: java_regex::Error| format!("{text}: {error}");
+        let found = RULE.as_ref().and_then(|rule| rule.captures(text));
+        let found = found.filter(|found| found[0].len() == text.len()).ok_or_else(invalid)?;
         let part = |group| found.get(group).map(|part| part.as_str());
-        let Some(components) = part(1) else { return Some(Self::Default) };
-        let pattern = match part(3) {
-            Some(pattern) => Some(Regex::new(&format!("^(?:{pattern})$")).ok()?),
-            None => None,
-        };
-        let substitution = match part(4) {
-            Some(from) => Some(Substitution {
-                from: Regex::new(from).ok()?,
-                to: part(5).unwrap_or_default().to_owned(),
-                is_repeated: part(6).is_some(),
-            }),
-            None => None,
-        };
+        let Some(components) = part(1) else { return Ok(Self::Default) };
+        let components = components.parse().map_err(|_| invalid())?;
+        let pattern = part(3).map(Pattern::new).transpose().map_err(unusable)?;
+        let replacer = part(4).map(|from| Replacer::new(from, part(5).unwrap_or_default()));
+        let replacer = replacer.transpose().map_err(unusable)?;
+        let substitution = replacer.map(|replacer| Substitution { replacer, is_repeated: part(6).is_some() });
         let case = part(7).map(|case| if case == "L" { Case::Lower } else { Case::Upper });
         let format = part(2).unwrap_or_default().to_owned();
-        Some(Self::Replace(Replace { components: components.parse().ok()?, format, pattern, substitution, case }))
+        Ok(Self::Replace(Box::new(Replace { components, format, pattern, substitution, case })))
     }
 }
 
@@ -150,12 +143,14 @@ impl Replace {
             return Ok(None);
         }
         let mut name = self.formatted(parts)?;
-        if self.pattern.as_ref().is_some_and(|pattern| !pattern.is_match(&name)) {
+        if let Some(pattern) = &self.pattern
+            && !pattern.matches(&name).map_err(|error| error.to_string())?
+        {
             return Ok(None);
         }
-        if let Some(Substitution { from, to, is_repeated }) = &self.substitution {
-            let limit = if *is_repeated { 0 } else { 1 };
-            name = from.replacen(&name, limit, |found: &Captures<'_>| expand(to, found)).into_owned();
+        if let Some(Substitution { replacer, is_repeated }) = &self.substitution {
+            let limit = if *is_repeated { usize::MAX } else { 1 };
+            name = replacer.replace(&name, limit).map_err(|error| error.to_string())?;
         }
         if name.contains(['/', '@']) {
             return Err(format!("Non-simple name {name} after a rule of sasl.kerberos.principal.to.local.rules"));
@@ -198,6 +193,8 @@ mod tests {
             "RULE:[1:$1@$0](.*@OTHER)s/[aeiou]/-/",
             "RULE:[2:$2.$1@$0](.*@CASE)s/@.*///U",
             "RULE:[1:$1](Lower.*)/L",
+            r"RULE:[1:$1](Z.*)s/\W/_/g",
+            "RULE:[1:$1](twice)s/.*/a/g",
             "DEFAULT",
         ];
         let namer = namer(&rules).unwrap();
@@ -209,6 +206,8 @@ mod tests {
             ("user@REALM", "user"),
             ("h/x@CASE", "X.H"),
             ("LowerCase@ANY", "lowercase"),
+            ("Zoé@ANY", "Zo_"),
+            ("twice@ANY", "aa"),
             ("simple", "simple"),
         ] {
             assert_eq!(name(principal).as_deref(), Ok(expected), "{principal}");

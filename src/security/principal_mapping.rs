@@ -4,7 +4,7 @@
 //! RULE:^CN=(.*?),OU=ServiceUsers.*$/$1/L, DEFAULT
 //! ```
 
-use regex::{Captures, Regex};
+use java_regex::{Error, Pattern, Replacer};
 
 /// The rules, in the order in which they are tried.
 #[derive(Clone, Debug)]
@@ -16,10 +16,9 @@ enum Rule {
     Default,
     /// `RULE:pattern/replacement/case`.
     Replace {
-        /// `pattern`, anchored to match the whole name. Decides whether the rule applies.
-        whole: Regex,
-        pattern: Regex,
-        replacement: String,
+        /// Decides whether the rule applies.
+        pattern: Pattern,
+        replacer: Box<Replacer>,
         case: Option<Case>,
     },
 }
@@ -55,13 +54,8 @@ impl SslPrincipalMapper {
                         Some('U') => (Some(Case::Upper), &after[1..]),
                         _ => (None, after),
                     };
-                    let compile = |pattern: &str| Regex::new(pattern).map_err(|error| error.to_string());
-                    let rule = Rule::Replace {
-                        whole: compile(&format!("^(?:{pattern})$"))?,
-                        pattern: compile(pattern)?,
-                        replacement: replacement.to_owned(),
-                        case,
-                    };
+                    let rule = Rule::replace(pattern, replacement, case);
+                    let rule = rule.map_err(|error| format!("RULE:{pattern}/{replacement}/: {error}"))?;
                     (Some(rule), after)
                 }
             };
@@ -77,19 +71,33 @@ impl SslPrincipalMapper {
     }
 
     /// Returns the name of the principal with this distinguished name; `None` if no rule applies.
-    pub fn name(&self, distinguished_name: &str) -> Option<String> {
-        self.0.iter().find_map(|rule| match rule {
-            Rule::Default => Some(distinguished_name.to_owned()),
-            Rule::Replace { whole, .. } if !whole.is_match(distinguished_name) => None,
-            Rule::Replace { pattern, replacement, case, .. } => {
-                let name = pattern.replace_all(distinguished_name, |groups: &Captures<'_>| expand(replacement, groups));
-                Some(match case {
-                    None => name.into_owned(),
-                    Some(Case::Lower) => name.to_lowercase(),
-                    Some(Case::Upper) => name.to_uppercase(),
-                })
-            }
-        })
+    ///
+    /// # Errors
+    /// A rule cannot be evaluated. The client must be rejected: a later rule could give it another name.
+    pub fn name(&self, distinguished_name: &str) -> Result<Option<String>, String> {
+        let mut names = self.0.iter().map(|rule| rule.apply(distinguished_name));
+        names.find_map(Result::transpose).transpose().map_err(|error| error.to_string())
+    }
+}
+
+impl Rule {
+    fn replace(text: &str, replacement: &str, case: Option<Case>) -> Result<Self, Error> {
+        let pattern = Pattern::new(text)?;
+        let replacer = Replacer::new(text, &escape_missing_groups(replacement, pattern.group_count()))?;
+        Ok(Self::Replace { pattern, replacer: Box::new(replacer), case })
+    }
+
+    fn apply(&self, distinguished_name: &str) -> Result<Option<String>, Error> {
+        let Self::Replace { pattern, replacer, case } = self else { return Ok(Some(distinguished_name.to_owned())) };
+        if !pattern.matches(distinguished_name)? {
+            return Ok(None);
+        }
+        let name = replacer.replace(distinguished_name, usize::MAX)?;
+        Ok(Some(match case {
+            None => name,
+            Some(Case::Lower) => name.to_lowercase(),
+            Some(Case::Upper) => name.to_uppercase(),
+        }))
     }
 }
 
@@ -105,39 +113,17 @@ fn until_slash(text: &str) -> Option<(&str, &str)> {
     Some((&text[..at], &text[at + 1..]))
 }
 
-/// Expands references such as `$1` and `${name}`, as Java does: if there is no group 12, `$12` is group 1 followed by a
-/// literal 2. A reference to a group number that does not exist is left unchanged. A named group that does not exist or
-/// did not match expands to an empty string.
-pub(crate) fn expand(replacement: &str, groups: &Captures<'_>) -> String {
-    let mut expanded = String::new();
-    let mut rest = replacement;
-    while let Some(c) = rest.chars().next() {
-        rest = &rest[c.len_utf8()..];
-        if c == '\\' {
-            let next = rest.chars().next();
-            expanded.extend(next);
-            rest = &rest[next.map_or(0, char::len_utf8)..];
-            continue;
-        }
-        if c == '$'
-            && let Some((name, after)) = rest.strip_prefix('{').and_then(|inner| inner.split_once('}'))
-        {
-            expanded.push_str(groups.name(name).map_or("", |group| group.as_str()));
-            rest = after;
-            continue;
-        }
-        let digits = rest.bytes().take_while(u8::is_ascii_digit).count();
-        let exists = |len: &usize| rest[..*len].parse().is_ok_and(|group: usize| group < groups.len());
-        match (1..=digits).rev().find(exists).filter(|_| c == '$') {
-            Some(len) => {
-                let group = rest[..len].parse().ok().and_then(|group| groups.get(group));
-                expanded.push_str(group.map_or("", |group| group.as_str()));
-                rest = &rest[len..];
-            }
-            None => expanded.push(c),
+/// Makes a reference to a group that does not exist a literal (`escapeLiteralBackReferences`). Like Apache Kafka, it
+/// does not allow for the backslashes that it has already inserted.
+fn escape_missing_groups(replacement: &str, group_count: usize) -> String {
+    let original: Vec<char> = replacement.chars().collect();
+    let mut escaped = original.clone();
+    for (at, pair) in original.windows(2).enumerate() {
+        if group_count > 0 && pair[0] == '$' && pair[1].to_digit(10).is_some_and(|group| group as usize > group_count) {
+            escaped.insert(at, '\\');
         }
     }
-    expanded
+    escaped.into_iter().collect()
 }
 
 #[cfg(test)]
@@ -156,23 +142,44 @@ mod tests {
             ("cn=duke,ou=sme", "DUKE"),
             ("O=Org,C=US", "O=Org,C=US"),
         ] {
-            assert_eq!(mapper.name(name).as_deref(), Some(expected));
+            assert_eq!(mapper.name(name).unwrap().as_deref(), Some(expected));
         }
         let mapper = SslPrincipalMapper::new("RULE:^CN=(.*)$/$1-$12\\$1$3/").unwrap();
-        assert_eq!(mapper.name("CN=a").as_deref(), Some("a-a2$1$3"));
-        assert_eq!(mapper.name("O=a"), None);
+        assert_eq!(mapper.name("CN=a").unwrap().as_deref(), Some("a-a2$1$3"));
+        assert_eq!(mapper.name("O=a"), Ok(None));
     }
 
     #[test]
     fn a_replacement_may_refer_to_groups_by_name() {
         let mapper = SslPrincipalMapper::new("RULE:^CN=(?<user>[a-z]+)(?<number>[0-9])?$/${user}-${number}/").unwrap();
-        assert_eq!(mapper.name("CN=alice1").as_deref(), Some("alice-1"));
-        assert_eq!(mapper.name("CN=bob").as_deref(), Some("bob-"));
+        assert_eq!(mapper.name("CN=alice1").unwrap().as_deref(), Some("alice-1"));
+        assert_eq!(mapper.name("CN=bob").unwrap().as_deref(), Some("bob-"));
+    }
+
+    /// The expected names are those of Apache Kafka.
+    #[test]
+    fn rules_are_in_the_dialect_of_java() {
+        let name = |rules: &str| SslPrincipalMapper::new(rules).unwrap().name("CN=José-1.x,OU=Svc");
+        for (rules, expected) in [
+            (r"RULE:^CN=([\w-.é]+),.*$/$1/", "José-1.x"),
+            ("RULE:^CN=(?!admin)([^,]+).*$/$1/", "José-1.x"),
+            (r"RULE:^CN=(\w+).*$/$1/", "Jos"),
+            ("RULE:(?i)cn=JOSÉ.*/other/,DEFAULT", "CN=José-1.x,OU=Svc"),
+            ("RULE:.*/app/", "appapp"),
+            ("RULE:(.*?),.*/$1/", "CN=José-1.x"),
+        ] {
+            assert_eq!(name(rules).unwrap().as_deref(), Some(expected), "{rules}");
+        }
+        for rules in ["RULE:^.*$/$1/,DEFAULT", "RULE:^(.*)$/${user}/,DEFAULT", "RULE:^(.*)$/a$/,DEFAULT"] {
+            assert!(name(rules).is_err(), "{rules} should reject the client");
+        }
+        let error = SslPrincipalMapper::new("DEFAULT,RULE:(?x)a/b/").unwrap_err();
+        assert_eq!(error, "RULE:(?x)a/b/: the flag (?x) is not supported");
     }
 
     #[test]
     fn an_empty_rule_list_matches_nothing_and_invalid_rules_are_rejected() {
-        assert!(SslPrincipalMapper::new("").unwrap().name("CN=a").is_none());
+        assert!(SslPrincipalMapper::new("").unwrap().name("CN=a").unwrap().is_none());
         for rules in
             ["default", "DEFAUL", "DEFAULT/L", "RULE:CN=(.*)", "RULE:a/b/L/U", "RULE:a", "RULE:(/a/", "DEFAULT,x"]
         {

@@ -7,8 +7,9 @@ use host::net::Stream;
 use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, ClientConnection};
 
+use crate::own_keys::KeyExchange;
 use crate::reload::{Loaded, Reloading};
-use crate::settings::Settings;
+use crate::settings::{JavaProperties, Settings, SslSettings};
 use crate::{SharedConfig, TlsError, TlsStream, stores, stream, verifier};
 
 /// The TLS configuration for outgoing connections: the trust store, and the certificate that this node presents.
@@ -16,7 +17,8 @@ use crate::{SharedConfig, TlsError, TlsStream, stores, stream, verifier};
 pub struct ClientTls(Arc<Reloading<ClientConfig>>);
 
 impl ClientTls {
-    /// Reads the `ssl.*` settings for a listener, and its key store and trust store.
+    /// Reads the `ssl.*` settings for a listener, and its key store and trust store. The trust store defaults to the
+    /// system's.
     ///
     /// # Errors
     /// An `ssl.*` setting is missing or invalid, or the key store or trust store cannot be read.
@@ -36,21 +38,26 @@ impl ClientTls {
 }
 
 fn read(settings: &Settings<'_>) -> Result<Loaded<ClientConfig>, TlsError> {
-    let trusted = stores::trusted(settings)?;
-    let trusted = trusted.ok_or_else(|| settings.invalid("there is no ssl.truststore.location"))?;
     let checks_names = settings.text("ssl.endpoint.identification.algorithm").is_some_and(|it| !it.is_empty());
-    let provider = settings.provider()?;
-    let builder =
-        ClientConfig::builder_with_provider(provider.clone()).with_protocol_versions(&settings.protocols()?)?;
-    let verifier = verifier::of_servers(trusted, checks_names, provider.clone())?;
-    let builder = builder.dangerous().with_custom_certificate_verifier(verifier);
-    let entry = stores::key_entry(settings)?;
-    let certificate = entry.as_ref().and_then(|entry| entry.chain.first().cloned());
-    let tls = match entry {
-        Some(entry) => {
-            let resolver = entry.into_resolver(&provider)?;
-            builder.with_client_cert_resolver(resolver)
-        }
+    client_config(settings, checks_names, &JavaProperties::of_process())
+}
+
+pub(crate) fn client_config(
+    settings: &dyn SslSettings,
+    checks_names: bool,
+    java: &JavaProperties,
+) -> Result<Loaded<ClientConfig>, TlsError> {
+    let keys = stores::own_keys(settings)?;
+    let trusted = stores::trusted(settings)?.map_or_else(|| stores::trusted_by_default(settings, java), Ok)?;
+    let mut provider = settings.provider()?;
+    // Only clients offer this slow group: a server would prefer it to faster ones.
+    provider.kx_groups.push(&KeyExchange);
+    let builder = ClientConfig::builder_with_provider(provider.into()).with_protocol_versions(&settings.protocols()?);
+    let builder = builder.map_err(|error| settings.invalid(&error.to_string()))?;
+    let builder = builder.dangerous().with_custom_certificate_verifier(verifier::of_servers(trusted, checks_names));
+    let certificate = keys.as_ref().and_then(|keys| keys.chain().first().cloned());
+    let tls = match keys {
+        Some(keys) => builder.with_client_cert_resolver(Arc::new(keys)),
         None => builder.with_no_client_auth(),
     };
     Ok(Loaded { tls: Arc::new(tls), certificate })

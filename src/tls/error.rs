@@ -9,17 +9,16 @@ pub enum TlsError {
     #[error("{0}")]
     Settings(String),
     /// A file cannot be read.
-    #[error("{path}: {error}")]
+    #[error("{owner}: {path}: {error}")]
     File {
+        /// Whose settings name the file, such as `listener CLIENTS`.
+        owner: String,
         /// The path in the configuration.
         path: String,
         /// The reason.
         error: io::Error,
     },
-    /// A key store or trust store is damaged or in an unknown format, or its password is wrong.
+    /// A key store or trust store is damaged, unsafe or in an unknown format, or its password is wrong.
     #[error("{0}")]
     Store(String),
-    /// The certificate, its key, or a trusted certificate cannot be used.
-    #[error(transparent)]
-    Tls(#[from] rustls::Error),
 }

@@ -1,49 +1,182 @@
-//! A blocking HTTP(S) client, used to fetch OAUTHBEARER tokens, the keys that verify them (JWKS), and schemas.
+//! An HTTP(S) client, used to fetch OAUTHBEARER tokens, the keys that verify them (JWKS), and schemas.
 
-use std::sync::Arc;
+mod connector;
+mod proxy;
+
+use std::io::ErrorKind;
 use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use percent_encoding::percent_decode_str;
-use ureq::Agent;
-use ureq::tls::{RootCerts, TlsConfig};
+use tracing::warn;
+use ureq::config::ConfigBuilder;
+use ureq::http::Response;
+use ureq::typestate::AgentScope;
+use ureq::{Agent, Body};
 
-use crate::settings::cryptography;
+use crate::TlsError;
+use crate::client::client_config;
+use crate::settings::JavaProperties;
+pub use crate::settings::LoginOptions;
 
 /// The maximum size of a response body.
 const MAX_BYTES: u64 = 1 << 20;
 /// The maximum number of characters quoted from an error response.
 const MAX_REASON: usize = 300;
 const TIMEOUT: Duration = Duration::from_secs(10);
+/// The statuses after which a request is not repeated (`HttpJwtRetriever`).
+const FINAL_STATUSES: [u16; 17] = [400, 401, 402, 403, 404, 405, 406, 407, 409, 410, 411, 412, 413, 414, 415, 501, 505];
 
-/// Fetches a document from an `http` or `https` URL. The server's certificate must be trusted by the operating system.
-///
-/// This blocks for up to ten seconds.
-///
-/// # Errors
-/// The request fails, or the document is larger than 1 MiB.
-pub fn fetch(url: &str) -> Result<String, String> {
-    get(url).map_err(|error| error.to_string())
+/// A URL of an authorization server, and how to reach it. As in Java, a proxy is used only if a system property in
+/// `KAFKA_OPTS` names one.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Endpoint {
+    /// An `http` or `https` URL.
+    pub url: String,
+    /// The trust store and the key store. The trust store defaults to the system's.
+    pub tls: LoginOptions,
+    /// The wait after the first failure. It doubles with each further one.
+    pub retry_backoff: Duration,
+    /// The time after which no further attempt starts.
+    pub retry_limit: Duration,
+    /// The time that an attempt has to connect.
+    pub connect_timeout: Option<Duration>,
+    /// The time that an attempt has for the response. Without either timeout, an attempt has ten seconds in all.
+    pub read_timeout: Option<Duration>,
 }
 
-/// Like [`fetch`], but returns `None` for the status 404.
-///
-/// # Errors
-/// As for [`fetch`].
-pub fn fetch_if_exists(url: &str) -> Result<Option<String>, String> {
-    match get(url) {
-        Err(ureq::Error::StatusCode(404)) => Ok(None),
-        other => other.map(Some).map_err(|error| error.to_string()),
+/// A failed request.
+struct Failure {
+    reason: String,
+    /// True if another attempt would fail too.
+    is_final: bool,
+}
+
+impl From<ureq::Error> for Failure {
+    fn from(error: ureq::Error) -> Self {
+        let is_final = match &error {
+            // Errors of TLS and of its settings.
+            ureq::Error::Io(error) => error.kind() == ErrorKind::InvalidData,
+            ureq::Error::BadUri(_) | ureq::Error::Http(_) | ureq::Error::RequireHttpsOnly(_) => true,
+            error => matches!(error, ureq::Error::BodyExceedsLimit(_)),
+        };
+        Self { reason: error.to_string(), is_final }
     }
 }
 
-fn get(url: &str) -> Result<String, ureq::Error> {
-    let request = match split_login(url) {
-        Some((url, authorization)) => agent().get(url).header("Authorization", authorization),
-        None => agent().get(url),
-    };
-    request.call()?.body_mut().with_config().limit(MAX_BYTES).read_to_string()
+impl Endpoint {
+    /// Fetches the document.
+    ///
+    /// # Errors
+    /// The last attempt has failed, or the document is larger than 1 MiB.
+    pub async fn get(&self) -> Result<String, String> {
+        self.with_retries(JavaProperties::of_process(), get).await
+    }
+
+    /// Sends a form with POST, and returns the response body.
+    ///
+    /// # Errors
+    /// As for [`Self::get`].
+    pub async fn post(&self, authorization: String, form: String) -> Result<String, String> {
+        let post = move |agent: &Agent, url: &str| {
+            let request = agent.post(url).header("Accept", "application/json").header("Cache-Control", "no-cache");
+            let request = request.header("Authorization", &authorization);
+            request.content_type("application/x-www-form-urlencoded").send(&form)
+        };
+        self.with_retries(JavaProperties::of_process(), post).await
+    }
+
+    /// Loads the stores that a request would use. Opens no connection.
+    ///
+    /// # Errors
+    /// The URL is an `https` URL, and a store cannot be used.
+    pub fn check_stores(&self) -> Result<(), TlsError> {
+        if is_https(&self.url) {
+            client_config(&self.tls, true, &JavaProperties::of_process()).map(drop)
+        } else {
+            Ok(())
+        }
+    }
+
+    async fn with_retries(
+        &self,
+        java: JavaProperties,
+        request: impl Fn(&Agent, &str) -> Result<Response<Body>, ureq::Error> + Clone + Send + 'static,
+    ) -> Result<String, String> {
+        let config = match self.connect_timeout.or(self.read_timeout) {
+            None => config(&self.url),
+            Some(_) => {
+                let [connect, read] = [self.connect_timeout, self.read_timeout].map(|it| it.unwrap_or(TIMEOUT));
+                let config = config(&self.url).timeout_connect(Some(connect)).timeout_recv_response(Some(read));
+                config.timeout_global(Some(connect + read))
+            }
+        };
+        let config = config.proxy(proxy::for_url(&self.url, &java)?).build();
+        let agent = connector::agent(config, self.tls.clone(), java);
+        let (start, mut backoff) = (host::clock::monotonic(), self.retry_backoff);
+        loop {
+            let (agent, url, request) = (agent.clone(), self.url.clone(), request.clone());
+            let attempt = host::task::blocking(move || body(request(&agent, &url)?)).await;
+            let failure = match attempt.map_err(|error| error.to_string())? {
+                Ok(body) => return Ok(body),
+                Err(failure) => failure,
+            };
+            let wait = backoff.min(self.retry_limit.saturating_sub(Duration::from_millis(start.elapsed_ms())));
+            if failure.is_final || wait.is_zero() {
+                return Err(failure.reason);
+            }
+            if backoff == self.retry_backoff {
+                warn!(
+                    url = self.url,
+                    reason = failure.reason,
+                    "a request to the authorization server failed; retrying"
+                );
+            }
+            host::task::sleep(wait).await;
+            backoff = backoff.saturating_mul(2);
+        }
+    }
+}
+
+/// Fetches a document from an `http` or `https` URL; `None` for the status 404. The system must trust the server's
+/// certificate, and `HTTPS_PROXY` and its like name the proxy. This blocks for up to ten seconds.
+///
+/// # Errors
+/// The request fails, or the document is larger than 1 MiB.
+pub fn fetch_if_exists(url: &str) -> Result<Option<String>, String> {
+    let agent = connector::agent(config(url).build(), LoginOptions::default(), JavaProperties::default());
+    match get(&agent, url).map_err(|error| error.to_string())? {
+        response if response.status() == 404 => Ok(None),
+        response if !response.status().is_success() => Err(format!("http status: {}", response.status().as_u16())),
+        response => body(response).map(Some).map_err(|failure| failure.reason),
+    }
+}
+
+fn is_https(url: &str) -> bool {
+    url.split_once(':').is_some_and(|(scheme, _)| scheme.eq_ignore_ascii_case("https"))
+}
+
+fn config(url: &str) -> ConfigBuilder<AgentScope> {
+    // A redirect must not lead from HTTPS to HTTP.
+    Agent::config_builder().timeout_global(Some(TIMEOUT)).http_status_as_error(false).https_only(is_https(url))
+}
+
+fn get(agent: &Agent, url: &str) -> Result<Response<Body>, ureq::Error> {
+    match split_login(url) {
+        Some((url, authorization)) => agent.get(url).header("Authorization", authorization).call(),
+        None => agent.get(url).call(),
+    }
+}
+
+fn body(mut response: Response<Body>) -> Result<String, Failure> {
+    let body = response.body_mut().with_config().limit(MAX_BYTES).read_to_string()?;
+    let status = response.status();
+    if status.is_success() {
+        return Ok(body);
+    }
+    let quoted: String = body.chars().take(MAX_REASON).collect();
+    Err(Failure { reason: format!("{status} {quoted}"), is_final: FINAL_STATUSES.contains(&status.as_u16()) })
 }
 
 /// Splits a URL with `user:password@` into the rest of it and the header for basic authentication. ureq would send the
@@ -56,71 +189,5 @@ fn split_login(url: &str) -> Option<(String, String)> {
     Some((format!("{scheme}://{}", &rest[login.len() + 1..]), format!("Basic {}", STANDARD.encode(credentials))))
 }
 
-/// Sends a form with POST, and returns the response body. This blocks for up to ten seconds.
-///
-/// # Errors
-/// The server cannot be reached, or responds with an error or with more than 1 MiB.
-pub fn post(url: &str, authorization: &str, form: &str) -> Result<String, String> {
-    let request = agent()
-        .post(url)
-        .header("Accept", "application/json")
-        .header("Authorization", authorization)
-        .header("Cache-Control", "no-cache")
-        .content_type("application/x-www-form-urlencoded")
-        .config()
-        .http_status_as_error(false)
-        .build();
-    let mut response = request.send(form).map_err(|error| error.to_string())?;
-    let body = response.body_mut().with_config().limit(MAX_BYTES).read_to_string();
-    let body = body.map_err(|error| error.to_string())?;
-    match response.status().is_success() {
-        true => Ok(body),
-        false => {
-            let reason: String = body.chars().take(MAX_REASON).collect();
-            Err(format!("{} {reason}", response.status()))
-        }
-    }
-}
-
-fn agent() -> Agent {
-    let tls = TlsConfig::builder()
-        .root_certs(RootCerts::PlatformVerifier)
-        .unversioned_rustls_crypto_provider(Arc::new(cryptography()))
-        .build();
-    Agent::config_builder().timeout_global(Some(TIMEOUT)).tls_config(tls).build().into()
-}
-
 #[cfg(test)]
-mod tests {
-    use std::io::{Read, Write};
-    use std::net::TcpListener;
-
-    use super::*;
-
-    #[test]
-    fn a_login_in_a_url_is_percent_decoded() {
-        let expected = ("https://host:1/a@b".to_owned(), format!("Basic {}", STANDARD.encode("me:p@ss/+")));
-        assert_eq!(split_login("https://me:p%40ss%2F+@host:1/a@b"), Some(expected));
-        assert_eq!(split_login("https://host/a@b"), None);
-    }
-
-    #[test]
-    fn documents_are_fetched_unless_they_are_too_large() {
-        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let url = format!("http://{}/keys", listener.local_addr().unwrap());
-        let server = host::task::spawn_thread("server", move || {
-            for body in ["{}".to_owned(), " ".repeat(MAX_BYTES as usize + 1)] {
-                let (mut client, _) = listener.accept().unwrap();
-                let read = client.read(&mut [0; 4_096]).unwrap();
-                assert!(read > 0);
-                // Ignore write errors: the client disconnects once the body exceeds the size limit.
-                let _ = write!(client, "HTTP/1.1 200 OK\r\ncontent-length: {}\r\n\r\n{body}", body.len());
-            }
-        })
-        .unwrap();
-        assert_eq!(fetch(&url).unwrap(), "{}");
-        assert!(fetch(&url).is_err());
-        server.join().unwrap();
-        assert!(fetch(&url).is_err(), "a fetch should fail once the server has stopped");
-    }
-}
+mod tests;

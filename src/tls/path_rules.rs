@@ -1,24 +1,33 @@
-//! The rules that Java applies to certificate paths and rustls does not (`PKIXValidator`, `EndEntityChecker`).
+//! The rules for certificate paths in which Java differs from rustls (`PKIXValidator`, `EndEntityChecker`).
 //!
 //! rustls treats every trusted certificate as a CA, reads no key usage, and applies name constraints only to subject
-//! alternative names. Each function here returns the reason for a rejection.
+//! alternative names. It also rejects extensions that Java accepts, so those are checked here and hidden from it. Each
+//! check returns the reason for a rejection.
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use x509_cert::Version;
 use x509_cert::certificate::{CertificateInner, Raw};
 use x509_cert::der::Decode;
 use x509_cert::der::asn1::{AnyRef, BitStringRef, ObjectIdentifier};
+use x509_cert::ext::Extension;
 use x509_cert::ext::pkix::name::GeneralName;
 use x509_cert::ext::pkix::{NameConstraints, PolicyConstraints, SubjectAltName};
+
+use crate::distinguished_name::common_name;
+use crate::x509::{Fields, MALFORMED};
 
 /// A certificate, parsed as leniently as Java does: for example, its serial number may exceed 20 bytes.
 pub(crate) type Certificate = CertificateInner<Raw>;
 
-use crate::distinguished_name::common_name;
-
 const KEY_USAGE: ObjectIdentifier = ObjectIdentifier::new_unwrap("2.5.29.15");
 const BASIC_CONSTRAINTS: ObjectIdentifier = ObjectIdentifier::new_unwrap("2.5.29.19");
+const CERTIFICATE_POLICIES: ObjectIdentifier = ObjectIdentifier::new_unwrap("2.5.29.32");
+const POLICY_MAPPINGS: ObjectIdentifier = ObjectIdentifier::new_unwrap("2.5.29.33");
+const POLICY_CONSTRAINTS: ObjectIdentifier = ObjectIdentifier::new_unwrap("2.5.29.36");
+const EXTENDED_KEY_USAGE: ObjectIdentifier = ObjectIdentifier::new_unwrap("2.5.29.37");
+const INHIBIT_ANY_POLICY: ObjectIdentifier = ObjectIdentifier::new_unwrap("2.5.29.54");
 const NETSCAPE_TYPE: ObjectIdentifier = ObjectIdentifier::new_unwrap("2.16.840.1.113730.1.1");
 const EMAIL_ADDRESS: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.2.840.113549.1.9.1");
 
@@ -26,7 +35,10 @@ const EMAIL_ADDRESS: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.2.840.11
 const DIGITAL_SIGNATURE: u8 = 0x80;
 const KEY_CERT_SIGN: u8 = 0x04;
 
-const MALFORMED: &str = "it is malformed";
+/// Extended key usages.
+const ANY_PURPOSE: ObjectIdentifier = ObjectIdentifier::new_unwrap("2.5.29.37.0");
+const SERVER_AUTH: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.3.6.1.5.5.7.3.1");
+const CLIENT_AUTH: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.3.6.1.5.5.7.3.2");
 
 /// The side of a connection, with its bit in the Netscape certificate type.
 #[derive(Clone, Copy)]
@@ -35,20 +47,43 @@ pub(crate) enum Role {
     Server = 0x40,
 }
 
+/// The place of a certificate in a path.
+#[derive(Clone, Copy)]
+pub(crate) enum Position {
+    Leaf,
+    Issuer,
+}
+
 pub(crate) fn parse(certificate: &[u8]) -> Result<Certificate, &'static str> {
-    Certificate::from_der(certificate).map_err(|_| MALFORMED)
+    let certificate = Certificate::from_der(certificate).map_err(|_| MALFORMED)?;
+    let (mut seen, has_version_3) = (BTreeSet::new(), certificate.tbs_certificate().version() == Version::V3);
+    let is_valid = extensions(&certificate).all(|extension| has_version_3 && seen.insert(extension.extn_id));
+    if is_valid { Ok(certificate) } else { Err(MALFORMED) }
+}
+
+/// Returns the extensions that are left to rustls.
+pub(crate) fn unchecked_extensions(certificate: &Certificate, position: Position) -> impl Iterator<Item = &Extension> {
+    let checked = match position {
+        // A peer's own certificate may be marked as a CA.
+        Position::Leaf => [EXTENDED_KEY_USAGE, BASIC_CONSTRAINTS, NETSCAPE_TYPE].to_vec(),
+        Position::Issuer => [EXTENDED_KEY_USAGE, POLICY_CONSTRAINTS].to_vec(),
+    };
+    // Any policy is accepted, so policies matter only if a CA requires one, and such a CA is rejected.
+    let irrelevant = [CERTIFICATE_POLICIES, POLICY_MAPPINGS, INHIBIT_ANY_POLICY];
+    extensions(certificate).filter(move |it| !checked.contains(&it.extn_id) && !irrelevant.contains(&it.extn_id))
 }
 
 /// Checks that a certificate of the trust store may issue others. Version 1 has no extensions that could say so, and
 /// counts as a CA.
 pub(crate) fn check_anchor(anchor: &[u8]) -> Result<(), &'static str> {
+    Fields::parse(anchor)?.public_key()?;
     let anchor = parse(anchor)?;
     if anchor.tbs_certificate().version() == Version::V1 { Ok(()) } else { check_ca(&anchor) }
 }
 
 /// Checks that a certificate that the peer sent may be in the path of `leaf`.
-pub(crate) fn check_intermediate(intermediate: &[u8], leaf: &Certificate) -> Result<(), &'static str> {
-    let intermediate = parse(intermediate)?;
+pub(crate) fn check_intermediate(intermediate: &[u8], leaf: &Certificate, role: Role) -> Result<(), &'static str> {
+    let intermediate = parse_for(intermediate, role)?;
     check_ca(&intermediate)?;
     let fields = intermediate.tbs_certificate();
     // Policies are not evaluated, so a CA that demands one is rejected.
@@ -65,7 +100,8 @@ pub(crate) fn check_intermediate(intermediate: &[u8], leaf: &Certificate) -> Res
 }
 
 /// Checks that a certificate may identify this side of a connection.
-pub(crate) fn check_leaf(leaf: &Certificate, role: Role) -> Result<(), &'static str> {
+pub(crate) fn check_leaf(leaf: &[u8], role: Role) -> Result<(), &'static str> {
+    let leaf = &parse_for(leaf, role)?;
     if !allows(leaf, KEY_USAGE, DIGITAL_SIGNATURE) {
         return Err("its key usage lacks digitalSignature");
     }
@@ -73,6 +109,24 @@ pub(crate) fn check_leaf(leaf: &Certificate, role: Role) -> Result<(), &'static 
         return Err("its Netscape certificate type does not allow this use");
     }
     Ok(())
+}
+
+/// Parses a certificate of a peer's chain, and checks its algorithms and its extended key usage.
+fn parse_for(certificate: &[u8], role: Role) -> Result<Certificate, &'static str> {
+    let fields = Fields::parse(certificate)?;
+    fields.public_key()?;
+    fields.signature_algorithm()?;
+    let certificate = parse(certificate)?;
+    let (needed, reason) = match role {
+        Role::Client => (CLIENT_AUTH, "its extended key usage lacks clientAuth"),
+        Role::Server => (SERVER_AUTH, "its extended key usage lacks serverAuth"),
+    };
+    let is_allowed = extension(&certificate, EXTENDED_KEY_USAGE).is_none_or(|value| {
+        // Compare bytes: `ObjectIdentifier` cannot hold some of the long identifiers that Windows CAs use.
+        let is_sufficient = |purpose: &AnyRef<'_>| [&needed, &ANY_PURPOSE].map(AnyRef::from).contains(purpose);
+        Vec::<AnyRef<'_>>::from_der(value).is_ok_and(|purposes| purposes.iter().any(is_sufficient))
+    });
+    if is_allowed { Ok(certificate) } else { Err(reason) }
 }
 
 fn check_ca(certificate: &Certificate) -> Result<(), &'static str> {
@@ -87,8 +141,12 @@ fn check_ca(certificate: &Certificate) -> Result<(), &'static str> {
     Ok(())
 }
 
+fn extensions(certificate: &Certificate) -> impl Iterator<Item = &Extension> {
+    certificate.tbs_certificate().extensions().into_iter().flatten()
+}
+
 fn extension(certificate: &Certificate, id: ObjectIdentifier) -> Option<&[u8]> {
-    let found = certificate.tbs_certificate().extensions()?.iter().find(|extension| extension.extn_id == id);
+    let found = extensions(certificate).find(|extension| extension.extn_id == id);
     found.map(|extension| extension.extn_value.as_bytes())
 }
 

@@ -10,7 +10,7 @@ use config::NodeConfig;
 use host::fs::FileStamp;
 use rustls::pki_types::CertificateDer;
 
-use crate::settings::Settings;
+use crate::settings::{Settings, SslSettings};
 use crate::{TlsError, distinguished_name, stores, subject_alternative_names};
 
 /// The node's current configuration, swapped at each dynamic change.
@@ -95,7 +95,7 @@ impl<T: Send + Sync + 'static> Reloading<T> {
 
     fn read_compatible(&self, settings: &Settings<'_>, before: &Loaded<T>) -> Result<Loaded<T>, TlsError> {
         let loaded = (self.read)(settings)?;
-        is_compatible(settings, before, &loaded).map_err(|reason| settings.invalid(reason))?;
+        is_compatible(settings, before, &loaded).map_err(|reason| settings.invalid(&reason))?;
         Ok(loaded)
     }
 
@@ -168,7 +168,10 @@ mod tests {
         static READS: AtomicI64 = AtomicI64::new(0);
         fn read(_: &Settings<'_>) -> Result<Loaded<i64>, TlsError> {
             match READS.fetch_add(1, Relaxed) {
-                1 => Err(TlsError::File { path: "store".into(), error: std::io::ErrorKind::PermissionDenied.into() }),
+                1 => {
+                    let error = std::io::ErrorKind::PermissionDenied.into();
+                    Err(TlsError::File { owner: "listener TLS".into(), path: "store".into(), error })
+                }
                 number => Ok(Loaded { tls: Arc::new(number), certificate: None }),
             }
         }

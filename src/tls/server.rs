@@ -2,13 +2,15 @@
 
 use std::io;
 use std::sync::Arc;
+use std::time::Duration;
 
 use config::{NodeConfig, Value};
 use host::net::Stream;
+use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::{ServerConfig, ServerConnection};
 
 use crate::reload::{Loaded, Reloading};
-use crate::settings::Settings;
+use crate::settings::{JavaProperties, Settings, SslSettings};
 use crate::{SharedConfig, TlsError, TlsStream, stores, stream, verifier};
 
 /// The TLS configuration of a listener: its certificate, and the trust store for client certificates.
@@ -44,11 +46,27 @@ impl ServerTls {
     }
 }
 
-fn read(settings: &Settings<'_>) -> Result<Loaded<ServerConfig>, TlsError> {
-    let entry = stores::key_entry(settings)?.ok_or_else(|| settings.invalid("there is no ssl.keystore.location"))?;
-    let provider = settings.provider()?;
-    let builder =
-        ServerConfig::builder_with_provider(provider.clone()).with_protocol_versions(&settings.protocols()?)?;
+/// Checks that other nodes would trust a listener that has no trust store (compare `SslEngineValidator`). Otherwise a
+/// forgotten trust store would show only when replication fails.
+///
+/// # Errors
+/// The listener has no trust store, and the system does not trust its certificate.
+pub fn check_default_trust(config: &NodeConfig, listener: &str) -> Result<(), TlsError> {
+    let settings = Settings { config, listener };
+    let (None, Some(keys)) = (stores::trusted(&settings)?, stores::own_keys(&settings)?) else { return Ok(()) };
+    let trusted = stores::trusted_by_default(&settings, &JavaProperties::of_process())?;
+    let now = UnixTime::since_unix_epoch(Duration::from_millis(host::clock::now().0.unsigned_abs()));
+    verifier::check_server(trusted, keys.chain(), now).map_err(|error| {
+        let reason = "there is no ssl.truststore.location, and the system does not trust this node's certificate";
+        settings.invalid(&format!("{reason}: {error}"))
+    })
+}
+
+pub(crate) fn read(settings: &Settings<'_>) -> Result<Loaded<ServerConfig>, TlsError> {
+    let keys = stores::own_keys(settings)?.ok_or_else(|| settings.invalid("there is no ssl.keystore.location"))?;
+    let builder = ServerConfig::builder_with_provider(settings.provider()?.into());
+    let builder = builder.with_protocol_versions(&settings.protocols()?);
+    let builder = builder.map_err(|error| settings.invalid(&error.to_string()))?;
     let client_auth = match settings.config.listeners.protocol(settings.listener).has_sasl() {
         // On SASL_SSL listeners, ignore `ssl.client.auth` unless it has the listener's prefix, as Kafka does
         // (`ChannelBuilders.create`).
@@ -58,16 +76,17 @@ fn read(settings: &Settings<'_>) -> Result<Loaded<ServerConfig>, TlsError> {
     let builder = match client_auth.unwrap_or("none") {
         "none" => builder.with_no_client_auth(),
         client_auth => {
-            let trusted = stores::trusted(settings)?;
-            let trusted = trusted.ok_or_else(|| settings.invalid("ssl.client.auth needs a trust store"))?;
-            builder.with_client_cert_verifier(verifier::of_clients(
-                trusted,
-                client_auth == "required",
-                provider.clone(),
-            )?)
+            let trusted = stores::trusted(settings)?.map_or_else(|| trusted_by_default(settings), Ok)?;
+            builder.with_client_cert_verifier(verifier::of_clients(trusted, client_auth == "required"))
         }
     };
-    let certificate = entry.chain.first().cloned();
-    let resolver = entry.into_resolver(&provider)?;
-    Ok(Loaded { tls: Arc::new(builder.with_cert_resolver(resolver)), certificate })
+    let certificate = keys.chain().first().cloned();
+    Ok(Loaded { tls: Arc::new(builder.with_cert_resolver(Arc::new(keys))), certificate })
+}
+
+fn trusted_by_default(settings: &Settings<'_>) -> Result<Vec<CertificateDer<'static>>, TlsError> {
+    let trusted = stores::trusted_by_default(settings, &JavaProperties::of_process())?;
+    let warning = "ssl.client.auth has no trust store, so every CA of the default trust store can admit clients";
+    stores::warn_once(format!("{}: {warning}", settings.owner()));
+    Ok(trusted)
 }

@@ -1,5 +1,6 @@
 //! Handshakes and transfers between client and server, with key stores written by OpenSSL and Java 17's `keytool`.
 
+pub(crate) mod forms;
 mod paths;
 
 use std::io::IoSlice;
@@ -83,10 +84,11 @@ fn invalid_configurations_are_rejected() {
         (&[("ssl.keystore.type", "PEM"), ("ssl.keystore.location", "broker.pem")], "no ssl.key.password"),
         (&[P12[1], ("ssl.keystore.location", "missing")], "No such file"),
         (&[P12[0], P12[1], ("ssl.enabled.protocols", "TLSv1")], "ssl.enabled.protocols"),
-        (&[P12[0], P12[1], ("ssl.client.auth", "required")], "needs a trust store"),
+        (&[P12[0], P12[1], TRUST[1], ("ssl.client.auth", "required")], "trust store is not specified"),
+        (&[P12[1], ("ssl.keystore.location", "broker.pem")], "is not a JKS, JCEKS or DER-encoded PKCS#12 file"),
     ] {
         let error = ServerTls::new(&config(settings), "TLS").unwrap_err().to_string();
-        assert!(error.contains(reason), "{settings:?}: {error}");
+        assert!(error.starts_with("listener TLS: ") && error.contains(reason), "{settings:?}: {error}");
     }
 }
 
@@ -203,18 +205,6 @@ async fn a_changed_certificate_is_used_without_a_restart() {
     // certificate. The handshake should then fail, because the client trusts only the new certificate.
     write_certificate(&server_file, "somebody else");
     assert!(presented_certificate().await.is_err());
-}
-
-#[tokio::test]
-async fn a_node_can_present_an_x509_v1_certificate_but_rejects_one_from_a_peer() {
-    let v1 = config(&[("ssl.keystore.type", "PEM"), ("ssl.keystore.location", "version1.pem"), TRUST[0], TRUST[1]]);
-    let (server, client) = (ServerTls::new(&v1, "TLS").unwrap(), ClientTls::new(&v1, "TLS").unwrap());
-    let error = connect(&server, &client, "localhost").await.1.unwrap_err().to_string();
-    assert!(error.contains("X.509 version 1"), "{error}");
-    let required = config(&[P12[0], P12[1], TRUST[0], TRUST[1], ("ssl.client.auth", "required")]);
-    let server = ServerTls::new(&required, "TLS").unwrap();
-    let error = connect(&server, &client, "localhost").await.0.unwrap_err().to_string();
-    assert!(error.contains("X.509 version 1"), "{error}");
 }
 
 #[tokio::test]

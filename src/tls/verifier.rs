@@ -1,23 +1,23 @@
 //! Certificate verification. As in Java, a peer's certificate is accepted if it is in the trust store, even if it is
 //! marked as a CA. Self-signed certificates from `openssl req -x509` are marked that way.
 //!
-//! For any other certificate, rustls searches for a path. It is given only the issuers that [`path_rules`] permits.
+//! For any other certificate, rustls searches for a path. It is given only the issuers that [`path_rules`] permits,
+//! and gets all certificates as [`StandIns`].
 
 use std::sync::Arc;
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
-use rustls::crypto::{CryptoProvider, WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
-use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
 use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, RootCertStore, SignatureScheme};
-use x509_cert::Version;
 use x509_cert::der::{Decode, Encode};
 use x509_cert::ext::pkix::NameConstraints;
 
 use crate::distinguished_name::{distinguished_name, fallback_host_name};
 use crate::path_rules::{self, Certificate, Role};
+use crate::signatures::handshake_schemes;
+use crate::stand_in::{self, StandIns};
+use crate::x509::Fields;
 
 /// The certificates of a trust store.
 #[derive(Debug)]
@@ -26,8 +26,7 @@ struct Trust {
     /// The subjects of `certificates`. They tell a client which of its certificates to present.
     subjects: Vec<DistinguishedName>,
     /// The certificates that may issue others.
-    anchors: Arc<RootCertStore>,
-    algorithms: WebPkiSupportedAlgorithms,
+    anchors: RootCertStore,
 }
 
 /// Verifies the certificates of clients.
@@ -35,8 +34,6 @@ struct Trust {
 struct ClientVerifier {
     trust: Trust,
     is_required: bool,
-    /// Searches for a path to an anchor; `None` if there are no anchors.
-    paths: Option<Arc<dyn ClientCertVerifier>>,
 }
 
 /// Verifies the certificates of other nodes.
@@ -48,92 +45,96 @@ struct ServerVerifier {
 }
 
 /// Returns the verifier for client certificates. A client certificate is optional unless `is_required`.
-pub(crate) fn of_clients(
-    trusted: Vec<CertificateDer<'static>>,
-    is_required: bool,
-    provider: Arc<CryptoProvider>,
-) -> Result<Arc<dyn ClientCertVerifier>, Error> {
-    let trust = Trust::new(trusted, &provider)?;
-    let build = || WebPkiClientVerifier::builder_with_provider(trust.anchors.clone(), provider).build();
-    let paths = (!trust.anchors.is_empty()).then(build).transpose();
-    let paths = paths.map_err(|error| Error::General(error.to_string()))?;
-    Ok(Arc::new(ClientVerifier { trust, is_required, paths }))
+pub(crate) fn of_clients(trusted: Vec<CertificateDer<'static>>, is_required: bool) -> Arc<dyn ClientCertVerifier> {
+    Arc::new(ClientVerifier { trust: Trust::new(trusted), is_required })
 }
 
 /// Returns the verifier for server certificates, used when connecting to other nodes.
-pub(crate) fn of_servers(
+pub(crate) fn of_servers(trusted: Vec<CertificateDer<'static>>, checks_names: bool) -> Arc<dyn ServerCertVerifier> {
+    Arc::new(ServerVerifier { trust: Trust::new(trusted), checks_names })
+}
+
+/// Checks a server's certificate, which is followed by its issuers, for any host name.
+pub(crate) fn check_server(
     trusted: Vec<CertificateDer<'static>>,
-    checks_names: bool,
-    provider: Arc<CryptoProvider>,
-) -> Result<Arc<dyn ServerCertVerifier>, Error> {
-    Ok(Arc::new(ServerVerifier { trust: Trust::new(trusted, &provider)?, checks_names }))
+    chain: &[CertificateDer<'_>],
+    now: UnixTime,
+) -> Result<(), Error> {
+    let (certificate, intermediates) = chain.split_first().ok_or(Error::NoCertificatesPresented)?;
+    Trust::new(trusted).verify(certificate, intermediates, Role::Server, now)
 }
 
-/// Returns the parsed certificate if it has X.509 version 1, which rustls cannot verify.
-pub(crate) fn version_1(certificate: &CertificateDer<'_>) -> Option<Certificate> {
-    Certificate::from_der(certificate).ok().filter(|it| it.tbs_certificate().version() == Version::V1)
+fn rejected(reason: &str) -> Error {
+    Error::General(format!("the peer's certificate is rejected: {reason}"))
 }
 
-fn version_1_error() -> Error {
-    let reason = "the peer's certificate has X.509 version 1, which is not supported: issue it again as version 3, \
-                  for example with a subjectAltName in `openssl x509 -req -extfile`";
-    Error::General(reason.to_owned())
+/// Verifies that a peer has the private key of its certificate.
+fn verify_handshake(
+    message: &[u8],
+    certificate: &[u8],
+    signature: &DigitallySignedStruct,
+    is_tls13: bool,
+) -> Result<HandshakeSignatureValid, Error> {
+    let key = Fields::parse(certificate).and_then(|fields| fields.public_key()).map_err(rejected)?;
+    let algorithm = key.handshake_algorithm(signature.scheme, is_tls13);
+    match algorithm.is_some_and(|algorithm| key.has_signed(algorithm, message, signature.signature())) {
+        true => Ok(HandshakeSignatureValid::assertion()),
+        false => Err(CertificateError::BadSignature.into()),
+    }
 }
 
 impl Trust {
-    fn new(certificates: Vec<CertificateDer<'static>>, provider: &CryptoProvider) -> Result<Self, Error> {
+    fn new(certificates: Vec<CertificateDer<'static>>) -> Self {
         let (mut all, mut anchors) = (RootCertStore::empty(), RootCertStore::empty());
-        for certificate in &certificates {
-            all.add(certificate.clone())?;
-            if path_rules::check_anchor(certificate).is_ok() {
-                anchors.add(certificate.clone())?;
-            }
+        all.add_parsable_certificates(certificates.iter().cloned());
+        for certificate in certificates.iter().filter(|it| path_rules::check_anchor(it).is_ok()) {
+            // A certificate that cannot be added issues no others.
+            let _ = stand_in::add_anchor(&mut anchors, certificate);
         }
-        let algorithms = provider.signature_verification_algorithms;
-        Ok(Self { certificates, subjects: all.subjects(), anchors: anchors.into(), algorithms })
+        Self { certificates, subjects: all.subjects(), anchors }
     }
 
-    /// Verifies a peer's certificate. `find_path` searches for a path through the intermediates that it is given.
+    /// Verifies a peer's certificate.
     fn verify(
         &self,
         certificate: &CertificateDer<'_>,
         intermediates: &[CertificateDer<'_>],
         role: Role,
         now: UnixTime,
-        find_path: impl FnOnce(&[CertificateDer<'_>]) -> Result<(), Error>,
     ) -> Result<(), Error> {
-        let rejected = |reason| Error::General(format!("the peer's certificate is rejected: {reason}"));
         let leaf = path_rules::parse(certificate).map_err(rejected)?;
-        if leaf.tbs_certificate().version() == Version::V1 {
-            return Err(version_1_error());
-        }
         if self.certificates.contains(certificate) {
             return check_validity(&leaf, now);
         }
-        path_rules::check_leaf(&leaf, role).map_err(rejected)?;
-        let is_permitted = |issuer: &&CertificateDer<'_>| path_rules::check_intermediate(issuer, &leaf).is_ok();
-        let permitted: Vec<_> = intermediates.iter().filter(is_permitted).cloned().collect();
-        find_path(&permitted).map_err(|error| match error {
+        path_rules::check_leaf(certificate, role).map_err(rejected)?;
+        let issuers = intermediates.iter().map(|issuer| &issuer[..]);
+        let permitted = issuers.filter(|issuer| path_rules::check_intermediate(issuer, &leaf, role).is_ok());
+        StandIns::new(certificate, permitted)?.find_path(&self.anchors, now).map_err(|error| match error {
             Error::InvalidCertificate(CertificateError::UnknownIssuer) => {
-                self.unfit_issuer(&leaf, intermediates).unwrap_or(error)
+                self.unfit_issuer(&leaf, intermediates, role).unwrap_or(error)
             }
             error => error,
         })
     }
 
     /// Explains a missing path, if the peer's chain names an issuer that [`path_rules`] does not permit.
-    fn unfit_issuer(&self, leaf: &Certificate, intermediates: &[CertificateDer<'_>]) -> Option<Error> {
+    fn unfit_issuer(&self, leaf: &Certificate, intermediates: &[CertificateDer<'_>], role: Role) -> Option<Error> {
         let explain = |issuer: &[u8], reason: &str| {
             Some(Error::General(format!(
                 "{} may not issue the peer's certificate: {reason}",
                 distinguished_name(issuer)?
             )))
         };
-        let sent = intermediates.iter().find_map(|it| explain(it, path_rules::check_intermediate(it, leaf).err()?));
-        sent.or_else(|| {
+        let unfit = |it: &CertificateDer<'_>| explain(it, path_rules::check_intermediate(it, leaf, role).err()?);
+        // A root that the peer has sent counts only if it is in the trust store, whatever its form.
+        let is_root = |it: &CertificateDer<'_>| Fields::parse(it).is_ok_and(|fields| fields.issuer == fields.subject);
+        intermediates.iter().filter(|it| !is_root(it)).find_map(unfit).or_else(|| {
             let top = intermediates.last().and_then(|it| path_rules::parse(it).ok());
             let name = top.as_ref().unwrap_or(leaf).tbs_certificate().issuer().to_der().ok()?;
-            let (anchor, _) = self.certificates.iter().zip(&self.subjects).find(|(_, it)| it.as_ref() == name)?;
+            let is_named = |it: &&CertificateDer<'_>| {
+                Fields::parse(it).is_ok_and(|fields| fields.subject.to_der().is_ok_and(|subject| subject == name))
+            };
+            let anchor = self.certificates.iter().find(is_named)?;
             explain(anchor, path_rules::check_anchor(anchor).err()?)
         })
     }
@@ -154,13 +155,17 @@ impl Trust {
             Some(domain) => host.split_once('.').is_some_and(|(_, rest)| rest.eq_ignore_ascii_case(domain)),
             None => host.eq_ignore_ascii_case(&common_name),
         };
-        // Reject the match if any CA has name constraints. rustls does not apply them to common names, so such a CA
-        // could otherwise issue a certificate for any host.
+        // Reject the match if a CA that may be in the path has name constraints. rustls does not apply them to common
+        // names, so such a CA could otherwise issue a certificate for any host.
         let is_unconstrained = |issuer: &CertificateDer<'_>| {
             Certificate::from_der(issuer)
                 .is_ok_and(|it| matches!(it.tbs_certificate().get_extension::<NameConstraints>(), Ok(None)))
         };
-        is_match && intermediates.iter().all(is_unconstrained) && self.certificates.iter().all(is_unconstrained)
+        let chain = || std::iter::once(certificate).chain(intermediates).filter_map(|it| Fields::parse(it).ok());
+        let mut constrained = self.anchors.roots.iter().filter(|anchor| anchor.name_constraints.is_some());
+        is_match
+            && intermediates.iter().all(is_unconstrained)
+            && !constrained.any(|anchor| chain().any(|it| it.issuer.value() == &anchor.subject[..]))
     }
 }
 
@@ -188,10 +193,7 @@ impl ClientCertVerifier for ClientVerifier {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        self.trust.verify(certificate, intermediates, Role::Client, now, |permitted| {
-            let paths = self.paths.as_ref().ok_or(CertificateError::UnknownIssuer)?;
-            paths.verify_client_cert(certificate, permitted, now).map(drop)
-        })?;
+        self.trust.verify(certificate, intermediates, Role::Client, now)?;
         Ok(ClientCertVerified::assertion())
     }
 
@@ -201,7 +203,7 @@ impl ClientCertVerifier for ClientVerifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls12_signature(message, certificate, signature, &self.trust.algorithms)
+        verify_handshake(message, certificate, signature, false)
     }
 
     fn verify_tls13_signature(
@@ -210,11 +212,11 @@ impl ClientCertVerifier for ClientVerifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls13_signature(message, certificate, signature, &self.trust.algorithms)
+        verify_handshake(message, certificate, signature, true)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.trust.algorithms.supported_schemes()
+        handshake_schemes()
     }
 }
 
@@ -228,12 +230,9 @@ impl ServerCertVerifier for ServerVerifier {
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
         let trust = &self.trust;
-        trust.verify(certificate, intermediates, Role::Server, now, |permitted| {
-            let parsed = ParsedCertificate::try_from(certificate)?;
-            verify_server_cert_signed_by_trust_anchor(&parsed, &trust.anchors, permitted, now, trust.algorithms.all)
-        })?;
+        trust.verify(certificate, intermediates, Role::Server, now)?;
         if self.checks_names && !trust.matches_common_name(certificate, intermediates, name) {
-            verify_server_name(&ParsedCertificate::try_from(certificate)?, name)?;
+            StandIns::new(certificate, std::iter::empty())?.check_name(name)?;
         }
         Ok(ServerCertVerified::assertion())
     }
@@ -244,7 +243,7 @@ impl ServerCertVerifier for ServerVerifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls12_signature(message, certificate, signature, &self.trust.algorithms)
+        verify_handshake(message, certificate, signature, false)
     }
 
     fn verify_tls13_signature(
@@ -253,10 +252,10 @@ impl ServerCertVerifier for ServerVerifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls13_signature(message, certificate, signature, &self.trust.algorithms)
+        verify_handshake(message, certificate, signature, true)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.trust.algorithms.supported_schemes()
+        handshake_schemes()
     }
 }

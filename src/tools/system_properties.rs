@@ -30,9 +30,7 @@ impl SystemProperties {
 
     /// Parses the options of a JVM. The last value of a property counts.
     pub fn parse(options: &str) -> Self {
-        let given = options.split_whitespace().filter_map(|option| option.strip_prefix("-D"));
-        let given = given.map(|property| property.split_once('=').unwrap_or((property, "")));
-        let all = [("/", "/"), ("file.separator", "/")].into_iter().chain(given);
+        let all = [("/", "/"), ("file.separator", "/")].into_iter().chain(config::java_properties(options));
         Self(all.map(|(name, value)| (name.to_owned(), value.to_owned())).collect())
     }
 

@@ -5,10 +5,12 @@ use std::sync::Arc;
 use anyhow::anyhow;
 use arc_swap::ArcSwap;
 use channels::{SaslListener, principal_mapper};
+use client::Login;
 use config::NodeConfig;
 use host::task::BoxFuture;
 use replicas::replica_selector;
 use tls::{ServerTls, SharedConfig};
+use tracing::warn;
 
 use crate::metrics;
 
@@ -27,15 +29,25 @@ pub fn check_config(config: &NodeConfig) -> BoxFuture<'_, anyhow::Result<()>> {
             if listener.protocol.has_sasl() {
                 let sasl = SaslListener::new(config, &listener.name)?;
                 sasl.check_files().await.map_err(|error| anyhow!("listener {}: {error}", listener.name))?;
+                for warning in sasl.warnings(config, &listener.name) {
+                    warn!("listener {}: {warning}", listener.name);
+                }
             }
             if listener.protocol.has_tls() {
-                principal_mapper(config, &listener.name)?;
+                principal_mapper(config, &listener.name)
+                    .map_err(|error| anyhow!("listener {}: {error}", listener.name))?;
                 ServerTls::new(&shared, &listener.name)?;
             }
         }
         channels::controller_channel(&shared)?;
         if config.is_broker {
-            channels::inter_broker_channel(&shared)?;
+            let channel = channels::inter_broker_channel(&shared)?;
+            if channel.tls.is_some() {
+                tls::check_default_trust(config, &config.listeners.inter_broker)?;
+            }
+            if let Some(Login::Missing { reason, .. }) = channel.login {
+                warn!("{reason}, so this broker cannot connect to other brokers");
+            }
         }
         Ok(())
     })

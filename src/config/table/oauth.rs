@@ -53,8 +53,12 @@ keys! {
         "Maximum backoff between attempts to fetch the JWKS.";
     "sasl.oauthbearer.clock.skew.seconds" Int "30" any(), Low ReadOnly,
         "Maximum difference between the provider's clock and the broker's.";
+    "sasl.oauthbearer.allow.unverified.audience" Boolean "false" any(), Medium ReadOnly,
+        "Permits a JWKS endpoint without sasl.oauthbearer.expected.audience.";
     "sasl.oauthbearer.expected.audience" List "" list(), High ReadOnly,
         "Accepted audiences. A token's aud claim must contain at least one of them.";
+    "sasl.oauthbearer.allow.unverified.issuer" Boolean "false" any(), Medium ReadOnly,
+        "Permits a JWKS endpoint without sasl.oauthbearer.expected.issuer.";
     "sasl.oauthbearer.expected.issuer" String null any(), High ReadOnly,
         "Issuer that a token must name.";
 }

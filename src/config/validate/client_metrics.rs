@@ -1,5 +1,7 @@
 //! Validation of client metrics subscriptions (`ClientMetricsConfigs.validate`, KIP-714).
 
+use java_regex::{Error, Pattern};
+
 use super::check_names;
 use crate::layers::{Resolved, Settings};
 use crate::{AlterConfigError, Scope};
@@ -28,13 +30,13 @@ pub fn validate_client_metrics_configs(configs: &Settings) -> Result<(), AlterCo
         )));
     }
     for pattern in resolved.list("match") {
-        let mut parts = pattern.split('=');
-        let valid = match (parts.next(), parts.next(), parts.next()) {
-            (Some(name), Some(value), None) => MATCHED.contains(&name.trim()) && balanced(value.trim()),
-            _ => false,
-        };
-        if !valid {
-            return Err(AlterConfigError::config(format!("Illegal client matching pattern: {pattern}")));
+        let illegal =
+            |more: &str| AlterConfigError::config(format!("Illegal client matching pattern: {pattern}{more}"));
+        let [name, value] = pattern.split('=').map(str::trim).collect::<Vec<_>>()[..] else { return Err(illegal("")) };
+        match Pattern::new(value) {
+            Ok(_) if MATCHED.contains(&name) && !value.is_empty() => {}
+            Ok(_) | Err(Error::Invalid(_)) => return Err(illegal("")),
+            Err(error) => return Err(illegal(&format!(": {error}"))),
         }
     }
     Ok(())
@@ -49,20 +51,3 @@ static MATCHED: &[&str] = &[
     "client_source_address",
     "client_source_port",
 ];
-
-/// Roughly checks the syntax of a regular expression without compiling it. Returns false if it is empty, has unbalanced
-/// brackets, starts with `*`, `+` or `?`, or ends with a lone backslash.
-fn balanced(pattern: &str) -> bool {
-    let mut open = Vec::new();
-    let mut chars = pattern.chars();
-    while let Some(c) = chars.next() {
-        match c {
-            '\\' if chars.next().is_none() => return false,
-            '(' | '[' if open.last() != Some(&'[') => open.push(c),
-            ')' if open.last() != Some(&'[') && open.pop().is_none() => return false,
-            ']' if open.last() == Some(&'[') => drop(open.pop()),
-            _ => {}
-        }
-    }
-    !pattern.is_empty() && open.is_empty() && !pattern.starts_with(['*', '+', '?'])
-}

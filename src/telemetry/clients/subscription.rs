@@ -1,7 +1,7 @@
 //! Client metrics subscriptions (`ClientMetricsConfigs`). Each is the configuration of one CLIENT_METRICS resource.
 
+use java_regex::Pattern;
 use model::Uuid;
-use regex::Regex;
 
 /// The client attributes that subscriptions match on (`ClientMetricsInstanceMetadata`).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -26,7 +26,7 @@ pub struct Subscription {
     /// `interval.ms`: the time between two pushes.
     pub interval_ms: i32,
     /// `match`: the selectors, as (client attribute, pattern text, compiled regex). The text is kept to detect changes.
-    patterns: Vec<(String, String, Regex)>,
+    patterns: Vec<(String, String, Pattern)>,
 }
 
 impl PartialEq for Subscription {
@@ -46,7 +46,7 @@ impl Subscription {
     pub fn new(metrics: Vec<String>, interval_ms: i32, matches: &[String]) -> Result<Self, String> {
         let pattern = |entry: &String| {
             let (name, text) = entry.split_once('=').ok_or_else(|| entry.clone())?;
-            let regex = Regex::new(&format!("^(?:{})$", text.trim())).map_err(|_| entry.clone())?;
+            let regex = Pattern::new(text.trim()).map_err(|_| entry.clone())?;
             Ok((name.trim().to_owned(), text.trim().to_owned(), regex))
         };
         let patterns = matches.iter().map(pattern).collect::<Result<_, String>>()?;
@@ -55,14 +55,17 @@ impl Subscription {
 
     /// Returns true if the subscription matches this client.
     pub(super) fn matches(&self, instance_id: Uuid, client: &ClientInfo) -> bool {
-        self.patterns.iter().all(|(name, _, pattern)| match name.as_str() {
-            "client_instance_id" => pattern.is_match(&instance_id.to_string()),
-            "client_id" => pattern.is_match(&client.client_id),
-            "client_software_name" => pattern.is_match(&client.software_name),
-            "client_software_version" => pattern.is_match(&client.software_version),
-            "client_source_address" => pattern.is_match(&client.address),
-            "client_source_port" => pattern.is_match(&client.port.to_string()),
-            _ => false,
+        self.patterns.iter().all(|(name, _, pattern)| {
+            let matches = |text: &str| pattern.matches(text) == Ok(true);
+            match name.as_str() {
+                "client_instance_id" => matches(&instance_id.to_string()),
+                "client_id" => matches(&client.client_id),
+                "client_software_name" => matches(&client.software_name),
+                "client_software_version" => matches(&client.software_version),
+                "client_source_address" => matches(&client.address),
+                "client_source_port" => matches(&client.port.to_string()),
+                _ => false,
+            }
         })
     }
 }

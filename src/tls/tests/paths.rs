@@ -112,6 +112,52 @@ async fn a_certificate_is_accepted_only_for_its_purposes() {
 }
 
 #[tokio::test]
+async fn an_extended_key_usage_restricts_a_certificate_and_those_below_it() {
+    use rcgen::ExtendedKeyUsagePurpose::{Any, ClientAuth, CodeSigning, ServerAuth};
+    let root = ca("root", None, |_| {});
+    for (usage, expected) in
+        [(ClientAuth, [true, false]), (ServerAuth, [false, true]), (CodeSigning, [false; 2]), (Any, [true; 2])]
+    {
+        let restricted = ca("ca", Some(&root), |it| it.extended_key_usages = vec![usage.clone()]);
+        assert_eq!(accepted(&root, &restricted).await, expected, "{usage:?}");
+        assert_eq!(accepted(&root, &leaf("peer", &restricted)).await, expected, "{usage:?}");
+    }
+}
+
+#[tokio::test]
+async fn rustls_still_checks_what_is_left_to_it() {
+    let root = ca("root", None, |_| {});
+    let last_ca = ca("last", Some(&root), |it| it.is_ca = IsCa::Ca(BasicConstraints::Constrained(0)));
+    let marked = ca("marked", Some(&last_ca), |_| {});
+    assert_eq!(accepted(&root, &marked).await, [true; 2]);
+    let mut unknown = CustomExtension::from_oid_content(&[1, 2, 3, 4], vec![5, 0]);
+    unknown.set_criticality(true);
+    let second_usage = CustomExtension::from_oid_content(&[2, 5, 29, 37], vec![0x30, 0]);
+    let constraints = Some(NameConstraints {
+        permitted_subtrees: vec![GeneralSubtree::DnsName("team.test".into())],
+        excluded_subtrees: Vec::new(),
+    });
+    let team = ca("team", Some(&root), |it| it.name_constraints = constraints);
+    let names = vec![rcgen::SanType::DnsName("other.test".try_into().unwrap())];
+    let outsider = party("peer", Some(&team), |it| it.subject_alt_names = names);
+    assert_eq!(accepted(&team, &outsider).await, [false; 2]);
+    let twice = party("peer", Some(&root), |it| {
+        (it.extended_key_usages, it.custom_extensions) =
+            (vec![rcgen::ExtendedKeyUsagePurpose::Any], vec![second_usage]);
+    });
+    for (name, peer) in [
+        ("a path that is too long", leaf("admin", &marked)),
+        ("an unknown critical extension", party("peer", Some(&root), |it| it.custom_extensions = vec![unknown])),
+        ("an extension that is repeated", twice),
+        ("a name outside the constraints", outsider),
+        ("an expired CA", leaf("peer", &ca("ca", Some(&root), |it| it.not_after = rcgen::date_time_ymd(2000, 1, 1)))),
+        ("a CA with the root's name", leaf("peer", &ca("root", None, |_| {}))),
+    ] {
+        assert_eq!(accepted(&root, &peer).await, [false; 2], "{name}");
+    }
+}
+
+#[tokio::test]
 async fn the_name_constraints_of_an_intermediate_ca_apply_to_the_subject() {
     let root = ca("root", None, |_| {});
     let constraints = NameConstraints {

@@ -27,7 +27,7 @@ pub fn build(mut client: Settings, java_options: &str) -> Result<ChannelBuilder,
     let prefix = listener_prefix(&client);
     let node = NodeConfig::from_settings(node_settings(client)?).map_err(|error| error.to_string());
     let channel = node.and_then(|node| {
-        channels::inter_broker_channel(&Arc::new(ArcSwap::from_pointee(node))).map_err(|error| error.to_string())
+        channels::client_channel(&Arc::new(ArcSwap::from_pointee(node))).map_err(|error| error.to_string())
     });
     channel.map_err(|message| {
         let own_names = [format!("{prefix}."), "listener.name.client.".to_owned(), format!("listener {LISTENER}: ")];

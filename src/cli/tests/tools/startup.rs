@@ -120,11 +120,46 @@ fn check_config_refuses_what_serve_refuses() {
         ("ottla.metrics.naming=prometheus".to_owned(), "prometheus is unknown"),
         (protocols("SSL", "PLAINTEXT"), "there is no ssl.keystore.location"),
         (protocols("SASL_PLAINTEXT", "PLAINTEXT") + plain, "plain.sasl.jaas.config is not set"),
-        (protocols("SASL_PLAINTEXT", "PLAINTEXT") + &without_login("plaintext"), "has no username"),
         (protocols("PLAINTEXT", "SASL_PLAINTEXT") + &without_login("controller"), "has no username"),
     ] {
         Setup::new(&settings).assert_refused(reason);
     }
+}
+
+#[test]
+fn a_broker_that_is_alone_needs_no_login_of_its_own() {
+    let setup = Setup::new(&format!(
+        "listener.security.protocol.map=PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT\n\
+         sasl.enabled.mechanisms=PLAIN\nsasl.mechanism.inter.broker.protocol=PLAIN\n\
+         listener.name.plaintext.plain.sasl.jaas.config={PLAIN} user_alice=\"a\";"
+    ));
+    let node = setup.start().unwrap();
+    assert!(setup.logs_in(&node, "alice", "a") && !setup.logs_in(&node, "", ""));
+    assert!(setup.log().contains("has no username, so this broker cannot connect to other brokers"), "{}", setup.log());
+}
+
+#[test]
+fn without_a_trust_store_the_system_says_whom_to_trust() {
+    let forms = concat!(env!("CARGO_MANIFEST_DIR"), "/../tls/testdata/forms");
+    let setup = Setup::new(&format!(
+        "listener.security.protocol.map=PLAINTEXT:SSL,CONTROLLER:PLAINTEXT\n\
+         ssl.keystore.type=PEM\nssl.keystore.location={forms}/p521-sha256.pem"
+    ));
+    let trusting = |form: &str, arguments: &[&str]| {
+        let mut command = setup.command(arguments);
+        command.env("SSL_CERT_FILE", format!("{forms}/{form}.pem")).env_remove("SSL_CERT_DIR").output().unwrap()
+    };
+    // p521.pem contains the node's CA.
+    assert!(trusting("p521", &["check-config", "server.properties"]).status.success());
+    let findings = String::from_utf8(trusting("version1", &["check-config", "server.properties"]).stdout).unwrap();
+    assert!(findings.contains("the system does not trust this node's certificate"), "{findings}");
+
+    let started = Setup { kafka_opts: format!("-Djavax.net.ssl.trustStore={forms}/several.jceks"), ..Setup::new("") };
+    started.write("server.properties", &fs::read_to_string(setup.dir.path().join("server.properties")).unwrap());
+    let node = started.start().unwrap();
+    setup.write("client.properties", "security.protocol=SSL\nssl.endpoint.identification.algorithm=");
+    let connect = ["cluster", "id", "-b", &node.address, "--command-config", "client.properties"];
+    assert_eq!(["p521", "version1"].map(|form| trusting(form, &connect).status.success()), [true, false]);
 }
 
 #[test]

@@ -1,0 +1,126 @@
+//! Lets rustls search for a path through certificates that Java accepts and rustls would not parse or verify.
+//!
+//! rustls gets a stand-in for each certificate: version 3, with the same names, validity and extensions, less those
+//! that [`path_rules`](crate::path_rules) checks. It builds the path, and checks validity, path lengths, name
+//! constraints and critical extensions.
+//!
+//! The key of a stand-in is the whole key info of its original, and its signature is its position in the chain. So
+//! when rustls asks [`StandIns`] to verify a signature, that of the original is verified with the issuer's real key.
+
+use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
+use rustls::pki_types::{
+    AlgorithmIdentifier, CertificateDer, InvalidSignature, ServerName, SignatureVerificationAlgorithm, UnixTime,
+};
+use rustls::server::ParsedCertificate;
+use rustls::{CertificateError, Error, RootCertStore};
+use x509_cert::der::asn1::{AnyRef, BitStringRef};
+use x509_cert::der::{self, Decode, Encode, Tag, TagNumber};
+
+use crate::path_rules::{self, Position};
+use crate::x509::{self, Fields};
+
+/// The algorithm of all keys and signatures of stand-ins: the object identifier 2.999, which is reserved for examples.
+const PLACEHOLDER: &[u8] = &[6, 2, 0x88, 0x37];
+const VERSION_3: &[u8] = &[0xa0, 3, 2, 1, 2];
+
+/// The stand-ins of a peer's certificate and of its possible issuers, in this order.
+#[derive(Debug)]
+pub(crate) struct StandIns<'a> {
+    certificates: Vec<CertificateDer<'static>>,
+    /// The signed part of each stand-in, with the original.
+    originals: Vec<(Vec<u8>, Fields<'a>)>,
+}
+
+/// Adds the stand-in of a trusted CA.
+pub(crate) fn add_anchor(anchors: &mut RootCertStore, certificate: &CertificateDer<'_>) -> Result<(), Error> {
+    let fields = Fields::parse(certificate).map_err(|_| CertificateError::BadEncoding)?;
+    let key_info = key_info(&fields).map_err(|_| CertificateError::BadEncoding)?;
+    anchors.add(certificate.clone())?;
+    if let Some(added) = anchors.roots.last_mut() {
+        added.subject_public_key_info = key_info.into();
+    }
+    Ok(())
+}
+
+impl<'a> StandIns<'a> {
+    pub(crate) fn new(leaf: &'a [u8], issuers: impl Iterator<Item = &'a [u8]>) -> Result<Self, Error> {
+        let mut all = Self { certificates: Vec::new(), originals: Vec::new() };
+        all.push(leaf, Position::Leaf).ok_or(CertificateError::BadEncoding)?;
+        for issuer in issuers {
+            all.push(issuer, Position::Issuer).ok_or(CertificateError::BadEncoding)?;
+        }
+        Ok(all)
+    }
+
+    fn push(&mut self, original: &'a [u8], position: Position) -> Option<()> {
+        let (fields, parsed) = (Fields::parse(original).ok()?, path_rules::parse(original).ok()?);
+        let extensions = path_rules::unchecked_extensions(&parsed, position).map(|extension| extension.to_der());
+        let signed = signed_part(&fields, &extensions.collect::<der::Result<Vec<_>>>().ok()?.concat()).ok()?;
+        let index = BitStringRef::from_bytes(&[u8::try_from(self.originals.len()).ok()?]).ok()?.to_der().ok()?;
+        let certificate = sequence(&[&signed[..], &sequence(PLACEHOLDER).ok()?, &index].concat()).ok()?;
+        self.certificates.push(certificate.into());
+        self.originals.push((signed, fields));
+        Some(())
+    }
+
+    /// Searches for a path from the peer's certificate to one of `anchors`, which [`add_anchor`] has filled.
+    pub(crate) fn find_path(&self, anchors: &RootCertStore, now: UnixTime) -> Result<(), Error> {
+        // Stand-ins have no extended key usage, so the search for servers serves for clients too.
+        verify_server_cert_signed_by_trust_anchor(&self.leaf()?, anchors, &self.certificates[1..], now, &[self])
+    }
+
+    /// Checks that the alternative names of the peer's certificate include a host.
+    pub(crate) fn check_name(&self, name: &ServerName<'_>) -> Result<(), Error> {
+        verify_server_name(&self.leaf()?, name)
+    }
+
+    fn leaf(&self) -> Result<ParsedCertificate<'_>, Error> {
+        ParsedCertificate::try_from(&self.certificates[0])
+    }
+}
+
+impl SignatureVerificationAlgorithm for StandIns<'_> {
+    fn verify_signature(&self, key_info: &[u8], message: &[u8], signature: &[u8]) -> Result<(), InvalidSignature> {
+        let [index] = *signature else { return Err(InvalidSignature) };
+        let (signed, original) = self.originals.get(usize::from(index)).ok_or(InvalidSignature)?;
+        let key = AnyRef::from_der(key_info).ok().and_then(|key_info| x509::public_key(key_info).ok());
+        match signed == message && key.is_some_and(|key| original.is_signed_by(&key)) {
+            true => Ok(()),
+            false => Err(InvalidSignature),
+        }
+    }
+
+    fn public_key_alg_id(&self) -> AlgorithmIdentifier {
+        AlgorithmIdentifier::from_slice(PLACEHOLDER)
+    }
+
+    fn signature_alg_id(&self) -> AlgorithmIdentifier {
+        AlgorithmIdentifier::from_slice(PLACEHOLDER)
+    }
+}
+
+fn signed_part(original: &Fields<'_>, extensions: &[u8]) -> der::Result<Vec<u8>> {
+    let mut fields = vec![
+        VERSION_3.to_vec(),
+        original.serial_number.to_der()?,
+        sequence(PLACEHOLDER)?,
+        original.issuer.to_der()?,
+        original.validity.to_der()?,
+        original.subject.to_der()?,
+        sequence(&key_info(original)?)?,
+    ];
+    if !extensions.is_empty() {
+        let tag = Tag::ContextSpecific { constructed: true, number: TagNumber(3) };
+        fields.push(AnyRef::new(tag, &sequence(extensions)?)?.to_der()?);
+    }
+    sequence(&fields.concat())
+}
+
+/// Returns the content of a stand-in's `SubjectPublicKeyInfo`.
+fn key_info(original: &Fields<'_>) -> der::Result<Vec<u8>> {
+    Ok([sequence(PLACEHOLDER)?, BitStringRef::from_bytes(&original.key_info.to_der()?)?.to_der()?].concat())
+}
+
+fn sequence(content: &[u8]) -> der::Result<Vec<u8>> {
+    AnyRef::new(Tag::Sequence, content)?.to_der()
+}
