@@ -24,7 +24,7 @@ use crate::crash::node_failures::replicas;
 use crate::crash::node_failures::state::{self, Partitions};
 use crate::crash::node_failures::test_run::TestRun;
 use crate::crash::node_failures::timeline::{RequestKind, Timeline};
-use crate::crash::node_failures::{balance, mixed};
+use crate::crash::node_failures::{balance, mixed, voters};
 use crate::kit::Stopwatch;
 use crate::kit::broker::Kind;
 use crate::kit::jars::Release;
@@ -75,6 +75,14 @@ pub fn entries() -> Vec<Entry> {
             far_apart::run(harness.options.against, &harness.folder(name)?, partitions)
         }),
         Entry::isolated(format!("cluster mixed under kafka, {SECURE}"), mixed).tier(Tier::All),
+        Entry::isolated("cluster voters grow and are replaced", |harness, name| {
+            voters::grow_and_replace(&harness.folder(name)?, &mut Dice::seeded())
+        })
+        .tier(Tier::All),
+        Entry::isolated("cluster voters from kafka and back", |harness, name| {
+            voters::take_over_and_give_back(&harness.folder(name)?)
+        })
+        .tier(Tier::All),
     ]
 }
 

@@ -24,6 +24,7 @@ mod transactions;
 mod truncated;
 mod unavailable;
 pub mod upgrade;
+pub mod voters;
 
 use std::collections::BTreeMap;
 use std::path::Path;

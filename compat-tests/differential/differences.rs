@@ -113,11 +113,6 @@ pub const LISTED: &[Difference] = &[
                  in v1.",
     },
     Difference {
-        step: r"^three: UpdateFeatures v[12] the quorum kind ",
-        line: r"",
-        reason: "Ottla cannot upgrade a static quorum to a dynamic one (KIP-853).",
-    },
-    Difference {
         step: r"^controller: FetchSnapshot v[01] (one that|another|an epoch)",
         line: r"",
         reason: "Ottla returns a partition-level error for a missing snapshot; Apache Kafka fails with \

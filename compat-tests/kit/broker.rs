@@ -108,9 +108,11 @@ impl Node {
             Kind::Ottla => Command::new(self.program()?),
         };
         command.args(["format", "-t", &self.layout.cluster_id, "-c"]).arg(self.properties());
-        if self.layout.quorum == Quorum::Dynamic {
-            command.arg("--standalone");
-        }
+        command.args(match self.layout.quorum {
+            Quorum::Dynamic => Some("--standalone"),
+            Quorum::Joining => Some("--no-initial-controllers"),
+            Quorum::Static => None,
+        });
         if kind == Kind::Kafka {
             command.args(self.layout.release.format_options());
         }

@@ -11,6 +11,8 @@ pub enum Quorum {
     /// Dynamic quorum (KIP-853): `controller.quorum.bootstrap.servers`. The voters are in the metadata log, which is
     /// formatted with `--standalone`.
     Dynamic,
+    /// A dynamic quorum that other nodes have founded: the log is formatted with `--no-initial-controllers`.
+    Joining,
     /// Static quorum: `controller.quorum.voters`.
     Static,
 }
@@ -100,7 +102,7 @@ impl Layout {
             ("controller.listener.names", "CONTROLLER".to_owned()),
             ("listener.security.protocol.map", protocols),
             match self.quorum {
-                Quorum::Dynamic => ("controller.quorum.bootstrap.servers", controller_address),
+                Quorum::Dynamic | Quorum::Joining => ("controller.quorum.bootstrap.servers", controller_address),
                 Quorum::Static => ("controller.quorum.voters", format!("{id}@{controller_address}")),
             },
             ("log.dirs", dirs.join(",")),

@@ -19,6 +19,8 @@ use kafka_protocol::messages::{
 };
 use wire::committed_offsets::{OffsetCommit, OffsetFetch};
 use wire::log_dirs::DescribeLogDirs as DescribeLogDirsRequest;
+use wire::messages::add_raft_voter::AddRaftVoterRequest;
+use wire::messages::remove_raft_voter::RemoveRaftVoterRequest;
 use wire::txn_markers::WriteTxnMarkersRequest;
 
 use crate::node::Node;
@@ -73,6 +75,8 @@ wire::apis!(Node {
     AlterPartitionReassignments(AlterPartitionReassignmentsRequest) 0..=1;
     ListPartitionReassignments(ListPartitionReassignmentsRequest) 0..=0;
     OffsetDelete(OffsetDeleteRequest) 0..=0;
+    AddRaftVoter(AddRaftVoterRequest) 0..=1;
+    RemoveRaftVoter(RemoveRaftVoterRequest) 0..=0;
     DescribeQuorum(DescribeQuorumRequest) 0..=2, throttle time |_, _| {};
     UpdateFeatures(UpdateFeaturesRequest) 0..=2;
     DescribeCluster(DescribeClusterRequest) 0..=2;

@@ -101,8 +101,11 @@ pub struct Format {
     /// Makes this node the only initial voter of a dynamic quorum.
     #[arg(long, short)]
     pub standalone: bool,
+    /// Lists the initial voters of a dynamic quorum, comma separated. Give each of them the same list.
+    #[arg(long, short = 'I', value_name = "ID@HOST:PORT:DIRECTORY-ID,...", conflicts_with = "standalone")]
+    pub initial_controllers: Option<String>,
     /// Formats a node that joins a quorum which exists, or which controller.quorum.voters names. This is the default.
-    #[arg(long, short = 'N', conflicts_with = "standalone")]
+    #[arg(long, short = 'N', conflicts_with_all = ["standalone", "initial_controllers"])]
     pub no_initial_controllers: bool,
     /// Sets all features to their levels in a release of Apache Kafka, such as `4.1` or `4.1-IV1`.
     #[arg(long, short = 'r', value_name = "VERSION")]

@@ -37,7 +37,8 @@ pub fn format(args: Format) -> Result<(), Failure> {
         users.push(user.map_err(|reason| Failure::InvalidUsage(anyhow!("--add-scram: {reason}")))?);
     }
     let (standalone, ignore_formatted) = (args.standalone, args.ignore_formatted);
-    let options = FormatOptions { standalone, ignore_formatted, features, users };
+    let options =
+        FormatOptions { standalone, initial_controllers: args.initial_controllers, ignore_formatted, features, users };
     let messages = broker::format(&config, &cluster_id, options).context("formatting failed")?;
     for line in messages {
         serve::print_ready(&line);

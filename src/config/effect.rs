@@ -105,7 +105,6 @@ const IGNORED: &[(&str, &str)] = &[
     ("group.coordinator.cached.buffer.max.bytes", NO_LINGER),
     ("controller.quorum.append.linger.ms", NO_LINGER),
     ("metadata.max.idle.interval.ms", "an idle controller writes no records"),
-    ("controller.quorum.auto.join.enable", "adding voters at runtime is not supported"),
     ("transaction.abort.timed.out.transaction.cleanup.interval.ms", "each transaction has its own timer"),
     ("transaction.two.phase.commit.enable", "two-phase commit is not supported"),
     ("unstable.", FOR_TESTS),

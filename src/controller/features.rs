@@ -11,6 +11,26 @@ use crate::configs::MIN_ISR;
 use crate::eligible_leader_replicas::clear_where_led;
 use crate::{ApiError, Controller, Decision, FeatureUpdate, Reply, UpdateFeatures, UpgradeType};
 
+/// Returns the error of a request that fails because one feature cannot get `level`.
+pub fn invalid_feature_update(feature: &str, level: i16, why: &str) -> ApiError {
+    for_all_features(invalid_update(feature, level, why))
+}
+
+fn invalid_update(feature: &str, level: i16, why: &str) -> ApiError {
+    ApiError::new(
+        ErrorCode::InvalidUpdateVersion,
+        format!("Invalid update version {level} for feature {feature}. {why}"),
+    )
+}
+
+fn for_all_features(error: ApiError) -> ApiError {
+    let why = error.message.unwrap_or_default();
+    ApiError::new(
+        error.code,
+        format!("The update failed for all features since the following feature had an error: {why}"),
+    )
+}
+
 impl Controller {
     /// Applies all updates, or none if one of them is invalid.
     pub(crate) fn update_features(&self, image: &Image, request: UpdateFeatures) -> Decision {
@@ -24,13 +44,7 @@ impl Controller {
             }
             match self.update_feature(image, &request, update) {
                 Ok(record) => records.extend(record),
-                Err(error) => {
-                    let why = error.message.unwrap_or_default();
-                    let message =
-                        format!("The update failed for all features since the following feature had an error: {why}");
-                    let error = ApiError::new(error.code, message);
-                    return Decision::reply(Reply::UpdateFeatures(Err(error)));
-                }
+                Err(error) => return Decision::reply(Reply::UpdateFeatures(Err(for_all_features(error)))),
             }
         }
         if let Some(update) = request.updates.iter().rfind(|update| update.name == ELR_VERSION) {
@@ -55,12 +69,7 @@ impl Controller {
         update: &FeatureUpdate,
     ) -> Result<Option<Record>, ApiError> {
         let (name, level) = (update.name.as_str(), update.level);
-        let reject = |why: String| {
-            Err(ApiError::new(
-                ErrorCode::InvalidUpdateVersion,
-                format!("Invalid update version {level} for feature {name}. {why}"),
-            ))
-        };
+        let reject = |why: String| Err(invalid_update(name, level, &why));
         if update.kind == UpgradeType::Unknown {
             return reject("The controller does not support the given upgrade type.".to_owned());
         }
@@ -82,13 +91,11 @@ impl Controller {
         }
         match name {
             MetadataVersion::FEATURE => check_metadata_version(current, update)?,
-            KRAFT_VERSION if level != current && update.kind == UpgradeType::Upgrade => {
-                return reject("This controller cannot change the version of the quorum itself.".to_owned());
-            }
-            KRAFT_VERSION if level != current => {
+            KRAFT_VERSION if level < current => {
                 return reject("Can't downgrade the version of this feature.".to_owned());
             }
-            // The level is unchanged. Write a no-op record anyway, so that the response waits for a quorum commit.
+            // The quorum raises the level, in a control record. Write a no-op record, so that the response waits for a
+            // commit even if the level is unchanged.
             KRAFT_VERSION if update.kind == UpgradeType::Upgrade => return Ok(Some(NoOpRecord::default().into())),
             KRAFT_VERSION => return Ok(None),
             name if Feature::named(name).is_none() => return reject(format!("Feature {name} not found.")),

@@ -57,6 +57,7 @@ pub use bootstrap::default_features;
 pub use configs::altered_configs;
 pub use delegation_tokens::{ChangeDelegationToken, CreateDelegationToken};
 pub use event::*;
+pub use features::invalid_feature_update;
 pub use model::ApiError;
 pub use partition_quota::has_partition_quotas;
 pub use reassignment::list_reassignments;

@@ -101,7 +101,7 @@ impl ControllerNode {
         handle_own(self, &self.own_session, request).await
     }
 
-    /// Returns true if this node is a voter of the quorum.
+    /// Returns true if this node has the controller role: it is a voter, or can become one.
     pub fn is_voter(&self) -> bool {
         self.quorum.is_some()
     }
@@ -144,18 +144,18 @@ impl ControllerNode {
         self.config.node_id
     }
 
-    /// Returns a controller's address. Looks first among the configured and discovered addresses, then in the quorum's
-    /// voter records, then in the controller's registration.
+    /// Returns a controller's address. Looks first at where the quorum reaches it, then among the configured and
+    /// discovered addresses, then in the quorum's voter records, then in the controller's registration.
     pub fn address_of(&self, controller: NodeId) -> Option<(String, u16)> {
-        if let Some(address) = self.addresses.of(controller) {
+        let in_use = self.quorum.as_ref().and_then(|quorum| quorum.address_of(controller));
+        if let Some(address) = in_use.or_else(|| self.addresses.of(controller)) {
             return Some(address);
         }
         let listener = &*self.own_session.listener;
         let recorded = self.quorum.iter().flat_map(|quorum| quorum.dynamic_voters());
-        let recorded = recorded.filter(|voter| voter.id == controller).flat_map(|voter| &voter.endpoints);
-        let mut recorded = recorded.filter(|endpoint| endpoint.listener == listener);
-        if let Some(endpoint) = recorded.next() {
-            return Some((endpoint.host.clone(), endpoint.port));
+        let mut recorded = recorded.filter(|voter| voter.id == controller).flat_map(|voter| voter.endpoints);
+        if let Some(endpoint) = recorded.find(|endpoint| endpoint.listener == listener) {
+            return Some((endpoint.host, endpoint.port));
         }
         let image = self.image();
         let registered = &image.controllers.get(&controller)?.end_points;

@@ -60,7 +60,7 @@ pub enum StartError {
     /// openraft failed to start.
     #[error("the quorum failed to start: {0}")]
     Raft(String),
-    /// The VotersRecord has a different directory id for this voter: the disk was wiped or replaced.
+    /// The VotersRecord has a different directory id for this node, and no other controller is known.
     #[error("voter {node} is registered with directory id {expected}, but its metadata directory has id {found}")]
     OtherDirectory {
         /// The voter.
@@ -71,11 +71,11 @@ pub enum StartError {
         found: DirectoryId,
     },
     /// The voters are not configured.
-    #[error("no voters are known: set controller.quorum.voters, or format the directory with --standalone")]
+    #[error(
+        "no voters are known: set controller.quorum.voters, name another controller in \
+         controller.quorum.bootstrap.servers, or format the directory with --standalone or --initial-controllers"
+    )]
     NoVoters,
-    /// The metadata log names another voter whose address is not configured.
-    #[error("voter {0} is missing from controller.quorum.voters: list all voters there, even for a dynamic quorum")]
-    NoAddress(NodeId),
     /// The cluster uses a feature level from a newer Apache Kafka release.
     #[error(
         "{feature} is at level {level}, and this version of Ottla supports it up to level {max}: format the directory \

@@ -2,7 +2,7 @@
 //!
 //! A *controller* runs a [`Quorum`]. [`Quorum::start`] opens the log and joins the quorum, [`Quorum::submit`] processes
 //! an event on the active controller, [`Quorum::watch`] watches the metadata image, [`Quorum::fetch`] serves observers,
-//! and [`Quorum::shutdown`] stops the voter.
+//! [`Quorum::reconfiguration`] changes the voters, and [`Quorum::shutdown`] stops the voter.
 //!
 //! A *broker* without the controller role runs an [`Observer`]. [`Observer::start`] keeps a copy of the log by fetching
 //! from a [`MetadataSource`], and [`Observer::watch`] watches the image.
@@ -34,17 +34,21 @@ pub use files::codec::Malformed;
 pub use files::control::{Endpoint, Voter};
 pub use files::features::{Feature, SUPPORTED};
 pub use files::format::{BOOTSTRAP_FILE, Format, FormatError, Levels, METADATA_DIR, format};
+pub use files::initial_voters::{InitialVoters, InitialVotersError};
 pub use files::log::LogError;
 pub use files::quorum_state::QuorumState;
 pub use files::snapshot::{SnapshotError, SnapshotId};
+pub use files::voter_set::ReplicaKey;
 pub use lasting_wait::LastingWait;
 pub use observer::{MetadataFetchResponse, MetadataSource, Observer, ObserverConfig, SourceFuture};
 pub use settings::{ElectionConfig, MetadataLogConfig, QuorumConfig};
 pub use state::change_history::ChangeHistory;
 pub use state::metadata_state_machine::AppliedImage;
 pub use status::Status;
+pub use voter::change::VoterChangeError;
 pub use voter::describe::{Description, VoterState};
 pub use voter::handle::{Quorum, SubmitError};
 pub use voter::raft::MessageError;
 pub use voter::read::FetchError;
-pub use voter::transport::{Channel, ResponseFuture, StandaloneTransport, Transport};
+pub use voter::reconfiguration::Reconfiguration;
+pub use voter::transport::{Address, Channel, ResponseFuture, StandaloneTransport, Transport};

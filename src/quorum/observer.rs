@@ -22,6 +22,7 @@ use tokio::sync::{oneshot, watch};
 
 use crate::error::StartError;
 use crate::fetch::{MetadataFetch, SnapshotChunk};
+use crate::files::control::Voter;
 use crate::files::snapshot::SnapshotId;
 use crate::settings::MetadataLogConfig;
 use crate::state::change_history::ChangeHistory;
@@ -51,6 +52,9 @@ pub trait MetadataSource: Send + Sync + 'static {
 
     /// Fetches up to `max_bytes` of a snapshot, starting at byte `position`.
     fn snapshot(&self, id: SnapshotId, position: u64, max_bytes: usize) -> SourceFuture<'_, SnapshotChunk>;
+
+    /// Tells the source the voters of the latest VotersRecord: the configured controllers may all have been replaced.
+    fn set_voters(&self, _voters: &[Voter]) {}
 }
 
 /// The response to a metadata fetch.

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use model::NodeId;
 
 use crate::files::control::Endpoint;
+use crate::voter::transport::Address;
 
 /// Configuration of a voter.
 #[derive(Clone, Debug)]
@@ -15,9 +16,12 @@ pub struct QuorumConfig {
     pub dir: PathBuf,
     /// The endpoints at which other nodes reach this controller, one for each name in `controller.listener.names`.
     pub endpoints: Vec<Endpoint>,
-    /// The nodes of `controller.quorum.voters`. Unlike in Kafka, a dynamic quorum with several voters needs this
-    /// setting too, because Ottla takes the voters' addresses from it.
+    /// The nodes of `controller.quorum.voters`. They are the voters unless the log has a VotersRecord.
     pub static_voters: Vec<NodeId>,
+    /// The addresses at which this controller looks for a dynamic quorum (`controller.quorum.bootstrap.servers`).
+    pub bootstrap_servers: Vec<Address>,
+    /// `controller.quorum.auto.join.enable`.
+    pub auto_join: bool,
     /// `min.insync.replicas` of this node. If a new cluster is bootstrapped with the Eligible Leader Replicas feature
     /// (KIP-966), this value becomes the cluster-wide default.
     pub min_insync_replicas: i32,

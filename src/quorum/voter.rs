@@ -3,10 +3,11 @@
 //!
 //! [`handle`] is the public side. It loads the voter with [`start`], and runs the event loop in [`driver`], which makes
 //! the leader the [`active_controller`]. [`raft`] adapts openraft, whose messages go through a [`transport`]. [`read`]
-//! serves observers.
+//! serves observers. [`reconfiguration`] prepares each [`change`] of the voter set.
 
 pub(crate) mod activation;
 mod active_controller;
+pub(crate) mod change;
 pub(crate) mod describe;
 mod driver;
 mod failure;
@@ -14,5 +15,6 @@ pub(crate) mod handle;
 pub(crate) mod raft;
 mod raft_instance;
 pub(crate) mod read;
+pub(crate) mod reconfiguration;
 pub(crate) mod start;
 pub(crate) mod transport;

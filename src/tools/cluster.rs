@@ -23,7 +23,10 @@ pub enum Command {
     /// Evens out replicas, disk use and leaders between the brokers, for example after one was added.
     Balance(balance::BalanceArgs),
     /// Describes the metadata quorum: the active controller, the voters, and the replication lag of each node.
-    Quorum,
+    Quorum {
+        #[command(subcommand)]
+        change: Option<quorum::voters::Command>,
+    },
     /// Lists, upgrades and downgrades the features of the cluster, such as the metadata version.
     #[command(subcommand)]
     Features(features::Command),
@@ -38,7 +41,8 @@ impl ClusterCommand for Command {
         match self {
             Self::Health(args) => health::health(cluster, &args).await,
             Self::Balance(args) => balance::run(cluster, &args).await,
-            Self::Quorum => quorum::describe(cluster).await,
+            Self::Quorum { change: None } => quorum::describe(cluster).await,
+            Self::Quorum { change: Some(change) } => Ok(change.run(cluster).await),
             Self::Features(command) => command.run(cluster).await,
             Self::Unregister(args) => unregister::unregister(cluster, &args).await,
             Self::Id => id(cluster).await,

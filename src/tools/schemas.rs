@@ -52,6 +52,8 @@ const COMMANDS: &[(&str, Generate)] = &[
     ("cluster health", schema::<cluster::health::Health>),
     ("cluster id", schema::<cluster::ClusterId>),
     ("cluster quorum", schema::<cluster::quorum::Quorum>),
+    ("cluster quorum add-controller", schema::<Changes>),
+    ("cluster quorum remove-controller", schema::<Changes>),
     ("cluster unregister", schema::<Changes>),
     ("config diff", schema::<configs::diff::ConfigDiff>),
     ("config get", schema::<configs::ConfigList>),
@@ -146,9 +148,10 @@ fn every_command_with_json_has_a_schema() {
 fn collect(command: &clap::Command, path: &str, found: &mut BTreeSet<String>) {
     for command in command.get_subcommands().filter(|command| command.get_name() != "help") {
         let path = format!("{path} {}", command.get_name());
-        if command.has_subcommands() {
-            collect(command, &path, found);
-        } else if command.get_arguments().any(|argument| argument.get_long() == Some("json")) {
+        collect(command, &path, found);
+        if !command.is_subcommand_required_set()
+            && command.get_arguments().any(|argument| argument.get_long() == Some("json"))
+        {
             found.insert(path.trim_start().to_owned());
         }
     }

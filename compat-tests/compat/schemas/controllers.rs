@@ -9,10 +9,7 @@ use crate::schema::{Schemas, Versions};
 
 /// Controller APIs that Ottla does not serve, grouped by reason.
 const MISSING: &[(&str, &[&str])] = &[
-    (
-        "all voters of a quorum run Ottla, and use their own messages",
-        &["Vote", "BeginQuorumEpoch", "EndQuorumEpoch", "AddRaftVoter", "RemoveRaftVoter", "UpdateRaftVoter"],
-    ),
+    ("all voters of a quorum run Ottla, and use their own messages", &["Vote", "BeginQuorumEpoch", "EndQuorumEpoch"]),
     ("Apache Kafka's controllers advertise it, but only return errors", &["DescribeDelegationToken"]),
 ];
 

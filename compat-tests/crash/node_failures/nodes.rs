@@ -114,6 +114,27 @@ impl Nodes {
         Ok(Self { servers: brokers.collect::<Result<_>>()?, controllers, network: None })
     }
 
+    /// Creates one broker for each entry of `brokers`, with the ids 1, 2, ..., under a dynamic quorum that exists.
+    ///
+    /// # Errors
+    /// The same as for [`Nodes::new`].
+    pub fn joining(brokers: &[Kind], dir: &Path, bootstrap_servers: &str) -> Result<Self> {
+        let servers = (1..).zip(brokers).map(|(id, kind)| {
+            let port = port::free()?;
+            let listener = format!("PLAINTEXT://127.0.0.1:{port}");
+            let keys = [
+                ("process.roles", "broker"),
+                ("listeners", &listener),
+                ("advertised.listeners", &listener),
+                ("controller.quorum.bootstrap.servers", bootstrap_servers),
+            ];
+            let layout = with_keys(Layout { node_id: id, quorum: Quorum::Joining, ..Layout::default() }, &keys);
+            let node = Node::at(&dir.join(format!("node-{id}")), layout, port, port)?;
+            Ok(Server { id, kind: *kind, node, process: None })
+        });
+        Ok(Self { servers: servers.collect::<Result<_>>()?, controllers: Vec::new(), network: None })
+    }
+
     /// Returns the proxy network between the nodes, if they use one.
     pub fn network(&self) -> Option<Arc<Network>> {
         self.network.clone()

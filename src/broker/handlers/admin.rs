@@ -12,3 +12,4 @@ mod describe_topic_partitions;
 mod forwarded;
 mod list_config_resources;
 mod metadata;
+mod remove_raft_voter;

@@ -13,7 +13,9 @@ use controller::{Controller, scram_record};
 use controller_server::{Addresses, MetadataFetcher, VoterTransport};
 use metadata::records::ControllerEndpoint;
 use model::{ClusterId, DirectoryId, NodeId};
-use quorum::{ElectionConfig, Endpoint, Format, MetadataLogConfig, Observer, ObserverConfig, Quorum, QuorumConfig};
+use quorum::{
+    ElectionConfig, Endpoint, Format, InitialVoters, MetadataLogConfig, Observer, ObserverConfig, Quorum, QuorumConfig,
+};
 use security::add_scram::NewUser;
 use storage::manager::{LogManager, LogManagerConfig};
 use storage::meta_properties::MetaProperties;
@@ -23,6 +25,8 @@ use storage::meta_properties::MetaProperties;
 pub struct FormatOptions {
     /// This node is the only voter of a dynamic quorum.
     pub standalone: bool,
+    /// The first voters of a dynamic quorum, as `ID@HOST:PORT:DIRECTORY-ID`, comma separated.
+    pub initial_controllers: Option<String>,
     /// Directories that are already formatted are skipped.
     pub ignore_formatted: bool,
     /// Feature levels that differ from the defaults.
@@ -36,14 +40,8 @@ pub struct FormatOptions {
 /// # Errors
 /// A directory is formatted already, belongs to another node or cluster, or cannot be written.
 pub fn format(config: &NodeConfig, cluster_id: &str, options: FormatOptions) -> anyhow::Result<Vec<String>> {
-    let FormatOptions { standalone, ignore_formatted, features, users } = options;
-    if standalone && !config.voters.is_empty() {
-        bail!("--standalone is for a dynamic quorum, but controller.quorum.voters configures a static one");
-    }
-    let standalone = match standalone {
-        true => Some(endpoints(config)?.into_iter().next().context("there is no controller listener")?),
-        false => None,
-    };
+    let voters = initial_voters(config, &options)?;
+    let FormatOptions { ignore_formatted, features, users, .. } = options;
     let dirs = paths(config)?;
     let metadata_dir = absolute(&config.metadata_log_dir)?;
     let options = Format {
@@ -51,12 +49,32 @@ pub fn format(config: &NodeConfig, cluster_id: &str, options: FormatOptions) -> 
         node_id: config.node_id,
         metadata_log_dir: (dirs.first() != Some(&metadata_dir)).then_some(metadata_dir),
         log_dirs: dirs,
-        standalone,
+        voters,
         ignore_formatted,
         features,
         credentials: users.into_iter().map(|it| scram_record(it.name, it.mechanism, it.credential)).collect(),
     };
     Ok(quorum::format(&options, host::clock::now())?)
+}
+
+fn initial_voters(config: &NodeConfig, options: &FormatOptions) -> anyhow::Result<InitialVoters> {
+    let is_static = !config.voters.is_empty();
+    let flag = match (options.standalone, &options.initial_controllers) {
+        (false, None) => return Ok(if is_static { InitialVoters::Static } else { InitialVoters::Unknown }),
+        (true, _) => "--standalone",
+        (false, Some(_)) => "--initial-controllers",
+    };
+    if is_static {
+        bail!("{flag} is for a dynamic quorum, but controller.quorum.voters configures a static one");
+    }
+    const NO_LISTENER: &str = "there is no controller listener";
+    Ok(match &options.initial_controllers {
+        Some(list) => {
+            let listener = config.listeners.controller_names.first().context(NO_LISTENER)?;
+            InitialVoters::parse(list, listener).context(flag)?
+        }
+        None => InitialVoters::Standalone(endpoints(config)?.into_iter().next().context(NO_LISTENER)?),
+    })
 }
 
 /// Opens the log directories. Formats them first if none is formatted and nothing says that this node has company.
@@ -161,6 +179,8 @@ pub async fn quorum(
             .map(|it| Endpoint { listener: it.name.clone(), host: it.host.clone(), port: it.port })
             .collect(),
         static_voters: static_voters(config),
+        bootstrap_servers: addresses.bootstrap().to_vec(),
+        auto_join: config.quorum.auto_join_enable,
         min_insync_replicas: config.topics.min_insync_replicas,
         log: log_config(config),
         election: ElectionConfig {

@@ -177,6 +177,8 @@ async fn every_version_has_a_response() {
             let feature = update_features_request::FeatureUpdateKey::default();
             UpdateFeaturesRequest::default().with_feature_updates(vec![feature]).with_validate_only(version > 0)
         });
+        seen += &send_all_versions(s, 1, |_| wire::messages::add_raft_voter::AddRaftVoterRequest::default());
+        seen += &send_all_versions(s, 0, |_| wire::messages::remove_raft_voter::RemoveRaftVoterRequest::default());
         seen += &send_all_versions(s, 1, |_| AlterPartitionReassignmentsRequest::default());
         seen += &send_all_versions(s, 2, |_| ElectLeadersRequest::default().with_topic_partitions(None));
         seen += &send_all_versions(s, 0, |_| UnregisterBrokerRequest::default().with_broker_id(BrokerId(99)));
@@ -240,6 +242,8 @@ async fn every_version_has_a_response() {
         ListPartitionReassignments 0-0: []
         DescribeQuorum 0-2: ["UNKNOWN_TOPIC_OR_PARTITION"]
         UpdateFeatures 0-2: ["INVALID_UPDATE_VERSION"]
+        AddRaftVoter 0-1: ["INCONSISTENT_CLUSTER_ID"]
+        RemoveRaftVoter 0-0: ["INCONSISTENT_CLUSTER_ID"]
         AlterPartitionReassignments 0-1: []
         ElectLeaders 0-2: []
         UnregisterBroker 0-0: ["BROKER_ID_NOT_REGISTERED"]

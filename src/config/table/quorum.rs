@@ -23,7 +23,8 @@ keys! {
     "controller.quorum.retry.backoff.ms" Int "20" at_least(0), Low ReadOnly,
         "Delay before a failed request between voters is retried.";
     "controller.quorum.auto.join.enable" Boolean "false" any(), Low ReadOnly,
-        "Lets a new controller join the voters automatically.";
+        "Makes this controller a voter of a dynamic quorum as soon as it has caught up, in place of a stopped voter \
+         with the same node id.";
     "controller.quorum.fetch.snapshot.max.bytes" Int "1048576" at_least(1), Low ReadOnly,
         "Maximum bytes of one fetch of a metadata snapshot.";
     "controller.quorum.fetch.max.bytes" Int "1048576" at_least(1), Low ReadOnly,

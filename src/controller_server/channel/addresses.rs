@@ -1,11 +1,12 @@
 //! Addresses of the controllers, configured or learned from responses, and the security settings of their listener.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use client::ChannelBuilder;
 use model::NodeId;
 use parking_lot::Mutex;
+use quorum::Voter;
 use telemetry::ChannelMetrics;
 use tls::SharedConfig;
 
@@ -17,6 +18,12 @@ pub struct Addresses {
     configured: BTreeMap<NodeId, (String, u16)>,
     bootstrap: Vec<(String, u16)>,
     learned: Mutex<BTreeMap<NodeId, (String, u16)>>,
+    /// The controllers that are tried at their learned address, because the configured one has failed.
+    moved: Mutex<BTreeSet<NodeId>>,
+    /// The addresses in the latest VotersRecord.
+    recorded: Mutex<Vec<(String, u16)>>,
+    /// The first of `controller.listener.names`.
+    listener: String,
     channel: ChannelBuilder,
     raft_metrics: Arc<ChannelMetrics>,
 }
@@ -37,6 +44,9 @@ impl Addresses {
             configured,
             bootstrap,
             learned: Mutex::default(),
+            moved: Mutex::default(),
+            recorded: Mutex::default(),
+            listener: config.listeners.controller_names.first().cloned().unwrap_or_default(),
             channel: channels::controller_channel(shared_config)?,
             raft_metrics: Arc::default(),
         })
@@ -45,7 +55,23 @@ impl Addresses {
     /// Returns a controller's address.
     pub fn of(&self, controller: NodeId) -> Option<(String, u16)> {
         let configured = self.configured.get(&controller).cloned();
-        configured.or_else(|| self.learned.lock().get(&controller).cloned())
+        let learned = self.learned.lock().get(&controller).cloned();
+        if self.moved.lock().contains(&controller) { learned.or(configured) } else { configured.or(learned) }
+    }
+
+    /// Turns from a controller's configured address to the learned one, or back. `controller.quorum.voters` may still
+    /// list a voter that a dynamic quorum has replaced.
+    pub fn try_other_address(&self, controller: NodeId) {
+        let mut moved = self.moved.lock();
+        if !moved.remove(&controller) && self.configured.contains_key(&controller) {
+            moved.insert(controller);
+        }
+    }
+
+    /// Records the voters of the latest VotersRecord.
+    pub fn set_voters(&self, voters: &[Voter]) {
+        let endpoints = voters.iter().flat_map(|voter| &voter.endpoints).filter(|it| it.listener == self.listener);
+        *self.recorded.lock() = endpoints.map(|it| (it.host.clone(), it.port)).collect();
     }
 
     /// Returns the builder of connections to the controllers' listener.
@@ -63,9 +89,21 @@ impl Addresses {
         &self.raft_metrics
     }
 
-    /// Returns the addresses to contact when looking for the active controller.
+    /// Returns the configured addresses of controllers.
     pub fn bootstrap(&self) -> &[(String, u16)] {
         &self.bootstrap
+    }
+
+    /// Returns the address for an attempt to find the active controller. The recorded voters get three attempts in
+    /// four, because the configured controllers may have been replaced.
+    pub fn candidate(&self, attempt: usize) -> Option<(String, u16)> {
+        let pick = |all: &[(String, u16)], turn: usize| all.get(turn.checked_rem(all.len())?).cloned();
+        let recorded = self.recorded.lock();
+        match attempt % 4 {
+            _ if recorded.is_empty() => pick(&self.bootstrap, attempt),
+            0 => pick(&self.bootstrap, attempt / 4),
+            _ => pick(&recorded, attempt - attempt / 4),
+        }
     }
 
     /// Returns the voters listed in `controller.quorum.voters`, with their addresses.

@@ -14,7 +14,9 @@ use kafka_protocol::messages::fetch_snapshot_request::{
 use kafka_protocol::messages::{BrokerId, FetchRequest, FetchResponse, FetchSnapshotRequest};
 use model::{DirectoryId, ErrorCode, LeaderEpoch, NodeId, Offset, Uuid};
 use parking_lot::Mutex;
-use quorum::{Fetched, MetadataFetch, MetadataFetchResponse, MetadataSource, SnapshotChunk, SnapshotId, SourceFuture};
+use quorum::{
+    Fetched, MetadataFetch, MetadataFetchResponse, MetadataSource, SnapshotChunk, SnapshotId, SourceFuture, Voter,
+};
 use requests::text::text;
 
 use super::Addresses;
@@ -63,10 +65,8 @@ impl MetadataFetcher {
         if let Some(address) = state.leader.and_then(|leader| self.addresses.of(leader)) {
             return Ok(address);
         }
-        let all = self.addresses.bootstrap();
         state.next = state.next.wrapping_add(1);
-        let at = state.next.checked_rem(all.len()).unwrap_or(0);
-        all.get(at).cloned().ok_or_else(|| io::Error::other("no controller is configured"))
+        self.addresses.candidate(state.next).ok_or_else(|| io::Error::other("no controller is configured"))
     }
 
     async fn call<R: wire::client::ClientRequest>(&self, request: &R) -> io::Result<R::Response> {
@@ -89,10 +89,16 @@ impl MetadataFetcher {
         };
         let response: io::Result<R::Response> = response.await;
         response.map_err(|error| {
-            // Forget the leader, so that the next request goes to the next configured controller.
-            self.state.lock().leader = None;
+            self.forget_leader();
             io::Error::new(error.kind(), format!("{}:{}: {error}", target.0, target.1))
         })
+    }
+
+    /// Forgets the leader, so that the next request goes to the next configured controller.
+    fn forget_leader(&self) {
+        if let Some(leader) = self.state.lock().leader.take() {
+            self.addresses.try_other_address(leader);
+        }
     }
 
     /// Records the leader from a response, unless its epoch is stale. Returns true if the leader or the epoch changed.
@@ -149,7 +155,7 @@ impl MetadataFetcher {
                 Ok(Err(Redirect))
             }
             _ => {
-                self.state.lock().leader = None;
+                self.forget_leader();
                 Err(self.to_error(partition.error_code))
             }
         }
@@ -189,6 +195,10 @@ fn address(endpoint: &NodeEndpoint) -> Option<(String, u16)> {
 }
 
 impl MetadataSource for MetadataFetcher {
+    fn set_voters(&self, voters: &[Voter]) {
+        self.addresses.set_voters(voters);
+    }
+
     fn fetch(
         &self,
         from: Offset,

@@ -1,5 +1,5 @@
 //! Carries raft messages between the voters of the quorum, over two connections to the controller listener of each
-//! other voter: one for heartbeats and votes, one for entries and snapshots.
+//! other voter: one for heartbeats and votes, one for entries and snapshots. Introductions have a third.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
@@ -12,7 +12,7 @@ use client::{ChannelBuilder, RequestSender, ResponseReceiver};
 use host::clock::Instant;
 use model::NodeId;
 use parking_lot::Mutex;
-use quorum::{Channel, ResponseFuture, Transport};
+use quorum::{Address, Channel, ResponseFuture, Transport};
 use tokio::sync::{mpsc, oneshot};
 use wire::client::PeerVersions;
 
@@ -23,12 +23,22 @@ const MAX_QUEUED: usize = 64;
 /// The correlation id of the ApiVersions request that opens each connection.
 const NEGOTIATION_ID: i32 = 0;
 
-/// Connections to the other voters.
+/// Connections to the voters of `controller.quorum.voters`.
 pub struct VoterTransport {
-    channels: BTreeMap<(NodeId, Channel), Arc<VoterChannel>>,
+    voters: BTreeMap<NodeId, Route>,
+    channel: ChannelBuilder,
+    timeout: Duration,
 }
 
-/// One of the two channels to another voter.
+/// The connections to one address.
+struct Route {
+    listener: Arc<Listener>,
+    control: Arc<VoterChannel>,
+    replication: Arc<VoterChannel>,
+    introductions: Arc<VoterChannel>,
+}
+
+/// One of the channels to another voter.
 struct VoterChannel {
     listener: Arc<Listener>,
     /// The send queue of the connection that new messages use.
@@ -54,25 +64,50 @@ struct PendingMessage {
 impl VoterTransport {
     /// Creates the transport. Connections are opened on first use; `timeout` is the connect timeout.
     pub fn new(node_id: NodeId, addresses: &Addresses, timeout: Duration) -> Self {
-        let mut channels = BTreeMap::new();
-        for (id, (host, port)) in addresses.voters().filter(|(id, _)| *id != node_id) {
-            let (channel, accepts_parts) = (addresses.raft_channel(), AtomicBool::new(true));
-            let listener = Arc::new(Listener { host, port, channel, timeout, accepts_parts });
-            for channel in [Channel::Control, Channel::Replication] {
-                let voter_channel = VoterChannel { listener: listener.clone(), current: Mutex::default() };
-                channels.insert((id, channel), Arc::new(voter_channel));
-            }
-        }
-        Self { channels }
+        let channel = addresses.raft_channel();
+        let others = addresses.voters().filter(|(id, _)| *id != node_id);
+        let voters = others.map(|(id, address)| (id, Route::new(address, channel.clone(), timeout))).collect();
+        Self { voters, channel, timeout }
     }
 }
 
 impl Transport for VoterTransport {
     fn call(&self, target: NodeId, channel: Channel, message: Bytes) -> ResponseFuture {
-        let Some(voter_channel) = self.channels.get(&(target, channel)).cloned() else {
-            let error = io::Error::new(io::ErrorKind::NotFound, format!("{target} is not a voter"));
+        let Some(route) = self.voters.get(&target) else {
+            let error = io::Error::new(io::ErrorKind::NotFound, format!("the address of node {target} is not known"));
             return Box::pin(async move { Err(error) });
         };
+        route.call(target, channel, message)
+    }
+
+    fn accepts_parts(&self, target: NodeId) -> bool {
+        self.voters.get(&target).is_none_or(|route| route.accepts_parts(target))
+    }
+
+    fn address(&self, target: NodeId) -> Option<Address> {
+        self.voters.get(&target).map(|route| (route.listener.host.clone(), route.listener.port))
+    }
+
+    fn to(&self, address: &Address) -> Arc<dyn Transport> {
+        Arc::new(Route::new(address.clone(), self.channel.clone(), self.timeout))
+    }
+}
+
+impl Route {
+    fn new((host, port): Address, channel: ChannelBuilder, timeout: Duration) -> Self {
+        let listener = Arc::new(Listener { host, port, channel, timeout, accepts_parts: AtomicBool::new(true) });
+        let channel = || Arc::new(VoterChannel { listener: listener.clone(), current: Mutex::default() });
+        Self { control: channel(), replication: channel(), introductions: channel(), listener }
+    }
+}
+
+impl Transport for Route {
+    fn call(&self, _: NodeId, channel: Channel, message: Bytes) -> ResponseFuture {
+        let voter_channel = Arc::clone(match channel {
+            Channel::Control => &self.control,
+            Channel::Replication => &self.replication,
+            Channel::Introductions => &self.introductions,
+        });
         let queued = voter_channel.enqueue(message);
         Box::pin(async move {
             let (connection, receiver) = queued?;
@@ -85,14 +120,8 @@ impl Transport for VoterTransport {
         })
     }
 
-    fn address(&self, target: NodeId) -> Option<String> {
-        let listener = &self.channels.get(&(target, Channel::Control))?.listener;
-        Some(format!("{}:{}", listener.host, listener.port))
-    }
-
-    fn accepts_parts(&self, target: NodeId) -> bool {
-        let voter_channel = self.channels.get(&(target, Channel::Replication));
-        voter_channel.is_none_or(|it| it.listener.accepts_parts.load(Ordering::Relaxed))
+    fn accepts_parts(&self, _: NodeId) -> bool {
+        self.listener.accepts_parts.load(Ordering::Relaxed)
     }
 }
 

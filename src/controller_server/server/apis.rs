@@ -12,6 +12,9 @@ use kafka_protocol::messages::{
 };
 use wire::ApiKey;
 use wire::broker_heartbeat::BrokerHeartbeatRequest;
+use wire::messages::add_raft_voter::AddRaftVoterRequest;
+use wire::messages::remove_raft_voter::RemoveRaftVoterRequest;
+use wire::messages::update_raft_voter::UpdateRaftVoterRequest;
 
 use super::ControllerNode;
 
@@ -38,6 +41,9 @@ wire::apis!(ControllerNode {
     AlterUserScramCredentials(AlterUserScramCredentialsRequest) 0..=0;
     AlterPartitionReassignments(AlterPartitionReassignmentsRequest) 0..=1;
     ListPartitionReassignments(ListPartitionReassignmentsRequest) 0..=0;
+    AddRaftVoter(AddRaftVoterRequest) 0..=1;
+    RemoveRaftVoter(RemoveRaftVoterRequest) 0..=0;
+    UpdateRaftVoter(UpdateRaftVoterRequest) 0..=0;
     DescribeQuorum(DescribeQuorumRequest) 0..=2, throttle time |_, _| {};
     AlterPartition(AlterPartitionRequest) 2..=3;
     UpdateFeatures(UpdateFeaturesRequest) 0..=2;
@@ -71,6 +77,8 @@ pub fn is_forwardable(key: ApiKey) -> bool {
             | ApiKey::AlterClientQuotas
             | ApiKey::AlterUserScramCredentials
             | ApiKey::ListPartitionReassignments
+            | ApiKey::AddRaftVoter
+            | ApiKey::RemoveRaftVoter
             | ApiKey::DescribeQuorum
             | ApiKey::UpdateFeatures
             | ApiKey::UnregisterBroker

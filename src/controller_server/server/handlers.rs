@@ -27,6 +27,7 @@ mod envelope;
 mod fetch;
 mod fetch_snapshot;
 mod list_partition_reassignments;
+mod raft_voters;
 mod sasl;
 mod unregister_broker;
 mod update_features;

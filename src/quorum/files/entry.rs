@@ -2,18 +2,76 @@
 
 use std::collections::BTreeSet;
 use std::fmt;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use model::batch::Batches;
 use model::{LeaderEpoch, Offset};
-use openraft::{EmptyNode, EntryPayload, Membership, StoredMembership};
+use openraft::entry::{FromAppData, RaftEntry, RaftPayload};
+use openraft::{EntryPayload, RaftLogId, StoredMembership};
 
+use super::batches::{self, Damaged};
 use super::codec::{Malformed, Reader, Writer};
+use super::control::Control;
+use super::voter_set::{self, Membership, Node};
 use crate::voter::raft::Types;
 
-pub(crate) type Entry = openraft::Entry<Types>;
 pub(crate) type LogId = openraft::LogId<u64>;
-pub(crate) type Members = StoredMembership<u64, EmptyNode>;
+pub(crate) type Members = StoredMembership<u64, Node>;
+
+/// A Raft entry. Unlike openraft's own type, it can be records and a membership at once: the entry with a VotersRecord
+/// is the entry that changes the voters, so no crash or truncation can separate the two.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Entry {
+    pub(crate) log_id: LogId,
+    pub(crate) payload: EntryPayload<Types>,
+}
+
+impl RaftPayload<u64, Node> for Entry {
+    fn is_blank(&self) -> bool {
+        self.payload.is_blank()
+    }
+
+    fn get_membership(&self) -> Option<&Membership> {
+        match &self.payload {
+            // The metadata log skips records that were proposed in another term.
+            EntryPayload::Normal(proposal) => proposal.voters.as_deref().filter(|_| proposal.is_of(&self.log_id)),
+            other => other.get_membership(),
+        }
+    }
+}
+
+impl RaftLogId<u64> for Entry {
+    fn get_log_id(&self) -> &LogId {
+        &self.log_id
+    }
+
+    fn set_log_id(&mut self, log_id: &LogId) {
+        self.log_id = *log_id;
+    }
+}
+
+impl RaftEntry<u64, Node> for Entry {
+    fn new_blank(log_id: LogId) -> Self {
+        Self { log_id, payload: EntryPayload::Blank }
+    }
+
+    fn new_membership(log_id: LogId, membership: Membership) -> Self {
+        Self { log_id, payload: EntryPayload::Membership(membership) }
+    }
+}
+
+impl FromAppData<Proposal> for Entry {
+    fn from_app_data(proposal: Proposal) -> Self {
+        Self { log_id: LogId::default(), payload: EntryPayload::Normal(proposal) }
+    }
+}
+
+impl fmt::Display for Entry {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: {:?}", self.log_id, self.payload)
+    }
+}
 
 /// Returns the term in which an entry was written, which is the leader epoch of its batches.
 pub(crate) fn term(id: &LogId) -> u64 {
@@ -41,17 +99,28 @@ pub(crate) struct Proposal {
     pub(crate) epoch: LeaderEpoch,
     /// The batches.
     pub(crate) bytes: Bytes,
+    /// The voters of the last VotersRecord in the batches, if there is one.
+    voters: Option<Arc<Membership>>,
 }
 
 impl Proposal {
     /// Creates a proposal from batches, which must be whole, contiguous and of one epoch.
     pub(crate) fn new(bytes: Bytes) -> Result<Self, Malformed> {
         let mut span: Option<(Offset, Offset, LeaderEpoch)> = None;
-        let mut length = 0;
+        let (mut length, mut voters) = (0, None);
         for batch in Batches::new(&bytes) {
             let batch = batch.map_err(|_| Malformed)?;
             batch.check_crc().map_err(|_| Malformed)?;
             length += batch.len();
+            if batch.is_control() {
+                let read = batches::for_each::<Damaged>(batch.bytes(), Offset(0), |_, _, record| {
+                    if let batches::Entry::Control(Control::Voters(all)) = record {
+                        voters = Some(Arc::new(voter_set::membership(&all)));
+                    }
+                    Ok(())
+                });
+                read.map_err(|_| Malformed)?;
+            }
             let (base, next, epoch) = (batch.base_offset(), batch.next_offset(), batch.leader_epoch());
             span = match span {
                 None if base.0 >= 0 && next > base && epoch.0 >= 0 => Some((base, next, epoch)),
@@ -62,9 +131,14 @@ impl Proposal {
             };
         }
         match span {
-            Some((base, end, epoch)) if length == bytes.len() => Ok(Self { base, end, epoch, bytes }),
+            Some((base, end, epoch)) if length == bytes.len() => Ok(Self { base, end, epoch, bytes, voters }),
             _ => Err(Malformed),
         }
+    }
+
+    /// Returns true if the batches were written in the term of the entry `id`.
+    pub(crate) fn is_of(&self, id: &LogId) -> bool {
+        u64::from(self.epoch.0.unsigned_abs()) == term(id)
     }
 }
 
@@ -146,7 +220,8 @@ pub(crate) fn decode_members(from: &mut Reader<'_>) -> Result<Members, Malformed
     Ok(Members::new(decode_optional_id(from)?, decode_membership(from)?))
 }
 
-fn encode_membership(members: &Membership<u64, EmptyNode>, out: &mut Writer) {
+/// Encodes only the node ids. The directories and endpoints of dynamic voters are in the VotersRecord.
+fn encode_membership(members: &Membership, out: &mut Writer) {
     out.length(members.get_joint_config().len());
     for config in members.get_joint_config() {
         out.length(config.len());
@@ -157,7 +232,7 @@ fn encode_membership(members: &Membership<u64, EmptyNode>, out: &mut Writer) {
     learners.iter().for_each(|id| out.u64(*id));
 }
 
-fn decode_membership(from: &mut Reader<'_>) -> Result<Membership<u64, EmptyNode>, Malformed> {
+fn decode_membership(from: &mut Reader<'_>) -> Result<Membership, Malformed> {
     let configs: Vec<BTreeSet<u64>> = from.array(|from| Ok(from.array(Reader::u64)?.into_iter().collect()))?;
     let learners: BTreeSet<u64> = from.array(Reader::u64)?.into_iter().collect();
     // Combine voters and learners, because openraft expects the set of all nodes.
@@ -170,8 +245,7 @@ mod tests {
     use model::Timestamp;
 
     use super::*;
-    use crate::files::batches;
-    use crate::files::control::Control;
+    use crate::files::control::Voter;
 
     fn proposal() -> Proposal {
         let batch = |base| {
@@ -199,6 +273,21 @@ mod tests {
         for payload in [EntryPayload::Blank, EntryPayload::Normal(proposal), EntryPayload::Membership(members)] {
             assert_round_trip(&Entry { log_id: log_id(3, 77), payload });
         }
+    }
+
+    #[test]
+    fn a_voters_record_is_a_membership_only_in_its_own_term() {
+        let directory_id = model::Uuid::from_bytes([7; 16]);
+        let voters = vec![Voter { id: model::NodeId(4), directory_id, endpoints: Vec::new(), kraft_versions: (0, 1) }];
+        let batch = batches::control_batch(Offset(9), LeaderEpoch(3), Timestamp(7), &[Control::Voters(voters.clone())]);
+        let change = Proposal::new(batch.unwrap()).unwrap();
+        let membership_in = |term, proposal: &Proposal| {
+            let mut out = Writer::default();
+            encode(&Entry { log_id: log_id(term, 77), payload: EntryPayload::Normal(proposal.clone()) }, &mut out);
+            decode(&mut Reader(&out.0)).unwrap().get_membership().cloned()
+        };
+        assert_eq!(membership_in(3, &change), Some(voter_set::membership(&voters)));
+        assert_eq!((membership_in(4, &change), membership_in(3, &proposal())), (None, None));
     }
 
     #[test]

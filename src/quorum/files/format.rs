@@ -8,11 +8,12 @@ use bytes::Bytes;
 use metadata::Record;
 use metadata::features::ELR_VERSION;
 use metadata::records::UserScramCredentialRecord;
-use model::{ClusterId, DirectoryId, NodeId, Timestamp};
+use model::{ClusterId, NodeId, Timestamp};
 use storage::meta_properties::{self, MetaProperties, MetaPropertiesError};
 
-use super::control::{Endpoint, Voter};
+use super::control::Voter;
 use super::features;
+use super::initial_voters::InitialVoters;
 use super::snapshot::{self, KraftState, SnapshotId};
 
 /// The file with the bootstrap records, in each log directory.
@@ -33,9 +34,8 @@ pub struct Format {
     pub log_dirs: Vec<PathBuf>,
     /// The log directory that contains the metadata log (`metadata.log.dir`), if it is not the first log directory.
     pub metadata_log_dir: Option<PathBuf>,
-    /// `--standalone`: the controller endpoint of this node, which becomes the only voter of a dynamic quorum. `None`
-    /// if `controller.quorum.voters` names the voters, or this node is not a voter.
-    pub standalone: Option<Endpoint>,
+    /// The voters with which the quorum starts.
+    pub voters: InitialVoters,
     /// `--ignore-formatted`: skip directories that are already formatted.
     pub ignore_formatted: bool,
     /// Feature levels that differ from the defaults (`--feature`).
@@ -90,7 +90,8 @@ pub enum FormatError {
     Feature(String, i16, Levels),
     /// The requested kraft.version does not match the kind of quorum, static or dynamic.
     #[error(
-        "kraft.version cannot be {0} here: it is 1 with dynamic voters (--standalone) and 0 with controller.quorum.voters"
+        "kraft.version cannot be {0} here: it is 1 with --standalone or --initial-controllers, and 0 with \
+         controller.quorum.voters"
     )]
     KraftVersion(i16),
     /// A bootstrap record cannot be encoded at the requested metadata version.
@@ -126,9 +127,8 @@ pub fn format(what: &Format, now: Timestamp) -> Result<Vec<String>, FormatError>
     }
     let mut records = features::bootstrap(&what.features)
         .map_err(|error| FormatError::Feature(error.feature, error.level, Levels(error.known)))?;
-    let kraft_version = i16::from(what.standalone.is_some());
     if let Some((_, level)) =
-        what.features.iter().find(|(name, level)| name == features::KRAFT_VERSION && *level != kraft_version)
+        what.features.iter().find(|(name, level)| name == features::KRAFT_VERSION && !what.voters.allows(*level))
     {
         return Err(FormatError::KraftVersion(*level));
     }
@@ -160,13 +160,14 @@ pub fn format(what: &Format, now: Timestamp) -> Result<Vec<String>, FormatError>
     }
     let mut lines = Vec::new();
     for dir in unformatted {
-        let kind = match (dir == metadata_dir, &what.standalone) {
-            (false, _) => "data directory",
-            (true, None) => "metadata directory",
-            (true, Some(_)) => "dynamic metadata voter directory",
+        let voters = if dir == metadata_dir { what.voters.of(what.node_id) } else { Vec::new() };
+        let kind = match voters.iter().any(|voter| voter.id == what.node_id) {
+            _ if dir != metadata_dir => "data directory",
+            _ if voters.is_empty() => "metadata directory",
+            true => "dynamic metadata voter directory",
+            false => "dynamic metadata directory",
         };
-        let voter = what.standalone.as_ref().filter(|_| dir == metadata_dir);
-        format_dir(dir, what, voter, &encoded, now)?;
+        format_dir(dir, what, voters, &encoded, now)?;
         lines.push(format!("Formatting {kind} {} with metadata.version {version}.", dir.display()));
     }
     Ok(lines)
@@ -175,15 +176,16 @@ pub fn format(what: &Format, now: Timestamp) -> Result<Vec<String>, FormatError>
 fn format_dir(
     dir: &Path,
     what: &Format,
-    voter: Option<&Endpoint>,
+    voters: Vec<Voter>,
     records: &[Bytes],
     now: Timestamp,
 ) -> Result<(), FormatError> {
-    let directory_id = host::random::uuid();
+    let own = voters.iter().find(|voter| voter.id == what.node_id);
+    let directory_id = own.map_or_else(host::random::uuid, |voter| voter.directory_id);
     host::fs::create_dir_all(dir)?;
     write_bootstrap(dir, records, now)?;
-    if let Some(endpoint) = voter {
-        write_voters(dir, what.node_id, directory_id, endpoint, now)?;
+    if !voters.is_empty() {
+        write_voters(dir, voters, now)?;
     }
     // Write `meta.properties` last: a directory with this file counts as formatted.
     let meta =
@@ -193,17 +195,10 @@ fn format_dir(
 
 /// Writes the bootstrap snapshot of a dynamic quorum, which contains only the voters. The bootstrap records go in a
 /// separate file, `bootstrap.checkpoint`.
-fn write_voters(
-    dir: &Path,
-    node: NodeId,
-    directory_id: DirectoryId,
-    endpoint: &Endpoint,
-    now: Timestamp,
-) -> io::Result<()> {
+fn write_voters(dir: &Path, voters: Vec<Voter>, now: Timestamp) -> io::Result<()> {
     let metadata = dir.join(METADATA_DIR);
     host::fs::create_dir_all(&metadata)?;
-    let voter = Voter { id: node, directory_id, endpoints: vec![endpoint.clone()], kraft_versions: KRAFT_VERSIONS };
-    let kraft_state = KraftState { kraft_version: KRAFT_VERSIONS.1, voters: Some(vec![voter]) };
+    let kraft_state = KraftState { kraft_version: KRAFT_VERSIONS.1, voters: Some(voters) };
     snapshot::write(&metadata, SnapshotId::BOOTSTRAP, (now, now), &kraft_state, [])?;
     host::fs::sync_dir(dir)
 }
@@ -242,9 +237,11 @@ pub(crate) fn check(
 
 #[cfg(test)]
 mod tests {
+    use model::DirectoryId;
     use model::batch::Batches;
 
     use super::*;
+    use crate::files::control::Endpoint;
 
     /// The timestamp in `testdata/kafka-4.3.1-voters.checkpoint`, which Apache Kafka wrote.
     const NOW: Timestamp = Timestamp(0x1a2_0b9c_90fd);
@@ -256,7 +253,7 @@ mod tests {
             node_id: NodeId(7),
             log_dirs: vec![dir.join("a"), dir.join("b")],
             metadata_log_dir: None,
-            standalone: standalone.then_some(endpoint),
+            voters: if standalone { InitialVoters::Standalone(endpoint) } else { InitialVoters::Static },
             ignore_formatted: false,
             features: Vec::new(),
             credentials: Vec::new(),

@@ -13,6 +13,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use model::Timestamp;
 use model::batch::Batches;
+use openraft::entry::RaftPayload;
 use parking_lot::{Mutex, RwLock};
 
 use super::entry::{self, Entry, LogId};
@@ -89,7 +90,7 @@ impl Journal {
     }
 
     /// Marks this node as the only voter. Entries without records are then buffered until the next entry with records
-    /// is written.
+    /// is written. An entry that adds a voter ends this.
     pub(crate) fn set_only_voter(&self) {
         self.only_voter.store(true, Ordering::Relaxed);
     }
@@ -119,6 +120,9 @@ impl Journal {
             "entries should have no gaps, and their terms should only rise"
         );
         let mut files = self.files.lock();
+        if entries.iter().filter_map(Entry::get_membership).any(|voters| voters.voter_ids().count() > 1) {
+            self.only_voter.store(false, Ordering::Relaxed);
+        }
         let all_blank = entries.iter().all(|entry| matches!(entry.payload, openraft::EntryPayload::Blank));
         if all_blank && self.only_voter.load(Ordering::Relaxed) {
             files.append_deferred(&entries);

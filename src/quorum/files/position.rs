@@ -2,7 +2,7 @@
 
 use model::{LeaderEpoch, Offset};
 
-use super::entry::{Entry, LogId, log_id, term};
+use super::entry::{Entry, LogId, log_id};
 use super::snapshot::SnapshotId;
 
 /// Result of applying an entry.
@@ -33,9 +33,7 @@ impl OffsetAndEpoch {
     /// term.
     pub(crate) fn after(self, entry: &Entry) -> (Self, ApplyResult) {
         match &entry.payload {
-            openraft::EntryPayload::Normal(proposal)
-                if proposal.base == self.end && u64::from(proposal.epoch.0.unsigned_abs()) == term(&entry.log_id) =>
-            {
+            openraft::EntryPayload::Normal(proposal) if proposal.base == self.end && proposal.is_of(&entry.log_id) => {
                 (Self { end: proposal.end, epoch: proposal.epoch }, ApplyResult::Appended(proposal.end))
             }
             _ => (self, ApplyResult::Skipped),

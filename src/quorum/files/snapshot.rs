@@ -36,6 +36,13 @@ pub(crate) struct KraftState {
     pub(crate) voters: Option<Vec<Voter>>,
 }
 
+impl KraftState {
+    /// Returns the voters if they are dynamic.
+    pub(crate) fn dynamic_voters(&self) -> Option<&[Voter]> {
+        self.voters.as_deref().filter(|voters| self.kraft_version > 0 && !voters.is_empty())
+    }
+}
+
 /// State of a snapshot file.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Kind {

@@ -89,6 +89,7 @@ impl Fetcher {
         self.doubt_last_batch().await;
         loop {
             let source = self.source.clone();
+            source.set_voters(self.replica.state_machine().lock().dynamic_voters());
             let mut request = std::pin::pin!(send(&*source, self.next(), self.wait.take(), self.limits()));
             // Check for the stop signal only while waiting for a response, so that it never interrupts a write to disk.
             let response = loop {

@@ -19,13 +19,14 @@ use metadata::history::History;
 use metadata::{Image, MetadataVersion, Record};
 use model::batch::{Batch, Batches};
 use model::{LeaderEpoch, Offset, Timestamp};
+use openraft::entry::RaftPayload;
 use parking_lot::Mutex;
 
 use super::change_history::ChangeHistory;
 use super::cleaner::Snapshots;
 use super::foreign_log;
 use crate::files::batches::{self, Damaged, Entry};
-use crate::files::control::Control;
+use crate::files::control::{Control, Voter};
 use crate::files::entry::Members;
 use crate::files::log::{LogError, MetadataLog};
 use crate::files::mark::{Mark, Marks};
@@ -187,8 +188,12 @@ impl MetadataStateMachine {
             debug_assert!(after.end > self.mark.position.end, "the committed offset should only rise");
             debug_assert_eq!(after.end, self.log.end(), "a voter's log should end at the committed offset");
         }
-        if let openraft::EntryPayload::Membership(members) = &entry.payload {
-            self.mark.members = Members::new(Some(entry.log_id), members.clone());
+        if let Some(members) = entry.get_membership() {
+            let has_records = matches!(entry.payload, openraft::EntryPayload::Normal(_));
+            debug_assert!(!has_records || result != ApplyResult::Skipped, "the log should have each change of voters");
+            // The metadata log does not know which entry a VotersRecord came in. openraft needs that id only while the
+            // entry can be truncated.
+            self.mark.members = Members::new((!has_records).then_some(entry.log_id), members.clone());
         }
         self.mark.position = after;
         self.mark.id = Some(entry.log_id);
@@ -260,6 +265,11 @@ impl MetadataStateMachine {
     /// Returns the KRaft state (`kraft.version` and the voters) and the offset of the latest VotersRecord.
     pub(crate) fn kraft_state(&self) -> (&KraftState, Offset) {
         (&self.kraft_state, self.voters_offset)
+    }
+
+    /// Returns the voters of the latest applied VotersRecord.
+    pub(crate) fn dynamic_voters(&self) -> &[Voter] {
+        self.kraft_state.dynamic_voters().unwrap_or_default()
     }
 
     pub(crate) fn log(&self) -> &Arc<MetadataLog> {

@@ -65,17 +65,3 @@ async fn an_unsupported_feature_level_is_reported_at_startup() {
         "{error}"
     );
 }
-
-#[test]
-fn a_voter_without_an_address_is_reported_at_startup() {
-    let mut node = Node::formatted(true);
-    let voter = |id| Voter { id, directory_id: Uuid::ZERO, endpoints: Vec::new(), kraft_versions: (0, 1) };
-    let state = KraftState { kraft_version: 1, voters: Some(vec![voter(NODE), voter(NodeId(8))]) };
-    let now = host::clock::now();
-    snapshot::write(&node.metadata_dir(), SnapshotId::BOOTSTRAP, (now, now), &state, []).unwrap();
-    let error = crate::voter::start::start(&node.config, now).err().unwrap().to_string();
-    assert!(error.starts_with("voter 8 is missing from controller.quorum.voters"), "{error}");
-
-    node.config.static_voters = vec![NODE, NodeId(8)];
-    assert!(crate::voter::start::start(&node.config, now).is_ok());
-}

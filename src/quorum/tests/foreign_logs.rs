@@ -114,7 +114,7 @@ impl ForeignLogs {
 }
 
 /// Deletes Ottla's own files.
-fn remove_own_files(dir: &Path) {
+pub(super) fn remove_own_files(dir: &Path) {
     for file in host::fs::list_dir(dir).unwrap().into_iter().filter(|file| file.name.starts_with("raft-")) {
         host::fs::remove_file(&file.path).unwrap();
     }

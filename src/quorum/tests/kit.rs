@@ -12,12 +12,19 @@ use parking_lot::Mutex;
 use seed::Dice;
 
 use super::*;
-use crate::voter::transport::{Channel, ResponseFuture, Transport};
+use crate::voter::transport::{Address, Channel, ResponseFuture, Transport};
 
 pub(super) const ONE: NodeId = NodeId(1);
 pub(super) const TWO: NodeId = NodeId(2);
 pub(super) const THREE: NodeId = NodeId(3);
 pub(super) const ALL: [NodeId; 3] = [ONE, TWO, THREE];
+/// The controllers of a cluster whose voters change.
+pub(super) const FIVE: [NodeId; 5] = [ONE, TWO, THREE, NodeId(4), NodeId(5)];
+
+/// Returns a controller's first endpoint. Its port is the node id.
+pub(super) fn endpoint(node: NodeId) -> Endpoint {
+    Endpoint { listener: "CONTROLLER".into(), host: "first".into(), port: node.0 as u16 }
+}
 
 /// A timeout that no operation should reach. The tests pause the clock, so waiting for it takes no real time.
 pub(super) const LONG: Duration = Duration::from_secs(60);
@@ -96,6 +103,10 @@ impl Links {
 struct TestTransport {
     net: Arc<Network>,
     me: NodeId,
+    /// The nodes that are reached by their ids.
+    configured: Vec<NodeId>,
+    /// The address to which all messages go instead.
+    address: Option<Address>,
 }
 
 impl Network {
@@ -131,7 +142,7 @@ impl Network {
 
     /// Isolates a node from all others, in both directions.
     pub(super) fn isolate(&self, node: NodeId) {
-        let others = ALL.into_iter().filter(|other| *other != node);
+        let others = FIVE.into_iter().filter(|other| *other != node);
         self.cut.lock().extend(others.flat_map(|other| [(node, other), (other, node)]));
     }
 
@@ -167,8 +178,20 @@ impl Network {
 }
 
 impl Transport for TestTransport {
+    fn address(&self, target: NodeId) -> Option<Address> {
+        self.configured.contains(&target).then(|| ("configured".to_owned(), target.0 as u16))
+    }
+
+    fn to(&self, address: &Address) -> Arc<dyn Transport> {
+        Arc::new(Self { net: self.net.clone(), me: self.me, configured: Vec::new(), address: Some(address.clone()) })
+    }
+
     fn call(&self, target: NodeId, channel: Channel, message: Bytes) -> ResponseFuture {
         let (net, me) = (self.net.clone(), self.me);
+        let Some((host, port)) = self.address.clone().or_else(|| self.address(target)) else {
+            return StandaloneTransport.call(target, channel, message);
+        };
+        let target = NodeId(port.into());
         // Deliver the message in a separate task, so that it arrives even if the caller stops waiting.
         let response = task::spawn(async move {
             let twice = net.delay().1;
@@ -178,7 +201,8 @@ impl Transport for TestTransport {
                 return std::future::pending().await;
             }
             let refused = || std::io::Error::from(std::io::ErrorKind::ConnectionRefused);
-            let quorum = net.at(target).ok_or_else(refused)?;
+            let listens = |quorum: &Arc<Quorum>| host == "configured" || quorum.parts.config.endpoints[0].host == host;
+            let quorum = net.at(target).filter(listens).ok_or_else(refused)?;
             let serve = || net.systems[&target].run(quorum.serve(&message));
             if twice {
                 let _ = serve().await;
@@ -209,13 +233,18 @@ pub(super) struct Backup(Vec<(PathBuf, Vec<u8>)>);
 
 /// Empties a directory and formats it for a static voter.
 pub(super) fn format_voter(dir: &Path, node: NodeId, cluster: &str) {
+    format_with(dir, node, cluster, InitialVoters::Static);
+}
+
+/// Empties a directory and formats it with these voters.
+pub(super) fn format_with(dir: &Path, node: NodeId, cluster: &str, voters: InitialVoters) {
     host::fs::remove_dir_all(dir).unwrap();
     let what = Format {
         cluster_id: ClusterId(cluster.into()),
         node_id: node,
         log_dirs: vec![dir.to_owned()],
         metadata_log_dir: None,
-        standalone: None,
+        voters,
         ignore_formatted: false,
         features: Vec::new(),
         credentials: Vec::new(),
@@ -236,9 +265,32 @@ pub(super) struct Cluster {
 impl Cluster {
     /// Creates a cluster of three static voters, and formats a directory for each.
     pub(super) fn formatted(change: impl Fn(&mut QuorumConfig)) -> Self {
+        Self::of(&ALL, change)
+    }
+
+    /// Creates five controllers that know each other only as bootstrap servers. The first `count` are the voters.
+    pub(super) fn dynamic(count: usize, change: impl Fn(&mut QuorumConfig)) -> Self {
+        let cluster = Self::of(&FIVE, |config| {
+            config.static_voters.clear();
+            config.bootstrap_servers = FIVE.map(endpoint).map(|it| (it.host, it.port)).to_vec();
+            change(config);
+        });
+        let list: Vec<String> = FIVE[..count]
+            .iter()
+            .map(|node| format!("{node}@first:{node}:{}", Uuid::from_bytes([node.0 as u8; 16])))
+            .collect();
+        let listed = InitialVoters::parse(&list.join(","), "CONTROLLER").unwrap();
+        for (at, (node, member)) in cluster.members.iter().enumerate() {
+            let voters = if at < count { listed.clone() } else { InitialVoters::Unknown };
+            format_with(member.dir.path(), *node, CLUSTER, voters);
+        }
+        cluster
+    }
+
+    pub(super) fn of(nodes: &[NodeId], change: impl Fn(&mut QuorumConfig)) -> Self {
         let net = Network {
             online: Mutex::default(),
-            systems: ALL.map(|node| (node, System::simulated(node.0 as u64, start_time(node)))).into(),
+            systems: FIVE.map(|node| (node, System::simulated(node.0 as u64, start_time(node)))).into(),
             cut: Mutex::default(),
             blocked: Mutex::default(),
             starved: Mutex::default(),
@@ -251,8 +303,10 @@ impl Cluster {
             let mut config = QuorumConfig {
                 node_id: node,
                 dir: dir.path().to_owned(),
-                endpoints: vec![],
+                endpoints: vec![endpoint(node)],
                 static_voters: ALL.to_vec(),
+                bootstrap_servers: Vec::new(),
+                auto_join: false,
                 min_insync_replicas: 1,
                 log: MetadataLogConfig::default(),
                 election: ElectionConfig::default(),
@@ -260,7 +314,7 @@ impl Cluster {
             change(&mut config);
             (node, Member { dir, config, running: None, ends: Arc::default() })
         };
-        Self { net: Arc::new(net), members: ALL.into_iter().map(member).collect() }
+        Self { net: Arc::new(net), members: nodes.iter().copied().map(member).collect() }
     }
 
     pub(super) async fn started() -> Self {
@@ -272,8 +326,9 @@ impl Cluster {
     }
 
     pub(super) async fn start(&mut self, node: NodeId) -> Arc<Quorum> {
-        let transport = Arc::new(TestTransport { net: self.net.clone(), me: node });
         let member = self.members.get_mut(&node).unwrap();
+        let configured = member.config.static_voters.clone();
+        let transport = Arc::new(TestTransport { net: self.net.clone(), me: node, configured, address: None });
         let ends: Arc<Mutex<Vec<i64>>> = Arc::default();
         member.ends = ends.clone();
         let on_applied = move |one: &AppliedImage| ends.lock().push(one.end.0);
@@ -311,6 +366,12 @@ impl Cluster {
     /// Kills a voter and replaces its disk with a newly formatted one.
     pub(super) async fn wipe(&mut self, node: NodeId) {
         format_voter(&self.power_off(node).await, node, CLUSTER);
+    }
+
+    /// Returns the node id and the directory id of a controller.
+    pub(super) fn key(&self, node: NodeId) -> ReplicaKey {
+        let meta = storage::meta_properties::MetaProperties::read(self.members[&node].dir.path()).unwrap().unwrap();
+        ReplicaKey { id: node, directory: meta.directory_id.unwrap() }
     }
 
     /// Kills a voter and copies its files.
@@ -358,7 +419,7 @@ impl Cluster {
     }
 
     pub(super) async fn leader(&self) -> Arc<Quorum> {
-        self.leader_among(&ALL).await
+        self.leader_among(&FIVE).await
     }
 
     /// Waits until every running voter has applied everything up to an offset.
@@ -381,10 +442,11 @@ impl Cluster {
         self.all_reach(end).await;
         let images: Vec<AppliedImage> = self.running().map(|quorum| quorum.watch().borrow().clone()).collect();
         assert!(images.windows(2).all(|pair| pair[0].end != pair[1].end || pair[0].image == pair[1].image));
-        for node in ALL {
-            self.stop(node).await;
+        let nodes: Vec<NodeId> = self.members.keys().copied().collect();
+        for node in &nodes {
+            self.stop(*node).await;
         }
-        let logs = ALL.map(|node| dump(&self.members[&node].dir.path().join(METADATA_DIR)));
+        let logs: Vec<_> = self.members.values().map(|member| dump(&member.dir.path().join(METADATA_DIR))).collect();
         let from = logs.iter().map(|log| log.first().map_or(0, |(base, _)| *base)).max().unwrap();
         let upto = logs.iter().map(|log| log.last().map_or(0, |(base, _)| *base)).min().unwrap();
         let within = |base: i64| (from..=upto).contains(&base);
@@ -428,7 +490,7 @@ fn controller_of(node: NodeId) -> Controller {
 
 fn config_of(node: NodeId) -> Arc<NodeConfig> {
     let text = format!(
-        "process.roles=broker,controller\nnode.id={node}\ncontroller.quorum.voters=1@a:9093,2@b:9093,3@c:9093\n\
+        "process.roles=broker,controller\nnode.id={node}\ncontroller.quorum.bootstrap.servers=a:9093\n\
          listeners=PLAINTEXT://127.0.0.1:29092,CONTROLLER://127.0.0.1:29093\n\
          controller.listener.names=CONTROLLER\nlog.dirs=/x\n"
     );

@@ -8,14 +8,14 @@ use metadata::records::{AbortTransactionRecord, BeginTransactionRecord, ConfigRe
 use metadata::{Image, Record};
 use model::{LeaderEpoch, NodeId, Offset, Timestamp};
 
-use super::start::VoterSet;
 use crate::error::StartError;
 use crate::files::batches::{self, MAX_BATCH};
-use crate::files::control::Control;
+use crate::files::control::{Control, Voter};
 use crate::files::entry::Proposal;
 use crate::files::features;
 use crate::files::format::{BOOTSTRAP_FILE, METADATA_DIR};
 use crate::files::snapshot::{self, SnapshotId};
+use crate::files::voter_set::VoterSet;
 use crate::settings::QuorumConfig;
 use crate::state::load;
 use crate::state::metadata_state_machine::{self, MetadataStateMachine};
@@ -25,20 +25,23 @@ use crate::state::metadata_state_machine::{self, MetadataStateMachine};
 pub(crate) fn first_batches(
     config: &QuorumConfig,
     state_machine: &MetadataStateMachine,
-    voters: &VoterSet,
+    own: &Voter,
     granting: Vec<NodeId>,
     epoch: LeaderEpoch,
     now: Timestamp,
 ) -> Result<Proposal, StartError> {
     let leader = config.node_id;
-    let mut control = vec![Control::LeaderChange { leader, voters: voters.ids.clone(), granting }];
+    let ids = VoterSet::of(state_machine.mark().members.membership()).ids();
+    let mut control = vec![Control::LeaderChange { leader, voters: ids, granting }];
     let (kraft_state, voters_offset) = state_machine.kraft_state();
     // In a dynamic quorum, write the voter set if the log lacks it, or if this voter's directory id or endpoints
     // changed (`LeaderState`).
-    if !voters.dynamic.is_empty() && (voters_offset < Offset(0) || kraft_state.voters.as_ref() != Some(&voters.dynamic))
-    {
+    let recorded = state_machine.dynamic_voters();
+    let voters: Vec<Voter> =
+        recorded.iter().map(|voter| if voter.id == own.id { own } else { voter }).cloned().collect();
+    if !voters.is_empty() && (voters_offset < Offset(0) || voters != recorded) {
         control.push(Control::KraftVersion(kraft_state.kraft_version));
-        control.push(Control::Voters(voters.dynamic.clone()));
+        control.push(Control::Voters(voters));
     }
     let base = state_machine.mark().position.end;
     let mut bytes = batches::control_batch(base, epoch, now, &control)?.to_vec();

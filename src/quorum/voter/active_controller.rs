@@ -20,6 +20,7 @@ use parking_lot::Mutex;
 use telemetry::Histogram;
 use tokio::sync::oneshot;
 
+use super::change::ChangeReply;
 use super::handle::SubmitError;
 use super::raft::Types;
 use crate::files::batches::{self, MAX_BATCH};
@@ -53,6 +54,8 @@ pub(crate) struct ActiveController {
     proposed_end: Offset,
     /// The uncommitted proposals, each with its end offset and the time at which it was made.
     in_flight: VecDeque<(Offset, Instant, PendingWrite)>,
+    /// Set while a change of the voters is in flight, alone. Holds the channel for its result until that is sent.
+    change: Option<Option<ChangeReply>>,
     commit_times: Arc<Mutex<Histogram>>,
 }
 
@@ -74,6 +77,7 @@ impl ActiveController {
             next_token: 0,
             proposed_end: end,
             in_flight: VecDeque::new(),
+            change: None,
             commit_times,
         }
     }
@@ -82,9 +86,14 @@ impl ActiveController {
         self.epoch
     }
 
+    /// Returns the log end offset once all proposals are committed.
+    pub(crate) fn end(&self) -> Offset {
+        self.proposed_end
+    }
+
     /// Returns true if another proposal may be made now.
     pub(crate) fn has_capacity(&self) -> bool {
-        self.in_flight.len() < MAX_IN_FLIGHT
+        self.in_flight.len() < MAX_IN_FLIGHT && self.change.is_none()
     }
 
     /// Returns true if any proposal is still uncommitted.
@@ -139,6 +148,13 @@ impl ActiveController {
         self.in_flight.push_back((offsets.end, monotonic(), write));
     }
 
+    /// Tracks a change of the voters that was submitted to openraft.
+    pub(crate) fn proposed_change(&mut self, offsets: Range<Offset>, write: PendingWrite, reply: ChangeReply) {
+        debug_assert!(self.in_flight.is_empty(), "a change of the voters should wait for all earlier proposals");
+        self.proposed(offsets, write);
+        self.change = Some(Some(reply));
+    }
+
     /// Waits for the oldest proposal to be committed. Never returns if there is none. Returns false if the proposal was
     /// not applied, which means that this node is no longer the active controller.
     pub(crate) async fn next_commit(&mut self) -> bool {
@@ -149,6 +165,11 @@ impl ActiveController {
         self.in_flight.pop_front();
         match result {
             Some(Ok(response)) if response.data == ApplyResult::Appended(end) => {
+                if let Some(reply) = self.change.take() {
+                    // Control records take offsets, but are no part of the image.
+                    self.shard.restore(self.shard.latest().clone(), end);
+                    let _ = reply.map(|reply| reply.send(Ok(())));
+                }
                 let effects = self.shard.on_committed(end);
                 self.respond(effects);
                 true
@@ -159,6 +180,9 @@ impl ActiveController {
 
     /// Fails all pending events; their records may or may not be committed.
     pub(crate) fn fail_pending(&mut self, error: &SubmitError) {
+        if let Some(reply) = self.change.as_mut().and_then(Option::take) {
+            let _ = reply.send(Err(error.clone().into()));
+        }
         for (_, reply) in std::mem::take(&mut self.pending) {
             let _ = reply.send(Err(error.clone()));
         }

@@ -4,7 +4,9 @@ use model::{DirectoryId, LeaderEpoch, NodeId, Offset, Timestamp};
 
 use super::handle::Quorum;
 use super::raft::node_id;
+use super::transport::Address;
 use crate::files::control::Voter;
+use crate::files::voter_set::ReplicaKey;
 
 /// The state of the quorum, as its leader sees it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -17,6 +19,8 @@ pub struct Description {
     pub high_watermark: Offset,
     /// All voters, ordered by node id.
     pub voters: Vec<VoterState>,
+    /// The controllers that get the log, but are not voters.
+    pub observers: Vec<VoterState>,
 }
 
 /// The replication state of a voter.
@@ -47,25 +51,25 @@ impl Quorum {
         let running = parts.running();
         let journal = running.store.journal();
         let now = host::clock::now();
-        let voters = parts.voters.ids.iter().map(|id| {
-            let dynamic = parts.voters.dynamic.iter().find(|voter| voter.id == *id);
-            let directory_id = dynamic.map_or(DirectoryId::ZERO, |voter| voter.directory_id);
-            if *id == self.node() {
+        let state = |key: ReplicaKey| {
+            let ReplicaKey { id, directory: directory_id } = key;
+            if id == self.node() {
                 let log_end = journal.end().end;
-                return VoterState { id: *id, directory_id, log_end, last_fetch: now, last_caught_up: now };
+                return VoterState { id, directory_id, log_end, last_fetch: now, last_caught_up: now };
             }
-            let contact = parts.peers.follower(*id);
+            let contact = parts.peers.follower(key);
             let matched = contact.and_then(|contact| contact.matched);
             VoterState {
-                id: *id,
+                id,
                 directory_id,
                 log_end: matched.and_then(|last| journal.position_of(last)).map_or(Offset(-1), |position| position.end),
                 last_fetch: contact.map_or(Timestamp::NONE, |contact| contact.fetched),
                 last_caught_up: contact.and_then(|contact| contact.caught_up).unwrap_or(Timestamp::NONE),
             }
-        });
-        let voters = voters.collect();
-        Some(Description { leader: self.node(), epoch: status.epoch, high_watermark: status.end, voters })
+        };
+        let voters = parts.peers.roster.voters().keys.iter().copied().map(state).collect();
+        let observers = parts.peers.roster.observers().into_iter().map(state).collect();
+        Some(Description { leader: self.node(), epoch: status.epoch, high_watermark: status.end, voters, observers })
     }
 
     /// Returns the candidate that this node voted for in the current epoch, or the leader that it follows.
@@ -75,12 +79,19 @@ impl Quorum {
     }
 
     /// Returns all voters, ordered by node id.
-    pub fn voters(&self) -> &[NodeId] {
-        &self.parts.voters.ids
+    pub fn voters(&self) -> Vec<NodeId> {
+        self.parts.peers.roster.voters().ids()
     }
 
     /// Returns the dynamic voters with their directories and endpoints (KIP-853); empty if voters are static.
-    pub fn dynamic_voters(&self) -> &[Voter] {
-        &self.parts.voters.dynamic
+    pub fn dynamic_voters(&self) -> Vec<Voter> {
+        self.parts.peers.roster.voters().dynamic.clone()
+    }
+
+    /// Returns the address at which this controller reaches the controller of another node.
+    pub fn address_of(&self, node: NodeId) -> Option<Address> {
+        let peers = &self.parts.peers;
+        let mut known = peers.leader().into_iter().chain(peers.others()).chain(peers.roster.observers());
+        peers.roster.address(known.find(|key| key.id == node)?)
     }
 }

@@ -7,6 +7,8 @@
 //! controller that cannot reach a majority keeps its state, but rejects events. (openraft's *term* is the same number
 //! as Kafka's leader *epoch*.)
 
+mod changes;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -21,11 +23,12 @@ use tokio::sync::{mpsc, oneshot, watch};
 
 use super::activation;
 use super::active_controller::{ActiveController, PendingWrite, Submission};
+use super::change::ChangeRequest;
 use super::failure::VoterFailure;
 use super::handle::SubmitError;
 use super::raft::{self, Heartbeats, Peers, Raft, RestartRequest, Store};
-use super::start::VoterSet;
 use crate::files::entry;
+use crate::files::voter_set::{Node, ReplicaKey};
 use crate::lasting_wait::LastingWait;
 use crate::settings::QuorumConfig;
 use crate::state::cleaner::{self, HOUSEKEEPING_MS};
@@ -46,7 +49,9 @@ pub(crate) struct Driver {
     pub(crate) state_machine: Arc<Mutex<MetadataStateMachine>>,
     pub(crate) peers: Arc<Peers>,
     pub(crate) heartbeats: Arc<Heartbeats>,
-    pub(crate) voters: VoterSet,
+    pub(crate) changes: mpsc::Receiver<ChangeRequest>,
+    /// The change of the voters that waits for the proposals in flight. Events wait behind it.
+    pub(crate) change: Option<ChangeRequest>,
     pub(crate) status: Arc<watch::Sender<Status>>,
     pub(crate) commit_times: Arc<Mutex<Histogram>>,
     /// Creates a new controller each time this node becomes active.
@@ -70,7 +75,7 @@ pub(crate) enum DriverExit {
     Restart(RestartRequest),
 }
 
-type Metrics = openraft::RaftMetrics<u64, openraft::EmptyNode>;
+type Metrics = openraft::RaftMetrics<u64, Node>;
 
 impl Driver {
     /// Runs until the voter is stopped or has to restart. An error is fatal: the voter cannot continue.
@@ -92,6 +97,7 @@ impl Driver {
             debug_assert!(raft_state.current_term >= term, "the term should only rise");
             term = raft_state.current_term;
             self.on_metrics(&raft_state).await?;
+            self.change_voters().await?;
             debug_assert!(
                 self.active_controller
                     .as_ref()
@@ -105,7 +111,7 @@ impl Driver {
             // Take events only while the controller has capacity. The exception is a leader without a majority: its
             // proposals cannot be committed, so no capacity becomes free. It takes the events anyway, to reject them.
             let takes_events = !self.status.borrow().majority
-                || self.active_controller.as_ref().is_none_or(ActiveController::has_capacity);
+                || self.change.is_none() && self.active_controller.as_ref().is_none_or(ActiveController::has_capacity);
             let mut events = Vec::new();
             tokio::select! {
                 biased;
@@ -120,6 +126,7 @@ impl Driver {
                 done = finished(&mut self.housekeeping) => done?,
                 committed = next_commit(&mut self.active_controller) => if !committed { self.resign() },
                 changed = metrics.changed() => if changed.is_err() { return Err(VoterFailure::RaftStopped) },
+                Some(change) = self.changes.recv(), if running && self.change.is_none() => self.change = Some(change),
                 count = submissions.recv_many(&mut events, MAX_GROUP), if takes_events => {
                     if count == 0 { break }
                     self.decide(events).await?;
@@ -164,8 +171,8 @@ impl Driver {
         });
         if leader.is_some() {
             self.leaderless.end();
-        } else if self.leaderless.should_report("no leader") {
-            let (voters, needed) = (self.voters.ids.len(), self.peers.majority());
+        } else if self.peers.roster.is_voter() && self.leaderless.should_report("no leader") {
+            let (voters, needed) = (self.peers.roster.voters().keys.len(), self.peers.majority());
             tracing::warn!(
                 voters,
                 needed,
@@ -199,7 +206,8 @@ impl Driver {
             let activation = {
                 let state_machine = self.state_machine.lock();
                 let voted_for_us = self.peers.granted(term);
-                activation::first_batches(&self.config, &state_machine, &self.voters, voted_for_us, epoch, clock::now())
+                let own = &self.peers.roster.own;
+                activation::first_batches(&self.config, &state_machine, own, voted_for_us, epoch, clock::now())
             };
             self.activation = Some((term, self.raft.client_write_ff(activation?).await?));
             return Ok(());
@@ -368,9 +376,9 @@ impl Driver {
 
     /// Asks the follower with the most complete log to become the leader, and waits until another voter leads.
     async fn transfer_leadership(&mut self) {
-        let last_replicated = |node: NodeId| self.peers.follower(node).and_then(|contact| contact.matched);
+        let last_replicated = |node: ReplicaKey| self.peers.follower(node).and_then(|contact| contact.matched);
         // Among followers with equal logs, prefer the one that responded last: the others may be dead.
-        let mut candidates: Vec<NodeId> = self.peers.others().collect();
+        let mut candidates: Vec<ReplicaKey> = self.peers.others().collect();
         candidates.sort_by_cached_key(|node| self.peers.follower(*node).map(|state| (state.matched, state.at)));
         let Some(mut successor) = candidates.pop() else { return };
         let term = self.raft.server_metrics().borrow().vote.leader_id.term;
@@ -387,7 +395,7 @@ impl Driver {
         let request = raft::Message::EndQuorumEpoch { term };
         while let Err(error) = self.peers.request(successor, &request, self.peers.timeout_ms(successor)).await {
             let Some(next) = candidates.pop() else {
-                tracing::warn!(%error, successor = successor.0, "the leadership transfer failed; an election follows");
+                tracing::warn!(%error, successor = successor.id.0, "the leadership transfer failed; an election follows");
                 return;
             };
             successor = next;

@@ -15,8 +15,9 @@ use tokio::sync::{mpsc, oneshot, watch};
 use super::active_controller::Submission;
 use super::driver::{Driver, DriverExit};
 use super::failure::VoterFailure;
-use super::raft::{MessageError, Peers, RestartRequest};
+use super::raft::{self, MessageError, Peers, RestartRequest};
 use super::raft_instance::{RaftInstance, Shared};
+use super::reconfiguration::Reconfiguration;
 use super::start::{self, LoadedVoter};
 use super::transport::Transport;
 use crate::error::StartError;
@@ -42,6 +43,7 @@ pub struct Quorum {
     submissions: mpsc::Sender<Submission>,
     status: watch::Receiver<Status>,
     commit_times: Arc<Mutex<Histogram>>,
+    reconfiguration: Reconfiguration,
     pub(crate) parts: Arc<Parts>,
     /// Closed when the voter's task ends.
     over: watch::Receiver<()>,
@@ -134,8 +136,7 @@ impl Quorum {
                 Ok::<_, StartError>((config, lock, loaded))
             });
             let (config, lock, loaded) = loading.await.map_err(std::io::Error::other)??;
-            let is_only_voter = loaded.voters.ids.len() == 1;
-            let quorum = Self::run(config, lock, loaded, controller, transport).await?;
+            let (quorum, is_only_voter) = Self::run(config, lock, loaded, controller, transport).await?;
             if is_only_voter {
                 quorum.elect_self().await?;
             }
@@ -145,14 +146,15 @@ impl Quorum {
         })
     }
 
+    /// Starts the voter's task. Also returns whether this node is the only voter, which the caller then elects.
     async fn run(
         config: QuorumConfig,
         lock: DirLock,
         loaded: LoadedVoter,
         controller: Box<dyn FnMut() -> Controller + Send>,
         transport: Arc<dyn Transport>,
-    ) -> Result<Self, StartError> {
-        let LoadedVoter { state_machine, journal, voters, cluster, directory } = loaded;
+    ) -> Result<(Self, bool), StartError> {
+        let LoadedVoter { state_machine, journal, cluster, own } = loaded;
         let node = config.node_id;
         let applied = state_machine.applied();
         let initial_status = Status {
@@ -168,16 +170,19 @@ impl Quorum {
         let status = Arc::new(status);
         let publisher = Arc::new(ImagePublisher::new(applied, status.clone()));
         let state_machine = Arc::new(Mutex::new(state_machine));
-        let peers =
-            Arc::new(Peers::new((cluster, node, directory), voters.ids.clone(), config.election.clone(), transport));
+        let peers = Arc::new(Peers::new(cluster, own, &config, transport));
         let (restarts, restart_requests) = mpsc::channel(1);
-        let shared = Shared { config, state_machine, peers, publisher, voters, restarts };
+        let shared = Shared { config, state_machine, peers, publisher, restarts };
         let running = Arc::new(RaftInstance::start(&shared, journal).await?);
         let parts = Parts { shared: shared.clone(), running: RwLock::new(running.clone()) };
         let parts = Arc::new(parts);
         let (submissions, queue) = mpsc::channel(QUEUE);
         let commit_times = Arc::new(Mutex::new(Histogram::default()));
         let (stop, stopped) = oneshot::channel();
+        let (changes, change_requests) = mpsc::channel(1);
+        let (peers, state_machine) = (shared.peers.clone(), shared.state_machine.clone());
+        let is_only_voter = peers.roster.voters().is_only(peers.roster.own.key());
+        let reconfiguration = Reconfiguration { peers, state_machine, status: status_receiver.clone(), changes };
         let driver = Driver {
             config: shared.config.clone(),
             raft: running.raft.clone(),
@@ -185,7 +190,8 @@ impl Quorum {
             state_machine: shared.state_machine.clone(),
             peers: shared.peers.clone(),
             heartbeats: running.heartbeats.clone(),
-            voters: shared.voters.clone(),
+            changes: change_requests,
+            change: None,
             status: status.clone(),
             commit_times: commit_times.clone(),
             controller,
@@ -196,10 +202,11 @@ impl Quorum {
             leaderless: LastingWait::default(),
         };
         let (alive, over) = watch::channel(());
-        let running_parts = parts.clone();
+        let (running_parts, own_changes) = (parts.clone(), reconfiguration.clone());
         let task = task::spawn(async move {
-            let ended =
-                task::catch_future_panic(run_voter(driver, &running_parts, (queue, stopped, restart_requests))).await;
+            let channels = (queue, stopped, restart_requests);
+            let voter = run_voter(driver, (&running_parts, &own_changes), is_only_voter, channels);
+            let ended = task::catch_future_panic(voter).await;
             if let Err(failure) = ended.unwrap_or_else(|panic| Err(VoterFailure::Panic(panic))) {
                 let reason = failure.to_string();
                 tracing::error!(reason, "the metadata log failed; nothing more can be committed");
@@ -209,7 +216,8 @@ impl Quorum {
             drop((lock, alive));
         });
         let (stop, task) = (Mutex::new(Some(stop)), Mutex::new(Some(task)));
-        Ok(Self { node, submissions, status: status_receiver, commit_times, parts, over, stop, task })
+        let status = status_receiver;
+        Ok((Self { node, submissions, status, commit_times, reconfiguration, parts, over, stop, task }, is_only_voter))
     }
 
     /// Elects this node, the only voter.
@@ -239,6 +247,11 @@ impl Quorum {
         Err(self.exit_reason().await)
     }
 
+    /// Returns the means to add, remove and update voters.
+    pub fn reconfiguration(&self) -> &Reconfiguration {
+        &self.reconfiguration
+    }
+
     /// Processes a message that another voter sent with [`Transport::call`], and returns the response. If this fails,
     /// the caller must close the connection that the message came on.
     pub async fn serve(&self, message: &[u8]) -> Result<Bytes, MessageError> {
@@ -249,7 +262,7 @@ impl Quorum {
     /// is the leader, an election starts without waiting for the full fetch timeout. A false report causes at most one
     /// election, because voters that still hear from the leader refuse to vote.
     pub fn suspect(&self, node: NodeId) {
-        if self.parts.voters.ids.contains(&node) && node != self.node {
+        if self.parts.peers.others().any(|voter| voter.id == node) {
             self.parts.running().election_timer.suspect(node);
         }
     }
@@ -257,7 +270,7 @@ impl Quorum {
     /// Returns what keeps this voter from working with other voters, for each voter that is affected.
     pub fn obstacles(&self) -> Vec<(NodeId, String)> {
         let probes = &self.parts.running().probes;
-        self.parts.peers.others().filter_map(|node| Some((node, probes.obstacle(node)?))).collect()
+        self.parts.peers.others().filter_map(|node| Some((node.id, probes.obstacle(node)?))).collect()
     }
 
     /// Returns the current state of the quorum.
@@ -324,31 +337,39 @@ impl Quorum {
 /// instance whenever the event loop asks for a restart.
 async fn run_voter(
     mut driver: Driver,
-    parts: &Parts,
+    (parts, reconfiguration): (&Parts, &Reconfiguration),
+    mut is_elected_by_caller: bool,
     (mut submissions, mut stopped, mut restarts): (
         mpsc::Receiver<Submission>,
         oneshot::Receiver<()>,
         mpsc::Receiver<RestartRequest>,
     ),
 ) -> Result<(), VoterFailure> {
-    let is_only_voter = driver.voters.ids.len() == 1;
     loop {
         let running = parts.running();
         // Run the timers as separate tasks, so that disk waits in the event loop do not delay heartbeats or elections.
         let mut timers = task::JoinSet::new();
-        if !is_only_voter {
-            let (for_elections, for_heartbeats) = (running.clone(), running.clone());
-            timers.spawn(async move { for_elections.election_timer.run(&for_elections.raft).await });
-            timers.spawn(async move { for_heartbeats.heartbeats.run(&for_heartbeats.raft).await });
-        }
-        for node in parts.peers.others() {
-            let probes = running.probes.clone();
-            timers.spawn(async move { probes.run(node).await });
-        }
+        let (this, waits) = (running.clone(), std::mem::take(&mut is_elected_by_caller));
+        timers.spawn(async move {
+            if waits {
+                let _ = this.raft.server_metrics().wait_for(|seen| seen.current_leader.is_some()).await;
+            }
+            this.election_timer.run(&this.raft).await;
+        });
+        let this = running.clone();
+        timers.spawn(async move { this.heartbeats.run(&this.raft).await });
+        let (this, peers) = (running.clone(), parts.peers.clone());
+        timers.spawn(async move { this.follow_voters(&peers).await });
+        let (this, peers, bootstrap) = (running.clone(), parts.peers.clone(), parts.config.bootstrap_servers.clone());
+        timers.spawn(async move { raft::introductions::run(&peers, &this.raft, &bootstrap).await });
+        let reconfiguration = reconfiguration.clone();
+        timers.spawn(async move { reconfiguration.run().await });
         // Poll the timers first, so that a timer's panic stops the node even if the voter restarts at the same time.
         let ended = tokio::select! {
             biased;
             error = failed(&mut timers) => Err(error.into()),
+            error = running.probes.run() => Err(error.into()),
+            error = running.feeds.run() => Err(error.into()),
             reason = running.probes.diverged() => Err(reason.into()),
             ended = driver.run((&mut submissions, &mut stopped, &mut restarts)) => ended,
         };

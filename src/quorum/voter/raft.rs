@@ -3,14 +3,17 @@
 
 mod contact;
 mod election_timer;
+mod feeds;
 mod heartbeat;
 mod history;
 mod instant;
+pub(crate) mod introductions;
 mod link_stats;
 mod message;
 mod network;
 mod peers;
 mod probes;
+mod roster;
 mod runtime;
 mod serve;
 mod state_machine;
@@ -20,11 +23,12 @@ mod tests;
 mod transfer;
 
 use model::{LeaderEpoch, NodeId};
-use openraft::{EmptyNode, Membership};
 
 pub(crate) use election_timer::ElectionTimer;
+pub(crate) use feeds::Feeds;
 pub(crate) use heartbeat::Heartbeats;
 pub(crate) use history::History;
+pub(crate) use introductions::Introduction;
 pub use message::MessageError;
 pub(crate) use message::{Envelope, Message};
 pub(crate) use network::Network;
@@ -36,6 +40,7 @@ pub(crate) use store::Store;
 
 use crate::files::entry::{Members, Proposal};
 use crate::files::position::ApplyResult;
+use crate::files::voter_set::{Membership, Node};
 use crate::settings::ElectionConfig;
 
 openraft::declare_raft_types!(
@@ -44,8 +49,8 @@ openraft::declare_raft_types!(
         D = Proposal,
         R = ApplyResult,
         NodeId = u64,
-        Node = EmptyNode,
-        Entry = openraft::Entry<Types>,
+        Node = Node,
+        Entry = crate::files::entry::Entry,
         SnapshotData = crate::state::metadata_state_machine::MetadataSnapshot,
         Responder = openraft::impls::OneshotResponder<Types>,
         AsyncRuntime = runtime::Runtime,
@@ -69,7 +74,7 @@ pub(crate) fn node_id(id: u64) -> NodeId {
     NodeId(i32::try_from(id).unwrap_or(i32::MAX))
 }
 
-/// Returns openraft's initial membership, which applies until an entry changes it.
+/// Returns the membership of a static quorum, which applies until an entry has a VotersRecord.
 pub(crate) fn members(voters: &[NodeId]) -> Members {
     let ids = voters.iter().map(|node| raft_id(*node)).collect();
     Members::new(None, Membership::new(if voters.is_empty() { vec![] } else { vec![ids] }, ()))

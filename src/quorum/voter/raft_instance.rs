@@ -10,14 +10,15 @@ use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
 use super::raft::{
-    self, ElectionTimer, Heartbeats, History, Network, Peers, Probes, Raft, RestartRequest, Server,
+    self, ElectionTimer, Feeds, Heartbeats, History, Network, Peers, Probes, Raft, RestartRequest, Server,
     StateMachineAdapter, Store, Vote,
 };
-use super::start::{self, VoterSet};
+use super::start;
 use crate::error::StartError;
 use crate::files::format::METADATA_DIR;
 use crate::files::journal::Journal;
 use crate::files::mark::Mark;
+use crate::files::voter_set::VoterSet;
 use crate::settings::QuorumConfig;
 use crate::state::foreign_log;
 use crate::state::metadata_state_machine::MetadataStateMachine;
@@ -30,7 +31,6 @@ pub(crate) struct Shared {
     pub(crate) state_machine: Arc<Mutex<MetadataStateMachine>>,
     pub(crate) peers: Arc<Peers>,
     pub(crate) publisher: Arc<ImagePublisher>,
-    pub(crate) voters: VoterSet,
     pub(crate) restarts: mpsc::Sender<RestartRequest>,
 }
 
@@ -41,6 +41,7 @@ pub(crate) struct RaftInstance {
     pub(crate) election_timer: Arc<ElectionTimer>,
     pub(crate) heartbeats: Arc<Heartbeats>,
     pub(crate) probes: Arc<Probes>,
+    pub(crate) feeds: Feeds,
     pub(crate) server: Server,
     /// True once a restart replaces this instance. It can then no longer change the shared state machine.
     retired: Arc<AtomicBool>,
@@ -50,19 +51,26 @@ impl RaftInstance {
     /// Starts openraft with the shared state machine and `journal`, the Raft log. The journal must already be
     /// consistent with the metadata log; [`start::start`] ensures that.
     pub(crate) async fn start(shared: &Shared, journal: Journal) -> Result<Self, StartError> {
-        let Shared { config, state_machine, peers, publisher, voters, restarts } = shared;
+        let Shared { config, state_machine, peers, publisher, restarts } = shared;
         let dir = config.dir.join(METADATA_DIR);
-        let store = Store::new(&dir, journal, state_machine.clone(), voters.static_ids())?;
-        if voters.ids.len() == 1 {
-            store.journal().set_only_voter();
-        }
+        let applied_voters = VoterSet::of(state_machine.lock().mark().members.membership());
+        let store = Store::new(&dir, journal, state_machine.clone(), applied_voters.static_ids())?;
         let network = Network::new(peers.clone(), store.journal().clone(), state_machine.clone());
         let retired: Arc<AtomicBool> = Arc::default();
         let state_machine_adapter = StateMachineAdapter::new(state_machine.clone(), publisher.clone(), retired.clone());
         let settings = Arc::new(raft::settings(&config.election).map_err(|e| StartError::Raft(e.to_string()))?);
         let raft =
-            Raft::new(raft::raft_id(config.node_id), settings, network, store.clone(), state_machine_adapter).await;
+            Raft::new(raft::raft_id(config.node_id), settings, network.clone(), store.clone(), state_machine_adapter)
+                .await;
         let raft = raft.map_err(|e| StartError::Raft(e.to_string()))?;
+        let voters = raft.with_raft_state(|state| VoterSet::of(state.membership_state.effective().membership())).await;
+        let voters = voters.map_err(|e| StartError::Raft(e.to_string()))?;
+        if voters.is_only(peers.roster.own.key()) {
+            store.journal().set_only_voter();
+        }
+        store.set_static_voters(voters.static_ids());
+        peers.set_voters(voters);
+        let feeds = Feeds { raft: raft.clone(), network };
         let election_timer = Arc::new(ElectionTimer::new(peers.clone(), store.journal().clone()));
         let heartbeats = Arc::new(Heartbeats::new(peers.clone(), store.journal().clone()));
         let history =
@@ -73,10 +81,28 @@ impl RaftInstance {
             peers.clone(),
             store.journal().clone(),
             state_machine.clone(),
-            (election_timer.clone(), probes.clone(), voters.dynamic.clone()),
+            (election_timer.clone(), probes.clone()),
             restarts.clone(),
         );
-        Ok(Self { raft, store, election_timer, heartbeats, probes, server, retired })
+        Ok(Self { raft, store, election_timer, heartbeats, probes, feeds, server, retired })
+    }
+
+    /// Passes each change of openraft's membership on to `peers` and the store. Runs until openraft stops.
+    pub(crate) async fn follow_voters(&self, peers: &Peers) {
+        let mut metrics = self.raft.server_metrics();
+        loop {
+            let voters = VoterSet::of(metrics.borrow_and_update().membership_config.membership());
+            if voters != *peers.roster.voters() {
+                let is_voter = voters.find(peers.roster.own.key()).is_some();
+                tracing::info!(voters = ?voters.ids().iter().map(|id| id.0).collect::<Vec<_>>(), is_voter, "the voters changed");
+                let static_ids = voters.static_ids();
+                peers.set_voters(voters);
+                self.store.set_static_voters(static_ids);
+            }
+            if metrics.changed().await.is_err() {
+                return;
+            }
+        }
     }
 
     /// Stops openraft, and starts it again with the leader's log, which has already been downloaded. Keeps the local

@@ -1,24 +1,24 @@
 //! Starts a voter from its disk: loads the metadata log, the latest snapshot and the journal of Raft entries
 //! (`KafkaRaftClient.initialize`).
 
-use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 
 use metadata::Image;
 use metadata::history::History;
-use model::{ClusterId, DirectoryId, LeaderEpoch, NodeId, Offset, Timestamp};
+use model::{ClusterId, DirectoryId, LeaderEpoch, Offset, Timestamp};
 
 use super::{activation, raft};
 use crate::error::StartError;
 use crate::files::control::Voter;
-use crate::files::entry::term;
+use crate::files::entry::{Members, term};
 use crate::files::format::KRAFT_VERSIONS;
 use crate::files::journal::Journal;
 use crate::files::log::MetadataLog;
 use crate::files::mark::{Mark, Marks};
 use crate::files::position::{ApplyResult, OffsetAndEpoch, synthetic_log_id};
 use crate::files::snapshot::{KraftState, SnapshotId};
+use crate::files::voter_set::{self, VoterSet};
 use crate::settings::QuorumConfig;
 use crate::state::cleaner::Snapshots;
 use crate::state::foreign_log;
@@ -31,26 +31,9 @@ use crate::state::metadata_state_machine::{
 pub(crate) struct LoadedVoter {
     pub(crate) state_machine: MetadataStateMachine,
     pub(crate) journal: Journal,
-    pub(crate) voters: VoterSet,
     pub(crate) cluster: ClusterId,
-    pub(crate) directory: DirectoryId,
-}
-
-/// The voters of the quorum.
-#[derive(Clone, Debug)]
-pub(crate) struct VoterSet {
-    /// All voters, ordered by node id.
-    pub(crate) ids: Vec<NodeId>,
-    /// The dynamic voters with their directories; empty if voters are static. This node's entry has its current
-    /// directory and endpoints.
-    pub(crate) dynamic: Vec<Voter>,
-}
-
-impl VoterSet {
-    /// Returns the voters for the `quorum-state` file, which lists them only if they are static.
-    pub(crate) fn static_ids(&self) -> Option<Vec<NodeId>> {
-        self.dynamic.is_empty().then(|| self.ids.clone())
-    }
+    /// This controller, with its present directory and endpoints.
+    pub(crate) own: Voter,
 }
 
 /// Loads a voter from a formatted directory. Blocks on the disk.
@@ -72,11 +55,15 @@ pub(crate) fn start(config: &QuorumConfig, now: Timestamp) -> Result<LoadedVoter
         activation::bootstrap(&config.dir)?;
     }
     let unconfirmed = if mark.is_confirmed() { None } else { Some(unconfirmed(&dir, latest, is_replacing)?) };
-    let directory = meta.directory_id.unwrap_or(DirectoryId::ZERO);
-    let voters = check_voters(config, directory, &replayed.kraft_state)?;
-    if mark.members.log_id().is_none() {
-        mark.members = raft::members(&voters.ids);
-    }
+    let own = Voter {
+        id: config.node_id,
+        directory_id: meta.directory_id.unwrap_or(DirectoryId::ZERO),
+        endpoints: config.endpoints.clone(),
+        kraft_versions: KRAFT_VERSIONS,
+    };
+    // The log ends at the mark, so its last VotersRecord is the mark's. openraft finds later ones in the journal.
+    mark.members = members(config, &replayed.kraft_state);
+    check_voters(config, &own, &VoterSet::of(mark.members.membership()))?;
     let Replayed { image, kraft_state, voters_offset, bytes, last_timestamp, history } = replayed;
     let snapshots = Snapshots::new(&dir, &config.log, snapshots, host::clock::monotonic());
     let loaded = LoadedState {
@@ -91,13 +78,7 @@ pub(crate) fn start(config: &QuorumConfig, now: Timestamp) -> Result<LoadedVoter
         snapshots,
         unconfirmed,
     };
-    Ok(LoadedVoter {
-        state_machine: MetadataStateMachine::new(&dir, loaded),
-        journal,
-        voters,
-        cluster: meta.cluster_id,
-        directory,
-    })
+    Ok(LoadedVoter { state_machine: MetadataStateMachine::new(&dir, loaded), journal, cluster: meta.cluster_id, own })
 }
 
 /// Reconciles the journal (openraft's log) with the metadata log. Returns the journal and a [`Mark`]. The mark
@@ -180,10 +161,8 @@ fn is_only_voter(
     log: &MetadataLog,
     latest: Option<SnapshotId>,
 ) -> Result<bool, StartError> {
-    let kraft_state = replay(dir, log, latest)?.kraft_state;
-    let dynamic = kraft_state.voters.unwrap_or_default();
-    let mut ids = dynamic.iter().map(|voter| voter.id).chain(config.static_voters.iter().copied());
-    Ok(ids.all(|voter| voter == config.node_id))
+    let voters = VoterSet::of(members(config, &replay(dir, log, latest)?.kraft_state).membership());
+    Ok(voters.ids() == [config.node_id])
 }
 
 fn replay(dir: &Path, log: &MetadataLog, latest: Option<SnapshotId>) -> Result<Replayed, StartError> {
@@ -227,36 +206,28 @@ fn unconfirmed(dir: &Path, latest: Option<SnapshotId>, replaces_log: bool) -> Re
     Ok(Unconfirmed { confirmed: AppliedImage { image, end, epoch, kraft_version }, replaces_log })
 }
 
-/// Returns the voters, and checks that this node is one of them.
-fn check_voters(config: &QuorumConfig, found: DirectoryId, kraft_state: &KraftState) -> Result<VoterSet, StartError> {
-    let node = config.node_id;
-    let in_order = |ids: &mut dyn Iterator<Item = NodeId>| ids.collect::<BTreeSet<_>>().into_iter().collect::<Vec<_>>();
-    if kraft_state.kraft_version == 0 {
-        let ids = in_order(&mut config.static_voters.iter().copied());
-        return match ids.as_slice() {
-            [] => Err(StartError::NoVoters),
-            ids if !ids.contains(&node) => Err(StartError::NotAVoter(node, ids.to_vec())),
-            _ => Ok(VoterSet { ids, dynamic: Vec::new() }),
-        };
+/// Returns the voters of the last VotersRecord, or else the configured ones.
+fn members(config: &QuorumConfig, kraft_state: &KraftState) -> Members {
+    match kraft_state.dynamic_voters() {
+        Some(voters) => Members::new(None, voter_set::membership(voters)),
+        None => raft::members(&config.static_voters),
     }
-    let mut dynamic = kraft_state.voters.clone().unwrap_or_default();
-    let ids = in_order(&mut dynamic.iter().map(|voter| voter.id));
-    if ids.is_empty() {
-        return Err(StartError::NoVoters);
+}
+
+/// Checks that this node is a voter, or can find a quorum to observe.
+fn check_voters(config: &QuorumConfig, own: &Voter, voters: &VoterSet) -> Result<(), StartError> {
+    if voters.find(own.key()).is_some() {
+        return Ok(());
     }
-    let Some(own) = dynamic.iter_mut().find(|voter| voter.id == node) else {
-        return Err(StartError::NotAVoter(node, ids));
-    };
-    // Accept any directory if the recorded id is zero: such a voter predates directory ids.
-    let expected = own.directory_id;
-    if expected != found && !expected.is_zero() {
-        return Err(StartError::OtherDirectory { node, expected, found });
+    if voters.is_static() {
+        return Err(StartError::NotAVoter(own.id, voters.ids()));
     }
-    // Require a configured address for every other voter: the addresses in the metadata log are not used to connect.
-    if let Some(other) = ids.iter().copied().find(|id| *id != node && !config.static_voters.contains(id)) {
-        return Err(StartError::NoAddress(other));
+    let is_own = |(host, port): &(String, u16)| own.endpoints.iter().any(|it| (&it.host, &it.port) == (host, port));
+    if voters.keys.iter().any(|key| key.id != own.id) || !config.bootstrap_servers.iter().all(is_own) {
+        return Ok(());
     }
-    let endpoints = config.endpoints.clone();
-    *own = Voter { id: node, directory_id: found, endpoints, kraft_versions: KRAFT_VERSIONS };
-    Ok(VoterSet { ids, dynamic })
+    Err(match voters.keys.first() {
+        Some(key) => StartError::OtherDirectory { node: own.id, expected: key.directory, found: own.directory_id },
+        None => StartError::NoVoters,
+    })
 }

@@ -3,6 +3,7 @@
 
 use std::io;
 use std::pin::Pin;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use model::NodeId;
@@ -10,13 +11,18 @@ use model::NodeId;
 /// A future that resolves to a response.
 pub type ResponseFuture = Pin<Box<dyn Future<Output = io::Result<Bytes>> + Send>>;
 
-/// Selects which of the two connections to another voter carries a message.
+/// A host and a port.
+pub type Address = (String, u16);
+
+/// Selects which of the connections to another voter carries a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Channel {
     /// Heartbeats and votes: small messages that must not queue behind log entries or a snapshot.
     Control,
     /// Log entries and snapshots.
     Replication,
+    /// Introductions between the controllers of a dynamic quorum.
+    Introductions,
 }
 
 /// Sends messages between voters.
@@ -35,9 +41,14 @@ pub trait Transport: Send + Sync + 'static {
         true
     }
 
-    /// Returns the voter's address, for the log.
-    fn address(&self, _target: NodeId) -> Option<String> {
+    /// Returns the voter's address in `controller.quorum.voters`, to which [`Transport::call`] sends.
+    fn address(&self, _target: NodeId) -> Option<Address> {
         None
+    }
+
+    /// Returns a transport that sends every message to `address`, on connections of its own.
+    fn to(&self, _address: &Address) -> Arc<dyn Transport> {
+        Arc::new(StandaloneTransport)
     }
 }
 

@@ -1,11 +1,13 @@
 //! `ottla cluster quorum`, and the quorum state that other commands use.
 
+pub mod voters;
+
 use client::cluster::Cluster;
 use client::protocol::topic_name;
 use kafka_protocol::messages::DescribeQuorumRequest;
 use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData};
-use kafka_protocol::messages::describe_quorum_response::ReplicaState;
-use model::CLUSTER_METADATA;
+use kafka_protocol::messages::describe_quorum_response::{self, Node, ReplicaState};
+use model::{CLUSTER_METADATA, DirectoryId};
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -38,6 +40,8 @@ pub struct QuorumNode {
     pub lag: i64,
     /// The time since the node was last caught up, in milliseconds; null if it has not caught up yet.
     pub lag_ms: Option<i64>,
+    /// The id of the directory with its metadata log; null for a voter of a static quorum.
+    pub directory_id: Option<String>,
 }
 
 /// The role of a node in the quorum.
@@ -55,11 +59,19 @@ pub enum Role {
 pub async fn describe(cluster: &mut Cluster) -> Result<Report, ToolError> {
     cluster.accept_partial_results();
     let quorum = read(cluster).await?;
-    let mut table = Table::new(["NODE", "ROLE", "LOG-END-OFFSET", "LAG", "LAG-MS"]);
+    let mut table = Table::new(["NODE", "ROLE", "LOG-END-OFFSET", "LAG", "LAG-MS", "DIRECTORY-ID"]);
     for node in &quorum.nodes {
         let role = format!("{:?}", node.role).to_lowercase();
         let lag_ms = node.lag_ms.map_or(String::new(), |lag| lag.to_string());
-        table.row([node.id.to_string(), role, node.log_end_offset.to_string(), node.lag.to_string(), lag_ms]);
+        let directory = node.directory_id.clone().unwrap_or_default();
+        table.row([
+            node.id.to_string(),
+            role,
+            node.log_end_offset.to_string(),
+            node.lag.to_string(),
+            lag_ms,
+            directory,
+        ]);
     }
     let (leader, epoch, high_watermark) = (quorum.leader, quorum.leader_epoch, quorum.high_watermark);
     let text = format!("leader {leader}, leader epoch {epoch}, high watermark {high_watermark}\n{table}");
@@ -71,14 +83,7 @@ pub async fn describe(cluster: &mut Cluster) -> Result<Report, ToolError> {
 /// # Errors
 /// No controller is active, or the client may not describe the cluster.
 pub async fn read(cluster: &mut Cluster) -> Result<Quorum, ToolError> {
-    let topic = TopicData::default()
-        .with_topic_name(topic_name(CLUSTER_METADATA))
-        .with_partitions(vec![PartitionData::default().with_partition_index(0)]);
-    let response = cluster.call(&DescribeQuorumRequest::default().with_topics(vec![topic])).await?;
-    error::check(response.error_code, response.error_message.as_deref())?;
-    let partition = response.topics.into_iter().flat_map(|topic| topic.partitions).next();
-    let partition = partition.ok_or_else(|| ToolError::Connection("the response has no partition".into()))?;
-    error::check(partition.error_code, partition.error_message.as_deref())?;
+    let (partition, _) = request(cluster).await?;
     let leader = partition.current_voters.iter().find(|voter| voter.replica_id == partition.leader_id);
     let (leader_end, now) = leader.map_or((-1, -1), |leader| (leader.log_end_offset, leader.last_caught_up_timestamp));
     let node = |replica: &ReplicaState, role: Role| QuorumNode {
@@ -87,6 +92,9 @@ pub async fn read(cluster: &mut Cluster) -> Result<Quorum, ToolError> {
         log_end_offset: replica.log_end_offset,
         lag: leader_end - replica.log_end_offset,
         lag_ms: (replica.last_caught_up_timestamp >= 0).then_some(now - replica.last_caught_up_timestamp),
+        directory_id: Some(DirectoryId::from(replica.replica_directory_id))
+            .filter(|id| !id.is_zero())
+            .map(|id| id.to_string()),
     };
     let voters = partition.current_voters.iter().map(|voter| node(voter, Role::Follower));
     let observers = partition.observers.iter().map(|observer| node(observer, Role::Observer));
@@ -96,4 +104,17 @@ pub async fn read(cluster: &mut Cluster) -> Result<Quorum, ToolError> {
         high_watermark: partition.high_watermark,
         nodes: voters.chain(observers).collect(),
     })
+}
+
+/// Sends DescribeQuorum. Returns the state of the metadata log, and the controllers' addresses.
+async fn request(cluster: &mut Cluster) -> Result<(describe_quorum_response::PartitionData, Vec<Node>), ToolError> {
+    let topic = TopicData::default()
+        .with_topic_name(topic_name(CLUSTER_METADATA))
+        .with_partitions(vec![PartitionData::default().with_partition_index(0)]);
+    let response = cluster.call(&DescribeQuorumRequest::default().with_topics(vec![topic])).await?;
+    error::check(response.error_code, response.error_message.as_deref())?;
+    let partition = response.topics.into_iter().flat_map(|topic| topic.partitions).next();
+    let partition = partition.ok_or_else(|| ToolError::Connection("the response has no partition".into()))?;
+    error::check(partition.error_code, partition.error_message.as_deref())?;
+    Ok((partition, response.nodes))
 }

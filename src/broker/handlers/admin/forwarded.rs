@@ -9,6 +9,7 @@ use kafka_protocol::messages::{
     UnregisterBrokerResponse, UpdateFeaturesRequest, UpdateFeaturesResponse,
 };
 use requests::FileSlice;
+use wire::messages::add_raft_voter::{AddRaftVoterRequest, AddRaftVoterResponse};
 use wire::{Context, Handle, HandlerResponse};
 
 use crate::node::Node;
@@ -24,6 +25,7 @@ macro_rules! forwarded {
 }
 
 forwarded! {
+    AddRaftVoterRequest -> AddRaftVoterResponse;
     AlterClientQuotasRequest -> AlterClientQuotasResponse;
     AlterPartitionReassignmentsRequest -> AlterPartitionReassignmentsResponse;
     AlterUserScramCredentialsRequest -> AlterUserScramCredentialsResponse;

@@ -51,6 +51,8 @@ broker list
 cluster balance
 cluster id
 cluster quorum
+cluster quorum add-controller 2
+cluster quorum remove-controller 1 --dry-run
 cluster health
 cluster features list
 cluster features upgrade --feature transaction.version=2 --dry-run

@@ -1,12 +1,14 @@
 //! DescribeQuorum v0 to v2: the leader, voters and observers of the metadata quorum, and their progress (KIP-595,
 //! KIP-836, KIP-853).
 
+use std::collections::BTreeSet;
+
 use kafka_protocol::messages::describe_quorum_request::TopicData as RequestedTopic;
 use kafka_protocol::messages::describe_quorum_response::{Listener, Node, PartitionData, ReplicaState, TopicData};
 use kafka_protocol::messages::{BrokerId, DescribeQuorumRequest, DescribeQuorumResponse};
 use model::acl::AclOperation;
 use model::{DirectoryId, ErrorCode, LeaderEpoch, NodeId, Offset, Timestamp};
-use quorum::Description;
+use quorum::{Description, Endpoint, VoterState};
 use requests::FileSlice;
 use requests::text::text;
 use wire::{Context, Handle, HandlerResponse};
@@ -50,8 +52,10 @@ impl Handle<DescribeQuorumRequest> for ControllerNode {
         };
         let partition = self.describe(&quorum, has_v2_fields);
         let topic = TopicData::default().with_topic_name(text(METADATA_TOPIC).into()).with_partitions(vec![partition]);
+        // Unlike Kafka, list the controllers that are observers too, so that a tool can add one by its id alone.
+        let controllers: BTreeSet<NodeId> = quorum.voters.iter().chain(&quorum.observers).map(|it| it.id).collect();
         let nodes = match has_v2_fields {
-            true => quorum.voters.iter().map(|voter| self.quorum_node(voter.id)).collect(),
+            true => controllers.into_iter().map(|id| self.quorum_node(id)).collect(),
             false => Vec::new(),
         };
         response.with_topics(vec![topic]).with_nodes(nodes).into()
@@ -73,10 +77,8 @@ impl ControllerNode {
                 .with_last_caught_up_timestamp(caught_up.0);
             if with_directories { response.with_replica_directory_id(directory.0) } else { response }
         };
-        let voters = quorum
-            .voters
-            .iter()
-            .map(|voter| state((voter.id, voter.directory_id), voter.log_end, voter.last_fetch, voter.last_caught_up));
+        let controller =
+            |it: &VoterState| state((it.id, it.directory_id), it.log_end, it.last_fetch, it.last_caught_up);
         let observers = self.observers.lock();
         let observers = observers
             .list(quorum.epoch, host::clock::now())
@@ -86,15 +88,18 @@ impl ControllerNode {
             .with_leader_id(BrokerId(quorum.leader.0))
             .with_leader_epoch(LeaderEpoch(quorum.epoch.0).0)
             .with_high_watermark(quorum.high_watermark.0)
-            .with_current_voters(voters.collect())
-            .with_observers(observers.collect())
+            .with_current_voters(quorum.voters.iter().map(controller).collect())
+            .with_observers(quorum.observers.iter().map(controller).chain(observers).collect())
     }
 
     fn quorum_node(&self, id: NodeId) -> Node {
-        let listener = self.address_of(id).map(|(host, port)| {
-            let name = text(self.own_session.listener.to_string());
-            Listener::default().with_name(name).with_host(text(host)).with_port(port)
+        let recorded = self.quorum.iter().flat_map(|quorum| quorum.dynamic_voters()).find(|voter| voter.id == id);
+        let endpoints = recorded.map(|voter| voter.endpoints).unwrap_or_else(|| {
+            let listener = self.own_session.listener.to_string();
+            Vec::from_iter(self.address_of(id).map(|(host, port)| Endpoint { listener, host, port }))
         });
-        Node::default().with_node_id(BrokerId(id.0)).with_listeners(listener.into_iter().collect())
+        let listener =
+            |it: Endpoint| Listener::default().with_name(text(it.listener)).with_host(text(it.host)).with_port(it.port);
+        Node::default().with_node_id(BrokerId(id.0)).with_listeners(endpoints.into_iter().map(listener).collect())
     }
 }

@@ -1,10 +1,13 @@
 //! UpdateFeatures v0 to v2: upgrades or downgrades finalized features (KIP-584, KIP-778).
 
-use controller::{Event, FeatureUpdate, Reply, UpdateFeatures, UpgradeType};
+use controller::{ApiError, Event, FeatureUpdate, Reply, UpdateFeatures, UpgradeType};
 use kafka_protocol::messages::update_features_response::UpdatableFeatureResult;
 use kafka_protocol::messages::{UpdateFeaturesRequest, UpdateFeaturesResponse};
 use kafka_protocol::protocol::StrBytes;
+use metadata::features::KRAFT_VERSION;
+use model::ErrorCode;
 use model::acl::AclOperation;
+use quorum::VoterChangeError;
 use requests::FileSlice;
 use requests::text::text_or_null;
 use wire::{Context, Handle, HandlerResponse};
@@ -39,14 +42,10 @@ impl Handle<UpdateFeaturesRequest> for ControllerNode {
             updates: updates.collect(),
             validate_only: request.validate_only,
             kraft_version,
-            voters: self.quorum.iter().flat_map(|quorum| quorum.voters().iter().copied()).collect(),
+            voters: self.quorum.iter().flat_map(|quorum| quorum.voters()).collect(),
         };
         let response = UpdateFeaturesResponse::default().with_error_message(None);
-        let result = match self.submit(Event::UpdateFeatures(event)).await {
-            Ok(Reply::UpdateFeatures(result)) => result,
-            other => Err(submit_error(context, &other)),
-        };
-        match result {
+        match self.update_features(context, event).await {
             Err(error) => response.with_error_code(error.code.code()).with_error_message(text_or_null(error.message)),
             Ok(()) if context.has_feature_results() => {
                 let results = request.feature_updates.into_iter().map(|update| {
@@ -59,5 +58,31 @@ impl Handle<UpdateFeaturesRequest> for ControllerNode {
             Ok(()) => response,
         }
         .into()
+    }
+}
+
+impl ControllerNode {
+    /// Updates the features. The quorum itself raises `kraft.version`, once the controller has found all updates valid.
+    async fn update_features(&self, context: &Context, mut event: UpdateFeatures) -> Result<(), ApiError> {
+        let kraft = event.updates.iter().rfind(|update| update.name == KRAFT_VERSION);
+        if let Some(level) = kraft.map(|update| update.level).filter(|level| *level > event.kraft_version)
+            && let Some(quorum) = &self.quorum
+        {
+            self.submit_features(context, UpdateFeatures { validate_only: true, ..event.clone() }).await?;
+            quorum.reconfiguration().upgrade(event.validate_only).await.map_err(|error| match error {
+                VoterChangeError::Submit(error) => submit_error(context, &Err(error)),
+                VoterChangeError::TimedOut => ApiError::new(ErrorCode::RequestTimedOut, error.to_string()),
+                _ => controller::invalid_feature_update(KRAFT_VERSION, level, &error.to_string()),
+            })?;
+            event.kraft_version = level;
+        }
+        self.submit_features(context, event).await
+    }
+
+    async fn submit_features(&self, context: &Context, event: UpdateFeatures) -> Result<(), ApiError> {
+        match self.submit(Event::UpdateFeatures(event)).await {
+            Ok(Reply::UpdateFeatures(result)) => result,
+            other => Err(submit_error(context, &other)),
+        }
     }
 }

@@ -17,6 +17,8 @@ pub(crate) struct Contact {
     has_records: bool,
     /// True if the latest comparison showed that the logs diverge.
     pub(crate) diverges: bool,
+    /// True if the latest response came from another directory of the same node.
+    pub(crate) is_replaced: bool,
 }
 
 /// A voter that responds to probes.
@@ -75,6 +77,11 @@ impl Contact {
     pub(crate) fn on_failed_probe(&mut self, reason: ProbeError, patience_ms: u64) {
         self.is_one_way |= self.heard.is_some_and(|(first, latest)| latest.ms_since(first) >= patience_ms);
         (self.probed, self.diverges) = (Some(Err(reason)), false);
+    }
+
+    /// Forgets whether the controller can be reached.
+    pub(crate) fn forget_probes(&mut self) {
+        *self = Self { diverges: self.diverges, ..Self::default() };
     }
 
     /// Returns true if the voter is known to compare logs.

@@ -22,9 +22,10 @@ use model::NodeId;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-use super::{Message, Peers, Raft, node_id, raft_id, serve};
+use super::{Fatal, Message, Peers, Raft, node_id, raft_id, serve};
 use crate::files::entry::LogId;
 use crate::files::journal::Journal;
+use crate::files::voter_set::{ReplicaKey, VoterSet};
 
 /// Starts an election when the leader is silent.
 pub(crate) struct ElectionTimer {
@@ -78,7 +79,8 @@ impl ElectionTimer {
             let yields_until = self.yields_to.lock().map(|(until, _)| until).filter(|until| *until > now);
             let leader_deadline =
                 self.peers.last_leader_message().map(|heard| heard.plus_ms(timeout_ms)).filter(|end| *end > now);
-            if serve::is_leader(raft) {
+            if serve::is_leader(raft) || !self.peers.roster.is_voter() {
+                *self.stand_at.lock() = None;
                 next = now.plus_ms(election.leader_timeout_ms(0));
             } else if let (Some(end), None) = (leader_deadline, stand_at) {
                 next = end.plus_ms(self.backoff_ms(leader));
@@ -94,7 +96,7 @@ impl ElectionTimer {
                 *self.stand_at.lock() = None;
                 if starts_election {
                     tracing::info!(node = self.peers.me.0, "starting an election for the active controller");
-                    if raft.trigger().elect().await.is_err() {
+                    if self.elect(raft).await.is_err() {
                         return;
                     }
                 }
@@ -103,6 +105,15 @@ impl ElectionTimer {
                 next = votes_until.plus_ms(self.backoff_ms(leader));
             }
         }
+    }
+
+    /// Starts an election if this controller is a voter. openraft would compare only the node id, and so let a node
+    /// with another disk cast the vote of the recorded one.
+    async fn elect(&self, raft: &Raft) -> Result<(), Fatal> {
+        let _exclusive = self.peers.log_access.write().await;
+        let voters =
+            raft.with_raft_state(|state| VoterSet::of(state.membership_state.effective().membership())).await?;
+        if voters.find(self.peers.roster.own.key()).is_some() { raft.trigger().elect().await } else { Ok(()) }
     }
 
     /// Records that another voter's process seems to have ended. If it was the leader, an election starts as soon as
@@ -124,7 +135,7 @@ impl ElectionTimer {
     /// Returns the backoff before an election. To avoid split votes, voters take turns in node id order, starting with
     /// the one after the last leader. Jitter separates voters that disagree on who the last leader was.
     fn backoff_ms(&self, leader: Option<NodeId>) -> u64 {
-        let voters = &self.peers.voters;
+        let voters = self.peers.roster.voters().ids();
         let spread = self.peers.spread_ms();
         let place = |node: NodeId| voters.iter().position(|voter| *voter == node).unwrap_or(0);
         let first_place = leader.map_or(0, |leader| place(leader) + 1);
@@ -136,7 +147,7 @@ impl ElectionTimer {
     /// Returns true if this voter grants the pre-vote. It does so only if it has no leader, and the candidate's log is
     /// at least as up to date as this voter's log. The candidate's term does not matter: if it is behind, the election
     /// fails and tells the candidate the current term, which a pre-vote cannot.
-    pub(crate) fn grant_pre_vote(&self, raft: &Raft, candidate: NodeId, last: Option<LogId>) -> bool {
+    pub(crate) fn grant_pre_vote(&self, raft: &Raft, candidate: ReplicaKey, last: Option<LogId>) -> bool {
         let now = clock::monotonic();
         let leader = raft.server_metrics().borrow().current_leader.map(node_id);
         let timeout = match leader {
@@ -149,7 +160,7 @@ impl ElectionTimer {
         let grants = !has_leader && !leads && is_eligible && !self.peers.refuses(candidate);
         if grants {
             // Defer to this candidate to avoid a split vote, but only briefly, since it may fail.
-            *self.yields_to.lock() = Some((now.plus_ms(self.peers.spread_ms() / 2), candidate));
+            *self.yields_to.lock() = Some((now.plus_ms(self.peers.spread_ms() / 2), candidate.id));
         }
         grants
     }

@@ -15,11 +15,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use host::clock;
 use host::task::{self, JoinSet};
-use model::NodeId;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
 
 use super::{Message, Peers, Raft, raft_id};
 use crate::files::journal::Journal;
+use crate::files::voter_set::ReplicaKey;
 
 /// The leader stops sending heartbeats while at least `UNANSWERED * voters` of them are in flight.
 const UNANSWERED: usize = 32;
@@ -41,10 +41,17 @@ impl Heartbeats {
         self.resigned.store(true, Ordering::Relaxed);
     }
 
+    /// Sends heartbeats again, whenever this voter leads.
+    pub(crate) fn resume(&self) {
+        self.resigned.store(false, Ordering::Relaxed);
+    }
+
     /// Runs until openraft stops.
     pub(crate) async fn run(&self, raft: &Raft) {
         let me = raft_id(self.peers.me);
         let mut metrics = raft.server_metrics();
+        // A quorum of one needs no heartbeats.
+        let _ = self.peers.roster.watch_voters().wait_for(|voters| voters.keys.len() > 1).await;
         loop {
             let leads = metrics.wait_for(|seen| seen.current_leader == Some(me) && seen.vote.committed).await;
             let Ok(vote) = leads.map(|seen| seen.vote) else { return };
@@ -61,7 +68,7 @@ impl Heartbeats {
                 let period = self.peers.election.longest_election_ms();
                 let is_paused = now.ms_since(had_majority_at) % (2 * period) >= period;
                 let is_silent = is_paused || self.resigned.load(Ordering::Relaxed);
-                if !is_silent && beats.len() < UNANSWERED * self.peers.voters.len() {
+                if !is_silent && beats.len() < UNANSWERED * self.peers.roster.voters().keys.len() {
                     let beat =
                         AppendEntriesRequest { vote, prev_log_id: None, entries: vec![], leader_commit: committed };
                     for target in self.peers.others() {
@@ -80,7 +87,7 @@ async fn send(
     peers: Arc<Peers>,
     journal: Arc<Journal>,
     raft: Raft,
-    target: NodeId,
+    target: ReplicaKey,
     beat: AppendEntriesRequest<super::Types>,
 ) {
     let (sent_at, last) = (clock::monotonic(), journal.last());
@@ -92,6 +99,6 @@ async fn send(
         }
         Ok(Message::AppendResponse(_)) => peers.note_response(target, sent_at, None, last),
         Ok(_) => {}
-        Err(error) => tracing::debug!(target = target.0, %error, "a heartbeat got no response"),
+        Err(error) => tracing::debug!(target = target.id.0, %error, "a heartbeat got no response"),
     }
 }

@@ -8,13 +8,14 @@ use model::{ClusterId, DirectoryId, NodeId, Uuid};
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest, VoteResponse};
 
 use super::history::{Account, Verdict};
-use super::{Types, Vote};
+use super::{Introduction, Types, Vote};
 use crate::files::codec::{Malformed, Reader, Writer};
+use crate::files::control::{Endpoint, Voter};
 use crate::files::entry::{self, Entry, LogId};
 use crate::files::journal::Point;
 use crate::files::mark::Mark;
 use crate::files::position::OffsetAndEpoch;
-use crate::voter::transport::Channel;
+use crate::voter::transport::{Address, Channel};
 
 /// The version of the message format. Messages of any other version are rejected.
 const VERSION: u8 = 1;
@@ -34,7 +35,7 @@ pub enum MessageError {
     /// The message is for another node.
     #[error("the message is for another node")]
     OtherNode,
-    /// The sender is not a voter, or its directory id differs from the one in the VotersRecord.
+    /// The sender is not a voter of this static quorum, or asks for a vote that only a voter can get.
     #[error("the sender is not a voter")]
     NotAVoter,
     /// The message's term is implausibly high. Terms must fit in Kafka's 31-bit leader epochs, so accepting such a term
@@ -134,6 +135,9 @@ pub(crate) enum Message {
     /// Asks the receiver to compare the sender's log with its own.
     Compare(Account),
     CompareResponse(Verdict),
+    /// Says who the sender is, and asks the same of the receiver, whichever node that is; see [`super::introductions`].
+    Introduce(Introduction),
+    IntroduceResponse(Introduction),
 }
 
 impl Message {
@@ -164,6 +168,7 @@ impl Message {
         match self {
             Self::Append(request) if request.entries.is_empty() => Channel::Control,
             Self::Append(_) | Self::Part { .. } | Self::Snapshot { .. } => Channel::Replication,
+            Self::Introduce(_) => Channel::Introductions,
             _ => Channel::Control,
         }
     }
@@ -214,6 +219,8 @@ impl Message {
             Self::ProbeResponse { .. } => 13,
             Self::Compare(_) => 14,
             Self::CompareResponse(_) => 15,
+            Self::Introduce(_) => 16,
+            Self::IntroduceResponse(_) => 17,
         }
     }
 
@@ -237,6 +244,9 @@ impl Message {
                 out.bytes(&[(*diverges).into(), (*is_established).into()]);
                 out.u64(*led_term);
                 encode_points(committed.as_slice(), out);
+            }
+            Self::Introduce(introduction) | Self::IntroduceResponse(introduction) => {
+                encode_introduction(introduction, out);
             }
             Self::PreVoteResponse { granted } => out.bytes(&[(*granted).into()]),
             Self::Vote(VoteRequest { vote, last_log_id }) => {
@@ -356,6 +366,8 @@ impl Message {
                 led_term: from.u64()?,
                 committed: from.array(decode_point)?.pop(),
             }),
+            16 => Self::Introduce(decode_introduction(from)?),
+            17 => Self::IntroduceResponse(decode_introduction(from)?),
             _ => return Err(Malformed),
         })
     }
@@ -436,4 +448,46 @@ fn decode_mark(from: &mut Reader<'_>) -> Result<Mark, Malformed> {
         return Err(Malformed);
     }
     Ok(Mark { id, position, members: entry::decode_members(from)? })
+}
+
+fn encode_introduction(Introduction { voter, is_dynamic, auto_join, leader }: &Introduction, out: &mut Writer) {
+    out.i32(voter.id.0);
+    out.bytes(voter.directory_id.as_bytes());
+    out.length(voter.endpoints.len());
+    for Endpoint { listener, host, port } in &voter.endpoints {
+        out.string(listener);
+        out.string(host);
+        out.i32((*port).into());
+    }
+    out.i32(voter.kraft_versions.0.into());
+    out.i32(voter.kraft_versions.1.into());
+    out.bytes(&[(*is_dynamic).into(), (*auto_join).into(), leader.is_some().into()]);
+    if let Some((host, port)) = leader {
+        out.string(host);
+        out.i32((*port).into());
+    }
+}
+
+fn decode_introduction(from: &mut Reader<'_>) -> Result<Introduction, Malformed> {
+    let voter = Voter {
+        id: NodeId(narrow::<u32>(from)?.cast_signed()),
+        directory_id: Uuid::from_bytes(from.uuid()?),
+        endpoints: from.array(|from| {
+            let (listener, (host, port)) = (from.string()?, decode_address(from)?);
+            Ok(Endpoint { listener, host, port })
+        })?,
+        kraft_versions: (narrow(from)?, narrow(from)?),
+    };
+    let (is_dynamic, auto_join) = (boolean(from)?, boolean(from)?);
+    let leader = if boolean(from)? { Some(decode_address(from)?) } else { None };
+    Ok(Introduction { voter, is_dynamic, auto_join, leader })
+}
+
+fn decode_address(from: &mut Reader<'_>) -> Result<Address, Malformed> {
+    Ok((from.string()?, narrow(from)?))
+}
+
+/// Reads an `i32` that must fit into another type.
+fn narrow<T: TryFrom<i32>>(from: &mut Reader<'_>) -> Result<T, Malformed> {
+    T::try_from(from.i32()?).map_err(|_| Malformed)
 }

@@ -7,37 +7,38 @@ use std::time::Duration;
 use bytes::Bytes;
 use host::clock;
 use host::task::JoinSet;
-use model::NodeId;
 use openraft::error::{Fatal, NetworkError, RPCError, RaftError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{Backoff, RPCOption, RaftNetwork, RaftNetworkFactory};
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, VoteRequest, VoteResponse};
 use openraft::storage::Snapshot;
-use openraft::{AnyError, EmptyNode, OptionalSend, StorageIOError};
+use openraft::{AnyError, OptionalSend, StorageIOError};
 use parking_lot::Mutex;
 
 use super::transfer::MAX_TRIES;
-use super::{Message, Peers, Types, Vote, node_id};
+use super::{Message, Peers, Types, Vote};
 use crate::files::journal::Journal;
+use crate::files::voter_set::{Node, ReplicaKey};
 use crate::state::metadata_state_machine::{self, MetadataSnapshot, MetadataStateMachine};
 
 /// The slowest rate at which a voter is expected to install a snapshot, in bytes per millisecond. The timeout of the
 /// last chunk includes the time to install the whole snapshot at this rate.
 const INSTALL_RATE: u64 = 1024;
 
-type Rpc<E> = RPCError<u64, EmptyNode, RaftError<u64, E>>;
+type Rpc<E> = RPCError<u64, Node, RaftError<u64, E>>;
 
 /// Creates openraft's client for each voter.
 #[derive(Clone)]
 pub(crate) struct Network {
-    peers: Arc<Peers>,
-    journal: Arc<Journal>,
-    state_machine: Arc<Mutex<MetadataStateMachine>>,
+    pub(super) peers: Arc<Peers>,
+    pub(super) journal: Arc<Journal>,
+    pub(super) state_machine: Arc<Mutex<MetadataStateMachine>>,
 }
 
 /// openraft's client for one other voter.
 pub(crate) struct PeerClient {
     network: Network,
-    target: NodeId,
+    /// The voter, with the directory that it has in the membership for which openraft counts the responses.
+    target: ReplicaKey,
     /// The task, if any, that is sending a snapshot to this voter because the voter's log diverges.
     log_transfer: JoinSet<()>,
     /// True unless the latest entries or snapshot were accepted: openraft has more to send.
@@ -57,8 +58,9 @@ impl Network {
 impl RaftNetworkFactory<Types> for Network {
     type Network = PeerClient;
 
-    async fn new_client(&mut self, target: u64, _: &EmptyNode) -> PeerClient {
-        PeerClient { network: self.clone(), target: node_id(target), log_transfer: JoinSet::new(), is_behind: true }
+    async fn new_client(&mut self, target: u64, node: &Node) -> PeerClient {
+        let target = ReplicaKey::of(target, node);
+        PeerClient { network: self.clone(), target, log_transfer: JoinSet::new(), is_behind: true }
     }
 }
 
@@ -70,12 +72,11 @@ impl PeerClient {
         if !self.log_transfer.is_empty() {
             return;
         }
-        let client =
-            Self { network: self.network.clone(), target: self.target, log_transfer: JoinSet::new(), is_behind: true };
+        let (network, voter) = (self.network.clone(), self.target);
         let snapshot = self.network.state_machine.lock().to_snapshot();
         self.log_transfer.spawn(async move {
-            let target = client.target.0;
-            match client.send(vote, snapshot).await {
+            let target = voter.id.0;
+            match network.send_snapshot(voter, vote, snapshot).await {
                 Ok(_) => tracing::info!(target, "sent a metadata snapshot to a voter with a diverging log"),
                 Err(SendError::Local(error) | SendError::Remote(error)) => {
                     tracing::warn!(target, %error, "sending a metadata snapshot to a voter failed");
@@ -83,15 +84,22 @@ impl PeerClient {
             }
         });
     }
+}
 
+impl Network {
     /// Sends a snapshot chunk by chunk. Each response says where the next chunk must start. Returns the receiver's
     /// vote (its term and leader), which is higher than `vote` if the receiver knows of a newer leader.
-    async fn send(&self, vote: Vote, snapshot: MetadataSnapshot) -> Result<Vote, SendError> {
-        let (state_machine, to_write) = (self.network.state_machine.clone(), snapshot.clone());
+    pub(super) async fn send_snapshot(
+        &self,
+        target: ReplicaKey,
+        vote: Vote,
+        snapshot: MetadataSnapshot,
+    ) -> Result<Vote, SendError> {
+        let (state_machine, to_write) = (self.state_machine.clone(), snapshot.clone());
         let file =
             host::task::blocking(move || snapshot_file(&state_machine, &to_write)).await.map_err(io::Error::other);
         let file = Arc::new(file.and_then(|file| file).map_err(SendError::Local)?);
-        let (peers, target) = (&self.network.peers, self.target);
+        let peers = &self.peers;
         let (mut at, mut failures) = (0, 0);
         loop {
             let (source, max_bytes) = (file.clone(), peers.link(target).message_bytes());
@@ -128,9 +136,15 @@ impl PeerClient {
 }
 
 /// Failure to send a snapshot, either local or remote.
-enum SendError {
+pub(super) enum SendError {
     Local(io::Error),
     Remote(io::Error),
+}
+
+impl From<SendError> for io::Error {
+    fn from((SendError::Local(error) | SendError::Remote(error)): SendError) -> Self {
+        error
+    }
 }
 
 /// Writes a snapshot to a file if necessary, and opens the file. Returns `None` for the snapshot of an empty log.
@@ -222,7 +236,7 @@ impl RaftNetwork<Types> for PeerClient {
         match response.map_err(|error| rpc_error(&error))? {
             Message::VoteResponse(response) => {
                 if response.vote_granted && response.vote == requested {
-                    peers.note_grant(requested.leader_id.term, self.target);
+                    peers.note_grant(requested.leader_id.term, self.target.id);
                 }
                 Ok(response)
             }
@@ -242,7 +256,7 @@ impl RaftNetwork<Types> for PeerClient {
         tokio::select! {
             biased;
             closed = cancel => Err(closed.into()),
-            sent = self.send(vote, *snapshot.snapshot) => match sent {
+            sent = self.network.send_snapshot(self.target, vote, *snapshot.snapshot) => match sent {
                 Ok(theirs) => {
                     if theirs <= vote {
                         self.is_behind = false;

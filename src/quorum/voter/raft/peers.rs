@@ -7,31 +7,36 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use host::clock::{self, Instant};
-use model::{ClusterId, DirectoryId, NodeId, Timestamp};
+use model::{ClusterId, NodeId, Timestamp};
 use parking_lot::Mutex;
+use tokio::sync::RwLock;
 
 use super::contact::Contact;
 use super::link_stats::{self, LinkStats};
+use super::roster::Roster;
 use super::{Envelope, Message};
+use crate::files::control::Voter;
 use crate::files::entry::LogId;
-use crate::settings::ElectionConfig;
+use crate::files::voter_set::{ReplicaKey, VoterSet};
+use crate::settings::{ElectionConfig, QuorumConfig};
 use crate::voter::transport::{Channel, Transport};
 
 /// This voter's identity, and its view of the other voters.
 pub(crate) struct Peers {
     pub(crate) cluster: ClusterId,
     pub(crate) me: NodeId,
-    pub(crate) directory: DirectoryId,
-    /// All voters, including this one.
-    pub(crate) voters: Vec<NodeId>,
+    pub(crate) roster: Roster,
     pub(crate) election: ElectionConfig,
-    transport: Arc<dyn Transport>,
+    pub(super) auto_join: bool,
+    /// Shared while a leader's entries or snapshot go to openraft, which may change the voters. An election starts with
+    /// exclusive access.
+    pub(super) log_access: RwLock<()>,
     state: Mutex<PeerState>,
 }
 
 #[derive(Default)]
 struct PeerState {
-    followers: BTreeMap<NodeId, FollowerState>,
+    followers: BTreeMap<ReplicaKey, FollowerState>,
     /// The time when this voter last became the leader.
     leads_since: Option<Instant>,
     leader: LeaderContact,
@@ -40,8 +45,8 @@ struct PeerState {
     gone: BTreeSet<NodeId>,
     /// A term, and the voters that voted for this node in that term.
     granted: (u64, BTreeSet<NodeId>),
-    links: BTreeMap<NodeId, LinkStats>,
-    contacts: BTreeMap<NodeId, Contact>,
+    links: BTreeMap<ReplicaKey, LinkStats>,
+    contacts: BTreeMap<ReplicaKey, Contact>,
     /// The lowest entry that a leader has reported as committed in its own term, since this voter started.
     first_commit: Option<LogId>,
 }
@@ -49,6 +54,7 @@ struct PeerState {
 /// The last contact with the leader.
 #[derive(Default)]
 struct LeaderContact {
+    key: Option<ReplicaKey>,
     term: u64,
     at: Option<Instant>,
     /// The longest recent gap between the leader's messages. It decays by 1/16 with each message.
@@ -85,20 +91,37 @@ impl Drop for LeaderMessageGuard<'_> {
 }
 
 impl Peers {
-    pub(crate) fn new(
-        (cluster, me, directory): (ClusterId, NodeId, DirectoryId),
-        voters: Vec<NodeId>,
-        election: ElectionConfig,
-        transport: Arc<dyn Transport>,
-    ) -> Self {
-        Self { cluster, me, directory, voters, election, transport, state: Mutex::default() }
+    pub(crate) fn new(cluster: ClusterId, own: Voter, config: &QuorumConfig, transport: Arc<dyn Transport>) -> Self {
+        Self {
+            cluster,
+            me: own.id,
+            roster: Roster::new(own, transport),
+            election: config.election.clone(),
+            auto_join: config.auto_join,
+            log_access: RwLock::default(),
+            state: Mutex::default(),
+        }
+    }
+
+    /// Takes over openraft's membership.
+    pub(crate) fn set_voters(&self, voters: VoterSet) {
+        let before = self.roster.voters();
+        let mut state = self.state.lock();
+        // A voter whose directory id is recorded for the first time is still the same follower.
+        for (old, new) in voters.keys.iter().filter_map(|new| Some((before.find(*new)?, *new))) {
+            if let Some(follower) = state.followers.remove(&old) {
+                state.followers.insert(new, follower);
+            }
+        }
+        state.contacts.retain(|key, _| voters.keys.contains(key));
+        self.roster.set_voters(voters);
     }
 
     /// Sends a request to another voter, and waits up to `timeout` milliseconds for the response.
-    pub(crate) async fn request(&self, target: NodeId, message: &Message, timeout: u64) -> io::Result<Message> {
+    pub(crate) async fn request(&self, target: ReplicaKey, message: &Message, timeout: u64) -> io::Result<Message> {
         let channel = message.channel();
         let sent_at = clock::monotonic();
-        let mut response = self.exchange(target, channel, self.encode(target, message), timeout).await;
+        let mut response = self.exchange(target, message, timeout).await;
         // A vote for this node in a later term may date from before this node lost its disk. openraft would take it for
         // its own candidacy or leadership, so pass on only the term.
         if let Some(vote) = response.as_mut().ok().and_then(Message::responder_vote)
@@ -120,18 +143,21 @@ impl Peers {
     }
 
     /// Sends a probe or a comparison. Its timeout is not adapted to the link, so that only a real failure counts.
-    pub(crate) async fn inquire(&self, target: NodeId, message: &Message) -> io::Result<Message> {
-        let timeout = self.election.request_timeout_ms.max(self.election.leader_timeout_ms(u64::MAX));
-        self.exchange(target, Channel::Control, self.encode(target, message), timeout).await
+    pub(crate) async fn inquire(&self, target: ReplicaKey, message: &Message) -> io::Result<Message> {
+        self.exchange(target, message, self.inquiry_ms()).await
+    }
+
+    pub(super) fn inquiry_ms(&self) -> u64 {
+        self.election.request_timeout_ms.max(self.election.leader_timeout_ms(u64::MAX))
     }
 
     /// Reads or updates what is known about working with another voter.
-    pub(crate) fn contact<T>(&self, node: NodeId, access: impl FnOnce(&mut Contact) -> T) -> T {
+    pub(crate) fn contact<T>(&self, node: ReplicaKey, access: impl FnOnce(&mut Contact) -> T) -> T {
         access(self.state.lock().contacts.entry(node).or_default())
     }
 
     /// Returns true if this voter must neither follow nor elect another one.
-    pub(crate) fn refuses(&self, node: NodeId) -> bool {
+    pub(crate) fn refuses(&self, node: ReplicaKey) -> bool {
         self.contact(node, |contact| contact.is_refused())
     }
 
@@ -140,51 +166,71 @@ impl Peers {
         !self.others().any(|node| self.contact(node, |contact| contact.may_have_records()))
     }
 
-    /// Returns another voter's address, for the log.
-    pub(crate) fn address(&self, node: NodeId) -> Option<String> {
-        self.transport.address(node)
-    }
-
     /// Encodes a message to another voter.
-    pub(crate) fn encode(&self, target: NodeId, message: &Message) -> Bytes {
-        let envelope = Envelope { cluster: self.cluster.clone(), from: self.me, directory: self.directory, to: target };
-        message.encode(&envelope)
+    pub(crate) fn encode(&self, to: NodeId, message: &Message) -> Bytes {
+        let directory = self.roster.own.directory_id;
+        message.encode(&Envelope { cluster: self.cluster.clone(), from: self.me, directory, to })
     }
 
-    async fn exchange(&self, target: NodeId, channel: Channel, message: Bytes, timeout: u64) -> io::Result<Message> {
-        let call = self.transport.call(target, channel, message);
+    /// Returns the response of `target`. A response from another directory is an error, so that the vote or the log of
+    /// a replaced disk never counts for the voter that it replaces.
+    async fn exchange(&self, target: ReplicaKey, message: &Message, timeout: u64) -> io::Result<Message> {
+        // The node with the new disk gets the log as an observer. Two transfers to it would restart each other.
+        if message.term().is_some() && self.contact(target, |contact| contact.is_replaced) {
+            return Err(invalid("it has another directory".to_owned()));
+        }
+        let (envelope, response) = self.call(&*self.roster.route(target), target.id, message, timeout).await?;
+        if envelope.from != target.id || envelope.to != self.me {
+            return Err(invalid(format!("node {} responds at its address", envelope.from)));
+        }
+        let is_replaced = !target.covers(ReplicaKey { id: envelope.from, directory: envelope.directory });
+        self.contact(target, |contact| contact.is_replaced = is_replaced);
+        if is_replaced {
+            return Err(invalid(format!(
+                "it has the directory id {}, not {}: remove the voter, and add it again",
+                envelope.directory, target.directory
+            )));
+        }
+        self.contact(target, Contact::on_response);
+        Ok(response)
+    }
+
+    /// Returns the response of whichever controller of this cluster `route` leads to.
+    pub(super) async fn call(
+        &self,
+        route: &dyn Transport,
+        to: NodeId,
+        message: &Message,
+        timeout: u64,
+    ) -> io::Result<(Envelope, Message)> {
+        let call = route.call(to, message.channel(), self.encode(to, message));
         let response = host::task::timeout(Duration::from_millis(timeout), call).await;
         let response = response.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))??;
-        let invalid = |reason| io::Error::new(io::ErrorKind::InvalidData, reason);
         let (envelope, message) = Message::decode(&response).map_err(|e| invalid(e.to_string()))?;
         if envelope.cluster != self.cluster {
             let (theirs, own) = (envelope.cluster, &self.cluster);
             return Err(invalid(format!("it has the cluster id {theirs}, and this node has {own}")));
         }
-        if envelope.from != target || envelope.to != self.me {
-            return Err(invalid(format!("node {} responds at its address", envelope.from)));
-        }
-        self.contact(target, Contact::on_response);
-        Ok(message)
+        Ok((envelope, message))
     }
 
     /// Returns the size above which entries are sent to another voter in parts.
-    pub(super) fn whole_message_bytes(&self, target: NodeId) -> usize {
-        if self.transport.accepts_parts(target) { self.link(target).message_bytes() } else { usize::MAX }
+    pub(super) fn whole_message_bytes(&self, target: ReplicaKey) -> usize {
+        if self.roster.route(target).accepts_parts(target.id) { self.link(target).message_bytes() } else { usize::MAX }
     }
 
     /// Returns the measurements of the link to another voter.
-    pub(crate) fn link(&self, target: NodeId) -> LinkStats {
+    pub(crate) fn link(&self, target: ReplicaKey) -> LinkStats {
         self.state.lock().links.get(&target).copied().unwrap_or_default()
     }
 
     /// Updates the measurements after a transfer to another voter.
-    pub(crate) fn update_link(&self, target: NodeId, update: impl FnOnce(&mut LinkStats)) {
+    pub(crate) fn update_link(&self, target: ReplicaKey, update: impl FnOnce(&mut LinkStats)) {
         update(self.state.lock().links.entry(target).or_default());
     }
 
     /// Returns the timeout of a request that carries no log data, such as a heartbeat.
-    pub(crate) fn timeout_ms(&self, target: NodeId) -> u64 {
+    pub(crate) fn timeout_ms(&self, target: ReplicaKey) -> u64 {
         self.link(target).timeout_ms(self.election.request_timeout_ms)
     }
 
@@ -194,7 +240,7 @@ impl Peers {
     }
 
     /// Returns the timeout of a vote request.
-    pub(crate) fn vote_ms(&self, target: NodeId) -> u64 {
+    pub(crate) fn vote_ms(&self, target: ReplicaKey) -> u64 {
         self.link(target).timeout_ms(self.election.longest_vote_ms())
     }
 
@@ -219,19 +265,19 @@ impl Peers {
 
     /// Returns the size of a majority.
     pub(crate) fn majority(&self) -> usize {
-        self.voters.len() / 2 + 1
+        self.roster.voters().keys.len() / 2 + 1
     }
 
-    /// Returns all voters but this one.
-    pub(crate) fn others(&self) -> impl Iterator<Item = NodeId> {
-        self.voters.iter().copied().filter(|node| *node != self.me)
+    /// Returns the voters of all other nodes.
+    pub(crate) fn others(&self) -> impl Iterator<Item = ReplicaKey> {
+        self.roster.voters().keys.clone().into_iter().filter(|key| key.id != self.me)
     }
 
     /// Records the arrival of a leader's message. The leader timeout is suspended until the guard is dropped.
-    pub(crate) fn on_leader_message(&self, leader: NodeId, term: u64) -> LeaderMessageGuard<'_> {
+    pub(crate) fn on_leader_message(&self, leader: ReplicaKey, term: u64) -> LeaderMessageGuard<'_> {
         let now = clock::monotonic();
         let mut state = self.state.lock();
-        state.gone.remove(&leader);
+        state.gone.remove(&leader.id);
         let contact = &mut state.leader;
         let pause = match contact.at {
             Some(at) if contact.term == term && contact.in_progress == 0 => now.ms_since(at),
@@ -239,7 +285,7 @@ impl Peers {
         };
         let before = if contact.term == term { contact.pause_ms } else { 0 };
         contact.pause_ms = pause.max(before - before.div_ceil(16));
-        (contact.term, contact.at) = (term, Some(now));
+        (contact.key, contact.term, contact.at) = (Some(leader), term, Some(now));
         contact.in_progress += 1;
         LeaderMessageGuard(self)
     }
@@ -271,6 +317,12 @@ impl Peers {
         self.last_leader_message().is_some_and(|at| at.elapsed_ms() < self.election.leader_timeout_ms(u64::MAX))
     }
 
+    /// Returns the leader whose messages arrive.
+    pub(crate) fn leader(&self) -> Option<ReplicaKey> {
+        let leader = self.state.lock().leader.key;
+        leader.filter(|_| self.hears_leader())
+    }
+
     /// Records whether a leader's request shows that this voter lacks committed entries, and brings none of them.
     pub(crate) fn note_starved(&self, is_starved: bool) {
         let since = &mut self.state.lock().leader.starved_since;
@@ -297,19 +349,23 @@ impl Peers {
     }
 
     /// Records that a follower's journal ends at `last`, whatever it has acknowledged before.
-    pub(crate) fn limit_matched(&self, node: NodeId, last: Option<LogId>) {
+    pub(crate) fn limit_matched(&self, node: ReplicaKey, last: Option<LogId>) {
         self.state.lock().followers.entry(node).and_modify(|follower| follower.matched = follower.matched.min(last));
     }
 
     /// Returns true if this leader and followers other than `absent` are a majority that is in contact.
-    pub(crate) fn has_majority_without(&self, absent: NodeId) -> bool {
-        let window = self.election.leader_timeout_ms(0);
-        let is_fresh = |node: NodeId| self.follower(node).is_some_and(|follower| follower.at.elapsed_ms() < window);
-        self.others().filter(|node| *node != absent && is_fresh(*node)).count() + 1 >= self.majority()
+    pub(crate) fn has_majority_without(&self, absent: ReplicaKey) -> bool {
+        self.others().filter(|node| *node != absent && self.is_in_contact(*node)).count() + 1 >= self.majority()
+    }
+
+    /// Returns true if a follower or an observer has responded to this leader a moment ago.
+    pub(crate) fn is_in_contact(&self, node: ReplicaKey) -> bool {
+        let window = self.election.leader_timeout_ms(0).saturating_add(self.link(node).round_trip_ms());
+        self.follower(node).is_some_and(|follower| follower.at.elapsed_ms() < window)
     }
 
     /// Returns a follower's state; `None` if it has not responded in this term.
-    pub(crate) fn follower(&self, node: NodeId) -> Option<FollowerState> {
+    pub(crate) fn follower(&self, node: ReplicaKey) -> Option<FollowerState> {
         self.state.lock().followers.get(&node).copied()
     }
 
@@ -324,7 +380,7 @@ impl Peers {
     /// true if this voter became the leader within that window.
     pub(crate) fn majority_within(&self, now: Instant, window: u64) -> bool {
         let state = self.state.lock();
-        let fresh = |node: &NodeId| state.followers.get(node).is_some_and(|one| now.ms_since(one.at) < window);
+        let fresh = |node: &ReplicaKey| state.followers.get(node).is_some_and(|one| now.ms_since(one.at) < window);
         state.leads_since.is_some_and(|since| now.ms_since(since) < window)
             || self.others().filter(fresh).count() + 1 >= self.majority()
     }
@@ -352,7 +408,13 @@ impl Peers {
 
     /// Records a follower's response to a request that was sent at `at`. `matched` is the last entry that the response
     /// acknowledges, and `leader_last` was the leader's last entry when the request was sent.
-    pub(crate) fn note_response(&self, node: NodeId, at: Instant, matched: Option<LogId>, leader_last: Option<LogId>) {
+    pub(crate) fn note_response(
+        &self,
+        node: ReplicaKey,
+        at: Instant,
+        matched: Option<LogId>,
+        leader_last: Option<LogId>,
+    ) {
         let fetched = clock::now();
         let mut state = self.state.lock();
         let before = state.followers.get(&node).copied();
@@ -361,4 +423,8 @@ impl Peers {
         let at = before.map_or(at, |one| one.at.max(at));
         state.followers.insert(node, FollowerState { at, fetched, caught_up, matched });
     }
+}
+
+fn invalid(reason: String) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, reason)
 }

@@ -17,7 +17,8 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use host::{clock, task};
+use host::clock;
+use host::task::{self, JoinError, JoinSet};
 use model::{LeaderEpoch, NodeId, Offset};
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
 use parking_lot::Mutex;
@@ -30,6 +31,7 @@ use crate::files::batches;
 use crate::files::control::Control;
 use crate::files::entry::{LogId, Proposal};
 use crate::files::position::OffsetAndEpoch;
+use crate::files::voter_set::ReplicaKey;
 use crate::lasting_wait::LastingWait;
 
 /// Time between two probes of a voter.
@@ -87,10 +89,10 @@ pub(crate) struct Outvoted {
 pub(crate) struct Probes {
     peers: Arc<Peers>,
     history: History,
-    admitted: Mutex<BTreeMap<NodeId, Admitted>>,
+    admitted: Mutex<BTreeMap<ReplicaKey, Admitted>>,
     /// Held during a voter's admission, so that its concurrent requests share one comparison. Holds the time at which
     /// the latest admission failed.
-    admitting: BTreeMap<NodeId, AsyncMutex<Option<clock::Instant>>>,
+    admitting: Mutex<BTreeMap<ReplicaKey, Arc<AsyncMutex<Option<clock::Instant>>>>>,
     /// Held while a leader's vote is checked and stored.
     accepting: AsyncMutex<()>,
     /// The reason why this voter must stop.
@@ -99,31 +101,52 @@ pub(crate) struct Probes {
 
 impl Probes {
     pub(crate) fn new(peers: Arc<Peers>, history: History) -> Self {
-        let admitting = peers.others().map(|node| (node, AsyncMutex::new(None))).collect();
-        let (admitted, accepting) = Default::default();
+        let (admitted, admitting, accepting) = Default::default();
         Self { peers, history, admitted, admitting, accepting, diverged: watch::Sender::new(None) }
     }
 
+    /// Probes the other voters, whichever they are at the time. Returns only if a task panics.
+    pub(crate) async fn run(self: &Arc<Self>) -> JoinError {
+        let mut voters = self.peers.roster.watch_voters();
+        loop {
+            let mut tasks = JoinSet::new();
+            for node in self.peers.others() {
+                let this = self.clone();
+                tasks.spawn(async move { this.watch(node).await });
+            }
+            tokio::select! {
+                biased;
+                Some(Err(error)) = tasks.join_next() => return error,
+                _ = voters.changed() => {}
+            }
+        }
+    }
+
     /// Probes a voter, and logs lasting obstacles. Runs until the future is dropped.
-    pub(crate) async fn run(&self, node: NodeId) {
+    async fn watch(&self, node: ReplicaKey) {
         let (mut wait, mut behind) = (LastingWait::default(), None);
         loop {
             let next = clock::monotonic().plus_ms(INTERVAL_MS);
             if let Ok(Some(last)) = self.probe(node).await {
                 behind = self.nudge(node, last, behind).await;
-                let leads = self.history.raft.server_metrics().borrow().current_leader == Some(raft_id(node));
+                let leads = self.history.raft.server_metrics().borrow().current_leader == Some(raft_id(node.id));
                 if (leads || self.peers.contact(node, |contact| contact.diverges))
                     && let Err(error) = self.compare_with(node).await
                 {
-                    tracing::debug!(voter = node.0, %error, "comparing metadata logs failed");
+                    tracing::debug!(voter = node.id.0, %error, "comparing metadata logs failed");
                 }
             }
             match self.obstacle(node) {
                 Some(reason) if wait.should_report(&reason) => {
-                    let address = self.peers.address(node);
-                    tracing::warn!(voter = node.0, address, reason, "this controller cannot work with another voter");
+                    let address = self.peers.roster.address(node).map(|(host, port)| format!("{host}:{port}"));
+                    tracing::warn!(
+                        voter = node.id.0,
+                        address,
+                        reason,
+                        "this controller cannot work with another voter"
+                    );
                 }
-                None if wait.end() => tracing::info!(voter = node.0, "this controller works with the voter again"),
+                None if wait.end() => tracing::info!(voter = node.id.0, "this controller works with the voter again"),
                 _ => {}
             }
             task::sleep_until(next).await;
@@ -131,7 +154,7 @@ impl Probes {
     }
 
     /// Says what keeps this voter from working with another one.
-    pub(crate) fn obstacle(&self, node: NodeId) -> Option<String> {
+    pub(crate) fn obstacle(&self, node: ReplicaKey) -> Option<String> {
         let is_new = self.history.journal.last().is_none() && !self.peers.hears_leader();
         self.peers.contact(node, |contact| contact.obstacle(is_new))
     }
@@ -156,7 +179,7 @@ impl Probes {
     }
 
     /// Responds to a voter that asks to compare logs.
-    pub(crate) async fn on_compare(&self, from: NodeId, theirs: &Account) -> Result<Message, MessageError> {
+    pub(crate) async fn on_compare(&self, from: ReplicaKey, theirs: &Account) -> Result<Message, MessageError> {
         Ok(Message::CompareResponse(self.history.compare(theirs, self.peers.has_majority_without(from)).await?))
     }
 
@@ -164,7 +187,7 @@ impl Probes {
     ///
     /// A leader whose disk was restored can win the same term again. It then does not continue where it left off, so
     /// any change that does not follow the leader's previous one needs a new comparison.
-    pub(crate) async fn admit(&self, from: NodeId, vote: Vote, change: Change) -> Result<(), MessageError> {
+    pub(crate) async fn admit(&self, from: ReplicaKey, vote: Vote, change: Change) -> Result<(), MessageError> {
         let is_admitted = || {
             let admitted = self.admitted.lock().get(&from).copied().filter(|admitted| admitted.vote == vote);
             admitted.is_some_and(|Admitted { at, sent, .. }| match (change, sent) {
@@ -178,7 +201,8 @@ impl Probes {
             return Ok(());
         }
         let arrived_at = clock::monotonic();
-        let mut failed_at = self.admitting.get(&from).ok_or(MessageError::NotAVoter)?.lock().await;
+        let admitting = self.admitting.lock().entry(from).or_default().clone();
+        let mut failed_at = admitting.lock().await;
         if is_admitted() {
             return Ok(());
         }
@@ -189,7 +213,7 @@ impl Probes {
         self.compare_and_accept(from, vote).await.inspect_err(|_| *failed_at = Some(clock::monotonic()))
     }
 
-    async fn compare_and_accept(&self, from: NodeId, vote: Vote) -> Result<(), MessageError> {
+    async fn compare_and_accept(&self, from: ReplicaKey, vote: Vote) -> Result<(), MessageError> {
         let compared = self.require_same_history(from, vote).await?;
         self.accept(vote).await?;
         // The previous leader may have changed the journal during the comparison. It cannot any more.
@@ -202,7 +226,7 @@ impl Probes {
     }
 
     /// Records that an admitted leader's entries up to `last` are in the journal.
-    pub(crate) fn note_appended(&self, from: NodeId, last: LogId) {
+    pub(crate) fn note_appended(&self, from: ReplicaKey, last: LogId) {
         self.admitted.lock().entry(from).and_modify(|admitted| admitted.sent = Some(last));
     }
 
@@ -223,7 +247,7 @@ impl Probes {
     }
 
     /// Fails unless a leader can be reached, and its log agrees with this voter's. Returns what was compared.
-    async fn require_same_history(&self, node: NodeId, vote: Vote) -> Result<Account, MessageError> {
+    async fn require_same_history(&self, node: ReplicaKey, vote: Vote) -> Result<Account, MessageError> {
         let refuse_if = |is_refused: bool| if is_refused { Err(MessageError::Refused) } else { Ok(()) };
         refuse_if(self.peers.refuses(node))?;
         if !self.peers.contact(node, |contact| contact.compares_logs()) {
@@ -239,8 +263,12 @@ impl Probes {
     }
 
     /// Probes a voter. Returns its last entry if it compares logs.
-    async fn probe(&self, node: NodeId) -> Result<Option<Option<LogId>>, MessageError> {
+    async fn probe(&self, node: ReplicaKey) -> Result<Option<Option<LogId>>, MessageError> {
+        let address = self.peers.roster.address(node);
         let response = self.peers.inquire(node, &Message::Probe).await;
+        if let (Err(_), Some(address)) = (&response, &address) {
+            self.peers.roster.try_next_address(node, address);
+        }
         let patience_ms = self.peers.election.leader_timeout_ms(u64::MAX) / 2;
         self.peers.contact(node, |contact| match response {
             Ok(Message::ProbeResponse { is_voter, has_records, last }) => {
@@ -259,7 +287,7 @@ impl Probes {
     }
 
     /// Compares logs with a voter, and records the result. Returns what was compared, and the result.
-    async fn compare_with(&self, node: NodeId) -> io::Result<(Account, Verdict)> {
+    async fn compare_with(&self, node: ReplicaKey) -> io::Result<(Account, Verdict)> {
         let own = self.history.account().await.map_err(io::Error::other)?;
         let Message::CompareResponse(verdict) = self.peers.inquire(node, &Message::Compare(own.clone())).await? else {
             return Err(io::ErrorKind::InvalidData.into());
@@ -274,8 +302,9 @@ impl Probes {
         }
         let [here, there] =
             [own.committed, verdict.committed].map(|point| point.map(|point| point.position).unwrap_or_default());
-        let divergence = Divergence { voter: node, here, there };
-        if verdict.is_established {
+        let divergence = Divergence { voter: node.id, here, there };
+        // A node that was formatted with `--standalone` by mistake is established too, and must stop no real voter.
+        if verdict.is_established && self.peers.others().any(|voter| voter == node) {
             let dir = self.history.state_machine.lock().dir().to_owned();
             self.diverged.send_replace(Some(Outvoted { divergence, dir }));
         } else if !was_known {
@@ -289,7 +318,7 @@ impl Probes {
     ///
     /// `behind` is the result of the previous call: the follower's last entry, and for how many probes it has been
     /// that.
-    async fn nudge(&self, node: NodeId, last: Option<LogId>, behind: Option<Behind>) -> Option<Behind> {
+    async fn nudge(&self, node: ReplicaKey, last: Option<LogId>, behind: Option<Behind>) -> Option<Behind> {
         if !serve::is_leader(&self.history.raft) || last >= self.history.journal.last() {
             return None;
         }

@@ -4,7 +4,6 @@ use std::io;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use model::{DirectoryId, NodeId};
 use openraft::ServerState;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
 use parking_lot::Mutex;
@@ -13,11 +12,11 @@ use tokio::sync::{Mutex as AsyncMutex, mpsc, oneshot};
 use super::peers::LeaderMessageGuard;
 use super::probes::Change;
 use super::transfer::{PartOutcome, Reassembly};
-use super::{ElectionTimer, Envelope, Message, MessageError, Peers, Probes, Raft, Types, Vote, node_id};
-use crate::files::control::Voter;
-use crate::files::entry::{LogId, term};
+use super::{ElectionTimer, Envelope, Message, MessageError, Peers, Probes, Raft, Types, Vote};
+use crate::files::entry::{LogId, Members, term};
 use crate::files::journal::Journal;
 use crate::files::mark::Mark;
+use crate::files::voter_set::{self, ReplicaKey};
 use crate::state::foreign_log;
 use crate::state::metadata_state_machine::{self, MetadataSnapshot, MetadataStateMachine};
 use crate::state::snapshot_download::SnapshotDownload;
@@ -34,8 +33,6 @@ pub(crate) struct Server {
     state_machine: Arc<Mutex<MetadataStateMachine>>,
     election_timer: Arc<ElectionTimer>,
     probes: Arc<Probes>,
-    /// The dynamic voters with their directory ids; empty if voters are static.
-    dynamic_voters: Vec<Voter>,
     incoming: AsyncMutex<Option<Incoming>>,
     reassembly: Reassembly,
     /// The channel on which to request a restart of this voter.
@@ -63,41 +60,39 @@ impl Server {
         peers: Arc<Peers>,
         journal: Arc<Journal>,
         state_machine: Arc<Mutex<MetadataStateMachine>>,
-        (election_timer, probes, dynamic_voters): (Arc<ElectionTimer>, Arc<Probes>, Vec<Voter>),
+        (election_timer, probes): (Arc<ElectionTimer>, Arc<Probes>),
         restarts: mpsc::Sender<RestartRequest>,
     ) -> Self {
         let (incoming, reassembly) = (AsyncMutex::new(None), Reassembly::default());
-        Self {
-            raft,
-            peers,
-            journal,
-            state_machine,
-            election_timer,
-            probes,
-            dynamic_voters,
-            incoming,
-            reassembly,
-            restarts,
-        }
+        Self { raft, peers, journal, state_machine, election_timer, probes, incoming, reassembly, restarts }
     }
 
     /// Processes a request, and returns the response. On an error, the connection must be closed.
     pub(crate) async fn serve(&self, bytes: &[u8]) -> Result<Bytes, MessageError> {
         let (envelope, message) = Message::decode(bytes)?;
-        let (from, sender) = (envelope.from, self.check_sender(&envelope));
+        let sender = self.check_sender(&envelope);
+        // Respond to probes and introductions of any sender: the response tells a misconfigured one what is wrong.
         if matches!(message, Message::Probe) {
-            // Respond to any sender: the response tells a misconfigured one what is wrong.
-            return Ok(self.peers.encode(from, &self.probes.on_probe(sender.is_ok())?));
+            return Ok(self.peers.encode(envelope.from, &self.probes.on_probe(sender.is_ok())?));
         }
-        sender?;
+        if let Message::Introduce(theirs) = message {
+            if envelope.cluster == self.peers.cluster {
+                self.peers.on_introduction(theirs);
+            }
+            return Ok(self.peers.encode(envelope.from, &Message::IntroduceResponse(self.peers.introduction())));
+        }
+        let from = sender?;
         self.check_term(&message)?;
         if message.term().is_some() {
             self.peers.contact(from, |contact| contact.on_request(host::clock::monotonic()));
         }
         let response = match message {
             Message::Compare(account) => self.probes.on_compare(from, &account).await?,
-            Message::PreVote { last, .. } => {
-                Message::PreVoteResponse { granted: self.election_timer.grant_pre_vote(&self.raft, from, last) }
+            Message::PreVote { last, .. } => Message::PreVoteResponse {
+                granted: self.may_be_voter(from, last) && self.election_timer.grant_pre_vote(&self.raft, from, last),
+            },
+            Message::Vote(request) if !self.may_be_voter(from, request.last_log_id) => {
+                return Err(MessageError::NotAVoter);
             }
             Message::Vote(_) if self.peers.refuses(from) => return Err(MessageError::Refused),
             Message::Vote(request) => {
@@ -115,7 +110,7 @@ impl Server {
                         PartOutcome::Received(received) => Message::PartResponse { vote, received },
                         PartOutcome::Repeated(response) => return Ok(response),
                         PartOutcome::Complete(whole, pending) => {
-                            let response = self.serve_reassembled(&envelope, &whole).await?;
+                            let response = self.serve_reassembled((from, &envelope), &whole).await?;
                             pending.respond(response.clone());
                             return Ok(response);
                         }
@@ -137,12 +132,16 @@ impl Server {
     }
 
     /// Processes an AppendEntries that came in parts.
-    async fn serve_reassembled(&self, sender: &Envelope, bytes: &[u8]) -> Result<Bytes, MessageError> {
+    async fn serve_reassembled(
+        &self,
+        (from, sender): (ReplicaKey, &Envelope),
+        bytes: &[u8],
+    ) -> Result<Bytes, MessageError> {
         let (envelope, message) = Message::decode(bytes)?;
         self.check_term(&message)?;
         match message {
             Message::Append(request) if envelope == *sender => {
-                Ok(self.peers.encode(sender.from, &self.append(sender.from, request).await?))
+                Ok(self.peers.encode(sender.from, &self.append(from, request).await?))
             }
             _ => Err(crate::files::codec::Malformed.into()),
         }
@@ -159,23 +158,25 @@ impl Server {
         }
     }
 
-    fn check_sender(&self, envelope: &Envelope) -> Result<(), MessageError> {
+    /// Returns the sender's key, as the voter set has it if the sender is a voter.
+    fn check_sender(&self, envelope: &Envelope) -> Result<ReplicaKey, MessageError> {
         if envelope.cluster != self.peers.cluster {
             return Err(MessageError::OtherCluster);
         }
         if envelope.to != self.peers.me {
             return Err(MessageError::OtherNode);
         }
-        let sender: NodeId = envelope.from;
-        // Reject a voter whose directory id has changed: its disk was wiped or replaced, so its stored vote is lost
-        // (KIP-853).
-        let directory_matches =
-            |voter: &Voter| voter.directory_id == envelope.directory || voter.directory_id == DirectoryId::ZERO;
-        let is_voter = match self.dynamic_voters.iter().find(|voter| voter.id == sender) {
-            Some(voter) => directory_matches(voter),
-            None => self.dynamic_voters.is_empty() && self.peers.voters.contains(&sender),
-        };
-        if is_voter { Ok(()) } else { Err(MessageError::NotAVoter) }
+        let (sender, roster) = (ReplicaKey { id: envelope.from, directory: envelope.directory }, &self.peers.roster);
+        if roster.accepts(sender) {
+            Ok(roster.voters().find(sender).unwrap_or(sender))
+        } else {
+            Err(MessageError::NotAVoter)
+        }
+    }
+
+    /// Returns true if a candidate is a voter, or has entries that this voter lacks and that may have made it one.
+    fn may_be_voter(&self, candidate: ReplicaKey, last: Option<LogId>) -> bool {
+        self.peers.roster.voters().keys.contains(&candidate) || last > self.journal.last()
     }
 
     /// Returns true if the local log is unconfirmed and conflicts with the leader's log, as seen in `request`.
@@ -187,7 +188,11 @@ impl Server {
         sent.into_iter().any(conflicts_with_base) && self.state_machine.lock().is_unconfirmed()
     }
 
-    async fn append(&self, from: NodeId, mut request: AppendEntriesRequest<Types>) -> Result<Message, MessageError> {
+    async fn append(
+        &self,
+        from: ReplicaKey,
+        mut request: AppendEntriesRequest<Types>,
+    ) -> Result<Message, MessageError> {
         let (vote, last) = (request.vote, request.entries.last().map(|entry| entry.log_id));
         let is_heartbeat = last.is_none() && request.prev_log_id.is_none();
         let change = if last.is_some() { Change::After(request.prev_log_id) } else { Change::None };
@@ -221,6 +226,7 @@ impl Server {
             // After a restart, openraft commits nothing until a request shows how far the logs match.
             request.prev_log_id = committed.filter(|id| self.journal.position_of(*id).is_some());
         }
+        let _shared = self.peers.log_access.read().await;
         let response = self.raft.append_entries(request).await.map_err(|_| MessageError::Unavailable)?;
         if let (AppendEntriesResponse::Success, Some(last)) = (&response, last) {
             self.probes.note_appended(from, last);
@@ -231,23 +237,23 @@ impl Server {
     /// Fails unless this voter may process a request of this leader. Returns a guard unless the leader's term is stale.
     async fn admit(
         &self,
-        from: NodeId,
+        from: ReplicaKey,
         vote: Vote,
         change: Change,
     ) -> Result<Option<LeaderMessageGuard<'_>>, MessageError> {
         if self.peers.refuses(from) {
             return Err(MessageError::Refused);
         }
-        let guard = self.note_leader_message(&vote);
+        let guard = self.note_leader_message(from, &vote);
         self.probes.admit(from, vote, change).await?;
         Ok(guard)
     }
 
     /// Records that a message from the leader has arrived, unless the message's term is stale.
-    fn note_leader_message(&self, vote: &Vote) -> Option<LeaderMessageGuard<'_>> {
+    fn note_leader_message(&self, from: ReplicaKey, vote: &Vote) -> Option<LeaderMessageGuard<'_>> {
         let known = self.raft.server_metrics().borrow().vote.leader_id.term;
-        let leader = vote.leader_id.voted_for.filter(|_| vote.committed && vote.leader_id.term >= known)?;
-        Some(self.peers.on_leader_message(node_id(leader), vote.leader_id.term))
+        (vote.committed && vote.leader_id.term >= known)
+            .then(|| self.peers.on_leader_message(from, vote.leader_id.term))
     }
 
     async fn receive_snapshot(
@@ -336,7 +342,14 @@ impl Server {
         Ok(Message::SnapshotResponse { vote, received: u64::MAX })
     }
 
-    async fn install(&self, vote: Vote, snapshot: MetadataSnapshot) -> Result<Message, MessageError> {
+    async fn install(&self, vote: Vote, mut snapshot: MetadataSnapshot) -> Result<Message, MessageError> {
+        if let Some(voters) = snapshot.kraft_state.dynamic_voters() {
+            snapshot.mark.members = Members::new(None, voter_set::membership(voters));
+        } else if snapshot.mark.position.end.0 == 0 {
+            // No record has replaced the voters that this directory was formatted or configured with.
+            snapshot.mark.members = self.state_machine.lock().mark().members.clone();
+        }
+        let _shared = self.peers.log_access.read().await;
         // openraft assumes that a journal that ends before the snapshot has no entry of a later term. Such entries are
         // uncommitted, so have them truncated by a request that conflicts with the first.
         if let Some(last) = snapshot.mark.id

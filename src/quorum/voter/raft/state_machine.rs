@@ -11,6 +11,7 @@ use parking_lot::Mutex;
 use super::Types;
 use crate::files::entry::{Entry, LogId, Members};
 use crate::files::position::ApplyResult;
+use crate::files::voter_set::Node;
 use crate::state::metadata_state_machine::{MetadataSnapshot, MetadataStateMachine, StateMachineError};
 use crate::state::publisher::ImagePublisher;
 
@@ -128,7 +129,7 @@ impl RaftStateMachine<Types> for StateMachineAdapter {
 
     async fn install_snapshot(
         &mut self,
-        meta: &SnapshotMeta<u64, openraft::EmptyNode>,
+        meta: &SnapshotMeta<u64, Node>,
         mut snapshot: Box<MetadataSnapshot>,
     ) -> Result<(), Failed> {
         snapshot.mark.id = meta.last_log_id;

@@ -21,7 +21,7 @@ use crate::state::metadata_state_machine::MetadataStateMachine;
 type Failed = StorageError<u64>;
 
 /// Maximum bytes of entries read for one AppendEntries request. The first entry is always included.
-const MAX_READ: usize = 1024 * 1024;
+pub(super) const MAX_READ: usize = 1024 * 1024;
 
 /// The entries and the vote of this voter. Clones share the state.
 #[derive(Clone)]
@@ -65,6 +65,11 @@ impl Store {
 
     pub(crate) fn journal(&self) -> &Arc<Journal> {
         &self.journal
+    }
+
+    /// Sets the voters for the next write of `quorum-state`; see [`Store::new`].
+    pub(crate) fn set_static_voters(&self, static_voters: Option<Vec<NodeId>>) {
+        self.votes.lock().static_voters = static_voters;
     }
 
     /// Writes the leader to `quorum-state`, for operators and for compatibility with Apache Kafka. Correctness does not

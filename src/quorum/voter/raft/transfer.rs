@@ -10,6 +10,7 @@ use openraft::raft::AppendEntriesResponse;
 use tokio::sync::{Mutex, MutexGuard};
 
 use super::{Message, Peers, Vote};
+use crate::files::voter_set::ReplicaKey;
 
 /// A transfer fails after this many consecutive attempts that make no progress.
 pub(super) const MAX_TRIES: usize = 4;
@@ -18,8 +19,8 @@ const MAX_MESSAGE: u64 = 1 << 30;
 
 impl Peers {
     /// Sends a leader's entries to another voter, and returns its response.
-    pub(super) async fn send_entries(&self, target: NodeId, vote: Vote, message: &Message) -> io::Result<Message> {
-        let bytes = self.encode(target, message);
+    pub(super) async fn send_entries(&self, target: ReplicaKey, vote: Vote, message: &Message) -> io::Result<Message> {
+        let bytes = self.encode(target.id, message);
         if bytes.len() <= self.whole_message_bytes(target) {
             return self.request(target, message, self.transfer_ms(bytes.len())).await;
         }

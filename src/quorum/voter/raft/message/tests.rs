@@ -99,7 +99,12 @@ fn a_probe_is_a_pre_vote_to_earlier_releases() {
 
 #[test]
 fn complete_messages_are_decoded_but_truncated_ones_are_rejected() {
-    for message in all() {
+    let endpoints = vec![Endpoint { listener: "C".into(), host: "a".into(), port: 65_535 }];
+    let voter = Voter { id: NodeId(1), directory_id: envelope().directory, endpoints, kraft_versions: (0, 1) };
+    let introduction = |leader| Introduction { voter: voter.clone(), is_dynamic: true, auto_join: false, leader };
+    let introductions =
+        [Message::Introduce(introduction(None)), Message::IntroduceResponse(introduction(Some(("b".into(), 9093))))];
+    for message in all().into_iter().chain(introductions) {
         let bytes = message.encode(&envelope());
         let (decoded_envelope, decoded) = Message::decode(&bytes).unwrap();
         assert_eq!((decoded_envelope, format!("{decoded:?}")), (envelope(), format!("{message:?}")));

@@ -1,0 +1,85 @@
+//! The event loop's part of a change of the voter set.
+//!
+//! Raft's rules for a change of one voter hold here. The leader has committed an entry of its own term, because it is
+//! the active controller. No other change is uncommitted, because no proposal at all is.
+
+use host::clock;
+
+use super::Driver;
+use crate::error::StartError;
+use crate::files::batches;
+use crate::files::control::Control;
+use crate::files::entry::Proposal;
+use crate::files::voter_set::{ReplicaKey, VoterSet};
+use crate::voter::active_controller::ActiveController;
+use crate::voter::change::{ChangeRequest, VoterChange, VoterChangeError};
+use crate::voter::failure::VoterFailure;
+use crate::voter::handle::SubmitError;
+
+impl Driver {
+    /// Proposes or rejects the change that waits, unless earlier proposals have to be committed first.
+    pub(super) async fn change_voters(&mut self) -> Result<(), VoterFailure> {
+        let is_busy = self.active_controller.as_ref().is_some_and(ActiveController::has_in_flight);
+        let must_wait = is_busy && self.status.borrow().majority;
+        let Some(ChangeRequest { change, reply }) = self.change.take_if(|_| !must_wait) else { return Ok(()) };
+        if reply.is_closed() {
+            return Ok(());
+        }
+        let records = match self.check(&change) {
+            Ok(records) if !records.is_empty() => records,
+            done => {
+                let _ = reply.send(done.map(drop));
+                return Ok(());
+            }
+        };
+        if matches!(change, VoterChange::Remove(key) if key.id == self.config.node_id) {
+            // A leader that stopped with its own removal uncommitted could not be a candidate, while its longer log
+            // would make it refuse the others. In a quorum of two, nobody could be elected any more.
+            self.transfer_leadership().await;
+            self.heartbeats.resume();
+            let _ = reply.send(Err(SubmitError::NotController { leader: None }.into()));
+            return Ok(());
+        }
+        let Some(active_controller) = &mut self.active_controller else { return Ok(()) };
+        let (base, epoch) = (active_controller.end(), active_controller.epoch());
+        let batch = batches::control_batch(base, epoch, clock::now(), &records).map_err(StartError::from)?;
+        let proposal = Proposal::new(batch).map_err(|error| StartError::Encode(error.to_string()))?;
+        tracing::info!(?change, "changing the voters");
+        let offsets = base..proposal.end;
+        active_controller.proposed_change(offsets, self.raft.client_write_ff(proposal).await?, reply);
+        Ok(())
+    }
+
+    /// Returns the records of a change, if it may be made.
+    fn check(&self, change: &VoterChange) -> Result<Vec<Control>, VoterChangeError> {
+        if !self.status.borrow().majority {
+            return Err(SubmitError::NoMajority.into());
+        }
+        // openraft must not take the voters from an entry whose records the metadata log would skip.
+        let end = self.store.journal().end();
+        if self.active_controller.as_ref().is_none_or(|active| (active.end(), active.epoch()) != (end.end, end.epoch)) {
+            return Err(SubmitError::NotController { leader: self.leader() }.into());
+        }
+        let current = VoterSet::of(self.state_machine.lock().mark().members.membership());
+        let records = change.records(&current)?;
+        if let VoterChange::Remove(removed) = change {
+            self.check_majority_without(*removed, &current)?;
+        }
+        Ok(records)
+    }
+
+    /// Fails if the remaining voters could not commit the removal, which could then not be taken back either.
+    fn check_majority_without(&self, removed: ReplicaKey, current: &VoterSet) -> Result<(), VoterChangeError> {
+        let remaining = current.keys.iter().filter(|key| **key != removed);
+        let (running, absent): (Vec<ReplicaKey>, _) =
+            remaining.partition(|key| key.id == self.config.node_id || self.peers.is_in_contact(**key));
+        if running.len() > absent.len() {
+            return Ok(());
+        }
+        let absent: Vec<i32> = absent.iter().map(|key| key.id.0).collect();
+        Err(VoterChangeError::Unavailable(format!(
+            "Removing voter {} would leave no majority, because the voters {absent:?} do not respond",
+            removed.id
+        )))
+    }
+}

@@ -1,0 +1,147 @@
+//! The leader sends its committed entries to controllers that are not voters, so that they can be added at any time.
+//!
+//! Such an observer runs openraft as a voter does, and gets the same messages. It is not one of openraft's learners,
+//! which would be a part of the membership that no VotersRecord shows. Nothing that it acknowledges counts.
+
+use std::collections::BTreeSet;
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use host::clock;
+use host::task::{self, JoinError, JoinSet};
+use openraft::LogIdOptionExt;
+use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest};
+
+use super::store::MAX_READ;
+use super::{Message, Network, Raft, Vote, epoch_of, raft_id};
+use crate::files::entry::{Entry, LogId, term};
+use crate::files::voter_set::ReplicaKey;
+
+/// The replication to observers.
+#[derive(Clone)]
+pub(crate) struct Feeds {
+    pub(crate) raft: Raft,
+    pub(crate) network: Network,
+}
+
+impl Feeds {
+    /// Feeds each observer while this voter leads. Returns only if a feed panics.
+    pub(crate) async fn run(&self) -> JoinError {
+        let roster = &self.network.peers.roster;
+        let mut introductions = roster.watch_introductions();
+        let (mut feeds, mut fed) = (JoinSet::new(), BTreeSet::new());
+        loop {
+            tokio::select! {
+                biased;
+                Some(ended) = feeds.join_next() => match ended {
+                    Ok(observer) => drop(fed.remove(&observer)),
+                    Err(error) => return error,
+                },
+                _ = introductions.changed() => {}
+            }
+            let Some((vote, _)) = self.leadership() else { continue };
+            for observer in roster.observers().into_iter().filter(|observer| fed.insert(*observer)) {
+                let this = self.clone();
+                feeds.spawn(async move {
+                    if let Err(error) = this.feed(vote, observer).await {
+                        tracing::debug!(observer = observer.id.0, %error, "sending the metadata log failed");
+                    }
+                    task::sleep(this.heartbeat_interval()).await;
+                    observer
+                });
+            }
+        }
+    }
+
+    /// Returns this leader's vote and its last applied entry, once records of its epoch are committed. Until then, the
+    /// only voter of a quorum may have committed an entry that is not on its disk.
+    fn leadership(&self) -> Option<(Vote, LogId)> {
+        let metrics = self.raft.metrics();
+        let (vote, applied) = {
+            let metrics = metrics.borrow();
+            (metrics.vote, metrics.last_applied?)
+        };
+        let leads = vote.committed && vote.leader_id.voted_for == Some(raft_id(self.network.peers.me));
+        let has_records = self.network.journal.position_of(applied)?.epoch == epoch_of(vote.leader_id.term);
+        (leads && has_records).then_some((vote, applied))
+    }
+
+    fn heartbeat_interval(&self) -> Duration {
+        Duration::from_millis(self.network.peers.election.heartbeat_ms())
+    }
+
+    /// Sends the log until the observer is gone, becomes a voter or rejects a request, or this leadership ends.
+    async fn feed(&self, vote: Vote, observer: ReplicaKey) -> io::Result<()> {
+        let peers = &self.network.peers;
+        let Message::ProbeResponse { last: mut matched, .. } = peers.inquire(observer, &Message::Probe).await? else {
+            return Err(io::ErrorKind::InvalidData.into());
+        };
+        peers.limit_matched(observer, matched);
+        let mut metrics = self.raft.data_metrics();
+        while let Some((_, committed)) = self.leadership().filter(|(current, _)| *current == vote)
+            && peers.roster.observers().contains(&observer)
+        {
+            let sent_at = clock::monotonic();
+            let sent = match self.entries_after(matched, committed) {
+                Some(entries) => self.send_entries((vote, committed), observer, matched, entries).await?,
+                None => self.send_snapshot(vote, observer).await?,
+            };
+            match sent {
+                Ok(last) => matched = last,
+                Err(newer) => return self.step_down(newer).await,
+            }
+            peers.note_response(observer, sent_at, matched, Some(committed));
+            if matched >= Some(committed) {
+                let has_more = metrics.wait_for(|metrics| metrics.last_applied > Some(committed));
+                let _ = task::timeout(self.heartbeat_interval(), has_more).await;
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the next committed entries; `None` if the journal does not continue a log that ends with `last`.
+    fn entries_after(&self, last: Option<LogId>, committed: LogId) -> Option<Vec<Entry>> {
+        let (journal, next) = (&self.network.journal, last.next_index());
+        let entries = if next <= committed.index { journal.read(next..=committed.index, MAX_READ) } else { Vec::new() };
+        // Check after reading, because the journal may be purged in between.
+        let continues = last.map_or(journal.base().0.is_none(), |last| journal.position_of(last).is_some());
+        continues.then_some(entries)
+    }
+
+    /// Returns the observer's last entry, or its newer vote.
+    async fn send_entries(
+        &self,
+        (vote, committed): (Vote, LogId),
+        observer: ReplicaKey,
+        prev_log_id: Option<LogId>,
+        entries: Vec<Entry>,
+    ) -> io::Result<Result<Option<LogId>, Vote>> {
+        let last = entries.last().map(|entry| entry.log_id).or(prev_log_id);
+        let request = AppendEntriesRequest { vote, prev_log_id, entries, leader_commit: Some(committed) };
+        match self.network.peers.send_entries(observer, vote, &Message::Append(request)).await? {
+            Message::AppendResponse(AppendEntriesResponse::Success) => Ok(Ok(last)),
+            Message::AppendResponse(AppendEntriesResponse::HigherVote(newer)) => Ok(Err(newer)),
+            _ => Err(io::Error::other("the observer's log has changed")),
+        }
+    }
+
+    /// Returns the snapshot's last entry, or the observer's newer vote.
+    async fn send_snapshot(&self, vote: Vote, observer: ReplicaKey) -> io::Result<Result<Option<LogId>, Vote>> {
+        let snapshot = self.network.state_machine.lock().to_snapshot();
+        let last = snapshot.mark.id;
+        if last.is_some_and(|last| term(&last) > vote.leader_id.term) {
+            return Err(io::Error::other("another voter leads"));
+        }
+        let theirs = self.network.send_snapshot(observer, vote, snapshot).await.map_err(io::Error::from)?;
+        Ok(if theirs > vote { Err(theirs) } else { Ok(last) })
+    }
+
+    /// Ends this leadership, so that the next one has a term that the observer accepts. A voter that is removed during
+    /// its candidacy is left with a term that no leader has.
+    async fn step_down(&self, newer: Vote) -> io::Result<()> {
+        let leader_id = openraft::LeaderId { term: newer.leader_id.term, voted_for: None };
+        let (vote, last_log_id) = (Vote { leader_id, committed: false }, self.network.journal.last());
+        self.raft.vote(VoteRequest { vote, last_log_id }).await.map(drop).map_err(io::Error::other)
+    }
+}
