@@ -28,6 +28,8 @@ const GENERATED: &[&[i16]] = &[
     &[17, 29, 30, 31, 36, 38, 39, 40, 41, 50, 51],
     // AlterReplicaLogDirs and client quotas.
     &[34, 48, 49],
+    // AddRaftVoter and RemoveRaftVoter.
+    &[80, 81],
 ];
 
 /// Returns all seed frames with their names (`Api-vN` or `Api-vN-generated`).

@@ -234,3 +234,40 @@ async fn a_controller_registers_even_if_its_metadata_image_is_empty() {
     registration.stop().await;
     voter.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn changes_of_the_voters_are_authorized_and_checked() {
+    use ErrorCode::*;
+    use wire::messages::add_raft_voter::AddRaftVoterRequest as Add;
+    use wire::messages::remove_raft_voter::RemoveRaftVoterRequest as Remove;
+    use wire::messages::update_raft_voter::UpdateRaftVoterRequest as Update;
+
+    let voter = start().await;
+    let node = node_of(&voter);
+    let (voter_id, epoch) = (NodeId(4), voter.quorum.status().epoch);
+    let codes = async |user: &str, cluster: &str, voter_directory_id| {
+        let cluster_id = || Some(cluster.to_owned());
+        let add = Add { cluster_id: cluster_id(), voter_id, voter_directory_id, ..Default::default() };
+        let remove = Remove { cluster_id: cluster_id(), voter_id, voter_directory_id, ..Default::default() };
+        let mut update = Update { cluster_id: cluster_id(), voter_id, voter_directory_id, ..Default::default() };
+        (update.current_leader_epoch, update.k_raft_version_feature.max_supported_version) = (epoch, 1);
+        let codes = [
+            call(&node, user, 1, add).await.error_code,
+            call(&node, user, 0, remove).await.error_code,
+            call(&node, user, 0, update).await.error_code,
+        ];
+        codes.map(|code| ErrorCode::from_code(code).unwrap())
+    };
+    let directory = Uuid::from_bytes([4; 16]);
+    assert_eq!(codes("alice", CLUSTER, directory).await, [ClusterAuthorizationFailed; 3]);
+    assert_eq!(codes("admin", "other", directory).await, [InconsistentClusterId; 3]);
+    assert_eq!(codes("admin", CLUSTER, Uuid::ZERO).await, [InvalidRequest; 3]);
+    assert_eq!(codes("admin", CLUSTER, directory).await, [UnsupportedVersion, UnsupportedVersion, VoterNotFound]);
+
+    voter.quorum.reconfiguration().upgrade(false).await.unwrap();
+    assert_eq!(codes("admin", CLUSTER, directory).await, [InvalidRequest, VoterNotFound, VoterNotFound]);
+    let stale = call(&node, "admin", 0, Update { cluster_id: Option::None, ..Default::default() }).await;
+    assert_eq!(stale.error_code, FencedLeaderEpoch.code());
+    assert_eq!((stale.current_leader.leader_epoch, stale.current_leader.port), (epoch, 29093));
+    voter.stop().await;
+}

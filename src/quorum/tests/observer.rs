@@ -27,7 +27,7 @@ impl ObserverNode {
             node_id: OBSERVER,
             log_dirs: vec![dir.path().to_owned()],
             metadata_log_dir: None,
-            standalone: None,
+            voters: InitialVoters::Static,
             ignore_formatted: false,
             features: Vec::new(),
             credentials: Vec::new(),

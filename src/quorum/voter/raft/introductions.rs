@@ -87,7 +87,7 @@ pub(crate) async fn run(peers: &Arc<Peers>, raft: &Raft, bootstrap: &[Address]) 
         let needs_introductions = !peers.roster.is_static() || !peers.roster.is_voter();
         let seeks = needs_introductions && !leads && !peers.hears_leader();
         let mut round = JoinSet::new();
-        for target in needs_introductions.then(|| audience(peers, leads)).unwrap_or_default() {
+        for target in if needs_introductions { audience(peers, leads) } else { Vec::new() } {
             let peers = peers.clone();
             round.spawn(async move { follow_hint(&peers, peers.introduce_to(target).await.ok()?).await });
         }

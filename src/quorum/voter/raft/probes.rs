@@ -139,8 +139,10 @@ impl Probes {
             match self.obstacle(node) {
                 Some(reason) if wait.should_report(&reason) => {
                     let address = self.peers.roster.address(node).map(|(host, port)| format!("{host}:{port}"));
+                    let directory = (!node.directory.is_zero()).then(|| node.directory.to_string());
                     tracing::warn!(
                         voter = node.id.0,
+                        directory,
                         address,
                         reason,
                         "this controller cannot work with another voter"

@@ -17,6 +17,9 @@ const PRESENT_MS: u64 = 10_000;
 /// Maximum number of introductions that are kept; far above the number of controllers in any real cluster.
 const MAX_INTRODUCED: usize = 100;
 
+/// An address, and the connections to it.
+type Route = (Address, Arc<dyn Transport>);
+
 /// The voters, and the controllers that have introduced themselves.
 pub(crate) struct Roster {
     /// This controller, as it wants to be recorded.
@@ -28,7 +31,7 @@ pub(crate) struct Roster {
     introduced: watch::Sender<BTreeMap<ReplicaKey, (Introduction, Instant)>>,
     /// The address to try for a controller, after another one has failed.
     preferred: Mutex<BTreeMap<ReplicaKey, Address>>,
-    routes: Mutex<BTreeMap<ReplicaKey, (Address, Arc<dyn Transport>)>>,
+    routes: Mutex<BTreeMap<ReplicaKey, Route>>,
 }
 
 impl Roster {
