@@ -4,6 +4,7 @@
 mod groups;
 mod three;
 mod transactions;
+mod zookeeper;
 
 use std::time::Duration;
 
@@ -29,9 +30,11 @@ pub fn entries(options: &Options) -> Vec<Entry> {
         for signal in ["SIGTERM", "SIGKILL"] {
             for quorum in ["dynamic", "static"] {
                 let name = check_name(writer, reader, quorum, signal);
-                // Apache Kafka's next release (`Release::Next`) formats directories differently, so test it too.
+                // Earlier releases format directories differently, and at lower feature levels.
                 if ours != kafka && (quorum == "dynamic") == (signal == "SIGKILL") {
-                    entries.push(Entry::isolated(format!("{name}, {}", Release::Next.version()), run));
+                    entries.push(Entry::isolated(format!("{name}, {}", Release::Second.version()), run));
+                    let with_4_3 = format!("{name}, {}", Release::AllTools.version());
+                    entries.push(Entry::isolated(with_4_3, run).tier(Tier::All));
                 }
                 let tier = if (quorum, signal) == ("dynamic", "SIGKILL") { Tier::Ci } else { Tier::Slice };
                 entries.push(Entry::isolated(name, run).tier(tier));
@@ -43,6 +46,9 @@ pub fn entries(options: &Options) -> Vec<Entry> {
             let tier = if (writer == kafka) == (signal == "SIGKILL") { Tier::Slice } else { Tier::All };
             entries.push(Entry::isolated(format!("directory three {way}"), three::run).tier(tier));
         }
+    }
+    if ours != kafka {
+        entries.push(Entry::isolated("directory migrated from ZooKeeper", zookeeper::run).tier(Tier::All));
     }
     entries
 }
@@ -62,9 +68,9 @@ fn run(harness: &Harness, name: &str) -> Result<String> {
     let node_id = layout.node_id;
     let state_of = |broker: &Broker| state::state(&harness.tools, &broker.address(), node_id);
     let check_files = |kind: Kind, node: &Node| {
-        // Apache Kafka 4.4.0 (`Release::Next`) leaves the indexes of its metadata log preallocated even after a clean
-        // shutdown, so check its files as if it had crashed.
-        let clean = clean && (kind == Kind::Ottla || release == Release::Judge);
+        // Apache Kafka 4.4.0 leaves the indexes of its metadata log preallocated even after a clean shutdown, so check
+        // its files as if it had crashed.
+        let clean = clean && (kind == Kind::Ottla || release != Release::Judge);
         dump::dump(&harness.tools, &node.log_dirs(), clean).with_context(|| format!("files of {}", kind.name()))
     };
 
@@ -123,7 +129,7 @@ fn write_first(harness: &Harness, broker: &Broker, clean: bool) -> Result<()> {
     if clean {
         delete_records(harness, broker, "rolls", 1700)?;
     }
-    let configs = "kafka.admin.ConfigCommand";
+    let configs = "org.apache.kafka.tools.ConfigCommand";
     let change = ["--alter", "--add-config", "retention.ms=86400000,max.message.bytes=2000000"];
     tool(
         harness,
@@ -158,7 +164,7 @@ fn write_more(harness: &Harness, broker: &Broker, clean: bool) -> Result<()> {
     if clean {
         delete_records(harness, broker, "rolls", 2100)?;
     }
-    let configs = "kafka.admin.ConfigCommand";
+    let configs = "org.apache.kafka.tools.ConfigCommand";
     let change = ["--alter", "--delete-config", "retention.ms"];
     tool(
         harness,

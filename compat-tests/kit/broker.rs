@@ -113,9 +113,7 @@ impl Node {
             Quorum::Joining => Some("--no-initial-controllers"),
             Quorum::Static => None,
         });
-        if kind == Kind::Kafka {
-            command.args(self.layout.release.format_options());
-        }
+        command.args(self.layout.release.format_options());
         for user in &self.layout.users {
             command.args(["--add-scram", user]);
         }

@@ -30,6 +30,7 @@ mod list_partition_reassignments;
 mod raft_voters;
 mod sasl;
 mod unregister_broker;
+mod unregister_controller;
 mod update_features;
 
 use std::sync::atomic::Ordering;

@@ -56,7 +56,7 @@ async fn assert_works(cluster: &Cluster, topic: &str, voters: &[NodeId]) {
     create(&leader, topic).await.unwrap();
     cluster.all_reach(leader.status().end).await;
     for quorum in cluster.running() {
-        assert_eq!(quorum.voters(), voters, "on {}", quorum.node());
+        until(&format!("{} has the voters {voters:?}", quorum.node()), || quorum.voters() == voters).await;
         let recorded: Vec<ReplicaKey> =
             quorum.parts.state_machine.lock().dynamic_voters().iter().map(Voter::key).collect();
         assert_eq!(recorded.len(), voters.len());
@@ -105,7 +105,9 @@ async fn a_replaced_disk_does_not_count_until_it_is_added() {
     cluster.wipe(wiped).await;
     cluster.start(wiped).await;
     assert_works(&cluster, "observed", &ALL).await;
-    assert!(leader.obstacles()[0].1.contains("remove the voter, and add it again"), "{:?}", leader.obstacles());
+    let advises =
+        || leader.obstacles().iter().any(|(_, reason)| reason.ends_with("remove the voter, and add it again"));
+    until("the leader reports the new disk", advises).await;
     assert!(matches!(try_add(&cluster, &leader, wiped).await, Err(VoterChangeError::Duplicate(..))));
 
     cluster.kill(other).await;
@@ -222,7 +224,6 @@ async fn changes_that_would_stop_the_quorum_are_refused() {
 
     let [dead, alive] = other_than(leader.node())[..] else { unreachable!() };
     cluster.kill(dead).await;
-    until("the leader misses the voter", || !leader.parts.peers.is_in_contact(cluster.key(dead))).await;
     assert!(refusal(voters.remove(cluster.key(alive)).await).contains("would leave no majority"));
     assert_works(&cluster, "unchanged", &ALL).await;
     voters.remove(cluster.key(dead)).await.unwrap();

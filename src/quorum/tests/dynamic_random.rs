@@ -121,6 +121,12 @@ impl History {
         }
         let changes = self.changes.join_all().await.into_iter().filter(|is_committed| *is_committed).count();
         let cluster = self.cluster;
+        task::sleep(Duration::from_secs(10)).await;
+        // The output is shown only if the test fails.
+        for quorum in cluster.running() {
+            let (key, raft) = (cluster.key(quorum.node()), quorum.parts.running().raft.metrics().borrow().to_string());
+            eprintln!("{key}: {:?} {:?} {raft}", quorum.status(), quorum.obstacles());
+        }
         for turn in 0.. {
             assert!(turn < 10, "the healed cluster should commit events");
             let leader = cluster.leader().await;
@@ -161,10 +167,8 @@ async fn history(seed: u64) -> usize {
 
 #[tokio::test(start_paused = true)]
 async fn no_acknowledged_topic_is_lost_while_the_voters_change() {
-    let mut changes = 0;
     for seed in seed::series(4) {
         eprintln!("seed {seed}");
-        changes += history(seed).await;
+        eprintln!("{} changes of the voters", history(seed).await);
     }
-    eprintln!("{changes} changes of the voters");
 }

@@ -3,6 +3,7 @@
 //!
 //! Each change adds or removes at most one voter, so any majority before it overlaps any majority after it.
 
+use host::clock::Instant;
 use tokio::sync::oneshot;
 
 use super::handle::SubmitError;
@@ -13,7 +14,8 @@ use crate::files::voter_set::{ReplicaKey, VoterSet};
 #[derive(Clone, Debug)]
 pub(crate) enum VoterChange {
     Add(Voter),
-    Remove(ReplicaKey),
+    /// Removes a voter, if a majority of the remaining ones has responded since the given time.
+    Remove(ReplicaKey, Instant),
     /// Replaces a voter's endpoints and supported versions.
     Update(Voter),
     /// Raises `kraft.version` to 1, and records the static voters with their directories.
@@ -67,8 +69,8 @@ impl VoterChange {
                 check_new(voter.key(), current)?;
                 voters.push(voter.clone());
             }
-            Self::Remove(_) if current.is_static() => return Err(VoterChangeError::Static("removing")),
-            Self::Remove(key) => {
+            Self::Remove(..) if current.is_static() => return Err(VoterChangeError::Static("removing")),
+            Self::Remove(key, _) => {
                 voters.retain(|voter| voter.key() != *key);
                 if voters.is_empty() || voters.len() == current.dynamic.len() {
                     return Err(VoterChangeError::NotFound("remove", *key, current.keys.clone()));

@@ -59,10 +59,11 @@ impl Reconfiguration {
     /// [`SubmitError::NotController`]: the next leader must be asked.
     pub async fn remove(&self, key: ReplicaKey) -> Result<(), VoterChangeError> {
         self.require_active()?;
-        // A new leader may not have heard from all running voters yet.
-        let deadline = clock::monotonic().plus_ms(self.peers.election.request_timeout_ms);
+        // Wait for fresh responses: a voter that responded a moment ago may have been stopped since.
+        let asked_at = clock::monotonic();
+        let deadline = asked_at.plus_ms(self.peers.election.request_timeout_ms);
         loop {
-            match self.submit(VoterChange::Remove(key)).await {
+            match self.submit(VoterChange::Remove(key, asked_at)).await {
                 Err(VoterChangeError::Unavailable(_)) if clock::monotonic() < deadline => task::sleep(POLL).await,
                 result => return result,
             }

@@ -10,6 +10,7 @@ use kafka_protocol::messages::{
 };
 use requests::FileSlice;
 use wire::messages::add_raft_voter::{AddRaftVoterRequest, AddRaftVoterResponse};
+use wire::messages::unregister_controller::{UnregisterControllerRequest, UnregisterControllerResponse};
 use wire::{Context, Handle, HandlerResponse};
 
 use crate::node::Node;
@@ -36,5 +37,6 @@ forwarded! {
     ElectLeadersRequest -> ElectLeadersResponse;
     ListPartitionReassignmentsRequest -> ListPartitionReassignmentsResponse;
     UnregisterBrokerRequest -> UnregisterBrokerResponse;
+    UnregisterControllerRequest -> UnregisterControllerResponse;
     UpdateFeaturesRequest -> UpdateFeaturesResponse;
 }

@@ -3,7 +3,7 @@
 //! Raft's rules for a change of one voter hold here. The leader has committed an entry of its own term, because it is
 //! the active controller. No other change is uncommitted, because no proposal at all is.
 
-use host::clock;
+use host::clock::{self, Instant};
 
 use super::Driver;
 use crate::error::StartError;
@@ -32,7 +32,7 @@ impl Driver {
                 return Ok(());
             }
         };
-        if matches!(change, VoterChange::Remove(key) if key.id == self.config.node_id) {
+        if matches!(change, VoterChange::Remove(key, _) if key.id == self.config.node_id) {
             // A leader that stopped with its own removal uncommitted could not be a candidate, while its longer log
             // would make it refuse the others. In a quorum of two, nobody could be elected any more.
             self.transfer_leadership().await;
@@ -62,17 +62,23 @@ impl Driver {
         }
         let current = VoterSet::of(self.state_machine.lock().mark().members.membership());
         let records = change.records(&current)?;
-        if let VoterChange::Remove(removed) = change {
-            self.check_majority_without(*removed, &current)?;
+        if let VoterChange::Remove(removed, since) = change {
+            self.check_majority_without(*removed, *since, &current)?;
         }
         Ok(records)
     }
 
     /// Fails if the remaining voters could not commit the removal, which could then not be taken back either.
-    fn check_majority_without(&self, removed: ReplicaKey, current: &VoterSet) -> Result<(), VoterChangeError> {
+    fn check_majority_without(
+        &self,
+        removed: ReplicaKey,
+        since: Instant,
+        current: &VoterSet,
+    ) -> Result<(), VoterChangeError> {
+        let responds = |key| self.peers.follower(key).is_some_and(|follower| follower.at > since);
         let remaining = current.keys.iter().filter(|key| **key != removed);
         let (running, absent): (Vec<ReplicaKey>, _) =
-            remaining.partition(|key| key.id == self.config.node_id || self.peers.is_in_contact(**key));
+            remaining.partition(|key| key.id == self.config.node_id || responds(**key));
         if running.len() > absent.len() {
             return Ok(());
         }
