@@ -58,7 +58,7 @@ fn unclean_elections(before: &Image, image: &Image) -> u64 {
     elected.count() as u64
 }
 
-/// Writes the metrics of the quorum, as a node sees it. `quorum` is `None` on an observer.
+/// Writes the metrics of the quorum, as a node sees it. `quorum` is `None` without the controller role.
 pub fn write_quorum(
     page: &mut Page,
     (node, quorum): (NodeId, Option<&Quorum>),
@@ -67,14 +67,15 @@ pub fn write_quorum(
     rates: &Rates,
 ) {
     let leader = status.leader.unwrap_or(NodeId::NONE);
-    let state = match quorum {
+    let voter = quorum.filter(|quorum| quorum.is_voter());
+    let state = match voter {
         None => "observer",
         Some(_) if leader == node => "leader",
         Some(_) => "follower",
     };
     page.family(&metrics::RAFT_CURRENT_STATE).add(&[("current_state", state)], 1.0);
     page.value(&metrics::RAFT_CURRENT_LEADER, f64::from(leader.0));
-    let vote = quorum.and_then(Quorum::vote).unwrap_or(NodeId::NONE);
+    let vote = voter.and_then(Quorum::vote).unwrap_or(NodeId::NONE);
     page.value(&metrics::RAFT_CURRENT_VOTE, f64::from(vote.0));
     page.value(&metrics::RAFT_CURRENT_EPOCH, f64::from(status.epoch.0));
     page.value(&metrics::RAFT_HIGH_WATERMARK, status.end.0 as f64);

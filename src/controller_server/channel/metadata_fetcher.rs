@@ -25,6 +25,8 @@ use super::Addresses;
 const MAX_WAIT_MS: i32 = 500;
 /// After this many redirects to another leader, the fetch fails and is retried later.
 const MAX_REDIRECTS: usize = 3;
+/// After this many failures in a row, which is more than an election causes, a leader's configured address is doubted.
+const PATIENCE: usize = 6;
 
 /// Source of the metadata log for an observer of the quorum.
 pub struct MetadataFetcher {
@@ -43,6 +45,8 @@ struct LeaderState {
     epoch: LeaderEpoch,
     /// Round-robin counter that selects a configured controller while no leader is known.
     next: usize,
+    /// The failures since the last successful fetch.
+    failures: usize,
     connection: Option<(Target, Connection)>,
 }
 
@@ -96,7 +100,9 @@ impl MetadataFetcher {
 
     /// Forgets the leader, so that the next request goes to the next configured controller.
     fn forget_leader(&self) {
-        if let Some(leader) = self.state.lock().leader.take() {
+        let mut state = self.state.lock();
+        state.failures = state.failures.saturating_add(1);
+        if let Some(leader) = state.leader.take().filter(|_| state.failures > PATIENCE) {
             self.addresses.try_other_address(leader);
         }
     }
@@ -150,7 +156,10 @@ impl MetadataFetcher {
         let code = ErrorCode::from_code(partition.error_code).unwrap_or(ErrorCode::UnknownServerError);
         let is_new = self.update_leader(leader, LeaderEpoch(leader_epoch), endpoint);
         match code {
-            ErrorCode::None => Ok(Ok(self.to_response(partition))),
+            ErrorCode::None => {
+                self.state.lock().failures = 0;
+                Ok(Ok(self.to_response(partition)))
+            }
             ErrorCode::NotLeaderOrFollower | ErrorCode::FencedLeaderEpoch | ErrorCode::UnknownLeaderEpoch if is_new => {
                 Ok(Err(Redirect))
             }

@@ -25,8 +25,8 @@ const VERSION: u8 = 1;
 pub(crate) struct Mark {
     pub(crate) id: Option<LogId>,
     pub(crate) position: OffsetAndEpoch,
-    /// The voters after the entry. A mark that is read from a file or a message has only their ids; the voters then come
-    /// from the metadata log or the snapshot that the mark belongs to.
+    /// The voters after the entry. A mark that is read from a file or a message has only their ids: the rest is
+    /// in the metadata log or the snapshot that the mark belongs to.
     pub(crate) members: Members,
 }
 

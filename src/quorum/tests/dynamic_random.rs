@@ -127,14 +127,16 @@ impl History {
             let (key, raft) = (cluster.key(quorum.node()), quorum.parts.running().raft.metrics().borrow().to_string());
             eprintln!("{key}: {:?} {:?} {raft}", quorum.status(), quorum.obstacles());
         }
-        for turn in 0.. {
-            assert!(turn < 10, "the healed cluster should commit events");
+        // Commit twice: the first topic may reach a controller in a snapshot, which leaves no log to compare.
+        let mut committed = 0;
+        for turn in 0..10 {
             let leader = cluster.leader().await;
-            if create(&leader, &format!("last-{turn}")).await.is_ok() {
+            if committed < 2 && create(&leader, &format!("last-{turn}")).await.is_ok() {
                 cluster.all_reach(leader.status().end).await;
-                break;
+                committed += 1;
             }
         }
+        assert_eq!(committed, 2, "the healed cluster should commit events");
         let state = |quorum: Arc<Quorum>| (quorum.status().end, quorum.dynamic_voters());
         until("all have the same voters", || cluster.running().all(|it| state(it) == state(cluster.at(ONE)))).await;
         let image = cluster.stop_and_compare().await;

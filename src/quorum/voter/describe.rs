@@ -78,6 +78,11 @@ impl Quorum {
         vote.leader_id.voted_for.map(node_id)
     }
 
+    /// Returns false if this controller only observes the quorum.
+    pub fn is_voter(&self) -> bool {
+        self.parts.peers.roster.is_voter()
+    }
+
     /// Returns all voters, ordered by node id.
     pub fn voters(&self) -> Vec<NodeId> {
         self.parts.peers.roster.voters().ids()

@@ -395,7 +395,8 @@ impl Driver {
         let request = raft::Message::EndQuorumEpoch { term };
         while let Err(error) = self.peers.request(successor, &request, self.peers.timeout_ms(successor)).await {
             let Some(next) = candidates.pop() else {
-                tracing::warn!(%error, successor = successor.id.0, "the leadership transfer failed; an election follows");
+                let successor = successor.id.0;
+                tracing::warn!(%error, successor, "the leadership transfer failed; an election follows");
                 return;
             };
             successor = next;

@@ -94,7 +94,8 @@ impl RaftInstance {
             let voters = VoterSet::of(metrics.borrow_and_update().membership_config.membership());
             if voters != *peers.roster.voters() {
                 let is_voter = voters.find(peers.roster.own.key()).is_some();
-                tracing::info!(voters = ?voters.ids().iter().map(|id| id.0).collect::<Vec<_>>(), is_voter, "the voters changed");
+                let ids: Vec<i32> = voters.keys.iter().map(|key| key.id.0).collect();
+                tracing::info!(voters = ?ids, is_voter, "the voters changed");
                 let static_ids = voters.static_ids();
                 peers.set_voters(voters);
                 self.store.set_static_voters(static_ids);

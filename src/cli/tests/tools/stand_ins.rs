@@ -32,6 +32,7 @@ fn format_takes_a_release_and_no_initial_controllers() {
         ("-r 2.8", "from 3.3-IV3"),
         ("-r 4.0 -f metadata.version=25", "not both"),
         ("--standalone --no-initial-controllers", "--no-initial-controllers"),
+        ("-I 1@127.0.0.1:9093:Ou_g5_SlSPWt8nAMT5WQMQ", "controller.quorum.voters configures a static one"),
     ] {
         assert!(format(options).unwrap_err().contains(cause), "{options}");
     }

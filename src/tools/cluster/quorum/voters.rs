@@ -5,6 +5,7 @@ use kafka_protocol::messages::describe_quorum_response::{Node, ReplicaState};
 use model::{DirectoryId, ErrorCode, NodeId};
 use wire::messages::add_raft_voter::{AddRaftVoterRequest, Listener};
 use wire::messages::remove_raft_voter::RemoveRaftVoterRequest;
+use wire::messages::unregister_controller::UnregisterControllerRequest;
 
 use crate::changes::Changes;
 use crate::connect::command_line;
@@ -33,6 +34,9 @@ pub enum Command {
     RemoveController {
         /// The node id of the controller.
         controller: i32,
+        /// Also removes its registration, which would hold back upgrades of features. Needs metadata.version 4.4.
+        #[arg(long)]
+        unregister: bool,
         /// Only checks that the controller is a voter of a dynamic quorum.
         #[arg(long)]
         dry_run: bool,
@@ -45,8 +49,8 @@ impl Command {
             Self::AddController { controller, address, dry_run } => {
                 (controller, dry_run, add(cluster, controller, address, dry_run).await, "added to the voters")
             }
-            Self::RemoveController { controller, dry_run } => {
-                (controller, dry_run, remove(cluster, controller, dry_run).await, "removed from the voters")
+            Self::RemoveController { controller, unregister, dry_run } => {
+                (controller, dry_run, remove(cluster, controller, unregister, dry_run).await, "removed from the voters")
             }
         };
         let mut changes = Changes::new(dry_run);
@@ -99,7 +103,7 @@ fn listeners(nodes: &[Node], id: i32, address: Option<(String, u16)>) -> Result<
     Ok(vec![Listener { name: known.name.to_string(), host, port, ..Default::default() }])
 }
 
-async fn remove(cluster: &mut Cluster, id: i32, dry_run: bool) -> Result<(), ToolError> {
+async fn remove(cluster: &mut Cluster, id: i32, unregister: bool, dry_run: bool) -> Result<(), ToolError> {
     let (voters, ..) = read_dynamic(cluster).await?;
     let voter = voters.iter().find(|voter| voter.replica_id.0 == id);
     let voter = voter.ok_or_else(|| ToolError::kafka(ErrorCode::VoterNotFound, "it is not a voter"))?;
@@ -113,7 +117,14 @@ async fn remove(cluster: &mut Cluster, id: i32, dry_run: bool) -> Result<(), Too
     let request =
         RemoveRaftVoterRequest { cluster_id: None, voter_id: NodeId(id), voter_directory_id, ..Default::default() };
     let response = cluster.call(&request).await?;
-    error::check(response.error_code, response.error_message.as_deref())
+    error::check(response.error_code, response.error_message.as_deref())?;
+    if !unregister {
+        return Ok(());
+    }
+    let response =
+        cluster.call(&UnregisterControllerRequest { controller_id: NodeId(id), ..Default::default() }).await?;
+    let message = format!("it is removed, but still registered: {}", response.error_message.unwrap_or_default());
+    error::check(response.error_code, Some(&message))
 }
 
 /// Returns the voters, the observers and the controllers' addresses. Fails if the quorum is static.
