@@ -32,6 +32,8 @@ const GENERATED: &[&[i16]] = &[
     &[17, 29, 30, 31, 36, 38, 39, 40, 41, 50, 51],
     // AlterReplicaLogDirs, client quotas and UnregisterController.
     &[34, 48, 49, 94],
+    // AddRaftVoter and RemoveRaftVoter.
+    &[80, 81],
 ];
 
 /// Returns all seed frames with their names (`Api-vN` or `Api-vN-generated`).

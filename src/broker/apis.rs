@@ -18,6 +18,7 @@ use kafka_protocol::messages::{
 };
 use wire::committed_offsets::{OffsetCommit, OffsetFetch};
 use wire::log_dirs::DescribeLogDirs as DescribeLogDirsRequest;
+use wire::messages::add_raft_voter::AddRaftVoterRequest;
 use wire::messages::alter_share_group_offsets::AlterShareGroupOffsetsRequest;
 use wire::messages::api_versions::ApiVersionsRequest;
 use wire::messages::delete_groups::DeleteGroupsRequest;
@@ -27,6 +28,7 @@ use wire::messages::describe_share_group_offsets::DescribeShareGroupOffsetsReque
 use wire::messages::initialize_share_group_state::InitializeShareGroupStateRequest;
 use wire::messages::read_share_group_state::ReadShareGroupStateRequest;
 use wire::messages::read_share_group_state_summary::ReadShareGroupStateSummaryRequest;
+use wire::messages::remove_raft_voter::RemoveRaftVoterRequest;
 use wire::messages::share_acknowledge::ShareAcknowledgeRequest;
 use wire::messages::share_fetch::ShareFetchRequest;
 use wire::messages::share_group_describe::ShareGroupDescribeRequest;
@@ -91,6 +93,8 @@ wire::apis!(Node {
     AlterPartitionReassignments(AlterPartitionReassignmentsRequest) 0..=1;
     ListPartitionReassignments(ListPartitionReassignmentsRequest) 0..=0;
     OffsetDelete(OffsetDeleteRequest) 0..=0;
+    AddRaftVoter(AddRaftVoterRequest) 0..=1;
+    RemoveRaftVoter(RemoveRaftVoterRequest) 0..=0;
     DescribeQuorum(DescribeQuorumRequest) 0..=2, throttle time |_, _| {};
     UpdateFeatures(UpdateFeaturesRequest) 0..=2;
     DescribeCluster(DescribeClusterRequest) 0..=2;

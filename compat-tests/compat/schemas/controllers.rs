@@ -10,7 +10,7 @@ use crate::schema::{Schemas, Versions};
 /// Controller APIs that Ottla does not serve, grouped by reason.
 const MISSING: &[(&str, &[&str])] = &[(
     "all voters of a quorum run Ottla, and use their own messages",
-    &["Vote", "BeginQuorumEpoch", "EndQuorumEpoch", "AddRaftVoter", "RemoveRaftVoter", "UpdateRaftVoter"],
+    &["Vote", "BeginQuorumEpoch", "EndQuorumEpoch"],
 )];
 
 pub fn run(harness: &Harness, _: &str) -> Result<String> {

@@ -14,7 +14,9 @@ use kafka_protocol::messages::fetch_snapshot_request::{
 use kafka_protocol::messages::{BrokerId, FetchRequest, FetchResponse, FetchSnapshotRequest};
 use model::{DirectoryId, ErrorCode, LeaderEpoch, NodeId, Offset, Uuid};
 use parking_lot::Mutex;
-use quorum::{Fetched, MetadataFetch, MetadataFetchResponse, MetadataSource, SnapshotChunk, SnapshotId, SourceFuture};
+use quorum::{
+    Fetched, MetadataFetch, MetadataFetchResponse, MetadataSource, SnapshotChunk, SnapshotId, SourceFuture, Voter,
+};
 use requests::text::text;
 
 use super::Addresses;
@@ -23,6 +25,8 @@ use super::Addresses;
 const MAX_WAIT_MS: i32 = 500;
 /// After this many redirects to another leader, the fetch fails and is retried later.
 const MAX_REDIRECTS: usize = 3;
+/// After this many failures in a row, which is more than an election causes, a leader's configured address is doubted.
+const PATIENCE: usize = 6;
 
 /// Source of the metadata log for an observer of the quorum.
 pub struct MetadataFetcher {
@@ -41,6 +45,8 @@ struct LeaderState {
     epoch: LeaderEpoch,
     /// Round-robin counter that selects a configured controller while no leader is known.
     next: usize,
+    /// The failures since the last successful fetch.
+    failures: usize,
     connection: Option<(Target, Connection)>,
 }
 
@@ -63,10 +69,8 @@ impl MetadataFetcher {
         if let Some(address) = state.leader.and_then(|leader| self.addresses.of(leader)) {
             return Ok(address);
         }
-        let all = self.addresses.bootstrap();
         state.next = state.next.wrapping_add(1);
-        let at = state.next.checked_rem(all.len()).unwrap_or(0);
-        all.get(at).cloned().ok_or_else(|| io::Error::other("no controller is configured"))
+        self.addresses.candidate(state.next).ok_or_else(|| io::Error::other("no controller is configured"))
     }
 
     async fn call<R: wire::client::ClientRequest>(&self, request: &R) -> io::Result<R::Response> {
@@ -89,10 +93,18 @@ impl MetadataFetcher {
         };
         let response: io::Result<R::Response> = response.await;
         response.map_err(|error| {
-            // Forget the leader, so that the next request goes to the next configured controller.
-            self.state.lock().leader = None;
+            self.forget_leader();
             io::Error::new(error.kind(), format!("{}:{}: {error}", target.0, target.1))
         })
+    }
+
+    /// Forgets the leader, so that the next request goes to the next configured controller.
+    fn forget_leader(&self) {
+        let mut state = self.state.lock();
+        state.failures = state.failures.saturating_add(1);
+        if let Some(leader) = state.leader.take().filter(|_| state.failures > PATIENCE) {
+            self.addresses.try_other_address(leader);
+        }
     }
 
     /// Records the leader from a response, unless its epoch is stale. Returns true if the leader or the epoch changed.
@@ -144,12 +156,15 @@ impl MetadataFetcher {
         let code = ErrorCode::from_code(partition.error_code).unwrap_or(ErrorCode::UnknownServerError);
         let is_new = self.update_leader(leader, LeaderEpoch(leader_epoch), endpoint);
         match code {
-            ErrorCode::None => Ok(Ok(self.to_response(partition))),
+            ErrorCode::None => {
+                self.state.lock().failures = 0;
+                Ok(Ok(self.to_response(partition)))
+            }
             ErrorCode::NotLeaderOrFollower | ErrorCode::FencedLeaderEpoch | ErrorCode::UnknownLeaderEpoch if is_new => {
                 Ok(Err(Redirect))
             }
             _ => {
-                self.state.lock().leader = None;
+                self.forget_leader();
                 Err(self.to_error(partition.error_code))
             }
         }
@@ -189,6 +204,10 @@ fn address(endpoint: &NodeEndpoint) -> Option<(String, u16)> {
 }
 
 impl MetadataSource for MetadataFetcher {
+    fn set_voters(&self, voters: &[Voter]) {
+        self.addresses.set_voters(voters);
+    }
+
     fn fetch(
         &self,
         from: Offset,

@@ -9,6 +9,7 @@ use kafka_protocol::messages::{
     UnregisterBrokerResponse, UpdateFeaturesRequest, UpdateFeaturesResponse,
 };
 use requests::FileSlice;
+use wire::messages::add_raft_voter::{AddRaftVoterRequest, AddRaftVoterResponse};
 use wire::messages::unregister_controller::{UnregisterControllerRequest, UnregisterControllerResponse};
 use wire::{Context, Handle, HandlerResponse};
 
@@ -25,6 +26,7 @@ macro_rules! forwarded {
 }
 
 forwarded! {
+    AddRaftVoterRequest -> AddRaftVoterResponse;
     AlterClientQuotasRequest -> AlterClientQuotasResponse;
     AlterPartitionReassignmentsRequest -> AlterPartitionReassignmentsResponse;
     AlterUserScramCredentialsRequest -> AlterUserScramCredentialsResponse;
