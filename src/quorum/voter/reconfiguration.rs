@@ -4,8 +4,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use host::sync::Mutex;
 use host::{clock, task};
-use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::change::{self, ChangeRequest, VoterChange, VoterChangeError};

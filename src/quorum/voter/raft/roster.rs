@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use host::clock::{self, Instant};
-use parking_lot::Mutex;
+use host::sync::Mutex;
 use tokio::sync::watch;
 
 use super::introductions::Introduction;
