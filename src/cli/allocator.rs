@@ -1,10 +1,10 @@
-//! The allocator on Linux: jemalloc, which returns free memory to the system after one second. The C library's allocator
-//! may hold on to memory after a burst of large requests.
+//! The allocator on Linux: jemalloc, which returns free memory to the system after 200 ms. With a longer delay, the
+//! memory of consecutive bursts of large requests adds up. The C library's allocator may never return it.
 
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
-const OPTIONS: &std::ffi::CStr = c"background_thread:true,dirty_decay_ms:1000";
+const OPTIONS: &std::ffi::CStr = c"background_thread:true,dirty_decay_ms:200";
 
 /// jemalloc's `const char *malloc_conf`. Unlike an option of the build, it holds however the program is installed.
 #[expect(unsafe_code, reason = "jemalloc declares this symbol as weak, for programs to define")]
