@@ -8,6 +8,7 @@ pub struct ProcessEnvironment;
 
 impl Environment for ProcessEnvironment {
     fn variable(&self, name: &str) -> Option<String> {
+        if_simulated!(_ => None);
         std::env::var(name).ok()
     }
 

@@ -14,13 +14,17 @@ pub use dir::{
 pub use file::{File, only_cached};
 
 /// Prefixes the error message with the path, and preserves the error kind.
-fn with_path(path: &std::path::Path, error: std::io::Error) -> std::io::Error {
+pub(crate) fn with_path(path: &std::path::Path, error: std::io::Error) -> std::io::Error {
     std::io::Error::new(error.kind(), format!("{}: {error}", path.display()))
 }
 
 fn since_epoch(time: std::time::SystemTime) -> model::Timestamp {
     let since = time.duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
     model::Timestamp(i64::try_from(since.as_millis()).unwrap_or(i64::MAX))
+}
+
+fn system_time(at: model::Timestamp) -> std::time::SystemTime {
+    std::time::UNIX_EPOCH + std::time::Duration::from_millis(u64::try_from(at.0).unwrap_or(0))
 }
 
 /// A change to the disk. The [`power`] module records these changes to simulate power cuts.

@@ -4,6 +4,32 @@
 //! callers. Types are concrete; there are no traits to implement. The sans-I/O crates (`controller`, `groups`,
 //! `replication`) do not use it: they get the time and random values as arguments.
 
+/// Returns `$result` from the calling function if that runs in a simulated process. Compiles to nothing without the
+/// feature `simulation`.
+macro_rules! if_simulated {
+    ($process:pat => $result:expr) => {
+        #[cfg(feature = "simulation")]
+        if let Some($process) = $crate::simulation::process() {
+            return $result;
+        }
+    };
+}
+
+/// Evaluates to the real file or socket in an enum. For a simulated one, returns `$result` from the calling function.
+/// Without the feature `simulation`, the enum has one variant, and costs nothing.
+macro_rules! real_or {
+    ($kind:ident, $value:expr, $simulated:pat => $result:expr) => {{
+        #[cfg(feature = "simulation")]
+        let real = match $value {
+            $kind::Real(real) => real,
+            $kind::Simulated($simulated) => return $result,
+        };
+        #[cfg(not(feature = "simulation"))]
+        let $kind::Real(real) = $value;
+        real
+    }};
+}
+
 pub mod clock;
 pub mod environment;
 pub mod fs;
@@ -14,6 +40,8 @@ pub mod process;
 pub mod random;
 pub mod service;
 pub mod signals;
+#[cfg(feature = "simulation")]
+pub mod simulation;
 pub mod sync;
 pub mod system;
 pub mod task;

@@ -9,6 +9,7 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 /// Raises the soft limit on open files to the hard limit, and returns the resulting soft limit. Every client needs
 /// a socket, so the usual 1,024 is soon used up.
 pub fn raise_open_files() -> u64 {
+    if_simulated!(_ => open_files());
     let limit = getrlimit(Resource::Nofile);
     // macOS reports an unlimited hard limit, but refuses a soft limit above `kern.maxfilesperproc`, so try lower ones.
     // If all fail, the caller gets the unchanged limit, and can warn if it is too low.
@@ -23,16 +24,19 @@ pub fn raise_open_files() -> u64 {
 
 /// Returns the soft limit on open files.
 pub fn open_files() -> u64 {
+    if_simulated!(_ => crate::simulation::OPEN_FILES);
     getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX)
 }
 
 /// Returns the number of processors this process may use, at least 1.
 pub fn processors() -> usize {
+    if_simulated!(_ => crate::simulation::PROCESSORS);
     std::thread::available_parallelism().map_or(1, usize::from)
 }
 
 /// Returns the memory limit of this process's control group in bytes, as it was at the first call.
 pub fn memory() -> Option<u64> {
+    if_simulated!(_ => None);
     static LIMIT: LazyLock<Option<u64>> = LazyLock::new(|| cgroup::memory_limit("/".as_ref()));
     *LIMIT
 }

@@ -36,6 +36,7 @@ pub async fn resolve(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
     if let Ok(ip) = host.parse() {
         return Ok(vec![SocketAddr::new(ip, port)]);
     }
+    if_simulated!(process => crate::simulation::resolve(&process, host, port).map_err(add_context));
     let name = (host.to_owned(), port);
     let look_up = crate::task::blocking(move || std::net::ToSocketAddrs::to_socket_addrs(&name));
     let found: Vec<SocketAddr> = look_up.await.map_err(io::Error::other).flatten().map_err(add_context)?.collect();
@@ -47,6 +48,7 @@ pub async fn resolve(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
 
 /// Returns whether this machine supports IPv6, so that one socket can accept both IPv4 and IPv6 connections.
 pub fn has_ipv6() -> bool {
+    if_simulated!(_ => false);
     socket2::Socket::new(socket2::Domain::IPV6, socket2::Type::STREAM, None).is_ok()
 }
 
@@ -62,6 +64,7 @@ pub fn preferred(addresses: &[SocketAddr]) -> Option<SocketAddr> {
 /// # Errors
 /// The host name has no address.
 pub fn canonical_host_name() -> io::Result<String> {
+    if_simulated!(process => Ok(process.machine.name().to_owned()));
     static NAME: OnceLock<String> = OnceLock::new();
     if let Some(name) = NAME.get() {
         return Ok(name.clone());

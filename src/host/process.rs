@@ -27,6 +27,7 @@ pub struct Usage {
 
 /// Returns the current resource usage.
 pub fn usage() -> Usage {
+    if_simulated!(process => process.usage());
     crate::os::usage()
 }
 

@@ -7,10 +7,11 @@
 #[cfg(test)]
 mod tests;
 
+use std::borrow::Cow;
 use std::cell::RefCell;
 use std::mem;
 use std::pin::Pin;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll};
 
 use model::Timestamp;
@@ -28,10 +29,24 @@ pub struct System(Arc<Parts>);
 pub(crate) struct Parts {
     pub(crate) clocks: Clocks,
     pub(crate) random: Source,
+    /// Set if sockets, files and the order of tasks are simulated too.
+    #[cfg(feature = "simulation")]
+    pub(crate) process: Option<Arc<crate::simulation::Process>>,
 }
 
 /// The operating system's clocks and random numbers, for everything that does not run on a simulated system.
-static OPERATING_SYSTEM: Parts = Parts { clocks: Clocks::real(), random: Source::OperatingSystem };
+static OPERATING_SYSTEM: Parts = Parts::new(Clocks::real(), Source::OperatingSystem);
+
+impl Parts {
+    const fn new(clocks: Clocks, random: Source) -> Self {
+        Self {
+            clocks,
+            random,
+            #[cfg(feature = "simulation")]
+            process: None,
+        }
+    }
+}
 
 thread_local! {
     /// The simulated system of the task or function that is running on this thread.
@@ -42,7 +57,24 @@ impl System {
     /// Returns a system whose random numbers are determined by `seed`. The first read of its wall clock returns
     /// `wall_clock`. From then on, that clock advances only when tokio's clock does.
     pub fn simulated(seed: u64, wall_clock: Timestamp) -> Self {
-        Self(Arc::new(Parts { clocks: Clocks::simulated(wall_clock), random: Source::seeded(seed) }))
+        Self(Arc::new(Parts::new(Clocks::simulated(wall_clock), Source::seeded(seed))))
+    }
+
+    /// Returns the system of a process that starts now.
+    #[cfg(feature = "simulation")]
+    pub(crate) fn of_process(process: Arc<crate::simulation::Process>, seed: u64, wall_clock: Timestamp) -> Self {
+        let clocks = Clocks::simulated(wall_clock);
+        // A simulated clock starts when it is first used.
+        clocks.set_wall(wall_clock);
+        Self(Arc::new(Parts { clocks, random: Source::seeded(seed), process: Some(process) }))
+    }
+
+    /// Calls a function on this system.
+    #[cfg(feature = "simulation")]
+    pub(crate) fn call<T>(&self, call: impl FnOnce() -> T) -> T {
+        let mut system = Some(self.clone());
+        let _entered = Entered::new(&mut system);
+        call()
     }
 
     /// Sets the wall clock, as an administrator or NTP does.
@@ -54,6 +86,27 @@ impl System {
     /// Without it, the call uses the caller's clocks and random numbers.
     pub fn run<F: Future>(&self, future: F) -> impl Future<Output = F::Output> + use<F> {
         OnSystem { system: Some(self.clone()), future: Some(future) }
+    }
+}
+
+/// A static that is made on first use, and of which each simulated process has its own. Use it for every static that
+/// changes or depends on the machine: simulated nodes must not affect each other through one.
+#[derive(Debug)]
+pub struct PerProcess<T> {
+    real: OnceLock<Arc<T>>,
+    make: fn() -> T,
+}
+
+impl<T: Send + Sync + 'static> PerProcess<T> {
+    /// Creates the static.
+    pub const fn new(make: fn() -> T) -> Self {
+        Self { real: OnceLock::new(), make }
+    }
+
+    /// Returns the value of the calling process. The real process borrows it, so its threads share no counter.
+    pub fn get(&'static self) -> Cow<'static, Arc<T>> {
+        if_simulated!(process => Cow::Owned(process.value_of(std::ptr::from_ref(self).addr(), self.make)));
+        Cow::Borrowed(self.real.get_or_init(|| Arc::new((self.make)())))
     }
 }
 

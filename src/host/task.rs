@@ -22,6 +22,8 @@ use std::time::Duration;
 pub use background::{background, blocking};
 pub use condition::{wait_for, wait_for_until};
 pub use cpu_bound::{TimeSlice, cpu_bound};
+#[cfg(feature = "simulation")]
+pub(crate) use essential::panic_message;
 pub use essential::{Essential, Failure, catch_future_panic, catch_panic, restart_on_panic};
 pub use join_set::JoinSet;
 pub use reserve::{Runtime, may_block};
@@ -52,12 +54,14 @@ pub fn node_runtime(disks: usize) -> io::Result<Runtime> {
 }
 
 fn processors() -> usize {
+    if_simulated!(_ => crate::simulation::PROCESSORS);
     static COUNT: LazyLock<usize> = LazyLock::new(|| std::thread::available_parallelism().map_or(1, NonZeroUsize::get));
     *COUNT
 }
 
 /// Returns the total busy time of each worker thread of the current runtime.
 pub fn busy_time() -> Vec<Duration> {
+    if_simulated!(_ => vec![Duration::ZERO; processors()]);
     let metrics = tokio::runtime::Handle::current().metrics();
     (0..metrics.num_workers()).map(|worker| metrics.worker_total_busy_duration(worker)).collect()
 }
@@ -70,6 +74,8 @@ where
     F: Future<Output: Send + 'static> + Send + 'static,
 {
     let future: BoxFuture<'static, F::Output> = Box::pin(future);
+    #[cfg(feature = "simulation")]
+    let future = crate::simulation::scheduled(future);
     tokio::spawn(system::inherit(future))
 }
 
@@ -92,6 +98,7 @@ where
     T: Send + 'static,
     F: FnOnce() -> T + Send + 'static,
 {
+    if_simulated!(_ => Err(io::Error::new(io::ErrorKind::Unsupported, "a simulated process has no threads")));
     std::thread::Builder::new().name(name.to_owned()).spawn(system::inherit_call(call))
 }
 
@@ -104,6 +111,7 @@ where
     T: Send,
     F: Fn(I) -> T + Sync,
 {
+    if_simulated!(process => process.parallel(items, work));
     let helpers = threads.get().min(items.len()).saturating_sub(1);
     let queue = Mutex::new(items.into_iter().enumerate());
     let next = || queue.lock().unwrap_or_else(std::sync::PoisonError::into_inner).next();

@@ -10,6 +10,7 @@ use bytes::{Buf, Bytes};
 use host::clock::monotonic;
 use host::fs::File;
 use host::net::Shutdown;
+use host::system::PerProcess;
 use telemetry::RequestMetrics;
 use tokio::sync::Semaphore;
 
@@ -187,8 +188,8 @@ async fn load(file: Arc<File>, position: u64, len: u64) -> io::Result<()> {
 
 async fn on_other_thread<T: Send + 'static>(read: impl FnOnce() -> T + Send + 'static) -> io::Result<T> {
     /// Readers of a stalled disk must leave threads for the metadata log.
-    static COLD_READS: Semaphore = Semaphore::const_new(256);
-    let permit = COLD_READS.acquire().await;
+    static COLD_READS: PerProcess<Semaphore> = PerProcess::new(|| Semaphore::new(256));
+    let permit = COLD_READS.get().into_owned().acquire_owned().await;
     host::task::blocking(move || (read(), permit).0).await.map_err(io::Error::other)
 }
 

@@ -1,10 +1,11 @@
 //! Responses that consist of one long list. A small request can ask for a huge list. To protect the broker's memory,
 //! the list is encoded element by element and limited in size.
 
+use host::system::PerProcess;
 use host::task::TimeSlice;
 use kafka_protocol::protocol::buf::ByteBufMut;
 use kafka_protocol::protocol::{Encodable, HeaderVersion};
-use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use wire::schema::{BytesMut, Encoding, Value};
 use wire::{Context, HandlerResponse};
 
@@ -15,7 +16,7 @@ const MAX_BYTES: usize = 100_000_000;
 /// The size in bytes above which a response counts as large. Only one large response is built at a time.
 const FREE_BYTES: usize = 1 << 20;
 /// A response must hold this permit to grow beyond [`FREE_BYTES`].
-static LARGE: Semaphore = Semaphore::const_new(1);
+static LARGE: PerProcess<Semaphore> = PerProcess::new(|| Semaphore::new(1));
 
 /// Elements beyond the size limit fail with POLICY_VIOLATION and this message.
 pub const TOO_LARGE: &str = "The response has reached its size limit; request fewer entries at a time.";
@@ -25,7 +26,7 @@ pub const TOO_LARGE: &str = "The response has reached its size limit; request fe
 pub struct ListResponse {
     /// `None` once encoding has failed.
     encoder: Option<wire::Listing>,
-    large: Option<SemaphorePermit<'static>>,
+    large: Option<OwnedSemaphorePermit>,
     time_slice: TimeSlice,
 }
 
@@ -51,7 +52,7 @@ impl ListResponse {
             return;
         }
         if encoder.len() > FREE_BYTES && self.large.is_none() {
-            self.large = LARGE.acquire().await.ok();
+            self.large = LARGE.get().into_owned().acquire_owned().await.ok();
         }
         self.time_slice.yield_if_over().await;
     }

@@ -7,6 +7,7 @@ mod every_version;
 mod open_transactions;
 mod own_fields;
 mod secure_cluster;
+mod simulated;
 mod starts;
 #[path = "../test_client.rs"]
 mod test_client;

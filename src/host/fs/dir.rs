@@ -24,6 +24,7 @@ pub struct DirEntryInfo {
 
 /// Creates a directory and its parents; does nothing if it exists.
 pub fn create_dir_all(path: impl AsRef<Path>) -> io::Result<()> {
+    if_simulated!(process => process.files().create_dir_all(path.as_ref()));
     let path = path.as_ref();
     may_block(|| std::fs::create_dir_all(path)).map_err(|e| with_path(path, e))?;
     record(|| Change::Directory(path));
@@ -32,6 +33,7 @@ pub fn create_dir_all(path: impl AsRef<Path>) -> io::Result<()> {
 
 /// Creates a directory whose parent exists. Returns false if the directory already exists.
 pub fn create_dir(path: impl AsRef<Path>) -> io::Result<bool> {
+    if_simulated!(process => process.files().create_dir(path.as_ref()));
     let path = path.as_ref();
     match may_block(|| std::fs::create_dir(path)) {
         Ok(()) => {
@@ -45,6 +47,7 @@ pub fn create_dir(path: impl AsRef<Path>) -> io::Result<bool> {
 
 /// Creates a hard link. Not every file system supports it.
 pub fn hard_link(from: impl AsRef<Path>, to: impl AsRef<Path>) -> io::Result<()> {
+    if_simulated!(process => process.files().hard_link(from.as_ref(), to.as_ref()));
     let (from, to) = (from.as_ref(), to.as_ref());
     may_block(|| std::fs::hard_link(from, to))
         .map_err(|e| io::Error::new(e.kind(), format!("{} -> {}: {e}", from.display(), to.display())))?;
@@ -54,12 +57,14 @@ pub fn hard_link(from: impl AsRef<Path>, to: impl AsRef<Path>) -> io::Result<()>
 
 /// Reads a whole file.
 pub fn read(path: impl AsRef<Path>) -> io::Result<Vec<u8>> {
+    if_simulated!(process => process.files().read(path.as_ref()));
     let path = path.as_ref();
     may_block(|| std::fs::read(path)).map_err(|e| with_path(path, e))
 }
 
 /// Reads a whole file as text; `InvalidData` if it is not UTF-8.
 pub fn read_to_string(path: impl AsRef<Path>) -> io::Result<String> {
+    if_simulated!(process => process.files().read_to_string(path.as_ref()));
     let path = path.as_ref();
     may_block(|| std::fs::read_to_string(path)).map_err(|e| with_path(path, e))
 }
@@ -88,6 +93,7 @@ fn write(path: &Path, bytes: &[u8], sync: bool) -> io::Result<()> {
     let mut temporary = path.as_os_str().to_owned();
     temporary.push(".tmp");
     let temporary = PathBuf::from(temporary);
+    if_simulated!(process => process.files().write(&temporary, bytes, sync).and_then(|()| rename(&temporary, path)));
     may_block(|| {
         let mut file = std::fs::File::create(&temporary)?;
         record(|| Change::Open(&temporary, &file));
@@ -106,6 +112,7 @@ fn write(path: &Path, bytes: &[u8], sync: bool) -> io::Result<()> {
 
 /// Renames a file or directory, replacing an existing file. Durable only after [`sync_dir`] of the parent.
 pub fn rename(from: impl AsRef<Path>, to: impl AsRef<Path>) -> io::Result<()> {
+    if_simulated!(process => process.files().rename(from.as_ref(), to.as_ref()));
     let (from, to) = (from.as_ref(), to.as_ref());
     may_block(|| std::fs::rename(from, to))
         .map_err(|e| io::Error::new(e.kind(), format!("{} -> {}: {e}", from.display(), to.display())))?;
@@ -115,6 +122,7 @@ pub fn rename(from: impl AsRef<Path>, to: impl AsRef<Path>) -> io::Result<()> {
 
 /// Removes a file; `NotFound` if it does not exist.
 pub fn remove_file(path: impl AsRef<Path>) -> io::Result<()> {
+    if_simulated!(process => process.files().remove_file(path.as_ref()));
     let path = path.as_ref();
     may_block(|| std::fs::remove_file(path)).map_err(|e| with_path(path, e))?;
     record(|| Change::Remove(path));
@@ -123,6 +131,7 @@ pub fn remove_file(path: impl AsRef<Path>) -> io::Result<()> {
 
 /// Removes a directory with its content; `NotFound` if it does not exist.
 pub fn remove_dir_all(path: impl AsRef<Path>) -> io::Result<()> {
+    if_simulated!(process => process.files().remove_dir_all(path.as_ref()));
     let path = path.as_ref();
     may_block(|| std::fs::remove_dir_all(path)).map_err(|e| with_path(path, e))?;
     record(|| Change::Remove(path));
@@ -131,6 +140,7 @@ pub fn remove_dir_all(path: impl AsRef<Path>) -> io::Result<()> {
 
 /// Returns the entries of a directory, sorted by name. Skips entries that are deleted during the listing.
 pub fn list_dir(path: impl AsRef<Path>) -> io::Result<Vec<DirEntryInfo>> {
+    if_simulated!(process => process.files().list_dir(path.as_ref()));
     may_block(|| entries_of(path.as_ref()))
 }
 
@@ -156,6 +166,7 @@ fn entries_of(path: &Path) -> io::Result<Vec<DirEntryInfo>> {
 
 /// Makes creations, renames and removals in a directory durable.
 pub fn sync_dir(path: impl AsRef<Path>) -> io::Result<()> {
+    if_simulated!(process => process.files().sync_dir(path.as_ref()));
     let path = path.as_ref();
     may_block(|| std::fs::File::open(path).and_then(|dir| os::sync(&dir, Durable::All)))
         .map_err(|e| with_path(path, e))?;
@@ -165,11 +176,13 @@ pub fn sync_dir(path: impl AsRef<Path>) -> io::Result<()> {
 
 /// Returns the absolute form of a path, which need not exist.
 pub fn absolute(path: impl AsRef<Path>) -> io::Result<PathBuf> {
+    if_simulated!(_ => std::path::absolute(Path::new("/").join(path)));
     std::path::absolute(path)
 }
 
 /// Returns whether the path exists; false if that cannot be determined.
 pub fn exists(path: impl AsRef<Path>) -> bool {
+    if_simulated!(process => process.files().exists(path.as_ref()));
     may_block(|| path.as_ref().exists())
 }
 
@@ -182,23 +195,30 @@ pub struct FileStamp {
 
 /// Returns the stamp of a file.
 pub fn stamp(path: impl AsRef<Path>) -> io::Result<FileStamp> {
+    if_simulated!(process => {
+        let (modified, len) = process.files().stat(path.as_ref())?;
+        Ok(FileStamp { modified: super::system_time(modified), len })
+    });
     let metadata = may_block(|| std::fs::metadata(path))?;
     Ok(FileStamp { modified: metadata.modified()?, len: metadata.len() })
 }
 
 /// Returns true if a file is world-readable.
 pub fn is_public(path: impl AsRef<Path>) -> bool {
+    if_simulated!(_ => false);
     may_block(|| std::fs::metadata(path)).is_ok_and(|metadata| metadata.permissions().mode() & 0o004 != 0)
 }
 
 /// Returns the length of a file in bytes.
 pub fn metadata_len(path: impl AsRef<Path>) -> io::Result<u64> {
+    if_simulated!(process => process.files().stat(path.as_ref()).map(|(_, len)| len));
     let path = path.as_ref();
     may_block(|| std::fs::metadata(path)).map(|m| m.len()).map_err(|e| with_path(path, e))
 }
 
 /// Returns the size of the volume that holds a path, and the bytes that an unprivileged user may still write (KIP-827).
 pub fn total_and_usable_space(path: impl AsRef<Path>) -> io::Result<(u64, u64)> {
+    if_simulated!(process => process.files().total_and_usable_space(path.as_ref()));
     let path = path.as_ref();
     let volume = may_block(|| rustix::fs::statvfs(path)).map_err(|e| with_path(path, e.into()))?;
     Ok((volume.f_blocks.saturating_mul(volume.f_frsize), volume.f_bavail.saturating_mul(volume.f_frsize)))

@@ -2,7 +2,6 @@
 
 use std::cell::Cell;
 use std::io::{self, ErrorKind, IoSlice};
-use std::os::fd::{AsFd, BorrowedFd};
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -12,8 +11,10 @@ use rustix::io::Errno;
 
 use model::Timestamp;
 
-use super::{Change, record, since_epoch, with_path};
+use super::{Change, record, since_epoch, system_time, with_path};
 use crate::os::{self, Durable};
+#[cfg(feature = "simulation")]
+use crate::simulation::{Mode, OpenFile};
 use crate::task::may_block;
 
 /// Maximum number of buffers per system call (`IOV_MAX`).
@@ -41,33 +42,55 @@ pub fn only_cached<T>(read: impl FnOnce() -> T) -> T {
 
 /// An open file. Reads and writes take a position and `&self`, and may block on the disk.
 #[derive(Debug)]
-pub struct File(pub(crate) std::fs::File);
+pub struct File(Handle);
+
+#[derive(Debug)]
+enum Handle {
+    Real(std::fs::File),
+    #[cfg(feature = "simulation")]
+    Simulated(OpenFile),
+}
 
 impl Drop for File {
     fn drop(&mut self) {
-        OPEN.fetch_sub(1, Ordering::Relaxed);
+        if self.real().is_some() {
+            OPEN.fetch_sub(1, Ordering::Relaxed);
+        }
     }
 }
 
 impl File {
     fn counted(file: std::fs::File) -> Self {
         OPEN.fetch_add(1, Ordering::Relaxed);
-        Self(file)
+        Self(Handle::Real(file))
+    }
+
+    #[cfg(feature = "simulation")]
+    fn simulated(file: OpenFile) -> Self {
+        Self(Handle::Simulated(file))
+    }
+
+    /// Returns the operating system's file, unless this one is simulated.
+    pub(crate) fn real(&self) -> Option<&std::fs::File> {
+        Some(real_or!(Handle, &self.0, _ => None))
     }
 
     /// Returns how many files of this type the process has open.
     pub fn open_count() -> usize {
+        if_simulated!(process => process.open_files());
         OPEN.load(Ordering::Relaxed)
     }
 
     /// Opens an existing file for reading.
     pub fn open_read(path: impl AsRef<Path>) -> io::Result<Self> {
+        if_simulated!(process => process.files().open(path.as_ref(), Mode::Read).map(Self::simulated));
         let path = path.as_ref();
         may_block(|| std::fs::File::open(path)).map(Self::counted).map_err(|e| with_path(path, e))
     }
 
     /// Opens a file for reading and writing; creates an empty one if it does not exist, and keeps existing content.
     pub fn open_append_rw(path: impl AsRef<Path>) -> io::Result<Self> {
+        if_simulated!(process => process.files().open(path.as_ref(), Mode::WriteOrCreate).map(Self::simulated));
         let path = path.as_ref();
         let mut options = std::fs::OpenOptions::new();
         options.read(true).write(true).create(true).truncate(false);
@@ -78,6 +101,7 @@ impl File {
 
     /// Opens an existing file for reading and writing; `NotFound` if it does not exist.
     pub fn open_rw(path: impl AsRef<Path>) -> io::Result<Self> {
+        if_simulated!(process => process.files().open(path.as_ref(), Mode::Write).map(Self::simulated));
         let path = path.as_ref();
         may_block(|| std::fs::OpenOptions::new().read(true).write(true).open(path))
             .map(Self::counted)
@@ -86,6 +110,7 @@ impl File {
 
     /// Creates a file for reading and writing; `AlreadyExists` if it exists.
     pub fn create_new(path: impl AsRef<Path>) -> io::Result<Self> {
+        if_simulated!(process => process.files().open(path.as_ref(), Mode::CreateNew).map(Self::simulated));
         let path = path.as_ref();
         let file = may_block(|| std::fs::File::create_new(path)).map_err(|e| with_path(path, e))?;
         record(|| Change::Open(path, &file));
@@ -97,7 +122,8 @@ impl File {
         if IS_ONLY_CACHED.get() {
             return self.read_cached_at(buffer, position)?.ok_or_else(|| ErrorKind::WouldBlock.into());
         }
-        Ok(may_block(|| rustix::io::retry_on_intr(|| rustix::io::pread(&self.0, &mut *buffer, position)))?)
+        let file = real_or!(Handle, &self.0, file => file.read_at(buffer, position));
+        Ok(may_block(|| rustix::io::retry_on_intr(|| rustix::io::pread(file, &mut *buffer, position)))?)
     }
 
     /// Fills the buffer from a position; `UnexpectedEof` if the file ends first.
@@ -114,14 +140,16 @@ impl File {
 
     /// Writes all bytes at a position. After an error the write may be partial.
     pub fn write_all_at(&self, bytes: &[u8], position: u64) -> io::Result<()> {
-        may_block(|| self.0.write_all_at(bytes, position))?;
-        record(|| Change::Write(&self.0, position, bytes.to_vec()));
+        let file = real_or!(Handle, &self.0, file => file.write_all_at(bytes, position));
+        may_block(|| file.write_all_at(bytes, position))?;
+        record(|| Change::Write(file, position, bytes.to_vec()));
         Ok(())
     }
 
     /// Writes all slices one after the other at a position, in as few system calls as possible. After an error the
     /// write may be partial.
     pub fn write_vectored_at(&self, slices: &[IoSlice<'_>], mut position: u64) -> io::Result<()> {
+        let file = real_or!(Handle, &self.0, file => file.write_all_at(&joined(slices), position));
         let begin = position;
         for group in slices.chunks(MAX_SLICES) {
             let mut copy: Vec<IoSlice<'_>> = group.to_vec();
@@ -129,7 +157,7 @@ impl File {
             // Skip leading empty slices: a write of 0 bytes would look like a full disk.
             IoSlice::advance_slices(&mut rest, 0);
             while !rest.is_empty() {
-                match may_block(|| rustix::io::pwritev(&self.0, rest, position)) {
+                match may_block(|| rustix::io::pwritev(file, rest, position)) {
                     Ok(0) => return Err(ErrorKind::WriteZero.into()),
                     Ok(written) => {
                         position += written as u64;
@@ -140,46 +168,51 @@ impl File {
                 }
             }
         }
-        record(|| Change::Write(&self.0, begin, slices.iter().flat_map(|slice| slice.iter().copied()).collect()));
+        record(|| Change::Write(file, begin, joined(slices)));
         Ok(())
     }
 
     /// Makes the content durable, along with the metadata needed to read it (fdatasync).
     pub fn sync_data(&self) -> io::Result<()> {
-        may_block(|| os::sync(&self.0, Durable::Data))?;
-        record(|| Change::Sync(&self.0));
+        let file = real_or!(Handle, &self.0, file => file.sync());
+        may_block(|| os::sync(file, Durable::Data))?;
+        record(|| Change::Sync(file));
         Ok(())
     }
 
     /// Makes the content and all its metadata durable (fsync).
     pub fn sync_all(&self) -> io::Result<()> {
-        may_block(|| os::sync(&self.0, Durable::All))?;
-        record(|| Change::Sync(&self.0));
+        let file = real_or!(Handle, &self.0, file => file.sync());
+        may_block(|| os::sync(file, Durable::All))?;
+        record(|| Change::Sync(file));
         Ok(())
     }
 
     /// Truncates or extends the file to a length; new bytes read as zeros.
     pub fn set_len(&self, len: u64) -> io::Result<()> {
-        may_block(|| self.0.set_len(len))?;
-        record(|| Change::Length(&self.0, len));
+        let file = real_or!(Handle, &self.0, file => file.set_len(len));
+        may_block(|| file.set_len(len))?;
+        record(|| Change::Length(file, len));
         Ok(())
     }
 
     /// Returns the length in bytes, from the file system.
     #[allow(clippy::len_without_is_empty, reason = "no caller needs `is_empty`")]
     pub fn len(&self) -> io::Result<u64> {
-        self.0.metadata().map(|m| m.len())
+        let file = real_or!(Handle, &self.0, file => file.len());
+        file.metadata().map(|m| m.len())
     }
 
     /// Returns the modification time (mtime).
     pub fn modified(&self) -> io::Result<Timestamp> {
-        self.0.metadata().and_then(|meta| meta.modified()).map(since_epoch)
+        let file = real_or!(Handle, &self.0, file => file.modified());
+        file.metadata().and_then(|meta| meta.modified()).map(since_epoch)
     }
 
     /// Sets the modification time, for a copy that must look as old as its original.
     pub fn set_modified(&self, at: Timestamp) -> io::Result<()> {
-        let since = std::time::Duration::from_millis(u64::try_from(at.0).unwrap_or(0));
-        may_block(|| self.0.set_modified(std::time::UNIX_EPOCH + since))
+        let file = real_or!(Handle, &self.0, file => file.set_modified(at));
+        may_block(|| file.set_modified(system_time(at)))
     }
 
     /// Extends the file to a length (`log.preallocate`); never truncates it. As in Kafka, the file is sparse, so no
@@ -194,17 +227,18 @@ impl File {
     /// excludes Apache Kafka, whose `FileLock` uses `fcntl` too. The `fcntl` lock is released when the process closes
     /// *any* handle of the file, so open a lock file only once.
     pub fn try_lock_exclusive(&self) -> io::Result<bool> {
-        match rustix::fs::flock(&self.0, FlockOperation::NonBlockingLockExclusive) {
+        let file = real_or!(Handle, &self.0, file => file.try_lock_exclusive());
+        match rustix::fs::flock(file, FlockOperation::NonBlockingLockExclusive) {
             // On macOS and the BSDs the two kinds exclude each other, so the first suffices and the second would fail.
             Ok(()) if !cfg!(target_os = "linux") => return Ok(true),
             Ok(()) => {}
             Err(Errno::WOULDBLOCK) => return Ok(false),
             Err(error) => return Err(error.into()),
         }
-        match rustix::fs::fcntl_lock(&self.0, FlockOperation::NonBlockingLockExclusive) {
+        match rustix::fs::fcntl_lock(file, FlockOperation::NonBlockingLockExclusive) {
             Ok(()) => Ok(true),
             Err(Errno::WOULDBLOCK | Errno::ACCESS) => {
-                rustix::fs::flock(&self.0, FlockOperation::Unlock)?;
+                rustix::fs::flock(file, FlockOperation::Unlock)?;
                 Ok(false)
             }
             Err(error) => Err(error.into()),
@@ -214,7 +248,8 @@ impl File {
     /// Reads from the page cache at a position. Returns the number of bytes read, or `None` if the read would block on
     /// the disk. Where the file system does not support non-blocking reads, falls back to [`File::read_at`].
     pub fn read_cached_at(&self, buffer: &mut [u8], position: u64) -> io::Result<Option<usize>> {
-        os::read_cached_at(&self.0, buffer, position)
+        let file = real_or!(Handle, &self.0, file => file.read_cached_at(buffer, position));
+        os::read_cached_at(file, buffer, position)
     }
 
     /// Returns whether a range seems to be in the page cache. It checks only the first and the last byte: good enough
@@ -238,10 +273,8 @@ impl File {
     }
 }
 
-impl AsFd for File {
-    fn as_fd(&self) -> BorrowedFd<'_> {
-        self.0.as_fd()
-    }
+fn joined(slices: &[IoSlice<'_>]) -> Vec<u8> {
+    slices.iter().map(|slice| &**slice).collect::<Vec<&[u8]>>().concat()
 }
 
 #[cfg(test)]
@@ -277,7 +310,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let file = File::create_new(dir.path().join("log")).unwrap();
         file.allocate(16 << 20).unwrap();
-        let used = file.0.metadata().unwrap().blocks() * 512;
+        let used = file.real().unwrap().metadata().unwrap().blocks() * 512;
         assert!(used < 1 << 20, "{used} bytes are used");
     }
 
@@ -293,7 +326,7 @@ mod tests {
         assert_eq!(buffer, [7, 7, 0, 0]);
         file.sync_all().unwrap();
         #[cfg(target_os = "linux")]
-        rustix::fs::fadvise(&file, 0, None, rustix::fs::Advice::DontNeed).unwrap();
+        rustix::fs::fadvise(file.real().unwrap(), 0, None, rustix::fs::Advice::DontNeed).unwrap();
         file.load(0, 10_000);
         assert!(file.is_cached(0, 10_000));
     }

@@ -14,7 +14,7 @@
 //! - POSIX guarantees that a new name is durable only after its directory was synced. With [`Names::Posix`], a new name
 //!   in an unsynced directory may therefore be lost even if later changes survive.
 
-mod content;
+pub(crate) mod content;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -64,10 +64,10 @@ struct State {
 
 /// Maps a parent directory and a name to a file or directory. The numbers are indexes into `State::nodes`; 0 is the
 /// root.
-type Tree = BTreeMap<(usize, String), usize>;
+pub(crate) type Tree = BTreeMap<(usize, String), usize>;
 
 #[derive(Debug)]
-enum Entry {
+pub(crate) enum Entry {
     Link(usize, String, usize),
     Unlink(usize, String),
     Rename((usize, String), (usize, String)),
@@ -120,11 +120,7 @@ impl Disk {
     pub fn leave(&self, to: &Path, names: Names, seed: u64) -> io::Result<()> {
         let state = locked(&self.state);
         let mut dice = Dice::new(seed);
-        let surviving = match dice.below(3) {
-            0 => state.journal.len(),
-            1 => state.durable,
-            _ => state.durable + dice.below(state.journal.len() - state.durable + 1),
-        };
+        let surviving = dice.surviving(state.durable, state.journal.len());
         let mut tree = state.first.clone();
         for entry in &state.journal[..surviving] {
             entry.apply(&mut tree);
@@ -237,20 +233,7 @@ impl State {
             }
             Change::Sync(file) => {
                 let node = *self.by_inode.get(&inode(file)?)?;
-                let node = self.nodes.get_mut(node)?;
-                let mut durable = self.durable;
-                for (journal_len, data) in std::mem::take(&mut node.since) {
-                    // Mark the journal as durable up to the last change of the file's length, as a real sync does.
-                    match &data {
-                        Data::Write(at, bytes) if at + bytes.len() > node.synced.len() => {
-                            durable = durable.max(journal_len)
-                        }
-                        Data::Write(..) => {}
-                        Data::Truncate(_) => durable = durable.max(journal_len + 1),
-                    }
-                    data.apply(&mut node.synced);
-                }
-                self.durable = durable;
+                self.durable = self.durable.max(self.nodes.get_mut(node)?.sync());
             }
             Change::Rename(from, to) => {
                 let (from, to) = (self.place(root, from)?, self.place(root, to)?);
@@ -308,7 +291,7 @@ impl State {
 }
 
 impl Entry {
-    fn apply(&self, tree: &mut Tree) {
+    pub(crate) fn apply(&self, tree: &mut Tree) {
         match self {
             Self::Link(dir, name, node) => drop(tree.insert((*dir, name.clone()), *node)),
             Self::Unlink(dir, name) => drop(tree.remove(&(*dir, name.clone()))),
@@ -321,7 +304,7 @@ impl Entry {
         }
     }
 
-    fn is_in(&self, directory: usize) -> bool {
+    pub(crate) fn is_in(&self, directory: usize) -> bool {
         match self {
             Self::Link(dir, ..) | Self::Unlink(dir, _) => *dir == directory,
             Self::Rename((from, _), (to, _)) => [*from, *to].contains(&directory),

@@ -6,28 +6,48 @@ use std::net::{Ipv6Addr, SocketAddr};
 use socket2::{Domain, Protocol, Socket, Type};
 
 use super::{SocketOptions, Stream};
+#[cfg(feature = "simulation")]
+use crate::simulation::Port;
 
 /// A listening socket. Accepted streams have TCP_NODELAY, keepalive and the buffer sizes set.
 #[derive(Debug)]
 pub struct Listener {
-    inner: tokio::net::TcpListener,
+    inner: Listening,
     options: SocketOptions,
+}
+
+#[derive(Debug)]
+enum Listening {
+    Real(tokio::net::TcpListener),
+    #[cfg(feature = "simulation")]
+    Simulated(Port),
 }
 
 /// A socket that has its port, but refuses connections until [`BoundSocket::listen`] is called.
 #[derive(Debug)]
 pub struct BoundSocket {
-    socket: Socket,
+    socket: Bound,
     address: SocketAddr,
     options: SocketOptions,
+}
+
+#[derive(Debug)]
+enum Bound {
+    Real(Socket),
+    #[cfg(feature = "simulation")]
+    Simulated(Port),
 }
 
 impl BoundSocket {
     /// Binds the address. The IPv6 wildcard address accepts IPv4 connections too, as in Java. Error messages include
     /// the address.
     pub fn bind(address: SocketAddr, options: SocketOptions) -> io::Result<Self> {
+        if_simulated!(process => {
+            let port = Port::bind(process, address).map_err(|error| with_address(address, &error))?;
+            Ok(Self { address: port.address, socket: Bound::Simulated(port), options })
+        });
         let socket = Self::open(address, options).map_err(|error| with_address(address, &error))?;
-        Ok(Self { address: socket.local_addr()?.as_socket().unwrap_or(address), socket, options })
+        Ok(Self { address: socket.local_addr()?.as_socket().unwrap_or(address), socket: Bound::Real(socket), options })
     }
 
     fn open(address: SocketAddr, options: SocketOptions) -> io::Result<Socket> {
@@ -54,8 +74,11 @@ impl BoundSocket {
 
     /// Lets clients connect. Must be called inside the Tokio runtime. Fails if another socket listens on the address.
     pub fn listen(self) -> io::Result<Listener> {
-        self.socket.listen(self.options.listen_backlog.max(1)).map_err(|error| with_address(self.address, &error))?;
-        Ok(Listener { inner: tokio::net::TcpListener::from_std(self.socket.into())?, options: self.options })
+        let options = self.options;
+        let socket =
+            real_or!(Bound, self.socket, port => Ok(Listener { inner: Listening::Simulated(port.listen()?), options }));
+        socket.listen(options.listen_backlog.max(1)).map_err(|error| with_address(self.address, &error))?;
+        Ok(Listener { inner: Listening::Real(tokio::net::TcpListener::from_std(socket.into())?), options })
     }
 }
 
@@ -72,14 +95,15 @@ impl Listener {
     /// Waits for the next connection. An error means that one connection failed or that file descriptors ran out. The
     /// listener is still usable, so back off and retry.
     pub async fn accept(&self) -> io::Result<Stream> {
-        let (stream, peer) = self.inner.accept().await?;
+        let listener = real_or!(Listening, &self.inner, port => port.accept().await.map(Stream::simulated));
+        let (stream, peer) = listener.accept().await?;
         // A dual-stack socket reports IPv4 clients as IPv4-mapped IPv6 addresses, so convert those back to IPv4.
         Stream::set_up(stream, canonical(peer), self.options)
     }
 
     /// Returns the bound address, with the real port if 0 was requested.
     pub fn local_addr(&self) -> io::Result<SocketAddr> {
-        self.inner.local_addr()
+        real_or!(Listening, &self.inner, port => Ok(port.address)).local_addr()
     }
 }
 

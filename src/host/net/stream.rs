@@ -13,6 +13,8 @@ use super::SocketOptions;
 use super::listener::canonical;
 use crate::fs::File;
 use crate::os;
+#[cfg(feature = "simulation")]
+use crate::simulation::{Io, Socket, Writer};
 use crate::task::may_block;
 
 /// Maximum bytes per `sendfile` call, so that one connection does not block a thread of the runtime for long.
@@ -21,8 +23,15 @@ const MAX_SENDFILE: u64 = 512 << 10;
 /// A connected socket.
 #[derive(Debug)]
 pub struct Stream {
-    inner: TcpStream,
+    inner: Whole,
     peer: SocketAddr,
+}
+
+#[derive(Debug)]
+enum Whole {
+    Real(TcpStream),
+    #[cfg(feature = "simulation")]
+    Simulated(Socket),
 }
 
 impl Stream {
@@ -30,6 +39,7 @@ impl Stream {
     /// only the operating system's timeout applies. Error messages include the address.
     pub async fn connect(address: SocketAddr, options: SocketOptions) -> io::Result<Self> {
         let with_address = |e: io::Error| io::Error::new(e.kind(), format!("{address}: {e}"));
+        if_simulated!(process => Socket::connect(process, address).await.map(Self::simulated).map_err(with_address));
         let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }.map_err(with_address)?;
         // Set the receive buffer before the handshake, which negotiates the TCP window scale.
         if let Ok(size @ 1..) = u32::try_from(options.receive_buffer_bytes) {
@@ -46,7 +56,12 @@ impl Stream {
         if let Ok(size @ 1..) = usize::try_from(options.send_buffer_bytes) {
             socket.set_send_buffer_size(size)?;
         }
-        Ok(Self { inner, peer })
+        Ok(Self { inner: Whole::Real(inner), peer })
+    }
+
+    #[cfg(feature = "simulation")]
+    pub(super) fn simulated(socket: Socket) -> Self {
+        Self { peer: socket.peer, inner: Whole::Simulated(socket) }
     }
 
     /// Returns the address of the peer.
@@ -56,66 +71,91 @@ impl Stream {
 
     /// Returns the local address.
     pub fn local_addr(&self) -> io::Result<SocketAddr> {
-        self.inner.local_addr().map(canonical)
+        real_or!(Whole, &self.inner, socket => Ok(socket.local)).local_addr().map(canonical)
     }
 
     /// Returns true if bytes have arrived that were not read yet. Does not wait.
     pub fn has_unread_bytes(&self) -> bool {
-        matches!(SockRef::from(&self.inner).peek(&mut [std::mem::MaybeUninit::uninit()]), Ok(1..))
+        let socket = real_or!(Whole, &self.inner, socket => socket.has_unread_bytes());
+        matches!(SockRef::from(socket).peek(&mut [std::mem::MaybeUninit::uninit()]), Ok(1..))
     }
 
     /// Waits for the peer's first byte, without reading it. Returns false if the connection ends first.
     pub async fn has_first_byte(&self) -> bool {
-        matches!(self.inner.peek(&mut [0]).await, Ok(1..))
+        let socket = real_or!(Whole, &self.inner, it => it.readable().await.is_ok() && it.has_unread_bytes());
+        matches!(socket.peek(&mut [0]).await, Ok(1..))
     }
 
     /// Converts the stream to tokio's I/O traits, for use by a protocol library such as an HTTP server.
     pub fn into_io(self) -> impl AsyncRead + AsyncWrite + Send + Unpin + 'static {
-        self.inner
+        let socket = real_or!(Whole, self.inner, socket => Box::new(socket) as Box<dyn Io>);
+        #[cfg(feature = "simulation")]
+        let socket: Box<dyn Io> = Box::new(socket);
+        socket
     }
 
     /// Splits the stream into a reading and a writing half, for use by separate tasks. The socket closes when both
     /// halves are dropped. Dropping only the writing half sends EOF to the peer.
     pub fn split(self) -> (ReadHalf, WriteHalf) {
-        let (read, write) = self.inner.into_split();
-        (ReadHalf { inner: read }, WriteHalf { inner: write })
+        let socket = real_or!(Whole, self.inner, socket => {
+            let socket = std::sync::Arc::new(socket);
+            let read = ReadHalf { inner: Reading::Simulated(socket.clone()) };
+            (read, WriteHalf { inner: Writing::Simulated(Writer(socket)) })
+        });
+        let (read, write) = socket.into_split();
+        (ReadHalf { inner: Reading::Real(read) }, WriteHalf { inner: Writing::Real(write) })
     }
 }
 
 /// The reading half of a stream.
 #[derive(Debug)]
 pub struct ReadHalf {
-    inner: OwnedReadHalf,
+    inner: Reading,
+}
+
+#[derive(Debug)]
+enum Reading {
+    Real(OwnedReadHalf),
+    #[cfg(feature = "simulation")]
+    Simulated(std::sync::Arc<Socket>),
 }
 
 impl ReadHalf {
     /// Waits for data or EOF without reading, so that an idle connection needs no buffer. May return
     /// spuriously; cancel-safe.
     pub async fn readable(&self) -> io::Result<()> {
-        self.inner.readable().await
+        real_or!(Reading, &self.inner, socket => socket.readable().await).readable().await
     }
 
     /// Waits until the peer has closed the connection or its sending half, even if unread bytes remain. Cancel-safe.
     pub async fn closed(&self) {
-        os::closed_by_peer(self.inner.as_ref()).await;
+        let half = real_or!(Reading, &self.inner, socket => socket.closed().await);
+        os::closed_by_peer(half.as_ref()).await;
     }
 
     /// Waits for bytes and reads as many as fit into the buffer's free space (use `BufMut::limit` to read fewer).
     /// Returns 0 at EOF. Cancel-safe: no byte is lost.
     pub async fn read(&mut self, buffer: &mut (impl BufMut + Send)) -> io::Result<usize> {
-        self.inner.read_buf(buffer).await
+        real_or!(Reading, &mut self.inner, socket => socket.read(buffer).await).read_buf(buffer).await
     }
 
     /// Reads the bytes that have arrived; `WouldBlock` if there are none. Returns 0 at EOF.
     pub fn try_read(&self, buffer: &mut impl BufMut) -> io::Result<usize> {
-        self.inner.try_read_buf(buffer)
+        real_or!(Reading, &self.inner, socket => socket.try_read(buffer)).try_read_buf(buffer)
     }
 }
 
 /// The writing half of a stream.
 #[derive(Debug)]
 pub struct WriteHalf {
-    inner: OwnedWriteHalf,
+    inner: Writing,
+}
+
+#[derive(Debug)]
+enum Writing {
+    Real(OwnedWriteHalf),
+    #[cfg(feature = "simulation")]
+    Simulated(Writer),
 }
 
 impl WriteHalf {
@@ -123,7 +163,8 @@ impl WriteHalf {
     /// Set `more` if another write follows immediately (`MSG_MORE`), so that a small write is not sent as a packet of
     /// its own. Cancel-safe: a cancelled call has written nothing.
     pub async fn write_vectored(&self, slices: &[IoSlice<'_>], more: bool) -> io::Result<usize> {
-        let socket: &TcpStream = self.inner.as_ref();
+        let half = real_or!(Writing, &self.inner, Writer(socket) => socket.write_vectored(slices).await);
+        let socket: &TcpStream = half.as_ref();
         socket.async_io(Interest::WRITABLE, || os::send(socket, slices, more)).await
     }
 
@@ -134,20 +175,22 @@ impl WriteHalf {
         if len == 0 {
             return Ok(Some(0));
         }
-        let socket: &TcpStream = self.inner.as_ref();
-        let send = || may_block(|| os::send_file(socket, &file.0, offset, len.min(MAX_SENDFILE) as usize));
+        let half = real_or!(Writing, &self.inner, Writer(it) => it.send_file(file, offset, len).await.map(Some));
+        let socket: &TcpStream = half.as_ref();
+        let Some(file) = file.real() else { return Ok(None) };
+        let send = || may_block(|| os::send_file(socket, file, offset, len.min(MAX_SENDFILE) as usize));
         Ok(socket.async_io(Interest::WRITABLE, send).await?.map(|sent| sent as u64))
     }
 
     /// Writes as many bytes as the socket accepts without waiting; `WouldBlock` if it accepts none.
     pub fn try_write(&self, bytes: &[u8]) -> io::Result<usize> {
-        self.inner.try_write(bytes)
+        real_or!(Writing, &self.inner, Writer(socket) => socket.try_write(bytes)).try_write(bytes)
     }
 
     /// Shuts down one or both directions: `Shutdown::Write` sends EOF to the peer, and `Shutdown::Read` makes local
     /// reads return EOF. An already closed connection is not an error.
     pub fn shutdown(&self, how: Shutdown) {
-        let socket: &TcpStream = self.inner.as_ref();
+        let socket: &TcpStream = real_or!(Writing, &self.inner, Writer(socket) => socket.shutdown(how)).as_ref();
         let _ = SockRef::from(socket).shutdown(how);
     }
 }
@@ -172,7 +215,8 @@ mod tests {
         let options = SocketOptions { receive_buffer_bytes: 10_000, ..SocketOptions::default() };
         let listener = Listener::bind(SocketAddr::from((Ipv4Addr::LOCALHOST, 0)), options).unwrap();
         let stream = Stream::connect(listener.local_addr().unwrap(), options).await.unwrap();
-        let size = SockRef::from(&stream.inner).recv_buffer_size().unwrap();
+        let size = || Some(SockRef::from(real_or!(Whole, &stream.inner, _ => None)).recv_buffer_size().unwrap());
+        let size = size().unwrap();
         // Linux doubles the requested size, so accept up to twice as much.
         assert!((10_000..=20_000).contains(&size), "{size}");
     }

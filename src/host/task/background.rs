@@ -46,6 +46,7 @@ where
 
 #[allow(clippy::disallowed_methods, reason = "`inherit_call` passes on the caller's clocks and random numbers")]
 fn run_in<T: Send + 'static>(pool: &Pool, call: Box<dyn FnOnce() -> T + Send>) -> super::JoinHandle<T> {
+    if_simulated!(process => process.blocking(call));
     let (runtime, call) = (Handle::current(), system::inherit_call(call));
     // A single-threaded runtime may have a paused clock, as in tests. If it used another pool than its own, it would
     // look idle during the call, and Tokio would advance its clock.

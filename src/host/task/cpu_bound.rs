@@ -4,7 +4,6 @@
 use std::cell::Cell;
 use std::future::poll_fn;
 use std::pin::pin;
-use std::sync::LazyLock;
 use std::task::Poll;
 
 use tokio::runtime::{Handle, RuntimeFlavor};
@@ -12,9 +11,10 @@ use tokio::sync::Semaphore;
 use tokio::task::yield_now;
 
 use crate::clock::{Instant, monotonic};
+use crate::system::PerProcess;
 
 /// Permits for long computations: one for every two processors, so that half the processors stay free for short tasks.
-static PERMITS: LazyLock<Semaphore> = LazyLock::new(|| Semaphore::new(super::processors().div_ceil(2)));
+static PERMITS: PerProcess<Semaphore> = PerProcess::new(|| Semaphore::new(super::processors().div_ceil(2)));
 
 thread_local! {
     /// True while this thread is polling a future passed to [`cpu_bound`].
@@ -31,8 +31,9 @@ pub async fn cpu_bound<F: Future>(work: F) -> F::Output {
         let polled = if IS_CPU_BOUND.get() {
             poll_fn(|cx| Poll::Ready(work.as_mut().poll(cx))).await
         } else {
+            let permits = PERMITS.get();
             // The result needs no check: `acquire` fails only on a closed semaphore, and this one is never closed.
-            let _permit = PERMITS.acquire().await;
+            let _permit = permits.acquire().await;
             poll_fn(|cx| Poll::Ready(compute(|| work.as_mut().poll(cx)))).await
         };
         if let Poll::Ready(output) = polled {

@@ -101,10 +101,14 @@ pub async fn catch_future_panic<F: Future>(future: F) -> Result<F::Output, Strin
 /// # Errors
 /// The call panicked.
 pub fn catch_panic<T>(work: impl FnOnce() -> T) -> Result<T, String> {
-    catch_unwind(AssertUnwindSafe(work)).map_err(|panic| message(&*panic))
+    catch_unwind(AssertUnwindSafe(work)).map_err(|panic| {
+        #[cfg(feature = "simulation")]
+        crate::simulation::note_panic(&panic_message(&*panic));
+        panic_message(&*panic)
+    })
 }
 
-fn message(panic: &(dyn Any + Send)) -> String {
+pub(crate) fn panic_message(panic: &(dyn Any + Send)) -> String {
     let text = panic.downcast_ref::<&str>().map(|text| (*text).to_owned());
     text.or_else(|| panic.downcast_ref::<String>().cloned()).unwrap_or_else(|| "no message".to_owned())
 }

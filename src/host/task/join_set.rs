@@ -30,6 +30,8 @@ impl<T: 'static> JoinSet<T> {
         T: Send,
     {
         let future: BoxFuture<'static, T> = Box::pin(future);
+        #[cfg(feature = "simulation")]
+        let future = crate::simulation::scheduled(future);
         self.0.spawn(system::inherit(future))
     }
 

@@ -7,22 +7,23 @@
 use std::collections::VecDeque;
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::sync::{Arc, LazyLock, Weak};
+use std::sync::{Arc, Weak};
 
 use host::fs::File;
 use host::sync::Mutex;
+use host::system::PerProcess;
 
 /// How many cached files are closed to make room for one that fails to open.
 const RETRIES: usize = 32;
 
 /// The limit on open files when the first log was used. A node has raised it by then.
-static LIMIT: LazyLock<usize> = LazyLock::new(|| usize::try_from(host::limits::open_files()).unwrap_or(usize::MAX));
+static LIMIT: PerProcess<usize> = PerProcess::new(|| usize::try_from(host::limits::open_files()).unwrap_or(usize::MAX));
 /// Every slot with an open file, in the order of eviction. It may also have slots that were closed or dropped.
-static QUEUE: Mutex<VecDeque<Weak<Slot>>> = Mutex::new(VecDeque::new());
+static QUEUE: PerProcess<Mutex<VecDeque<Weak<Slot>>>> = PerProcess::new(Mutex::default);
 
 /// Returns true if a read should be copied to memory, so that it does not hold its file.
 pub fn are_files_scarce() -> bool {
-    File::open_count() > *LIMIT / 2
+    File::open_count() > **LIMIT.get() / 2
 }
 
 /// A file that is opened on demand, and may be closed at any time. Those who hold it are not affected.
@@ -66,7 +67,7 @@ impl CachedFile {
         };
         if !std::mem::replace(&mut state.is_queued, true) {
             drop(state);
-            let evicted = enqueue(&mut QUEUE.lock(), &self.0, (*LIMIT / 3).max(1));
+            let evicted = enqueue(&mut QUEUE.get().lock(), &self.0, (**LIMIT.get() / 3).max(1));
             // Close it only now that the queue is unlocked.
             drop(evicted);
         }
@@ -80,7 +81,8 @@ impl CachedFile {
 
 /// Takes a slot out of the queue, and closes its file. Returns false if there is none to take.
 fn close_one() -> bool {
-    let mut queue = QUEUE.lock();
+    let queue = QUEUE.get();
+    let mut queue = queue.lock();
     let before = queue.len();
     let (evicted, after) = (evict(&mut queue), queue.len());
     drop(queue);

@@ -7,29 +7,32 @@ use rand_xoshiro::rand_core::{Rng as _, SeedableRng as _};
 const PAGE: usize = 512;
 
 #[derive(Debug, Default)]
-pub(super) struct Node {
-    pub(super) is_dir: bool,
+pub(crate) struct Node {
+    pub(crate) is_dir: bool,
     /// The content at the last sync.
-    pub(super) synced: Vec<u8>,
+    pub(crate) synced: Vec<u8>,
     /// The current length.
-    pub(super) len: usize,
+    pub(crate) len: usize,
     /// Writes and truncations since the last sync. Each is paired with the number of entries that the simulated file
     /// system's journal had when the change was made.
-    pub(super) since: Vec<(usize, Data)>,
+    pub(crate) since: Vec<(usize, Data)>,
 }
 
 #[derive(Debug)]
-pub(super) enum Data {
+pub(crate) enum Data {
     Write(usize, Vec<u8>),
     Truncate(usize),
 }
 
 impl Data {
-    pub(super) fn apply(&self, content: &mut Vec<u8>) {
+    pub(crate) fn apply(&self, content: &mut Vec<u8>) {
         match self {
             Self::Truncate(len) => content.truncate(*len),
             Self::Write(at, bytes) => {
                 let end = at + bytes.len();
+                if *at == content.len() {
+                    return content.extend_from_slice(bytes);
+                }
                 content.resize(content.len().max(end), 0);
                 content[*at..end].copy_from_slice(bytes);
             }
@@ -38,9 +41,24 @@ impl Data {
 }
 
 impl Node {
+    /// Makes the content durable. Returns the number of journal entries that a real sync would make durable with it:
+    /// those up to the last change of the file's length.
+    pub(crate) fn sync(&mut self) -> usize {
+        let mut durable = 0;
+        for (journal_len, data) in std::mem::take(&mut self.since) {
+            match &data {
+                Data::Write(at, bytes) if at + bytes.len() > self.synced.len() => durable = durable.max(journal_len),
+                Data::Write(..) => {}
+                Data::Truncate(_) => durable = durable.max(journal_len + 1),
+            }
+            data.apply(&mut self.synced);
+        }
+        durable
+    }
+
     /// Returns the file's content after a power cut. `surviving` is the number of entries that survive the cut, counted
     /// from the start of the journal.
-    pub(super) fn leave(&self, surviving: usize, dice: &mut Dice) -> Vec<u8> {
+    pub(crate) fn leave(&self, surviving: usize, dice: &mut Dice) -> Vec<u8> {
         // Version n of the file is its content after the first n changes in `since`.
         let mut content = self.synced.clone();
         let (mut shortest, mut longest, mut truncated_version, mut last_version) =
@@ -102,14 +120,23 @@ impl Node {
 
 /// Seeded random numbers, so that a seed reproduces the same power cut on every machine.
 #[derive(Debug)]
-pub(super) struct Dice(SplitMix64);
+pub(crate) struct Dice(SplitMix64);
 
 impl Dice {
-    pub(super) fn new(seed: u64) -> Self {
+    pub(crate) fn new(seed: u64) -> Self {
         Self(SplitMix64::seed_from_u64(seed))
     }
 
-    pub(super) fn below(&mut self, end: usize) -> usize {
+    /// Returns how many entries of a journal survive a power cut.
+    pub(crate) fn surviving(&mut self, durable: usize, len: usize) -> usize {
+        match self.below(3) {
+            0 => len,
+            1 => durable,
+            _ => durable + self.below(len - durable + 1),
+        }
+    }
+
+    pub(crate) fn below(&mut self, end: usize) -> usize {
         (self.0.next_u64() % end.max(1) as u64) as usize
     }
 }

@@ -1,0 +1,39 @@
+//! Simulated machines: several nodes on one thread, with virtual time, and with every choice drawn from one seed.
+//!
+//! Create a [`World`], add [`Machine`]s, start a process on each, and run the world. Whatever such a process asks of
+//! this crate goes to its machine. All other code in the same program still gets the operating system. See
+//! `docs/internals/simulation.md`.
+
+mod dice;
+mod disk;
+mod file_system;
+mod files;
+mod machine;
+mod network;
+mod process;
+mod scheduler;
+mod sockets;
+#[cfg(test)]
+mod tests;
+mod trace;
+mod world;
+
+pub use dice::Delay;
+pub use disk::DiskFaults;
+pub use machine::{Crash, Machine, Timing};
+pub use world::World;
+
+pub(crate) use files::{Files, Mode, OpenFile};
+pub(crate) use process::{Process, note_panic, process};
+pub(crate) use scheduler::scheduled;
+pub(crate) use sockets::{Io, Port, Socket, Writer, resolve};
+
+/// The number of processors of every machine.
+pub(crate) const PROCESSORS: usize = 2;
+/// The limit on open files of every process.
+pub(crate) const OPEN_FILES: u64 = 4096;
+
+/// Returns the machine that the calling code runs on.
+pub fn current() -> Option<Machine> {
+    process().map(|process| process.machine.clone())
+}

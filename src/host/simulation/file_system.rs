@@ -1,0 +1,262 @@
+//! A file system in memory that knows what a power cut would leave of it. [`crate::fs::power`] describes the model.
+
+use std::collections::BTreeSet;
+use std::io;
+use std::path::{Component, Path};
+
+use model::Timestamp;
+use rustix::io::Errno;
+
+use crate::fs::power::content::{Data, Dice, Node};
+use crate::fs::power::{Entry, Tree};
+
+/// A directory's inode and a name in it.
+type Place = (usize, String);
+
+const ROOT: usize = 0;
+
+#[derive(Debug)]
+pub(super) struct FileSystem {
+    /// Numbers are not reused, so that an open file outlives its name.
+    inodes: Vec<Inode>,
+    names: Tree,
+    /// The names before the first entry of the journal.
+    first: Tree,
+    journal: Vec<Entry>,
+    /// The number of journal entries that are durable.
+    durable: usize,
+    /// Names that were created since the last sync of their directory.
+    unsynced_names: BTreeSet<Place>,
+}
+
+#[derive(Debug)]
+pub(super) struct Inode {
+    /// What a read returns.
+    pub(super) content: Vec<u8>,
+    pub(super) modified: Timestamp,
+    stored: Node,
+}
+
+impl Inode {
+    fn new(is_dir: bool, modified: Timestamp) -> Self {
+        Self { content: Vec::new(), modified, stored: Node { is_dir, ..Node::default() } }
+    }
+
+    pub(super) fn is_dir(&self) -> bool {
+        self.stored.is_dir
+    }
+}
+
+/// Returns the names on the way to a path. The working directory is the root.
+fn parts(path: &Path) -> Vec<String> {
+    let mut parts = Vec::new();
+    for part in path.components() {
+        match part {
+            Component::Normal(name) => parts.push(name.to_string_lossy().into_owned()),
+            Component::ParentDir => drop(parts.pop()),
+            Component::RootDir | Component::CurDir | Component::Prefix(_) => {}
+        }
+    }
+    parts
+}
+
+impl FileSystem {
+    pub(super) fn new() -> Self {
+        Self {
+            inodes: vec![Inode::new(true, Timestamp(0))],
+            names: Tree::new(),
+            first: Tree::new(),
+            journal: Vec::new(),
+            durable: 0,
+            unsynced_names: BTreeSet::new(),
+        }
+    }
+
+    pub(super) fn inode(&mut self, inode: usize) -> &mut Inode {
+        &mut self.inodes[inode]
+    }
+
+    pub(super) fn find(&self, path: &Path) -> io::Result<usize> {
+        self.walk(parts(path))
+    }
+
+    fn walk(&self, parts: Vec<String>) -> io::Result<usize> {
+        parts.into_iter().try_fold(ROOT, |dir, name| self.at(&(self.directory(dir)?, name)))
+    }
+
+    fn at(&self, place: &Place) -> io::Result<usize> {
+        self.names.get(place).copied().ok_or_else(|| Errno::NOENT.into())
+    }
+
+    fn directory(&self, inode: usize) -> io::Result<usize> {
+        if self.inodes[inode].is_dir() { Ok(inode) } else { Err(Errno::NOTDIR.into()) }
+    }
+
+    pub(super) fn find_file(&self, path: &Path) -> io::Result<usize> {
+        let inode = self.find(path)?;
+        if self.inodes[inode].is_dir() { Err(Errno::ISDIR.into()) } else { Ok(inode) }
+    }
+
+    pub(super) fn find_directory(&self, path: &Path) -> io::Result<usize> {
+        self.directory(self.find(path)?)
+    }
+
+    fn place(&self, path: &Path) -> io::Result<Place> {
+        let mut parts = parts(path);
+        let name = parts.pop().ok_or(Errno::EXIST)?;
+        Ok((self.directory(self.walk(parts)?)?, name))
+    }
+
+    fn free_place(&self, path: &Path) -> io::Result<Place> {
+        let place = self.place(path)?;
+        if self.names.contains_key(&place) { Err(Errno::EXIST.into()) } else { Ok(place) }
+    }
+
+    /// Returns the entries of a directory, sorted by name.
+    pub(super) fn children(&self, dir: usize) -> Vec<(String, usize)> {
+        let entries = self.names.range((dir, String::new())..(dir + 1, String::new()));
+        entries.map(|((_, name), inode)| (name.clone(), *inode)).collect()
+    }
+
+    /// Returns the inodes of a file or directory and of all that is below it.
+    fn below(&self, inode: usize) -> BTreeSet<usize> {
+        self.children(inode).into_iter().flat_map(|(_, child)| self.below(child)).chain([inode]).collect()
+    }
+
+    /// Returns the total length of the files at or below a path.
+    pub(super) fn used(&self, path: &Path) -> u64 {
+        let inodes = self.find(path).map(|inode| self.below(inode)).unwrap_or_default();
+        inodes.into_iter().map(|inode| self.inodes[inode].content.len() as u64).sum()
+    }
+
+    fn record(&mut self, entry: Entry) {
+        entry.apply(&mut self.names);
+        self.journal.push(entry);
+    }
+
+    fn add_name(&mut self, place: Place, inode: usize) {
+        self.unsynced_names.insert(place.clone());
+        self.record(Entry::Link(place.0, place.1, inode));
+    }
+
+    pub(super) fn create(&mut self, path: &Path, is_dir: bool, now: Timestamp) -> io::Result<usize> {
+        let (place, inode) = (self.free_place(path)?, self.inodes.len());
+        self.inodes.push(Inode::new(is_dir, now));
+        self.add_name(place, inode);
+        Ok(inode)
+    }
+
+    pub(super) fn link(&mut self, from: &Path, to: &Path) -> io::Result<()> {
+        let (inode, place) = (self.find_file(from)?, self.free_place(to)?);
+        self.add_name(place, inode);
+        Ok(())
+    }
+
+    pub(super) fn rename(&mut self, from: &Path, to: &Path) -> io::Result<()> {
+        let (from, to) = (self.place(from)?, self.place(to)?);
+        let inode = self.at(&from)?;
+        if self.below(inode).contains(&to.0) {
+            return Err(Errno::INVAL.into());
+        }
+        if let Ok(replaced) = self.at(&to) {
+            match (self.inodes[inode].is_dir(), self.inodes[replaced].is_dir()) {
+                _ if replaced == inode => return Ok(()),
+                (true, false) => return Err(Errno::NOTDIR.into()),
+                (false, true) => return Err(Errno::ISDIR.into()),
+                (true, true) if !self.children(replaced).is_empty() => return Err(Errno::NOTEMPTY.into()),
+                _ => {}
+            }
+        }
+        self.unsynced_names.remove(&from);
+        self.unsynced_names.remove(&to);
+        self.record(Entry::Rename(from, to));
+        Ok(())
+    }
+
+    /// Removes a file, or a directory with its content.
+    pub(super) fn remove(&mut self, path: &Path) -> io::Result<()> {
+        let place = self.place(path)?;
+        let inode = self.at(&place)?;
+        self.unlink(place, inode);
+        Ok(())
+    }
+
+    fn unlink(&mut self, place: Place, inode: usize) {
+        for (name, child) in self.children(inode) {
+            self.unlink((inode, name), child);
+        }
+        self.unsynced_names.remove(&place);
+        self.record(Entry::Unlink(place.0, place.1));
+    }
+
+    pub(super) fn write(&mut self, inode: usize, position: usize, bytes: &[u8], now: Timestamp) {
+        if !bytes.is_empty() {
+            self.change(inode, Data::Write(position, bytes.to_vec()), now);
+        }
+    }
+
+    pub(super) fn set_len(&mut self, inode: usize, len: usize, now: Timestamp) {
+        let old = self.inodes[inode].content.len();
+        if len < old {
+            self.change(inode, Data::Truncate(len), now);
+            self.record(Entry::Truncate);
+        } else {
+            self.write(inode, old, &vec![0; len - old], now);
+        }
+    }
+
+    fn change(&mut self, inode: usize, data: Data, now: Timestamp) {
+        let inode = &mut self.inodes[inode];
+        data.apply(&mut inode.content);
+        inode.modified = now;
+        inode.stored.since.push((self.journal.len(), data));
+    }
+
+    pub(super) fn sync(&mut self, inode: usize) {
+        if self.inodes[inode].is_dir() {
+            self.unsynced_names.retain(|(parent, _)| *parent != inode);
+            let last = self.journal[self.durable..].iter().rposition(|entry| entry.is_in(inode));
+            self.durable += last.map_or(0, |last| last + 1);
+        } else {
+            self.durable = self.durable.max(self.inodes[inode].stored.sync());
+        }
+    }
+
+    /// Marks the unsynced pages of a file as clean without storing them, as Linux does when a sync fails.
+    pub(super) fn forget_writes(&mut self, inode: usize) {
+        self.inodes[inode].stored.since.retain(|(_, data)| matches!(data, Data::Truncate(_)));
+    }
+
+    /// Keeps only what a power cut leaves.
+    pub(super) fn lose_power(&mut self, seed: u64, loses_unsynced_names: bool) {
+        let mut dice = Dice::new(seed);
+        let surviving = dice.surviving(self.durable, self.journal.len());
+        self.names = std::mem::take(&mut self.first);
+        self.journal[..surviving].iter().for_each(|entry| entry.apply(&mut self.names));
+        if loses_unsynced_names {
+            self.names.retain(|name, _| !self.unsynced_names.contains(name) || dice.below(2) == 0);
+        }
+        self.restart(
+            |stored| {
+                if stored.since.is_empty() { stored.synced.clone() } else { stored.leave(surviving, &mut dice) }
+            },
+        );
+    }
+
+    pub(super) fn wipe(&mut self) {
+        self.names.clear();
+        self.restart(|_| Vec::new());
+    }
+
+    /// Makes the current names durable, each file with the content that `content_of` returns.
+    fn restart(&mut self, mut content_of: impl FnMut(&Node) -> Vec<u8>) {
+        let reachable = self.below(ROOT);
+        self.names.retain(|(dir, _), _| reachable.contains(dir));
+        for (number, inode) in self.inodes.iter_mut().enumerate() {
+            inode.content = if reachable.contains(&number) { content_of(&inode.stored) } else { Vec::new() };
+            inode.stored = Node { is_dir: inode.is_dir(), synced: inode.content.clone(), ..Node::default() };
+        }
+        (self.first, self.journal, self.durable) = (self.names.clone(), Vec::new(), 0);
+        self.unsynced_names.clear();
+    }
+}

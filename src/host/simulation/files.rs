@@ -1,0 +1,271 @@
+//! The calls of [`crate::fs`] for a simulated process.
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+
+use model::Timestamp;
+use parking_lot::MutexGuard;
+use rustix::io::Errno;
+
+use super::disk::{Disk, is_caller_exposed};
+use super::{Crash, Process};
+use crate::clock;
+use crate::fs::{DirEntryInfo, with_path};
+
+/// The size of a disk without a limit.
+const UNLIMITED: u64 = 1 << 40;
+
+/// How to open a file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Mode {
+    Read,
+    Write,
+    WriteOrCreate,
+    CreateNew,
+}
+
+/// A process's access to its machine's disk.
+#[derive(Clone, Debug)]
+pub(crate) struct Files(pub(super) Arc<Process>);
+
+impl Files {
+    fn disk(&self) -> io::Result<MutexGuard<'_, Disk>> {
+        self.0.check_alive()?;
+        Ok(self.0.machine.disk())
+    }
+
+    /// Returns the disk for a change, unless the machine is due to crash.
+    fn disk_for(&self, change: &str, path: &Path) -> io::Result<MutexGuard<'_, Disk>> {
+        let crash = if is_caller_exposed() { self.disk()?.count_change() } else { None };
+        match crash {
+            Some(Crash::Kill) => self.0.machine.kill(),
+            Some(Crash::PowerOff) => self.0.machine.power_off(),
+            None => self.0.machine.note(change, 0, path.as_os_str().as_encoded_bytes()),
+        }
+        self.disk()
+    }
+
+    fn look<T>(&self, path: &Path, look: impl FnOnce(&mut Disk) -> io::Result<T>) -> io::Result<T> {
+        self.disk().and_then(|mut disk| look(&mut disk)).map_err(|error| with_path(path, error))
+    }
+
+    fn change<T>(&self, what: &str, path: &Path, change: impl FnOnce(&mut Disk) -> io::Result<T>) -> io::Result<T> {
+        let changed = self.disk_for(what, path).and_then(|mut disk| {
+            disk.check(path, |faults| faults.write_errors)?;
+            change(&mut disk)
+        });
+        changed.map_err(|error| with_path(path, error))
+    }
+
+    fn create(&self, path: &Path, is_dir: bool) -> io::Result<usize> {
+        self.change("create", path, |disk| match disk.space(path) {
+            Some((_, 0)) if disk.files.find(path).is_err() => Err(Errno::NOSPC.into()),
+            _ => disk.files.create(path, is_dir, clock::now()),
+        })
+    }
+
+    fn sync(&self, path: &Path, inode: usize) -> io::Result<()> {
+        let mut disk = self.disk_for("sync", path)?;
+        let ms = disk.sync_delay_ms(path);
+        self.0.core().scheduler.lock().block_for(ms);
+        let result = disk.check(path, |faults| faults.sync_errors);
+        if result.is_ok() {
+            disk.files.sync(inode);
+        } else if disk.faults.failed_sync_loses_data {
+            disk.files.forget_writes(inode);
+        }
+        result
+    }
+
+    pub(crate) fn open(self, path: &Path, mode: Mode) -> io::Result<OpenFile> {
+        let inode = match mode {
+            Mode::CreateNew => self.create(path, false),
+            Mode::WriteOrCreate if !self.exists(path) => self.create(path, false),
+            _ => self.look(path, |disk| disk.files.find_file(path)),
+        }?;
+        self.0.open_files.fetch_add(1, Relaxed);
+        Ok(OpenFile { files: self, path: path.to_owned(), inode, mode, has_lock: AtomicBool::new(false) })
+    }
+
+    pub(crate) fn exists(&self, path: &Path) -> bool {
+        self.disk().is_ok_and(|disk| disk.files.find(path).is_ok())
+    }
+
+    pub(crate) fn create_dir(&self, path: &Path) -> io::Result<bool> {
+        if self.exists(path) { Ok(false) } else { self.create(path, true).map(|_| true) }
+    }
+
+    pub(crate) fn create_dir_all(&self, path: &Path) -> io::Result<()> {
+        let mut made = PathBuf::new();
+        for part in path.components() {
+            made.push(part);
+            self.create_dir(&made)?;
+        }
+        self.look(path, |disk| disk.files.find_directory(path).map(drop).map_err(|_| Errno::EXIST.into()))
+    }
+
+    pub(crate) fn hard_link(&self, from: &Path, to: &Path) -> io::Result<()> {
+        self.change("link", to, |disk| disk.files.link(from, to))
+    }
+
+    pub(crate) fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
+        self.look(path, |disk| {
+            let inode = disk.files.find_file(path)?;
+            disk.check(path, |faults| faults.read_errors)?;
+            Ok(disk.files.inode(inode).content.clone())
+        })
+    }
+
+    pub(crate) fn read_to_string(&self, path: &Path) -> io::Result<String> {
+        let text = String::from_utf8(self.read(path)?);
+        text.map_err(|error| with_path(path, io::Error::new(io::ErrorKind::InvalidData, error)))
+    }
+
+    /// Creates or overwrites a file.
+    pub(crate) fn write(self, path: &Path, bytes: &[u8], sync: bool) -> io::Result<()> {
+        let file = self.open(path, Mode::WriteOrCreate)?;
+        let written = file.set_len(0).and_then(|()| file.write_all_at(bytes, 0));
+        written.and_then(|()| if sync { file.sync() } else { Ok(()) }).map_err(|error| with_path(path, error))
+    }
+
+    pub(crate) fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
+        self.change("rename", from, |disk| disk.files.rename(from, to))
+    }
+
+    pub(crate) fn remove_file(&self, path: &Path) -> io::Result<()> {
+        self.look(path, |disk| disk.files.find_file(path))?;
+        self.change("remove", path, |disk| disk.files.remove(path))
+    }
+
+    /// Removes entry by entry, so that a crash or an error can leave a part.
+    pub(crate) fn remove_dir_all(&self, path: &Path) -> io::Result<()> {
+        let mut entries = self.list_dir(path)?;
+        self.disk()?.dice.shuffle(&mut entries);
+        for entry in entries {
+            if entry.is_dir { self.remove_dir_all(&entry.path) } else { self.remove_file(&entry.path) }?;
+        }
+        self.change("remove", path, |disk| disk.files.remove(path))
+    }
+
+    pub(crate) fn list_dir(&self, path: &Path) -> io::Result<Vec<DirEntryInfo>> {
+        self.look(path, |disk| {
+            let children = disk.files.children(disk.files.find_directory(path)?);
+            let describe = |(name, inode): (String, usize)| {
+                let inode = disk.files.inode(inode);
+                DirEntryInfo { path: path.join(&name), name, is_dir: inode.is_dir(), len: inode.content.len() as u64 }
+            };
+            Ok(children.into_iter().map(describe).collect())
+        })
+    }
+
+    pub(crate) fn sync_dir(&self, path: &Path) -> io::Result<()> {
+        let inode = self.look(path, |disk| disk.files.find(path))?;
+        self.sync(path, inode).map_err(|error| with_path(path, error))
+    }
+
+    /// Returns the modification time and the length.
+    pub(crate) fn stat(&self, path: &Path) -> io::Result<(Timestamp, u64)> {
+        self.look(path, |disk| {
+            let inode = disk.files.find(path)?;
+            let inode = disk.files.inode(inode);
+            Ok((inode.modified, inode.content.len() as u64))
+        })
+    }
+
+    pub(crate) fn total_and_usable_space(&self, path: &Path) -> io::Result<(u64, u64)> {
+        self.look(path, |disk| {
+            disk.files.find(path)?;
+            Ok(disk.space(path).unwrap_or_else(|| (UNLIMITED, UNLIMITED - disk.used())))
+        })
+    }
+}
+
+#[derive(Debug)]
+pub(crate) struct OpenFile {
+    files: Files,
+    /// The path at the time of opening, which decides what faults apply.
+    path: PathBuf,
+    inode: usize,
+    mode: Mode,
+    has_lock: AtomicBool,
+}
+
+impl OpenFile {
+    pub(crate) fn read_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
+        let mut disk = self.files.disk()?;
+        disk.check(&self.path, |faults| faults.read_errors)?;
+        let rest = disk.files.inode(self.inode).content.get(position as usize..).unwrap_or_default();
+        let len = rest.len().min(buffer.len());
+        buffer[..len].copy_from_slice(&rest[..len]);
+        Ok(len)
+    }
+
+    pub(crate) fn read_cached_at(&self, buffer: &mut [u8], position: u64) -> io::Result<Option<usize>> {
+        let is_missing = self.files.disk()?.strikes(&self.path, |faults| faults.uncached_reads);
+        if is_missing { Ok(None) } else { self.read_at(buffer, position).map(Some) }
+    }
+
+    fn disk_for(&self, change: &str) -> io::Result<MutexGuard<'_, Disk>> {
+        if self.mode == Mode::Read { Err(Errno::BADF.into()) } else { self.files.disk_for(change, &self.path) }
+    }
+
+    pub(crate) fn write_all_at(&self, bytes: &[u8], position: u64) -> io::Result<()> {
+        let mut disk = self.disk_for("write")?;
+        let (mut len, mut result) = (bytes.len(), disk.check(&self.path, |faults| faults.write_errors));
+        if result.is_err() {
+            len = disk.dice.below(len);
+        }
+        if let Some((_, free)) = disk.space(&self.path) {
+            let fits = (disk.files.inode(self.inode).content.len() as u64 + free).saturating_sub(position);
+            if fits < len as u64 {
+                (len, result) = (fits as usize, Err(Errno::NOSPC.into()));
+            }
+        }
+        self.files.0.machine.note("bytes at", position, &bytes[..len]);
+        disk.files.write(self.inode, position as usize, &bytes[..len], clock::now());
+        result
+    }
+
+    pub(crate) fn sync(&self) -> io::Result<()> {
+        self.files.sync(&self.path, self.inode)
+    }
+
+    pub(crate) fn set_len(&self, len: u64) -> io::Result<()> {
+        let mut disk = self.disk_for("set length")?;
+        disk.check(&self.path, |faults| faults.write_errors)?;
+        disk.files.set_len(self.inode, len as usize, clock::now());
+        Ok(())
+    }
+
+    pub(crate) fn len(&self) -> io::Result<u64> {
+        Ok(self.files.disk()?.files.inode(self.inode).content.len() as u64)
+    }
+
+    pub(crate) fn modified(&self) -> io::Result<Timestamp> {
+        Ok(self.files.disk()?.files.inode(self.inode).modified)
+    }
+
+    pub(crate) fn set_modified(&self, at: Timestamp) -> io::Result<()> {
+        self.files.disk()?.files.inode(self.inode).modified = at;
+        Ok(())
+    }
+
+    pub(crate) fn try_lock_exclusive(&self) -> io::Result<bool> {
+        let is_taken_now = self.files.disk()?.locks.insert(self.inode);
+        Ok(self.has_lock.fetch_or(is_taken_now, Relaxed) || is_taken_now)
+    }
+}
+
+impl Drop for OpenFile {
+    fn drop(&mut self) {
+        self.files.0.open_files.fetch_sub(1, Relaxed);
+        // A dead process has lost its locks, and its successor may hold them.
+        if self.has_lock.load(Relaxed)
+            && let Ok(mut disk) = self.files.disk()
+        {
+            disk.locks.remove(&self.inode);
+        }
+    }
+}

@@ -1,0 +1,281 @@
+//! A simulated computer, and the faults that can happen to it.
+
+use std::fmt;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use model::Timestamp;
+use parking_lot::{Mutex, MutexGuard};
+
+use super::Process;
+use super::dice::{Delay, Dice};
+use super::disk::{Disk, DiskFaults};
+use super::network::ip_of;
+use super::world::Core;
+use crate::system::System;
+use crate::task::{self, JoinHandle};
+
+/// The wall clock of every machine when its world is created: 2027-01-15.
+const CREATION: Timestamp = Timestamp(1_800_000_000_000);
+
+/// How long things take on a machine.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct Timing {
+    /// From sending bytes to their arrival. A connection keeps its bytes in order.
+    pub network: Delay,
+    /// From [`task::blocking`] or [`task::background`] to the start of the call.
+    pub blocking: Delay,
+    /// From one step of a task to the earliest time of its next, as if its thread had lost the processor.
+    pub task: Delay,
+    /// The probability that a socket accepts only a part of a write, which then arrives by itself.
+    pub split_writes: f64,
+    /// The most bytes that this machine may have sent on a connection, and that the peer has not read.
+    pub window_bytes: usize,
+}
+
+impl Default for Timing {
+    fn default() -> Self {
+        Self {
+            network: Delay::up_to(2),
+            blocking: Delay::up_to(1),
+            task: Delay::NONE,
+            split_writes: 0.02,
+            window_bytes: 200 << 10,
+        }
+    }
+}
+
+/// A sudden end of a process.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Crash {
+    /// See [`Machine::kill`].
+    Kill,
+    /// See [`Machine::power_off`].
+    PowerOff,
+}
+
+/// A computer with an address, a disk, a wall clock, and at most one process. Clones refer to the same machine, and may
+/// be used between runs of the world as well as by any of its tasks.
+#[derive(Clone)]
+pub struct Machine(Arc<Parts>);
+
+struct Parts {
+    core: Arc<Core>,
+    index: usize,
+    name: String,
+    disk: Mutex<Disk>,
+    state: Mutex<State>,
+}
+
+struct State {
+    running: Option<(Arc<Process>, System)>,
+    wall_clock_shift_ms: i64,
+    timing: Timing,
+    /// Seeds for inspections. They have their own, so that looking at a machine does not change its history.
+    inspections: Dice,
+}
+
+impl Machine {
+    pub(super) fn new(core: Arc<Core>, name: &str) -> Self {
+        let index = core.network.lock().add_host(name);
+        let inspections = Dice::new(core.dice.lock().seed());
+        let disk = Mutex::new(Disk::new(core.dice.lock().seed()));
+        let state = Mutex::new(State { running: None, wall_clock_shift_ms: 0, timing: Timing::default(), inspections });
+        Self(Arc::new(Parts { core, index, name: name.to_owned(), disk, state }))
+    }
+
+    /// Returns the host name.
+    pub fn name(&self) -> &str {
+        &self.0.name
+    }
+
+    /// Returns the address: 10.0.0.1 for the first machine of a world, and so on.
+    pub fn ip(&self) -> IpAddr {
+        ip_of(self.index())
+    }
+
+    /// Returns the time since the world was created.
+    pub fn elapsed(&self) -> Duration {
+        Duration::from_millis(self.core().now())
+    }
+
+    /// Powers the machine on, kills its process if it has one, and starts a new one. When `main` ends or panics, the
+    /// process exits with all its tasks.
+    pub fn start(&self, main: impl Future<Output = ()> + Send + 'static) {
+        self.kill();
+        self.power_on();
+        self.note("start", 0, &[]);
+        let seed = self.core().dice.lock().seed();
+        let (process, system) = self.new_process(seed, false);
+        self.0.state.lock().running = Some((process.clone(), system));
+        self.spawn(async move {
+            // `catch_future_panic` reports a panic to the world.
+            let _ = task::catch_future_panic(main).await;
+            if process.is_alive() {
+                process.machine.kill();
+            }
+        });
+    }
+
+    /// Adds a task to the process; `None` if there is none. If the process dies, the handle never gets a result.
+    pub fn spawn<T: Send + 'static>(&self, future: impl Future<Output = T> + Send + 'static) -> Option<JoinHandle<T>> {
+        let (_, system) = self.running()?;
+        let _runtime = self.core().runtime.enter();
+        Some(system.call(|| task::spawn(future)))
+    }
+
+    /// Calls `look` at once with this machine's files and clock, even if it is off. No fault affects the call.
+    pub fn inspect<T>(&self, look: impl FnOnce() -> T) -> T {
+        let seed = self.0.state.lock().inspections.seed();
+        let (_, system) = self.new_process(seed, true);
+        let _runtime = self.core().runtime.enter();
+        system.call(look)
+    }
+
+    /// Returns true if the machine has a process, paused or not.
+    pub fn is_running(&self) -> bool {
+        self.0.state.lock().running.is_some()
+    }
+
+    /// Ends the process, like SIGKILL. Its connections are closed, new ones are refused, and all that it wrote stays.
+    pub fn kill(&self) {
+        if self.end_process("kill") {
+            self.core().network.lock().close_all(self.index());
+        }
+    }
+
+    /// Stops the process, like SIGSTOP. The machine goes on accepting connections and bytes for it.
+    pub fn pause(&self) {
+        if let Some((process, _)) = self.running() {
+            self.core().scheduler.lock().pause(process.id);
+        }
+    }
+
+    /// Lets a paused process go on. Its timers have run in the meantime.
+    pub fn resume(&self) {
+        if let Some((process, _)) = self.running() {
+            self.core().scheduler.lock().resume(process.id);
+        }
+    }
+
+    /// Returns true if the machine has a paused process.
+    pub fn is_paused(&self) -> bool {
+        self.running().is_some_and(|(process, _)| self.core().scheduler.lock().is_paused(process.id))
+    }
+
+    /// Cuts the power. Peers are told nothing, and what was not synced may be lost or torn.
+    pub fn power_off(&self) {
+        self.end_process("power off");
+        self.core().network.lock().power_off(self.index());
+        self.disk().lose_power();
+    }
+
+    /// Boots the machine without a process: it refuses new connections, and resets old ones when bytes arrive on them.
+    pub fn power_on(&self) {
+        self.core().network.lock().power_on(self.index());
+    }
+
+    /// Lets the process make `changes` more changes to the disk, syncs included, and crashes it at the next. The rest
+    /// of that step runs, but reaches neither disk nor network. Any earlier end of the process cancels this.
+    pub fn crash_in(&self, changes: u64, crash: Crash) {
+        self.disk().crash_in = Some((changes, crash));
+    }
+
+    /// Kills the process, and replaces the disk with an empty one.
+    pub fn wipe_disk(&self) {
+        self.kill();
+        self.disk().wipe();
+    }
+
+    /// Replaces the faults of the disk.
+    pub fn set_disk_faults(&self, faults: DiskFaults) {
+        self.disk().faults = faults;
+    }
+
+    /// Returns the total length of the files that count towards [`DiskFaults::capacity`].
+    pub fn disk_used(&self) -> u64 {
+        self.disk().used()
+    }
+
+    /// Holds back everything that this machine sends to `other`. The opposite direction is not affected, except that no
+    /// new connection comes about.
+    pub fn cut_to(&self, other: &Self) {
+        self.core().network.lock().cut(self.index(), other.index());
+    }
+
+    /// Ends a cut. What was held back arrives late, as TCP retransmits it.
+    pub fn heal_to(&self, other: &Self) {
+        self.core().network.lock().heal(self.index(), other.index());
+    }
+
+    /// Resets all connections between two machines at both ends, and loses the bytes on their way.
+    pub fn reset_connections(&self, other: &Self) {
+        self.core().network.lock().reset_between(self.index(), other.index());
+    }
+
+    /// Makes the wall clock jump. The shift outlasts the process.
+    pub fn shift_wall_clock(&self, ms: i64) {
+        self.0.state.lock().wall_clock_shift_ms += ms;
+        if let Some((_, system)) = self.running() {
+            let _runtime = self.core().runtime.enter();
+            system.set_wall_clock(self.wall_clock());
+        }
+    }
+
+    /// Changes how long things take from here on.
+    pub fn set_timing(&self, timing: Timing) {
+        self.0.state.lock().timing = timing;
+        self.core().network.lock().set_timing(self.index(), timing);
+    }
+
+    pub(super) fn timing(&self) -> Timing {
+        self.0.state.lock().timing
+    }
+
+    pub(super) fn core(&self) -> &Core {
+        &self.0.core
+    }
+
+    pub(super) fn index(&self) -> usize {
+        self.0.index
+    }
+
+    pub(super) fn disk(&self) -> MutexGuard<'_, Disk> {
+        self.0.disk.lock()
+    }
+
+    /// Adds an event to the trace.
+    pub(super) fn note(&self, what: &str, number: u64, bytes: &[u8]) {
+        self.core().trace.lock().add(self.core().now(), self.name(), what, number, bytes);
+    }
+
+    fn running(&self) -> Option<(Arc<Process>, System)> {
+        self.0.state.lock().running.clone()
+    }
+
+    fn wall_clock(&self) -> Timestamp {
+        CREATION.plus_ms(self.core().now() as i64 + self.0.state.lock().wall_clock_shift_ms)
+    }
+
+    fn new_process(&self, seed: u64, is_inspector: bool) -> (Arc<Process>, System) {
+        let process = Process::new(self.clone(), is_inspector);
+        let _runtime = self.core().runtime.enter();
+        (process.clone(), System::of_process(process, seed, self.wall_clock()))
+    }
+
+    /// Returns false if there was no process.
+    fn end_process(&self, how: &str) -> bool {
+        let Some((process, _)) = self.0.state.lock().running.take() else { return false };
+        self.note(how, 0, &[]);
+        process.die();
+        self.disk().forget_process();
+        true
+    }
+}
+
+impl fmt::Debug for Machine {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.name())
+    }
+}

@@ -1,0 +1,141 @@
+//! One run of a program on a machine.
+
+use std::any::Any;
+use std::collections::BTreeMap;
+use std::future::poll_fn;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
+use std::task::Poll;
+use std::time::Duration;
+use std::{fmt, io};
+
+use parking_lot::Mutex;
+
+use super::world::Core;
+use super::{Files, Machine, OPEN_FILES};
+use crate::process::Usage;
+use crate::task::JoinHandle;
+use crate::{clock, system, task};
+
+pub(crate) struct Process {
+    pub(crate) machine: Machine,
+    pub(super) id: u64,
+    /// True for [`Machine::inspect`], which no fault affects.
+    pub(super) is_inspector: bool,
+    is_alive: AtomicBool,
+    pub(super) open_files: AtomicUsize,
+    /// The values of [`PerProcess`](system::PerProcess) statics, by their address.
+    statics: Mutex<BTreeMap<usize, Arc<dyn Any + Send + Sync>>>,
+}
+
+/// Returns the simulated process that the calling code belongs to.
+pub(crate) fn process() -> Option<Arc<Process>> {
+    system::current(|system| system.process.clone())
+}
+
+/// Reports a panic to the caller's world. What is left of a step after a crash may panic freely.
+pub(crate) fn note_panic(message: &str) {
+    if let Some(process) = process().filter(|process| process.is_alive()) {
+        let core = process.core();
+        core.panics.lock().push(format!("{} at {} ms: {message}", process.machine.name(), core.now()));
+    }
+}
+
+impl Process {
+    pub(super) fn new(machine: Machine, is_inspector: bool) -> Arc<Self> {
+        let id = machine.core().next_process.fetch_add(1, Relaxed);
+        let (is_alive, open_files, statics) = (AtomicBool::new(true), AtomicUsize::new(0), Mutex::default());
+        Arc::new(Self { machine, id, is_inspector, is_alive, open_files, statics })
+    }
+
+    pub(super) fn core(&self) -> &Core {
+        self.machine.core()
+    }
+
+    pub(super) fn is_alive(&self) -> bool {
+        self.is_alive.load(Relaxed)
+    }
+
+    /// Fails once the process is dead, so that its destructors, and the rest of its last step, have no effect.
+    pub(super) fn check_alive(&self) -> io::Result<()> {
+        if self.is_alive() { Ok(()) } else { Err(io::Error::other("the simulated process is dead")) }
+    }
+
+    pub(super) fn die(&self) {
+        self.is_alive.store(false, Relaxed);
+        self.core().scheduler.lock().reap(self.id);
+    }
+
+    pub(crate) fn files(self: Arc<Self>) -> Files {
+        Files(self)
+    }
+
+    pub(crate) fn open_files(&self) -> usize {
+        self.open_files.load(Relaxed)
+    }
+
+    /// Returns this process's value of the static at an address.
+    pub(crate) fn value_of<T: Send + Sync + 'static>(&self, address: usize, make: fn() -> T) -> Arc<T> {
+        let known = self.statics.lock().get(&address).cloned();
+        known.and_then(|value| value.downcast().ok()).unwrap_or_else(|| {
+            let value = Arc::new(make());
+            self.statics.lock().insert(address, value.clone());
+            value
+        })
+    }
+
+    /// Runs a blocking call as a task, after a drawn delay. Its result is late by the time that its syncs took.
+    pub(crate) fn blocking<T: Send + 'static>(&self, call: Box<dyn FnOnce() -> T + Send>) -> JoinHandle<T> {
+        let delay = self.machine.timing().blocking;
+        let ms = self.core().dice.lock().delay(delay);
+        task::spawn(async move {
+            if ms > 0 {
+                task::sleep(Duration::from_millis(ms)).await;
+            }
+            let result = call();
+            next_step().await;
+            result
+        })
+    }
+
+    /// Calls `work` on the items in a drawn order, and returns the results in the order of the items.
+    pub(crate) fn parallel<I, T>(&self, items: Vec<I>, work: impl Fn(I) -> T) -> Vec<T> {
+        let mut items: Vec<_> = items.into_iter().enumerate().collect();
+        self.core().dice.lock().shuffle(&mut items);
+        let mut results: Vec<_> = items.into_iter().map(|(at, item)| (at, work(item))).collect();
+        results.sort_by_key(|(at, _)| *at);
+        results.into_iter().map(|(_, result)| result).collect()
+    }
+
+    pub(crate) fn usage(&self) -> Usage {
+        Usage {
+            cpu: Duration::ZERO,
+            resident_bytes: None,
+            virtual_bytes: None,
+            open_files: Some(self.open_files() as u64),
+            max_open_files: OPEN_FILES,
+            started: clock::now().plus_ms(-clock::uptime().0),
+            disk_read_bytes: None,
+            disk_write_bytes: None,
+        }
+    }
+}
+
+/// Ends the current step of a task.
+async fn next_step() {
+    let mut has_yielded = false;
+    poll_fn(|cx| {
+        if std::mem::replace(&mut has_yielded, true) {
+            return Poll::Ready(());
+        }
+        cx.waker().wake_by_ref();
+        Poll::Pending
+    })
+    .await;
+}
+
+impl fmt::Debug for Process {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "a process on {}", self.machine.name())
+    }
+}
