@@ -41,6 +41,7 @@ mod three_nodes;
 mod topic_lifecycle;
 mod topics;
 mod transactions;
+mod voters;
 
 use std::path::Path;
 

@@ -86,7 +86,7 @@ fn versions_of(address: &str) -> Result<Versions> {
     Ok(api_versions(address)?.into_iter().map(|(key, low, high)| (key, (low, high))).collect())
 }
 
-/// Checks that `BrokerApiVersionsCommand` prints the same line for each served API as it does for Apache Kafka.
+/// Checks that `BrokerApiVersionsCommand` prints the same line for each API as it does for Apache Kafka.
 fn versions_command(harness: &Harness, _: &str) -> Result<String> {
     let lines = |target: &Target| -> Result<Vec<String>> {
         let main = "org.apache.kafka.tools.BrokerApiVersionsCommand";
@@ -95,8 +95,7 @@ fn versions_command(harness: &Harness, _: &str) -> Result<String> {
     };
     let (ours, theirs) = (lines(harness.judged()?)?, lines(harness.reference()?)?);
     // Skip the first line: it contains the broker's address, which always differs.
-    let mismatches: Vec<&String> =
-        ours.iter().skip(1).filter(|line| !line.contains("UNSUPPORTED") && !theirs.contains(line)).collect();
+    let mismatches: Vec<&String> = ours.iter().skip(1).filter(|line| !theirs.contains(line)).collect();
     if !mismatches.is_empty() || ours.len() < 10 {
         bail!("the output is too short, or has lines that are not printed for Apache Kafka: {mismatches:#?}");
     }
@@ -105,6 +104,6 @@ fn versions_command(harness: &Harness, _: &str) -> Result<String> {
     Ok(if absent.is_empty() {
         "all APIs are served".to_owned()
     } else {
-        format!("{} APIs are not served: {}", absent.len(), absent.join(" "))
+        format!("{} APIs are served by neither: {}", absent.len(), absent.join(" "))
     })
 }

@@ -55,6 +55,7 @@ pub fn run(broker: Broker) -> Result<Vec<Step>> {
     }
     super::headers::expected_ids(client)?;
     quorums::quorum(client, "controller")?;
+    super::voters::run(client, NODE, epoch)?;
     metadata_log(client, &cluster_id, epoch)?;
     snapshots(client, &cluster_id)?;
     brokers(client)?;

@@ -14,7 +14,7 @@ const TOPIC: &str = "sh";
 /// The keys of the APIs for which requests are generated.
 pub const APIS: &[i16] = &[
     0, 1, 2, 3, 8, 9, 10, 11, 12, 13, 14, 15, 16, 19, 20, 21, 22, 23, 29, 32, 33, 35, 37, 42, 43, 44, 45, 46, 47, 55,
-    57, 60, 61, 64, 68, 69, 74, 75, 76, 77, 78, 79, 83, 84, 85, 86, 87, 88, 89, 90, 91, 92, 93, 94,
+    57, 60, 61, 64, 68, 69, 74, 75, 76, 77, 78, 79, 80, 81, 83, 84, 85, 86, 87, 88, 89, 90, 91, 92, 93, 94,
 ];
 
 /// Requests that are skipped because other checks cover them, as pairs of API key and label. The label `X null` names

@@ -106,7 +106,9 @@ impl ControllerNode {
         operation: AclOperation,
         cluster_id: Option<&str>,
     ) -> Result<&Reconfiguration, ApiError> {
-        self.authorization(context).check_cluster(operation)?;
+        if !self.authorization(context).cluster(operation) {
+            return Err(ApiError::new(ErrorCode::ClusterAuthorizationFailed, "Cluster authorization failed."));
+        }
         self.check_cluster_id(cluster_id)?;
         let quorum = self.quorum.as_ref().filter(|_| self.is_active());
         quorum.map(|quorum| quorum.reconfiguration()).ok_or_else(|| not_leader(context))
