@@ -156,6 +156,9 @@ impl<'a> PartitionChange<'a> {
         if with_elr {
             update_last_known_leader(&mut record, old);
         }
+        if self.last_leader_lost_its_log() {
+            record.last_known_elr = Some(vec![]);
+        }
         self.set_assignment(&mut record);
         if self.recovering != old.recovering {
             record.leader_recovery_state = i8::from(self.recovering);
@@ -199,6 +202,7 @@ impl<'a> PartitionChange<'a> {
         let no_candidates = self.isr.is_empty() && elr.is_empty() && self.image.has_elr();
         if let ([last], true) = (old.last_known_elr.as_slice(), no_candidates)
             && self.may_lead(*last)
+            && !self.last_leader_lost_its_log()
         {
             return Elected { leader: *last, unclean: true };
         }
@@ -206,6 +210,19 @@ impl<'a> PartitionChange<'a> {
             Some(leader) if self.election == Election::Unclean => Elected { leader: *leader, unclean: true },
             _ => clean(NodeId::NONE),
         }
+    }
+
+    /// Returns true if the last known leader reports its replica in a new directory, because the former one is gone.
+    /// That replica is empty. Kafka elects it all the same, and the others then truncate their logs to nothing.
+    fn last_leader_lost_its_log(&self) -> bool {
+        let (old, Some((broker, directory))) = (self.partition, self.moved) else { return false };
+        // A broker also reports a replica as lost while its disk stalls, and then returns with all records.
+        let is_gone = |former| former != DirectoryId::LOST_DIR && !self.image.has_online_dir(broker, former);
+        old.last_known_elr == [broker]
+            && !old.elr.contains(&broker)
+            && old.replicas.len() > 1
+            && old.directory(broker).is_some_and(is_gone)
+            && self.image.has_online_dir(broker, directory)
     }
 
     fn may_lead(&self, broker: NodeId) -> bool {

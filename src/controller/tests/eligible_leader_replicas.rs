@@ -1,6 +1,7 @@
 //! Eligible leader replicas (KIP-966) when `min.insync.replicas` changes.
 
 use expect_test::expect;
+use model::{NodeId, PartitionIndex, Uuid};
 
 use super::kit::*;
 use crate::*;
@@ -159,4 +160,44 @@ fn disabling_the_feature_clears_the_elr_of_partitions_with_a_leader() {
         enable
         + FeatureLevelRecord { name: "eligible.leader.replicas.version", feature_level: 1 }
     "#]].assert_eq(&partition_changes(&mut script));
+}
+
+/// Crashes all brokers of a partition that broker 1 leads, and restarts them, broker 1 last and with the log directory
+/// `directory`. It reports `reported` for its replica, in this order. Returns the cluster with all brokers unfenced.
+fn after_crash(replicas: &[i32], directory: Uuid, reported: &[Uuid], unfences_first: bool) -> Script {
+    let mut script = cluster(3);
+    send(&mut script, "create", create_with_min_isr_2(1, &[(0, replicas)]));
+    (1..=3).rev().for_each(|broker| fence(&mut script, broker));
+    pass_seconds(&mut script, 20, &[]);
+    for broker in [3, 2, 1] {
+        let mut request = RegisterBroker { incarnation: id(50 + broker as u8), ..registration(broker) };
+        if broker == 1 {
+            request.log_dirs = vec![directory];
+        }
+        send(&mut script, "register", Event::RegisterBroker(request));
+    }
+    (if unfences_first { 1 } else { 2 }..=3).for_each(|broker| send_heartbeat(&mut script, broker));
+    for directory in reported {
+        let (epoch, replicas) = (heartbeat(&script, 1).epoch, vec![(*directory, id(1), PartitionIndex(0))]);
+        send(&mut script, "assign", Event::AssignReplicas(AssignReplicas { broker: NodeId(1), epoch, replicas }));
+    }
+    send_heartbeat(&mut script, 1);
+    script
+}
+
+#[test]
+fn the_last_leader_is_not_elected_with_a_new_disk() {
+    let leader = |script: &Script| partition(script.shard.latest(), "t", 0).leader;
+    let (old, new) = (id(101), id(200));
+    for unfences_first in [false, true] {
+        let mut script = after_crash(&[1, 2, 3], new, &[new], unfences_first);
+        assert_eq!(leader(&script), NodeId::NONE);
+        fence(&mut script, 1);
+        send_heartbeat(&mut script, 1);
+        assert_eq!(leader(&script), NodeId::NONE, "the empty replica should stay unelectable");
+
+        assert_eq!(leader(&after_crash(&[1], new, &[new], unfences_first)), NodeId(1), "no other replica has records");
+        assert_eq!(leader(&after_crash(&[1, 2, 3], old, &[], unfences_first)), NodeId(1));
+    }
+    assert_eq!(leader(&after_crash(&[1, 2, 3], old, &[Uuid::LOST_DIR, old], false)), NodeId(1));
 }
