@@ -164,11 +164,7 @@ impl Controllers {
         let context = client.with_api(api_of::<R>()?);
         let forwarded = match self.route() {
             Route::Local => return handle_with(&*self.local, &context, request).await,
-            Route::Remote(address) => tokio::select! {
-                biased;
-                forwarded = self.send_envelope(&context, envelope(&context, &request), &address) => forwarded,
-                () = self.resigned(&address) => Ok(None),
-            },
+            Route::Remote(address) => self.send_envelope(&context, envelope(&context, &request), &address).await,
             Route::Unknown => return None,
         };
         let Ok(Some(ForwardResult::Response(response))) = forwarded else { return None };
@@ -305,20 +301,13 @@ impl Controllers {
             match self.route() {
                 Route::Local => return ForwardResult::Local(context.clone()),
                 Route::Unknown => {}
-                Route::Remote(address) => {
-                    let forwarded = tokio::select! {
-                        biased;
-                        forwarded = self.send_envelope(context, envelope(), &address) => forwarded,
-                        () = self.resigned(&address) => Ok(None),
-                    };
-                    match forwarded {
-                        Ok(Some(result)) => return result,
-                        Ok(None) => {}
-                        Err(error) => {
-                            tracing::debug!(controller = %address.node, %error, "forwarding failed; it is retried")
-                        }
+                Route::Remote(address) => match self.send_envelope(context, envelope(), &address).await {
+                    Ok(Some(result)) => return result,
+                    Ok(None) => {}
+                    Err(error) => {
+                        tracing::debug!(controller = %address.node, %error, "forwarding failed; it is retried")
                     }
-                }
+                },
             }
             if host::clock::monotonic() >= deadline {
                 tracing::warn!("rejecting a request: no controller responded in time");
@@ -344,8 +333,16 @@ impl Controllers {
                 return Ok(Some(ForwardResult::Local(context.with_forwarding_error(ErrorCode::UnknownServerError))));
             }
         };
-        let _permit = self.in_flight.acquire().await.map_err(io::Error::other)?;
-        let response = self.pool.call(address, &envelope, self.request_timeout).await?;
+        let call = async {
+            let permit = self.in_flight.acquire().await.map_err(io::Error::other)?;
+            io::Result::Ok((permit, self.pool.call(address, &envelope, self.request_timeout).await?))
+        };
+        // Give up on the controller only until it responds. A request that has succeeded must not be sent again.
+        let (_permit, response) = tokio::select! {
+            biased;
+            called = call => called?,
+            () = self.resigned(address) => return Ok(None),
+        };
         match ErrorCode::from_code(response.error_code) {
             Some(ErrorCode::None) => {}
             Some(ErrorCode::NotController) => return Ok(None),
