@@ -22,7 +22,9 @@ use crate::x509::{Fields, MALFORMED};
 pub(crate) type Certificate = CertificateInner<Raw>;
 
 const KEY_USAGE: ObjectIdentifier = ObjectIdentifier::new_unwrap("2.5.29.15");
+const SUBJECT_ALT_NAME: ObjectIdentifier = ObjectIdentifier::new_unwrap("2.5.29.17");
 const BASIC_CONSTRAINTS: ObjectIdentifier = ObjectIdentifier::new_unwrap("2.5.29.19");
+const NAME_CONSTRAINTS: ObjectIdentifier = ObjectIdentifier::new_unwrap("2.5.29.30");
 const CERTIFICATE_POLICIES: ObjectIdentifier = ObjectIdentifier::new_unwrap("2.5.29.32");
 const POLICY_MAPPINGS: ObjectIdentifier = ObjectIdentifier::new_unwrap("2.5.29.33");
 const POLICY_CONSTRAINTS: ObjectIdentifier = ObjectIdentifier::new_unwrap("2.5.29.36");
@@ -30,6 +32,20 @@ const EXTENDED_KEY_USAGE: ObjectIdentifier = ObjectIdentifier::new_unwrap("2.5.2
 const INHIBIT_ANY_POLICY: ObjectIdentifier = ObjectIdentifier::new_unwrap("2.5.29.54");
 const NETSCAPE_TYPE: ObjectIdentifier = ObjectIdentifier::new_unwrap("2.16.840.1.113730.1.1");
 const EMAIL_ADDRESS: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.2.840.113549.1.9.1");
+
+/// The extensions that may be critical. rustls would also ignore a critical list of CRLs, which demands a check for
+/// revocation.
+const MAY_BE_CRITICAL: [ObjectIdentifier; 9] = [
+    KEY_USAGE,
+    SUBJECT_ALT_NAME,
+    BASIC_CONSTRAINTS,
+    NAME_CONSTRAINTS,
+    CERTIFICATE_POLICIES,
+    POLICY_MAPPINGS,
+    POLICY_CONSTRAINTS,
+    EXTENDED_KEY_USAGE,
+    INHIBIT_ANY_POLICY,
+];
 
 /// Bits of the key usage.
 const DIGITAL_SIGNATURE: u8 = 0x80;
@@ -86,11 +102,6 @@ pub(crate) fn check_intermediate(intermediate: &[u8], leaf: &Certificate, role: 
     let intermediate = parse_for(intermediate, role)?;
     check_ca(&intermediate)?;
     let fields = intermediate.tbs_certificate();
-    // Policies are not evaluated, so a CA that demands one is rejected.
-    let policy = fields.get_extension::<PolicyConstraints>().map_err(|_| MALFORMED)?;
-    if policy.is_some_and(|(_, policy)| policy.require_explicit_policy.is_some()) {
-        return Err("it requires an explicit policy, which is not supported");
-    }
     match fields.get_extension::<NameConstraints>().map_err(|_| MALFORMED)? {
         Some((_, constraints)) if !permits_subject(&constraints, leaf)? => {
             Err("its name constraints do not permit the subject")
@@ -102,6 +113,10 @@ pub(crate) fn check_intermediate(intermediate: &[u8], leaf: &Certificate, role: 
 /// Checks that a certificate may identify this side of a connection.
 pub(crate) fn check_leaf(leaf: &[u8], role: Role) -> Result<(), &'static str> {
     let leaf = &parse_for(leaf, role)?;
+    let has_critical_names = extensions(leaf).any(|it| it.extn_id == SUBJECT_ALT_NAME && it.critical);
+    if leaf.tbs_certificate().subject().iter().next().is_none() && !has_critical_names {
+        return Err("it has neither a subject nor critical alternative names");
+    }
     if !allows(leaf, KEY_USAGE, DIGITAL_SIGNATURE) {
         return Err("its key usage lacks digitalSignature");
     }
@@ -117,6 +132,7 @@ fn parse_for(certificate: &[u8], role: Role) -> Result<Certificate, &'static str
     fields.public_key()?;
     fields.signature_algorithm()?;
     let certificate = parse(certificate)?;
+    check_demands(&certificate)?;
     let (needed, reason) = match role {
         Role::Client => (CLIENT_AUTH, "its extended key usage lacks clientAuth"),
         Role::Server => (SERVER_AUTH, "its extended key usage lacks serverAuth"),
@@ -127,6 +143,26 @@ fn parse_for(certificate: &[u8], role: Role) -> Result<Certificate, &'static str
         Vec::<AnyRef<'_>>::from_der(value).is_ok_and(|purposes| purposes.iter().any(is_sufficient))
     });
     if is_allowed { Ok(certificate) } else { Err(reason) }
+}
+
+/// Rejects a certificate that demands a check which is not made (`PKIXMasterCertPathValidator`, `PolicyChecker`).
+fn check_demands(certificate: &Certificate) -> Result<(), &'static str> {
+    for critical in extensions(certificate).filter(|it| it.critical) {
+        if !MAY_BE_CRITICAL.contains(&critical.extn_id) {
+            return Err("it has a critical extension that is not supported");
+        }
+        if critical.extn_id == CERTIFICATE_POLICIES {
+            let policies = Vec::<Vec<AnyRef<'_>>>::from_der(critical.extn_value.as_bytes()).map_err(|_| MALFORMED)?;
+            if policies.iter().any(|fields| fields.len() != 1) {
+                return Err("its critical policies have qualifiers");
+            }
+        }
+    }
+    let policy = certificate.tbs_certificate().get_extension::<PolicyConstraints>().map_err(|_| MALFORMED)?;
+    match policy.is_some_and(|(_, policy)| policy.require_explicit_policy.is_some()) {
+        true => Err("it requires an explicit policy, which is not supported"),
+        false => Ok(()),
+    }
 }
 
 fn check_ca(certificate: &Certificate) -> Result<(), &'static str> {

@@ -19,6 +19,9 @@ use crate::signatures::handshake_schemes;
 use crate::stand_in::{self, StandIns};
 use crate::x509::Fields;
 
+/// The most certificates that a peer may send (`jdk.tls.maxCertificateChainLength`).
+const MAX_CHAIN: usize = 10;
+
 /// The certificates of a trust store.
 #[derive(Debug)]
 struct Trust {
@@ -102,6 +105,9 @@ impl Trust {
         role: Role,
         now: UnixTime,
     ) -> Result<(), Error> {
+        if intermediates.len() >= MAX_CHAIN {
+            return Err(rejected(&format!("its chain has more than {MAX_CHAIN} certificates")));
+        }
         let leaf = path_rules::parse(certificate).map_err(rejected)?;
         if self.certificates.contains(certificate) {
             return check_validity(&leaf, now);

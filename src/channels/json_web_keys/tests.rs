@@ -83,6 +83,11 @@ async fn a_key_verifies_only_what_it_is_meant_for() {
     };
     let (public, secret) = (&samples()["EdDSA"].0, &samples()["HS256"].0);
     assert!(verify(secret, &signed_with(&secret["k"], json!({"alg": "HS256"}))).await.is_ok());
+    for (length, usage, is_accepted) in [(32, "sig", true), (31, "sig", false), (32, "other", false)] {
+        let key = json!({"kty": "oct", "use": usage, "k": URL_SAFE_NO_PAD.encode(vec![7_u8; length])});
+        let token = signed_with(&key["k"], json!({"alg": "HS256"}));
+        assert_eq!(verify(&key, &token).await.is_ok(), is_accepted, "{key}");
+    }
     assert!(verify(public, &signed_with(&public["x"], json!({"alg": "HS256"}))).await.is_err());
     assert!(verify(secret, &signed_with(&secret["k"], json!({"alg": "HS256", "crit": ["x"]}))).await.is_err());
 }

@@ -59,7 +59,8 @@ impl WebKey {
         let text = |name: &str| key.get(name).and_then(Value::as_str);
         let operations = key.get("key_ops").and_then(Value::as_array);
         let is_for_signatures = |operation: &Value| operation == "verify" || operation == "sign";
-        if text("use") == Some("enc") || operations.is_some_and(|all| !all.iter().any(is_for_signatures)) {
+        if text("use").is_some_and(|it| it != "sig") || operations.is_some_and(|all| !all.iter().any(is_for_signatures))
+        {
             return Ok(None);
         }
         // Like Apache Kafka, accept padding and the standard alphabet.
@@ -91,6 +92,8 @@ impl WebKey {
         let (message, signature) = (token.signed.as_bytes(), &token.signature);
         match &self.material {
             Material::Secret(secret) => mac_algorithm(&token.algorithm)
+                // A secret that is shorter than the hash could be guessed (RFC 7518).
+                .filter(|algorithm| secret.len() >= algorithm.digest_algorithm().output_len())
                 .is_some_and(|algorithm| hmac::verify(&hmac::Key::new(algorithm, secret), message, signature).is_ok()),
             Material::Public(key) => public_algorithm(&token.algorithm)
                 .is_some_and(|algorithm| key.has_signed(algorithm, message, signature)),

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use p521::ecdh::EphemeralSecret;
+use p521::SecretKey;
 use p521::ecdsa::Signature;
 use p521::ecdsa::signature::Signer as _;
-use p521::elliptic_curve::Generate;
+use ring::rand::{SecureRandom, SystemRandom};
 use rustls::crypto::{ActiveKeyExchange, SharedSecret, SupportedKxGroup};
 use rustls::sign::{Signer, SigningKey};
 use rustls::{Error, NamedGroup, PeerMisbehaved, SignatureAlgorithm, SignatureScheme};
@@ -45,13 +45,18 @@ impl Signer for Key {
 pub(crate) struct KeyExchange;
 
 struct Started {
-    secret: EphemeralSecret,
+    secret: SecretKey,
     public: Box<[u8]>,
 }
 
 impl SupportedKxGroup for KeyExchange {
     fn start(&self) -> Result<Box<dyn ActiveKeyExchange>, Error> {
-        let secret = EphemeralSecret::try_generate().map_err(|_| Error::FailedToGetRandomBytes)?;
+        // The random source of `p521` is a feature that would reach the pure crates, through their hash functions.
+        let mut scalar = p521::elliptic_curve::zeroize::Zeroizing::new([0_u8; 66]);
+        SystemRandom::new().fill(&mut scalar[..]).map_err(|_| Error::FailedToGetRandomBytes)?;
+        // One in 2^260 numbers of 521 bits is out of range.
+        scalar[0] &= 1;
+        let secret = SecretKey::from_slice(&scalar[..]).map_err(|_| Error::FailedToGetRandomBytes)?;
         Ok(Box::new(Started { public: secret.public_key().to_sec1_bytes(), secret }))
     }
 

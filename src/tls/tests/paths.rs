@@ -212,3 +212,40 @@ async fn a_ca_may_have_a_long_serial_number() {
     let root = ca("root", None, |params| params.serial_number = Some(vec![0x11; 32].into()));
     assert_eq!(accepted(&root, &leaf("alice", &root)).await, [true; 2]);
 }
+
+#[tokio::test]
+async fn a_demand_that_is_not_checked_rejects_a_certificate() {
+    let root = ca("root", None, |_| {});
+    let policy = vec![0x30, 6, 0x30, 4, 6, 2, 0x2a, 3];
+    let qualified = vec![0x30, 17, 0x30, 15, 6, 2, 0x2a, 3, 0x30, 9, 0x30, 7, 6, 2, 0x2a, 4, 0x16, 1, b'a'];
+    let crls = vec![0x30, 11, 0x30, 9, 0xa0, 7, 0xa0, 5, 0x86, 3, b'a', b':', b'b'];
+    for (id, content, is_critical, is_accepted) in [
+        (&[2, 5, 29, 32][..], policy, true, true),
+        (&[2, 5, 29, 32][..], qualified.clone(), false, true),
+        (&[2, 5, 29, 32][..], qualified, true, false),
+        (&[2, 5, 29, 31][..], crls.clone(), false, true),
+        (&[2, 5, 29, 31][..], crls, true, false),
+        (&[2, 5, 29, 36][..], vec![0x30, 3, 0x80, 1, 0], false, false),
+        (&[2, 16, 840, 1, 113_730, 1, 1][..], vec![3, 2, 6, 0xc0], true, false),
+    ] {
+        let mut extension = CustomExtension::from_oid_content(id, content);
+        extension.set_criticality(is_critical);
+        let peer = party("peer", Some(&root), |it| it.custom_extensions = vec![extension.clone()]);
+        let issuer = ca("ca", Some(&root), |it| it.custom_extensions = vec![extension]);
+        for peer in [peer, leaf("peer", &issuer)] {
+            assert_eq!(accepted(&root, &peer).await, [is_accepted; 2], "{id:?}, critical: {is_critical}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_peer_needs_a_name_and_a_chain_of_at_most_ten() {
+    let root = ca("root", None, |_| {});
+    let nameless = party("", Some(&root), |it| it.distinguished_name = rcgen::DistinguishedName::new());
+    assert_eq!(accepted(&root, &nameless).await, [false; 2]);
+    let mut peer = leaf("peer", &root);
+    peer.chain.push_str(&root.chain.repeat(8));
+    assert_eq!(accepted(&root, &peer).await, [true; 2]);
+    peer.chain.push_str(&root.chain);
+    assert_eq!(accepted(&root, &peer).await, [false; 2]);
+}
