@@ -33,6 +33,9 @@ pub fn run(config: NodeConfig, on_ready: impl FnOnce()) -> Result<(), Failure> {
             Hint::None => tracing::warn!("unknown configuration key {key}"),
         }
     }
+    for correction in &config.layers().corrections {
+        tracing::warn!("{correction}");
+    }
     let settings = config.settings().iter().map(|(name, value)| (Scope::Broker, name.as_str(), value.as_str()));
     if let Some(list) = config::without_effect(settings) {
         tracing::info!("settings without effect: {list}");

@@ -40,7 +40,6 @@ const REFUSED: &[(&str, &str, &[&str])] = &[
     ("alter.config.policy.class.name", NO_JAVA, &[]),
     ("principal.builder.class", NO_JAVA, &[]),
     ("client.quota.callback.class", NO_JAVA, &[]),
-    ("group.streams.topology.description.plugin.class", NO_JAVA, &[]),
     (
         "sasl.oauthbearer.jwt.validator.class",
         NO_JAVA,
@@ -81,6 +80,8 @@ const IGNORED: &[(&str, &str)] = &[
     ("group.share.persister.class.name", NO_JAVA),
     ("group.share.dlq.manager.class.name", NO_JAVA),
     ("group.share.assignors", "share groups always use the simple assignor"),
+    ("group.streams.assignors", "streams groups always use the sticky assignor"),
+    ("group.streams.topology.description.plugin.class", NO_JAVA),
     ("kafka.metrics.", NO_JAVA),
     ("sasl.login.class", NO_JAVA),
     ("sasl.client.callback.handler.class", NO_JAVA),

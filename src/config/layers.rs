@@ -21,6 +21,8 @@ pub struct Layers {
     pub cluster: Arc<Settings>,
     /// Dynamic configs of this broker.
     pub broker: Arc<Settings>,
+    /// A warning for each value of `file` that replaces the one that was given.
+    pub corrections: Vec<String>,
 }
 
 impl Layers {
@@ -31,7 +33,14 @@ impl Layers {
                 file.insert(other.to_owned(), id);
             }
         }
-        Self { file: Arc::new(file), ..Self::default() }
+        let mut corrections = Vec::new();
+        for (name, value) in &mut file {
+            if let Some(used) = corrected(name, value) {
+                corrections.push(format!("{name}: {value} is out of range, so {used} is used"));
+                *value = used.to_string();
+            }
+        }
+        Self { file: Arc::new(file), corrections, ..Self::default() }
     }
 
     /// Merges the layers. If `clamped` is true, dynamic values of `group.*.assignment.interval.ms` are clamped to their
@@ -46,6 +55,14 @@ impl Layers {
         }
         all
     }
+}
+
+/// Returns the nearest valid value for a setting of the file that is out of range, but must not stop a node.
+pub(crate) fn corrected(name: &str, value: &str) -> Option<i32> {
+    let size =
+        value.trim().parse::<i32>().ok().filter(|size| name == "max.decompressed.message.bytes" && *size >= 0)?;
+    // The maximum is that of Java's arrays.
+    Some(size.clamp(1, i32::MAX - 8)).filter(|used| *used != size)
 }
 
 /// Applies `over` on top of `settings`. A key also replaces its synonyms: a dynamic `log.roll.hours` hides a static

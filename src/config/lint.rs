@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::effect::{find, why_ignored};
 use crate::hint::hint;
+use crate::layers::corrected;
 use crate::synonyms::{broker_synonyms, listener_key};
 use crate::{ConfigError, Environment, Hint, NodeConfig, Scope, Settings, key, resolve_providers};
 
@@ -72,7 +73,9 @@ pub fn lint(pairs: &[(String, String)], environment: &dyn Environment) -> Vec<Fi
         }
         let known = key(Scope::Broker, name).or_else(|| listener_key(name));
         let value = settings.get(name).map_or("", String::as_str);
-        if let Some(Err(ConfigError::Invalid { why, value, .. })) = known.map(|key| key.parse_as(name, value)) {
+        if let Some(used) = corrected(name, value) {
+            add(FindingKind::NoEffect, Some(name), format!("{value} is out of range, so {used} is used"));
+        } else if let Some(Err(ConfigError::Invalid { why, value, .. })) = known.map(|key| key.parse_as(name, value)) {
             has_invalid = true;
             let value = if known.is_some_and(|key| key.is_sensitive()) { String::new() } else { format!(" {value}") };
             add(FindingKind::Invalid, Some(name), format!("invalid value{value}: {why}"));

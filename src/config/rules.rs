@@ -72,20 +72,7 @@ fn groups(r: &Resolved) -> Result<(), ConfigError> {
             )));
         }
     }
-    if let Some(name) = r.list("group.streams.assignors").iter().find(|name| streams_assignor(name) != "sticky") {
-        return Err(Rule(format!(
-            "group.streams.assignors contains {name}, but only the assignor sticky is supported"
-        )));
-    }
-    compare(r, "group.streams.num.standby.replicas", "<=", "group.streams.max.standby.replicas")?;
-    compare(r, "group.streams.task.offset.interval.ms", ">=", "group.streams.min.task.offset.interval.ms")?;
-    compare(r, "group.streams.num.warmup.replicas", "<=", "group.streams.max.warmup.replicas")
-}
-
-/// Returns the name of an entry of `group.streams.assignors`, which may be a Java class name.
-pub(crate) fn streams_assignor(configured: &str) -> &str {
-    const STICKY: &str = "org.apache.kafka.coordinator.group.streams.assignor.StickyTaskAssignor";
-    if configured == STICKY { "sticky" } else { configured }
+    compare(r, "group.streams.num.standby.replicas", "<=", "group.streams.max.standby.replicas")
 }
 
 fn between(r: &Resolved, min: &str, max: &str, value: &str) -> Result<(), ConfigError> {

@@ -6,7 +6,7 @@ use anyhow::anyhow;
 use arc_swap::ArcSwap;
 use channels::{SaslListener, principal_mapper};
 use client::Login;
-use config::NodeConfig;
+use config::{NodeConfig, Value};
 use host::task::BoxFuture;
 use replicas::replica_selector;
 use tls::{ServerTls, SharedConfig};
@@ -34,8 +34,13 @@ pub fn check_config(config: &NodeConfig) -> BoxFuture<'_, anyhow::Result<()>> {
                 }
             }
             if listener.protocol.has_tls() {
-                principal_mapper(config, &listener.name)
-                    .map_err(|error| anyhow!("listener {}: {error}", listener.name))?;
+                if let Err(error) = principal_mapper(config, &listener.name) {
+                    let client_auth = config.listener_value(&listener.name, "ssl.client.auth").and_then(Value::as_str);
+                    if !listener.protocol.has_sasl() && client_auth.is_some_and(|it| it != "none") {
+                        return Err(anyhow!("listener {}: {error}", listener.name));
+                    }
+                    warn!("listener {}: {error}; this listener takes no principals from certificates", listener.name);
+                }
                 ServerTls::new(&shared, &listener.name)?;
             }
         }

@@ -22,8 +22,8 @@ fn is_limit(name: &str) -> bool {
         || name.starts_with("group.share.max.") && !name.ends_with(".size") && !name.ends_with(".sessions")
         || name.starts_with("group.streams.min.")
         || name.starts_with("group.streams.max.") && name != "group.streams.max.size"
-        // Their only valid value is the one assignor.
-        || matches!(name, "group.streams.assignors" | "streams.assignor.name")
+        // Its only valid value is the one assignor.
+        || name == "streams.assignor.name"
         || name.starts_with("group.consumer.min.")
         || name.starts_with("group.consumer.max.") && name.ends_with(".ms")
 }

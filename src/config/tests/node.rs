@@ -120,12 +120,24 @@ fn assignors_are_given_by_name_or_class() {
 }
 
 #[test]
-fn streams_groups_take_no_java_classes_but_the_sticky_assignor() {
-    let sticky = "org.apache.kafka.coordinator.group.streams.assignor.StickyTaskAssignor";
-    assert!(node(&format!("group.streams.assignors={sticky}")).is_ok());
+fn the_java_classes_of_streams_groups_are_reported_and_do_not_stop_a_node() {
     for key in ["group.streams.assignors", "group.streams.topology.description.plugin.class"] {
-        assert!(node(&format!("{key}=com.example.Own")).is_err_and(|error| error.to_string().contains(key)), "{key}");
+        let node = node(&format!("{key}=com.example.Own")).expect("the config should be valid");
+        assert!(config::without_effect([(config::Scope::Broker, key, "com.example.Own")]).is_some(), "{key}");
+        assert!(config::validate_group_configs(&node, &pairs("streams.assignor.name=sticky")).is_ok());
+        assert!(config::validate_group_configs(&node, &pairs("streams.assignor.name=com.example.Own")).is_err());
     }
+}
+
+#[test]
+fn a_limit_for_decompression_that_is_out_of_range_is_clamped_in_the_file() {
+    let key = "max.decompressed.message.bytes";
+    for (given, used, warnings) in [("0", 1, 1), ("2147483647", 2_147_483_639, 1), ("100", 100, 0)] {
+        let node = node(&format!("{key}={given}")).expect("the config should be valid");
+        assert_eq!(node.value(key).and_then(config::Value::as_i64), Some(used));
+        assert_eq!(node.layers().corrections.len(), warnings);
+    }
+    assert!(node(&format!("{key}=-1")).is_err());
 }
 
 #[test]
