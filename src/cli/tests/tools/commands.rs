@@ -142,7 +142,7 @@ async fn sigterm_stops_a_broker_that_is_still_waiting_for_its_controller() {
 fn the_program_carries_the_options_of_its_allocator() {
     let printed = ottla("--no-such-option", &[("_RJEM_MALLOC_CONF", "stats_print:true")]).unwrap_err();
     assert!(
-        printed.contains("opt.dirty_decay_ms: 1000 ") && printed.contains("opt.background_thread: true"),
+        printed.contains("opt.dirty_decay_ms: 200 ") && printed.contains("opt.background_thread: true"),
         "{printed}"
     );
 }
