@@ -54,7 +54,7 @@ impl RaftInstance {
         let Shared { config, state_machine, peers, publisher, restarts } = shared;
         let dir = config.dir.join(METADATA_DIR);
         let applied_voters = VoterSet::of(state_machine.lock().mark().members.membership());
-        let store = Store::new(&dir, journal, state_machine.clone(), applied_voters.static_ids())?;
+        let store = Store::new(&dir, config.node_id, journal, state_machine.clone(), applied_voters.static_ids())?;
         let network = Network::new(peers.clone(), store.journal().clone(), state_machine.clone());
         let retired: Arc<AtomicBool> = Arc::default();
         let state_machine_adapter = StateMachineAdapter::new(state_machine.clone(), publisher.clone(), retired.clone());

@@ -32,9 +32,13 @@ pub(crate) struct Store {
     votes: Arc<Mutex<Votes>>,
 }
 
-/// The vote in `quorum-state` and the latest vote in memory. The file may lag behind: if this voter's candidate wins
-/// the election, the file records the win only later, in [`Store::write_leader`].
+/// The vote in `quorum-state` and the latest vote in memory. The file may lag behind: if another voter wins with this
+/// one's vote, the file records the win only later, in [`Store::write_leader`].
+///
+/// This voter's own win is written before its first record, and stays. Apache Kafka would otherwise go on as a candidate
+/// in an epoch that its log already has, and exit.
 struct Votes {
+    own: NodeId,
     static_voters: Option<Vec<NodeId>>,
     written: Option<QuorumState>,
     latest: Option<Vote>,
@@ -45,6 +49,7 @@ impl Store {
     /// `quorum-state`, or `None` for a dynamic quorum.
     pub(crate) fn new(
         dir: &Path,
+        own: NodeId,
         journal: Journal,
         state_machine: Arc<Mutex<MetadataStateMachine>>,
         static_voters: Option<Vec<NodeId>>,
@@ -59,7 +64,7 @@ impl Store {
             (Some(vote), Some(floor)) if floor.leader_id.term > vote.leader_id.term => Some(floor),
             (vote, floor) => vote.or(floor.filter(|floor| floor.leader_id.term > 0)),
         };
-        let votes = Arc::new(Mutex::new(Votes { static_voters, written, latest }));
+        let votes = Arc::new(Mutex::new(Votes { own, static_voters, written, latest }));
         Ok(Self { dir: dir.to_owned(), journal: Arc::new(journal), state_machine, votes })
     }
 
@@ -112,10 +117,13 @@ impl Store {
 impl Votes {
     fn write(&mut self, dir: &Path, vote: &Vote) -> io::Result<()> {
         let node = vote.leader_id.voted_for.map_or(NodeId::NONE, node_id);
+        let epoch = epoch_of(vote.leader_id.term);
+        // After a restart, the vote in memory does not say that its candidate has won.
+        let has_won = vote.committed || self.written.as_ref().is_some_and(|it| (it.epoch, it.leader) == (epoch, node));
         let state = QuorumState {
-            leader: if vote.committed { node } else { NodeId::NONE },
-            epoch: epoch_of(vote.leader_id.term),
-            voted: if vote.committed { NodeId::NONE } else { node },
+            leader: if has_won { node } else { NodeId::NONE },
+            epoch,
+            voted: if has_won { NodeId::NONE } else { node },
             voted_directory: DirectoryId::ZERO,
             static_voters: self.static_voters.clone(),
         };
@@ -170,9 +178,10 @@ impl RaftLogStorage<Types> for Store {
                 votes.latest
             );
             votes.latest = Some(vote);
-            // Skip the write if `quorum-state` already has this term and candidate, and the only news is that the
-            // candidate has won.
-            if vote.committed && written_vote == Some(vote.leader_id) { Ok(()) } else { votes.write(&this.dir, &vote) }
+            // Skip the write if `quorum-state` already has this term and candidate, and the only news is that
+            // another voter has won.
+            let has_other_won = vote.committed && vote.leader_id.voted_for != Some(raft_id(votes.own));
+            if has_other_won && written_vote == Some(vote.leader_id) { Ok(()) } else { votes.write(&this.dir, &vote) }
         };
         self.blocking(StorageIOError::write_vote, work).await
     }

@@ -4,7 +4,8 @@
 use std::sync::Arc;
 
 use host::sync::Mutex;
-use model::{LeaderEpoch, Offset, Timestamp};
+use model::{LeaderEpoch, NodeId, Offset, Timestamp};
+use openraft::storage::RaftLogStorage;
 use openraft::testing::{StoreBuilder, Suite};
 use openraft::{EntryPayload, StorageError};
 use tokio::sync::watch;
@@ -17,6 +18,7 @@ use crate::files::journal::Journal;
 use crate::files::log::MetadataLog;
 use crate::files::mark::Mark;
 use crate::files::position::OffsetAndEpoch;
+use crate::files::quorum_state::QuorumState;
 use crate::settings::MetadataLogConfig;
 use crate::state::cleaner::Snapshots;
 use crate::state::metadata_state_machine::{LoadedState, MetadataStateMachine};
@@ -61,7 +63,7 @@ impl StoreBuilder<Types, Store, StateMachineAdapter, tempfile::TempDir> for Fres
         let publisher = Arc::new(ImagePublisher::new(applied, Arc::new(watch::Sender::new(status))));
         let state_machine = Arc::new(Mutex::new(state_machine));
         let journal = Journal::open(dir.path(), (None, OffsetAndEpoch::default())).unwrap();
-        let store = Store::new(dir.path(), journal, state_machine.clone(), None).unwrap();
+        let store = Store::new(dir.path(), NodeId(1), journal, state_machine.clone(), None).unwrap();
         Ok((dir, store, StateMachineAdapter::new(state_machine, publisher, Arc::default())))
     }
 }
@@ -69,6 +71,25 @@ impl StoreBuilder<Types, Store, StateMachineAdapter, tempfile::TempDir> for Fres
 #[test]
 fn the_storage_passes_openrafts_test_suite() {
     Suite::test_all(Fresh).unwrap();
+}
+
+#[tokio::test]
+async fn a_leader_is_never_stored_as_a_candidate_of_its_epoch() {
+    let (dir, mut store, _) = Fresh.build().await.unwrap();
+    let stored = || QuorumState::read(dir.path()).unwrap().map(|it| (it.epoch.0, it.leader.0, it.voted.0));
+    let own = raft_id(NodeId(1));
+    store.save_vote(&Vote::new(3, own)).await.unwrap();
+    assert_eq!(stored(), Some((3, -1, 1)));
+    store.save_vote(&Vote::new_committed(3, own)).await.unwrap();
+    assert_eq!(stored(), Some((3, 1, -1)));
+
+    drop(store);
+    let state_machine = Arc::new(Mutex::new(state_machine(dir.path())));
+    let mut store = Store::new(dir.path(), NodeId(1), open(dir.path()).unwrap(), state_machine, None).unwrap();
+    store.write_leader().unwrap();
+    assert_eq!(stored(), Some((3, 1, -1)), "a restart should keep the win");
+    store.save_vote(&Vote::new(4, own)).await.unwrap();
+    assert_eq!(stored(), Some((4, -1, 1)));
 }
 
 fn records(term: u64, index: u64, base: i64, records: i64) -> Entry {
