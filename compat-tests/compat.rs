@@ -20,6 +20,7 @@ mod kerberos;
 mod kills;
 mod manual;
 mod metrics;
+mod migration;
 mod node_logins;
 mod open_files;
 mod page;
@@ -111,6 +112,7 @@ fn selected(options: &Options) -> Result<Vec<Entry>> {
         groups::entries(),
         queues::entries(),
         replication::entries(),
+        migration::entries(),
         command_line::entries(),
         open_files::entries(),
         stalls::entries(),

@@ -24,7 +24,7 @@ use crate::crash::node_failures::replicas;
 use crate::crash::node_failures::state::{self, Partitions};
 use crate::crash::node_failures::test_run::TestRun;
 use crate::crash::node_failures::timeline::{RequestKind, Timeline};
-use crate::crash::node_failures::{balance, migration, mixed, voters};
+use crate::crash::node_failures::{balance, mixed, voters};
 use crate::kit::Stopwatch;
 use crate::kit::broker::Kind;
 use crate::kit::jars::Release;
@@ -69,8 +69,6 @@ pub fn entries() -> Vec<Entry> {
         Entry::isolated(format!("cluster mixed under ottla, {SECURE}"), mixed),
         Entry::isolated(format!("cluster mixed under ottla, {}", Release::Second.version()), mixed),
         Entry::isolated(format!("cluster mixed under kafka, {}", Release::Second.version()), mixed),
-        Entry::isolated("cluster migration", migrate).tier(Tier::All),
-        Entry::isolated(format!("cluster migration, {}", Release::Second.version()), migrate).tier(Tier::All),
         Entry::isolated("cluster far apart", |harness, name| {
             // Stay within the limit of 10,000 metadata records per request: the topic takes one record, and so does
             // each partition.
@@ -87,10 +85,6 @@ pub fn entries() -> Vec<Entry> {
         })
         .tier(Tier::All),
     ]
-}
-
-fn migrate(harness: &Harness, name: &str) -> Result<String> {
-    migration::there_and_back(Release::of(name), &harness.folder(name)?)
 }
 
 /// Runs two Ottla brokers and one Apache Kafka broker in one cluster, and kills each once.

@@ -11,7 +11,6 @@ mod kill;
 pub mod link;
 pub mod member;
 pub mod metadata_client;
-pub mod migration;
 pub mod mixed;
 pub mod network;
 pub mod nodes;

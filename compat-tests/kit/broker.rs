@@ -108,10 +108,11 @@ impl Node {
             Kind::Ottla => Command::new(self.program()?),
         };
         command.args(["format", "-t", &self.layout.cluster_id, "-c"]).arg(self.properties());
-        command.args(match self.layout.quorum {
-            Quorum::Dynamic => Some("--standalone"),
-            Quorum::Joining => Some("--no-initial-controllers"),
-            Quorum::Static => None,
+        command.args(match (self.layout.quorum, &self.layout.initial_controllers) {
+            (Quorum::Dynamic, _) => vec!["--standalone"],
+            (Quorum::Joining, None) => vec!["--no-initial-controllers"],
+            (Quorum::Joining, Some(voters)) => vec!["--initial-controllers", voters],
+            (Quorum::Static, _) => Vec::new(),
         });
         command.args(self.layout.release.format_options());
         for user in &self.layout.users {

@@ -23,6 +23,8 @@ pub struct Layout {
     pub node_id: i32,
     pub cluster_id: String,
     pub quorum: Quorum,
+    /// The argument of `format --initial-controllers`, which makes a [`Quorum::Joining`] node one of the founders.
+    pub initial_controllers: Option<String>,
     /// Number of `log.dirs`.
     pub dirs: usize,
     /// Release of Apache Kafka to use if the node runs Kafka rather than Ottla.
@@ -56,6 +58,7 @@ impl Default for Layout {
             node_id: 7,
             cluster_id: "MkU3OEVBNTcwNTJENDM2Qg".to_owned(),
             quorum: Quorum::Dynamic,
+            initial_controllers: None,
             dirs: 1,
             release: Release::Judge,
             program: None,

@@ -107,6 +107,16 @@ pub fn between_nodes(folder: &Path) -> Result<Vec<(&'static str, String)>> {
     ])
 }
 
+/// Returns the properties of a Java client that logs in with SCRAM-SHA-512 over TLS, with the password `secret`.
+pub fn scram_client(user: &str, authority: &Path) -> String {
+    format!(
+        "security.protocol=SASL_SSL\nssl.truststore.type=PEM\nssl.truststore.location={}\n\
+         sasl.mechanism=SCRAM-SHA-512\n\
+         sasl.jaas.config={MODULES}.scram.ScramLoginModule required username=\"{user}\" password=\"secret\";\n",
+        authority.display()
+    )
+}
+
 /// A certificate authority. Its own certificate is in the file `ca.pem`.
 pub struct Authority {
     folder: PathBuf,

@@ -244,26 +244,6 @@ impl Nodes {
         servers.for_each(|server| server.node.set_program(program.map(Path::to_owned)));
     }
 
-    /// Makes a broker run the other program from its next start on.
-    pub fn set_kind(&mut self, id: i32, kind: Kind) {
-        self.servers.iter_mut().filter(|server| server.id == id).for_each(|server| server.kind = kind);
-    }
-
-    /// Shuts all dedicated controllers down, and then starts them with this program. Does not wait for them.
-    ///
-    /// # Errors
-    /// A controller does not exit in time, or cannot be started.
-    pub fn restart_controllers_as(&mut self, kind: Kind) -> Result<()> {
-        for process in self.controllers.iter_mut().filter_map(|server| server.process.take()) {
-            process.terminate(STOPPED)?;
-        }
-        for server in &mut self.controllers {
-            server.kind = kind;
-            server.process = Some(server.node.spawn(kind)?);
-        }
-        Ok(())
-    }
-
     /// Kills a node (SIGKILL).
     ///
     /// # Errors
