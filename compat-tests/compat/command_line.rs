@@ -57,6 +57,7 @@ const COMMANDS: &[(&str, &str, [Expected; 2])] = &[
     ("group describe LOST LIVE", "LIVE", [Entries; 2]),
     ("group describe LOST", "", [Failure; 2]),
     ("group list --lag", "LIVE", [Entries; 2]),
+    ("migrate check", "broker BAD", [Failure; 2]),
     ("partition list", "spread", [Complete; 2]),
     ("quota list", "alice", [Complete; 2]),
     // Tokens need a login, which is refused whatever the state of the cluster.
