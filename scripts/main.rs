@@ -10,6 +10,7 @@ mod lints;
 mod recording;
 mod rust_tests;
 mod schemas;
+mod sim;
 mod tidy;
 mod tiers;
 
@@ -71,6 +72,14 @@ enum Command {
     },
     /// Fuzzes the decoders, from a stored corpus
     Fuzz(fuzz::Options),
+    /// Simulates whole clusters with their clients and faults, each from one seed
+    #[command(disable_help_flag = true)]
+    Sim {
+        #[arg(allow_hyphen_values = true, trailing_var_arg = true)]
+        options: Vec<String>,
+    },
+    /// Checks that the simulation finds bugs that are planted in a copy of the sources
+    Planted(sim::planted::Options),
     #[command(flatten)]
     Suite(Suite),
 }
@@ -110,6 +119,8 @@ fn run(command: Command) -> Result<bool> {
             true
         }
         Command::Fuzz(options) => fuzz::fuzz(&options)?.is_green(),
+        Command::Sim { options } => sim::build_and_run(&Vec::from_iter(options.iter().map(String::as_str)))?.is_green(),
+        Command::Planted(options) => sim::planted::run(&options)?.is_green(),
         Command::Suite(Suite::Cluster(options)) => cluster::cluster(&options, &args)?,
         Command::Suite(suite) => judge::build_and_run(&suite, &args)?.is_green(),
     })

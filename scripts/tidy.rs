@@ -23,6 +23,7 @@ pub fn tidy() -> Result<Tally> {
         ("effects in pure crates", sources::effects_in_pure_crates()?),
         ("tasks and clocks outside of `host`", sources::tasks_outside_of_host()?),
         ("order of `select!`", sources::unordered_selects()?),
+        ("planted bugs", crate::sim::planted::stale()?),
         ("dead links", links::dead()?),
     ];
     let mut tally = Tally::default();

@@ -8,7 +8,7 @@ use checks::stopwatch::now_ms;
 use checks::{Need, Stopwatch, Tally, need, shell};
 
 use crate::artifacts::Build;
-use crate::{fuzz, judge, lints, rust_tests, schemas, tidy};
+use crate::{fuzz, judge, lints, rust_tests, schemas, sim, tidy};
 
 /// A step's name, the command that runs it alone, and the step itself.
 type Step<'a> = (&'a str, &'a str, &'a dyn Fn() -> Result<Tally>);
@@ -36,6 +36,7 @@ pub fn test() -> bool {
         ("tidy", "cargo x tidy", &tidy::tidy),
         ("build", "cargo build --workspace --all-targets", &|| Ok(dev.set(Build::dev()?))),
         ("Rust tests", "cargo x unit", &|| rust_tests::run(dev.get()?, &[])),
+        ("simulation", "cargo x sim --minutes 1", &|| sim::run(dev.get()?, &["--minutes", "1"])),
         ("system checks", "cargo x compat --tier test", &|| judge::run(dev.get()?, &["compat", "--tier", "test"])),
     ])
 }
@@ -74,6 +75,7 @@ pub fn all() -> Result<bool> {
         ("clippy", "cargo clippy --workspace --all-targets", &lints::clippy),
         ("macOS", "cargo x macos", &lints::macos),
         ("Rust tests", "cargo x unit", &|| rust_tests::run(&Build::dev()?, &[])),
+        ("simulation", "cargo x sim --minutes 30", &|| sim::build_and_run(&["--minutes", "30"])),
         ("fuzz", "cargo x fuzz", &fuzz),
         ("release build", "cargo build --release", &|| Ok(release.set(judge::release_with_kerberos()?))),
         ("system checks", "cargo x compat --all", &|| judge::run(release.get()?, &["compat", "--all"])),

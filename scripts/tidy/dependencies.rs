@@ -78,6 +78,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
         &[
             "checks",
             "groups",
+            "history",
             "metadata",
             "model",
             "replication",
@@ -89,6 +90,11 @@ const ALLOWED: &[(&str, &[&str])] = &[
         ],
     ),
     ("fuzz", &["metadata", "model", "replication", "storage", "wire"]),
+    (
+        "sim",
+        &["broker", "client", "config", "history", "host", "metadata", "model", "quorum", "replicas", "seed", "wire"],
+    ),
+    ("history", &[]),
     ("seed", &[]),
     ("checks", &["seed"]),
     ("scripts", &["checks", "seed"]),

@@ -18,6 +18,8 @@ mod node;
 #[cfg(test)]
 mod node_tests;
 mod peers;
+#[cfg(feature = "probe")]
+mod probe;
 mod security;
 mod server;
 mod share;
@@ -27,6 +29,8 @@ mod test_client;
 mod test_port;
 mod transactions;
 
+#[cfg(feature = "probe")]
+pub use probe::Probe;
 pub use server::Running;
 pub use server::config_check::check_config;
 pub use server::directories::{FormatOptions, format};

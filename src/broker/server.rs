@@ -73,7 +73,7 @@ pub(crate) enum Metadata {
 }
 
 impl Metadata {
-    fn watch(&self) -> MetadataWatch {
+    pub(crate) fn watch(&self) -> MetadataWatch {
         match self {
             Self::Voter(quorum) => (quorum.watch(), quorum.watch_status()),
             Self::Observer(observer) => (observer.watch(), observer.watch_status()),

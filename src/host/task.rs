@@ -53,7 +53,8 @@ pub fn node_runtime(disks: usize) -> io::Result<Runtime> {
     Runtime::new(processors(), (disks * 2 * Turns::per_disk() + processors() / 2 + OTHERS).min(MAX_RESERVE))
 }
 
-fn processors() -> usize {
+/// Returns the number of processors that this process may use.
+pub fn processors() -> usize {
     if_simulated!(_ => crate::simulation::PROCESSORS);
     static COUNT: LazyLock<usize> = LazyLock::new(|| std::thread::available_parallelism().map_or(1, NonZeroUsize::get));
     *COUNT

@@ -3,7 +3,6 @@
 
 mod client;
 mod consumer;
-mod history;
 mod late_markers;
 mod producer;
 
@@ -11,6 +10,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use history::{History, Outcome, View};
 use kafka_protocol::messages::ListOffsetsRequest;
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use seed::Dice;
@@ -21,7 +21,6 @@ use super::{Cluster, state};
 use crate::kit::Stopwatch;
 use crate::pause;
 use crate::raw::{Connection, admin};
-use history::{History, Outcome, View};
 pub use late_markers::run as run_late_markers;
 use producer::Producer;
 

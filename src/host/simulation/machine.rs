@@ -3,6 +3,7 @@
 use std::fmt;
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
 use model::Timestamp;
@@ -64,6 +65,7 @@ struct Parts {
     core: Arc<Core>,
     index: usize,
     name: String,
+    steps: AtomicU64,
     disk: Mutex<Disk>,
     state: Mutex<State>,
 }
@@ -82,7 +84,7 @@ impl Machine {
         let inspections = Dice::new(core.dice.lock().seed());
         let disk = Mutex::new(Disk::new(core.dice.lock().seed()));
         let state = Mutex::new(State { running: None, wall_clock_shift_ms: 0, timing: Timing::default(), inspections });
-        Self(Arc::new(Parts { core, index, name: name.to_owned(), disk, state }))
+        Self(Arc::new(Parts { core, index, name: name.to_owned(), steps: AtomicU64::new(0), disk, state }))
     }
 
     /// Returns the host name.
@@ -98,6 +100,11 @@ impl Machine {
     /// Returns the time since the world was created.
     pub fn elapsed(&self) -> Duration {
         Duration::from_millis(self.core().now())
+    }
+
+    /// Returns the number of steps that this machine's processes have taken. Their state changes only in a step.
+    pub fn steps(&self) -> u64 {
+        self.0.steps.load(Relaxed)
     }
 
     /// Powers the machine on, kills its process if it has one, and starts a new one. When `main` ends or panics, the
@@ -182,6 +189,16 @@ impl Machine {
         self.disk().crash_in = Some((changes, crash));
     }
 
+    /// Returns true if the crash of [`Machine::crash_in`] is still to come.
+    pub fn awaits_crash(&self) -> bool {
+        self.disk().crash_in.is_some()
+    }
+
+    /// Takes back [`Machine::crash_in`].
+    pub fn cancel_crash(&self) {
+        self.disk().crash_in = None;
+    }
+
     /// Kills the process, and replaces the disk with an empty one.
     pub fn wipe_disk(&self) {
         self.kill();
@@ -243,6 +260,11 @@ impl Machine {
 
     pub(super) fn disk(&self) -> MutexGuard<'_, Disk> {
         self.0.disk.lock()
+    }
+
+    pub(super) fn note_step(&self, task: u64) {
+        self.0.steps.fetch_add(1, Relaxed);
+        self.note("step", task, &[]);
     }
 
     /// Adds an event to the trace.

@@ -207,7 +207,7 @@ impl<T> Future for Scheduled<T> {
             *future = None;
             return Poll::Pending;
         };
-        process.machine.note("step", *id, &[]);
+        process.machine.note_step(*id);
         let polled = catch_unwind(AssertUnwindSafe(|| running.as_mut().poll(&mut Context::from_waker(waker))));
         let delay = process.machine.timing().task;
         let not_before = core.now() + core.dice.lock().delay(delay);

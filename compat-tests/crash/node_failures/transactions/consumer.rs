@@ -5,12 +5,12 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
+use history::{View, Written};
 use kafka_protocol::messages::FetchRequest;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::fetch_response::PartitionData;
 
 use super::TOPIC;
-use super::history::{View, Written};
 use crate::crash::node_failures::metadata_client::MetadataClient;
 use crate::crash::node_failures::test_run::TestRun;
 use crate::raw::record::{self, StoredBatch};

@@ -4,13 +4,13 @@
 use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
+use history::{History, View, Written};
 use kafka_protocol::messages::CreateTopicsRequest;
 use kafka_protocol::messages::create_topics_request::{
     CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig,
 };
 
 use super::client::{Client, Receiver};
-use super::history::{History, View, Written};
 use super::{KEYS, TOPIC, consumer, wait_for_ends};
 use crate::crash::node_failures::metadata_client::MetadataClient;
 use crate::crash::node_failures::nodes::Nodes;

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use anyhow::{Result, bail};
+use history::{Outcome, Transaction, Written};
 use seed::Dice;
 
 use super::client::{Client, Receiver};
-use super::history::{Outcome, Transaction, Written};
 use super::{INPUT, PARTITIONS, TOPIC};
 use crate::crash::node_failures::test_run::TestRun;
 use crate::kit::stopwatch;

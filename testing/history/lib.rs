@@ -27,23 +27,29 @@ pub struct Transaction {
     pub records: BTreeMap<i32, u64>,
     /// Start and end offsets of the input that the transaction consumed. The transaction commits the end offset.
     pub consumed: Option<(i64, i64)>,
+    /// What the producer knows of its end.
     pub outcome: Outcome,
 }
 
 /// Identity of a record, stored as its value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Written {
+    /// Index of the producer.
     pub producer: usize,
+    /// Number of the transaction.
     pub transaction: u64,
     /// Index of the record among those that its transaction wrote to this partition.
     pub record: u64,
 }
 
 impl Written {
+    /// Returns the record's value.
     pub fn value(self) -> String {
         format!("{}:{}:{}", self.producer, self.transaction, self.record)
     }
 
+    /// Parses a record's value.
+    ///
     /// # Errors
     /// The value was not produced by [`Written::value`].
     pub fn read(value: &[u8]) -> Result<Self> {
@@ -59,16 +65,20 @@ impl Written {
 pub struct View {
     /// Name of the consumer.
     pub consumer: &'static str,
+    /// The partition's index.
     pub partition: i32,
     /// True if the consumer reads only committed records (`isolation.level=read_committed`).
     pub is_committed: bool,
+    /// The offsets and records, in the order in which they were read.
     pub records: Vec<(i64, Written)>,
 }
 
 /// The observations of all producers and consumers in a test.
 #[derive(Clone, Debug, Default)]
 pub struct History {
+    /// All transactions, those of each producer in order.
     pub transactions: Vec<Transaction>,
+    /// What each consumer has read: all partitions, at both isolation levels.
     pub views: Vec<View>,
     /// Final committed input offset of each consume-transform-produce producer.
     pub committed_offsets: BTreeMap<usize, i64>,

@@ -1,0 +1,30 @@
+//! `cargo x sim`: builds and runs the simulation of whole clusters, `src/sim`.
+
+pub mod planted;
+
+use std::path::Path;
+use std::process::Command;
+
+use anyhow::{Context, Result};
+use checks::{Tally, shell};
+
+use crate::artifacts::Build;
+
+/// With `--workspace`, the dependencies have the features that they have in the tests, and are not compiled again.
+const BUILD: [&str; 3] = ["--workspace", "--bin", "sim"];
+
+/// Builds the simulation, and runs it with `args`.
+pub fn build_and_run(args: &[&str]) -> Result<Tally> {
+    run(&Build::default().and(&BUILD)?, args)
+}
+
+pub fn run(build: &Build, args: &[&str]) -> Result<Tally> {
+    let program = build.program("sim").context("sim was not built")?;
+    Ok(Tally::one(shell::succeeds(command(program, args)?)?))
+}
+
+fn command(program: &Path, args: &[&str]) -> Result<Command> {
+    let mut command = shell::program(program, args)?;
+    command.env(seed::VARIABLE, seed::get().to_string());
+    Ok(command)
+}

@@ -1,0 +1,137 @@
+//! `cargo x planted`: checks that the simulation finds bugs. They are planted in a copy of the sources, each behind an
+//! environment variable, so one build serves for all.
+
+use std::path::{Path, PathBuf};
+
+use anyhow::{Result, ensure};
+use checks::{Tally, paths, shell};
+
+use super::{BUILD, command};
+
+const VARIABLE: &str = "OTTLA_PLANTED";
+
+struct Bug {
+    name: &'static str,
+    file: &'static str,
+    /// Code that occurs once in the file.
+    sound: &'static str,
+    /// What replaces it. `PLANTED` stands for a condition that is true if this bug is chosen.
+    broken: &'static str,
+}
+
+const BUGS: &[Bug] = &[
+    Bug {
+        name: "follower-skips-truncation",
+        file: "src/replicas/partition/following.rs",
+        sound: "Ok(self.log().truncate_to(offset, now).map(drop)?)",
+        broken: "if PLANTED { Ok(()) } else { Ok(self.log().truncate_to(offset, now).map(drop)?) }",
+    },
+    Bug {
+        name: "stable-before-marker-commits",
+        file: "src/replication/producers.rs",
+        sound: "let ended = self.unreplicated.keys().next();",
+        broken: "let ended = self.unreplicated.keys().next().filter(|_| !PLANTED);",
+    },
+    Bug {
+        name: "isr-grows-without-epoch-check",
+        file: "src/replication/leader/isr.rs",
+        sound: "progress.end() >= self.epoch_start;",
+        broken: "(PLANTED || progress.end() >= self.epoch_start);",
+    },
+    Bug {
+        name: "reply-before-commit",
+        file: "src/replication/leader/high_watermark.rs",
+        sound: "if self.high_watermark < end_offset {",
+        broken: "if self.high_watermark < end_offset && !PLANTED {",
+    },
+    Bug {
+        name: "vote-not-synced",
+        file: "src/quorum/files/quorum_state.rs",
+        sound: "host::fs::write_atomically(",
+        broken: "(if PLANTED { host::fs::replace } else { host::fs::write_atomically })(",
+    },
+    Bug {
+        name: "snapshot-forgets-batches",
+        file: "src/replication/producers/snapshot.rs",
+        sound: "entry.batches.splice(..0, earlier.batches);",
+        broken: "entry.batches.splice(..0, earlier.batches.into_iter().filter(|_| !PLANTED));",
+    },
+    Bug {
+        name: "marker-still-in-flight",
+        file: "src/broker/transactions/markers.rs",
+        sound: "attempt.unanswered.filter(|_| marker.transaction_version < 2)",
+        broken: "attempt.unanswered.filter(|_| marker.transaction_version < 2 && !PLANTED)",
+    },
+];
+
+#[derive(clap::Args)]
+pub struct Options {
+    /// Only these bugs
+    #[arg(value_parser = clap::builder::PossibleValuesParser::new(BUGS.iter().map(|bug| bug.name)))]
+    names: Vec<String>,
+    /// The number of seeds within which each must be found
+    #[arg(long, value_name = "N", default_value_t = 1_000)]
+    seeds: u64,
+}
+
+/// Returns the bugs that no longer fit the code.
+pub fn stale() -> Result<Vec<String>> {
+    let root = paths::checkout()?;
+    let fits =
+        |bug: &Bug| std::fs::read_to_string(root.join(bug.file)).is_ok_and(|it| it.matches(bug.sound).count() == 1);
+    let stale = BUGS.iter().filter(|bug| !fits(bug));
+    Ok(stale
+        .map(|bug| format!("{} must have `{}` once; or edit scripts/sim/planted.rs", bug.file, bug.sound))
+        .collect())
+}
+
+pub fn run(options: &Options) -> Result<Tally> {
+    let program = build()?;
+    let mut tally = Tally::default();
+    for bug in BUGS.iter().filter(|bug| options.names.is_empty() || options.names.iter().any(|it| it == bug.name)) {
+        println!("== {}", bug.name);
+        let mut search = command(&program, &["--seeds", &options.seeds.to_string(), "--shrink", "0"])?;
+        search.env(VARIABLE, bug.name);
+        let mut found = None;
+        shell::watched(search, |line| {
+            let seed = line.strip_prefix("replay: cargo x sim --seed ").and_then(|rest| rest.split(' ').next());
+            found = seed.map(str::to_owned).or(found.take());
+        })?;
+        let verdict = match &found {
+            None => Err("NOT FOUND"),
+            Some(seed) if shell::output(command(&program, &["--seed", seed, "--shrink", "0"])?).is_ok() => Ok("found"),
+            Some(_) => Err("FAILED: the seed also fails without the bug"),
+        };
+        println!("== {}: {}", bug.name, verdict.unwrap_or_else(|failure| failure));
+        tally += Tally::one(verdict.is_ok());
+    }
+    println!("{tally}");
+    Ok(tally)
+}
+
+/// Copies the sources to `target/planted`, plants all bugs there, and builds the simulation.
+fn build() -> Result<PathBuf> {
+    let stale = stale()?;
+    ensure!(stale.is_empty(), "{}", stale.join("\n"));
+    let (copy, target) = (paths::target()?.join("planted/sources"), paths::target()?.join("planted/target"));
+    for (path, mut text) in crate::tidy::files(|_| true)? {
+        for bug in BUGS.iter().filter(|bug| bug.file == path) {
+            let is_chosen = format!("std::env::var({VARIABLE:?}).is_ok_and(|it| it == {:?})", bug.name);
+            text = text.replace(bug.sound, &bug.broken.replace("PLANTED", &is_chosen));
+        }
+        write_if_changed(&copy.join(path), &text)?;
+    }
+    let mut cargo = shell::cargo(&["build", "--quiet"])?;
+    cargo.args(BUILD).arg("--target-dir").arg(&target).current_dir(copy);
+    ensure!(shell::succeeds(cargo)?, "the sources with the planted bugs do not compile");
+    Ok(target.join("debug/sim"))
+}
+
+/// Leaves an unchanged file alone, so that cargo does not compile it again.
+fn write_if_changed(path: &Path, text: &str) -> Result<()> {
+    if !std::fs::read_to_string(path).is_ok_and(|old| old == text) {
+        path.parent().map(std::fs::create_dir_all).transpose()?;
+        std::fs::write(path, text)?;
+    }
+    Ok(())
+}

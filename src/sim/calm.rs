@@ -1,0 +1,66 @@
+//! The end of a run. Without faults, the cluster must heal, every client must get on, and the history must be right.
+
+use std::sync::Arc;
+
+use crate::clients::{Clients, Phase};
+use crate::cluster::{Cluster, Violated};
+use crate::invariants::Replicas;
+use crate::plan::TOPIC;
+
+/// The time for each stage. It covers several of the longest timeouts, which are 30 seconds.
+const LIMIT_MS: u64 = 120_000;
+
+/// Returns the number of records in the history.
+pub fn run(cluster: &mut Cluster, clients: &Arc<Clients>) -> Result<usize, Violated> {
+    cluster.journal.tell("fault", format_args!("the calm begins"));
+    clients.enter(Phase::Calm);
+    cluster.wait("the cluster does not heal", LIMIT_MS, |it| node_that_is_down(it).or_else(|| short_isr(it)))?;
+    cluster.wait("a client is stuck", LIMIT_MS, |_| clients.stuck())?;
+    clients.enter(Phase::Ending);
+    cluster.wait("a client is stuck", LIMIT_MS, |_| clients.unfinished())?;
+    cluster.wait("the cluster does not settle", LIMIT_MS, unsettled)?;
+    clients.read_everything(cluster);
+    cluster.wait("a record cannot be read", LIMIT_MS, |_| clients.unfinished().or_else(|| clients.unread()))?;
+    cluster.wait("the cluster does not settle", LIMIT_MS, unsettled)?;
+    cluster.invariants.check_files(&cluster.nodes);
+    let records = clients.check_history(&cluster.invariants.metadata.newest());
+    cluster.verdict().map(|()| records)
+}
+
+pub fn node_that_is_down(cluster: &Cluster) -> Option<String> {
+    cluster.nodes.iter().find(|node| !node.serves()).map(|node| format!("node {} does not serve", node.id))
+}
+
+fn short_isr(cluster: &Cluster) -> Option<String> {
+    let image = cluster.invariants.metadata.newest();
+    image.topics().find_map(|topic| {
+        let mut partitions = topic.partitions.iter();
+        let (index, partition) = partitions.find(|(_, it)| it.isr.len() < it.replicas.len() || it.is_reassigning())?;
+        Some(format!("{}-{index} is {partition:?}", topic.name))
+    })
+}
+
+/// Names a node that lacks metadata, a replica that lacks records, or a transaction that is open.
+fn unsettled(cluster: &Cluster) -> Option<String> {
+    if let Some(obstacle) = node_that_is_down(cluster).or_else(|| short_isr(cluster)) {
+        return Some(obstacle);
+    }
+    let (image, end) = (cluster.invariants.metadata.newest(), cluster.invariants.metadata.end());
+    if let Some(node) = cluster.nodes.iter().find(|it| it.probe().is_none_or(|it| it.images.borrow().end.0 < end)) {
+        return Some(format!("node {} lacks the metadata up to {end}", node.id));
+    }
+    if image.topic(TOPIC).is_none() {
+        return Some(format!("the topic {TOPIC} is gone"));
+    }
+    for topic in image.topics() {
+        for (index, partition) in &topic.partitions {
+            let nodes = partition.replicas.iter().map(|id| &cluster.nodes[id.0 as usize - 1]);
+            let states: Vec<_> = nodes.map(|node| Replicas::state(node, (topic.id, index.0))).collect();
+            let end = states.iter().flatten().map(|state| state.end).max();
+            if !states.iter().all(|state| state.is_some_and(|state| Some(state.stable) == end)) {
+                return Some(format!("{}-{index} on {:?} is {states:?}", topic.name, partition.replicas));
+            }
+        }
+    }
+    None
+}

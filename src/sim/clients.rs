@@ -1,0 +1,276 @@
+//! The clients of a run, and what they have seen. They pipeline and retry as real clients do, and never give up.
+
+mod admin;
+mod classic_member;
+mod consumer;
+mod consumer_member;
+mod group;
+mod producer;
+mod session;
+mod share_member;
+mod transactional;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use history::{History, View};
+use host::simulation::Machine;
+use metadata::Image;
+use parking_lot::Mutex;
+use seed::Dice;
+use tokio::sync::Notify;
+
+use self::session::Session;
+use crate::cluster::Cluster;
+use crate::dice::Draw;
+use crate::invariants::commits::Commits;
+use crate::journal::Journal;
+use crate::plan::{Shape, TOPIC};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Role {
+    IdempotentProducer,
+    /// With version 2 of KIP-890, each transaction has an epoch of its own.
+    TransactionalProducer {
+        version: u8,
+    },
+    /// Reads all partitions at both isolation levels.
+    Consumer,
+    ClassicMember,
+    ConsumerMember,
+    ShareMember,
+    Administrator,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Phase {
+    Storm,
+    /// There are no more faults. Members stay in their groups, and administrators stop.
+    Calm,
+    /// Only those who read go on.
+    Ending,
+}
+
+pub struct Clients {
+    journal: Arc<Journal>,
+    commits: Arc<Mutex<Commits>>,
+    shape: Shape,
+    phase: Mutex<Phase>,
+    wake: Notify,
+    tasks: Mutex<BTreeMap<String, Status>>,
+    history: Mutex<History>,
+    /// The position of each of the history's views.
+    positions: Mutex<Vec<i64>>,
+    groups: Mutex<BTreeMap<&'static str, group::Record>>,
+    /// `None` without members.
+    share_group: Mutex<Option<share_member::Record>>,
+    topics: Mutex<admin::Topics>,
+}
+
+#[derive(Default)]
+struct Status {
+    /// True if the task has completed a piece of its work since the calm began.
+    has_got_on: bool,
+    /// True for a task that reads until the run ends.
+    is_endless: bool,
+    last_failure: String,
+}
+
+/// One task of a client.
+struct Client {
+    all: Arc<Clients>,
+    name: String,
+    dice: Dice,
+    session: Session,
+}
+
+impl Role {
+    pub fn draw_all(dice: &mut Dice, shape: &Shape) -> Vec<Self> {
+        let mut roles = vec![Self::IdempotentProducer, Self::Consumer];
+        roles.extend(vec![Self::IdempotentProducer; dice.index(shape.partitions as usize)]);
+        for _ in 0..dice.below(3) {
+            roles.push(Self::TransactionalProducer { version: dice.pick(&[1, 2]) });
+        }
+        for member in [Self::ClassicMember, Self::ConsumerMember, Self::ShareMember] {
+            roles.extend(vec![member; dice.pick(&[0, 0, 0, 0, 2, 3])]);
+        }
+        roles.extend(dice.one_in(2).then_some(Self::Administrator));
+        roles
+    }
+}
+
+impl Clients {
+    pub fn new(cluster: &Cluster) -> Arc<Self> {
+        Arc::new(Self {
+            journal: cluster.journal.clone(),
+            commits: cluster.invariants.commits.clone(),
+            shape: cluster.shape.clone(),
+            phase: Mutex::new(Phase::Storm),
+            wake: Notify::new(),
+            tasks: Mutex::default(),
+            history: Mutex::default(),
+            positions: Mutex::default(),
+            groups: Mutex::default(),
+            share_group: Mutex::default(),
+            topics: Mutex::default(),
+        })
+    }
+
+    /// Starts to create the topic, and to configure the groups.
+    pub fn set_up(self: &Arc<Self>, cluster: &mut Cluster) {
+        self.spawn(&cluster.add_client_machine("setup"), "setup".to_owned(), 0, admin::set_up);
+    }
+
+    /// Starts a client on a machine of its own. `number` is its number in the plan.
+    pub fn start(self: &Arc<Self>, cluster: &mut Cluster, number: usize, role: Role, seed: u64) {
+        let name = format!("client{number}");
+        let machine = &cluster.add_client_machine(&name);
+        match role {
+            Role::IdempotentProducer => self.spawn(machine, name, seed, |client| producer::run(client, number)),
+            Role::TransactionalProducer { version } => {
+                self.spawn(machine, name, seed, |client| transactional::run(client, number, version));
+            }
+            Role::Consumer => self.start_consumer(machine, "a running consumer", seed),
+            Role::ClassicMember => self.spawn(machine, name, seed, classic_member::run),
+            Role::ConsumerMember => self.spawn(machine, name, seed, consumer_member::run),
+            Role::ShareMember => self.spawn(machine, name, seed, share_member::run),
+            Role::Administrator => self.spawn(machine, name, seed, admin::run),
+        }
+    }
+
+    /// Starts to read all partitions from their start, and the committed offsets of all groups.
+    pub fn read_everything(self: &Arc<Self>, cluster: &mut Cluster) {
+        let machine = &cluster.add_client_machine("auditor");
+        self.start_consumer(machine, "a new consumer", 0);
+        self.spawn(machine, "auditor".to_owned(), 0, |mut client| async move {
+            transactional::read_offsets(&mut client).await;
+            group::check_offsets(&mut client).await;
+        });
+    }
+
+    fn start_consumer(self: &Arc<Self>, machine: &Machine, consumer: &'static str, seed: u64) {
+        let mut dice = Dice::new(seed);
+        for (partition, is_committed) in (0..self.shape.partitions).flat_map(|it| [(it, false), (it, true)]) {
+            self.history.lock().views.push(View::new(consumer, partition, is_committed));
+            self.positions.lock().push(0);
+            let view = self.positions.lock().len() - 1;
+            let name = format!("{}.{view}", machine.name());
+            self.spawn(machine, name, dice.next_u64(), |client| consumer::run(client, view));
+        }
+    }
+
+    fn spawn<F>(self: &Arc<Self>, machine: &Machine, name: String, seed: u64, run: impl FnOnce(Client) -> F)
+    where
+        F: Future<Output = ()> + Send + 'static,
+    {
+        self.tasks.lock().insert(name.clone(), Status::default());
+        let (all, mut dice) = (self.clone(), Dice::new(seed));
+        let session = Session::new(dice.pick(&[1_000, 3_000, 10_000]));
+        let work = run(Client { all: all.clone(), name: name.clone(), dice, session });
+        machine.spawn(async move {
+            work.await;
+            all.tasks.lock().remove(&name);
+        });
+    }
+
+    pub fn enter(&self, phase: Phase) {
+        *self.phase.lock() = phase;
+        self.wake();
+    }
+
+    /// Ends the pauses of all clients.
+    pub fn wake(&self) {
+        self.wake.notify_waiters();
+    }
+
+    /// Names a task that has not got on in the calm, or a group that has not shared out its partitions.
+    pub fn stuck(&self) -> Option<String> {
+        let unbalanced =
+            || self.groups.lock().iter().find_map(|(id, group)| group.unbalanced(id, self.shape.partitions));
+        self.task_that(|status| !status.has_got_on).or_else(unbalanced)
+    }
+
+    /// Names a task that has an end, and has not reached it.
+    pub fn unfinished(&self) -> Option<String> {
+        self.task_that(|status| !status.is_endless)
+    }
+
+    fn task_that(&self, is_wanted: impl Fn(&Status) -> bool) -> Option<String> {
+        let tasks = self.tasks.lock();
+        let (name, status) = tasks.iter().find(|(_, status)| is_wanted(status))?;
+        Some(format!("{name}; its last failure: {}", status.last_failure))
+    }
+
+    /// Names a committed record that a consumer or the share group has not got.
+    pub fn unread(&self) -> Option<String> {
+        let history = self.history.lock();
+        for (View { consumer, partition, .. }, position) in history.views.iter().zip(&*self.positions.lock()) {
+            let end = self.commits.lock().named(TOPIC, *partition).map_or(0, |committed| committed.end());
+            if *position < end {
+                return Some(format!("{consumer} is at {position} of {end} in {TOPIC}-{partition}"));
+            }
+        }
+        self.share_group.lock().as_ref()?.undelivered(&history.views)
+    }
+
+    /// Checks what was read against what was written, and returns the number of records.
+    pub fn check_history(&self, image: &Image) -> usize {
+        let history = self.history.lock();
+        let faults = history.faults();
+        if let Some(first) = faults.first() {
+            self.journal.violate("the history is wrong", format!("{first} (1 of {} faults)", faults.len()));
+        }
+        self.topics.lock().check(image, &self.journal);
+        let read_last = history.views.iter().rev().take(2 * self.shape.partitions as usize);
+        read_last.filter(|view| !view.is_committed).map(|view| view.records.len()).sum()
+    }
+}
+
+impl Client {
+    fn phase(&self) -> Phase {
+        *self.all.phase.lock()
+    }
+
+    fn with_status(&self, change: impl FnOnce(&mut Status)) {
+        if let Some(status) = self.all.tasks.lock().get_mut(&self.name) {
+            change(status);
+        }
+    }
+
+    /// Notes that a piece of work is complete.
+    fn got_on(&self) {
+        let is_calm = self.phase() >= Phase::Calm;
+        self.with_status(|status| status.has_got_on |= is_calm);
+    }
+
+    fn tell(&self, what: std::fmt::Arguments<'_>) {
+        self.all.journal.tell(&self.name, what);
+    }
+
+    fn violate(&self, kind: &'static str, witness: String) {
+        self.all.journal.violate(kind, format!("{}: {witness}", self.name));
+    }
+
+    /// Reports an error code that a correct client must not get.
+    fn unexpected(&self, api: &str, code: i16) {
+        self.violate("a client gets an unexpected error", format!("{api} returns {}", client::error::name(code)));
+    }
+
+    /// Waits for up to `longest_ms`, or until shortly before the next fault.
+    async fn pause(&mut self, longest_ms: u64) {
+        let time = Duration::from_millis(self.dice.within(1..=longest_ms));
+        let _ = host::task::timeout(time, self.all.wake.notified()).await;
+    }
+
+    fn any_partition(&mut self) -> i32 {
+        self.dice.below(self.all.shape.partitions as u64) as i32
+    }
+
+    /// Returns true if `node` is the newest leader of a partition. No real client can know this. A deposed leader may
+    /// answer a read from its old state, so only the answers of the newest one are judged.
+    fn is_newest_leader(&self, node: i32, topic: &str, partition: i32) -> bool {
+        let commits = self.all.commits.lock();
+        commits.named(topic, partition).and_then(|it| it.leader()).is_some_and(|(_, leader)| leader == node)
+    }
+}

@@ -1,0 +1,159 @@
+//! An administrator who creates and deletes topics, moves replicas and leaders, and changes the voters.
+
+use std::collections::BTreeMap;
+
+use client::protocol::{string, topic_name};
+use kafka_protocol::messages::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
+use kafka_protocol::messages::alter_replica_log_dirs_request::{AlterReplicaLogDir, AlterReplicaLogDirTopic};
+use kafka_protocol::messages::create_topics_request::CreatableTopic;
+use kafka_protocol::messages::delete_topics_request::DeleteTopicState;
+use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
+use kafka_protocol::messages::{
+    AlterPartitionReassignmentsRequest, AlterReplicaLogDirsRequest, BrokerId, CreateTopicsRequest, DeleteTopicsRequest,
+    ElectLeadersRequest, IncrementalAlterConfigsRequest,
+};
+use metadata::Image;
+use model::{NodeId, TopicId, Uuid};
+use wire::messages::add_raft_voter::{AddRaftVoterRequest, Listener};
+use wire::messages::remove_raft_voter::RemoveRaftVoterRequest;
+
+use super::session::{To, first_error};
+use super::{Client, Phase, share_member};
+use crate::dice::Draw;
+use crate::journal::Journal;
+use crate::node::{CLUSTER_ID, CONTROLLER_PORT, directory_of, host_of};
+use crate::plan::{INTERNAL_PARTITIONS, TOPIC};
+
+const TIMEOUT_MS: i32 = 5_000;
+/// The `ConfigResource.Type` of a group.
+const GROUP_RESOURCE: i8 = 32;
+
+/// For each topic whose creation or deletion has succeeded, whether it must exist.
+#[derive(Default)]
+pub struct Topics(BTreeMap<TopicId, bool>);
+
+impl Topics {
+    pub fn check(&self, image: &Image, journal: &Journal) {
+        for (id, must_exist) in
+            self.0.iter().filter(|(id, must_exist)| image.topic_by_id(**id).is_some() != **must_exist)
+        {
+            let change = if *must_exist { "creation" } else { "deletion" };
+            journal.violate("an acknowledged change of the metadata is lost", format!("the {change} of topic {id}"));
+        }
+    }
+}
+
+pub async fn set_up(mut client: Client) {
+    let partitions = client.all.shape.partitions;
+    client.session.timeout_ms = 10_000;
+    let config = AlterableConfig::default().with_name(string("share.auto.offset.reset"));
+    let resource = AlterConfigsResource::default()
+        .with_resource_type(GROUP_RESOURCE)
+        .with_resource_name(string(share_member::GROUP))
+        .with_configs(vec![config.with_value(Some(string("earliest")))]);
+    let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
+    let reply = client.call(&To::AnyBroker, 1, &request, |it| first_error(it.responses.iter().map(|it| it.error_code)));
+    let code = first_error([reply.await.code, create(&mut client, TOPIC, partitions).await.err().unwrap_or(0)]);
+    if code != 0 {
+        client.unexpected("the setup", code);
+    }
+}
+
+/// Changes the cluster until the storm ends. The controller may refuse a change, such as one with a fenced broker.
+pub async fn run(mut client: Client) {
+    client.session.timeout_ms += TIMEOUT_MS as u64;
+    let shape = client.all.shape.clone();
+    for number in 0.. {
+        client.pause(6_000).await;
+        if client.phase() > Phase::Storm {
+            break;
+        }
+        match client.dice.below(6) {
+            0 => create_and_delete(&mut client, &format!("scratch{number}")).await,
+            1 => elect_preferred_leaders(&mut client).await,
+            2 | 3 if shape.log_dirs.len() > 1 => move_to_log_dir(&mut client).await,
+            4 if shape.has_dynamic_quorum && shape.controllers.len() > 1 => remove_and_add_voter(&mut client).await,
+            _ => reassign(&mut client).await,
+        }
+    }
+}
+
+async fn create(client: &mut Client, name: &str, partitions: i32) -> Result<TopicId, i16> {
+    let topic = CreatableTopic::default().with_name(topic_name(name)).with_num_partitions(partitions);
+    let topics = vec![topic.with_replication_factor(3)];
+    let request = CreateTopicsRequest::default().with_topics(topics).with_timeout_ms(TIMEOUT_MS);
+    let reply =
+        client.call(&To::AnyBroker, 7, &request, |it| first_error(it.topics.iter().map(|it| it.error_code))).await;
+    client.tell(format_args!("creates {name}: {}", client::error::name(reply.code)));
+    let id = Uuid(reply.response.topics.first().filter(|_| reply.code == 0).ok_or(reply.code)?.topic_id);
+    client.all.topics.lock().0.insert(id, true);
+    Ok(id)
+}
+
+async fn create_and_delete(client: &mut Client, name: &str) {
+    let Ok(id) = create(client, name, 1).await else { return };
+    if client.dice.one_in(3) {
+        return;
+    }
+    client.pause(3_000).await;
+    client.all.topics.lock().0.remove(&id);
+    let topics = vec![DeleteTopicState::default().with_name(None).with_topic_id(id.0)];
+    let request = DeleteTopicsRequest::default().with_topics(topics).with_timeout_ms(TIMEOUT_MS);
+    let reply =
+        client.attempt(&To::AnyBroker, 6, &request, |it| first_error(it.responses.iter().map(|it| it.error_code)));
+    if reply.await.is_some_and(|reply| reply.code == 0) {
+        client.tell(format_args!("has deleted {name}"));
+        client.all.topics.lock().0.insert(id, false);
+    }
+}
+
+fn any_partition(client: &mut Client) -> (&'static str, i32) {
+    if client.dice.one_in(3) {
+        let topic = client.dice.pick(&["__consumer_offsets", "__transaction_state"]);
+        return (topic, client.dice.below(INTERNAL_PARTITIONS as u64) as i32);
+    }
+    (TOPIC, client.any_partition())
+}
+
+async fn reassign(client: &mut Client) {
+    let (topic, index) = any_partition(client);
+    let replicas = client.dice.some(3, &client.all.shape.brokers);
+    client.tell(format_args!("moves {topic}-{index} to {replicas:?}"));
+    let replicas = Some(replicas.into_iter().map(BrokerId).collect());
+    let partition = ReassignablePartition::default().with_partition_index(index).with_replicas(replicas);
+    let topic = ReassignableTopic::default().with_name(topic_name(topic)).with_partitions(vec![partition]);
+    let request = AlterPartitionReassignmentsRequest::default().with_timeout_ms(TIMEOUT_MS).with_topics(vec![topic]);
+    client.attempt(&To::AnyBroker, 0, &request, |it| it.error_code).await;
+}
+
+async fn elect_preferred_leaders(client: &mut Client) {
+    client.tell(format_args!("elects the preferred leaders"));
+    let request = ElectLeadersRequest::default().with_topic_partitions(None).with_timeout_ms(TIMEOUT_MS);
+    client.attempt(&To::AnyBroker, 2, &request, |it| it.error_code).await;
+}
+
+async fn move_to_log_dir(client: &mut Client) {
+    let (topic, index) = any_partition(client);
+    let (node, dir) = (client.dice.pick(&client.all.shape.brokers), client.dice.pick(&client.all.shape.log_dirs));
+    client.tell(format_args!("moves {topic}-{index} to {dir} on node {node}"));
+    let topic = AlterReplicaLogDirTopic::default().with_name(topic_name(topic)).with_partitions(vec![index]);
+    let dir = AlterReplicaLogDir::default().with_path(string(dir)).with_topics(vec![topic]);
+    client.ask(node, 2, &AlterReplicaLogDirsRequest::default().with_dirs(vec![dir])).await;
+}
+
+async fn remove_and_add_voter(client: &mut Client) {
+    let id = client.dice.pick(&client.all.shape.controllers);
+    let (cluster_id, voter_id, voter_directory_id) = (Some(CLUSTER_ID.to_owned()), NodeId(id), directory_of(id));
+    let remove =
+        RemoveRaftVoterRequest { cluster_id: cluster_id.clone(), voter_id, voter_directory_id, ..Default::default() };
+    let code = client.attempt(&To::AnyBroker, 0, &remove, |it| it.error_code).await.map(|reply| reply.code);
+    client.tell(format_args!("removes voter {id}: {:?}", code.map(client::error::name)));
+    client.pause(3_000).await;
+    let listener =
+        Listener { name: "CONTROLLER".to_owned(), host: host_of(id), port: CONTROLLER_PORT, ..Default::default() };
+    let (timeout_ms, listeners) = (TIMEOUT_MS, vec![listener]);
+    let add =
+        AddRaftVoterRequest { cluster_id, timeout_ms, voter_id, voter_directory_id, listeners, ..Default::default() };
+    let code = client.call(&To::AnyBroker, 0, &add, |it| it.error_code).await.code;
+    client.tell(format_args!("adds voter {id}: {}", client::error::name(code)));
+}

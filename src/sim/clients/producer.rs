@@ -1,0 +1,171 @@
+//! An idempotent producer with up to five batches in flight.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use bytes::Bytes;
+use client::protocol::{string, topic_name};
+use history::{Outcome, Transaction, Written};
+use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
+use kafka_protocol::messages::{InitProducerIdRequest, ProduceRequest, TransactionalId};
+use kafka_protocol::protocol::Request;
+use model::batch::{Batch, BatchBuilder, BatchSettings};
+use model::{ErrorCode, ProducerEpoch, ProducerId, Sequence};
+
+use super::session::{To, is, is_retriable};
+use super::{Client, Phase};
+use crate::dice::Draw;
+use crate::plan::TOPIC;
+use crate::rare::Rare;
+
+/// `max.in.flight.requests.per.connection`.
+pub const MAX_IN_FLIGHT: u64 = 5;
+
+/// A producer id in one epoch.
+pub struct Producer {
+    pub transactional_id: Option<TransactionalId>,
+    pub id: i64,
+    pub epoch: i16,
+    /// The version of Produce.
+    version: i16,
+    /// The next sequence number of each partition.
+    sequences: BTreeMap<i32, i32>,
+}
+
+/// A batch that is not acknowledged yet.
+pub struct Unsent {
+    bytes: Bytes,
+    crc: u32,
+    sequence: i32,
+    attempts: u32,
+}
+
+/// Writes until the run ends. In the history, each batch is a transaction of its own.
+pub async fn run(mut client: Client, index: usize) {
+    let request = InitProducerIdRequest::default().with_transactional_id(None);
+    let reply = client.call(&To::AnyBroker, 4, &request, |it| it.error_code).await;
+    if reply.code != 0 {
+        return client.unexpected("InitProducerId", reply.code);
+    }
+    let mut producer = Producer::new(None, reply.response.producer_id.0, reply.response.producer_epoch, 12);
+    let mut number = 0;
+    while client.phase() < Phase::Ending {
+        let (partition, mut batches) = (client.any_partition(), VecDeque::new());
+        for _ in 0..client.dice.within(1..=MAX_IN_FLIGHT) {
+            let count = client.dice.within(1..=3);
+            let records = (0..count).map(|record| Written { producer: index, transaction: number, record });
+            batches.push_back(producer.batch(partition, records));
+            // The history is checked only after every batch has been acknowledged.
+            let (records, outcome) = (BTreeMap::from([(partition, count)]), Outcome::Committed);
+            let transaction = Transaction { producer: index, number, records, consumed: None, outcome };
+            client.all.history.lock().transactions.push(transaction);
+            number += 1;
+        }
+        if let Err(code) = producer.deliver(&mut client, partition, batches).await {
+            return client.unexpected("Produce", code);
+        }
+        client.got_on();
+        client.pause(3_000).await;
+    }
+}
+
+impl Producer {
+    pub fn new(transactional_id: Option<&str>, id: i64, epoch: i16, version: i16) -> Self {
+        let transactional_id = transactional_id.map(|id| TransactionalId(string(id)));
+        Self { transactional_id, id, epoch, version, sequences: BTreeMap::new() }
+    }
+
+    /// Takes the producer id and epoch of the next transaction (KIP-890).
+    pub fn renew(&mut self, id: i64, epoch: i16) {
+        (self.id, self.epoch) = (id, epoch);
+        self.sequences.clear();
+    }
+
+    pub fn batch(&mut self, partition: i32, records: impl Iterator<Item = Written>) -> Unsent {
+        let next = self.sequences.entry(partition).or_default();
+        let sequence = *next;
+        let mut builder = BatchBuilder::new(BatchSettings {
+            producer_id: ProducerId(self.id),
+            producer_epoch: ProducerEpoch(self.epoch),
+            base_sequence: Sequence(sequence),
+            is_transactional: self.transactional_id.is_some(),
+            ..BatchSettings::default()
+        });
+        records.for_each(|record| builder.append(None, Some(record.value().as_bytes()), &[], host::clock::now()));
+        *next += builder.count();
+        let bytes = builder.build().expect("the batch has records");
+        let crc = Batch::first(&bytes).expect("the batch is whole").crc();
+        Unsent { bytes, crc, sequence, attempts: 0 }
+    }
+
+    /// Sends batches to one partition, all at once, until each is acknowledged. Fails with an error that is final.
+    pub async fn deliver(&self, client: &mut Client, partition: i32, mut batches: VecDeque<Unsent>) -> Result<(), i16> {
+        let to = To::Leader(partition);
+        while let Some(oldest) = batches.front() {
+            // A broker that does not know a producer takes any sequence number, so the first batch goes alone.
+            let in_flight = if oldest.sequence == 0 { 1 } else { batches.len() };
+            let node = client.route(&to).await.node;
+            if in_flight > 1 && batches[1].attempts > 0 {
+                client.all.journal.count(Rare::RetryOfPipeline);
+            }
+            match self.exchange(client, node, partition, &mut batches, in_flight).await {
+                Some(0) => client.succeeded(),
+                // A deposed leader may lack the batches before this one. The newest one must take it in the end.
+                Some(code) if !is_retriable(code) && !is(code, &[ErrorCode::OutOfOrderSequenceNumber]) => {
+                    return Err(code);
+                }
+                failure => client.back_off(&to, ProduceRequest::KEY, node, failure).await,
+            }
+        }
+        Ok(())
+    }
+
+    /// Sends the first batches, and removes them up to the first that fails. Returns its error code.
+    async fn exchange(
+        &self,
+        client: &mut Client,
+        node: i32,
+        partition: i32,
+        batches: &mut VecDeque<Unsent>,
+        in_flight: usize,
+    ) -> Option<i16> {
+        let committed_end = client.all.commits.lock().named(TOPIC, partition).map_or(0, |it| it.end());
+        for batch in batches.iter_mut().take(in_flight) {
+            let data = PartitionProduceData::default().with_index(partition).with_records(Some(batch.bytes.clone()));
+            let topic = TopicProduceData::default().with_name(topic_name(TOPIC)).with_partition_data(vec![data]);
+            let request = ProduceRequest::default()
+                .with_transactional_id(self.transactional_id.clone())
+                .with_acks(-1)
+                .with_timeout_ms(client.session.timeout_ms as i32 / 2)
+                .with_topic_data(vec![topic]);
+            client.send(node, self.version, &request).await?;
+            batch.attempts += 1;
+        }
+        let mut failure = 0;
+        for _ in 0..in_flight {
+            let mut response = client.receive::<ProduceRequest>(node, self.version).await?;
+            let result = response.responses.pop().and_then(|mut topic| topic.partition_responses.pop());
+            let result = result.expect("a response has the partition of its request");
+            if failure == 0 {
+                failure = result.error_code;
+            }
+            if let Some(batch) = batches.pop_front_if(|_| failure == 0) {
+                acknowledged(client, node, partition, result.base_offset, &batch);
+                if result.base_offset < committed_end {
+                    client.all.journal.count(Rare::RetryOfCommitted);
+                }
+            }
+        }
+        Some(failure)
+    }
+}
+
+fn acknowledged(client: &Client, node: i32, partition: i32, offset: i64, batch: &Unsent) {
+    let what =
+        format!("node {node} acknowledges sequence {} at offset {offset} of {TOPIC}-{partition}", batch.sequence);
+    client.tell(format_args!("{what}"));
+    match client.all.commits.lock().named(TOPIC, partition).and_then(|it| it.crc_at(offset)) {
+        Some(crc) if crc == batch.crc => {}
+        Some(_) => client.violate("a batch is acknowledged at the offset of another", what),
+        None => client.violate("a batch is acknowledged before its commit", what),
+    }
+}

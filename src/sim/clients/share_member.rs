@@ -1,0 +1,142 @@
+//! A member of a share group (KIP-932). Each of its share sessions has one fetch.
+
+use std::collections::BTreeSet;
+
+use history::View;
+use kafka_protocol::protocol::Request;
+use model::{ErrorCode, PartitionIndex};
+use wire::messages::share_acknowledge::{
+    AcknowledgePartition, AcknowledgeTopic, AcknowledgementBatch, ShareAcknowledgeRequest,
+};
+use wire::messages::share_fetch::{AcquiredRecords, FetchPartition, FetchTopic, ShareFetchRequest};
+use wire::messages::share_group_heartbeat::ShareGroupHeartbeatRequest;
+
+use super::session::{Route, To, first_error, is};
+use super::{Client, Phase};
+use crate::dice::Draw;
+use crate::plan::TOPIC;
+use crate::rare::Rare;
+
+pub const GROUP: &str = "share";
+/// The session epoch of the request that ends a session.
+const FINAL_EPOCH: i32 = -1;
+const ACCEPT: i8 = 1;
+const RELEASE: i8 = 2;
+
+/// What the members have seen, as partitions and offsets.
+#[derive(Default)]
+pub struct Record {
+    delivered: BTreeSet<(i32, i64)>,
+    /// The records whose acceptance the leader has confirmed.
+    accepted: BTreeSet<(i32, i64)>,
+}
+
+impl Record {
+    /// Names a record that a consumer has read, and that no member has got.
+    pub fn undelivered(&self, views: &[View]) -> Option<String> {
+        let mut records =
+            views.iter().flat_map(|view| view.records.iter().map(|(offset, _)| (view.partition, *offset)));
+        let (partition, offset) = records.find(|record| !self.delivered.contains(record))?;
+        Some(format!("the share group has not delivered offset {offset} of {TOPIC}-{partition}"))
+    }
+}
+
+fn with_record<T>(client: &Client, change: impl FnOnce(&mut Record) -> T) -> T {
+    change(client.all.share_group.lock().get_or_insert_default())
+}
+
+pub async fn run(mut client: Client) {
+    client.with_status(|status| status.is_endless = true);
+    with_record(&client, |_| ());
+    let mut heartbeat = ShareGroupHeartbeatRequest {
+        group_id: GROUP.to_owned(),
+        member_id: host::random::uuid().to_string(),
+        subscribed_topic_names: Some(vec![TOPIC.into()]),
+        ..Default::default()
+    };
+    let (to, mut partitions) = (To::Group(GROUP.to_owned()), Vec::new());
+    loop {
+        let response = client.call(&to, 1, &heartbeat, |it| it.error_code).await.response;
+        let expelled = [ErrorCode::UnknownMemberId, ErrorCode::FencedMemberEpoch, ErrorCode::GroupIdNotFound];
+        if is(response.error_code, &expelled) {
+            client.all.journal.count(Rare::MemberFenced);
+            heartbeat.member_epoch = 0;
+            continue;
+        } else if response.error_code != 0 {
+            return client.unexpected("ShareGroupHeartbeat", response.error_code);
+        }
+        heartbeat.member_epoch = response.member_epoch;
+        if let Some(assignment) = response.assignment {
+            partitions = assignment.topic_partitions.into_iter().flat_map(|it| it.partitions).collect();
+        }
+        for PartitionIndex(partition) in partitions.clone() {
+            let leader = To::Leader(partition);
+            let route = client.route(&leader).await;
+            match consume(&mut client, &heartbeat.member_id, route, partition).await {
+                Some(0) => client.got_on(),
+                failure => client.back_off(&leader, ShareFetchRequest::KEY, route.node, failure).await,
+            }
+        }
+        let longest_ms = if client.phase() == Phase::Storm { 3_000 } else { 500 };
+        client.pause(longest_ms).await;
+    }
+}
+
+/// Fetches records and acknowledges them. Returns the first error code, or `None` if a response is lost.
+async fn consume(client: &mut Client, member: &str, route: Route, partition: i32) -> Option<i16> {
+    let partition_index = PartitionIndex(partition);
+    let partitions = vec![FetchPartition { partition_index, ..Default::default() }];
+    let request = ShareFetchRequest {
+        group_id: Some(GROUP.to_owned()),
+        member_id: Some(member.to_owned()),
+        max_wait_ms: 100,
+        min_bytes: 1,
+        max_records: 50,
+        batch_size: 50,
+        topics: vec![FetchTopic { topic_id: route.topic, partitions, ..Default::default() }],
+        ..Default::default()
+    };
+    let is_judged = client.is_newest_leader(route.node, TOPIC, partition);
+    let accepted_before = with_record(client, |record| record.accepted.clone());
+    let mut response = client.ask(route.node, 1, &request).await?;
+    let data = response.responses.pop().and_then(|mut topic| topic.partitions.pop()).unwrap_or_default();
+    let code = first_error([response.error_code, data.error_code]);
+    if code != 0 || data.acquired_records.is_empty() {
+        client.forget_route(&To::Leader(partition));
+        return Some(code);
+    }
+    let (mut acknowledgement_batches, mut accepted) = (Vec::new(), Vec::new());
+    for AcquiredRecords { first_offset, last_offset, delivery_count, .. } in data.acquired_records {
+        let what = format!("{first_offset} to {last_offset} of {TOPIC}-{partition} from node {}", route.node);
+        client.tell(format_args!("acquires {what}, delivery {delivery_count}"));
+        let records = (first_offset.0..=last_offset.0).map(|offset| (partition, offset));
+        if is_judged && records.clone().any(|record| accepted_before.contains(&record)) {
+            client.violate("an accepted record is delivered again", what);
+        }
+        if delivery_count > 1 {
+            client.all.journal.count(Rare::Redelivery);
+        }
+        with_record(client, |record| record.delivered.extend(records.clone()));
+        let verdict = if delivery_count == 1 && client.dice.one_in(6) { RELEASE } else { ACCEPT };
+        accepted.extend(records.filter(|_| verdict == ACCEPT));
+        let acknowledge_types = vec![verdict];
+        let batch = AcknowledgementBatch { first_offset, last_offset, acknowledge_types, ..Default::default() };
+        acknowledgement_batches.push(batch);
+    }
+    let partitions = vec![AcknowledgePartition { partition_index, acknowledgement_batches, ..Default::default() }];
+    let request = ShareAcknowledgeRequest {
+        group_id: request.group_id,
+        member_id: request.member_id,
+        share_session_epoch: FINAL_EPOCH,
+        topics: vec![AcknowledgeTopic { topic_id: route.topic, partitions, ..Default::default() }],
+        ..Default::default()
+    };
+    let response = client.ask(route.node, 1, &request).await?;
+    let results = response.responses.iter().flat_map(|topic| &topic.partitions);
+    let code = first_error(results.map(|it| it.error_code).chain([response.error_code]));
+    if code == 0 {
+        client.tell(format_args!("node {} confirms the acknowledgements for {TOPIC}-{partition}", route.node));
+        with_record(client, |record| record.accepted.extend(accepted));
+    }
+    Some(code)
+}

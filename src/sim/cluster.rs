@@ -1,0 +1,138 @@
+//! The nodes of a run, with the invariants that are checked while time passes.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use host::simulation::{Delay, DiskFaults, Machine, World};
+use model::{NodeId, PartitionIndex};
+use seed::Dice;
+
+use crate::dice::Draw;
+use crate::faults::Victim;
+use crate::invariants::Invariants;
+use crate::journal::Journal;
+use crate::node::Node;
+use crate::plan::{Crashes, Shape};
+
+/// How often the supervisor looks at the nodes, and a condition is tested.
+const TICK_MS: u64 = 100;
+
+pub struct Cluster {
+    pub shape: Shape,
+    /// By id, from 1.
+    pub nodes: Vec<Node>,
+    pub client_machines: Vec<Machine>,
+    pub invariants: Invariants,
+    pub journal: Arc<Journal>,
+    /// The node that has crashed last, until it is in sync again.
+    recovering: Option<i32>,
+    pub world: World,
+}
+
+/// The run has ended with a violation, which its journal has.
+pub struct Violated;
+
+impl Cluster {
+    pub fn new(seed: u64, shape: Shape, journal: Arc<Journal>) -> Self {
+        let world = World::new(seed);
+        let nodes = shape.nodes().into_iter().map(|id| Node::new(&world, id, &shape, journal.clone())).collect();
+        let invariants = Invariants::new(journal.clone());
+        let cluster = Self { shape, nodes, client_machines: Vec::new(), invariants, journal, recovering: None, world };
+        cluster.nodes.iter().for_each(|node| node.machine.set_disk_faults(cluster.sound_disk()));
+        cluster
+    }
+
+    pub fn node(&mut self, id: i32) -> &mut Node {
+        &mut self.nodes[id as usize - 1]
+    }
+
+    /// Returns how a disk without a fault behaves.
+    pub fn sound_disk(&self) -> DiskFaults {
+        DiskFaults { sync_delay: Delay::up_to(2), uncached_reads: 0.02, ..DiskFaults::default() }
+    }
+
+    /// Adds a machine for a client.
+    pub fn add_client_machine(&mut self, name: &str) -> Machine {
+        let machine = self.world.add_machine(name);
+        machine.set_timing(self.shape.timing);
+        machine.start(std::future::pending());
+        self.client_machines.push(machine.clone());
+        machine
+    }
+
+    /// Lets time pass until `end_ms`.
+    pub fn run_to(&mut self, end_ms: u64) -> Result<(), Violated> {
+        while self.journal.now_ms() < end_ms {
+            self.nodes.iter_mut().for_each(Node::supervise);
+            let Self { world, nodes, invariants, journal, .. } = self;
+            world.run_until(Duration::from_millis(TICK_MS.min(end_ms - journal.now_ms())), || {
+                journal.set_now(world.elapsed().as_millis() as u64);
+                invariants.check(nodes);
+                journal.violation().is_some()
+            });
+            if let Some(panic) = world.panics().into_iter().next() {
+                journal.violate("a task panics", panic);
+            }
+            self.verdict()?;
+        }
+        Ok(())
+    }
+
+    /// Lets time pass until there is no `obstacle`. It is a violation of `kind` if one is left after `limit_ms`.
+    pub fn wait(
+        &mut self,
+        kind: &'static str,
+        limit_ms: u64,
+        obstacle: impl Fn(&Self) -> Option<String>,
+    ) -> Result<(), Violated> {
+        let deadline = self.journal.now_ms() + limit_ms;
+        while let Some(obstacle) = obstacle(self) {
+            if self.journal.now_ms() >= deadline {
+                self.journal.violate(kind, obstacle);
+                break;
+            }
+            self.run_to(self.journal.now_ms() + TICK_MS)?;
+        }
+        self.verdict()
+    }
+
+    pub fn verdict(&self) -> Result<(), Violated> {
+        self.journal.violation().map_or(Ok(()), |_| Err(Violated))
+    }
+
+    /// Returns the node that a fault is aimed at, or any node if there is no such one.
+    pub fn find(&self, victim: Victim, dice: &mut Dice) -> i32 {
+        let image = self.invariants.metadata.newest();
+        let partition = |topic, index| image.partition(topic, PartitionIndex(index));
+        let found = match victim {
+            Victim::Node(id) => Some(id),
+            Victim::ActiveController => self.invariants.metadata.leader(),
+            Victim::Leader(topic, index) => partition(topic, index).map(|it| it.leader.0),
+            Victim::Follower(topic, index) => partition(topic, index)
+                .and_then(|it| dice.some(2, &it.replicas).into_iter().find(|id| *id != it.leader))
+                .map(|id| id.0),
+        };
+        found.filter(|id| *id > 0).unwrap_or_else(|| dice.pick(&self.shape.nodes()))
+    }
+
+    /// Returns true if the node may crash now, and then takes it for crashed.
+    pub fn admit_crash(&mut self, id: i32) -> bool {
+        if self.shape.crashes != Crashes::OneAtATime || !self.shape.brokers.contains(&id) {
+            return true;
+        }
+        let is_admitted = self.recovering.is_none_or(|other| other == id || self.has_recovered(other));
+        if is_admitted {
+            self.recovering = Some(id);
+        }
+        is_admitted
+    }
+
+    fn has_recovered(&self, id: i32) -> bool {
+        let (node, image) = (&self.nodes[id as usize - 1], self.invariants.metadata.newest());
+        let mut partitions = image.topics().flat_map(|topic| topic.partitions.values());
+        node.serves()
+            && !node.has_broken_disk()
+            && !node.machine.awaits_crash()
+            && partitions.all(|it| it.isr.contains(&NodeId(id)) || !it.replicas.contains(&NodeId(id)))
+    }
+}

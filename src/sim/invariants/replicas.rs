@@ -1,0 +1,167 @@
+//! The invariants of partitions: one leader in an epoch, and committed records that every replica agrees on and keeps.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use model::NodeId;
+use parking_lot::Mutex;
+use replicas::{Partition, ReplicaManager};
+
+use super::commits::{Commits, Committed, Key};
+use super::segments::{self, Cursor};
+use crate::journal::Journal;
+use crate::node::Node;
+use crate::rare::Rare;
+
+pub struct Replicas {
+    journal: Arc<Journal>,
+    commits: Arc<Mutex<Commits>>,
+    /// By node.
+    seen: BTreeMap<i32, Vec<Seen>>,
+}
+
+/// What is known of a replica in one process.
+struct Seen {
+    key: Key,
+    /// The number of the node's start.
+    start: u64,
+    state: State,
+    /// The batches below this offset have been compared with the committed ones.
+    compared: i64,
+    cursor: Cursor,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct State {
+    pub epoch: i32,
+    /// 0 on a follower.
+    pub isr_size: usize,
+    pub start: i64,
+    pub stable: i64,
+    pub high_watermark: i64,
+    pub end: i64,
+}
+
+impl State {
+    pub fn of(partition: &Partition) -> Self {
+        let log = partition.log();
+        Self {
+            epoch: partition.leader_epoch().0,
+            isr_size: if partition.is_suspended() { 0 } else { partition.isr_size() },
+            start: log.start_offset().0,
+            stable: log.last_stable_offset().0,
+            high_watermark: log.high_watermark().0,
+            end: log.end_offset().0,
+        }
+    }
+}
+
+fn replicas_of(node: &Node) -> Option<Arc<ReplicaManager>> {
+    node.probe()?.replicas.upgrade()
+}
+
+impl Replicas {
+    pub fn new(journal: Arc<Journal>, commits: Arc<Mutex<Commits>>) -> Self {
+        Self { journal, commits, seen: BTreeMap::new() }
+    }
+
+    /// Makes the next check of each replica begin at the start of its log.
+    pub fn forget(&mut self) {
+        self.seen.clear();
+    }
+
+    /// Returns the state of a replica, if its node runs.
+    pub fn state(node: &Node, (topic, index): Key) -> Option<State> {
+        replicas_of(node)?.partitions.get(topic, index.into()).map(|partition| State::of(&partition))
+    }
+
+    pub fn check(&mut self, node: &Node, nodes: &[Node]) {
+        let Some(replicas) = replicas_of(node) else { return };
+        let (journal, seen) = (&*self.journal, self.seen.entry(node.id).or_default());
+        for (place, partition) in replicas.partitions.all().iter().enumerate() {
+            let (key, state) = ((partition.topic_id, partition.id.partition.0), State::of(partition));
+            // `seen` is kept in the order of the partitions, so that the usual step needs no search.
+            if seen.get(place).is_none_or(|it| it.key != key) {
+                let new = Seen { key, start: 0, state, compared: 0, cursor: None };
+                let known = seen.iter().position(|it| it.key == key).map_or(new, |at| seen.remove(at));
+                seen.insert(place, known);
+            }
+            let seen = &mut seen[place];
+            if (seen.start == node.starts && seen.state == state) || partition.log().is_offline() {
+                continue;
+            }
+            if seen.start != node.starts {
+                if state.end < seen.compared {
+                    journal.count(Rare::ShorterAfterCrash);
+                }
+                (seen.start, seen.compared) = (node.starts, 0);
+            }
+            let role = if state.isr_size > 0 { "leads" } else { "follows" };
+            journal.tell(node.machine.name(), format_args!("{role} {}: {state:?}", partition.id));
+            let mut commits = self.commits.lock();
+            let committed = commits.of(key, &partition.id);
+            seen.state = state;
+            seen.compare(node, partition, committed, journal);
+            if let Some(open) = committed.first_open().filter(|open| state.stable > state.start.max(*open)) {
+                let witness = format!("{} on node {}: {state:?}, open since {open}", partition.id, node.id);
+                journal.violate("the last stable offset passes an open transaction", witness);
+            }
+            if state.isr_size > 0 {
+                let before = committed.leader();
+                committed.led_by(node.id, state.epoch, state.high_watermark, state.end, journal);
+                let mut others = nodes.iter().filter(|other| other.id != node.id);
+                if before != committed.leader()
+                    && others.any(|it| Self::state(it, key).is_some_and(|it| it.isr_size > 0))
+                {
+                    journal.count(Rare::TwoLeaders);
+                }
+                check_isr(&replicas, partition, state, nodes, journal);
+            }
+        }
+    }
+}
+
+impl Seen {
+    /// Compares the batches that the high watermark has passed with those that are committed.
+    fn compare(&mut self, node: &Node, partition: &Partition, committed: &mut Committed, journal: &Journal) {
+        let (name, state) = (&partition.id, self.state);
+        self.compared = self.compared.min(state.high_watermark).max(state.start);
+        let offsets = self.compared..state.high_watermark;
+        if offsets.is_empty() {
+            return;
+        }
+        let dir = partition.log().dir();
+        let read = node.machine.inspect(|| segments::read(&dir, offsets.clone(), &mut self.cursor));
+        let mut next = offsets.start;
+        for batch in read.iter().flatten() {
+            committed.add(node.id, *batch, journal);
+            next = if batch.first <= next { batch.last + 1 } else { next };
+        }
+        // Compaction, which internal topics have, leaves gaps.
+        if read.is_err() || (next < offsets.end && !name.topic.is_internal()) {
+            let error = read.err().map(|error| format!(" ({error})")).unwrap_or_default();
+            let witness = format!("{name} on node {} has no batch at {next}{error}: {state:?}", node.id);
+            journal.violate("a log has a hole below its high watermark", witness);
+        }
+        self.compared = offsets.end;
+    }
+}
+
+/// Checks that the followers in a leader's ISR have its committed records. A follower that has restarted or changed its
+/// epoch without the leader's knowledge does not count.
+fn check_isr(leader: &ReplicaManager, partition: &Partition, state: State, nodes: &[Node], journal: &Journal) {
+    let published = leader.metadata.published();
+    for node in nodes.iter().filter(|node| partition.is_in_sync(NodeId(node.id))) {
+        let Some(follower) = replicas_of(node) else { continue };
+        let registered = published.image.brokers.get(&NodeId(node.id)).map(|broker| broker.broker_epoch);
+        if registered == Some(follower.metadata.epoch())
+            && let Some(replica) = follower.partitions.get(partition.topic_id, partition.id.partition)
+            && let theirs = State::of(&replica)
+            && theirs.epoch == state.epoch
+            && theirs.end < state.high_watermark
+        {
+            let witness = format!("{} on node {} has {theirs:?}, its leader {state:?}", partition.id, node.id);
+            journal.violate("a replica in the ISR lacks committed records", witness);
+        }
+    }
+}

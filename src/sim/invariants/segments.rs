@@ -1,0 +1,88 @@
+//! Reads the batches of a log from its files, without the code of `storage`.
+
+use std::io;
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+
+use host::fs::{self, File};
+use model::batch::{Batch, Batches, EndTransactionMarker};
+
+/// What identifies a stored batch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Stored {
+    pub first: i64,
+    pub last: i64,
+    pub epoch: i32,
+    pub producer: i64,
+    pub crc: u32,
+    pub content: Content,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Content {
+    Plain,
+    Transactional,
+    Marker { coordinator_epoch: i32 },
+}
+
+/// A place in a segment.
+pub type Cursor = Option<(PathBuf, u64)>;
+
+/// Returns the intact batches that end within `offsets`. `cursor` is where the last read has ended; it may be stale.
+pub fn read(dir: &Path, offsets: Range<i64>, cursor: &mut Cursor) -> io::Result<Vec<Stored>> {
+    if let Some((path, position)) = cursor.take().filter(|(path, _)| path.starts_with(dir))
+        && let Ok(batches) = read_segment(path, position, &offsets, cursor)
+        && batches.first().zip(batches.last()).is_some_and(|(a, z)| (a.first..z.last + 1) == offsets)
+    {
+        return Ok(batches);
+    }
+    let base = |name: &str| name.strip_suffix(".log")?.parse::<i64>().ok();
+    let mut segments: Vec<_> =
+        fs::list_dir(dir)?.into_iter().filter_map(|it| Some((base(&it.name)?, it.path))).collect();
+    segments.sort();
+    let first = segments.iter().rposition(|(base, _)| *base <= offsets.start).unwrap_or(0);
+    let mut batches = Vec::new();
+    for (_, path) in segments.into_iter().skip(first).take_while(|(base, _)| *base < offsets.end) {
+        batches.extend(read_segment(path, 0, &offsets, cursor)?);
+    }
+    Ok(batches)
+}
+
+fn read_segment(
+    path: PathBuf,
+    mut position: u64,
+    offsets: &Range<i64>,
+    cursor: &mut Cursor,
+) -> io::Result<Vec<Stored>> {
+    let file = File::open_read(&path)?;
+    let mut bytes = vec![0; file.len()?.saturating_sub(position) as usize];
+    file.read_exact_at(&mut bytes, position)?;
+    let mut batches = Vec::new();
+    for batch in Batches::new(&bytes).map_while(Result::ok).take_while(|batch| batch.last_offset().0 < offsets.end) {
+        position += batch.len() as u64;
+        if batch.last_offset().0 >= offsets.start && batch.check_crc().is_ok() {
+            batches.push(Stored::of(&batch));
+        }
+    }
+    *cursor = Some((path, position));
+    Ok(batches)
+}
+
+impl Stored {
+    fn of(batch: &Batch<'_>) -> Self {
+        let marker = batch.is_control().then(|| EndTransactionMarker::of(batch).ok().flatten()).flatten();
+        let content = match marker {
+            Some(marker) => Content::Marker { coordinator_epoch: marker.coordinator_epoch },
+            None if batch.is_transactional() && !batch.is_control() => Content::Transactional,
+            None => Content::Plain,
+        };
+        Self {
+            first: batch.base_offset().0,
+            last: batch.last_offset().0,
+            epoch: batch.leader_epoch().0,
+            producer: batch.producer_id().0,
+            crc: batch.crc(),
+            content,
+        }
+    }
+}

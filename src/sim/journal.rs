@@ -1,0 +1,84 @@
+//! What the nodes, the clients and the checkers of one run report to: its story, its rare events, its first violation.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+
+use parking_lot::Mutex;
+
+use crate::rare::Rare;
+
+/// A broken promise.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Violation {
+    pub at_ms: u64,
+    /// What is wrong, in the same words for all violations of a kind.
+    pub kind: &'static str,
+    pub witness: String,
+}
+
+#[derive(Default)]
+pub struct Journal {
+    now_ms: AtomicU64,
+    /// The word that a line of the story must have to be printed. `None` prints nothing.
+    subject: Option<String>,
+    violation: OnceLock<Violation>,
+    rare: Mutex<BTreeMap<Rare, u64>>,
+}
+
+impl Journal {
+    pub fn new(subject: Option<String>) -> Self {
+        Self { subject, ..Self::default() }
+    }
+
+    pub fn now_ms(&self) -> u64 {
+        self.now_ms.load(Relaxed)
+    }
+
+    pub fn set_now(&self, ms: u64) {
+        self.now_ms.store(ms, Relaxed);
+    }
+
+    /// Adds a line to the story. Faults and violations belong to the story of every partition.
+    pub fn tell(&self, who: &str, what: fmt::Arguments<'_>) {
+        let Some(subject) = &self.subject else { return };
+        let line = format!("{who:<10} {what}");
+        if subject == "all" || matches!(who, "fault" | "violation") || line.contains(subject) {
+            println!("{:>8} {line}", Seconds(self.now_ms()).to_string());
+        }
+    }
+
+    pub fn count(&self, event: Rare) {
+        *self.rare.lock().entry(event).or_default() += 1;
+    }
+
+    pub fn rare_events(&self) -> BTreeMap<Rare, u64> {
+        self.rare.lock().clone()
+    }
+
+    /// Reports a violation, which ends the run.
+    pub fn violate(&self, kind: &'static str, witness: String) {
+        self.tell("violation", format_args!("{kind}: {witness}"));
+        self.violation.get_or_init(|| Violation { at_ms: self.now_ms(), kind, witness });
+    }
+
+    pub fn violation(&self) -> Option<&Violation> {
+        self.violation.get()
+    }
+}
+
+/// Milliseconds, shown as seconds.
+pub struct Seconds(pub u64);
+
+impl fmt::Display for Seconds {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}.{:03}", self.0 / 1_000, self.0 % 1_000)
+    }
+}
+
+impl fmt::Display for Violation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "at {} s, {}: {}", Seconds(self.at_ms), self.kind, self.witness)
+    }
+}

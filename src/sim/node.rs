@@ -1,0 +1,236 @@
+//! A node on its machine, and the supervisor that restarts it.
+
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::{Arc, OnceLock};
+
+use broker::{FormatOptions, Probe, Running};
+use client::protocol::joined;
+use config::NodeConfig;
+use host::simulation::{Crash, DiskFaults, Machine, World};
+use model::Uuid;
+use quorum::{METADATA_DIR, QuorumState};
+use tokio::sync::Notify;
+
+use crate::journal::Journal;
+use crate::plan::{INTERNAL_PARTITIONS, LOG_DIRS, Shape};
+
+pub const CLUSTER_ID: &str = "b3R0bGEtc2ltdWxhdGlvbg";
+pub const BROKER_PORT: u16 = 9092;
+pub const CONTROLLER_PORT: u16 = 9093;
+
+/// The settings of every run. Periods are short, so that their work happens within a minute.
+const SETTINGS: &str = "\
+    controller.listener.names=CONTROLLER
+    auto.create.topics.enable=false
+    default.replication.factor=3
+    min.insync.replicas=2
+    log.initial.task.delay.ms=1000
+    log.retention.check.interval.ms=4000
+    log.segment.delete.delay.ms=2000
+    log.cleaner.backoff.ms=4000
+    log.cleaner.dedupe.buffer.size=2097152
+    group.initial.rebalance.delay.ms=200
+    group.consumer.min.heartbeat.interval.ms=1000
+    group.consumer.heartbeat.interval.ms=1000
+    group.consumer.min.session.timeout.ms=6000
+    group.consumer.session.timeout.ms=6000
+    group.share.min.heartbeat.interval.ms=1000
+    group.share.heartbeat.interval.ms=1000
+    group.share.min.session.timeout.ms=6000
+    group.share.session.timeout.ms=6000
+    group.share.record.lock.duration.ms=15000
+    group.share.delivery.count.limit=10
+    share.coordinator.state.topic.prune.interval.ms=10000
+";
+
+pub struct Node {
+    pub id: i32,
+    pub machine: Machine,
+    /// The number of starts so far.
+    pub starts: u64,
+    /// The supervisor does not start the node before this time.
+    pub down_until_ms: u64,
+    is_controller: bool,
+    has_broken_disk: bool,
+    config: String,
+    format: FormatOptions,
+    process: Arc<Process>,
+    journal: Arc<Journal>,
+}
+
+#[derive(Default)]
+struct Process {
+    probe: OnceLock<Probe>,
+    stop: Notify,
+    is_stopping: AtomicBool,
+    /// True if the process has a reason to exit: its disk is or was broken.
+    may_fail: AtomicBool,
+}
+
+pub fn host_of(id: i32) -> String {
+    format!("node{id}")
+}
+
+/// Returns the id of a voter's metadata directory in a dynamic quorum.
+pub fn directory_of(id: i32) -> Uuid {
+    Uuid::from_bytes([id as u8; 16])
+}
+
+pub fn metadata_dir() -> PathBuf {
+    Path::new(LOG_DIRS[0]).join(METADATA_DIR)
+}
+
+fn config(id: i32, shape: &Shape) -> String {
+    let roles = [
+        (&shape.brokers, "broker", "PLAINTEXT", BROKER_PORT),
+        (&shape.controllers, "controller", "CONTROLLER", CONTROLLER_PORT),
+    ];
+    let roles = roles.iter().filter(|(ids, ..)| ids.contains(&id));
+    let address = |id: &i32| format!("{}:{CONTROLLER_PORT}", host_of(*id));
+    let voters = shape.controllers.iter();
+    let mut lines = vec![
+        format!("node.id={id}"),
+        format!("process.roles={}", joined(roles.clone().map(|role| role.1))),
+        format!("listeners={}", joined(roles.map(|(_, _, name, port)| format!("{name}://{}:{port}", host_of(id))))),
+        format!("log.dirs={}", joined(&shape.log_dirs)),
+        if shape.has_dynamic_quorum {
+            format!("controller.quorum.bootstrap.servers={}", joined(voters.map(address)))
+        } else {
+            format!("controller.quorum.voters={}", joined(voters.map(|id| format!("{id}@{}", address(id)))))
+        },
+    ];
+    for topic in ["offsets.topic", "transaction.state.log", "share.coordinator.state.topic"] {
+        lines.push(format!("{topic}.num.partitions={INTERNAL_PARTITIONS}"));
+    }
+    lines.extend(shape.settings.iter().map(|(key, value)| format!("{key}={value}")));
+    lines.extend(SETTINGS.lines().map(|line| line.trim().to_owned()));
+    lines.join("\n")
+}
+
+impl Node {
+    /// Adds a machine with a formatted disk.
+    pub fn new(world: &World, id: i32, shape: &Shape, journal: Arc<Journal>) -> Self {
+        let machine = world.add_machine(&host_of(id));
+        machine.set_timing(shape.timing);
+        let voter = |id: &i32| format!("{id}@{}:{CONTROLLER_PORT}:{}", host_of(*id), directory_of(*id));
+        let is_listed = shape.has_dynamic_quorum && shape.controllers.contains(&id);
+        let initial_controllers = is_listed.then(|| joined(shape.controllers.iter().map(voter)));
+        let node = Self {
+            id,
+            machine,
+            starts: 0,
+            down_until_ms: 0,
+            is_controller: shape.controllers.contains(&id),
+            has_broken_disk: false,
+            config: config(id, shape),
+            format: FormatOptions { initial_controllers, ..FormatOptions::default() },
+            process: Arc::default(),
+            journal,
+        };
+        node.format();
+        node
+    }
+
+    fn config(&self) -> NodeConfig {
+        NodeConfig::from_text(&self.config, &[]).expect("the simulation's settings are valid")
+    }
+
+    fn format(&self) {
+        let formatted = self.machine.inspect(|| broker::format(&self.config(), CLUSTER_ID, self.format.clone()));
+        formatted.expect("an empty disk can be formatted");
+    }
+
+    /// Starts the node if it is down, and no fault keeps it so.
+    pub fn supervise(&mut self) {
+        let now = self.journal.now_ms();
+        if self.machine.is_running() || now < self.down_until_ms {
+            return;
+        }
+        self.journal.tell("fault", format_args!("node {} starts", self.id));
+        self.starts += 1;
+        self.down_until_ms = now + 1_000;
+        self.process = Arc::new(Process { may_fail: self.has_broken_disk.into(), ..Process::default() });
+        let (id, config, process, journal) = (self.id, self.config(), self.process.clone(), self.journal.clone());
+        let machine = self.machine.clone();
+        self.machine.start(async move {
+            let Err(reason) = process.run(config).await else { return };
+            journal.tell("fault", format_args!("node {id} exits: {reason}"));
+            // A broker gives up if it finds no quorum for a minute. A crash at a write fails the rest of its step.
+            let is_excused = process.may_fail.load(Relaxed) || reason.contains("no controller has registered");
+            if !is_excused && machine.is_running() {
+                journal.violate("a node with a sound disk exits", format!("node {id}: {reason}"));
+            }
+        });
+    }
+
+    /// Returns a view into the node, if it runs and has finished its start.
+    pub fn probe(&self) -> Option<&Probe> {
+        self.process.probe.get().filter(|_| self.machine.is_running())
+    }
+
+    /// Returns true if the node has started, and is not stopping.
+    pub fn serves(&self) -> bool {
+        self.probe().is_some() && !self.process.is_stopping.load(Relaxed)
+    }
+
+    /// Begins a controlled shutdown.
+    pub fn stop(&self) {
+        self.process.is_stopping.store(true, Relaxed);
+        self.process.stop.notify_one();
+    }
+
+    /// Ends the process, and checks that the node keeps its vote.
+    pub fn crash(&self, crash: Crash) {
+        let vote = || self.machine.inspect(|| QuorumState::read(&metadata_dir()).map_err(|error| error.to_string()));
+        let before = vote();
+        let is_sound = self.is_controller && self.serves() && !self.process.may_fail.load(Relaxed);
+        match crash {
+            Crash::Kill => self.machine.kill(),
+            Crash::PowerOff => self.machine.power_off(),
+        }
+        // A process that has died, or whose sync has failed, may have left a vote that it never cast.
+        if is_sound && vote() != before {
+            self.journal.violate("a vote is lost", format!("node {} had {before:?}, and has {:?}", self.id, vote()));
+        }
+    }
+
+    /// Kills the node, and gives it a new disk.
+    pub fn wipe(&mut self) {
+        self.machine.wipe_disk();
+        self.format();
+    }
+
+    /// Sets the faults of a disk that is too broken to go on with.
+    pub fn break_disk(&mut self, faults: DiskFaults) {
+        self.has_broken_disk = true;
+        self.process.may_fail.store(true, Relaxed);
+        self.machine.set_disk_faults(faults);
+    }
+
+    pub fn has_broken_disk(&self) -> bool {
+        self.has_broken_disk
+    }
+
+    /// Sets the faults of a working disk. Kills a process that has seen a broken one: a log directory that has failed
+    /// stays offline until the next start.
+    pub fn mend_disk(&mut self, faults: DiskFaults) {
+        if std::mem::take(&mut self.has_broken_disk) {
+            self.machine.kill();
+        }
+        self.machine.set_disk_faults(faults);
+    }
+}
+
+impl Process {
+    async fn run(&self, config: NodeConfig) -> Result<(), String> {
+        let running = Running::start(config).await.map_err(|error| format!("{error:#}"))?;
+        self.probe.get_or_init(|| running.probe());
+        tokio::select! {
+            biased;
+            reason = running.failed() => return Err(reason),
+            () = self.stop.notified() => {}
+        }
+        running.stop().await.map_err(|error| format!("{error:#}"))
+    }
+}

@@ -1,0 +1,159 @@
+//! What a seed stands for: a cluster, its clients, and its faults.
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use host::simulation::{Delay, Timing};
+use seed::Dice;
+
+use crate::clients::Role;
+use crate::dice::Draw;
+use crate::faults::{self, Fault};
+
+/// The topic whose history is checked.
+pub const TOPIC: &str = "ledger";
+/// The number of partitions of each internal topic.
+pub const INTERNAL_PARTITIONS: i32 = 2;
+
+/// A node has the first of these, or both. The first one also has the metadata log.
+pub const LOG_DIRS: [&str; 2] = ["/data/a", "/data/b"];
+
+/// The crashes under which no acknowledged record may be lost.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Crashes {
+    /// Every batch is synced, and any nodes may lose power at once.
+    AnyWithSyncs,
+    /// Any processes may be killed at once, but no machine loses power.
+    KillsOnly,
+    /// A node may lose power or its disk. No other one crashes until it is in sync again.
+    OneAtATime,
+}
+
+/// The cluster of a run.
+#[derive(Clone, Debug)]
+pub struct Shape {
+    pub controllers: Vec<i32>,
+    pub brokers: Vec<i32>,
+    pub has_dynamic_quorum: bool,
+    pub log_dirs: Vec<&'static str>,
+    /// The number of partitions of [`TOPIC`].
+    pub partitions: i32,
+    pub crashes: Crashes,
+    pub timing: Timing,
+    /// The settings that differ between seeds.
+    pub settings: Vec<(&'static str, u64)>,
+}
+
+/// A client or a fault.
+#[derive(Clone, Debug)]
+pub enum Part {
+    Client { role: Role, seed: u64 },
+    Fault(Fault),
+}
+
+#[derive(Clone, Debug)]
+pub struct Plan {
+    pub seed: u64,
+    pub shape: Shape,
+    parts: Vec<Part>,
+    /// The numbers of the parts that are left out.
+    pub without: BTreeSet<usize>,
+}
+
+impl Plan {
+    pub fn draw(seed: u64) -> Self {
+        let mut dice = Dice::new(seed);
+        let shape = Shape::draw(&mut dice);
+        let roles = Role::draw_all(&mut dice, &shape);
+        let mut parts: Vec<_> = roles.into_iter().map(|role| Part::Client { role, seed: dice.next_u64() }).collect();
+        parts.extend(faults::draw(&mut dice, &shape).into_iter().map(Part::Fault));
+        Self { seed, shape, parts, without: BTreeSet::new() }
+    }
+
+    /// Returns the parts that are played, with their numbers.
+    pub fn parts(&self) -> impl Iterator<Item = (usize, &Part)> {
+        self.parts.iter().enumerate().filter(|(number, _)| !self.without.contains(number))
+    }
+
+    /// Returns the command that plays this plan.
+    pub fn command(&self) -> String {
+        let without = if self.without.is_empty() { "" } else { " --without " };
+        format!("cargo x sim --seed {}{without}{}", self.seed, client::protocol::joined(&self.without))
+    }
+}
+
+impl Shape {
+    fn draw(dice: &mut Dice) -> Self {
+        let layouts: [(&[i32], &[i32]); 6] = [
+            (&[1, 2, 3], &[1, 2, 3]),
+            (&[1, 2, 3], &[1, 2, 3]),
+            (&[1, 2, 3], &[1, 2, 3, 4]),
+            (&[1, 2, 3], &[4, 5, 6]),
+            (&[1], &[2, 3, 4]),
+            (&[1], &[2, 3, 4, 5]),
+        ];
+        let (controllers, brokers) = dice.pick(&layouts);
+        let crashes = dice.pick(&[Crashes::AnyWithSyncs, Crashes::KillsOnly, Crashes::OneAtATime]);
+        let session_ms = dice.pick(&[2_000, 4_000, 9_000]);
+        let mut settings = vec![
+            ("broker.session.timeout.ms", session_ms),
+            ("broker.heartbeat.interval.ms", session_ms / 4),
+            ("replica.lag.time.max.ms", dice.pick(&[1_500, 5_000, 30_000])),
+            ("replica.fetch.max.bytes", dice.pick(&[200, 1 << 20])),
+            ("replica.socket.timeout.ms", dice.pick(&[3_000, 30_000])),
+            ("replica.high.watermark.checkpoint.interval.ms", dice.pick(&[1_000, 5_000])),
+            ("request.timeout.ms", dice.pick(&[2_000, 30_000])),
+            ("controller.socket.timeout.ms", dice.pick(&[3_000, 30_000])),
+            ("log.roll.ms", dice.pick(&[2_000, 10_000, 3_600_000])),
+            ("log.index.interval.bytes", dice.pick(&[100, 4_096])),
+            ("log.flush.offset.checkpoint.interval.ms", dice.pick(&[3_000, 60_000])),
+            ("leader.imbalance.check.interval.seconds", dice.pick(&[5, 300])),
+        ];
+        if crashes == Crashes::AnyWithSyncs {
+            settings.push(("log.flush.interval.messages", 1));
+        }
+        if dice.one_in(2) {
+            settings.extend([
+                ("metadata.log.max.record.bytes.between.snapshots", 1_024),
+                ("metadata.log.segment.ms", 2_000),
+                ("metadata.max.retention.bytes", 1_024),
+            ]);
+        }
+        let timing = Timing {
+            network: Delay { usual_ms: dice.pick(&[1, 3, 15]), rare: dice.pick(&[0.0, 0.005]), rare_ms: 400 },
+            blocking: Delay { usual_ms: dice.pick(&[0, 2]), rare: dice.pick(&[0.0, 0.02]), rare_ms: 300 },
+            task: Delay { usual_ms: 0, rare: dice.pick(&[0.0, 0.002, 0.02]), rare_ms: 30 },
+            ..Timing::default()
+        };
+        Self {
+            controllers: controllers.to_vec(),
+            brokers: brokers.to_vec(),
+            has_dynamic_quorum: dice.one_in(2),
+            log_dirs: LOG_DIRS[..dice.pick(&[1, 1, 2])].to_vec(),
+            partitions: dice.within(1..=3) as i32,
+            crashes,
+            timing,
+            settings,
+        }
+    }
+
+    /// Returns the ids of all nodes: 1, 2, and so on.
+    pub fn nodes(&self) -> Vec<i32> {
+        self.controllers.iter().chain(&self.brokers).copied().collect::<BTreeSet<_>>().into_iter().collect()
+    }
+}
+
+impl fmt::Display for Plan {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Shape { controllers, brokers, log_dirs, partitions, crashes, .. } = &self.shape;
+        let quorum = if self.shape.has_dynamic_quorum { "dynamic" } else { "static" };
+        writeln!(f, "  {quorum} quorum {controllers:?}, brokers {brokers:?} on {log_dirs:?}")?;
+        writeln!(f, "  {partitions} partitions, crashes: {crashes:?}")?;
+        let settings = self.shape.settings.iter().map(|(key, value)| format!("{key}={value}"));
+        writeln!(f, "  {}", settings.collect::<Vec<_>>().join(" "))?;
+        self.parts().try_for_each(|(number, part)| match part {
+            Part::Client { role, .. } => writeln!(f, "  {number:3} client: {role:?}"),
+            Part::Fault(fault) => writeln!(f, "  {number:3} fault: {fault}"),
+        })
+    }
+}

@@ -1,0 +1,59 @@
+//! Events that the scenarios are meant to bring about. One that never happens is a hole in them.
+
+macro_rules! events {
+    ($( $name:ident $text:literal $(, logged $message:literal)?; )*) => {
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+        pub enum Rare {
+            $( $name, )*
+        }
+
+        impl Rare {
+            pub const ALL: &[Self] = &[$( Self::$name, )*];
+
+            pub fn text(self) -> &'static str {
+                match self {
+                    $( Self::$name => $text, )*
+                }
+            }
+
+            /// Returns the event that a node's log message reports.
+            pub fn logged_as(message: &str) -> Option<Self> {
+                $($( if message.starts_with($message) {
+                    return Some(Self::$name);
+                } )?)*
+                None
+            }
+        }
+    };
+}
+
+events! {
+    Truncation "a follower truncates after an election", logged "log truncated";
+    BelowMinIsr "an ISR falls below min.insync.replicas";
+    EligibleElected "an eligible leader replica is elected";
+    LastLeaderElected "the last known leader is elected", logged "the last leader leads again";
+    TwoLeaders "a deposed leader still leads";
+    TornSegment "recovery cuts off a torn batch", logged "truncating invalid bytes";
+    LostSegmentEnd "recovery finds a hole before a segment", logged "the previous segment has lost its last records";
+    ShorterAfterCrash "a replica returns without records that it had committed";
+    FailedLogDir "a log directory fails", logged "log directory failed";
+    StalledLogDir "a log directory stalls", logged "the log directory has stalled";
+    BehindLogStart "a follower is outside of its leader's log", logged "the follower's log end offset is outside";
+    Reassigned "a reassignment removes a replica", logged "replica removed after a reassignment";
+    MovedLogDir "a replica moves to another log directory", logged "the replica has moved";
+    TopicDeleted "a topic is deleted", logged "topic deleted";
+    ControllerChanged "another controller becomes active";
+    MajorityLost "a controller loses or regains its majority", logged "contact with a majority";
+    TornJournal "recovery cuts off a torn Raft entry", logged "truncated a torn chunk";
+    SnapshotReceived "a node receives a metadata snapshot", logged "received a metadata snapshot";
+    VotersChanged "the voters change", logged "changing the voters";
+    RetryOfCommitted "a producer retries a batch that is committed";
+    RetryOfPipeline "a producer retries several batches at once";
+    MarkerAfterMove "a marker comes from a coordinator that has moved";
+    MarkerWithoutRecords "a marker finds no open transaction";
+    Fenced "a running transaction is fenced or times out";
+    UnknownOutcome "a producer does not learn whether it has committed";
+    MemberFenced "a group member is expelled";
+    PartitionHandedOver "a partition passes to another group member";
+    Redelivery "a share group delivers a record again";
+}

@@ -1,0 +1,92 @@
+//! Plays one plan: the start, a storm of faults, and a calm in which everything must heal.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use crate::calm;
+use crate::clients::Clients;
+use crate::cluster::{Cluster, Violated};
+use crate::faults::{Fault, Repair, STORM_MS};
+use crate::journal::{Journal, Violation};
+use crate::logs::Listener;
+use crate::plan::{Part, Plan};
+use crate::rare::Rare;
+
+/// The time that a new cluster has to serve its first topic.
+const START_MS: u64 = 60_000;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Outcome {
+    pub violation: Option<Violation>,
+    pub rare_events: BTreeMap<Rare, u64>,
+    /// The number of records in the history.
+    pub records: usize,
+    pub simulated_ms: u64,
+    pub steps: u64,
+    /// A hash of all that has happened.
+    pub hash: u64,
+}
+
+enum Event<'a> {
+    WakeClients,
+    Begin(&'a Fault),
+    End(&'a Fault, Repair),
+}
+
+/// Plays a plan. Prints the lines of its story that name `subject`.
+pub fn play(plan: &Plan, subject: Option<String>) -> Outcome {
+    let journal = Arc::new(Journal::new(subject));
+    tracing::subscriber::with_default(Listener(journal.clone()), || {
+        let mut cluster = Cluster::new(plan.seed, plan.shape.clone(), journal.clone());
+        let clients = Clients::new(&cluster);
+        let records = start(plan, &mut cluster, &clients)
+            .and_then(|()| storm(plan, &mut cluster, &clients))
+            .and_then(|()| calm::run(&mut cluster, &clients));
+        Outcome {
+            violation: journal.violation().cloned(),
+            rare_events: journal.rare_events(),
+            records: records.unwrap_or(0),
+            simulated_ms: journal.now_ms(),
+            steps: cluster.world.steps(),
+            hash: cluster.world.trace_hash(),
+        }
+    })
+}
+
+fn start(plan: &Plan, cluster: &mut Cluster, clients: &Arc<Clients>) -> Result<(), Violated> {
+    cluster.wait("a new cluster does not start", START_MS, calm::node_that_is_down)?;
+    clients.set_up(cluster);
+    cluster.wait("a new cluster does not start", START_MS, |_| clients.unfinished())?;
+    for (number, part) in plan.parts() {
+        if let Part::Client { role, seed } = part {
+            clients.start(cluster, number, *role, *seed);
+        }
+    }
+    Ok(())
+}
+
+fn storm(plan: &Plan, cluster: &mut Cluster, clients: &Clients) -> Result<(), Violated> {
+    let begin_ms = cluster.journal.now_ms() + 1_000;
+    let mut agenda = BTreeMap::new();
+    for (number, part) in plan.parts() {
+        if let Part::Fault(fault) = part {
+            agenda.insert((begin_ms + fault.at_ms - fault.warning_ms, number, 0), Event::WakeClients);
+            agenda.insert((begin_ms + fault.at_ms, number, 1), Event::Begin(fault));
+        }
+    }
+    while let Some(((at_ms, number, _), event)) = agenda.pop_first() {
+        cluster.run_to(at_ms)?;
+        match event {
+            Event::WakeClients => clients.wake(),
+            Event::Begin(fault) => {
+                let end = fault.begin(cluster).map(|repair| Event::End(fault, repair));
+                agenda.extend(end.map(|end| ((at_ms + fault.lasts_ms, number, 2), end)));
+            }
+            Event::End(fault, repair) => {
+                cluster.journal.tell("fault", format_args!("the end of {fault}"));
+                repair(cluster);
+            }
+        }
+    }
+    cluster.run_to(begin_ms + STORM_MS)
+}

@@ -1,0 +1,13 @@
+use crate::plan::Plan;
+use crate::run::play;
+
+#[test]
+fn a_seed_repeats_its_history_on_another_thread() {
+    let plan = Plan::draw(seed::get());
+    let (one, other) = std::thread::scope(|scope| {
+        let beside = scope.spawn(|| play(&plan, None));
+        (play(&plan, None), beside.join().unwrap())
+    });
+    assert_eq!(one, other, "{}", plan.command());
+    assert!(one.steps > 1_000, "{one:?}");
+}
