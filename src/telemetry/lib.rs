@@ -15,6 +15,7 @@ mod histogram;
 pub mod metrics;
 mod page;
 mod producers;
+mod remote;
 mod requests;
 #[cfg(test)]
 mod tests;
@@ -26,5 +27,6 @@ pub use histogram::{Histogram, QUANTILES, Summary};
 pub use metrics::{Kind, Metric, Naming};
 pub use page::{Family, Page};
 pub use producers::{Produced, ProducerClient, TopicProducer, TopicProducers};
+pub use remote::RemoteMetrics;
 pub use requests::{RequestMetrics, RequestTimes};
 pub use topics::{BrokerTopicMetrics, TopicMetrics};

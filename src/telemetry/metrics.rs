@@ -142,6 +142,39 @@ metrics! {
     Counter REPLICATION_BYTES_OUT "kafka.server:type=BrokerTopicMetrics,name=ReplicationBytesOutPerSec"
         "Bytes of records sent to other brokers.";
 
+    Counter REMOTE_COPY_REQUESTS "kafka.server:type=BrokerTopicMetrics,name=RemoteCopyRequestsPerSec"
+        "Attempts to copy a segment to remote storage.";
+    Counter REMOTE_COPY_ERRORS "kafka.server:type=BrokerTopicMetrics,name=RemoteCopyErrorsPerSec"
+        "Attempts to copy a segment to remote storage that failed.";
+    Counter REMOTE_COPY_BYTES "kafka.server:type=BrokerTopicMetrics,name=RemoteCopyBytesPerSec"
+        "Bytes of the segments copied to remote storage.";
+    Counter REMOTE_FETCH_REQUESTS "kafka.server:type=BrokerTopicMetrics,name=RemoteFetchRequestsPerSec"
+        "Reads from remote storage, counted once per partition.";
+    Counter REMOTE_FETCH_ERRORS "kafka.server:type=BrokerTopicMetrics,name=RemoteFetchErrorsPerSec"
+        "Reads from remote storage that failed.";
+    Counter REMOTE_FETCH_BYTES "kafka.server:type=BrokerTopicMetrics,name=RemoteFetchBytesPerSec"
+        "Bytes of records read from remote storage.";
+    Counter REMOTE_DELETE_REQUESTS "kafka.server:type=BrokerTopicMetrics,name=RemoteDeleteRequestsPerSec"
+        "Attempts to delete a segment from remote storage.";
+    Counter REMOTE_DELETE_ERRORS "kafka.server:type=BrokerTopicMetrics,name=RemoteDeleteErrorsPerSec"
+        "Attempts to delete a segment from remote storage that failed.";
+    Counter BUILD_AUX_STATE_REQUESTS "kafka.server:type=BrokerTopicMetrics,name=BuildRemoteLogAuxStateRequestsPerSec"
+        "Attempts of followers to rebuild their leader epochs and producer state from remote storage.";
+    Counter BUILD_AUX_STATE_ERRORS "kafka.server:type=BrokerTopicMetrics,name=BuildRemoteLogAuxStateErrorsPerSec"
+        "Attempts of followers to rebuild their state from remote storage that failed.";
+    Gauge REMOTE_COPY_LAG_BYTES "kafka.server:type=BrokerTopicMetrics,name=RemoteCopyLagBytes"
+        "Bytes of the sealed segments that are not in remote storage yet. Reported by the leader.";
+    Gauge REMOTE_COPY_LAG_SEGMENTS "kafka.server:type=BrokerTopicMetrics,name=RemoteCopyLagSegments"
+        "Sealed segments that are not in remote storage yet. Reported by the leader.";
+    Gauge REMOTE_DELETE_LAG_BYTES "kafka.server:type=BrokerTopicMetrics,name=RemoteDeleteLagBytes"
+        "Bytes of the remote segments that are due for deletion. Reported by the leader.";
+    Gauge REMOTE_DELETE_LAG_SEGMENTS "kafka.server:type=BrokerTopicMetrics,name=RemoteDeleteLagSegments"
+        "Remote segments that are due for deletion. Reported by the leader.";
+    Gauge REMOTE_LOG_SIZE_BYTES "kafka.server:type=BrokerTopicMetrics,name=RemoteLogSizeBytes"
+        "Bytes of the segments in remote storage, before any compression. Reported by the leader.";
+    Gauge REMOTE_LOG_METADATA_COUNT "kafka.server:type=BrokerTopicMetrics,name=RemoteLogMetadataCount"
+        "Segments in remote storage. Reported by the leader.";
+
     Counter SHARE_FETCH_REQUESTS "kafka.server:type=BrokerTopicMetrics,name=TotalShareFetchRequestsPerSec"
         "ShareFetch requests that ask for records.";
     Counter FAILED_SHARE_FETCH_REQUESTS "kafka.server:type=BrokerTopicMetrics,name=FailedShareFetchRequestsPerSec"

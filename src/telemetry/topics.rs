@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-use crate::{Counter, TopicProducers};
+use crate::{Counter, RemoteMetrics, TopicProducers};
 
 /// The traffic of one topic on this broker.
 #[derive(Debug, Default)]
@@ -26,6 +26,8 @@ pub struct TopicMetrics {
     pub failed_fetch_requests: Counter,
     /// The clients that write to the topic.
     pub producers: TopicProducers,
+    /// The traffic with remote storage.
+    pub remote: RemoteMetrics,
 }
 
 /// The traffic of all topics with partitions on this broker.
@@ -46,7 +48,7 @@ struct Topics {
 }
 
 impl TopicMetrics {
-    /// Returns the counters, in the order of the fields.
+    /// Returns the counters, in the order of the fields, without those of `remote`.
     pub fn counters(&self) -> [&Counter; 7] {
         [
             &self.messages_in,
@@ -61,6 +63,9 @@ impl TopicMetrics {
 
     fn add(&self, other: &Self) {
         for (sum, counter) in self.counters().into_iter().zip(other.counters()) {
+            sum.add(counter.get());
+        }
+        for (sum, counter) in self.remote.counters().into_iter().zip(other.remote.counters()) {
             sum.add(counter.get());
         }
     }

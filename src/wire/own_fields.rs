@@ -70,6 +70,23 @@ schema! {
         /// The time of the client's last write, by the broker's wall clock.
         last_write: Timestamp, 0+;
     }
+
+    /// The part of a partition that is in remote storage (KIP-405). A DescribeLogDirs response carries this field for
+    /// each partition of a tiered topic that the responding broker leads.
+    message RemoteLog versions 0-0, flexible 0+ {
+        /// The size of the remote segments, before any compression; -1 until the leader has read their metadata.
+        size_bytes: i64, 0+;
+        /// The first offset on the leader's disk.
+        local_start_offset: i64, 0+;
+        /// The number of sealed segments that are not copied yet.
+        copy_lag_segments: i64, 0+;
+        /// The size of those segments.
+        copy_lag_bytes: i64, 0+;
+        /// What keeps failing, in plain words, truncated to a few hundred bytes; empty if nothing does.
+        failure: String, 0+;
+        /// How long it has been failing.
+        failing_ms: i64, 0+;
+    }
 }
 
 impl GroupEvent {
@@ -87,6 +104,10 @@ impl OwnField for GroupHistory {
 
 impl OwnField for TopicProducers {
     const TAG: i32 = 0x4f76;
+}
+
+impl OwnField for RemoteLog {
+    const TAG: i32 = 0x4f78;
 }
 
 /// Returns the tagged fields that a client sends to ask for `T`.
