@@ -23,8 +23,10 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("security", &["model", "metadata", "java_regex"]),
     ("share_state", &["model", "machine", "wire"]),
     ("transactions", &["model", "machine", "wire"]),
+    ("tiering", &["model", "replication", "wire"]),
     ("host", &["model", "config"]),
     ("tls", &["config", "host"]),
+    ("remote_storage", &["model", "config", "host", "tls"]),
     ("decoding", &["host", "tls"]),
     ("storage", &["model", "config", "replication", "host"]),
     ("quorum", &["model", "wire", "machine", "metadata", "config", "controller", "storage", "host", "telemetry"]),
@@ -99,6 +101,7 @@ const ALLOWED_IN_TESTS: &[(&str, &[&str])] =
     &[("ottla", &["telemetry"]), ("console", &["broker"]), ("quorum", &["config"]), ("transactions", &["replication"])];
 
 const ALL_BELOW_BROKER: &[&str] = &[
+    "remote_storage",
     "telemetry",
     "web",
     "model",
@@ -125,6 +128,7 @@ const ALL_BELOW_BROKER: &[&str] = &[
     "replicas",
     "share",
     "coordinator_runtime",
+    "tiering",
 ];
 
 const ALL_BELOW_CONTROLLER_SERVER: &[&str] = &[
@@ -162,6 +166,7 @@ pub const PURE: &[&str] = &[
     "share",
     "security",
     "share_state",
+    "tiering",
     "transactions",
 ];
 

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use crate::synonyms::{listener_base, listener_key};
-use crate::{ConfigError, Key, Scope, key};
+use crate::{ConfigError, Key, Scope, key, remote};
 
 /// What a node does with a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -23,15 +23,14 @@ pub enum Effect {
     },
 }
 
-const NO_JAVA: &str = "Java classes cannot be loaded";
+pub(crate) const NO_JAVA: &str = "Java classes cannot be loaded";
 const NO_POOLS: &str = "there are no thread pools to size";
 const NO_JSSE: &str = "TLS does not use Java's security providers";
 const NO_RENEWAL: &str = "tickets are managed by the Kerberos library";
-const FIXED_TIME: &str = "this timeout or delay is not configurable";
+pub(crate) const FIXED_TIME: &str = "this timeout or delay is not configurable";
 const NO_PURGING: &str = "the purging of purgatories is not configurable";
 const NO_LINGER: &str = "records are appended immediately";
 const FOR_TESTS: &str = "it exists for Apache Kafka's own tests";
-const NO_TIERS: &str = "tiered storage is not supported";
 const NO_WARMUPS: &str = "as in Apache Kafka 4.4, no warm-up tasks are assigned";
 
 /// The refused keys, with the reason and the harmless values.
@@ -58,8 +57,6 @@ const REFUSED: &[(&str, &str, &[&str])] = &[
         ],
     ),
     ("ssl.trustmanager.algorithm", NO_JSSE, &["PKIX", "SunPKIX", "X509", "X.509", "SunX509"]),
-    ("remote.log.storage.system.enable", NO_TIERS, &[]),
-    ("remote.storage.enable", NO_TIERS, &[]),
 ];
 
 /// The keys without effect, with the reason. An entry that ends with a dot is a prefix.
@@ -114,11 +111,12 @@ const IGNORED: &[(&str, &str)] = &[
     ("transaction.two.phase.commit.enable", "two-phase commit is not supported"),
     ("unstable.", FOR_TESTS),
     ("internal.metadata.", FOR_TESTS),
-    ("remote.", NO_TIERS),
-    ("log.remote.", NO_TIERS),
-    ("log.local.retention.", NO_TIERS),
-    ("local.retention.", NO_TIERS),
-    ("follower.fetch.last.tiered.offset.enable", NO_TIERS),
+    ("remote.log.storage.manager.class.path", NO_JAVA),
+    ("remote.log.metadata.manager.class.path", NO_JAVA),
+    ("remote.log.metadata.manager.listener.name", remote::NO_CLIENTS),
+    ("remote.log.index.file.cache.", remote::ONE_CACHE),
+    ("remote.log.manager.thread.pool.size", NO_POOLS),
+    ("remote.log.manager.follower.thread.pool.size", NO_POOLS),
     ("group.streams.num.warmup.replicas", NO_WARMUPS),
     ("streams.num.warmup.replicas", NO_WARMUPS),
     ("group.streams.assignor.offload.enable", NO_POOLS),
@@ -165,7 +163,7 @@ pub(crate) fn check_supported(name: &str, value: &str) -> Result<(), ConfigError
 pub(crate) fn why_ignored(scope: Scope, name: &str) -> Option<&'static str> {
     match key_of(scope, name).map(Key::effect) {
         Some(Effect::Ignored(reason)) => Some(reason),
-        _ if scope == Scope::Broker => wrong_prefix(name),
+        _ if scope == Scope::Broker => wrong_prefix(name).or_else(|| remote::why_ignored(name)),
         _ => None,
     }
 }

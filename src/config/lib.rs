@@ -29,6 +29,7 @@ mod offset_reset;
 pub mod preset;
 mod properties;
 mod providers;
+mod remote;
 mod rules;
 mod sections;
 mod synonyms;
@@ -52,10 +53,14 @@ pub use node::{CONSOLE_ENABLE, METRICS_LISTENER, METRICS_NAMING, NodeConfig};
 pub use offset_reset::OffsetReset;
 pub use properties::{decode_properties, java_properties, parse_override, parse_properties};
 pub use providers::{Environment, resolve_dynamic, resolve_providers};
+pub use remote::{
+    AIVEN_STORAGE_MANAGER, Bucket, REMOTE_STORAGE_OPTIONS, REMOTE_STORAGE_URL, RemoteMetadataConfig, RemoteStoreConfig,
+    StoreCompression, StoreLocation, StoreService, is_valid_key,
+};
 pub use sections::{
-    ControllerQuorumConfig, FetchConfig, GroupCoordinatorConfig, KraftConfig, QuotasConfig, ReplicationConfig,
-    ServerConfig, ServerLogsConfig, ShareGroupsConfig, SocketConfig, StreamsGroupsConfig, TopicValues, TopicsConfig,
-    TransactionsConfig,
+    ControllerQuorumConfig, FetchConfig, GroupCoordinatorConfig, KraftConfig, QuotasConfig, RemoteLogConfig,
+    ReplicationConfig, ServerConfig, ServerLogsConfig, ShareGroupsConfig, SocketConfig, StreamsGroupsConfig,
+    TopicValues, TopicsConfig, TransactionsConfig,
 };
 pub use synonyms::{group_synonym, topic_synonyms};
 pub use table::{dynamic_only, key, keys, own_keys};

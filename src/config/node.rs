@@ -8,10 +8,11 @@ use model::NodeId;
 use crate::address::{HostPort, Voter};
 use crate::layers::{Layers, Resolved, Settings, usable};
 use crate::listeners::{Listeners, ip_overrides};
+use crate::remote::{REMOTE_STORAGE_OPTIONS, RemoteMetadataConfig, RemoteStoreConfig};
 use crate::sections::{
     ControllerQuorumConfig, DelegationTokensConfig, FetchConfig, GroupCoordinatorConfig, KraftConfig, QuotasConfig,
-    ReplicationConfig, ServerConfig, ServerLogsConfig, ShareGroupsConfig, SocketConfig, StreamsGroupsConfig,
-    TopicsConfig, TransactionsConfig,
+    RemoteLogConfig, ReplicationConfig, ServerConfig, ServerLogsConfig, ShareGroupsConfig, SocketConfig,
+    StreamsGroupsConfig, TopicsConfig, TransactionsConfig,
 };
 use crate::{ConfigError, Hint, Scope, Value, address, hint, parse_override, parse_properties, rules};
 
@@ -70,6 +71,12 @@ pub struct NodeConfig {
     pub topics: TopicsConfig,
     /// Maintenance of the log directories, and the log cleaner. [`crate::TopicConfig`] holds the per-topic configs.
     pub logs: ServerLogsConfig,
+    /// The tasks, reads and quotas of tiered storage.
+    pub remote: RemoteLogConfig,
+    /// Where remote segments are stored. `None` unless this is a broker with tiered storage.
+    pub remote_store: Option<RemoteStoreConfig>,
+    /// The topic for the metadata of remote segments.
+    pub remote_metadata: RemoteMetadataConfig,
     /// Fetch requests and sessions.
     pub fetch: FetchConfig,
     /// The delivery of records to share groups.
@@ -160,7 +167,7 @@ impl NodeConfig {
             None => log_dirs.first().cloned().unwrap_or_default(),
         };
         let cordoned = r.list("cordoned.log.dirs");
-        let node = Self {
+        let mut node = Self {
             node_id: NodeId(r.get("node.id")?),
             is_broker: roles.iter().any(|role| role == "broker"),
             is_controller: roles.iter().any(|role| role == "controller"),
@@ -183,6 +190,9 @@ impl NodeConfig {
             server: ServerConfig::read(r)?,
             topics: TopicsConfig::read(r)?,
             logs: ServerLogsConfig::read(r)?,
+            remote: RemoteLogConfig::read(r)?,
+            remote_store: None,
+            remote_metadata: RemoteMetadataConfig::read(r)?,
             fetch: FetchConfig::read(r)?,
             share_delivery: crate::sections::ShareDeliveryConfig::read(r)?,
             replication: ReplicationConfig::read(r)?,
@@ -198,6 +208,7 @@ impl NodeConfig {
             resolved: resolved.clone(),
         };
         rules::check(&node)?;
+        node.remote_store = RemoteStoreConfig::read(&node)?;
         Ok(node)
     }
 
@@ -244,6 +255,7 @@ impl NodeConfig {
             "config.providers.",
             "rsm.config.",
             "rlmm.config.",
+            REMOTE_STORAGE_OPTIONS,
         ];
         crate::key(Scope::Broker, name).is_none()
             && !crate::own_keys().any(|key| key.name == name)

@@ -84,6 +84,28 @@ sections! {
         remote_storage_enable: bool = "remote.log.storage.system.enable",
     }
 
+    /// The tasks, reads and quotas of tiered storage.
+    RemoteLogConfig {
+        task_interval_ms: i64 = "remote.log.manager.task.interval.ms",
+        task_retry_backoff_ms: i64 = "remote.log.manager.task.retry.backoff.ms",
+        task_retry_backoff_max_ms: i64 = "remote.log.manager.task.retry.backoff.max.ms",
+        task_retry_jitter: f64 = "remote.log.manager.task.retry.jitter",
+        copier_threads: i32 = "remote.log.manager.copier.thread.pool.size",
+        expiration_threads: i32 = "remote.log.manager.expiration.thread.pool.size",
+        reader_threads: i32 = "remote.log.reader.threads",
+        reader_max_pending_tasks: i32 = "remote.log.reader.max.pending.tasks",
+        custom_metadata_max_bytes: i32 = "remote.log.metadata.custom.metadata.max.bytes",
+        copy_max_bytes_per_second: i64 = "remote.log.manager.copy.max.bytes.per.second",
+        copy_quota_window_num: i32 = "remote.log.manager.copy.quota.window.num",
+        copy_quota_window_size_seconds: i32 = "remote.log.manager.copy.quota.window.size.seconds",
+        fetch_max_bytes_per_second: i64 = "remote.log.manager.fetch.max.bytes.per.second",
+        fetch_quota_window_num: i32 = "remote.log.manager.fetch.quota.window.num",
+        fetch_quota_window_size_seconds: i32 = "remote.log.manager.fetch.quota.window.size.seconds",
+        remote_fetch_max_wait_ms: i32 = "remote.fetch.max.wait.ms",
+        list_offsets_timeout_ms: i64 = "remote.list.offsets.request.timeout.ms",
+        follower_fetch_last_tiered_offset: bool = "follower.fetch.last.tiered.offset.enable",
+    }
+
     /// The delivery of records to share groups, and their dead letter queues.
     ShareDeliveryConfig {
         record_lock_duration_ms: i32 = "group.share.record.lock.duration.ms",
@@ -265,6 +287,8 @@ sections! {
         remote_storage_enable: bool = "remote.storage.enable",
         local_retention_ms: i64 = "local.retention.ms",
         local_retention_bytes: i64 = "local.retention.bytes",
+        remote_copy_lag_ms: i64 = "remote.copy.lag.ms",
+        remote_copy_lag_bytes: i64 = "remote.copy.lag.bytes",
         remote_log_copy_disable: bool = "remote.log.copy.disable",
         remote_log_delete_on_disable: bool = "remote.log.delete.on.disable",
     }

@@ -61,6 +61,29 @@ impl TopicConfig {
             false => self.segment_ms,
         }
     }
+
+    /// Returns how long copied segments stay on the local disk; negative for no limit.
+    pub fn effective_local_retention_ms(&self) -> i64 {
+        if self.local_retention_ms == -2 { self.retention_ms } else { self.local_retention_ms }
+    }
+
+    /// Returns the size above which copied segments leave the local disk; negative for no limit.
+    pub fn effective_local_retention_bytes(&self) -> i64 {
+        if self.local_retention_bytes == -2 { self.retention_bytes } else { self.local_retention_bytes }
+    }
+
+    /// Returns the age at which a segment is copied; negative if its age is no reason to copy it.
+    pub fn effective_copy_lag_ms(&self) -> i64 {
+        if self.remote_copy_lag_ms == -1 { self.effective_local_retention_ms() } else { self.remote_copy_lag_ms }
+    }
+
+    /// Returns the number of later bytes at which a segment is copied; negative if they are no reason to copy it.
+    pub fn effective_copy_lag_bytes(&self) -> i64 {
+        match self.remote_copy_lag_bytes {
+            -1 => self.effective_local_retention_bytes(),
+            lag => lag,
+        }
+    }
 }
 
 /// Resolves each topic key to its override if there is one, and otherwise to the broker's value

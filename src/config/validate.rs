@@ -69,6 +69,16 @@ fn check_local_retention(key: &str, local: i64, total_key: &str, total: i64) -> 
     }
 }
 
+/// Requires a segment to be copied before local retention would delete it. `local` is the effective local retention.
+fn check_copy_lag(key: &str, lag: i64, local_key: &str, local: i64) -> Result<(), ConfigError> {
+    match (0..lag).contains(&local) {
+        true => {
+            Err(ConfigError::invalid(key, lag, format!("Value must not exceed {local_key} (effective value: {local})")))
+        }
+        false => Ok(()),
+    }
+}
+
 /// Returns true if an entry appears twice in the text of a list.
 fn has_duplicates(list: &str) -> bool {
     let mut seen = std::collections::BTreeSet::new();

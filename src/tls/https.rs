@@ -2,6 +2,7 @@
 
 mod connector;
 mod proxy;
+mod stream;
 
 use std::io::ErrorKind;
 use std::time::Duration;
@@ -19,6 +20,7 @@ use crate::TlsError;
 use crate::client::client_config;
 use crate::settings::JavaProperties;
 pub use crate::settings::LoginOptions;
+pub use stream::WebTls;
 
 /// The maximum size of a response body.
 const MAX_BYTES: u64 = 1 << 20;

@@ -8,14 +8,15 @@ use channels::{SaslListener, principal_mapper};
 use client::Login;
 use config::NodeConfig;
 use host::task::BoxFuture;
+use remote_storage::RemoteStore;
 use replicas::replica_selector;
 use tls::{ServerTls, SharedConfig};
 use tracing::warn;
 
 use crate::metrics;
 
-/// Checks what [`NodeConfig`] cannot check itself: plug-ins, key stores, keytabs and logins. Opens no socket and no log
-/// directory.
+/// Checks what [`NodeConfig`] cannot check itself: plug-ins, key stores, keytabs, logins and the remote store. Opens no
+/// socket and no log directory.
 ///
 /// # Errors
 /// A node would not start with this configuration.
@@ -23,6 +24,7 @@ pub fn check_config(config: &NodeConfig) -> BoxFuture<'_, anyhow::Result<()>> {
     Box::pin(async move {
         replica_selector::check(config)?;
         metrics::naming(config)?;
+        RemoteStore::check(config)?;
         requests::authorizer(config)?;
         let shared: SharedConfig = Arc::new(ArcSwap::from_pointee(config.clone()));
         for listener in &config.listeners.all {

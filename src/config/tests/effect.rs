@@ -13,7 +13,7 @@ const NODE: [&str; 8] =
     ["broker", "channels", "controller", "controller_server", "quorum", "replicas", "requests", "tls"];
 
 /// The files of `config` that turn keys into behaviour. The others only declare, validate and describe keys.
-const READERS: [&str; 4] = ["node.rs", "listeners.rs", "providers.rs", "topic.rs"];
+const READERS: [&str; 5] = ["node.rs", "listeners.rs", "providers.rs", "remote.rs", "topic.rs"];
 
 /// Keys whose whole effect is to limit other settings.
 fn is_limit(name: &str) -> bool {

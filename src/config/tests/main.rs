@@ -6,4 +6,5 @@ mod effect;
 mod lint;
 mod node;
 mod properties;
+mod remote;
 mod table;

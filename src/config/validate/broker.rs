@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use super::{check_local_retention, has_duplicates};
+use super::{check_copy_lag, check_local_retention, has_duplicates};
 use model::java_order as order;
 
 use crate::layers::{Misplaced, Settings, check_dynamic_value};
@@ -103,6 +103,11 @@ fn check_reconfiguration(old: &NodeConfig, new: &NodeConfig) -> Result<(), Strin
         topic.retention_bytes,
     )
     .map_err(text)?;
+    let (local_ms, local_bytes) = (topic.effective_local_retention_ms(), topic.effective_local_retention_bytes());
+    check_copy_lag("log.remote.copy.lag.ms", topic.remote_copy_lag_ms, "log.local.retention.ms", local_ms)
+        .map_err(text)?;
+    check_copy_lag("log.remote.copy.lag.bytes", topic.remote_copy_lag_bytes, "log.local.retention.bytes", local_bytes)
+        .map_err(text)?;
     check_listeners(old, new)
 }
 

@@ -1,6 +1,6 @@
 //! Validation of topic configs (`LogConfig.validate`).
 
-use super::{check_local_retention, check_names};
+use super::{check_copy_lag, check_local_retention, check_names};
 use crate::layers::Settings;
 use crate::topic::{TopicConfig, resolve_topic};
 use crate::{AlterConfigError, ConfigError, NodeConfig, Scope};
@@ -51,6 +51,9 @@ fn remote_topic(node: &NodeConfig, topic: &TopicConfig) -> Result<(), ConfigErro
         let (local_key, total_key) = (format!("local.retention.{unit}"), format!("retention.{unit}"));
         check_local_retention(&local_key, local, &total_key, total)?;
     }
+    let (local_bytes, local_ms) = (topic.effective_local_retention_bytes(), topic.effective_local_retention_ms());
+    check_copy_lag("remote.copy.lag.bytes", topic.remote_copy_lag_bytes, "local.retention.bytes", local_bytes)?;
+    check_copy_lag("remote.copy.lag.ms", topic.remote_copy_lag_ms, "local.retention.ms", local_ms)?;
     for (unit, total, local) in [
         ("bytes", topic.retention_bytes, topic.local_retention_bytes),
         ("ms", topic.retention_ms, topic.local_retention_ms),

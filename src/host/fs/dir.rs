@@ -1,7 +1,7 @@
 //! Directories, small files that are read or written in one call, and disk space.
 
 use std::io;
-use std::os::unix::fs::PermissionsExt;
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
@@ -121,6 +121,14 @@ pub fn remove_file(path: impl AsRef<Path>) -> io::Result<()> {
     Ok(())
 }
 
+/// Removes a directory; fails unless it is empty.
+pub fn remove_empty_dir(path: impl AsRef<Path>) -> io::Result<()> {
+    let path = path.as_ref();
+    may_block(|| std::fs::remove_dir(path)).map_err(|e| with_path(path, e))?;
+    record(|| Change::Remove(path));
+    Ok(())
+}
+
 /// Removes a directory with its content; `NotFound` if it does not exist.
 pub fn remove_dir_all(path: impl AsRef<Path>) -> io::Result<()> {
     let path = path.as_ref();
@@ -189,6 +197,12 @@ pub fn stamp(path: impl AsRef<Path>) -> io::Result<FileStamp> {
 /// Returns true if a file is world-readable.
 pub fn is_public(path: impl AsRef<Path>) -> bool {
     may_block(|| std::fs::metadata(path)).is_ok_and(|metadata| metadata.permissions().mode() & 0o004 != 0)
+}
+
+/// Returns true if a directory exists and is on another file system than its parent.
+pub fn is_mount_point(path: impl AsRef<Path>) -> bool {
+    let device = |path: &Path| may_block(|| std::fs::metadata(path)).map(|metadata| metadata.dev());
+    matches!((device(path.as_ref()), device(&path.as_ref().join(".."))), (Ok(own), Ok(parent)) if own != parent)
 }
 
 /// Returns the length of a file in bytes.

@@ -46,7 +46,23 @@ pub fn of_broker(settings: &Settings, startup_check: StartupCheck) -> Vec<(Sever
             found.push((Severity::Obstacle, message));
         }
     }
+    found.extend(of_tiered_storage(settings, startup_check));
     found
+}
+
+/// Judges the plug-ins for tiered storage. Brokers name them, but hide the values of their options.
+fn of_tiered_storage(settings: &Settings, startup_check: StartupCheck) -> Option<(Severity, String)> {
+    const SWITCH: &str = "remote.log.storage.system.enable";
+    const KEYS: [&str; 3] = [SWITCH, "remote.log.storage.manager.class.name", "remote.log.metadata.manager.class.name"];
+    settings.get(SWITCH).filter(|value| value.eq_ignore_ascii_case("true"))?;
+    let visible = settings.clone().into_iter().filter(|(name, _)| KEYS.contains(&name.as_str()));
+    Some(match startup_check(preset::single_node().into_iter().chain(visible).collect()) {
+        Err(message) => (Severity::Obstacle, message),
+        Ok(()) => {
+            let message = "tiered storage: only --config checks its options; encrypted segments cannot be read";
+            (Severity::Note, message.to_owned())
+        }
+    })
 }
 
 fn check_setting(name: &str, value: &str, startup_check: StartupCheck) -> Result<(), String> {
@@ -69,10 +85,7 @@ fn check_setting(name: &str, value: &str, startup_check: StartupCheck) -> Result
 pub fn of_topic(overrides: &Settings) -> Vec<(Severity, String)> {
     let valid = config::valid_overrides(Scope::Topic, overrides);
     let finding = |(name, value): (&String, &String)| {
-        if name == "remote.storage.enable" && value == "true" {
-            let message = "it is tiered, and Ottla has no tiered storage: turn its remote storage off first";
-            Some((Severity::Obstacle, message.to_owned()))
-        } else if valid.contains_key(name) {
+        if valid.contains_key(name) {
             let line = config::without_effect([(Scope::Topic, name.as_str(), value.as_str())])?;
             Some((Severity::Note, format!("no effect: {line}")))
         } else {
@@ -130,14 +143,26 @@ mod tests {
     }
 
     #[test]
-    fn a_tiered_topic_is_an_obstacle_and_configs_of_kafka_3_are_notes() {
+    fn tiered_storage_is_an_obstacle_unless_its_plug_ins_are_built_in() {
+        let check = |settings| config::NodeConfig::from_settings(settings).map(drop).map_err(|error| error.plain());
+        let of = |is_on: bool, manager: &str, class: &str| {
+            let text =
+                format!("remote.log.storage.system.enable={is_on} remote.log.{manager}.manager.class.name={class}");
+            of_broker(&pairs(&text), check).into_iter().map(|(severity, _)| severity).collect::<Vec<_>>()
+        };
+        assert_eq!(of(true, "storage", config::AIVEN_STORAGE_MANAGER), [Severity::Note]);
+        assert_eq!(of(true, "storage", "x.Own"), [Severity::Obstacle]);
+        assert_eq!(of(true, "metadata", "x.Own"), [Severity::Obstacle]);
+        assert_eq!(of(false, "storage", "x.Own"), []);
+    }
+
+    #[test]
+    fn a_tiered_topic_is_no_obstacle_and_configs_of_kafka_3_are_notes() {
         let overrides = pairs(
             "remote.storage.enable=true local.retention.ms=5 retention.ms=9 segment.bytes=1000 message.format.version=3.0",
         );
         expect![[r#"
-            Note: no effect: local.retention.ms (tiered storage is not supported)
             Note: no effect: message.format.version=3.0 (it is not valid since Apache Kafka 4.0)
-            Obstacle: it is tiered, and Ottla has no tiered storage: turn its remote storage off first
             Note: no effect: segment.bytes=1000 (it is not valid since Apache Kafka 4.0)
         "#]]
         .assert_eq(&shown(of_topic(&overrides)));

@@ -1,0 +1,35 @@
+//! What the layout needs from a place that stores objects.
+
+use std::ops::Range;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+
+use crate::StoreError;
+
+/// A bucket or a folder.
+#[async_trait]
+pub(crate) trait Backend: Send + Sync {
+    /// Returns an object or a range of it. The result is shorter than the range if the object is.
+    async fn get(&self, key: &str, range: Option<Range<u64>>) -> Result<Bytes, StoreError>;
+
+    /// Stores the parts as one object, which appears whole or not at all, and is durable when this returns.
+    async fn put(&self, key: &str, parts: &mut dyn Parts) -> Result<(), StoreError>;
+
+    /// Removes those of the objects that exist, and what unfinished uploads of them have left.
+    async fn delete(&self, keys: Vec<String>) -> Result<(), StoreError>;
+}
+
+/// The content of an object. All parts but the last have the same size, which some stores require.
+#[async_trait]
+pub(crate) trait Parts: Send {
+    /// Returns the next part, and whether it is the last.
+    async fn next(&mut self) -> Result<(Bytes, bool), StoreError>;
+}
+
+#[async_trait]
+impl Parts for Bytes {
+    async fn next(&mut self) -> Result<(Bytes, bool), StoreError> {
+        Ok((std::mem::take(self), true))
+    }
+}

@@ -1,0 +1,133 @@
+//! Objects as files in a folder. Unlike the folder of `object_store`, it goes through `host` and syncs what it writes:
+//! the local segment is deleted on its word.
+
+use std::io::{self, ErrorKind as Io};
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use host::fs::{self, File};
+
+use crate::backend::{Backend, Parts};
+use crate::{ErrorKind, StoreError};
+
+#[derive(Clone)]
+pub(crate) struct Folder {
+    pub(crate) root: PathBuf,
+}
+
+/// A file that is not complete yet. It is removed if its upload is abandoned.
+struct Unfinished {
+    file: File,
+    path: PathBuf,
+    len: u64,
+}
+
+impl Drop for Unfinished {
+    fn drop(&mut self) {
+        // After the rename there is nothing to remove, and deleting the segment tries again.
+        let _ = fs::remove_file(&self.path);
+    }
+}
+
+fn unfinished_name(key: &str) -> String {
+    format!("{key}.part")
+}
+
+impl Folder {
+    async fn run<T: Send + 'static>(
+        &self,
+        call: impl FnOnce(&Self) -> io::Result<T> + Send + 'static,
+    ) -> Result<T, StoreError> {
+        let folder = self.clone();
+        let checked = move || {
+            // A folder that is not mounted must neither take new objects nor report old ones as gone.
+            if !fs::exists(&folder.root) {
+                return Err(StoreError::new(ErrorKind::Unavailable, format!("{} is missing", folder.root.display())));
+            }
+            call(&folder).map_err(|error| match error.kind() {
+                Io::NotFound => StoreError::new(ErrorKind::Missing, error),
+                Io::PermissionDenied => StoreError::new(ErrorKind::Denied, error),
+                _ => StoreError::new(ErrorKind::Unavailable, error),
+            })
+        };
+        host::task::blocking(checked).await?
+    }
+
+    /// Returns the directories that hold a file, from its parent to the root.
+    fn parents<'a>(&'a self, path: &'a Path) -> impl Iterator<Item = &'a Path> {
+        path.ancestors().skip(1).take_while(|dir| dir.starts_with(&self.root))
+    }
+
+    fn create(&self, name: &str) -> io::Result<Unfinished> {
+        let path = self.root.join(name);
+        let create = || fs::create_dir_all(path.parent().unwrap_or(&self.root)).and_then(|()| File::create_new(&path));
+        // Deleting another segment may remove the directory while it is empty.
+        let file = create().or_else(|error| if error.kind() == Io::NotFound { create() } else { Err(error) })?;
+        Ok(Unfinished { file, path, len: 0 })
+    }
+}
+
+#[async_trait]
+impl Backend for Folder {
+    async fn get(&self, key: &str, range: Option<Range<u64>>) -> Result<Bytes, StoreError> {
+        let path = self.root.join(key);
+        self.run(move |_| {
+            let file = File::open_read(&path)?;
+            let len = file.len()?;
+            let range = range.unwrap_or(0..len);
+            let mut bytes = vec![0; range.end.min(len).saturating_sub(range.start) as usize];
+            file.read_exact_at(&mut bytes, range.start)?;
+            Ok(bytes.into())
+        })
+        .await
+    }
+
+    async fn put(&self, key: &str, parts: &mut dyn Parts) -> Result<(), StoreError> {
+        let (name, path) = (unfinished_name(key), self.root.join(key));
+        let mut unfinished = self.run(move |folder| folder.create(&name)).await?;
+        loop {
+            let (part, is_last) = parts.next().await?;
+            let append = move |_: &Self| {
+                unfinished.file.write_all_at(&part, unfinished.len)?;
+                unfinished.len += part.len() as u64;
+                if is_last {
+                    unfinished.file.sync_all()?;
+                }
+                Ok(unfinished)
+            };
+            unfinished = self.run(append).await?;
+            if is_last {
+                break;
+            }
+        }
+        self.run(move |folder| {
+            fs::rename(&unfinished.path, &path)?;
+            drop(unfinished);
+            folder.parents(&path).try_for_each(fs::sync_dir)
+        })
+        .await
+    }
+
+    async fn delete(&self, keys: Vec<String>) -> Result<(), StoreError> {
+        let or_gone = |result: io::Result<()>| match result {
+            Err(error) if error.kind() == Io::NotFound => Ok(()),
+            other => other,
+        };
+        self.run(move |folder| {
+            // The unfinished file goes first, so that a rename that is still under way either fails or is undone.
+            for name in keys.iter().flat_map(|key| [unfinished_name(key), key.clone()]) {
+                or_gone(fs::remove_file(folder.root.join(name)))?;
+            }
+            let Some(path) = keys.first().map(|key| folder.root.join(key)) else { return Ok(()) };
+            for dir in folder.parents(&path) {
+                if dir == folder.root || or_gone(fs::remove_empty_dir(dir)).is_err() {
+                    return or_gone(fs::sync_dir(dir));
+                }
+            }
+            Ok(())
+        })
+        .await
+    }
+}
