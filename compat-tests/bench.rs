@@ -20,6 +20,7 @@ pub mod stall;
 mod three;
 mod throttled;
 pub mod throughput;
+mod tiers;
 mod tls;
 mod transactions;
 mod waiting;

@@ -36,6 +36,7 @@ mod stalls;
 mod start;
 mod state;
 mod suites;
+mod tiers;
 mod tokens;
 
 use anyhow::{Result, ensure};
@@ -91,8 +92,14 @@ pub fn compat(options: &Options) -> Result<bool> {
 }
 
 fn selected(options: &Options) -> Result<Vec<Entry>> {
-    let only_for_ottla =
-        [faults::entries(), releases::entries(), containers::entries(), installation::entries(), manual::entries()];
+    let only_for_ottla = [
+        faults::entries(),
+        releases::entries(),
+        containers::entries(),
+        installation::entries(),
+        manual::entries(),
+        tiers::entries(),
+    ];
     let all = [
         differential::entries(),
         directory::entries(options),

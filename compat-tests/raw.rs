@@ -5,6 +5,7 @@ pub mod admin;
 pub mod batch;
 pub mod connection;
 pub mod frames;
+pub mod leader;
 pub mod quotas;
 pub mod reader;
 pub mod record;

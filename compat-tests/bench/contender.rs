@@ -9,7 +9,7 @@ use anyhow::{Context, Result, bail};
 
 use crate::kit::broker::{Kind, Node, api_versions};
 use crate::kit::process::Process;
-use crate::kit::{Layout, Stopwatch, jars, metrics, paths};
+use crate::kit::{Layout, Stopwatch, metrics, paths};
 
 const TIMEOUT: Duration = Duration::from_secs(120);
 const SCRAPE_INTERVAL: Duration = Duration::from_secs(5);
@@ -218,7 +218,7 @@ fn ottla(program: &Path, node: &Node, options: &[&str]) -> Command {
 /// Returns the command for Apache Kafka, with heap and garbage collector as in `kafka-server-start.sh` and
 /// `kafka-run-class.sh`.
 fn kafka(node: &Node) -> Result<Command> {
-    let jars = jars::ensure()?;
+    let jars = node.layout().release.jars()?;
     // Reuse the logging setup of Kafka's command line tools: copy only their system properties (`-D` options).
     let tool_command = jars.java(128, "WARN");
     let logging = tool_command.get_args().filter(|arg| arg.to_string_lossy().starts_with("-D"));

@@ -12,7 +12,7 @@ use super::latency::Pace;
 use super::sheet::{Aim, Sheet, Unit};
 use super::{
     beside, compaction, java_tools, latency, members, offsets, replicated, scale, share_groups, stall, throttled,
-    throughput, tls, transactions, waiting, wide,
+    throughput, tiers, tls, transactions, waiting, wide,
 };
 use crate::kit::Stopwatch;
 use crate::pause;
@@ -84,11 +84,12 @@ pub enum Row {
     Wide,
     Stall,
     Beside,
+    Tiers,
     Scale,
 }
 
 impl Row {
-    pub const ALL: [Self; 22] = [
+    pub const ALL: [Self; 23] = [
         Self::One,
         Self::Twelve,
         Self::Slow,
@@ -110,6 +111,7 @@ impl Row {
         Self::Wide,
         Self::Stall,
         Self::Beside,
+        Self::Tiers,
         Self::Scale,
     ];
 
@@ -136,6 +138,7 @@ impl Row {
             Self::Wide => "wide",
             Self::Stall => "stall",
             Self::Beside => "beside",
+            Self::Tiers => "tiers",
             Self::Scale => "scale",
         }
     }
@@ -157,6 +160,7 @@ pub fn run(dir: &Path, plan: &Plan, rows: &[Row], contenders: &[Contender], shee
         Row::Wide,
         Row::Stall,
         Row::Beside,
+        Row::Tiers,
         Row::Scale,
     ];
     let load_rows: Vec<Row> = rows.iter().copied().filter(|row| !standalone.contains(row)).collect();
@@ -185,8 +189,9 @@ pub fn run(dir: &Path, plan: &Plan, rows: &[Row], contenders: &[Contender], shee
                 .with_context(|| contender.text())?;
         }
     }
-    let in_rounds = [Row::Tls, Row::Replicated, Row::Wide, Row::Stall, Row::Beside, Row::Scale];
-    let rounds = [tls::rounds, replicated::rounds, wide::rounds, stall::rounds, beside::rounds, scale::rounds];
+    let in_rounds = [Row::Tls, Row::Replicated, Row::Wide, Row::Stall, Row::Beside, Row::Tiers, Row::Scale];
+    let rounds =
+        [tls::rounds, replicated::rounds, wide::rounds, stall::rounds, beside::rounds, tiers::rounds, scale::rounds];
     for (row, rounds) in in_rounds.into_iter().zip(rounds).filter(|(row, _)| rows.contains(row)) {
         sheet.begin(row.name());
         rounds(&dir.join(row.name()), plan, &brokers, sheet)?;
@@ -279,7 +284,7 @@ fn one(it: &Running, row: Row, plan: &Plan, round: &str, sheet: &mut Sheet) -> R
         // Generate load here, so that "memory after load" is meaningful even if no other row is selected.
         Row::Memory => memory_load(it, plan, &topic, has_topics)?,
         Row::Tls | Row::Start | Row::Groups | Row::Offsets | Row::Compaction | Row::Replicated | Row::Wide => (),
-        Row::Stall | Row::Beside | Row::Scale => (),
+        Row::Stall | Row::Beside | Row::Tiers | Row::Scale => (),
         Row::Throttled => {
             let (alone, beside) = throttled::measure(&it.address(), &topic, plan.seconds)?;
             let title = "quiet client beside a throttled one, p99";

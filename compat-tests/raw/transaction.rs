@@ -96,10 +96,7 @@ impl Transactional {
         records: &[NewRecord],
         options: BatchOptions,
     ) -> Result<ProduceRequest> {
-        let sequence = self.sequences.get(&partition).copied().unwrap_or_default();
-        let producer = Producer { id: self.producer_id, epoch: self.epoch, sequence };
-        let batch =
-            encode_batch(records, BatchOptions { producer: Some(producer), is_transactional: true, ..options })?;
+        let batch = self.batch(partition, records, options)?;
         let part = PartitionProduceData::default().with_index(partition).with_records(Some(batch.into()));
         let data = TopicProduceData::default().with_name(admin::name(topic)).with_partition_data(vec![part]);
         Ok(ProduceRequest::default()
@@ -107,6 +104,12 @@ impl Transactional {
             .with_acks(-1)
             .with_timeout_ms(30_000)
             .with_topic_data(vec![data]))
+    }
+
+    fn batch(&self, partition: i32, records: &[NewRecord], options: BatchOptions) -> Result<Vec<u8>> {
+        let sequence = self.sequences.get(&partition).copied().unwrap_or_default();
+        let producer = Producer { id: self.producer_id, epoch: self.epoch, sequence };
+        encode_batch(records, BatchOptions { producer: Some(producer), is_transactional: true, ..options })
     }
 
     pub fn add_offsets(&self, group: &str) -> AddOffsetsToTxnRequest {
@@ -178,6 +181,14 @@ impl TransactionalProducer {
             Ok(response.error_code)
         })?;
         Ok(Self { state: Transactional::new(id, producer.0, producer.1) })
+    }
+
+    /// Returns the batch that the next write of these records sends.
+    ///
+    /// # Errors
+    /// The batch cannot be encoded.
+    pub fn batch(&self, records: &[NewRecord], options: BatchOptions) -> Result<Vec<u8>> {
+        self.state.batch(0, records, options)
     }
 
     /// Writes records to partition 0 of a topic, in the current transaction or a new one. Returns the base offset.

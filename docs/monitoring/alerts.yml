@@ -73,6 +73,14 @@ groups:
           summary: "A transaction on {{ $labels.instance }} does not end"
           description: >
             Consumers of committed records wait for it. `kafka-transactions.sh find-hanging` names it.
+      - alert: RemoteCopiesFallBehind
+        expr: min_over_time(kafka_server_brokertopicmetrics_remotecopylagsegments{topic!=""}[15m]) > 2
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} segments of {{ $labels.topic }} on {{ $labels.instance }} wait for remote storage"
+          description: >
+            Segments stay on disk until they are copied. `ottla cluster health` says what fails.
       - alert: SlowProduceRequests
         expr: kafka_network_requestmetrics_totaltimems{request="Produce", quantile="0.99"} > 500
         for: 10m

@@ -104,6 +104,11 @@ pub const RECORDS: &[Records] = &[
         doc: "The key and the value of `__transaction_state`.",
         names: "TransactionLogKey TransactionLogValue",
     },
+    Records {
+        path: "src/tiering/records.rs",
+        doc: "The values of `__remote_log_metadata`.",
+        names: "RemoteLogSegmentMetadataRecord RemoteLogSegmentMetadataUpdateRecord",
+    },
 ];
 
 /// A file of shapes, against which `wire::guard` checks lengths before a message is decoded.

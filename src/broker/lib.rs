@@ -18,6 +18,7 @@ mod node;
 #[cfg(test)]
 mod node_tests;
 mod peers;
+mod remote_log_metadata;
 mod security;
 mod server;
 mod share;

@@ -9,6 +9,7 @@ mod groups;
 mod metadata;
 mod process;
 mod rates;
+mod remote_storage;
 mod replicas;
 mod requests;
 mod share_groups;
@@ -220,6 +221,7 @@ impl NodePages {
         let broker = broker.clone();
         let written = host::task::blocking(move || {
             replicas::write(&mut page, &broker.replicas);
+            remote_storage::write(&mut page, &broker.replicas);
             groups.write(&mut page);
             broker.share.delivery.write_metrics(&mut page);
             broker.metrics.clients.write(&mut page, host::clock::uptime());

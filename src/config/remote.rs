@@ -142,7 +142,8 @@ impl RemoteStoreConfig {
         prefix.push_str(plug_in.text("key.prefix").unwrap_or_default());
         if !is_valid_key(&format!("{prefix}topic")) {
             return Err(ConfigError::Rule(format!(
-                "the prefix in {REMOTE_STORAGE_URL} or {} must not start with a slash, or have an empty part, `.` or `..`",
+                "the prefix in {REMOTE_STORAGE_URL} or {} must not start with a slash, \
+                 or have an empty part, `.` or `..`",
                 plug_in.full("key.prefix")
             )));
         }
@@ -218,7 +219,8 @@ fn own_number(resolved: &Resolved, name: &'static str, of_plug_in: Option<u64>) 
 fn check_class(resolved: &Resolved, key: &str, built_in: &str) -> Result<(), ConfigError> {
     match resolved.text(key) {
         Some(class) if class != built_in => Err(ConfigError::Rule(format!(
-            "{key}: {class} is not supported; Java classes cannot be loaded, and only the format of {built_in} is built in"
+            "{key}: {class} is not supported; Java classes cannot be loaded, \
+             and only the format of {built_in} is built in"
         ))),
         _ => Ok(()),
     }

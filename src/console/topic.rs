@@ -76,8 +76,17 @@ pub async fn page(visit: &mut Visit<'_>) -> Result<View, Failure> {
         figures
             .insert(1, ("Size of one replica", format::known(extents.iter().map(|it| it.bytes).sum(), format::bytes)));
     }
-    let rows = topic.partitions.iter().zip(extents).collect();
-    let partitions = partitions(name, outline.rights.allow(AclOperation::Read), shows_sizes).paged(visit.request, rows);
+    let mut partitions = partitions(name, outline.rights.allow(AclOperation::Read), shows_sizes);
+    if extents.iter().any(|extent| extent.remote.is_some()) {
+        let remote_bytes = extents.iter().map(Extent::remote_bytes).sum();
+        figures.insert(2, ("In remote storage", format::known(remote_bytes, format::bytes)));
+        partitions = partitions
+            .number("Remote", |(_, extent)| extent.remote_bytes(), format::bytes)
+            .wide()
+            .number("To copy", |(_, extent)| Some(extent.remote?.copy_lag_bytes), format::bytes)
+            .wide();
+    }
+    let partitions = partitions.paged(visit.request, topic.partitions.iter().zip(extents).collect());
     let content = html! {
         (layout::figures(&figures))
         (charts::of_topic(&visit.console.activity.lock(), name, shows_sizes))

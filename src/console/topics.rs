@@ -42,7 +42,7 @@ pub async fn list(visit: &mut Visit<'_>) -> Result<View, Failure> {
         (layout::card_with(&title, filter, table(visit.may(AclOperation::Describe)).paged(request, rows)))
         p.caption {
             "Records are counted by offsets, which include transaction markers and compacted records. "
-            "Sizes are those of one replica."
+            "Sizes are those of one replica, without remote storage."
         }
     };
     // Offered to all, because no API tells whether an ACL allows some name that does not exist yet.
@@ -69,7 +69,7 @@ pub fn rows(partitions: &[PartitionState]) -> Vec<Row> {
 }
 
 fn is_internal(name: &str) -> bool {
-    ["__consumer_offsets", "__transaction_state", "__share_group_state"].contains(&name)
+    ["__consumer_offsets", "__transaction_state", "__share_group_state", "__remote_log_metadata"].contains(&name)
 }
 
 /// Fills in the records, sizes and rates of topics.

@@ -7,6 +7,7 @@
 
 mod fetcher_task;
 mod request;
+mod tier;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -24,6 +25,7 @@ use crate::metadata_cache::MetadataCache;
 use crate::metrics::ReplicaMetrics;
 use crate::partition::{FollowerError, Partition};
 use crate::partitions::Partitions;
+use crate::remote_reads::RemoteReads;
 use crate::throttles::Throttles;
 
 /// The fetchers of this broker, by leader and number.
@@ -39,6 +41,7 @@ pub struct LocalReplicas {
     pub assignments: Arc<Assignments>,
     pub throttles: Arc<Throttles>,
     pub metrics: Arc<ReplicaMetrics>,
+    pub remote_reads: Arc<RemoteReads>,
     /// The builder of connections to leaders.
     pub channel: ChannelBuilder,
 }

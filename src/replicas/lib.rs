@@ -17,6 +17,8 @@ mod metrics;
 mod partition;
 mod partitions;
 mod purgatory;
+pub mod remote;
+mod remote_reads;
 pub mod replica_selector;
 mod stalls;
 #[cfg(test)]

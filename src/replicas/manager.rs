@@ -26,6 +26,8 @@ use crate::isr::IsrManager;
 use crate::metadata_cache::MetadataCache;
 use crate::metrics::ReplicaMetrics;
 use crate::partitions::Partitions;
+use crate::remote::RemoteLogManager;
+use crate::remote_reads::RemoteReads;
 use crate::throttles::Throttles;
 
 /// All replicas on this broker.
@@ -46,10 +48,13 @@ pub struct ReplicaManager {
     pub moves: Arc<AlterLogDirsManager>,
     /// The log directories of replicas, as the controller knows them (KIP-858).
     pub assignments: Arc<Assignments>,
+    /// The remote segments of tiered partitions (KIP-405).
+    pub remote: Arc<RemoteLogManager>,
     /// The replication throttles.
     pub throttles: Arc<Throttles>,
     /// The counters.
     pub metrics: Arc<ReplicaMetrics>,
+    remote_reads: Arc<RemoteReads>,
     brokers: Arc<Brokers>,
 }
 
@@ -62,6 +67,8 @@ impl ReplicaManager {
         channel: ChannelBuilder,
     ) -> Self {
         let partitions = Arc::new(Partitions::new(metadata.clone(), logs.clone()));
+        let remote = Arc::new(RemoteLogManager::new(metadata.clone(), partitions.clone(), channel.clone()));
+        let remote_reads = Arc::new(RemoteReads::new(metadata.clone(), partitions.clone(), remote.clone()));
         let assignments = Arc::new(Assignments::new(metadata.clone(), logs.clone(), controller.clone()));
         let (throttles, metrics) = (Arc::new(Throttles::new(&metadata.config())), Arc::<ReplicaMetrics>::default());
         let fetchers = Fetchers::new(LocalReplicas {
@@ -70,6 +77,7 @@ impl ReplicaManager {
             assignments: assignments.clone(),
             throttles: throttles.clone(),
             metrics: metrics.clone(),
+            remote_reads: remote_reads.clone(),
             channel,
         });
         let isr = Arc::new(IsrManager::new(metadata.clone(), partitions.clone(), controller.clone(), metrics.clone()));
@@ -89,6 +97,8 @@ impl ReplicaManager {
             isr,
             moves,
             assignments,
+            remote,
+            remote_reads,
             throttles,
             metrics,
             brokers: Arc::default(),

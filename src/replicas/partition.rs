@@ -64,8 +64,6 @@ pub struct Partition {
     pub rules: ArcSwap<Rules>,
     /// True if no other replica has led the partition since this one did.
     pub was_last_leader: AtomicBool,
-    /// True once the leader has reported that records this follower needs are in tiered storage.
-    pub is_behind_tiered_storage: AtomicBool,
     /// True while the controller is to take this replica for offline, because its disk has stalled.
     pub is_given_up: AtomicBool,
     /// True while `role` is outdated, and cannot be changed because a write to a stalled disk may hold it.
@@ -132,7 +130,6 @@ impl Partition {
             metrics: Arc::default(),
             rules: ArcSwap::from_pointee(rules),
             was_last_leader: AtomicBool::new(false),
-            is_behind_tiered_storage: AtomicBool::new(false),
             is_given_up: AtomicBool::new(false),
             is_suspended: AtomicBool::new(false),
             role: RoleLock::new(Role::Follower { last_term: 0 }),

@@ -1,13 +1,12 @@
-//! Refuses the logs of topics in tiered storage (KIP-405), which Ottla does not support. Loading such a log would raise
-//! its start offset to the first local segment, and Apache Kafka would later delete all remote segments below it.
+//! Refuses the logs of topics in tiered storage (KIP-405) while it is switched off. Loading such a log would raise its
+//! start offset to the first local segment, and all remote segments below it would later be deleted.
 
 use anyhow::bail;
 use config::NodeConfig;
 use metadata::{ConfigResource, Image};
+use tiering::METADATA_TOPIC;
 
-/// The topic in which Apache Kafka keeps track of remote segments, unless a plug-in does that.
-const METADATA_TOPIC: &str = "__remote_log_metadata";
-/// The prefix of the settings that name such a plug-in.
+/// The prefix of the settings that name a plug-in which keeps track of remote segments without the metadata topic.
 const METADATA_PLUG_IN: &str = "remote.log.metadata.manager.class.";
 /// The number of topics that the error message names.
 const NAMED_TOPICS: usize = 10;
@@ -15,8 +14,11 @@ const NAMED_TOPICS: usize = 10;
 /// Call this before any log is opened.
 ///
 /// # Errors
-/// This broker has a replica of a topic that may have remote segments.
+/// This broker has a replica of a topic that may have remote segments, and tiered storage is off.
 pub fn refuse(config: &NodeConfig, image: &Image) -> anyhow::Result<()> {
+    if config.logs.remote_storage_enable {
+        return Ok(());
+    }
     // Earlier releases of Ottla stored `remote.storage.enable=true` but kept every segment local. Such topics are safe.
     if image.topic(METADATA_TOPIC).is_none() && !config.settings().keys().any(|key| key.starts_with(METADATA_PLUG_IN)) {
         return Ok(());
@@ -31,9 +33,9 @@ pub fn refuse(config: &NodeConfig, image: &Image) -> anyhow::Result<()> {
         here.map(|topic| topic.name.as_str()).filter(|name| is_tiered(name)).take(NAMED_TOPICS).collect();
     if !tiered.is_empty() {
         bail!(
-            "Ottla does not support tiered storage, and this broker has replicas of topics with \
-             remote.storage.enable=true: {}. Their logs were not touched. Start Apache Kafka on this node, and reassign \
-             these replicas or turn their remote storage off",
+            "remote.log.storage.system.enable is off, and this broker has replicas of topics with \
+             remote.storage.enable=true: {}. Their logs were not touched. Set remote.log.storage.system.enable=true \
+             and configure the store that has their segments",
             tiered.join(", ")
         );
     }

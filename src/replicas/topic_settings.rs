@@ -5,7 +5,8 @@ use metadata::{ConfigResource, Image};
 use model::batch::{Compression, TimestampType};
 use replication::throttle::Throttled;
 use replication::validate::{AppendOrigin, Rules, TargetCompression};
-use storage::log::LogConfig;
+use storage::log::{LogConfig, TierConfig};
+use tiering::METADATA_TOPIC;
 
 use crate::throttles::ThrottledReplicas;
 
@@ -34,7 +35,7 @@ impl TopicSettings {
             TopicConfig::new(node, &valid_overrides(Scope::Topic, &overrides))
         });
         match config {
-            Ok(config) => Self::from_config(node, &config),
+            Ok(config) => Self::from_config(node, topic, &config),
             Err(_) => Self {
                 log: LogConfig::default(),
                 rules: Rules::default(),
@@ -44,7 +45,8 @@ impl TopicSettings {
         }
     }
 
-    fn from_config(node: &NodeConfig, topic: &TopicConfig) -> Self {
+    fn from_config(node: &NodeConfig, name: &str, topic: &TopicConfig) -> Self {
+        let may_be_tiered = !topic.compact && name != METADATA_TOPIC && !model::TopicName::from(name).is_internal();
         let log = LogConfig {
             segment_bytes: topic.segment_size().max(0) as u64,
             segment_ms: topic.segment_ms,
@@ -64,6 +66,15 @@ impl TopicSettings {
             delete_retention_ms: topic.delete_retention_ms,
             preallocate: topic.preallocate,
             producer_expiration_ms: i64::from(node.transactions.producer_id_expiration_ms),
+            tier: (node.logs.remote_storage_enable && topic.remote_storage_enable && may_be_tiered).then(|| {
+                TierConfig {
+                    local_retention_bytes: topic.effective_local_retention_bytes(),
+                    local_retention_ms: topic.effective_local_retention_ms(),
+                    is_copy_disabled: topic.remote_log_copy_disable,
+                    copy_lag_ms: topic.effective_copy_lag_ms(),
+                    copy_lag_bytes: topic.effective_copy_lag_bytes(),
+                }
+            }),
         };
         let timestamp_type =
             if topic.log_append_time { TimestampType::LogAppendTime } else { TimestampType::CreateTime };

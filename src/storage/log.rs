@@ -26,9 +26,11 @@ mod producers;
 mod read;
 mod rebuild;
 mod recovery;
+pub mod remote_index;
 mod retention;
 mod roll;
 mod scan;
+mod sealed;
 mod segment;
 mod segment_files;
 mod snapshots;
@@ -36,6 +38,7 @@ mod swap;
 mod temporary;
 #[cfg(test)]
 mod tests;
+mod tier;
 mod time_index;
 mod timestamps;
 mod truncate;
@@ -53,13 +56,16 @@ use replication::producers::Producers;
 
 pub use append::LogAppendInfo;
 pub use cleaner::{CleanError, CleanStep, CleanableRange, CleanerConfig, CleanerStats, Cleaning};
-pub use config::LogConfig;
+pub use config::{LogConfig, TierConfig};
 pub use copy::{CopyError, CopyStep};
 pub use error::{AppendError, OpenError, ReadError, StorageError};
 pub use files::read_topic_id;
 pub use open::OpenOptions;
 pub use open_files::are_files_scarce;
 pub use read::{Boundary, Slice};
+pub use sealed::{SealedSegment, SegmentData};
+pub use tier::RemoteLogAuxState;
+pub use timestamps::first_record_in;
 pub use txn_index::AbortedTxn;
 
 use crate::checkpoints::DirCheckpoints;
@@ -83,6 +89,10 @@ pub struct Log {
     segments: RwLock<Vec<Arc<Segment>>>,
     log_end: RwLock<LogEnd>,
     start: AtomicI64,
+    /// The base offset of the oldest segment, raised before segments are removed. Above `start` only in a tiered log.
+    first_base: AtomicI64,
+    /// The last record that is known to be in remote storage: its leader epoch and offset.
+    highest_remote: Mutex<Option<(LeaderEpoch, Offset)>>,
     high_watermark: AtomicI64,
     /// The first offset of the oldest transaction that is open or whose marker is not replicated yet; `i64::MAX` if
     /// there is none.
@@ -183,16 +193,19 @@ impl Log {
     }
 
     /// Replaces the configuration. Takes effect with the next append or retention check. Switching compaction off
-    /// aborts a running compaction, so that it removes no more records.
+    /// aborts a running compaction, so that it removes no more records. Switching tiering off may block on the disk.
     pub fn set_config(&self, config: LogConfig) {
-        let compact = config.compact;
+        let (compact, is_tiered) = (config.compact, config.tier.is_some());
         let before = self.config.swap(Arc::new(config));
         if before.compact && !compact {
             self.abort_cleaning();
         }
+        if before.tier.is_some() && !is_tiered {
+            self.leave_tier();
+        }
     }
 
-    /// The log start offset.
+    /// The log start offset. In a tiered log, its record may be only in remote storage.
     pub fn start_offset(&self) -> Offset {
         Offset(self.start.load(Ordering::Acquire))
     }
@@ -221,7 +234,7 @@ impl Log {
         Offset(self.recovery_point.load(Ordering::Acquire))
     }
 
-    /// The size of all segments, in bytes.
+    /// The size of all local segments, in bytes.
     pub fn size(&self) -> u64 {
         self.segments.read().iter().map(|segment| segment.size()).sum()
     }

@@ -9,6 +9,7 @@ use kafka_protocol::messages::{DescribeClusterRequest, DescribeLogDirsRequest, D
 use kafka_protocol::protocol::Request as _;
 use schemars::JsonSchema;
 use serde::Serialize;
+use wire::own_fields::{self, RemoteLog};
 
 use crate::configs::{self, Resource};
 use crate::error::{self, ToolError};
@@ -151,6 +152,7 @@ pub async fn log_dirs(
 ) -> BTreeMap<i32, Result<DescribeLogDirsResponse, ClientError>> {
     let ids = brokers.iter().filter(|broker| !broker.is_fenced).map(|broker| broker.broker_id.0).collect();
     let request = DescribeLogDirsRequest::default().with_topics(None);
+    let request = request.with_unknown_tagged_fields(own_fields::request::<RemoteLog>());
     cluster.call_each(ids, &request, |response| response.error_code).await.into_iter().collect()
 }
 

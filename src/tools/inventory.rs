@@ -17,7 +17,8 @@ use wire::messages::streams_group_describe::StreamsGroupDescribeRequest;
 
 use crate::error::{self, ToolError};
 use crate::group::describe::DescribedGroup;
-use crate::topic::describe::{self, DescribedPartition, DescribedTopic};
+use crate::topic::describe::{DescribedPartition, DescribedTopic};
+use crate::topic::sizes::{RemotePart, sizes};
 
 /// The operations that the user may perform on a resource (KIP-430), as one bit each.
 #[derive(Clone, Copy, Debug, Default)]
@@ -48,14 +49,21 @@ pub struct Extent {
     pub start: Option<i64>,
     /// The high watermark.
     pub end: Option<i64>,
-    /// The size of the leader's log.
+    /// The size of the leader's log on its disk.
     pub bytes: Option<i64>,
+    /// The part that is in remote storage, if the topic is tiered.
+    pub remote: Option<RemotePart>,
 }
 
 impl Extent {
     /// Returns the number of offsets in use.
     pub fn records(&self) -> Option<i64> {
         Some(self.end?.saturating_sub(self.start?).max(0))
+    }
+
+    /// Returns the size of the segments in remote storage.
+    pub fn remote_bytes(&self) -> Option<i64> {
+        self.remote?.size_bytes
     }
 }
 
@@ -122,6 +130,7 @@ pub async fn topic_outline(cluster: &mut Cluster, name: &str) -> Result<TopicOut
         start_offset: None,
         end_offset: None,
         size_bytes: None,
+        remote: None,
     };
     let topic = DescribedTopic {
         name: name.to_owned(),
@@ -144,12 +153,14 @@ pub async fn extents(
 ) -> Result<Vec<Extent>, ToolError> {
     let starts = leaders::list_offsets(cluster, &leaders::at(partitions, EARLIEST), false).await?;
     let ends = leaders::list_offsets(cluster, &leaders::at(partitions, LATEST), false).await?;
-    let sizes = if with_sizes { describe::sizes(cluster, partitions.to_vec()).await? } else { Results::new() };
+    let sizes = if with_sizes { sizes(cluster, partitions.to_vec()).await? } else { Results::new() };
     let failures: BTreeMap<_, _> = leaders::failures(&starts).into_iter().chain(leaders::failures(&ends)).collect();
     cluster.missing().add_partitions("the offsets", true, failures);
     let extent = |partition| {
         let get = |values: &Results<i64>| values.get(partition)?.as_ref().ok().copied();
-        Extent { start: get(&starts), end: get(&ends), bytes: get(&sizes) }
+        let size = sizes.get(partition).and_then(|size| size.as_ref().ok());
+        let (bytes, remote) = (size.map(|size| size.local_bytes), size.and_then(|size| size.remote));
+        Extent { start: get(&starts), end: get(&ends), bytes, remote }
     };
     Ok(partitions.iter().map(extent).collect())
 }

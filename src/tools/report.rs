@@ -170,7 +170,12 @@ impl Table {
         Self { rows: vec![titles.map(str::to_owned).to_vec()] }
     }
 
-    /// Adds a row, with its control characters escaped.
+    /// Adds the titles of optional columns. Call it before the first row is added.
+    pub fn add_columns<const N: usize>(&mut self, titles: [&str; N]) {
+        self.rows[0].extend(titles.map(str::to_owned));
+    }
+
+    /// Adds a row, with its control characters escaped. Cells beyond the last title are not shown.
     pub fn row<const N: usize>(&mut self, cells: [String; N]) {
         self.rows.push(cells.map(|cell| if cell.is_empty() { "-".to_owned() } else { printable(&cell) }).to_vec());
     }

@@ -3,6 +3,7 @@
 mod alter;
 pub mod describe;
 pub mod producers;
+pub mod sizes;
 mod trim;
 
 use client::cluster::Cluster;

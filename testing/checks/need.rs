@@ -44,6 +44,8 @@ pub enum Need {
     Kubernetes,
     /// What the manual's commands use, and a network namespace for them
     Manual,
+    /// A server with the API of Amazon S3; needs micromamba
+    Seaweedfs,
 }
 
 impl Need {
@@ -89,7 +91,7 @@ impl Need {
                 ("/usr/sbin/kadmin.local", "krb5-admin-server"),
                 ("/usr/sbin/krb5kdc", "krb5-kdc"),
             ],
-            Self::CargoDeny => &[],
+            Self::CargoDeny | Self::Seaweedfs => &[],
             Self::Linters => &[("python3", "python3-venv")],
             Self::Packaging => &[("dpkg-deb", "dpkg"), ("musl-gcc", "musl-tools"), ("python3", "python3-venv")],
             Self::Debootstrap => &[("/usr/sbin/debootstrap", "debootstrap")],
@@ -105,6 +107,7 @@ impl Need {
             Self::Linters => &[environment::LINTERS, environment::PYTHON_LINTERS],
             Self::Packaging => &[environment::MATURIN],
             Self::Kubernetes => &[environment::KUBERNETES],
+            Self::Seaweedfs => &[environment::SEAWEEDFS],
             _ => &[],
         }
     }

@@ -35,7 +35,7 @@ async fn the_client_port_refuses_connections_while_there_is_no_controller() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_topic_in_tiered_storage_is_refused_by_name() {
+async fn a_tiered_topic_is_refused_by_name_while_tiered_storage_is_off() {
     let pair = Pair::start("1").await;
     let mut image = node(&pair.leader).published().image.clone();
     let ConfigResource { kind, name } = ConfigResource::topic(TOPIC);

@@ -11,6 +11,7 @@ use kafka_protocol::messages::{
 };
 use net::{BoundListeners, Server, SharedLimits};
 use quorum::AppliedImage;
+use remote_storage::RemoteStore;
 use replicas::{Cleaner, ControllerLink, MetadataCache, ReplicaManager};
 use storage::manager::LogManager;
 use tls::ServerTls;
@@ -25,6 +26,7 @@ use crate::lifecycle::{self, BrokerLifecycle, BrokerRegistration, HeartbeatSende
 use crate::metrics::BrokerSources;
 use crate::node::Node;
 use crate::peers::Connector;
+use crate::remote_log_metadata::TierLink;
 use crate::security::Security;
 
 /// What a broker is made from.
@@ -51,6 +53,7 @@ pub struct RunningBroker {
     housekeeping: Vec<Worker>,
     cleaner: Cleaner,
     isr_changes: Worker,
+    tiering: Option<Worker>,
 }
 
 impl RunningBroker {
@@ -67,6 +70,10 @@ impl RunningBroker {
         let replicas = Arc::new(ReplicaManager::new(metadata.clone(), logs.clone(), link, channel.clone()));
         let connector = Connector { metadata: metadata.clone(), controllers: controllers.clone(), channel };
         let node = Node::new(replicas.clone(), Security::new(metadata.clone(), listener_tls), &connector);
+        if let Some(store) = RemoteStore::open(&metadata.config())? {
+            tracing::info!(location = store.location(), "tiered storage is on");
+            replicas.remote.attach(store, Arc::new(TierLink::new(&connector, Arc::<Node>::downgrade(&node))));
+        }
         let publisher = Arc::new(Publisher {
             replicas: replicas.clone(),
             groups: node.groups.clone(),
@@ -122,6 +129,7 @@ impl RunningBroker {
             housekeeping,
             cleaner,
             isr_changes,
+            tiering: replicas.remote.start(),
         })
     }
 
@@ -142,6 +150,7 @@ impl RunningBroker {
         if self.node.config().server.controlled_shutdown_enable {
             self.lifecycle.shut_down().await;
         }
+        Worker::stop_all(self.tiering).await;
         self.server.stop(GRACE).await;
         self.cleaner.stop().await;
         self.isr_changes.stop().await;

@@ -115,6 +115,7 @@ fn a_copy_may_not_lag_behind_local_retention() {
     assert_eq!(check("local.retention.ms=5 remote.copy.lag.ms=5 remote.copy.lag.bytes=9"), Ok(()));
     assert_eq!(
         check("retention.ms=5 remote.copy.lag.ms=6").unwrap_err(),
-        "Invalid value 6 for configuration remote.copy.lag.ms: Value must not exceed local.retention.ms (effective value: 5)"
+        "Invalid value 6 for configuration remote.copy.lag.ms: \
+         Value must not exceed local.retention.ms (effective value: 5)"
     );
 }

@@ -2,7 +2,6 @@
 
 use std::io;
 use std::pin::pin;
-use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -14,7 +13,9 @@ use kafka_protocol::messages::{FetchRequest, FetchResponse, ListOffsetsRequest};
 use model::{ErrorCode, LeaderEpoch, Offset, Timestamp};
 use replication::follower::{FollowerStep, PartitionResponse, SessionStatus, TopicIdPartition};
 
+use super::tier::Restarts;
 use super::{LeaderFetcher, LocalReplicas, request};
+use crate::manager::offsets::{EARLIEST, LATEST};
 use crate::partition::{FetchedRecords, Partition};
 
 /// Fetches until the task is stopped or dropped.
@@ -30,6 +31,7 @@ async fn fetch(local: Weak<LocalReplicas>, leader: Arc<LeaderFetcher>) {
     let mut connection = None;
     let (mut is_logged, mut errors) = (false, 0u32);
     let mut is_interrupted = false;
+    let mut restarts = Restarts::new();
     // Start a new fetch session: an earlier run of this task may have panicked in the middle of a session.
     leader.fetcher.lock().restart_session();
     while let Some(local) = local.upgrade() {
@@ -79,8 +81,11 @@ async fn fetch(local: Weak<LocalReplicas>, leader: Arc<LeaderFetcher>) {
                 (is_logged, errors) = (false, 0);
                 let out_of_range = leader.handle_response(&local, response).await;
                 if let Some(connection) = &mut connection {
-                    for (key, epoch) in out_of_range {
-                        leader.fetch_leader_offsets(&local, connection, key, epoch).await;
+                    for (key, epoch, error) in out_of_range {
+                        match error {
+                            ErrorCode::OffsetMovedToTieredStorage => restarts.begin(&local, &leader, key, epoch),
+                            _ => leader.fetch_leader_offsets(&local, connection, key, epoch).await,
+                        }
                     }
                 }
             }
@@ -119,7 +124,7 @@ async fn idle(leader: &LeaderFetcher, wake: Option<Timestamp>) {
     }
 }
 
-async fn connect(local: &LocalReplicas, leader: &LeaderFetcher) -> io::Result<Connection> {
+pub(super) async fn connect(local: &LocalReplicas, leader: &LeaderFetcher) -> io::Result<Connection> {
     let config = local.metadata.config();
     let address = local.metadata.address_of(leader.node, &config.listeners.inter_broker);
     let (host, port) = address.ok_or_else(|| io::Error::other("the metadata has no address for the leader"))?;
@@ -137,13 +142,13 @@ fn deadline(local: &LocalReplicas) -> Instant {
 }
 
 impl LeaderFetcher {
-    /// Handles a fetch response. Returns the partitions whose fetch offset is out of range, with their leader epochs.
-    /// The caller must fetch the leader's start and end offsets for these partitions.
+    /// Handles a fetch response. Returns the partitions whose fetch offset is not on the leader's disk, with their
+    /// leader epochs and errors. The caller must find out where these partitions go on.
     async fn handle_response(
         &self,
         local: &LocalReplicas,
         response: FetchResponse,
-    ) -> Vec<(TopicIdPartition, LeaderEpoch)> {
+    ) -> Vec<(TopicIdPartition, LeaderEpoch, ErrorCode)> {
         let status = SessionStatus { error: request::error(response.error_code), session_id: response.session_id };
         if let Err(error) = self.fetcher.lock().on_response(status) {
             tracing::debug!(leader = %self.node, error = error.name(), "the leader rejected the fetch; a new fetch session starts");
@@ -153,7 +158,8 @@ impl LeaderFetcher {
         for (key, data) in request::partitions(response) {
             let Some(partition) = local.partitions.get(key.0, key.1) else { continue };
             let _turn = partition.log().disk().writes.take().await;
-            out_of_range.extend(self.handle_partition_guarded(local, key, &data));
+            let outside = self.handle_partition_guarded(local, key, &data);
+            out_of_range.extend(outside.map(|(key, epoch)| (key, epoch, request::error(data.error_code))));
         }
         out_of_range
     }
@@ -194,12 +200,8 @@ impl LeaderFetcher {
         };
         if let PartitionResponse::Failed(error) = response {
             tracing::debug!(partition = %partition.id, leader = %self.node, error = error.name(), "the fetch failed");
-            if error == ErrorCode::OffsetMovedToTieredStorage && !partition.is_behind_tiered_storage.swap(true, Relaxed)
-            {
-                tracing::error!(
-                    partition = %partition.id, leader = %self.node,
-                    "this replica cannot catch up: the records are in tiered storage, which Ottla does not support"
-                );
+            if error == ErrorCode::OffsetMovedToTieredStorage {
+                return Some((key, epoch));
             }
         }
         match step {
@@ -284,18 +286,25 @@ impl LeaderFetcher {
         partition: &Partition,
         epoch: LeaderEpoch,
     ) -> io::Result<(Offset, Offset)> {
-        let mut offsets = [Offset(0); 2];
-        for (offset, time) in offsets.iter_mut().zip([-2, -1]) {
-            let request =
-                request::offsets(local.metadata.id(), &partition.id.topic, partition.id.partition, epoch, time);
-            let response = connection.call::<ListOffsetsRequest>(&request, deadline(local)).await?;
-            let partition = response.topics.first().and_then(|topic| topic.partitions.first());
-            *offset = match partition.map(|it| (request::error(it.error_code), it.offset)) {
-                Some((ErrorCode::None, offset)) => Offset(offset),
-                Some((error, _)) => return Err(io::Error::other(error.name())),
-                None => return Err(io::ErrorKind::InvalidData.into()),
-            };
-        }
-        Ok((offsets[0], offsets[1]))
+        let (_, start) = leader_offset(local, connection, partition, epoch, EARLIEST).await?;
+        let (_, end) = leader_offset(local, connection, partition, epoch, LATEST).await?;
+        Ok((start, end))
+    }
+}
+
+/// Asks the leader of `epoch` for the offset of a special timestamp. Also returns the leader epoch at that offset.
+pub(super) async fn leader_offset(
+    local: &LocalReplicas,
+    connection: &mut Connection,
+    partition: &Partition,
+    epoch: LeaderEpoch,
+    timestamp: i64,
+) -> io::Result<(LeaderEpoch, Offset)> {
+    let request = request::offsets(local.metadata.id(), &partition.id.topic, partition.id.partition, epoch, timestamp);
+    let response = connection.call::<ListOffsetsRequest>(&request, deadline(local)).await?;
+    let found = response.topics.first().and_then(|topic| topic.partitions.first()).ok_or(io::ErrorKind::InvalidData)?;
+    match request::error(found.error_code) {
+        ErrorCode::None => Ok((LeaderEpoch(found.leader_epoch), Offset(found.offset))),
+        error => Err(io::Error::other(error.name())),
     }
 }

@@ -84,7 +84,7 @@ pub fn partition_response(data: &PartitionData) -> PartitionResponse {
     }
 }
 
-/// Returns a follower's ListOffsets request for the earliest (timestamp -2) or latest (-1) offset of a partition.
+/// Returns a follower's ListOffsets request for one of the special negative timestamps.
 pub fn offsets(
     node: NodeId,
     topic: &TopicName,

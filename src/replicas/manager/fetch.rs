@@ -109,19 +109,20 @@ pub enum Found {
 /// The reason why a partition cannot be read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReadFailure {
-    /// The fetch offset is below this offset, the first one on this broker's disk. That is the log start offset
-    /// as long as a log has no other tier.
-    BelowLocalStart(Offset),
+    /// The fetch offset is below this offset, the log start offset.
+    BelowLogStart(Offset),
+    /// The records are in remote storage, and could not be read.
+    Remote(ErrorCode),
     /// Any other reason.
     Error(ErrorCode),
 }
 
 impl ReadFailure {
-    /// Returns the error for a reader that has no other source of records.
+    /// Returns the error for the response.
     pub fn code(self) -> ErrorCode {
         match self {
-            Self::BelowLocalStart(_) => ErrorCode::OffsetOutOfRange,
-            Self::Error(error) => error,
+            Self::BelowLogStart(_) => ErrorCode::OffsetOutOfRange,
+            Self::Remote(error) | Self::Error(error) => error,
         }
     }
 }
@@ -144,12 +145,20 @@ pub struct FetchResult {
     pub(super) urgent: bool,
     /// True if a partition has records that were left out because its disk is busy.
     pub(super) is_disk_busy: bool,
+    /// True if a partition has records that are still being read from remote storage.
+    pub(super) is_remote_pending: bool,
 }
 
 impl FetchResult {
     /// Returns true if the response should be sent now, without waiting for more records.
     pub fn is_enough(&self, params: &FetchParams) -> bool {
-        self.bytes >= params.min_bytes || self.urgent || params.max_wait_ms == 0 || self.partitions.is_empty()
+        let is_due = self.bytes >= params.min_bytes || params.max_wait_ms == 0 || self.partitions.is_empty();
+        self.urgent || (is_due && !self.has_only_pending())
+    }
+
+    /// Returns true if the only records that the response could have are still being read from remote storage.
+    pub fn has_only_pending(&self) -> bool {
+        self.is_remote_pending && self.bytes == 0
     }
 
     /// Returns true if records were left out because their disk is busy.

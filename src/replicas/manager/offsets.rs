@@ -1,15 +1,20 @@
 //! Finds offsets by timestamp, and by the special negative timestamps (`ReplicaManager.fetchOffset`).
 
+use std::sync::Arc;
+
 use model::{ErrorCode, LeaderEpoch, Offset, PartitionIndex, Timestamp};
 
 use super::ReplicaManager;
+use crate::partition::Partition;
 use crate::purgatory::FetchIsolation;
 
-const LATEST: i64 = -1;
-const EARLIEST: i64 = -2;
+/// The timestamp that asks for the end of the log.
+pub const LATEST: i64 = -1;
+/// The timestamp that asks for the log start offset.
+pub const EARLIEST: i64 = -2;
 const MAX_TIMESTAMP: i64 = -3;
-const EARLIEST_LOCAL: i64 = -4;
-const LATEST_TIERED: i64 = -5;
+pub(crate) const EARLIEST_LOCAL: i64 = -4;
+pub(crate) const LATEST_TIERED: i64 = -5;
 const EARLIEST_PENDING_UPLOAD: i64 = -6;
 
 /// Who asks for an offset.
@@ -24,6 +29,17 @@ pub struct Requester {
 /// The timestamp, offset and leader epoch of a record; `None` if there is no such record.
 pub type FoundOffset = Option<(Timestamp, Offset, LeaderEpoch)>;
 
+/// The outcome of [`ReplicaManager::offset_at`].
+pub enum OffsetLookup {
+    /// The answer.
+    Found(FoundOffset),
+    /// The log is tiered, so the answer may take as long as remote storage does.
+    Remote(RemoteLookup),
+}
+
+/// A search by timestamp in both tiers of a log (`DelayedRemoteListOffsets`).
+pub type RemoteLookup = host::task::BoxFuture<'static, Result<FoundOffset, ErrorCode>>;
+
 impl ReplicaManager {
     /// Returns the first record at or after `timestamp`. `current_epoch` is the requester's leader epoch, or -1.
     ///
@@ -36,36 +52,54 @@ impl ReplicaManager {
         current_epoch: i32,
         timestamp: i64,
         Requester { isolation, of_any_replica }: Requester,
-    ) -> Result<FoundOffset, ErrorCode> {
+    ) -> Result<OffsetLookup, ErrorCode> {
         let partition = self.partitions.replica_by_name(topic, index)?;
-        match of_any_replica {
-            true => partition.check_epoch(current_epoch)?,
-            false => partition.check_leads(current_epoch)?,
-        }
+        let check = move |partition: &Partition| match of_any_replica {
+            true => partition.check_epoch(current_epoch),
+            false => partition.check_leads(current_epoch),
+        };
+        check(&partition)?;
         let log = partition.log();
         let end = isolation.end_offset(&log);
         let storage_error = |error| self.partitions.read_failed(&partition.id, &error);
         // A new leader's high watermark may lag behind the previous leader's. Until the high watermark catches up,
         // return OFFSET_NOT_AVAILABLE instead of an answer that might miss committed records (KIP-207).
         let may_lag = isolation != FetchIsolation::LogEnd && partition.is_high_watermark_behind();
-        let unknown = || if may_lag { Err(ErrorCode::OffsetNotAvailable) } else { Ok(None) };
-        let if_visible = |found: FoundOffset| match found.filter(|(_, offset, _)| *offset < end) {
-            None => unknown(),
+        let if_visible = move |found: FoundOffset| match found.filter(|(_, offset, _)| *offset < end) {
+            None if may_lag => Err(ErrorCode::OffsetNotAvailable),
             found => Ok(found),
         };
-        let epoch_of = |offset| log.epoch_at(offset).unwrap_or(LeaderEpoch::NONE);
-        Ok(match timestamp {
-            LATEST if may_lag => return unknown(),
+        let at = |offset| Some((Timestamp::NONE, offset, log.epoch_at(offset).unwrap_or(LeaderEpoch::NONE)));
+        Ok(OffsetLookup::Found(match timestamp {
+            LATEST if may_lag => return Err(ErrorCode::OffsetNotAvailable),
             LATEST => Some((Timestamp::NONE, end, partition.leader_epoch())),
-            EARLIEST | EARLIEST_LOCAL => {
-                let start = log.start_offset();
-                Some((Timestamp::NONE, start, epoch_of(start)))
-            }
-            // There is no tiered storage, so report these offsets as unknown (-1).
-            LATEST_TIERED | EARLIEST_PENDING_UPLOAD => Some((Timestamp::NONE, Offset::NONE, LeaderEpoch::NONE)),
+            EARLIEST => at(log.start_offset()),
+            EARLIEST_LOCAL => at(log.local_start_offset()),
+            LATEST_TIERED => at(log.highest_remote_offset()),
+            EARLIEST_PENDING_UPLOAD => at(earliest_pending_upload(&log)),
+            // As in Kafka, only local segments count.
             MAX_TIMESTAMP => if_visible(log.max_timestamp_offset().map_err(storage_error)?)?,
+            time if time >= 0 && log.is_tiered() => {
+                let (reads, partition) = (self.remote_reads.clone(), Arc::clone(&partition));
+                return Ok(OffsetLookup::Remote(Box::pin(async move {
+                    let found = reads.offset_for_timestamp(&partition, Timestamp(time)).await;
+                    check(&partition)?;
+                    if_visible(found?)
+                })));
+            }
             time if time >= 0 => if_visible(log.offset_for_timestamp(Timestamp(time)).map_err(storage_error)?)?,
             _ => return Err(ErrorCode::UnsupportedVersion),
-        })
+        }))
+    }
+}
+
+/// Returns the first offset that is not in remote storage yet (KIP-1023); -1 if the log is not tiered, or if its remote
+/// segments are not known yet.
+fn earliest_pending_upload(log: &storage::log::Log) -> Offset {
+    let start = log.start_offset();
+    match log.highest_remote_offset() {
+        Offset::NONE if log.is_tiered() && log.local_start_offset() == start => start,
+        Offset::NONE => Offset::NONE,
+        highest => highest.plus(1).max(start),
     }
 }

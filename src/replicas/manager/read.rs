@@ -2,6 +2,7 @@
 
 use std::cell::Cell;
 use std::sync::Arc;
+use std::task::Poll;
 use std::time::Duration;
 
 use host::clock::monotonic;
@@ -14,6 +15,7 @@ use super::batches::Batches;
 use super::fetch::{FetchParams, FetchPartition, FetchResult, Found, PartitionRead, ReadFailure, Reader};
 use crate::partition::Partition;
 use crate::purgatory::{DelayedFetch, FetchIsolation};
+use crate::remote_reads::RemoteFetch;
 use crate::replica_selector::ReplicaSelector;
 
 /// The size of a response whose records are copied to memory. Its first batch may be larger.
@@ -31,7 +33,8 @@ impl ReplicaManager {
         params: &FetchParams,
         is_replaced: impl Fn() -> bool + Sync,
     ) -> FetchResult {
-        let deadline = monotonic().plus_ms(params.max_wait_ms);
+        let started = monotonic();
+        let mut deadline = started.plus_ms(params.max_wait_ms);
         let delayed = DelayedFetch::new(params.isolation(), requested.len());
         for (at, requested) in requested.iter().enumerate() {
             let Some(partition) = self.partitions.get(requested.topic, requested.index) else { continue };
@@ -48,12 +51,24 @@ impl ReplicaManager {
             if result.is_enough(params) || result.is_disk_busy {
                 return Some(result);
             }
-            delayed.set_missing(params.min_bytes - result.bytes);
+            delayed.set_missing(params.min_bytes.saturating_sub(result.bytes));
             is_replaced().then(FetchResult::default)
         };
         loop {
             match delayed.wait_for(deadline, &read).await {
-                None => return self.read_now(requested, params),
+                None => {
+                    let result = self.read_now(requested, params);
+                    if !result.has_only_pending() {
+                        return result;
+                    }
+                    // `remote.fetch.max.wait.ms` applies even if the fetch has asked for less.
+                    let wait_ms = self.metadata.config().remote.remote_fetch_max_wait_ms;
+                    deadline = started.plus_ms(wait_ms.unsigned_abs().into());
+                    if result.is_enough(params) || monotonic() >= deadline {
+                        return result;
+                    }
+                    continue;
+                }
                 Some(result) if result.is_disk_busy && !result.is_enough(params) && monotonic() < deadline => {}
                 Some(result) => return result,
             }
@@ -70,13 +85,19 @@ impl ReplicaManager {
         let mut result = FetchResult { partitions: Vec::with_capacity(requested.len()), ..FetchResult::default() };
         let selector =
             params.client_rack.as_ref().map(|client_rack| self.metadata.with_image(|it| client_rack.selector(it)));
-        let is_disk_busy = Cell::new(false);
+        let (is_disk_busy, is_remote_pending) = (Cell::new(false), Cell::new(false));
         for (at, requested) in requested.iter().enumerate() {
             let delayed = delayed.map(|delayed| (delayed, at));
             // A response holds its files until it is sent, and may have more partitions than the process may open.
             let copies = storage::log::are_files_scarce();
-            let context =
-                ReadContext { params, selector: selector.as_ref(), delayed, copies, is_disk_busy: &is_disk_busy };
+            let context = ReadContext {
+                params,
+                selector: selector.as_ref(),
+                delayed,
+                copies,
+                is_disk_busy: &is_disk_busy,
+                is_remote_pending: &is_remote_pending,
+            };
             let limit = if copies { params.max_bytes.min(COPIED_BYTES) } else { params.max_bytes };
             let max_bytes = limit.saturating_sub(result.bytes);
             let replica = self.find_replica(requested, params);
@@ -101,11 +122,13 @@ impl ReplicaManager {
                     // read never spans segments, so waiting would add no records (`DelayedFetch.tryComplete`, case F).
                     result.urgent |= *ends_segment;
                 }
+                // Let the fetch wait, or the client would ask again at once for as long as the store fails.
+                Err(ReadFailure::Remote(ErrorCode::KafkaStorageError)) => {}
                 Ok(Found::CloserReplica(_) | Found::Diverging(..)) | Err(_) => result.urgent = true,
             }
             result.partitions.push(read);
         }
-        FetchResult { is_disk_busy: is_disk_busy.get(), ..result }
+        FetchResult { is_disk_busy: is_disk_busy.get(), is_remote_pending: is_remote_pending.get(), ..result }
     }
 
     fn find_replica(&self, requested: &FetchPartition, params: &FetchParams) -> Result<Arc<Partition>, ErrorCode> {
@@ -124,9 +147,9 @@ impl ReplicaManager {
 
     fn read_partition(
         &self,
-        partition: &Partition,
+        partition: &Arc<Partition>,
         requested: &FetchPartition,
-        ReadContext { params, selector, delayed, copies, is_disk_busy }: ReadContext<'_>,
+        ReadContext { params, selector, delayed, copies, is_disk_busy, is_remote_pending }: ReadContext<'_>,
         max_bytes: usize,
         min_one_batch: bool,
     ) -> Result<PartitionRead, ReadFailure> {
@@ -152,7 +175,9 @@ impl ReplicaManager {
         };
         let max = max_bytes.min(requested.max_bytes.max(0) as usize);
         let failed = |error: ReadError| match error {
-            ReadError::OutOfRange { offset, start, .. } if offset < start => ReadFailure::BelowLocalStart(start),
+            ReadError::OutOfRange { offset, start, .. } if offset < start => {
+                ReadFailure::BelowLogStart(log.start_offset())
+            }
             error => self.partitions.read_failed(&partition.id, &error).into(),
         };
         let read_upto = |end| {
@@ -167,6 +192,13 @@ impl ReplicaManager {
             is_disk_busy.set(is_disk_busy.get() || error.would_block());
             if error.would_block() { read_upto(requested.fetch_offset) } else { Err(error) }
         });
+        if let Err(ReadError::OutOfRange { offset, start: local_start, .. }) = read
+            && (log.start_offset()..local_start).contains(&offset)
+        {
+            let remote = self.read_remote(partition, requested, params, end, max, min_one_batch)?;
+            is_remote_pending.set(is_remote_pending.get() || remote.is_none());
+            return found(remote.unwrap_or(Found::Nothing));
+        }
         let LogRead { slice, aborted, copy } = read.map_err(failed)?;
         if let Some((delayed, at)) = delayed {
             // Tell the parked fetch how many more bytes this partition can contribute. That is 0 if the read hit a limit,
@@ -199,6 +231,34 @@ impl ReplicaManager {
         let batches = copy.map_or(Batches::File(slice), Batches::Memory);
         found(Found::Batches { batches, aborted, ends_segment })
     }
+
+    /// Reads below the local log start offset. Returns `None` until remote storage has answered.
+    fn read_remote(
+        &self,
+        partition: &Arc<Partition>,
+        requested: &FetchPartition,
+        params: &FetchParams,
+        upto: Offset,
+        max_bytes: usize,
+        min_one_batch: bool,
+    ) -> Result<Option<Found>, ReadFailure> {
+        let from = requested.fetch_offset;
+        if matches!(params.reader, Reader::Follower(..)) {
+            return Err(ErrorCode::OffsetMovedToTieredStorage.into());
+        }
+        if from >= upto || (max_bytes == 0 && !min_one_batch) {
+            return Ok(Some(Found::Nothing));
+        }
+        let fetch = RemoteFetch { from, upto, max_bytes, with_aborted: params.committed_only };
+        let Poll::Ready(records) = self.remote_reads.poll(partition, fetch) else { return Ok(None) };
+        let (bytes, aborted) = records.map_err(ReadFailure::Remote)?.cut(from, upto, max_bytes, min_one_batch);
+        if bytes.is_empty() {
+            return Ok(Some(Found::Nothing));
+        }
+        let aborted = aborted.into_iter().map(|txn| (txn.producer_id, txn.first_offset)).collect();
+        // Waiting would not make the response larger.
+        Ok(Some(Found::Batches { batches: Batches::Memory(bytes), aborted, ends_segment: true }))
+    }
 }
 
 /// The request-level state needed to read one partition.
@@ -213,6 +273,8 @@ struct ReadContext<'a> {
     copies: bool,
     /// Set if a partition is left out because too many reads wait for its disk.
     is_disk_busy: &'a Cell<bool>,
+    /// Set if a partition is left out because its records are still being read from remote storage.
+    is_remote_pending: &'a Cell<bool>,
 }
 
 /// All that a fetch needs from a disk.
@@ -252,6 +314,7 @@ fn is_unexpected(error: ErrorCode) -> bool {
         E::KafkaStorageError,
         E::InconsistentTopicId,
         E::OffsetOutOfRange,
+        E::OffsetMovedToTieredStorage,
     ];
     !expected.contains(&error)
 }
@@ -265,7 +328,7 @@ fn diverging(partition: &Partition, requested: &FetchPartition) -> Result<Option
     let (epoch, end) = partition.log().end_offset_for_epoch(LeaderEpoch(requested.last_fetched_epoch));
     let start = partition.log().start_offset();
     if requested.fetch_offset < start {
-        return Err(ReadFailure::BelowLocalStart(start));
+        return Err(ReadFailure::BelowLogStart(start));
     }
     if end == Offset::NONE || epoch == LeaderEpoch::NONE {
         return Err(ErrorCode::OffsetOutOfRange.into());

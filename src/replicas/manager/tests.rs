@@ -95,10 +95,13 @@ async fn a_read_below_the_local_start_differs_from_one_past_the_end() {
     let partition = broker.create("t", &[1], &[1]);
     broker.produce(&partition, 5);
     broker.replicas.delete_before("t", PartitionIndex(0), 3).await.map(drop).unwrap();
-    assert_eq!(broker.read(&partition, 2, CONSUMER).unwrap_err(), ReadFailure::BelowLocalStart(Offset(3)));
+    assert_eq!(broker.read(&partition, 2, CONSUMER).unwrap_err(), ReadFailure::BelowLogStart(Offset(3)));
     assert_eq!(broker.read(&partition, 6, CONSUMER).unwrap_err(), ErrorCode::OffsetOutOfRange.into());
     let requester = Requester { isolation: FetchIsolation::HighWatermark, of_any_replica: false };
-    let offset = |time| broker.replicas.offset_at("t", PartitionIndex(0), -1, time, requester).unwrap().unwrap().1;
+    let offset = |time| match broker.replicas.offset_at("t", PartitionIndex(0), -1, time, requester) {
+        Ok(super::offsets::OffsetLookup::Found(Some((_, offset, _)))) => offset,
+        _ => panic!("there is no offset for the timestamp {time}"),
+    };
     assert_eq!((offset(-2), offset(-1)), (Offset(3), Offset(5)));
 }
 

@@ -1,7 +1,7 @@
 //! Changes to the log of a follower: append, truncate, and start over at a new offset.
 
 use model::{LeaderEpoch, Offset, Timestamp};
-use storage::log::{AppendError, ReadError, StorageError};
+use storage::log::{AppendError, ReadError, RemoteLogAuxState, StorageError};
 
 use super::{Partition, Role};
 
@@ -88,6 +88,19 @@ impl Partition {
         now: Timestamp,
     ) -> Result<(), FollowerError> {
         self.while_following(epoch, || Ok(self.log().truncate_fully_and_start_at(offset, now)?))
+    }
+
+    /// Deletes all records and restarts the log behind the remote segments that `state` describes.
+    ///
+    /// # Errors
+    /// The leader epoch has changed, or the disk failed.
+    pub fn restart_from_tier(
+        &self,
+        epoch: LeaderEpoch,
+        state: RemoteLogAuxState,
+        now: Timestamp,
+    ) -> Result<(), FollowerError> {
+        self.while_following(epoch, || Ok(self.log().restart_from_tier(state, now)?))
     }
 
     fn while_following(

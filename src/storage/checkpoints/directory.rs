@@ -13,7 +13,7 @@ use std::path::PathBuf;
 use host::sync::Mutex;
 use model::{Offset, TopicPartition};
 
-use super::{ALL, CheckpointError, Offsets, RECOVERY_POINT};
+use super::{ALL, CheckpointError, LOG_START, Offsets, RECOVERY_POINT};
 
 /// The checkpoints of a log directory.
 #[derive(Debug)]
@@ -71,6 +71,11 @@ impl DirCheckpoints {
     /// Returns whether a recovery point of the log is on disk.
     pub fn has_recovery_point(&self, at: &TopicPartition) -> bool {
         self.on_disk.lock().get(RECOVERY_POINT).is_some_and(|offsets| offsets.contains_key(at))
+    }
+
+    /// Returns whether a log start offset of the log is on disk.
+    pub fn has_log_start(&self, at: &TopicPartition) -> bool {
+        self.on_disk.lock().get(LOG_START).is_some_and(|offsets| offsets.contains_key(at))
     }
 
     /// Writes the recovery point of one log, unless the file already has the same offset for that log.

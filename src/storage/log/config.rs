@@ -41,6 +41,23 @@ pub struct LogConfig {
     pub preallocate: bool,
     /// `producer.id.expiration.ms`, a broker configuration: expire producers that have been idle for this long.
     pub producer_expiration_ms: i64,
+    /// Set if the log is tiered (`UnifiedLog.remoteLogEnabled`).
+    pub tier: Option<TierConfig>,
+}
+
+/// The configuration of a tiered log (KIP-405). `retention.bytes` and `retention.ms` then apply to both tiers together.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct TierConfig {
+    /// `local.retention.bytes`, with -2 replaced by `retention.bytes`; no limit if negative.
+    pub local_retention_bytes: i64,
+    /// `local.retention.ms`, with -2 replaced by `retention.ms`; no limit if negative.
+    pub local_retention_ms: i64,
+    /// `remote.log.copy.disable`: the tier is read and expired, but gets no new segments (KIP-950).
+    pub is_copy_disabled: bool,
+    /// `remote.copy.lag.ms`, with -1 replaced by the local retention.
+    pub copy_lag_ms: i64,
+    /// `remote.copy.lag.bytes`, with -1 replaced by the local retention.
+    pub copy_lag_bytes: i64,
 }
 
 impl Default for LogConfig {
@@ -64,6 +81,7 @@ impl Default for LogConfig {
             delete_retention_ms: 86_400_000,
             preallocate: false,
             producer_expiration_ms: 86_400_000,
+            tier: None,
         }
     }
 }

@@ -68,6 +68,14 @@ impl Log {
     /// `max_bytes`, or one batch if that is larger. Also copies the high watermark and the log start offset.
     pub fn copy_from(&self, current: &Self, max_bytes: usize, now: Timestamp) -> Result<CopyStep, CopyError> {
         let step = match alter_log_dirs::next_step(current, self) {
+            FutureLogStep::Copy(from) if from < current.local_start_offset() => {
+                match current.remote_aux_state(now).map_err(CopyError::Current)? {
+                    Some(state) => {
+                        self.restart_from_tier(state, now).map(|()| CopyStep::Copied(0)).map_err(CopyError::Future)?
+                    }
+                    None => CopyStep::NotReady,
+                }
+            }
             FutureLogStep::UpToDate => CopyStep::CaughtUp,
             FutureLogStep::Truncate(offset) => {
                 self.truncate_to(offset, now).map_err(CopyError::Future)?;
@@ -90,8 +98,8 @@ impl Log {
         }
     }
 
-    /// Copies the state that does not come with the records: the cleaner checkpoint, and the latest leader epoch if
-    /// that epoch has no records yet. Called once this future log has caught up with `current`.
+    /// Copies the state that does not come with the records: the cleaner checkpoint, the highest remote offset, and the
+    /// latest leader epoch if that epoch has no records yet. Called once this future log has caught up with `current`.
     ///
     /// # Errors
     /// The disk failed.
@@ -103,6 +111,8 @@ impl Log {
         // its records, and the copy must be just as durable.
         self.flush(self.end_offset())?;
         self.copy_cleaner_checkpoint(current);
+        let highest_remote = *current.highest_remote.lock();
+        *self.highest_remote.lock() = highest_remote;
         Ok(())
     }
 

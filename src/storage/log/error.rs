@@ -143,7 +143,7 @@ pub enum ReadError {
     OutOfRange {
         /// The requested offset.
         offset: Offset,
-        /// The log start offset.
+        /// The lowest offset allowed. For a read, that is the local log start offset.
         start: Offset,
         /// The highest offset allowed: the log end offset for a read, or the high watermark when the log start offset
         /// is advanced.

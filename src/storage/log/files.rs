@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use host::sync::RwLock;
 use model::{Offset, Timestamp, TopicId};
 
+use super::LogConfig;
 use super::error::OpenError;
 
 pub(super) const LOG: &str = "log";
@@ -111,6 +112,12 @@ impl DeletedFiles {
     pub(super) fn len(&self) -> usize {
         self.0.len()
     }
+}
+
+/// Replaces `leader-epoch-checkpoint`. A tiered log syncs the content: recovery cannot rebuild it from local segments.
+pub(super) fn write_epochs(partition_dir: &PartitionDir, text: &str, config: &LogConfig) -> io::Result<()> {
+    let write = if config.tier.is_some() { host::fs::write_whole } else { host::fs::replace };
+    write(partition_dir.path(EPOCHS), text.as_bytes())
 }
 
 /// Reads the topic id in `partition.metadata`; `None` if the file does not exist or the id is zero.

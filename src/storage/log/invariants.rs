@@ -19,9 +19,10 @@ impl Log {
             high_watermark <= end,
             "the high watermark {high_watermark} should not pass the log end offset {end}"
         );
+        let local_start = self.local_start_offset();
         debug_assert!(
-            start <= high_watermark,
-            "the log start offset {start} should not pass the high watermark {high_watermark}"
+            local_start <= high_watermark,
+            "the local log start offset {local_start} should not pass the high watermark {high_watermark}"
         );
         debug_assert!(
             (start..=high_watermark).contains(&stable),

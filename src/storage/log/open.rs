@@ -125,8 +125,10 @@ impl Log {
         loaded: LoadedLog,
         now: Timestamp,
     ) -> Self {
-        let high_watermark = options.high_watermark.min(loaded.end).max(loaded.start);
         let (base, size) = loaded.segments.last().map_or((loaded.end, 0), |active| (active.base, active.size()));
+        let first_base = loaded.segments.first().map_or(loaded.end, |first| first.base);
+        // Records leave the disk only when they are committed.
+        let high_watermark = options.high_watermark.min(loaded.end).max(loaded.start).max(first_base);
         let is_sealed_dirty = loaded.segments.iter().rev().skip(1).any(|segment| segment.is_dirty());
         let log = Self {
             partition_dir,
@@ -135,6 +137,8 @@ impl Log {
             segments: RwLock::new(loaded.segments),
             log_end: RwLock::new(LogEnd { end: loaded.end, base, size }),
             start: AtomicI64::new(loaded.start.0),
+            first_base: AtomicI64::new(first_base.0),
+            highest_remote: Mutex::new(None),
             high_watermark: AtomicI64::new(high_watermark.0),
             first_unstable: AtomicI64::new(i64::MAX),
             recovery_point: AtomicI64::new(loaded.recovery_point.0),

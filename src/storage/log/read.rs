@@ -108,7 +108,7 @@ impl Log {
     /// compaction, the slice starts with the first batch after the gap. The slice is empty if the range has no records.
     ///
     /// # Errors
-    /// [`ReadError::OutOfRange`] if `from` is below the log start offset or above the log end offset;
+    /// [`ReadError::OutOfRange`] if `from` is below the local log start offset or above the log end offset;
     /// [`StorageError::Corrupt`] if the position of `from` cannot be found.
     pub fn read(&self, from: Offset, max_bytes: usize, upto: Offset, min_one_batch: bool) -> Result<Slice, ReadError> {
         self.check_online()?;
@@ -117,10 +117,10 @@ impl Log {
         Ok(slice)
     }
 
-    /// Returns an error if `offset` is below the log start offset. Called after a read, because a read silently skips
-    /// any segment that retention deletes meanwhile.
+    /// Returns an error if `offset` is below the local log start offset. Called after a read, because a read silently
+    /// skips any segment that retention deletes meanwhile.
     fn check_retained(&self, offset: Offset) -> Result<(), ReadError> {
-        let start = self.start_offset();
+        let start = self.local_start_offset();
         if offset < start { Err(ReadError::OutOfRange { offset, start, end: self.end_offset() }) } else { Ok(()) }
     }
 
@@ -143,7 +143,7 @@ impl Log {
 
     fn plan(&self, from: Offset, max_bytes: usize, upto: Offset, min_one_batch: bool) -> Result<Slice, ReadError> {
         let log_end = *self.log_end.read();
-        let start = self.start_offset();
+        let start = self.local_start_offset();
         if from < start || from > log_end.end {
             return Err(ReadError::OutOfRange { offset: from, start, end: log_end.end });
         }

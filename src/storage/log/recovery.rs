@@ -84,6 +84,8 @@ pub(super) struct LogLoader<'a> {
     /// True if recovery may skip the flushed segments. False if `leader-epoch-checkpoint` is corrupt or may be
     /// incomplete: rebuilding that file needs all segments.
     trust_flushed: bool,
+    /// True if `leader-epoch-checkpoint` is complete.
+    has_stored_epochs: bool,
     /// True if some index had to be rebuilt. Missing snapshots may then have been lost along with it.
     has_repaired: bool,
 }
@@ -102,6 +104,7 @@ impl<'a> LogLoader<'a> {
             dense_end: None,
             recovery_point: if options.clean { Offset(i64::MAX) } else { options.recovery_point },
             trust_flushed: true,
+            has_stored_epochs: false,
             has_repaired: false,
         }
     }
@@ -115,17 +118,20 @@ impl<'a> LogLoader<'a> {
         self.snapshots = Snapshots::new(offsets_of(SNAPSHOT));
         let stored_epochs = self.read_epochs()?;
         let candidates = self.segments(&found)?;
+        self.check_remote_epochs(candidates.first().map(|(segment, _)| segment.base))?;
         let flushed = self.recovery_point;
         let mut segments = self.recover(candidates)?;
         let end = self.end(&mut segments)?;
         let first = segments.first().map_or(end, |segment| segment.base);
-        let start = self.options.log_start.max(first);
         self.epochs.truncate_from_end(end);
+        // The epochs of a tiered log begin at its start offset. The checkpoint may be older, or from before it was tiered.
+        let remote_start = self.options.config.tier.and(self.epochs.earliest()).map(|(_, offset)| offset);
+        let start = self.options.log_start.max(remote_start.map_or(first, |offset| offset.min(first)));
         self.restore_first_epochs(&segments, start, end)?;
         self.epochs.truncate_from_start(start);
         let mut epochs_changed = self.epochs != stored_epochs;
         if epochs_changed && !self.trust_flushed {
-            host::fs::replace(self.partition_dir.path(files::EPOCHS), self.epochs.to_checkpoint().as_bytes())?;
+            files::write_epochs(self.partition_dir, &self.epochs.to_checkpoint(), &self.options.config)?;
             epochs_changed = false;
         }
         if self.recovery_point < flushed {
@@ -150,6 +156,23 @@ impl<'a> LogLoader<'a> {
         })
     }
 
+    /// Refuses a tiered log that has lost the leader epochs of the offsets below its first segment. As a leader, it would
+    /// take the remote segments for those of another history, and delete them.
+    fn check_remote_epochs(&self, first_base: Option<Offset>) -> Result<(), OpenError> {
+        let OpenOptions { config, checkpoints, log_start, .. } = self.options;
+        let has_remote_part = config.tier.is_some()
+            && first_base.is_some_and(|first| *log_start < first)
+            && checkpoints.as_ref().is_some_and(|(checkpoints, partition)| checkpoints.has_log_start(partition));
+        if has_remote_part && !self.has_stored_epochs {
+            return Err(OpenError::Corrupt(format!(
+                "{} is missing or damaged, and the records that it describes are in remote storage: copy that file from \
+                 another replica, or remove the partition's directory if another replica is in sync",
+                files::EPOCHS
+            )));
+        }
+        Ok(())
+    }
+
     fn read_epochs(&mut self) -> io::Result<EpochCache> {
         let text = host::fs::read_to_string(self.partition_dir.path(files::EPOCHS));
         let read = match &text {
@@ -161,8 +184,8 @@ impl<'a> LogLoader<'a> {
             // After an unclean shutdown, distrust an empty or incomplete file: a power cut may have truncated it. A
             // file that is legitimately empty looks the same, so it is distrusted too.
             Ok(epochs) => {
-                self.trust_flushed =
-                    self.options.clean || text.is_ok_and(|text| text.ends_with('\n') && text.lines().count() > 1);
+                self.has_stored_epochs = text.is_ok_and(|text| text.ends_with('\n') && text.lines().count() > 1);
+                self.trust_flushed = self.options.clean || self.has_stored_epochs;
                 self.epochs = epochs;
             }
             Err(error) => {

@@ -10,29 +10,47 @@ use model::{Offset, Timestamp};
 use super::segment::Segment;
 use super::{Log, ReadError, StorageError, Writer};
 
+/// What the deletion of a segment takes away.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Scope {
+    /// Its records leave the log.
+    Whole,
+    /// Only the local copy of its records, which must be in remote storage.
+    Local,
+}
+
 impl Log {
     /// Deletes the oldest segments according to `cleanup.policy`, `retention.bytes` and `retention.ms`
     /// (`deleteRetentionSizeBreachedSegments`, `deleteRetentionMsBreachedSegments`). Stops at the high watermark. Rolls
     /// a new segment if none would remain. Returns the number of deleted segments.
+    ///
+    /// A tiered log applies `local.retention.bytes` and `local.retention.ms` instead, only to segments that are in
+    /// remote storage, and keeps its log start offset.
     pub fn enforce_retention(&self, now: Timestamp) -> Result<usize, StorageError> {
+        if self.is_tiered() {
+            // The leader epochs and the producer snapshots must be on disk before the segments that they come from go.
+            self.flush_sealed()?;
+        }
         let mut writer = self.writer.lock();
         self.check(&writer)?;
         let config = self.config.load();
         let mut deleted = self.delete_below_log_start(&mut writer, now)?;
-        if !config.delete {
-            return Ok(deleted);
-        }
-        if let Ok(max_bytes) = u64::try_from(config.retention_bytes) {
+        let (retention_bytes, retention_ms, scope) = match config.tier.filter(|tier| !tier.is_copy_disabled) {
+            Some(tier) => (tier.local_retention_bytes, tier.local_retention_ms, Scope::Local),
+            None if config.delete => (config.retention_bytes, config.retention_ms, Scope::Whole),
+            None => return Ok(deleted),
+        };
+        if let Ok(max_bytes) = u64::try_from(retention_bytes) {
             let mut surplus = self.size().saturating_sub(max_bytes);
-            deleted += self.delete_while(&mut writer, now, |segment, _| {
+            deleted += self.delete_while(&mut writer, now, scope, |segment, _| {
                 let should_delete = surplus > 0 && surplus >= segment.size();
                 surplus -= if should_delete { segment.size() } else { 0 };
                 Ok(should_delete)
             })?;
         }
-        if config.retention_ms >= 0 {
-            deleted += self.delete_while(&mut writer, now, |segment, _| {
-                Ok(now.ms_since(segment.retention_timestamp()?) > config.retention_ms)
+        if retention_ms >= 0 {
+            deleted += self.delete_while(&mut writer, now, scope, |segment, _| {
+                Ok(now.ms_since(segment.retention_timestamp()?) > retention_ms)
             })?;
         }
         Ok(deleted)
@@ -47,7 +65,7 @@ impl Log {
 
     fn delete_below_log_start(&self, writer: &mut Writer, now: Timestamp) -> Result<usize, StorageError> {
         let start = self.start_offset();
-        self.delete_while(writer, now, |_, next| Ok(next.is_some_and(|next| next.base <= start)))
+        self.delete_while(writer, now, Scope::Whole, |_, next| Ok(next.is_some_and(|next| next.base <= start)))
     }
 
     /// Raises the log start offset to `offset` (KIP-107, `maybeIncrementLogStartOffset`). The next
@@ -68,7 +86,7 @@ impl Log {
         Ok(())
     }
 
-    fn move_start(&self, writer: &mut Writer, offset: Offset) -> io::Result<()> {
+    pub(super) fn move_start(&self, writer: &mut Writer, offset: Offset) -> io::Result<()> {
         if offset <= self.start_offset() {
             return Ok(());
         }
@@ -92,16 +110,25 @@ impl Log {
         &self,
         writer: &mut Writer,
         now: Timestamp,
+        scope: Scope,
         mut should_delete: impl FnMut(&Segment, Option<&Segment>) -> io::Result<bool>,
     ) -> Result<usize, StorageError> {
         let segments = self.segments.read().clone();
         let high_watermark = self.high_watermark();
+        let copied_end = self.highest_remote_offset().plus(1).min(self.recovery_point());
         let mut count = 0;
         for (at, segment) in segments.iter().enumerate() {
             let next = segments.get(at + 1).map(Arc::as_ref);
             let segment_end = next.map_or_else(|| self.end_offset(), |next| next.base);
             let is_last_and_empty = next.is_none() && segment.size() == 0;
             if is_last_and_empty || high_watermark < segment_end || !should_delete(segment, next)? {
+                break;
+            }
+            if scope == Scope::Local && (next.is_none() || copied_end < segment_end) {
+                // Only a sealed segment is copied, so the records of an idle partition would stay on the disk.
+                if next.is_none() {
+                    self.roll_at(writer, writer.next_offset, now)?;
+                }
                 break;
             }
             count += 1;
@@ -117,7 +144,8 @@ impl Log {
         // Raise the log start offset before removing the segments. Otherwise a concurrent read would silently skip the
         // deleted records instead of failing as out of range.
         let start = self.segments.read().get(count).map_or(Offset(0), |segment| segment.base);
-        let start_was_raised = self.start.fetch_max(start.0, Ordering::AcqRel) < start.0;
+        let start_was_raised = scope == Scope::Whole && self.start.fetch_max(start.0, Ordering::AcqRel) < start.0;
+        self.first_base.store(start.0, Ordering::Release);
         let mut finish = || -> io::Result<()> {
             let deleted: Vec<_> = self.segments.write().drain(..count).collect();
             for segment in deleted {

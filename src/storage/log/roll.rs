@@ -128,6 +128,6 @@ impl Log {
         writer.unsynced.epochs = true;
         self.epochs_unwritten.store(false, Ordering::Release);
         let text = self.epochs.read().to_checkpoint();
-        host::fs::replace(self.partition_dir.path(files::EPOCHS), text.as_bytes())
+        files::write_epochs(&self.partition_dir, &text, &self.config.load())
     }
 }

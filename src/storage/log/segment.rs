@@ -407,9 +407,22 @@ impl Segment {
         BatchHeaders::new(file, self.base, position, limit)
     }
 
+    /// Returns the content of one of the segment's index files.
+    pub(super) fn read_whole(&self, suffix: &str) -> io::Result<bytes::Bytes> {
+        let file = self.open(suffix)?;
+        let mut bytes = vec![0; usize::try_from(file.len()?).map_err(io::Error::other)?];
+        file.read_exact_at(&mut bytes, 0)?;
+        Ok(bytes.into())
+    }
+
+    /// Returns whether the segment has a `.txnindex`.
+    pub(super) fn has_aborted(&self) -> bool {
+        self.has_txns.load(Ordering::Acquire)
+    }
+
     pub(super) fn aborted(&self) -> io::Result<Vec<AbortedTxn>> {
-        match self.has_txns.load(Ordering::Acquire) {
-            true => txn_index::read_file(&*self.open(TXN_INDEX)?),
+        match self.has_aborted() {
+            true => txn_index::parse(&self.read_whole(TXN_INDEX)?),
             false => Ok(Vec::new()),
         }
     }

@@ -55,6 +55,17 @@ impl Snapshots {
         Ok(())
     }
 
+    /// Writes a missing snapshot, which may lie below the recovery point, and syncs it.
+    pub(super) fn restore(&mut self, partition_dir: &PartitionDir, offset: Offset, bytes: &[u8]) -> io::Result<()> {
+        let path = partition_dir.file(offset, SNAPSHOT);
+        files::remove_if_there(&path)?;
+        let file = File::create_new(&path)?;
+        file.write_all_at(bytes, 0)?;
+        file.sync_data()?;
+        self.0.insert(offset);
+        Ok(())
+    }
+
     /// Removes the snapshots for which `unwanted` returns true.
     pub(super) fn remove(&mut self, partition_dir: &PartitionDir, unwanted: impl Fn(Offset) -> bool) -> io::Result<()> {
         for offset in self.0.extract_if(.., |offset| unwanted(*offset)) {

@@ -11,4 +11,5 @@ mod power;
 mod reading;
 mod recovering;
 mod retaining;
+mod tiered;
 mod transactions;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use host::fs::File;
-use model::batch::{Batch, payload};
+use model::batch::{Batch, BatchError, payload};
 use model::{LeaderEpoch, Offset, Timestamp};
 
 use super::scan::BatchHeader;
@@ -81,12 +81,19 @@ fn first_record(
     scan::check_large(file, header.position, header.len)?.map_err(corrupt)?;
     let mut bytes = vec![0; header.len as usize];
     file.read_exact_at(&mut bytes, header.position)?;
-    let batch = Batch::first(&bytes).map_err(corrupt)?;
+    Ok(first_record_in(&Batch::first(&bytes).map_err(corrupt)?, matches).map_err(corrupt)?)
+}
+
+/// Returns the timestamp, offset and leader epoch of the first record in `batch` for which `matches` returns true.
+pub fn first_record_in(
+    batch: &Batch<'_>,
+    matches: impl Fn(Timestamp, Offset) -> bool,
+) -> Result<TimestampAndOffset, BatchError> {
     // Check the CRC first: decompressing corrupt bytes could use a huge amount of memory.
-    batch.check_crc().map_err(corrupt)?;
-    let payload = payload(&batch, MAX_BYTES).map_err(corrupt)?;
+    batch.check_crc()?;
+    let payload = payload(batch, MAX_BYTES)?;
     for record in payload.records() {
-        let record = record.map_err(corrupt)?;
+        let record = record?;
         let timestamp = batch.timestamp_of(record.timestamp_delta);
         let offset = batch.base_offset().plus(i64::from(record.offset_delta));
         if matches(timestamp, offset) {

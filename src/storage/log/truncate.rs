@@ -13,7 +13,7 @@ use crate::checkpoints::Limit;
 
 impl Log {
     /// Removes all records from `offset` on, including the whole batch that contains `offset`. Returns false if
-    /// `offset` is at or above the log end offset.
+    /// `offset` is at or above the log end offset. A tiered log that has no segment for `offset` loses all records.
     pub fn truncate_to(&self, offset: Offset, now: Timestamp) -> Result<bool, StorageError> {
         let mut writer = self.writer.lock();
         self.check(&writer)?;
@@ -27,7 +27,9 @@ impl Log {
         }
         let first_base = self.segments.read().first().map_or(Offset(0), |segment| segment.base);
         let result = if first_base > offset {
-            self.truncate_fully(&mut writer, offset, now)
+            // A tiered log keeps its start offset, so that it never disowns remote segments. Its leader has the rest.
+            let restart_at = if self.is_tiered() { offset.min(self.start_offset()) } else { offset };
+            self.truncate_fully(&mut writer, restart_at, now)
         } else {
             self.truncate_tail(&mut writer, offset, now)
         };
@@ -82,7 +84,7 @@ impl Log {
         if was_compacted && next > active.base { self.begin_segment(writer, &active, next, now) } else { Ok(()) }
     }
 
-    fn truncate_fully(&self, writer: &mut Writer, offset: Offset, now: Timestamp) -> io::Result<()> {
+    pub(super) fn truncate_fully(&self, writer: &mut Writer, offset: Offset, now: Timestamp) -> io::Result<()> {
         self.truncations.fetch_add(1, Ordering::AcqRel);
         self.abort_cleaning();
         self.truncate_checkpoints(offset.min(self.end_offset()))?;
@@ -97,6 +99,7 @@ impl Log {
         *self.log_end.write() = LogEnd { end: offset, base: offset, size: 0 };
         self.high_watermark.store(offset.0, Ordering::Release);
         self.start.store(offset.0, Ordering::Release);
+        self.first_base.store(offset.0, Ordering::Release);
         (writer.bytes_since_index, writer.next_offset) = (0, offset);
         self.epochs.write().clear();
         self.write_epochs(writer)?;

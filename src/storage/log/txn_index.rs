@@ -53,17 +53,15 @@ impl AbortedTxn {
 
 /// Reads all entries of a file. A missing file is treated as empty.
 pub fn read(path: &Path) -> io::Result<Vec<AbortedTxn>> {
-    match File::open_read(path) {
-        Ok(file) => read_file(&file),
+    match host::fs::read(path) {
+        Ok(bytes) => parse(&bytes),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
         Err(error) => Err(error),
     }
 }
 
-/// Reads all entries of an open file.
-pub(super) fn read_file(file: &File) -> io::Result<Vec<AbortedTxn>> {
-    let mut bytes = vec![0; usize::try_from(file.len()?).map_err(io::Error::other)?];
-    file.read_exact_at(&mut bytes, 0)?;
+/// Decodes the content of a file.
+pub(super) fn parse(bytes: &[u8]) -> io::Result<Vec<AbortedTxn>> {
     bytes.chunks(ENTRY).map(AbortedTxn::decode).collect()
 }
 

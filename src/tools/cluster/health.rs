@@ -2,6 +2,7 @@
 
 mod brokers;
 mod problem;
+mod remote_storage;
 mod topics;
 mod transactions;
 
@@ -97,6 +98,7 @@ pub async fn check(cluster: &mut Cluster, max_disk_usage: u8) -> Result<Health, 
             None => {}
             Some(Ok(dirs)) => {
                 problems.extend(brokers::log_dirs(id, dirs, max_disk_usage));
+                problems.extend(remote_storage::failing(id, dirs));
                 reachable.push(id);
             }
             Some(Err(error)) => {

@@ -5,16 +5,16 @@ use std::ops::Range;
 
 use client::cluster::Cluster;
 use client::leaders::{self, EARLIEST, LATEST, Results};
-use client::protocol::{string, topic_name};
+use client::protocol::string;
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
-use kafka_protocol::messages::describe_log_dirs_request::DescribableLogDirTopic;
 use kafka_protocol::messages::metadata_response::{MetadataResponsePartition, MetadataResponseTopic};
-use kafka_protocol::messages::{BrokerId, DescribeConfigsRequest, DescribeLogDirsRequest, DescribeLogDirsResponse};
-use model::{ErrorCode, TopicName, TopicPartition, Uuid};
+use kafka_protocol::messages::{BrokerId, DescribeConfigsRequest};
+use model::{ErrorCode, TopicPartition, Uuid};
 use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::producers::{self, TopicProducer};
+use super::sizes::{RemotePart, sizes};
 use crate::completion;
 use crate::error::{self, ToolError};
 use crate::report::{Report, Table, lines};
@@ -75,8 +75,11 @@ pub struct DescribedPartition {
     pub start_offset: Option<i64>,
     /// The high watermark: the offset up to which consumers can read.
     pub end_offset: Option<i64>,
-    /// The size of the leader's log.
+    /// The size of the leader's log on its disk.
     pub size_bytes: Option<i64>,
+    /// The part that is in remote storage; only for a tiered topic. Not available with Apache Kafka brokers.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub remote: Option<RemotePart>,
 }
 
 pub async fn describe(cluster: &mut Cluster, args: &DescribeArgs) -> Result<Report, ToolError> {
@@ -131,6 +134,7 @@ async fn describe_all(
         topic.partitions.sort_by_key(|partition| partition.partition_index);
         let partition = |partition: MetadataResponsePartition| {
             let key = TopicPartition::new(name.clone(), partition.partition_index);
+            let size = sizes.remove(&key).and_then(Result::ok);
             DescribedPartition {
                 partition: partition.partition_index,
                 leader: Some(partition.leader_id.0).filter(|leader| *leader >= 0),
@@ -138,7 +142,8 @@ async fn describe_all(
                 isr: ids(&partition.isr_nodes),
                 start_offset: take(&mut starts, &key),
                 end_offset: take(&mut ends, &key),
-                size_bytes: take(&mut sizes, &key),
+                size_bytes: size.map(|size| size.local_bytes),
+                remote: size.and_then(|size| size.remote),
             }
         };
         described.push(DescribedTopic {
@@ -182,35 +187,14 @@ async fn configs(
     Ok(topics)
 }
 
-/// Returns the sizes of the leaders' logs, in bytes.
-pub async fn sizes(cluster: &mut Cluster, partitions: Vec<TopicPartition>) -> Result<Results<i64>, ToolError> {
-    let all = partitions.clone();
-    let request = |topics: BTreeMap<TopicName, Vec<i32>>| {
-        let topics = topics.into_iter().map(|(topic, partitions)| {
-            DescribableLogDirTopic::default().with_topic(topic_name(&topic)).with_partitions(partitions)
-        });
-        DescribeLogDirsRequest::default().with_topics(Some(topics.collect()))
-    };
-    let results = |response: DescribeLogDirsResponse| {
-        if response.error_code != 0 {
-            return all.iter().map(|partition| (partition.clone(), response.error_code, 0)).collect();
-        }
-        let topics = response.results.into_iter().flat_map(|directory| directory.topics);
-        let results = topics.flat_map(|topic| {
-            let name = TopicName::from(topic.name.as_str());
-            let current = topic.partitions.into_iter().filter(|partition| !partition.is_future_key);
-            current.map(move |it| (TopicPartition::new(name.clone(), it.partition_index), 0, it.partition_size))
-        });
-        results.collect()
-    };
-    Ok(leaders::call_leaders(cluster, partitions, request, results).await?)
-}
-
 fn text(topic: &DescribedTopic) -> String {
     let mut text = format!("{}  TopicId: {}\n", topic.name, topic.id);
     let configs = topic.configs.iter();
     text += &lines(configs.map(|(name, value)| format!("  {name}={}", value.as_deref().unwrap_or("(secret)"))));
     let mut table = Table::new(["PARTITION", "LEADER", "REPLICAS", "ISR", "START OFFSET", "END OFFSET", "BYTES"]);
+    if topic.partitions.iter().any(|partition| partition.remote.is_some()) {
+        table.add_columns(["REMOTE BYTES", "LOCAL START", "BYTES TO COPY"]);
+    }
     let list = |ids: &[i32]| ids.iter().map(i32::to_string).collect::<Vec<_>>().join(",");
     let number = |number: Option<i64>| number.map(|number| number.to_string()).unwrap_or_default();
     for partition in &topic.partitions {
@@ -222,6 +206,9 @@ fn text(topic: &DescribedTopic) -> String {
             number(partition.start_offset),
             number(partition.end_offset),
             number(partition.size_bytes),
+            number(partition.remote.and_then(|remote| remote.size_bytes)),
+            number(partition.remote.map(|remote| remote.local_start_offset)),
+            number(partition.remote.map(|remote| remote.copy_lag_bytes)),
         ]);
     }
     text += &table.to_string();

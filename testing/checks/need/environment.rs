@@ -51,6 +51,8 @@ pub const KUBERNETES: Environment = environment(
         "librdkafka=2.14.1",
     ],
 );
+/// A server with the API of Amazon S3.
+pub const SEAWEEDFS: Environment = environment("seaweedfs", Registry::CondaForge, &["seaweedfs=4.18"]);
 /// A compiler with the standard library for macOS, where rustup cannot add that target.
 pub const RUST_FOR_MACOS: Environment = environment(
     "rust-for-macos",

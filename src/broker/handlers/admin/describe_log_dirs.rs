@@ -6,13 +6,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use kafka_protocol::messages::DescribeLogDirsResponse;
 use kafka_protocol::messages::describe_log_dirs_response::{DescribeLogDirsPartition, DescribeLogDirsTopic};
 use model::acl::AclOperation;
-use model::{ErrorCode, TopicName};
+use model::{ErrorCode, TopicName, TopicPartition};
+use replicas::ReplicaManager;
 use requests::FileSlice;
 use requests::text::{text, topic_name};
 use wire::log_dirs::{DescribeLogDirs, Dir, Response};
+use wire::own_fields::{self, RemoteLog, TaggedFields};
 use wire::{Context, Handle, HandlerResponse};
 
 use crate::node::Node;
+
+/// The number of characters of a failure that a response carries for each partition.
+const MAX_FAILURE_CHARS: usize = 400;
 
 impl Handle<DescribeLogDirs> for Node {
     async fn handle(&self, context: &Context, request: DescribeLogDirs) -> HandlerResponse<Response, FileSlice> {
@@ -25,6 +30,7 @@ impl Handle<DescribeLogDirs> for Node {
         for topic in request.0.topics.iter().flatten() {
             requested.entry(topic.topic.as_str()).or_default().extend(&topic.partitions);
         }
+        let wants_remote = own_fields::is_requested::<RemoteLog>(&request.0.unknown_tagged_fields);
         let mut results = Vec::new();
         let mut cordoned = Vec::new();
         for dir in self.replicas.logs.describe() {
@@ -41,12 +47,20 @@ impl Handle<DescribeLogDirs> for Node {
                 if request.0.topics.is_some() && !is_requested {
                     continue;
                 }
+                let mut fields = TaggedFields::new();
+                if wants_remote
+                    && !log.is_future
+                    && let Some(remote) = remote_log(&self.replicas, &log.id)
+                {
+                    own_fields::insert(&mut fields, &remote);
+                }
                 topics.entry(log.id.topic.clone()).or_default().push(
                     DescribeLogDirsPartition::default()
                         .with_partition_index(log.id.partition.0)
                         .with_partition_size(log.size as i64)
                         .with_offset_lag(log.offset_lag)
-                        .with_is_future_key(log.is_future),
+                        .with_is_future_key(log.is_future)
+                        .with_unknown_tagged_fields(fields),
                 );
             }
             let topics = topics.into_iter().map(|(name, partitions)| {
@@ -57,4 +71,22 @@ impl Handle<DescribeLogDirs> for Node {
         }
         Response { body: DescribeLogDirsResponse::default().with_results(results), cordoned }.into()
     }
+}
+
+/// Returns `None` unless the partition is tiered and this broker leads it.
+fn remote_log(replicas: &ReplicaManager, id: &TopicPartition) -> Option<RemoteLog> {
+    let partition = replicas.partitions.led_by_name(id.topic.as_str(), id.partition).ok()?;
+    let status = replicas.remote.status(&partition)?;
+    let mut remote = RemoteLog {
+        size_bytes: if status.is_ready { status.size_bytes as i64 } else { -1 },
+        local_start_offset: partition.log().local_start_offset().0,
+        copy_lag_segments: status.copy_lag_segments as i64,
+        copy_lag_bytes: status.copy_lag_bytes as i64,
+        ..RemoteLog::default()
+    };
+    if let Some((failure, since)) = status.failure {
+        remote.failure = failure.chars().take(MAX_FAILURE_CHARS).collect();
+        remote.failing_ms = since.elapsed_ms() as i64;
+    }
+    Some(remote)
 }

@@ -3,14 +3,14 @@
 
 use std::collections::BTreeSet;
 
-use host::task::TimeSlice;
+use host::task::{JoinSet, TimeSlice};
 use indexmap::IndexMap;
 use kafka_protocol::messages::list_offsets_response::{ListOffsetsPartitionResponse, ListOffsetsTopicResponse};
 use kafka_protocol::messages::{ListOffsetsRequest, ListOffsetsResponse};
 use model::acl::AclOperation;
 use model::{ErrorCode, PartitionIndex};
 use replicas::FetchIsolation;
-use replicas::offsets::Requester;
+use replicas::offsets::{FoundOffset, OffsetLookup, Requester};
 use requests::FileSlice;
 use wire::{Context, Handle, HandlerResponse};
 
@@ -42,7 +42,8 @@ impl Handle<ListOffsetsRequest> for Node {
             }
         }
         let rights = self.authorization(context);
-        let mut responses = Vec::with_capacity(topics.len());
+        let mut searches = JoinSet::new();
+        let mut responses: Vec<ListOffsetsTopicResponse> = Vec::with_capacity(topics.len());
         for (name, requested) in topics {
             let is_authorized = rights.topic(AclOperation::Describe, &name);
             let mut partitions = Vec::with_capacity(requested.len());
@@ -65,21 +66,56 @@ impl Handle<ListOffsetsRequest> for Node {
                         requester,
                     )
                 };
-                let response = ListOffsetsPartitionResponse::default().with_partition_index(index);
-                partitions.push(match result {
-                    Ok(Some((timestamp, offset, epoch))) => {
-                        let epoch = if context.knows_leader_epoch_of_offsets() { epoch.0 } else { -1 };
-                        response.with_timestamp(timestamp.0).with_offset(offset.0).with_leader_epoch(epoch)
+                let result = match result {
+                    Ok(OffsetLookup::Found(found)) => Ok(found),
+                    Ok(OffsetLookup::Remote(search)) => {
+                        let place = (responses.len(), partitions.len());
+                        searches.spawn(async move { (place, search.await) });
+                        Err(ErrorCode::RequestTimedOut)
                     }
-                    Ok(None) => response,
-                    Err(ErrorCode::OffsetNotAvailable) if !context.knows_offset_not_available() => {
-                        response.with_error_code(ErrorCode::LeaderNotAvailable.code())
-                    }
-                    Err(error) => response.with_error_code(error.code()),
-                });
+                    Err(error) => Err(error),
+                };
+                partitions.push(partition_response(context, index, result));
             }
             responses.push(ListOffsetsTopicResponse::default().with_name(name).with_partitions(partitions));
         }
-        ListOffsetsResponse::default().with_topics(responses).into()
+        if searches.is_empty() {
+            return ListOffsetsResponse::default().with_topics(responses).into();
+        }
+        // The request's own timeout comes first (KIP-1075).
+        let timeout_ms = match request.timeout_ms {
+            ms @ 1.. => ms.into(),
+            _ => self.config().remote.list_offsets_timeout_ms,
+        };
+        let (deadline, context) = (host::clock::monotonic().plus_ms(timeout_ms.unsigned_abs()), context.clone());
+        HandlerResponse::Later(Box::pin(async move {
+            while let Ok(Some(finished)) = host::task::timeout_at(deadline, searches.join_next()).await {
+                if let Ok(((topic, partition), result)) = finished
+                    && let Some(response) = responses.get_mut(topic).and_then(|it| it.partitions.get_mut(partition))
+                {
+                    *response = partition_response(&context, response.partition_index, result);
+                }
+            }
+            ListOffsetsResponse::default().with_topics(responses).into()
+        }))
+    }
+}
+
+fn partition_response(
+    context: &Context,
+    index: i32,
+    result: Result<FoundOffset, ErrorCode>,
+) -> ListOffsetsPartitionResponse {
+    let response = ListOffsetsPartitionResponse::default().with_partition_index(index);
+    match result {
+        Ok(Some((timestamp, offset, epoch))) => {
+            let epoch = if context.knows_leader_epoch_of_offsets() { epoch.0 } else { -1 };
+            response.with_timestamp(timestamp.0).with_offset(offset.0).with_leader_epoch(epoch)
+        }
+        Ok(None) => response,
+        Err(ErrorCode::OffsetNotAvailable) if !context.knows_offset_not_available() => {
+            response.with_error_code(ErrorCode::LeaderNotAvailable.code())
+        }
+        Err(error) => response.with_error_code(error.code()),
     }
 }

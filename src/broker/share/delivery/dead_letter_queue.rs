@@ -187,14 +187,17 @@ impl DeadLetterQueues {
                     let end = located.read.batches.last().map_or(Originals::NONE.end, |last| last.offsets.end);
                     (Some(located.part(0..located.read.batches.len())), end)
                 }
-                Err(ReadFailure::BelowLocalStart(start)) => (None, start),
+                Err(ReadFailure::BelowLogStart(start)) => (None, start),
                 // The high watermark of a new leader may still be below these records.
                 Ok(Search::Nothing) if led.replica.is_high_watermark_behind() => return Err(Failure::Temporary),
                 Ok(Search::Nothing)
+                | Err(ReadFailure::Remote(ErrorCode::OffsetOutOfRange))
                 | Err(ReadFailure::Error(ErrorCode::OffsetOutOfRange | ErrorCode::CorruptMessage)) => {
                     (None, Originals::NONE.end)
                 }
-                Ok(Search::Busy) | Err(ReadFailure::Error(_)) => return Err(Failure::Temporary),
+                Ok(Search::Busy) | Err(ReadFailure::Error(_) | ReadFailure::Remote(_)) => {
+                    return Err(Failure::Temporary);
+                }
             },
         };
         let (group, source, letters) = (led.key.group.clone(), led.replica.id.clone(), letters.to_vec());

@@ -91,8 +91,7 @@ impl Driver {
         if state.start_offset < Offset(0) {
             let reset = replicas.metadata.with_image(|image| settings::offset_reset(image, &key.group));
             let (replicas, replica) = (replicas.clone(), self.led.replica.clone());
-            let found = host::task::blocking(move || log::reset_offset(&replicas, &replica, reset)).await;
-            state.start_offset = found.unwrap_or(Err(ErrorCode::UnknownServerError)).map_err(ApiError::code)?;
+            state.start_offset = log::reset_offset(replicas, replica, reset).await.map_err(ApiError::code)?;
             // Store the offset at once. Otherwise the next leader would look for `latest` again, and skip records.
             let update = StateUpdate {
                 state_epoch: state.state_epoch,

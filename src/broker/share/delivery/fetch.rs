@@ -214,8 +214,8 @@ impl ShareFetch {
                 Ok(Search::Found(located)) => located,
                 Ok(Search::Nothing) => return Some(Ok(None)),
                 Ok(Search::Busy) => return self.postpone(DISK_RETRY),
-                Err(ReadFailure::Error(error)) => return Some(Err(error)),
-                Err(ReadFailure::BelowLocalStart(start)) => {
+                Err(ReadFailure::Error(error) | ReadFailure::Remote(error)) => return Some(Err(error)),
+                Err(ReadFailure::BelowLogStart(start)) => {
                     led.with_records(|records| records.move_log_start(start));
                     led.changed.notify_one();
                     continue;

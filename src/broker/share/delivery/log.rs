@@ -2,26 +2,24 @@
 
 use std::io::ErrorKind;
 use std::ops::Range;
+use std::sync::Arc;
 
 use config::OffsetReset;
 use model::{ErrorCode, Offset};
 use replicas::batches::Batches;
 use replicas::fetch::{FetchParams, FetchPartition, Found, ReadFailure, Reader};
-use replicas::offsets::Requester;
+use replicas::offsets::{EARLIEST, LATEST, OffsetLookup, Requester};
 use replicas::{FetchIsolation, Partition, ReplicaManager};
 use share::{LogBatch, LogRead};
 use storage::log::StorageError;
-
-/// The timestamps with which ListOffsets asks for the ends of a log.
-const LATEST: i64 = -1;
-const EARLIEST: i64 = -2;
 
 /// The result of [`locate`].
 pub enum Search {
     Found(Located),
     /// The log has no such batch yet.
     Nothing,
-    /// The headers are not in the page cache, and too many reads wait for the disk.
+    /// The headers are not in the page cache, and too many reads wait for the disk; or remote storage has not
+    /// answered yet.
     Busy,
 }
 
@@ -77,7 +75,7 @@ pub fn locate(
         max_wait_ms: 0,
     };
     let mut result = replicas.read_now(&[partition], &params);
-    if result.is_disk_busy() {
+    if result.is_disk_busy() || result.has_only_pending() {
         return Ok(Search::Busy);
     }
     let found = result.partitions.pop().transpose()?.map(|read| read.found);
@@ -101,21 +99,35 @@ pub fn locate(
     Ok(Search::Found(Located { read, ends_segment, batches, places }))
 }
 
-/// Returns the offset at which a group starts in a partition that is new to it. Blocks on the disk.
-pub fn reset_offset(replicas: &ReplicaManager, replica: &Partition, reset: OffsetReset) -> Result<Offset, ErrorCode> {
-    let offset_at = |timestamp| {
-        let requester = Requester { isolation: FetchIsolation::HighWatermark, of_any_replica: false };
-        let found = replicas.offset_at(&replica.id.topic, replica.id.partition, -1, timestamp, requester)?;
-        Ok(found.map(|(_, offset, _)| offset))
-    };
-    let found: Result<_, ErrorCode> = match reset {
-        OffsetReset::Earliest => offset_at(EARLIEST),
-        OffsetReset::Latest => offset_at(LATEST),
+/// Returns the offset at which a group starts in a partition that is new to it.
+pub async fn reset_offset(
+    replicas: Arc<ReplicaManager>,
+    replica: Arc<Partition>,
+    reset: OffsetReset,
+) -> Result<Offset, ErrorCode> {
+    let offset_at = |timestamp| offset_at(replicas.clone(), replica.clone(), timestamp);
+    let found = match reset {
+        OffsetReset::Earliest => offset_at(EARLIEST).await?,
+        OffsetReset::Latest => offset_at(LATEST).await?,
         OffsetReset::ByDuration { ms } => {
             // Take the end first, so that a record that arrives during the search is not passed over.
-            let end = offset_at(LATEST)?;
-            offset_at(host::clock::now().0.saturating_sub(ms).max(0)).map(|found| found.or(end))
+            let end = offset_at(LATEST).await?;
+            offset_at(host::clock::now().0.saturating_sub(ms).max(0)).await?.or(end)
         }
     };
-    found?.ok_or(ErrorCode::OffsetNotAvailable)
+    found.ok_or(ErrorCode::OffsetNotAvailable)
+}
+
+async fn offset_at(
+    replicas: Arc<ReplicaManager>,
+    replica: Arc<Partition>,
+    timestamp: i64,
+) -> Result<Option<Offset>, ErrorCode> {
+    let requester = Requester { isolation: FetchIsolation::HighWatermark, of_any_replica: false };
+    let lookup = move || replicas.offset_at(&replica.id.topic, replica.id.partition, -1, timestamp, requester);
+    let found = match host::task::blocking(lookup).await.map_err(|_| ErrorCode::UnknownServerError)?? {
+        OffsetLookup::Found(found) => found,
+        OffsetLookup::Remote(search) => search.await?,
+    };
+    Ok(found.map(|(_, offset, _)| offset))
 }

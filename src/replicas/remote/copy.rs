@@ -1,0 +1,203 @@
+//! Copies the leader's sealed segments to the store (`RLMCopyTask`).
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use host::clock::{monotonic, now, uptime};
+use model::Offset;
+use storage::log::SegmentData;
+use tiering::copy::CopyLag;
+use tiering::{Lineage, Record, RemoteSegments, SegmentId, SegmentMetadata, SegmentState};
+use tracing::{debug, info};
+
+use super::leadership::Leadership;
+use super::tier::update_highest_offset;
+use super::{deletion, stored};
+
+/// How often a copy that waits for the quota checks it.
+const QUOTA_CHECK: Duration = Duration::from_millis(100);
+
+/// Copies the segments of one leadership. A retry keeps the segment's id, so an outage of the store adds no records to
+/// the metadata, and no objects that would have to be deleted.
+#[derive(Default)]
+pub(super) struct Copier {
+    unfinished: Option<Unfinished>,
+}
+
+enum Unfinished {
+    /// No broker can take the segment for finished, so its objects may be replaced or deleted.
+    Uploading(SegmentMetadata),
+    /// The record that finishes it may arrive at any time, so its objects must stay as they are.
+    Finishing(SegmentMetadata),
+}
+
+impl Copier {
+    /// Copies segments for up to one task interval. Returns true if more may be due.
+    pub async fn copy_due(&mut self, leadership: &Leadership) -> Result<bool, String> {
+        let Leadership { tier, partition, .. } = leadership;
+        let start = monotonic();
+        self.finish(leadership).await?;
+        let (mut segments, mut copied) = (None, None);
+        while leadership.holds() {
+            let log = partition.log();
+            let Some(config) = log.config().tier.filter(|tier| !tier.is_copy_disabled) else { break };
+            let lag = CopyLag { ms: config.copy_lag_ms, bytes: config.copy_lag_bytes };
+            let first_missing = update_highest_offset(&log, &*leadership.known_segments().await?);
+            let local = leadership.local_segments();
+            let Some(next) = local.due(first_missing, lag, now()).first() else { break };
+            if copied == Some(next.base_offset) {
+                return Err(format!("the copy of the segment at offset {} did not take effect", next.base_offset));
+            }
+            let Some(current) = segments.take() else {
+                // An earlier leader may have copied it.
+                segments = Some(leadership.current_segments().await?);
+                continue;
+            };
+            if !take_quota(leadership, next.size) {
+                leadership.sleep(QUOTA_CHECK).await;
+                segments = Some(current);
+            } else {
+                let _permit = tier.copiers.acquire().await;
+                self.copy(leadership, next.base_offset, &current).await?;
+                (segments, copied) = (Some(leadership.known_segments().await?), Some(next.base_offset));
+            }
+            if monotonic().duration_since(start) >= tier.interval() {
+                return Ok(true);
+            }
+        }
+        self.give_up(leadership).await;
+        Ok(false)
+    }
+
+    /// Deletes what an unfinished upload has left. If that fails, expiry does it later.
+    pub async fn give_up(&mut self, Leadership { tier, partition, .. }: &Leadership) {
+        if let Some(Unfinished::Uploading(segment)) = self.unfinished.take()
+            && let Err(error) = deletion::abandon(tier, segment, &partition.metrics.remote).await
+        {
+            debug!(partition = %partition.id, error, "an unfinished upload is left for later");
+        }
+    }
+
+    async fn copy(&mut self, leadership: &Leadership, base: Offset, segments: &RemoteSegments) -> Result<(), String> {
+        let Leadership { tier, partition, .. } = leadership;
+        let log = partition.log();
+        let data = host::task::blocking(move || log.segment_data(base, now())).await.map_err(|it| it.to_string())?;
+        let data = data.map_err(|error| {
+            tier.partitions.storage_failed(&partition.id, &error);
+            format!("the segment at offset {base} cannot be read from the disk: {error}")
+        })?;
+        // A leader's log is never truncated, so the data is valid for as long as the leadership holds.
+        let Some(data) = data.filter(|_| leadership.holds()) else { return Ok(()) };
+        let mut segment = describe(leadership, &data)?;
+        match &self.unfinished {
+            Some(Unfinished::Uploading(earlier)) if may_resume(earlier, &segment, segments) => {
+                segment = earlier.clone()
+            }
+            _ => self.give_up(leadership).await,
+        }
+        self.unfinished = Some(Unfinished::Uploading(segment.clone()));
+        if segments.get(segment.id.id).is_none() {
+            tier.topic.write(&[Record::Segment(segment.clone())]).await.map_err(|error| error.to_string())?;
+        }
+        let metrics = &partition.metrics.remote;
+        metrics.copy_requests.add(1);
+        segment.custom_metadata =
+            upload(leadership, &segment, data).await.inspect_err(|_| metrics.copy_errors.add(1))?;
+        if leadership.holds() {
+            metrics.copy_bytes.add(segment.size);
+            self.unfinished = Some(Unfinished::Finishing(segment));
+        }
+        self.finish(leadership).await
+    }
+
+    /// Records that the uploaded segment is finished, if there is one.
+    async fn finish(&mut self, leadership: &Leadership) -> Result<(), String> {
+        let Leadership { tier, partition, .. } = leadership;
+        let Some(Unfinished::Finishing(segment)) = &self.unfinished else { return Ok(()) };
+        let record = Record::update(segment, SegmentState::CopyFinished, tier.metadata.id(), now());
+        let segments = tier.topic.write(&[record]).await.map_err(|error| error.to_string())?;
+        if segments.get(segment.id.id).is_some_and(|it| it.state == SegmentState::CopyFinished) {
+            let (first, last, bytes) = (segment.start_offset, segment.end_offset, segment.size);
+            info!(partition = %partition.id, %first, %last, bytes, id = %segment.id.id, "copied a segment to the store");
+            update_highest_offset(&partition.log(), &segments);
+            self.unfinished = None;
+        } else {
+            // Another broker has begun to delete it, perhaps before the last object was written.
+            self.unfinished = Some(Unfinished::Uploading(segment.clone()));
+            self.give_up(leadership).await;
+        }
+        Ok(())
+    }
+}
+
+/// Counts an upload against the quota, unless that is exceeded (KIP-956).
+fn take_quota(Leadership { tier, .. }: &Leadership, bytes: u64) -> bool {
+    let mut quota = tier.copy_quota.lock();
+    quota.set_bound(tier.metadata.config().remote.copy_max_bytes_per_second);
+    let is_free = !quota.is_exceeded(uptime());
+    if is_free {
+        quota.record(bytes as usize, uptime());
+    }
+    is_free
+}
+
+fn may_resume(earlier: &SegmentMetadata, segment: &SegmentMetadata, segments: &RemoteSegments) -> bool {
+    let content = |it: &SegmentMetadata| (it.start_offset, it.end_offset, it.size, it.txn_index_empty);
+    let state = segments.get(earlier.id.id).map(|it| it.state);
+    content(earlier) == content(segment) && state.is_none_or(|state| state == SegmentState::CopyStarted)
+}
+
+fn describe(Leadership { tier, partition, .. }: &Leadership, data: &SegmentData) -> Result<SegmentMetadata, String> {
+    let (start_offset, end_offset) = (data.segment.base, data.segment.next_base.plus(-1));
+    let lineage = Lineage::new(&data.leader_epochs, data.segment.next_base);
+    let leader_epochs = lineage.epochs_between(start_offset, end_offset);
+    // Without its epochs the copy could never be found, and would be made again and again.
+    let needed_from = start_offset.max(partition.log().start_offset());
+    if leader_epochs.first().is_none_or(|(_, first)| *first > needed_from) {
+        return Err(format!("the segment at offset {start_offset} cannot be copied: its leader epochs are not known"));
+    }
+    Ok(SegmentMetadata {
+        id: SegmentId { partition: partition.id.clone(), topic_id: partition.topic_id, id: host::random::uuid() },
+        start_offset,
+        end_offset,
+        max_timestamp: data.segment.max_timestamp,
+        broker: tier.metadata.id(),
+        event_timestamp: now(),
+        leader_epochs,
+        size: data.segment.size,
+        custom_metadata: None,
+        state: SegmentState::CopyStarted,
+        txn_index_empty: data.txn_index.is_none(),
+    })
+}
+
+/// Writes the objects, and returns the custom metadata.
+async fn upload(
+    Leadership { tier, .. }: &Leadership,
+    segment: &SegmentMetadata,
+    data: SegmentData,
+) -> Result<Option<bytes::Bytes>, String> {
+    let data = remote_storage::SegmentData {
+        log: Arc::clone(&data.file),
+        size: segment.size,
+        offset_index: data.offset_index,
+        time_index: data.time_index,
+        producer_snapshot: data.producer_snapshot,
+        leader_epoch_checkpoint: data.leader_epochs.to_checkpoint().into(),
+        transaction_index: data.txn_index,
+        end_offset: segment.end_offset,
+        max_timestamp: segment.max_timestamp,
+        broker_id: segment.broker,
+        event_timestamp: segment.event_timestamp,
+        leader_epochs: segment.leader_epochs.clone(),
+    };
+    let failed = |why: String| format!("the segment at offset {} cannot be copied: {why}", segment.start_offset);
+    let custom = tier.store.copy(&stored(segment), data).await.map_err(|error| failed(error.to_string()))?;
+    let (size, limit) =
+        (custom.as_ref().map_or(0, |it| it.len()), tier.metadata.config().remote.custom_metadata_max_bytes);
+    if size > limit.max(0) as usize {
+        let key = "remote.log.metadata.custom.metadata.max.bytes";
+        return Err(failed(format!("its custom metadata has {size} bytes, but {key} is {limit}")));
+    }
+    Ok(custom)
+}

@@ -1,0 +1,63 @@
+//! Deletes remote segments. Objects go only after the metadata says so, and the metadata only after the objects.
+
+use std::sync::Arc;
+
+use host::clock::now;
+use telemetry::RemoteMetrics;
+use tiering::{Record, SegmentMetadata, SegmentState};
+use tracing::info;
+
+use super::stored;
+use super::tier::Tier;
+
+/// The most segments whose deletion is recorded in one batch.
+pub(super) const BATCH: usize = 100;
+
+/// Deletes up to [`BATCH`] segments of one partition.
+pub(super) async fn delete(
+    tier: &Tier,
+    segments: &[Arc<SegmentMetadata>],
+    metrics: &RemoteMetrics,
+) -> Result<(), String> {
+    let fresh = segments.iter().filter(|it| it.state != SegmentState::DeleteStarted);
+    write(tier, fresh.map(|it| update(tier, it, SegmentState::DeleteStarted)).collect()).await?;
+    let _permit = tier.deleters.acquire().await;
+    let (mut finished, mut result) = (Vec::new(), Ok(()));
+    for segment in segments {
+        metrics.delete_requests.add(1);
+        let (partition, first, last) = (&segment.id.partition, segment.start_offset, segment.end_offset);
+        if let Err(error) = tier.store.delete(&stored(segment)).await {
+            metrics.delete_errors.add(1);
+            result = Err(format!("the remote segment at offset {first} cannot be deleted: {error}"));
+            break;
+        }
+        info!(%partition, %first, %last, id = %segment.id.id, "deleted a remote segment");
+        finished.push(update(tier, segment, SegmentState::DeleteFinished));
+    }
+    result.and(write(tier, finished).await)
+}
+
+/// Deletes an upload of this broker that was never recorded as finished.
+pub(super) async fn abandon(tier: &Tier, segment: SegmentMetadata, metrics: &RemoteMetrics) -> Result<(), String> {
+    let known = tier.topic.current_segments(segment.id.topic_id, segment.id.partition.partition).await;
+    if known.as_ref().is_ok_and(|known| known.get(segment.id.id).is_some()) {
+        return delete(tier, &[Arc::new(segment)], metrics).await;
+    }
+    // Another broker may have deleted it while this one still wrote objects, and then nobody else knows of them.
+    if tier.store.delete(&stored(&segment)).await.is_ok() {
+        return Ok(());
+    }
+    let started = update(tier, &segment, SegmentState::DeleteStarted);
+    write(tier, vec![Record::Segment(segment), started]).await
+}
+
+fn update(tier: &Tier, segment: &SegmentMetadata, state: SegmentState) -> Record {
+    Record::update(segment, state, tier.metadata.id(), now())
+}
+
+async fn write(tier: &Tier, records: Vec<Record>) -> Result<(), String> {
+    if records.is_empty() {
+        return Ok(());
+    }
+    tier.topic.write(&records).await.map(drop).map_err(|error| error.to_string())
+}

@@ -1,0 +1,106 @@
+//! Applies retention to the remote segments of a led partition (`RLMExpirationTask`), and deletes all of them when its
+//! tier is switched off (KIP-950).
+
+use std::sync::Arc;
+
+use metadata::ConfigResource;
+use model::Offset;
+use tiering::expiry::{self, LeaderLog, Retention};
+use tiering::{Lineage, RemoteSegments, SegmentMetadata};
+use tracing::info;
+
+use super::deletion;
+use super::leadership::Leadership;
+
+/// What is to be done.
+struct Plan {
+    new_start: Option<Offset>,
+    deletable: Vec<Arc<SegmentMetadata>>,
+}
+
+pub(super) async fn run(leadership: &Leadership) -> Result<(), String> {
+    let Leadership { tier, partition, .. } = leadership;
+    loop {
+        // Most rounds find nothing, and so need no request.
+        let log = leader_log(leadership);
+        let guess = plan(leadership, &log, &*leadership.known_segments().await?);
+        if !leadership.holds() || (guess.new_start.is_none() && guess.deletable.is_empty()) {
+            return Ok(());
+        }
+        // The first call finds the current leader of the metadata. The second shows that this broker still led when it
+        // made the plan.
+        tier.link.catch_up().await?;
+        let log = leader_log(leadership);
+        let Plan { new_start, mut deletable } = plan(leadership, &log, &*leadership.current_segments().await?);
+        tier.link.catch_up().await?;
+        if !leadership.holds() {
+            return Ok(());
+        }
+        if let Some(start) = new_start {
+            raise_start(leadership, start).await?;
+            continue;
+        }
+        let is_last = deletable.len() <= deletion::BATCH;
+        deletable.truncate(deletion::BATCH);
+        deletion::delete(tier, &deletable, &partition.metrics.remote).await?;
+        if is_last {
+            return Ok(());
+        }
+    }
+}
+
+fn plan(leadership: &Leadership, log: &LeaderLog, segments: &RemoteSegments) -> Plan {
+    let config = leadership.partition.log().config();
+    if config.tier.is_none() {
+        let deletable = if is_deleted_on_disable(leadership) { segments.all().cloned().collect() } else { Vec::new() };
+        return Plan { new_start: None, deletable };
+    }
+    let retention = match config.delete {
+        true => Retention { ms: config.retention_ms, bytes: config.retention_bytes },
+        false => Retention { ms: -1, bytes: -1 },
+    };
+    let first_missing = segments.highest_offset(&log.lineage, log.local_start).map_or(Offset(0), |it| it.plus(1));
+    let only_local_size = leadership.local_segments().only_local_size(first_missing);
+    let start = expiry::retained_start(segments, log, retention, only_local_size, host::clock::now());
+    // A new leader's high watermark may still be below segments that its predecessor copied.
+    let start = start.min(leadership.partition.log().high_watermark());
+    Plan { new_start: Some(start).filter(|start| *start > log.start), deletable: expiry::deletable(segments, log) }
+}
+
+fn leader_log(Leadership { tier, partition, epoch }: &Leadership) -> LeaderLog {
+    let log = partition.log();
+    let lineage = Lineage::new(&log.leader_epochs(), log.end_offset());
+    let (start, local_start) = (log.start_offset(), log.local_start_offset());
+    let is_fully_replicated = tier.metadata.with_image(|image| {
+        let state = image.topic_by_id(partition.topic_id).and_then(|it| it.partitions.get(&partition.id.partition));
+        state.is_some_and(|it| it.leader_epoch == *epoch && it.replicas.iter().all(|id| it.isr.contains(id)))
+    });
+    LeaderLog { lineage, leader_epoch: *epoch, start, local_start, is_fully_replicated }
+}
+
+/// Returns true if the topic's own configuration says so. A log can lack its tier for other reasons.
+fn is_deleted_on_disable(Leadership { tier, partition, .. }: &Leadership) -> bool {
+    tier.metadata.with_image(|image| {
+        let configs = image.config(&ConfigResource::topic(&partition.id.topic));
+        let is_true =
+            |key: &str| configs.and_then(|it| it.get(key)).is_some_and(|it| it.trim().eq_ignore_ascii_case("true"));
+        is_true("remote.log.delete.on.disable") && !is_true("remote.storage.enable")
+    })
+}
+
+async fn raise_start(Leadership { tier, partition, .. }: &Leadership, start: Offset) -> Result<(), String> {
+    let failed = |why: String| format!("the log start offset cannot be raised to {start}: {why}");
+    let raising = partition.clone();
+    let raised =
+        host::task::blocking(move || raising.delete_records(start)).await.map_err(|it| failed(it.to_string()))?;
+    raised.map_err(|error| failed(error.to_string()))?.map_err(|error| {
+        tier.partitions.read_failed(&partition.id, &error);
+        failed(error.to_string())
+    })?;
+    if partition.log().start_offset() < start {
+        return Err(failed("the log was replaced meanwhile".to_owned()));
+    }
+    partition.consumer_fetches.wake();
+    info!(partition = %partition.id, %start, "raised the log start offset past expired remote segments");
+    Ok(())
+}

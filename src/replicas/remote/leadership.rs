@@ -1,0 +1,74 @@
+//! One leader epoch of a tiered partition.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use host::clock::monotonic;
+use model::{LeaderEpoch, Offset};
+use tiering::RemoteSegments;
+use tiering::copy::{LocalSegments, SealedSegment};
+
+use super::tier::Tier;
+use crate::partition::Partition;
+
+/// How often a waiting task checks whether the leadership has ended.
+const LEADERSHIP_CHECK: Duration = Duration::from_millis(500);
+
+/// This broker's leadership of a partition.
+pub(super) struct Leadership {
+    pub tier: Arc<Tier>,
+    pub partition: Arc<Partition>,
+    pub epoch: LeaderEpoch,
+}
+
+impl Leadership {
+    /// Returns true if the leadership has lasted until now, as far as this broker knows.
+    pub fn holds(&self) -> bool {
+        self.partition.is_leader() && self.partition.leader_epoch() == self.epoch
+    }
+
+    /// Sleeps, but returns false as soon as the leadership has ended.
+    pub async fn sleep(&self, time: Duration) -> bool {
+        let start = monotonic();
+        while self.holds() {
+            let left = time.saturating_sub(monotonic().duration_since(start));
+            if left.is_zero() {
+                return true;
+            }
+            host::task::sleep(left.min(LEADERSHIP_CHECK)).await;
+        }
+        false
+    }
+
+    /// Returns the partition's remote segments, with every change that was recorded before this call.
+    pub async fn current_segments(&self) -> Result<Arc<RemoteSegments>, String> {
+        let segments = self.tier.topic.current_segments(self.partition.topic_id, self.partition.id.partition);
+        segments.await.map_err(|error| error.to_string())
+    }
+
+    /// As [`Leadership::current_segments`], but without a request if the metadata has been read before.
+    pub async fn known_segments(&self) -> Result<Arc<RemoteSegments>, String> {
+        match self.tier.topic.segments(self.partition.topic_id, self.partition.id.partition) {
+            Ok(segments) => Ok(segments),
+            Err(_) => self.current_segments().await,
+        }
+    }
+
+    /// Returns the segments on the disk.
+    pub fn local_segments(&self) -> LocalSegments {
+        let log = self.partition.log();
+        // If segments come or go meanwhile, the active one counts as empty: too large a size would expire too much.
+        let all = log.sealed_segments(Offset(0));
+        let (size, last_stable_offset) = (log.size(), log.last_stable_offset());
+        let sealed_size = |segments: &[storage::log::SealedSegment]| segments.iter().map(|it| it.size).sum::<u64>();
+        let sealed = log.sealed_segments(Offset(0));
+        let active_size = if all == sealed { size.saturating_sub(sealed_size(&sealed)) } else { 0 };
+        let sealed = sealed.iter().map(|it| SealedSegment {
+            base_offset: it.base,
+            next_offset: it.next_base,
+            size: it.size,
+            max_timestamp: it.max_timestamp,
+        });
+        LocalSegments { sealed: sealed.collect(), active_size, last_stable_offset }
+    }
+}

@@ -1,0 +1,19 @@
+//! What tiered storage needs from the rest of the cluster.
+
+use bytes::Bytes;
+use host::task::BoxFuture;
+use model::{NodeId, PartitionIndex};
+
+/// The way to the active controller and to the leaders of `__remote_log_metadata`. Each call tries once. An error is a
+/// sentence for the operator; the call may still have had its effect.
+pub trait ClusterLink: Send + Sync {
+    /// Creates the topic, unless it exists.
+    fn create_topic(&self) -> BoxFuture<'_, Result<(), String>>;
+
+    /// Writes a batch to a partition of the topic, with acks=all.
+    fn produce(&self, leader: NodeId, partition: PartitionIndex, batch: Bytes) -> BoxFuture<'_, Result<(), String>>;
+
+    /// Waits until this broker has applied all cluster metadata that was committed before the call. A broker that was
+    /// paused or cut off thus learns that it has lost a leadership before it deletes anything.
+    fn catch_up(&self) -> BoxFuture<'_, Result<(), String>>;
+}

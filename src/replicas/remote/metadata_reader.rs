@@ -1,0 +1,161 @@
+//! Reads the committed records of `__remote_log_metadata`: from the log if this broker leads, else as a consumer.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use client::{Address, ChannelBuilder, Pool};
+use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
+use kafka_protocol::messages::fetch_response::PartitionData;
+use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
+use kafka_protocol::messages::{BrokerId, FetchRequest, ListOffsetsRequest};
+use kafka_protocol::protocol::StrBytes;
+use model::{ErrorCode, LeaderEpoch, NodeId, Offset, PartitionIndex, TopicId};
+use tiering::METADATA_TOPIC;
+use wire::client::ClientRequest;
+
+use super::metadata_partition::Position;
+use crate::metadata_cache::MetadataCache;
+use crate::partition::Partition;
+use crate::partitions::Partitions;
+
+const READ_BYTES: usize = 1 << 20;
+/// Short, because a leader that does not answer is soon replaced.
+const TIMEOUT: Duration = Duration::from_secs(10);
+
+/// A partition of the topic, as the cluster's metadata has it.
+#[derive(Clone, Copy)]
+pub(super) struct Source {
+    pub topic_id: TopicId,
+    pub index: PartitionIndex,
+    pub leader: NodeId,
+    pub leader_epoch: LeaderEpoch,
+}
+
+/// The limits of the committed records.
+#[derive(Clone, Copy)]
+pub(super) enum Bound {
+    Start = -2,
+    End = -1,
+}
+
+pub(super) enum Read {
+    Batches(Bytes),
+    /// The log no longer has the position, or has other records before it.
+    Diverged,
+    Failed(String),
+}
+
+pub(super) struct MetadataReader {
+    metadata: Arc<MetadataCache>,
+    partitions: Arc<Partitions>,
+    pool: Pool,
+}
+
+impl MetadataReader {
+    pub fn new(metadata: Arc<MetadataCache>, partitions: Arc<Partitions>, channel: ChannelBuilder) -> Self {
+        let pool = Pool::new(format!("broker-{}-remote-log-metadata", metadata.id()), channel);
+        Self { metadata, partitions, pool }
+    }
+
+    /// Returns an offset of the partition. The end is above every write that was acknowledged before (KIP-207).
+    pub async fn offset(&self, source: Source, bound: Bound) -> Result<Offset, String> {
+        if source.leader == self.metadata.id() {
+            let partition = self.led(source)?;
+            return match bound {
+                Bound::Start => Ok(partition.log().start_offset()),
+                Bound::End if partition.is_high_watermark_behind() => Err(ErrorCode::OffsetNotAvailable.to_string()),
+                Bound::End => Ok(partition.log().high_watermark()),
+            };
+        }
+        let partition = ListOffsetsPartition::default()
+            .with_partition_index(source.index.0)
+            .with_current_leader_epoch(source.leader_epoch.0)
+            .with_timestamp(bound as i64);
+        let topic = ListOffsetsTopic::default().with_name(StrBytes::from_static_str(METADATA_TOPIC).into());
+        let request = ListOffsetsRequest::default()
+            .with_replica_id(BrokerId(-1))
+            .with_topics(vec![topic.with_partitions(vec![partition])]);
+        let response = self.call(source.leader, &request).await?;
+        let found = response.topics.first().and_then(|topic| topic.partitions.first()).ok_or("an empty response")?;
+        match error(found.error_code) {
+            ErrorCode::None if found.offset >= 0 => Ok(Offset(found.offset)),
+            ErrorCode::None => Err(ErrorCode::OffsetNotAvailable.to_string()),
+            error => Err(error.to_string()),
+        }
+    }
+
+    /// Reads partitions that have the same leader, without waiting for records. Returns a result for each.
+    pub async fn read(&self, wanted: &[(Source, Position)]) -> Vec<Read> {
+        let Some((first, _)) = wanted.first() else { return Vec::new() };
+        if first.leader == self.metadata.id() {
+            let mut reads = Vec::new();
+            for (source, position) in wanted {
+                reads.push(self.read_locally(*source, *position).await.unwrap_or_else(Read::Failed));
+            }
+            return reads;
+        }
+        let partitions = wanted.iter().map(|(source, position)| {
+            FetchPartition::default()
+                .with_partition(source.index.0)
+                .with_current_leader_epoch(source.leader_epoch.0)
+                .with_fetch_offset(position.offset.0)
+                .with_last_fetched_epoch(position.last_epoch.unwrap_or(LeaderEpoch::NONE).0)
+                .with_partition_max_bytes(READ_BYTES as i32)
+        });
+        let topic = FetchTopic::default().with_topic_id(first.topic_id.0).with_partitions(partitions.collect());
+        let request = FetchRequest::default().with_max_bytes(8 * READ_BYTES as i32).with_topics(vec![topic]);
+        let response = self.call(first.leader, &request).await;
+        let read = |(source, _): &(Source, Position)| match &response {
+            Err(error) => Read::Failed(error.clone()),
+            Ok(response) => {
+                let mut all = response.responses.iter().flat_map(|topic| &topic.partitions);
+                let found = all.find(|data| data.partition_index == source.index.0);
+                found.map_or_else(|| Read::Failed(error(response.error_code).to_string()), fetched)
+            }
+        };
+        wanted.iter().map(read).collect()
+    }
+
+    async fn read_locally(&self, source: Source, position: Position) -> Result<Read, String> {
+        let (log, from) = (self.led(source)?.log(), position.offset);
+        let is_replaced = from > log.start_offset()
+            && position.last_epoch.is_some_and(|epoch| log.epoch_at(from.plus(-1)) != Some(epoch));
+        if from < log.start_offset() || from > log.end_offset() || is_replaced {
+            return Ok(Read::Diverged);
+        }
+        let end = log.high_watermark();
+        if from >= end {
+            return Ok(Read::Batches(Bytes::new()));
+        }
+        let read = host::task::blocking(move || {
+            let slice = log.read(from, READ_BYTES, end, true).map_err(|error| error.to_string())?;
+            slice.read_all().map_err(|error| error.to_string())
+        });
+        read.await.map_err(|error| error.to_string())?.map(Read::Batches)
+    }
+
+    fn led(&self, source: Source) -> Result<Arc<Partition>, String> {
+        self.partitions.led(source.topic_id, source.index).map_err(|error| error.to_string())
+    }
+
+    async fn call<R: ClientRequest>(&self, node: NodeId, request: &R) -> Result<R::Response, String> {
+        let address = self.metadata.address_of(node, &self.metadata.config().listeners.inter_broker);
+        let (host, port) = address.ok_or("it has no leader")?;
+        let response = self.pool.call(&Address { node, host, port }, request, TIMEOUT).await;
+        response.map_err(|error| format!("broker {node} cannot be reached: {error}"))
+    }
+}
+
+fn fetched(data: &PartitionData) -> Read {
+    match error(data.error_code) {
+        ErrorCode::None if data.diverging_epoch.epoch >= 0 => Read::Diverged,
+        ErrorCode::None => Read::Batches(data.records.clone().unwrap_or_default()),
+        ErrorCode::OffsetOutOfRange => Read::Diverged,
+        error => Read::Failed(error.to_string()),
+    }
+}
+
+fn error(code: i16) -> ErrorCode {
+    ErrorCode::from_code(code).unwrap_or(ErrorCode::UnknownServerError)
+}

@@ -1,0 +1,186 @@
+//! The remote segments of all partitions, kept in `__remote_log_metadata` (`TopicBasedRemoteLogMetadataManager`).
+//!
+//! A change takes effect only by being read back, so all brokers see the same changes in the same order.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use client::ChannelBuilder;
+use client::producer::partition_for_key;
+use host::sync::Mutex;
+use host::task::BoxFuture;
+use model::batch::{BatchBuilder, BatchSettings};
+use model::{NodeId, PartitionIndex, TopicId};
+use tiering::{METADATA_TOPIC, Record, RemoteSegments, partitioning_key};
+
+use super::link::ClusterLink;
+use super::metadata_partition::{MetadataError, MetadataPartition, Position};
+use super::metadata_reader::{Bound, MetadataReader, Read, Source};
+use crate::metadata_cache::MetadataCache;
+use crate::partitions::Partitions;
+
+pub(super) struct MetadataTopic {
+    metadata: Arc<MetadataCache>,
+    link: Arc<dyn ClusterLink>,
+    reader: MetadataReader,
+    /// By the id of the metadata topic, which changes if it is deleted and created again.
+    read: Mutex<BTreeMap<(TopicId, PartitionIndex), MetadataPartition>>,
+    creation_failure: Mutex<Option<String>>,
+}
+
+impl MetadataTopic {
+    pub fn new(
+        metadata: Arc<MetadataCache>,
+        partitions: Arc<Partitions>,
+        link: Arc<dyn ClusterLink>,
+        channel: ChannelBuilder,
+    ) -> Self {
+        let reader = MetadataReader::new(metadata.clone(), partitions, channel);
+        Self { metadata, link, reader, read: Mutex::default(), creation_failure: Mutex::default() }
+    }
+
+    /// Creates the topic if it is missing.
+    pub async fn ensure_exists(&self) {
+        let id = self.metadata.topic_id(METADATA_TOPIC);
+        self.read.lock().retain(|(topic, _), _| Some(*topic) == id);
+        let failure = if id.is_none() { self.link.create_topic().await.err() } else { None };
+        *self.creation_failure.lock() = failure;
+    }
+
+    pub fn segments(&self, topic: TopicId, index: PartitionIndex) -> Result<Arc<RemoteSegments>, MetadataError> {
+        let source = self.source_of(topic, index)?;
+        let read = self.read.lock();
+        let partition = read.get(&(source.topic_id, source.index)).filter(|it| it.is_ready);
+        Ok(partition.ok_or(MetadataError::NotReady)?.segments.get(&(topic, index)).cloned().unwrap_or_default())
+    }
+
+    pub fn current_segments(
+        &self,
+        topic: TopicId,
+        index: PartitionIndex,
+    ) -> BoxFuture<'_, Result<Arc<RemoteSegments>, MetadataError>> {
+        Box::pin(async move {
+            let source = self.source_of(topic, index)?;
+            self.read_to_end(source).await.map_err(|error| MetadataError::Partition(source.index, error))?;
+            self.segments(topic, index)
+        })
+    }
+
+    /// Returns all partitions that have segments, with the leader of their metadata.
+    pub fn all(&self) -> Vec<(TopicId, PartitionIndex, NodeId)> {
+        let keys: Vec<_> = self.read.lock().values().flat_map(|it| it.segments.keys().copied()).collect();
+        let with_leader = |(topic, index)| Some((topic, index, self.source_of(topic, index).ok()?.leader));
+        keys.into_iter().filter_map(with_leader).collect()
+    }
+
+    /// Records changes of one partition's segments, and returns its segments after them. After an error, the changes
+    /// may still be recorded later.
+    pub async fn write(&self, records: &[Record]) -> Result<Arc<RemoteSegments>, MetadataError> {
+        let Some(id) = records.first().map(Record::segment_id) else { return Err(MetadataError::NotReady) };
+        let source = self.source_of(id.topic_id, id.partition.partition)?;
+        let failed = |error: String| MetadataError::Partition(source.index, error);
+        let mut batch = BatchBuilder::new(BatchSettings::default());
+        for record in records {
+            let value = record.encode().map_err(|error| failed(error.to_string()))?;
+            batch.append(None, Some(&value), &[], host::clock::now());
+        }
+        let batch = batch.build().map_err(|error| failed(error.to_string()))?;
+        self.link.produce(source.leader, source.index, batch).await.map_err(failed)?;
+        self.current_segments(id.topic_id, id.partition.partition).await
+    }
+
+    /// Returns the topic's partitions by their leaders.
+    pub fn sources(&self) -> BTreeMap<NodeId, Vec<Source>> {
+        let mut sources = BTreeMap::<NodeId, Vec<Source>>::new();
+        for index in 0..self.metadata.config().remote_metadata.num_partitions {
+            if let Ok(source) = self.source(PartitionIndex(index)) {
+                sources.entry(source.leader).or_default().push(source);
+            }
+        }
+        sources
+    }
+
+    /// Reads what is new in partitions with the same leader. Errors show when somebody needs the current segments.
+    pub async fn poll(&self, sources: &[Source]) {
+        let wanted: Vec<_> = sources.iter().map(|source| (*source, self.position(*source))).collect();
+        let reads = self.reader.read(&wanted).await;
+        for ((source, from), read) in wanted.into_iter().zip(reads) {
+            let is_available = self.replay(source, from, read).await.is_ok();
+            let is_ready = self.read.lock().get(&(source.topic_id, source.index)).is_some_and(|it| it.is_ready);
+            if is_available
+                && !is_ready
+                && let Err(error) = self.read_to_end(source).await
+            {
+                tracing::debug!(partition = %source.index, error, "the metadata of remote segments cannot be read yet");
+            }
+        }
+    }
+
+    async fn read_to_end(&self, source: Source) -> Result<(), String> {
+        let end = self.reader.offset(source, Bound::End).await?;
+        loop {
+            let from = self.position(source);
+            let read = self.reader.read(&[(source, from)]).await.pop().ok_or("an empty response")?;
+            self.replay(source, from, read).await?;
+            let mut all = self.read.lock();
+            let partition = all.entry((source.topic_id, source.index)).or_default();
+            if partition.position.offset >= end {
+                partition.is_ready = true;
+                return Ok(());
+            }
+            if partition.position == from {
+                return Err(format!("nothing can be read at offset {}, although it ends at {end}", from.offset));
+            }
+        }
+    }
+
+    async fn replay(&self, source: Source, from: Position, read: Read) -> Result<(), String> {
+        let key = (source.topic_id, source.index);
+        match read {
+            Read::Failed(error) => Err(error),
+            Read::Batches(bytes) => {
+                let mut all = self.read.lock();
+                let partition = all.entry(key).or_default();
+                // The position is lower only if another task has started over meanwhile.
+                if partition.position.offset >= from.offset { partition.replay(&bytes) } else { Ok(()) }
+            }
+            Read::Diverged => {
+                let start = self.reader.offset(source, Bound::Start).await?;
+                let mut all = self.read.lock();
+                let partition = all.entry(key).or_default();
+                if partition.position == from {
+                    if from != Position::default() {
+                        let partition = source.index;
+                        tracing::warn!(%partition, "{METADATA_TOPIC} has lost records; reading it again from its start");
+                    }
+                    let position = Position { offset: start, last_epoch: None };
+                    *partition = MetadataPartition { position, ..MetadataPartition::default() };
+                }
+                Ok(())
+            }
+        }
+    }
+
+    fn position(&self, source: Source) -> Position {
+        self.read.lock().get(&(source.topic_id, source.index)).map(|it| it.position).unwrap_or_default()
+    }
+
+    fn source_of(&self, topic: TopicId, index: PartitionIndex) -> Result<Source, MetadataError> {
+        let count = self.metadata.config().remote_metadata.num_partitions.max(1) as usize;
+        self.source(PartitionIndex(partition_for_key(&partitioning_key(topic, index), count) as i32))
+    }
+
+    fn source(&self, index: PartitionIndex) -> Result<Source, MetadataError> {
+        let (published, expected) = (self.metadata.published(), self.metadata.config().remote_metadata.num_partitions);
+        let Some(topic) = published.image.topic(METADATA_TOPIC) else {
+            return Err(self.creation_failure.lock().clone().map_or(MetadataError::NotReady, MetadataError::Topic));
+        };
+        // With another number, the records of a partition would be looked for in the wrong place.
+        let count = topic.partitions.size();
+        let partition = topic.partitions.get(&index).filter(|_| count == expected as usize).ok_or_else(|| {
+            let key = "rlmm.config.remote.log.metadata.topic.num.partitions";
+            MetadataError::Topic(format!("it has {count} partitions, but {key} is {expected}"))
+        })?;
+        Ok(Source { topic_id: topic.id, index, leader: partition.leader, leader_epoch: partition.leader_epoch })
+    }
+}

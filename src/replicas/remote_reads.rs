@@ -1,0 +1,250 @@
+//! Reads below the local log start offset (`RemoteLogManager.read`, `DelayedRemoteFetch`).
+//!
+//! A fetch never waits for the store itself. It calls [`RemoteReads::poll`], which starts a task and returns at once.
+//! The task keeps its outcome and wakes the partition's parked fetches. So a read that outlasts its fetch serves the
+//! next one, and the other partitions of a fetch are not delayed.
+
+mod aux_state;
+mod outcomes;
+mod search;
+mod segment;
+
+use std::sync::Arc;
+use std::task::Poll;
+use std::time::Duration;
+
+use bytes::Bytes;
+use host::sync::Mutex;
+use model::{ErrorCode, LeaderEpoch, Offset, Timestamp};
+use replication::throttle::Throttle;
+use storage::log::{AbortedTxn, ReadError, RemoteLogAuxState};
+use tokio::sync::Semaphore;
+
+use crate::manager::offsets::FoundOffset;
+use crate::metadata_cache::MetadataCache;
+use crate::partition::Partition;
+use crate::partitions::Partitions;
+use crate::remote::RemoteLogManager;
+use outcomes::{Key, Outcomes};
+use search::Search;
+
+/// The most bytes of one read. Its first batch may be larger.
+const MAX_READ_BYTES: usize = 4 << 20;
+/// For how long records wait for their fetch.
+const RECORDS_KEPT: Duration = Duration::from_secs(60);
+/// For how long a failed read is reported instead of being tried again.
+const FAILURE_KEPT: Duration = Duration::from_secs(1);
+/// The least time between two warnings about failed reads.
+const WARNING_INTERVAL_MS: i64 = 10_000;
+
+/// The reads of this broker from remote storage.
+pub struct RemoteReads {
+    metadata: Arc<MetadataCache>,
+    partitions: Arc<Partitions>,
+    remote: Arc<RemoteLogManager>,
+    outcomes: Mutex<Outcomes>,
+    /// `remote.log.manager.fetch.max.bytes.per.second` (KIP-956).
+    quota: Mutex<Throttle>,
+    /// The uptime before which failed reads are not logged as warnings.
+    next_warning: Mutex<Timestamp>,
+    /// Limits the searches by timestamp that run at once.
+    searches: Semaphore,
+}
+
+/// What a fetch wants of one partition.
+#[derive(Clone, Copy, Debug)]
+pub struct RemoteFetch {
+    /// The fetch offset.
+    pub from: Offset,
+    /// The high watermark or the last stable offset; above `from`.
+    pub upto: Offset,
+    /// The size to read. The outcome may be smaller or larger.
+    pub max_bytes: usize,
+    /// True if the aborted transactions are needed.
+    pub with_aborted: bool,
+}
+
+/// Complete batches whose checksums are right.
+#[derive(Clone, Debug)]
+pub struct RemoteRecords {
+    bytes: Bytes,
+    /// The offset after the last batch.
+    next_offset: Offset,
+    aborted: Arc<[AbortedTxn]>,
+}
+
+/// The offsets of a tiered log, as its leader reports them.
+#[derive(Clone, Copy, Debug)]
+pub struct LeaderTiers {
+    /// The log start offset.
+    pub start: Offset,
+    /// The local log start offset.
+    pub local_start: Offset,
+    /// The leader epoch and the offset of the last record in remote storage.
+    pub last_tiered: (LeaderEpoch, Offset),
+}
+
+/// Why remote storage gave no answer.
+#[derive(Debug, thiserror::Error)]
+pub enum RemoteReadError {
+    #[error("{0}")]
+    Unavailable(String),
+    #[error(transparent)]
+    Store(#[from] remote_storage::StoreError),
+    #[error("remote segment {0} is damaged: {1}")]
+    Damaged(tiering::SegmentId, String),
+    #[error("no remote segment has offset {0}")]
+    NoSegment(Offset),
+    #[error(transparent)]
+    Local(#[from] ReadError),
+}
+
+impl RemoteReads {
+    pub fn new(metadata: Arc<MetadataCache>, partitions: Arc<Partitions>, remote: Arc<RemoteLogManager>) -> Self {
+        let config = metadata.config();
+        let quota = Throttle::new(config.remote.fetch_quota_window_num, config.remote.fetch_quota_window_size_seconds);
+        let searches = Semaphore::new(config.remote.reader_threads.max(1) as usize);
+        let (outcomes, next_warning) = (Mutex::default(), Mutex::new(Timestamp(i64::MIN)));
+        Self { metadata, partitions, remote, outcomes, quota: Mutex::new(quota), next_warning, searches }
+    }
+
+    /// Returns records that include the fetch offset, if they have been read. Otherwise starts to read them, unless the
+    /// quota is exceeded or too many reads are running. Does not block.
+    pub fn poll(
+        self: &Arc<Self>,
+        partition: &Arc<Partition>,
+        fetch: RemoteFetch,
+    ) -> Poll<Result<RemoteRecords, ErrorCode>> {
+        let key = Key {
+            partition: (partition.topic_id, partition.id.partition),
+            leader_epoch: partition.leader_epoch(),
+            truncations: partition.log().truncations(),
+            with_aborted: fetch.with_aborted,
+            from: fetch.from,
+        };
+        let mut outcomes = self.outcomes.lock();
+        if let Some(known) = outcomes.find(key) {
+            return known;
+        }
+        let config = self.metadata.config();
+        let max_running = config.remote.reader_threads.saturating_add(config.remote.reader_max_pending_tasks);
+        let mut quota = self.quota.lock();
+        quota.set_bound(config.remote.fetch_max_bytes_per_second);
+        if outcomes.running() >= max_running.max(1) as usize || quota.is_exceeded(host::clock::uptime()) {
+            return Poll::Pending;
+        }
+        let mut removed = outcomes.begin(key);
+        drop((quota, outcomes));
+        let (reads, partition) = (self.clone(), partition.clone());
+        host::task::spawn(async move {
+            let outcome = reads.read(&partition, fetch).await;
+            let kept = if outcome.is_ok() { RECORDS_KEPT } else { FAILURE_KEPT };
+            reads.outcomes.lock().finish(key, outcome);
+            partition.consumer_fetches.wake();
+            partition.share_fetches.wake();
+            // A broker that stops must not be kept alive by this wait.
+            let weak = Arc::downgrade(&reads);
+            drop((reads, partition));
+            if host::task::timeout(kept, &mut removed).await.is_err()
+                && let Some(reads) = weak.upgrade()
+            {
+                reads.outcomes.lock().expire(key);
+            }
+        });
+        Poll::Pending
+    }
+
+    async fn read(
+        self: &Arc<Self>,
+        partition: &Arc<Partition>,
+        fetch: RemoteFetch,
+    ) -> Result<RemoteRecords, ErrorCode> {
+        let metrics = &partition.metrics.remote;
+        metrics.fetch_requests.increment();
+        let fetch = RemoteFetch { max_bytes: fetch.max_bytes.min(MAX_READ_BYTES), ..fetch };
+        let (reads, read_partition) = (self.clone(), partition.clone());
+        // In a task of its own, so that even a panic ends the read.
+        let read =
+            host::task::spawn(async move { Search::new(&reads.remote, &read_partition).await?.records(fetch).await });
+        let read = read.await.unwrap_or_else(|error| Err(RemoteReadError::Unavailable(error.to_string())));
+        // Retention may have deleted the segment during the read.
+        if fetch.from < partition.log().start_offset() {
+            return Err(ErrorCode::OffsetOutOfRange);
+        }
+        let records = self.report(partition, read).inspect_err(|_| metrics.fetch_errors.increment())?;
+        metrics.fetch_bytes.add(records.bytes.len() as u64);
+        self.quota.lock().record(records.bytes.len(), host::clock::uptime());
+        Ok(records)
+    }
+
+    /// Finds the first record with a timestamp of at least `timestamp`, in both tiers.
+    pub async fn offset_for_timestamp(
+        &self,
+        partition: &Partition,
+        timestamp: Timestamp,
+    ) -> Result<FoundOffset, ErrorCode> {
+        let _permit = self.searches.acquire().await;
+        let found = async { Search::new(&self.remote, partition).await?.offset_for_timestamp(timestamp).await };
+        self.report(partition, found.await)
+    }
+
+    /// Downloads what a follower needs in order to leave the leader's remote segments in remote storage. It starts at
+    /// the leader's local log start offset, or with `from_last_tiered` as late as it can (KIP-1023).
+    pub async fn aux_state(
+        &self,
+        partition: &Partition,
+        leader: LeaderTiers,
+        from_last_tiered: bool,
+    ) -> Result<RemoteLogAuxState, RemoteReadError> {
+        let metrics = &partition.metrics.remote;
+        metrics.build_aux_state_requests.increment();
+        let state = aux_state::download(&self.remote, partition, leader, from_last_tiered).await;
+        state.inspect_err(|_| metrics.build_aux_state_errors.increment())
+    }
+
+    /// Tells the log and the broker's health about an outcome, and turns a failure into the error for the client.
+    fn report<T>(&self, partition: &Partition, outcome: Result<T, RemoteReadError>) -> Result<T, ErrorCode> {
+        let error = match outcome {
+            Ok(found) => {
+                self.remote.record_read(partition, Ok(()));
+                return Ok(found);
+            }
+            Err(RemoteReadError::Local(error)) => return Err(self.partitions.read_failed(&partition.id, &error)),
+            Err(error) => error,
+        };
+        self.remote.record_read(partition, Err(error.to_string()));
+        let (now, mut next_warning) = (host::clock::uptime(), self.next_warning.lock());
+        if now >= *next_warning {
+            *next_warning = now.plus_ms(WARNING_INTERVAL_MS);
+            tracing::warn!(partition = %partition.id, %error, "cannot read from remote storage");
+        } else {
+            tracing::debug!(partition = %partition.id, %error, "cannot read from remote storage");
+        }
+        // Clients retry after a storage error. Kafka's UNKNOWN_SERVER_ERROR would reach the application.
+        Err(match error {
+            RemoteReadError::NoSegment(_) => ErrorCode::OffsetOutOfRange,
+            _ => ErrorCode::KafkaStorageError,
+        })
+    }
+}
+
+impl RemoteRecords {
+    /// Returns the batches from the one that contains `from`, below `upto` and within `max_bytes`, and the transactions
+    /// that were aborted among them. With `min_one_batch`, the first batch may be larger.
+    pub fn cut(&self, from: Offset, upto: Offset, max_bytes: usize, min_one_batch: bool) -> (Bytes, Vec<AbortedTxn>) {
+        let (mut start, mut end, mut next_offset) = (0, 0, from);
+        for batch in model::batch::Batches::new(&self.bytes).map_while(Result::ok) {
+            let fits = end - start + batch.len() <= max_bytes || (min_one_batch && start == end);
+            if batch.last_offset() < from {
+                start += batch.len();
+            } else if fits && batch.last_offset() < upto {
+                next_offset = batch.next_offset();
+            } else {
+                break;
+            }
+            end += batch.len();
+        }
+        let aborted = self.aborted.iter().filter(|txn| txn.last_offset >= from && txn.first_offset < next_offset);
+        (self.bytes.slice(start..end), aborted.copied().collect())
+    }
+}

@@ -1,0 +1,46 @@
+//! Chooses the remote segment behind which a follower starts, and downloads its leader epochs and producer snapshot
+//! (`TierStateMachine.buildRemoteLogAuxState`).
+
+use remote_storage::IndexKind;
+use replication::epochs::EpochCache;
+use storage::log::RemoteLogAuxState;
+use tiering::SegmentState;
+
+use super::search::{current_segments, store_of};
+use super::segment::SegmentReader;
+use super::{LeaderTiers, RemoteReadError};
+use crate::partition::Partition;
+use crate::remote::RemoteLogManager;
+
+pub async fn download(
+    remote: &RemoteLogManager,
+    partition: &Partition,
+    LeaderTiers { start, local_start, last_tiered: (last_epoch, last_offset) }: LeaderTiers,
+    from_last_tiered: bool,
+) -> Result<RemoteLogAuxState, RemoteReadError> {
+    let (store, segments) = (store_of(remote)?, current_segments(remote, partition).await?);
+    // Any segment with the leader's last tiered record has the leader's epochs up to that record.
+    let last = segments.holding(last_epoch, last_offset).next().ok_or(RemoteReadError::NoSegment(last_offset))?;
+    let reader = SegmentReader::new(&store, last);
+    let checkpoint = reader.index(IndexKind::LeaderEpoch).await?;
+    let epochs = EpochCache::from_checkpoint(&String::from_utf8_lossy(&checkpoint));
+    let epochs = epochs.map_err(|error| reader.damaged(error))?;
+    // A snapshot describes the end of its segment, so that end must be in the leader's log, and the leader must have
+    // what follows it. After an unclean election, the store also has segments of another history.
+    let mut usable = segments.all().filter(|it| {
+        it.state == SegmentState::CopyFinished
+            && (local_start.plus(-1)..=last_offset).contains(&it.end_offset)
+            && it.epoch_at(it.end_offset).is_some_and(|epoch| epochs.epoch_for_offset(it.end_offset) == Some(epoch))
+    });
+    let chosen = if from_last_tiered { usable.next_back() } else { usable.next() };
+    let chosen = chosen.ok_or_else(|| {
+        RemoteReadError::Unavailable(format!(
+            "no remote segment of the leader's log ends between the offsets {local_start} and {last_offset}; the leader \
+             must copy its next segment first"
+        ))
+    })?;
+    let chosen_reader = SegmentReader::new(&store, chosen);
+    let snapshot = chosen_reader.index(IndexKind::ProducerSnapshot).await?;
+    RemoteLogAuxState::parse(start, chosen.end_offset.plus(1), &checkpoint, snapshot, host::clock::now())
+        .map_err(|error| chosen_reader.damaged(error))
+}

@@ -1,0 +1,138 @@
+//! The remote reads that are running, and the outcomes that wait for their fetches.
+
+use std::collections::BTreeMap;
+use std::task::Poll;
+
+use model::{ErrorCode, LeaderEpoch, Offset};
+use replication::follower::TopicIdPartition;
+use tokio::sync::oneshot;
+
+use super::RemoteRecords;
+
+/// Above this size the oldest records are dropped. Their fetch then reads them again, most likely from the store's cache.
+const MAX_BYTES: usize = 64 << 20;
+
+/// Names a read. The epoch and the truncations keep the records of one history from a reader of another.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Key {
+    pub partition: TopicIdPartition,
+    pub leader_epoch: LeaderEpoch,
+    pub truncations: u64,
+    pub with_aborted: bool,
+    pub from: Offset,
+}
+
+#[derive(Default)]
+pub struct Outcomes {
+    reads: BTreeMap<Key, Read>,
+    /// The finished reads, oldest first.
+    finished: BTreeMap<u64, Key>,
+    count: u64,
+    bytes: usize,
+}
+
+struct Read {
+    /// Its key in `finished`, and its outcome.
+    outcome: Option<(u64, Result<RemoteRecords, ErrorCode>)>,
+    _removed: oneshot::Sender<()>,
+}
+
+impl Outcomes {
+    pub fn running(&self) -> usize {
+        self.reads.len() - self.finished.len()
+    }
+
+    /// Returns the state of a read that serves `key`; `None` if there is none. Drops the records that end there, which
+    /// the reader has had.
+    pub fn find(&mut self, key: Key) -> Option<Poll<Result<RemoteRecords, ErrorCode>>> {
+        let (&found, read) = self.reads.range(Key { from: Offset(i64::MIN), ..key }..=key).next_back()?;
+        match read.outcome.as_ref().map(|(_, outcome)| outcome) {
+            None if found == key => Some(Poll::Pending),
+            Some(Err(error)) if found == key => Some(Poll::Ready(Err(*error))),
+            Some(Ok(records)) if found == key || key.from < records.next_offset => {
+                Some(Poll::Ready(Ok(records.clone())))
+            }
+            Some(Ok(records)) if key.from == records.next_offset => {
+                self.expire(found);
+                None
+            }
+            _ => None,
+        }
+    }
+
+    /// Adds a running read. The receiver completes when its outcome has been dropped.
+    pub fn begin(&mut self, key: Key) -> oneshot::Receiver<()> {
+        let (sender, removed) = oneshot::channel();
+        self.reads.insert(key, Read { outcome: None, _removed: sender });
+        removed
+    }
+
+    pub fn finish(&mut self, key: Key, outcome: Result<RemoteRecords, ErrorCode>) {
+        let size = size_of_outcome(&outcome);
+        while self.bytes + size > MAX_BYTES
+            && let Some((_, &oldest)) = self.finished.first_key_value()
+        {
+            self.expire(oldest);
+        }
+        let Some(read) = self.reads.get_mut(&key) else { return };
+        self.count += 1;
+        self.bytes += size;
+        read.outcome = Some((self.count, outcome));
+        self.finished.insert(self.count, key);
+    }
+
+    /// Drops the outcome of a read, if it has finished.
+    pub fn expire(&mut self, key: Key) {
+        if let Some((number, outcome)) = self.reads.get_mut(&key).and_then(|read| read.outcome.take()) {
+            self.bytes -= size_of_outcome(&outcome);
+            self.finished.remove(&number);
+            self.reads.remove(&key);
+        }
+    }
+}
+
+/// Counts a little for the entry itself, so that small outcomes are bounded too.
+fn size_of_outcome(outcome: &Result<RemoteRecords, ErrorCode>) -> usize {
+    1024 + outcome.as_ref().map_or(0, |records| records.bytes.len())
+}
+
+#[cfg(test)]
+mod tests {
+    use model::{PartitionIndex, TopicId};
+
+    use super::*;
+
+    fn key(from: i64) -> Key {
+        let partition = (TopicId::ZERO, PartitionIndex(0));
+        Key { partition, leader_epoch: LeaderEpoch(0), truncations: 0, with_aborted: false, from: Offset(from) }
+    }
+
+    fn read(outcomes: &mut Outcomes, from: i64, bytes: usize) {
+        drop(outcomes.begin(key(from)));
+        assert!(matches!(outcomes.find(key(from)), Some(Poll::Pending)));
+        let records =
+            RemoteRecords { bytes: vec![0; bytes].into(), next_offset: Offset(from + 10), aborted: [].into() };
+        outcomes.finish(key(from), Ok(records));
+    }
+
+    #[test]
+    fn records_are_kept_until_their_reader_has_passed_them() {
+        let mut outcomes = Outcomes::default();
+        read(&mut outcomes, 0, 100);
+        assert!(matches!(outcomes.find(key(9)), Some(Poll::Ready(Ok(_)))));
+        assert!(outcomes.find(Key { truncations: 1, ..key(0) }).is_none());
+        assert!(outcomes.find(Key { with_aborted: true, ..key(0) }).is_none());
+        assert!(outcomes.find(key(10)).is_none());
+        assert!(outcomes.find(key(0)).is_none());
+        assert_eq!((outcomes.bytes, outcomes.running()), (0, 0));
+    }
+
+    #[test]
+    fn the_oldest_records_make_room() {
+        let mut outcomes = Outcomes::default();
+        for from in [200, 0, 100] {
+            read(&mut outcomes, from, MAX_BYTES / 3);
+        }
+        assert_eq!([200, 0, 100].map(|from| outcomes.find(key(from)).is_some()), [false, true, true]);
+    }
+}

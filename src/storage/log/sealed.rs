@@ -1,0 +1,94 @@
+//! Sealed (no longer active) segments, and their parts for a copy to remote storage (`LogSegmentData`).
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use host::fs::File;
+use model::{Offset, Timestamp};
+use replication::epochs::EpochCache;
+
+use super::files::{INDEX, TIME_INDEX, TXN_INDEX};
+use super::segment::Segment;
+use super::{Log, StorageError};
+
+/// A segment that gets no more appends.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SealedSegment {
+    /// The base offset.
+    pub base: Offset,
+    /// The base offset of the next segment.
+    pub next_base: Offset,
+    /// The size in bytes.
+    pub size: u64,
+    /// The largest timestamp of its records; -1 if none has one.
+    pub max_timestamp: Timestamp,
+}
+
+/// All that remote storage keeps of a segment. It stays readable after the log has deleted the segment.
+#[derive(Clone, Debug)]
+pub struct SegmentData {
+    /// The segment. If no record has a timestamp, `max_timestamp` is the file's modification time.
+    pub segment: SealedSegment,
+    /// The `.log` file, of which the first `segment.size` bytes count. A truncation can change them, so a copy is valid
+    /// only if [`Log::truncations`] still returns `truncations` after the last byte was read.
+    pub file: Arc<File>,
+    /// See `file`.
+    pub truncations: u64,
+    /// The `.index` file.
+    pub offset_index: Bytes,
+    /// The `.timeindex` file.
+    pub time_index: Bytes,
+    /// The `.txnindex` file, if a transaction was aborted in the segment.
+    pub txn_index: Option<Bytes>,
+    /// The producer snapshot at the base offset of the next segment.
+    pub producer_snapshot: Bytes,
+    /// The leader epochs from the log start offset to the end of the segment.
+    pub leader_epochs: EpochCache,
+}
+
+impl Log {
+    /// Returns the sealed segments that have offsets at or above `from`, oldest first. Does not block.
+    pub fn sealed_segments(&self, from: Offset) -> Vec<SealedSegment> {
+        let segments = self.segments_from(from);
+        segments.iter().zip(segments.iter().skip(1)).map(|(segment, next)| segment.sealed(next.base)).collect()
+    }
+
+    /// Returns the parts of the sealed segment with this base offset; `None` if there is none. Blocks on the disk.
+    pub fn segment_data(&self, base: Offset, now: Timestamp) -> Result<Option<SegmentData>, StorageError> {
+        // With the lock, no truncation is half done when they are counted.
+        let (truncations, found, mut leader_epochs) = {
+            let writer = self.writer.lock();
+            self.check(&writer)?;
+            (self.truncations(), self.segment_with(base), self.leader_epochs())
+        };
+        let Some((segment, Some(next_base))) = found.filter(|(segment, _)| segment.base == base) else {
+            return Ok(None);
+        };
+        leader_epochs.truncate_from_end(next_base);
+        let read = || -> Result<_, StorageError> {
+            let Some(producer_snapshot) = self.producer_snapshot_at(next_base, now)? else { return Ok(None) };
+            let txn_index = segment.has_aborted().then(|| segment.read_whole(TXN_INDEX)).transpose()?;
+            Ok(Some(SegmentData {
+                segment: SealedSegment { max_timestamp: segment.retention_timestamp()?, ..segment.sealed(next_base) },
+                file: segment.file_uncached()?,
+                truncations,
+                offset_index: segment.read_whole(INDEX)?,
+                time_index: segment.read_whole(TIME_INDEX)?,
+                txn_index: txn_index.filter(|index| !index.is_empty()),
+                producer_snapshot,
+                leader_epochs,
+            }))
+        };
+        let data = read();
+        // An error that comes from a truncation or a deletion meanwhile is no failure of the disk.
+        self.check(&self.writer.lock())?;
+        if self.truncations() == truncations { data } else { Ok(None) }
+    }
+}
+
+impl Segment {
+    fn sealed(&self, next_base: Offset) -> SealedSegment {
+        let max_timestamp = self.max_timestamp_so_far().timestamp;
+        SealedSegment { base: self.base, next_base, size: self.size(), max_timestamp }
+    }
+}

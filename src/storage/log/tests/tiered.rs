@@ -1,0 +1,141 @@
+//! The local part of a tiered log: local retention, restarts, and copies.
+
+use std::sync::Arc;
+
+use model::{LeaderEpoch, Offset, TopicPartition};
+
+use super::kit::*;
+use crate::checkpoints::{DirCheckpoints, LOG_START};
+use crate::log::{
+    CopyStep, Log, LogConfig, OpenError, OpenOptions, ReadError, RemoteLogAuxState, TierConfig, remote_index,
+};
+
+fn tiered() -> LogConfig {
+    let tier = TierConfig { local_retention_bytes: 0, local_retention_ms: -1, is_copy_disabled: false };
+    LogConfig { tier: Some(tier), index_interval_bytes: 1, ..small() }
+}
+
+/// Returns a log with segments at 0, 3 and 6, in the epochs 0, 1 and 2, and an empty one at 9.
+fn filled(dir: &tempfile::TempDir) -> Log {
+    let log = unclean(dir, tiered());
+    for offset in 0..9 {
+        let batch = check(batch(&["x"], NOW.plus_ms(offset.into()), idempotent(&[], 7, 0, offset)));
+        log.append_as_leader(&batch, LeaderEpoch(offset / 3), NOW).unwrap();
+        if offset % 3 == 2 {
+            log.roll(NOW).unwrap();
+        }
+    }
+    log.set_high_watermark(log.end_offset());
+    log
+}
+
+/// As [`filled`], with the first two segments only in remote storage.
+fn offloaded(dir: &tempfile::TempDir) -> Log {
+    let log = filled(dir);
+    log.set_highest_remote_offset(LeaderEpoch(1), Offset(5));
+    assert_eq!(log.enforce_retention(NOW).unwrap(), 2);
+    log
+}
+
+fn offsets(log: &Log) -> [i64; 3] {
+    [log.start_offset().0, log.local_start_offset().0, log.end_offset().0]
+}
+
+#[test]
+fn local_retention_deletes_only_what_is_copied_from_this_history() {
+    let dir = tempfile::tempdir().unwrap();
+    let log = filled(&dir);
+    assert_eq!(log.enforce_retention(NOW).unwrap(), 0);
+    log.set_highest_remote_offset(LeaderEpoch(0), Offset(5));
+    assert_eq!(log.enforce_retention(NOW).unwrap(), 0, "offset 5 of this log has epoch 1");
+    log.set_highest_remote_offset(LeaderEpoch(1), Offset(4));
+    assert_eq!(log.enforce_retention(NOW).unwrap(), 1);
+    assert_eq!((offsets(&log), log.epoch_at(Offset(0))), ([0, 3, 9], Some(LeaderEpoch(0))));
+    let read = log.read(Offset(2), 100, log.end_offset(), true);
+    assert!(matches!(read, Err(ReadError::OutOfRange { start: Offset(3), .. })), "{read:?}");
+}
+
+#[test]
+fn the_active_segment_is_rolled_for_its_copy() {
+    let dir = tempfile::tempdir().unwrap();
+    let log = unclean(&dir, tiered());
+    append(&log, &["x"]);
+    assert_eq!(log.enforce_retention(NOW).unwrap(), 0);
+    assert_eq!(log.sealed_segments(Offset(0)).len(), 1);
+}
+
+#[test]
+fn the_start_offset_survives_a_crash_without_a_checkpoint() {
+    let dir = tempfile::tempdir().unwrap();
+    let log = offloaded(&dir);
+    log.increment_log_start_offset(Offset(2)).unwrap();
+    drop(log);
+    let log = unclean(&dir, tiered());
+    assert_eq!((offsets(&log), log.high_watermark()), ([2, 6, 9], Offset(6)));
+    log.set_config(small());
+    assert_eq!(offsets(&log), [6, 6, 9], "without a tier the log should start at its first segment");
+}
+
+#[test]
+fn a_log_that_lost_the_epochs_of_its_remote_part_is_not_opened() {
+    let (dir, parent) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    drop(offloaded(&dir));
+    std::fs::write(dir.path().join("leader-epoch-checkpoint"), "").unwrap();
+    let (checkpoints, at) = (Arc::new(DirCheckpoints::new(parent.path().into())), TopicPartition::new("t", 0));
+    checkpoints.write(LOG_START, |_| [(at.clone(), Offset(0))].into()).unwrap();
+    let options = OpenOptions { checkpoints: Some((checkpoints, at)), ..OpenOptions::new(dir.path(), tiered()) };
+    assert!(matches!(Log::open(options, NOW), Err(OpenError::Corrupt(_))));
+}
+
+#[test]
+fn a_truncation_into_the_remote_part_keeps_the_start_offset() {
+    let dir = tempfile::tempdir().unwrap();
+    let log = offloaded(&dir);
+    log.truncate_to(Offset(4), NOW).unwrap();
+    assert_eq!((offsets(&log), log.highest_remote_offset()), ([0, 0, 0], Offset::NONE));
+}
+
+#[test]
+fn a_replica_restarts_behind_a_copied_segment() {
+    let (dir, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let leader = filled(&dir);
+    let data = leader.segment_data(Offset(3), NOW).unwrap().unwrap();
+    assert_eq!(
+        remote_index::position_before(&data.offset_index, Offset(3), Offset(5)).unwrap(),
+        data.segment.size / 3 * 2
+    );
+    assert_eq!(remote_index::offset_before(&data.time_index, Offset(3), NOW.plus_ms(5)).unwrap(), Offset(5));
+    let epochs = data.leader_epochs.to_checkpoint();
+    let parse = |snapshot| RemoteLogAuxState::parse(Offset(1), Offset(6), epochs.as_bytes(), snapshot, NOW);
+    assert!(parse(data.producer_snapshot.slice(1..)).is_err());
+    let log = unclean(&other, tiered());
+    log.restart_from_tier(parse(data.producer_snapshot.clone()).unwrap(), NOW).unwrap();
+    let assert_restarted = |log: Log| {
+        assert_eq!((offsets(&log), log.high_watermark()), ([1, 6, 6], Offset(6)));
+        assert_eq!((log.epoch_at(Offset(1)), log.latest_epoch()), (Some(LeaderEpoch(0)), Some(LeaderEpoch(1))));
+        assert_eq!(log.active_producers().len(), 1);
+    };
+    assert_restarted(log);
+    assert_restarted(unclean(&other, tiered()));
+}
+
+#[test]
+fn a_missing_snapshot_is_rebuilt_for_a_copy() {
+    let dir = tempfile::tempdir().unwrap();
+    let log = filled(&dir);
+    let snapshot = || log.segment_data(Offset(3), NOW).unwrap().unwrap().producer_snapshot;
+    let expected = snapshot();
+    std::fs::write(dir.path().join("00000000000000000006.snapshot"), "damaged").unwrap();
+    assert_eq!(snapshot(), expected);
+}
+
+#[test]
+fn a_future_log_copies_only_the_local_part() {
+    let (dir, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let (current, future) = (offloaded(&dir), unclean(&other, tiered()));
+    assert!((0..10).any(|_| future.copy_from(&current, 1000, NOW).unwrap() == CopyStep::CaughtUp));
+    future.finish_copy(&current).unwrap();
+    assert_eq!((offsets(&future), future.highest_remote_offset()), ([0, 6, 9], Offset(5)));
+    assert_eq!(future.leader_epochs(), current.leader_epochs());
+    assert_eq!(records(&future, Offset(6), 1000), records(&current, Offset(6), 1000));
+}

@@ -1,0 +1,105 @@
+//! Examples of what is read, copied and deleted.
+
+use model::{Offset, Timestamp};
+
+use super::{finished, leader_log, segment, set_state};
+use crate::copy::{CopyLag, LocalSegments, SealedSegment};
+use crate::expiry::{LeaderLog, Retention, deletable, retained_start};
+use crate::{Record, RemoteSegments, SegmentState};
+
+fn deleted(segments: &RemoteSegments, log: &LeaderLog) -> Vec<u8> {
+    deletable(segments, log).iter().map(|it| it.id.id.as_bytes()[15]).collect()
+}
+
+fn start(segments: &RemoteSegments, log: &LeaderLog, ms: i64, bytes: i64) -> i64 {
+    retained_start(segments, log, Retention { ms, bytes }, 50, Timestamp(100)).0
+}
+
+fn three() -> RemoteSegments {
+    finished((0..3).map(|n| segment(n as u64, 10 * n, 10 * n + 9, &[(0, 10 * n)])))
+}
+
+#[test]
+fn retention_covers_both_tiers_and_moves_the_start_before_anything_is_deleted() {
+    let (segments, log) = (three(), leader_log(&[(0, 0)], 0, 20, 35));
+    assert_eq!([-1, 91, 90, 0].map(|ms| start(&segments, &log, ms, -1)), [0, 0, 10, 30]);
+    assert_eq!([251, 250, 150, 0].map(|bytes| start(&segments, &log, -1, bytes)), [0, 10, 20, 30]);
+    assert_eq!(deleted(&segments, &log), []);
+    assert_eq!(deleted(&segments, &leader_log(&[(0, 0)], 19, 20, 35)), [0]);
+}
+
+#[test]
+fn records_in_two_segments_count_once() {
+    let segments =
+        finished([segment(1, 0, 9, &[(0, 0)]), segment(2, 10, 19, &[(0, 10)]), segment(3, 11, 29, &[(0, 11)])]);
+    assert_eq!(start(&segments, &leader_log(&[(0, 0)], 0, 30, 35), -1, 251), 0);
+}
+
+#[test]
+fn a_new_leader_learns_what_its_predecessor_deleted() {
+    let mut segments = three();
+    set_state(&mut segments, &segment(0, 0, 9, &[(0, 0)]), SegmentState::DeleteStarted);
+    assert_eq!(start(&segments, &leader_log(&[(0, 0), (1, 35)], 0, 20, 35), -1, -1), 10);
+    assert_eq!(start(&segments, &leader_log(&[(0, 0), (1, 35)], 0, 0, 35), -1, -1), 0, "the disk still has them");
+}
+
+#[test]
+fn after_an_unclean_election_only_the_shared_records_count() {
+    let (segments, mut log) = (three(), leader_log(&[(0, 0), (1, 15)], 0, 12, 40));
+    assert_eq!(segments.find(&log.lineage, Offset(12)).unwrap().last_offset, Offset(14));
+    assert_eq!(segments.find(&log.lineage, Offset(15)), None);
+    assert_eq!(segments.highest_offset(&log.lineage, log.local_start), Some(Offset(14)));
+    assert_eq!(deleted(&segments, &log), [2]);
+    log.is_fully_replicated = false;
+    assert_eq!(deleted(&segments, &log), [], "another election may bring the old lineage back");
+}
+
+#[test]
+fn a_stale_leader_keeps_the_segments_of_its_successor() {
+    let segments = finished([segment(1, 0, 9, &[(0, 0), (1, 5)])]);
+    assert_eq!(deleted(&segments, &leader_log(&[(0, 0)], 20, 20, 30)), []);
+}
+
+#[test]
+fn a_log_that_has_lost_its_epochs_deletes_nothing() {
+    let (segments, log) = (three(), leader_log(&[(0, 30), (1, 35)], 0, 30, 35));
+    assert_eq!((start(&segments, &log, -1, -1), deleted(&segments, &log)), (0, vec![]));
+}
+
+#[test]
+fn an_unfinished_upload_goes_once_other_segments_have_its_records() {
+    let (mut segments, log) = (three(), leader_log(&[(0, 0)], 0, 20, 50));
+    segments.apply(Record::Segment(segment(8, 15, 29, &[(0, 15)])));
+    segments.apply(Record::Segment(segment(9, 25, 30, &[(0, 25)])));
+    assert_eq!(deleted(&segments, &log), [8]);
+    assert_eq!(segments.highest_offset(&log.lineage, log.local_start), Some(Offset(29)));
+}
+
+#[test]
+fn local_retention_stops_at_a_gap_in_the_store() {
+    let (mut segments, log) = (three(), leader_log(&[(0, 0)], 0, 0, 50));
+    let middle = segment(1, 10, 19, &[(0, 10)]);
+    set_state(&mut segments, &middle, SegmentState::DeleteStarted);
+    set_state(&mut segments, &middle, SegmentState::CopyFinished);
+    assert_eq!(segments.highest_offset(&log.lineage, log.local_start), Some(Offset(9)));
+    assert_eq!(start(&segments, &log, 0, -1), 10);
+}
+
+#[test]
+fn segments_are_copied_below_the_last_stable_offset_and_after_their_lag() {
+    let sealed = |n: i64| SealedSegment {
+        base_offset: Offset(10 * n),
+        next_offset: Offset(10 * n + 10),
+        size: 100,
+        max_timestamp: Timestamp(10 * n),
+    };
+    let local = LocalSegments { sealed: (0..4).map(sealed).collect(), active_size: 5, last_stable_offset: Offset(39) };
+    let due = |from, ms, bytes| -> Vec<i64> {
+        local.due(Offset(from), CopyLag { ms, bytes }, Timestamp(100)).iter().map(|it| it.base_offset.0).collect()
+    };
+    assert_eq!(due(0, 0, -1), [0, 10, 20]);
+    assert_eq!(due(19, -1, 0), [10, 20]);
+    assert_eq!(due(0, 90, -1), [0, 10]);
+    assert_eq!(due(0, 1_000, 305), [0]);
+    assert_eq!(due(0, -1, -1), []);
+}
