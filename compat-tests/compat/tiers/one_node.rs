@@ -114,7 +114,7 @@ fn check_share_fetch(address: &str) -> Result<()> {
     Ok(())
 }
 
-/// Removes remote segments in every way: by DeleteRecords, by size, by time, and with their topic.
+/// Removes remote segments in every way: by DeleteRecords, by size, by time, with their tier, and with their topic.
 fn expire(history: &mut History, address: &str, store: &dyn Store, middle: i64, partition: &Path) -> Result<()> {
     history.leader.call("records are deleted", |it, topic| admin::delete_records(it, topic, 0, middle))?;
     let left = settled(address, store, "the first segment has the log start", |all| {
@@ -138,7 +138,16 @@ fn expire(history: &mut History, address: &str, store: &dyn Store, middle: i64, 
     old.write(3 * MIB)?;
     Shape::SMALL.wait_until_tiered(&mut old)?;
     old.leader.alter(&[("retention.ms", "3600000")])?;
-    settled(address, store, "retention.ms holds", |all| !all.is_empty() && all.iter().all(|it| it.topic == TOPIC))?;
+    let is_alone = |all: &[Segment]| !all.is_empty() && all.iter().all(|it| it.topic == TOPIC);
+    settled(address, store, "retention.ms holds", is_alone)?;
+
+    let mut off = Shape::SMALL.create(&[address.to_owned()], "off", &[id])?;
+    off.write(3 * MIB)?;
+    Shape::SMALL.wait_until_tiered(&mut off)?;
+    off.leader.alter(&[("remote.storage.enable", "false"), ("remote.log.delete.on.disable", "true")])?;
+    settled(address, store, "a tier that is off is empty (KIP-950)", is_alone)?;
+    let local_start = off.leader.offset(EARLIEST_LOCAL)?;
+    off.verify(local_start).context("with the tier off")?;
 
     history.leader.call("the topic is deleted", admin::delete)?;
     settled(address, store, "nothing is left", <[Segment]>::is_empty).map(drop)

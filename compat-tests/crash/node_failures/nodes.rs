@@ -256,11 +256,6 @@ impl Nodes {
         Ok(())
     }
 
-    /// Makes a broker run the other program from its next start on.
-    pub fn set_kind(&mut self, id: i32, kind: Kind) {
-        self.servers.iter_mut().filter(|server| server.id == id).for_each(|server| server.kind = kind);
-    }
-
     /// Kills a node (SIGKILL).
     ///
     /// # Errors
