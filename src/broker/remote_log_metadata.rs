@@ -53,8 +53,10 @@ impl ClusterLink for TierLink {
                 ("min.insync.replicas", config.min_isr.to_string()),
                 ("remote.storage.enable", "false".to_owned()),
                 ("retention.ms", config.retention_ms.to_string()),
-                // Whatever the broker's default is: a lost record is a lost segment.
+                // Whatever the broker's defaults are: a lost record is a lost segment.
                 ("retention.bytes", "-1".to_owned()),
+                ("flush.messages", "1".to_owned()),
+                ("unclean.leader.election.enable", "false".to_owned()),
             ];
             let configs = configs.map(|(key, value)| {
                 CreatableTopicConfig::default().with_name(text(key)).with_value(Some(text(&value)))

@@ -1,11 +1,17 @@
 //! What the layout needs from a place that stores objects.
 
 use std::ops::Range;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
 
 use crate::StoreError;
+
+/// Returns the time for one attempt to move `bytes`: `timeout`, and a tenth of it for each MiB.
+pub(crate) fn time_for(timeout: Duration, bytes: u64) -> Duration {
+    timeout.saturating_add((timeout / 10).saturating_mul((bytes >> 20) as u32))
+}
 
 /// A bucket or a folder.
 #[async_trait]

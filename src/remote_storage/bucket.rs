@@ -35,7 +35,7 @@ struct Multipart(Option<Box<dyn MultipartUpload>>);
 
 impl Drop for Multipart {
     fn drop(&mut self) {
-        if let (Some(mut upload), Ok(_)) = (self.0.take(), tokio::runtime::Handle::try_current()) {
+        if let Some(mut upload) = self.0.take() {
             host::task::spawn(async move { upload.abort().await });
         }
     }

@@ -13,7 +13,7 @@ pub struct RemoteSegment {
     pub partition: TopicPartition,
     /// The topic's id.
     pub topic_id: TopicId,
-    /// The id of this copy (`RemoteLogSegmentId`). Each attempt to copy a segment has its own.
+    /// The id of this copy (`RemoteLogSegmentId`).
     pub id: Uuid,
     /// The segment's base offset.
     pub start_offset: Offset,

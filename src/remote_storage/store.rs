@@ -66,6 +66,11 @@ impl RemoteStore {
         &self.0.location
     }
 
+    /// Returns true if no store is configured, so that the segments go to a folder that only this broker has.
+    pub fn is_private(&self) -> bool {
+        matches!(self.0.config.location, StoreLocation::DefaultFolder(_))
+    }
+
     /// Copies a segment, and returns its custom metadata if any is configured. If this fails or is dropped, the caller
     /// must [`delete`](Self::delete) the segment.
     ///
@@ -150,5 +155,5 @@ fn backend(node: &NodeConfig, config: &RemoteStoreConfig) -> Result<(Box<dyn Bac
         return refuse(format!("the folder {} must be outside the log directory {dir}", root.display()));
     }
     let name = root.display().to_string();
-    Ok((Box::new(Folder { root }), name))
+    Ok((Box::new(Folder::new(root, config.timeout)), name))
 }

@@ -20,6 +20,8 @@ mod purgatory;
 pub mod remote;
 mod remote_reads;
 pub mod replica_selector;
+mod slots;
+pub mod special_timestamps;
 mod stalls;
 #[cfg(test)]
 mod tests;

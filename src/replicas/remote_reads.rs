@@ -17,14 +17,13 @@ use bytes::Bytes;
 use host::sync::Mutex;
 use model::{ErrorCode, LeaderEpoch, Offset, Timestamp};
 use replication::throttle::Throttle;
-use storage::log::{AbortedTxn, ReadError, RemoteLogAuxState};
-use tokio::sync::Semaphore;
+use storage::log::{AbortedTxn, ReadError, RemoteLogAuxState, TimestampAndOffset};
 
-use crate::manager::offsets::FoundOffset;
 use crate::metadata_cache::MetadataCache;
 use crate::partition::Partition;
 use crate::partitions::Partitions;
 use crate::remote::RemoteLogManager;
+use crate::slots::Slots;
 use outcomes::{Key, Outcomes};
 use search::Search;
 
@@ -47,8 +46,8 @@ pub struct RemoteReads {
     quota: Mutex<Throttle>,
     /// The uptime before which failed reads are not logged as warnings.
     next_warning: Mutex<Timestamp>,
-    /// Limits the searches by timestamp that run at once.
-    searches: Semaphore,
+    /// Limits the searches by timestamp that use the store at once.
+    searches: Slots,
 }
 
 /// What a fetch wants of one partition.
@@ -103,7 +102,7 @@ impl RemoteReads {
     pub fn new(metadata: Arc<MetadataCache>, partitions: Arc<Partitions>, remote: Arc<RemoteLogManager>) -> Self {
         let config = metadata.config();
         let quota = Throttle::new(config.remote.fetch_quota_window_num, config.remote.fetch_quota_window_size_seconds);
-        let searches = Semaphore::new(config.remote.reader_threads.max(1) as usize);
+        let searches = Slots::default();
         let (outcomes, next_warning) = (Mutex::default(), Mutex::new(Timestamp(i64::MIN)));
         Self { metadata, partitions, remote, outcomes, quota: Mutex::new(quota), next_warning, searches }
     }
@@ -182,9 +181,16 @@ impl RemoteReads {
         &self,
         partition: &Partition,
         timestamp: Timestamp,
-    ) -> Result<FoundOffset, ErrorCode> {
-        let _permit = self.searches.acquire().await;
-        let found = async { Search::new(&self.remote, partition).await?.offset_for_timestamp(timestamp).await };
+    ) -> Result<TimestampAndOffset, ErrorCode> {
+        let found = async {
+            let search = Search::new(&self.remote, partition).await?;
+            // Searches that wait for the store must not delay those that can do without it.
+            let _slot = match search.needs_store(timestamp) {
+                true => Some(self.searches.take(|| self.metadata.config().remote.reader_threads).await),
+                false => None,
+            };
+            search.offset_for_timestamp(timestamp).await
+        };
         self.report(partition, found.await)
     }
 
@@ -221,10 +227,7 @@ impl RemoteReads {
             tracing::debug!(partition = %partition.id, %error, "cannot read from remote storage");
         }
         // Clients retry after a storage error. Kafka's UNKNOWN_SERVER_ERROR would reach the application.
-        Err(match error {
-            RemoteReadError::NoSegment(_) => ErrorCode::OffsetOutOfRange,
-            _ => ErrorCode::KafkaStorageError,
-        })
+        Err(ErrorCode::KafkaStorageError)
     }
 }
 

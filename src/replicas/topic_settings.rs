@@ -26,7 +26,7 @@ impl TopicSettings {
     /// Resolves the configuration of `topic` from its overrides in `image` and the node's defaults.
     pub fn of(node: &NodeConfig, image: &Image, topic: &str) -> Self {
         let overrides = image.config(&ConfigResource::topic(topic)).into_iter().flatten();
-        let overrides = overrides.map(|(key, value)| (key.clone(), value.clone())).collect();
+        let overrides: config::Settings = overrides.map(|(key, value)| (key.clone(), value.clone())).collect();
         let config = TopicConfig::new(node, &overrides).or_else(|error| {
             // The overrides may come from an Apache Kafka version that accepts values which Ottla rejects. Drop only
             // the invalid overrides: dropping all of them would restore the default retention, which could delete
@@ -35,7 +35,16 @@ impl TopicSettings {
             TopicConfig::new(node, &valid_overrides(Scope::Topic, &overrides))
         });
         match config {
-            Ok(config) => Self::from_config(node, topic, &config),
+            Ok(mut config) => {
+                let is_tiered = node.logs.remote_storage_enable
+                    && config.remote_storage_enable
+                    && !(config.compact && overrides.contains_key("cleanup.policy"))
+                    && topic != METADATA_TOPIC
+                    && !model::TopicName::from(topic).is_internal();
+                // A change of the broker's default policy must not end a tier: that would give up its remote segments.
+                config.compact &= !is_tiered;
+                Self::from_config(node, &config, is_tiered)
+            }
             Err(_) => Self {
                 log: LogConfig::default(),
                 rules: Rules::default(),
@@ -45,8 +54,7 @@ impl TopicSettings {
         }
     }
 
-    fn from_config(node: &NodeConfig, name: &str, topic: &TopicConfig) -> Self {
-        let may_be_tiered = !topic.compact && name != METADATA_TOPIC && !model::TopicName::from(name).is_internal();
+    fn from_config(node: &NodeConfig, topic: &TopicConfig, is_tiered: bool) -> Self {
         let log = LogConfig {
             segment_bytes: topic.segment_size().max(0) as u64,
             segment_ms: topic.segment_ms,
@@ -66,14 +74,12 @@ impl TopicSettings {
             delete_retention_ms: topic.delete_retention_ms,
             preallocate: topic.preallocate,
             producer_expiration_ms: i64::from(node.transactions.producer_id_expiration_ms),
-            tier: (node.logs.remote_storage_enable && topic.remote_storage_enable && may_be_tiered).then(|| {
-                TierConfig {
-                    local_retention_bytes: topic.effective_local_retention_bytes(),
-                    local_retention_ms: topic.effective_local_retention_ms(),
-                    is_copy_disabled: topic.remote_log_copy_disable,
-                    copy_lag_ms: topic.effective_copy_lag_ms(),
-                    copy_lag_bytes: topic.effective_copy_lag_bytes(),
-                }
+            tier: is_tiered.then(|| TierConfig {
+                local_retention_bytes: topic.effective_local_retention_bytes(),
+                local_retention_ms: topic.effective_local_retention_ms(),
+                is_copy_disabled: topic.remote_log_copy_disable,
+                copy_lag_ms: topic.effective_copy_lag_ms(),
+                copy_lag_bytes: topic.effective_copy_lag_bytes(),
             }),
         };
         let timestamp_type =
@@ -116,12 +122,11 @@ mod tests {
 
     use super::*;
 
-    #[test]
-    fn an_invalid_override_does_not_affect_the_others() {
-        let node = NodeConfig::from_settings(config::preset::single_node()).unwrap();
+    fn settings(of_node: &[(&str, &str)], overrides: &[(&str, &str)]) -> TopicSettings {
+        let of_node = of_node.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned()));
+        let node = NodeConfig::from_settings(config::preset::single_node().into_iter().chain(of_node).collect());
         let mut image = Image::default();
-        // `segment.bytes=1000` is the invalid override: Apache Kafka 3 accepts it, but it is below Ottla's minimum.
-        for (name, value) in [("cleanup.policy", "compact"), ("min.insync.replicas", "2"), ("segment.bytes", "1000")] {
+        for &(name, value) in overrides {
             let record = ConfigRecord {
                 resource_type: metadata::ResourceType::TOPIC.0,
                 resource_name: "t".into(),
@@ -131,8 +136,23 @@ mod tests {
             };
             image.replay(&record.into());
         }
-        let topic = TopicSettings::of(&node, &image, "t");
+        TopicSettings::of(&node.unwrap(), &image, "t")
+    }
+
+    #[test]
+    fn an_invalid_override_does_not_affect_the_others() {
+        // `segment.bytes=1000` is the invalid override: Apache Kafka 3 accepts it, but it is below Ottla's minimum.
+        let overrides = [("cleanup.policy", "compact"), ("min.insync.replicas", "2"), ("segment.bytes", "1000")];
+        let topic = settings(&[], &overrides);
         assert!(topic.log.compact && !topic.log.delete);
         assert_eq!(topic.min_insync_replicas, 2);
+    }
+
+    #[test]
+    fn the_brokers_default_policy_does_not_end_a_tier() {
+        let node = [("remote.log.storage.system.enable", "true"), ("log.cleanup.policy", "compact")];
+        let tiered = settings(&node, &[("remote.storage.enable", "true")]);
+        assert!(tiered.log.tier.is_some() && !tiered.log.compact && !tiered.rules.compacted);
+        assert!(settings(&node, &[]).log.compact);
     }
 }

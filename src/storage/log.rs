@@ -65,7 +65,7 @@ pub use open_files::are_files_scarce;
 pub use read::{Boundary, Slice};
 pub use sealed::{SealedSegment, SegmentData};
 pub use tier::RemoteLogAuxState;
-pub use timestamps::first_record_in;
+pub use timestamps::{TimestampAndOffset, first_record_in};
 pub use txn_index::AbortedTxn;
 
 use crate::checkpoints::DirCheckpoints;

@@ -49,7 +49,9 @@ pub fn retained_start(
         return log.start;
     }
     let live: Vec<LiveSegment> = segments.live_from(&log.lineage, log.start).collect();
-    let mut start = live.first().map_or(log.local_start, |first| first.first_offset.min(log.local_start));
+    let first_stored = live.first().map_or(log.local_start, |first| first.first_offset.min(log.local_start));
+    // Offsets of which the metadata has never heard are not expired: the metadata may be restored.
+    let mut start = first_stored.min(segments.deleted_end()).max(log.start);
     let mut remaining = only_local_size + live.iter().map(used_size).sum::<u64>();
     for segment in &live {
         if segment.first_offset > start.max(log.local_start) {
@@ -65,6 +67,11 @@ pub fn retained_start(
         start = segment.last_offset.plus(1);
     }
     start
+}
+
+/// Returns the first offset of the log that is in neither tier, if there is one.
+pub fn first_lost(segments: &RemoteSegments, log: &LeaderLog) -> Option<Offset> {
+    Some(segments.first_missing(&log.lineage, log.start)).filter(|offset| *offset < log.local_start)
 }
 
 /// Returns the segments that no replica needs.

@@ -17,6 +17,8 @@ pub struct RemoteSegments {
     ends: BTreeMap<Uuid, Offset>,
     /// No segment has more offsets than this, which bounds a search.
     longest: i64,
+    /// The offset after the highest finished segment whose deletion has begun.
+    deleted_end: Offset,
 }
 
 impl RemoteSegments {
@@ -35,6 +37,9 @@ impl RemoteSegments {
                 let Some(segment) = self.by_end.get_mut(&key).filter(|it| it.state.may_become(update.state)) else {
                     return;
                 };
+                if (segment.state, update.state) == (SegmentState::CopyFinished, SegmentState::DeleteStarted) {
+                    self.deleted_end = self.deleted_end.max(segment.end_offset.plus(1));
+                }
                 if update.state == SegmentState::DeleteFinished {
                     self.by_end.remove(&key);
                     self.ends.remove(&update.id.id);
@@ -50,6 +55,11 @@ impl RemoteSegments {
     /// Returns true if there is no segment in any state.
     pub fn is_empty(&self) -> bool {
         self.by_end.is_empty()
+    }
+
+    /// Returns the offset below which a leader may have deleted records on purpose.
+    pub(crate) fn deleted_end(&self) -> Offset {
+        self.deleted_end
     }
 
     /// Returns the segments in all states and of all lineages, by their end offsets.
@@ -76,8 +86,7 @@ impl RemoteSegments {
     /// Returns the segment from which to read the log's record at `offset`. Of several, it is the one that reaches
     /// furthest.
     pub fn find(&self, lineage: &Lineage, offset: Offset) -> Option<LiveSegment> {
-        let live = self.finished_around(offset).filter_map(|segment| live(lineage, segment));
-        live.filter(|it| (it.first_offset..=it.last_offset).contains(&offset)).max_by_key(|it| it.last_offset)
+        self.live_around(lineage, offset).max_by_key(|it| it.last_offset)
     }
 
     /// Returns the segments in which a reader finds the log from `offset` on, in order. The `first_offset` of each is
@@ -96,8 +105,18 @@ impl RemoteSegments {
     /// Returns the offset up to which local segments may be deleted (`highestOffsetInRemoteStorage`): the store has
     /// every record from `local_start` to there. If it lacks the first, this is the last copied offset below it.
     /// `local_start` must not be below the log start offset.
+    ///
+    /// Only segments that end in the log count. A follower can start only behind such a segment, so a replica must keep
+    /// the records after the last one in case it becomes the leader.
     pub fn highest_offset(&self, lineage: &Lineage, local_start: Offset) -> Option<Offset> {
-        let first_missing = self.first_missing(lineage, local_start);
+        let whole_end = |offset| {
+            let whole = self.live_around(lineage, offset).filter(|it| it.last_offset == it.metadata.end_offset);
+            whole.map(|it| it.last_offset.plus(1)).max()
+        };
+        let mut first_missing = local_start;
+        while let Some(end) = whole_end(first_missing) {
+            first_missing = end;
+        }
         if first_missing > local_start || self.find(lineage, local_start.plus(-1)).is_some() {
             return Some(first_missing.plus(-1));
         }
@@ -107,7 +126,7 @@ impl RemoteSegments {
     }
 
     /// Returns the first offset of the log, from `offset` on, that no finished segment has.
-    pub(crate) fn first_missing(&self, lineage: &Lineage, mut offset: Offset) -> Offset {
+    pub fn first_missing(&self, lineage: &Lineage, mut offset: Offset) -> Offset {
         while let Some(found) = self.find(lineage, offset) {
             offset = found.last_offset.plus(1);
         }
@@ -118,6 +137,12 @@ impl RemoteSegments {
     fn first_above(&self, lineage: &Lineage, offset: Offset) -> Option<Offset> {
         let live = self.finished_from(offset).filter_map(|segment| live(lineage, segment));
         live.map(|it| it.first_offset).filter(|first| *first > offset).min()
+    }
+
+    /// Returns the finished segments that have the log's record at `offset`.
+    fn live_around(&self, lineage: &Lineage, offset: Offset) -> impl Iterator<Item = LiveSegment> {
+        let live = self.finished_around(offset).filter_map(move |segment| live(lineage, segment));
+        live.filter(move |it| (it.first_offset..=it.last_offset).contains(&offset))
     }
 
     fn finished_from(&self, offset: Offset) -> impl Iterator<Item = &Arc<SegmentMetadata>> {

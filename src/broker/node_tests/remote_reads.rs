@@ -89,10 +89,15 @@ impl Tiered {
 
     /// Fetches committed records, without waiting for new ones.
     async fn fetch(&self, running: &Running, from: i64, max_bytes: i32) -> PartitionData {
+        self.fetch_waiting(running, from, max_bytes, 0).await
+    }
+
+    async fn fetch_waiting(&self, running: &Running, from: i64, max_bytes: i32, wait_ms: i32) -> PartitionData {
         let partition = FetchPartition::default().with_fetch_offset(from).with_partition_max_bytes(max_bytes);
         let topic = FetchTopic::default().with_topic(StrBytes::from_static_str(TIERED).into());
         let request =
             FetchRequest::default().with_isolation_level(1).with_topics(vec![topic.with_partitions(vec![partition])]);
+        let request = request.with_min_bytes(1).with_max_wait_ms(wait_ms);
         send(running.addresses()[0], 12, request).await.responses.remove(0).partitions.remove(0)
     }
 
@@ -166,6 +171,13 @@ async fn a_damaged_object_fails_only_the_reads_that_need_it() {
     file.write_all_at(&[!intact[65]], 65).unwrap();
     let fetch = async |from| tiered.fetch(&tiered.pair.leader, from, 1 << 20).await;
     assert_eq!(fetch(3).await.error_code, ErrorCode::KafkaStorageError.code());
+    let patient = async || tiered.fetch_waiting(&tiered.pair.leader, 3, 1 << 20, 20_000).await.error_code;
+    // A failure can be forgotten while a fetch waits with it.
+    let mut attempts = 1;
+    while patient().await != ErrorCode::KafkaStorageError.code() {
+        attempts += 1;
+        assert!(attempts <= 5, "a fetch that waits for long should get the error too");
+    }
     assert_eq!(content(&fetch(LOCAL_START).await).0, [LOCAL_START]);
     file.write_all_at(&intact, 0).unwrap();
     let begun = host::clock::monotonic();

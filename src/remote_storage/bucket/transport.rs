@@ -15,6 +15,7 @@ use object_store::client::{
 };
 
 use super::connector::{Connector, Executor};
+use crate::backend::time_for;
 
 /// The limit for a response that is not a range of an object.
 const MAX_DOCUMENT: u64 = 16 << 20;
@@ -87,8 +88,7 @@ impl HttpService for Transport {
         let agent = HeaderValue::from_static(concat!("ottla/", env!("CARGO_PKG_VERSION")));
         request.headers_mut().entry(USER_AGENT).or_insert(agent);
         let requested = requested_bytes(&request).unwrap_or(0);
-        let mebibytes = (requested + request.body().content_length() as u64) >> 20;
-        let timeout = self.timeout.saturating_add((self.timeout / 10).saturating_mul(mebibytes as u32));
+        let timeout = time_for(self.timeout, requested + request.body().content_length() as u64);
         let late = || HttpError::new_boxed(HttpErrorKind::Timeout, format!("no response in {timeout:?}").into());
         host::task::timeout(timeout, self.exchange(request, requested.max(MAX_DOCUMENT))).await.map_err(|_| late())?
     }

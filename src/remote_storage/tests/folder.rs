@@ -4,7 +4,8 @@ use crate::{ErrorKind, IndexKind, keys};
 const COMPRESSED: &str = "rsm.config.compression.enabled=true rsm.config.chunk.size=300000";
 
 fn open_in(dir: &Path, more: &str) -> RemoteStore {
-    open(&format!("ottla.remote.storage.url=file://{}/store {more}", dir.display()))
+    let url = format!("ottla.remote.storage.url=file://{}/store", dir.display());
+    open(&format!("{url} ottla.remote.storage.timeout.ms=600000 {more}"))
 }
 
 #[tokio::test]
@@ -63,6 +64,19 @@ async fn a_folder_that_is_gone_neither_takes_copies_nor_confirms_deletions() {
     std::fs::remove_dir(dir.path().join("store")).unwrap();
     assert_eq!(store.copy(&segment(1), data(dir.path(), 9).0).await.unwrap_err().kind, ErrorKind::Unavailable);
     assert_eq!(store.delete(&segment(1)).await.unwrap_err().kind, ErrorKind::Unavailable);
+}
+
+#[tokio::test]
+async fn a_folder_that_hangs_times_out() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = open_in(dir.path(), "ottla.remote.storage.timeout.ms=200");
+    // Opening a named pipe waits for its other end.
+    let pipe = dir.path().join("store").join(store.key(&segment(1), keys::MANIFEST).unwrap());
+    std::fs::create_dir_all(pipe.parent().unwrap()).unwrap();
+    assert!(std::process::Command::new("mkfifo").arg(&pipe).status().unwrap().success());
+    let read = store.read(&segment(1), 0..1).await;
+    drop(std::fs::File::options().write(true).open(&pipe).unwrap());
+    assert_eq!(read.unwrap_err().kind, ErrorKind::Timeout);
 }
 
 #[test]

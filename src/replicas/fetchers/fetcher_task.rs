@@ -15,8 +15,8 @@ use replication::follower::{FollowerStep, PartitionResponse, SessionStatus, Topi
 
 use super::tier::Restarts;
 use super::{LeaderFetcher, LocalReplicas, request};
-use crate::manager::offsets::{EARLIEST, LATEST};
 use crate::partition::{FetchedRecords, Partition};
+use crate::special_timestamps::{EARLIEST, LATEST};
 
 /// Fetches until the task is stopped or dropped.
 pub async fn run(local: Weak<LocalReplicas>, leader: Arc<LeaderFetcher>, stop: StopSignal) {

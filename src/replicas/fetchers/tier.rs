@@ -16,9 +16,9 @@ use tokio::sync::Semaphore;
 
 use super::fetcher_task::{connect, leader_offset};
 use super::{LeaderFetcher, LocalReplicas};
-use crate::manager::offsets::{EARLIEST, EARLIEST_LOCAL, LATEST_TIERED};
 use crate::partition::Partition;
 use crate::remote_reads::LeaderTiers;
+use crate::special_timestamps::{EARLIEST, EARLIEST_LOCAL, LATEST_TIERED};
 
 /// The number of restarts of one fetcher that run at once.
 const AT_ONCE: usize = 8;

@@ -147,6 +147,8 @@ pub struct FetchResult {
     pub(super) is_disk_busy: bool,
     /// True if a partition has records that are still being read from remote storage.
     pub(super) is_remote_pending: bool,
+    /// True if remote storage has failed the read of a partition.
+    pub(super) has_remote_failure: bool,
 }
 
 impl FetchResult {

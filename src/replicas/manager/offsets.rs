@@ -3,19 +3,14 @@
 use std::sync::Arc;
 
 use model::{ErrorCode, LeaderEpoch, Offset, PartitionIndex, Timestamp};
+use storage::log::{Log, TimestampAndOffset};
 
 use super::ReplicaManager;
 use crate::partition::Partition;
 use crate::purgatory::FetchIsolation;
-
-/// The timestamp that asks for the end of the log.
-pub const LATEST: i64 = -1;
-/// The timestamp that asks for the log start offset.
-pub const EARLIEST: i64 = -2;
-const MAX_TIMESTAMP: i64 = -3;
-pub(crate) const EARLIEST_LOCAL: i64 = -4;
-pub(crate) const LATEST_TIERED: i64 = -5;
-const EARLIEST_PENDING_UPLOAD: i64 = -6;
+use crate::special_timestamps::{
+    EARLIEST, EARLIEST_LOCAL, EARLIEST_PENDING_UPLOAD, LATEST, LATEST_TIERED, MAX_TIMESTAMP,
+};
 
 /// Who asks for an offset.
 #[derive(Clone, Copy, Debug)]
@@ -26,19 +21,16 @@ pub struct Requester {
     pub of_any_replica: bool,
 }
 
-/// The timestamp, offset and leader epoch of a record; `None` if there is no such record.
-pub type FoundOffset = Option<(Timestamp, Offset, LeaderEpoch)>;
-
 /// The outcome of [`ReplicaManager::offset_at`].
 pub enum OffsetLookup {
     /// The answer.
-    Found(FoundOffset),
+    Found(TimestampAndOffset),
     /// The log is tiered, so the answer may take as long as remote storage does.
     Remote(RemoteLookup),
 }
 
 /// A search by timestamp in both tiers of a log (`DelayedRemoteListOffsets`).
-pub type RemoteLookup = host::task::BoxFuture<'static, Result<FoundOffset, ErrorCode>>;
+pub type RemoteLookup = host::task::BoxFuture<'static, Result<TimestampAndOffset, ErrorCode>>;
 
 impl ReplicaManager {
     /// Returns the first record at or after `timestamp`. `current_epoch` is the requester's leader epoch, or -1.
@@ -65,7 +57,7 @@ impl ReplicaManager {
         // A new leader's high watermark may lag behind the previous leader's. Until the high watermark catches up,
         // return OFFSET_NOT_AVAILABLE instead of an answer that might miss committed records (KIP-207).
         let may_lag = isolation != FetchIsolation::LogEnd && partition.is_high_watermark_behind();
-        let if_visible = move |found: FoundOffset| match found.filter(|(_, offset, _)| *offset < end) {
+        let if_visible = move |found: TimestampAndOffset| match found.filter(|(_, offset, _)| *offset < end) {
             None if may_lag => Err(ErrorCode::OffsetNotAvailable),
             found => Ok(found),
         };
@@ -95,7 +87,7 @@ impl ReplicaManager {
 
 /// Returns the first offset that is not in remote storage yet (KIP-1023); -1 if the log is not tiered, or if its remote
 /// segments are not known yet.
-fn earliest_pending_upload(log: &storage::log::Log) -> Offset {
+fn earliest_pending_upload(log: &Log) -> Offset {
     let start = log.start_offset();
     match log.highest_remote_offset() {
         Offset::NONE if log.is_tiered() && log.local_start_offset() == start => start,

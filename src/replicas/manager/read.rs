@@ -22,6 +22,8 @@ use crate::replica_selector::ReplicaSelector;
 const COPIED_BYTES: usize = 4 << 20;
 /// Time after which a read is tried again that found its disk busy.
 const DISK_RETRY: Duration = Duration::from_millis(10);
+/// The longest wait of a fetch after remote storage has failed it. The failure is forgotten after a second.
+const REMOTE_FAILURE_WAIT_MS: u64 = 500;
 
 impl ReplicaManager {
     /// Reads the partitions, waiting up to `max_wait_ms` for `min_bytes`. `is_replaced` returns true if the fetch is
@@ -43,19 +45,20 @@ impl ReplicaManager {
                 Reader::Follower(..) => partition.follower_fetches.park(&delayed, at),
             }
         }
-        let read = || {
+        let read = |deadline| {
             // The fetch must already be parked on its partitions, so that appends wake it. Otherwise it could miss an
             // append that happens during this read.
             delayed.begin();
             let result = self.read(requested, params, Some(&delayed));
-            if result.is_enough(params) || result.is_disk_busy {
+            let is_too_long = || deadline > monotonic().plus_ms(REMOTE_FAILURE_WAIT_MS);
+            if result.is_enough(params) || result.is_disk_busy || (result.has_remote_failure && is_too_long()) {
                 return Some(result);
             }
             delayed.set_missing(params.min_bytes.saturating_sub(result.bytes));
             is_replaced().then(FetchResult::default)
         };
         loop {
-            match delayed.wait_for(deadline, &read).await {
+            match delayed.wait_for(deadline, || read(deadline)).await {
                 None => {
                     let result = self.read_now(requested, params);
                     if !result.has_only_pending() {
@@ -70,6 +73,9 @@ impl ReplicaManager {
                     continue;
                 }
                 Some(result) if result.is_disk_busy && !result.is_enough(params) && monotonic() < deadline => {}
+                Some(result) if result.has_remote_failure && !result.is_enough(params) && monotonic() < deadline => {
+                    deadline = deadline.min(monotonic().plus_ms(REMOTE_FAILURE_WAIT_MS));
+                }
                 Some(result) => return result,
             }
             host::task::sleep(DISK_RETRY).await;
@@ -123,7 +129,7 @@ impl ReplicaManager {
                     result.urgent |= *ends_segment;
                 }
                 // Let the fetch wait, or the client would ask again at once for as long as the store fails.
-                Err(ReadFailure::Remote(ErrorCode::KafkaStorageError)) => {}
+                Err(ReadFailure::Remote(ErrorCode::KafkaStorageError)) => result.has_remote_failure = true,
                 Ok(Found::CloserReplica(_) | Found::Diverging(..)) | Err(_) => result.urgent = true,
             }
             result.partitions.push(read);

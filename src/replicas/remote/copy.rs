@@ -48,6 +48,10 @@ impl Copier {
             if copied == Some(next.base_offset) {
                 return Err(format!("the copy of the segment at offset {} did not take effect", next.base_offset));
             }
+            if tier.store.is_private() && tier.metadata.with_image(|image| image.brokers.size() > 1) {
+                let key = config::REMOTE_STORAGE_URL;
+                return Err(format!("the cluster has several brokers; set {key} to a store that all of them share"));
+            }
             let Some(current) = segments.take() else {
                 // An earlier leader may have copied it.
                 segments = Some(leadership.current_segments().await?);
@@ -57,7 +61,7 @@ impl Copier {
                 leadership.sleep(QUOTA_CHECK).await;
                 segments = Some(current);
             } else {
-                let _permit = tier.copiers.acquire().await;
+                let _slot = tier.copiers.take(|| tier.metadata.config().remote.copier_threads).await;
                 self.copy(leadership, next.base_offset, &current).await?;
                 (segments, copied) = (Some(leadership.known_segments().await?), Some(next.base_offset));
             }

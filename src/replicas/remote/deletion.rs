@@ -21,7 +21,7 @@ pub(super) async fn delete(
 ) -> Result<(), String> {
     let fresh = segments.iter().filter(|it| it.state != SegmentState::DeleteStarted);
     write(tier, fresh.map(|it| update(tier, it, SegmentState::DeleteStarted)).collect()).await?;
-    let _permit = tier.deleters.acquire().await;
+    let _slot = tier.deleters.take(|| tier.metadata.config().remote.expiration_threads).await;
     let (mut finished, mut result) = (Vec::new(), Ok(()));
     for segment in segments {
         metrics.delete_requests.add(1);

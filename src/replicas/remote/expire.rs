@@ -6,7 +6,7 @@ use std::sync::Arc;
 use metadata::ConfigResource;
 use model::Offset;
 use tiering::expiry::{self, LeaderLog, Retention};
-use tiering::{Lineage, RemoteSegments, SegmentMetadata};
+use tiering::{Lineage, METADATA_TOPIC, RemoteSegments, SegmentMetadata};
 use tracing::info;
 
 use super::deletion;
@@ -23,18 +23,25 @@ pub(super) async fn run(leadership: &Leadership) -> Result<(), String> {
     loop {
         // Most rounds find nothing, and so need no request.
         let log = leader_log(leadership);
-        let guess = plan(leadership, &log, &*leadership.known_segments().await?);
-        if !leadership.holds() || (guess.new_start.is_none() && guess.deletable.is_empty()) {
+        let known = leadership.known_segments().await?;
+        let guess = plan(leadership, &log, &known);
+        if !leadership.holds() {
             return Ok(());
+        }
+        if guess.new_start.is_none() && guess.deletable.is_empty() {
+            return check_complete(&log, &known);
         }
         // The first call finds the current leader of the metadata. The second shows that this broker still led when it
         // made the plan.
         tier.link.catch_up().await?;
-        let log = leader_log(leadership);
+        let (config, log) = (partition.log().config(), leader_log(leadership));
         let Plan { new_start, mut deletable } = plan(leadership, &log, &*leadership.current_segments().await?);
         tier.link.catch_up().await?;
         if !leadership.holds() {
             return Ok(());
+        }
+        if partition.log().config() != config {
+            continue;
         }
         if let Some(start) = new_start {
             raise_start(leadership, start).await?;
@@ -49,6 +56,15 @@ pub(super) async fn run(leadership: &Leadership) -> Result<(), String> {
     }
 }
 
+fn check_complete(log: &LeaderLog, segments: &RemoteSegments) -> Result<(), String> {
+    expiry::first_lost(segments, log).map_or(Ok(()), |offset| {
+        Err(format!(
+            "offset {offset} is not on the disk, and {METADATA_TOPIC} lists no segment with it; restore that topic, or \
+             give the records up with `ottla topic trim`"
+        ))
+    })
+}
+
 fn plan(leadership: &Leadership, log: &LeaderLog, segments: &RemoteSegments) -> Plan {
     let config = leadership.partition.log().config();
     if config.tier.is_none() {
@@ -59,7 +75,7 @@ fn plan(leadership: &Leadership, log: &LeaderLog, segments: &RemoteSegments) -> 
         true => Retention { ms: config.retention_ms, bytes: config.retention_bytes },
         false => Retention { ms: -1, bytes: -1 },
     };
-    let first_missing = segments.highest_offset(&log.lineage, log.local_start).map_or(Offset(0), |it| it.plus(1));
+    let first_missing = segments.first_missing(&log.lineage, log.local_start);
     let only_local_size = leadership.local_segments().only_local_size(first_missing);
     let start = expiry::retained_start(segments, log, retention, only_local_size, host::clock::now());
     // A new leader's high watermark may still be below segments that its predecessor copied.

@@ -41,7 +41,7 @@ pub(super) struct MetadataPartition {
     pub position: Position,
     /// True once the partition has been read to its end.
     pub is_ready: bool,
-    /// Has only partitions with segments.
+    /// A partition stays when its last segment is gone, because it says how far segments were deleted.
     pub segments: BTreeMap<(TopicId, PartitionIndex), Arc<RemoteSegments>>,
 }
 
@@ -64,11 +64,7 @@ impl MetadataPartition {
 
     fn apply(&mut self, record: Record) {
         let key = (record.segment_id().topic_id, record.segment_id().partition.partition);
-        let segments = Arc::make_mut(self.segments.entry(key).or_default());
-        segments.apply(record);
-        if segments.is_empty() {
-            self.segments.remove(&key);
-        }
+        Arc::make_mut(self.segments.entry(key).or_default()).apply(record);
     }
 }
 

@@ -68,7 +68,10 @@ impl MetadataTopic {
 
     /// Returns all partitions that have segments, with the leader of their metadata.
     pub fn all(&self) -> Vec<(TopicId, PartitionIndex, NodeId)> {
-        let keys: Vec<_> = self.read.lock().values().flat_map(|it| it.segments.keys().copied()).collect();
+        let read = self.read.lock();
+        let partitions = read.values().flat_map(|it| &it.segments);
+        let keys: Vec<_> = partitions.filter(|(_, segments)| !segments.is_empty()).map(|(key, _)| *key).collect();
+        drop(read);
         let with_leader = |(topic, index)| Some((topic, index, self.source_of(topic, index).ok()?.leader));
         keys.into_iter().filter_map(with_leader).collect()
     }

@@ -10,13 +10,13 @@ use remote_storage::RemoteStore;
 use replication::throttle::Throttle;
 use storage::log::Log;
 use tiering::{Lineage, RemoteSegments};
-use tokio::sync::Semaphore;
 
 use super::link::ClusterLink;
 use super::metadata_topic::MetadataTopic;
 use super::status::Statuses;
 use crate::metadata_cache::MetadataCache;
 use crate::partitions::Partitions;
+use crate::slots::Slots;
 
 pub(super) struct Tier {
     pub metadata: Arc<MetadataCache>,
@@ -28,9 +28,9 @@ pub(super) struct Tier {
     /// `remote.log.manager.copy.max.bytes.per.second`.
     pub copy_quota: Mutex<Throttle>,
     /// Limits the uploads in progress.
-    pub copiers: Semaphore,
+    pub copiers: Slots,
     /// Limits the deletions in progress.
-    pub deleters: Semaphore,
+    pub deleters: Slots,
 }
 
 impl Tier {
@@ -42,13 +42,13 @@ impl Tier {
         channel: ChannelBuilder,
     ) -> Self {
         let config = metadata.config();
-        let (remote, permits) = (&config.remote, |threads: i32| Semaphore::new(threads.max(1) as usize));
+        let remote = &config.remote;
         Self {
             topic: MetadataTopic::new(metadata.clone(), partitions.clone(), link.clone(), channel),
             statuses: Statuses::default(),
             copy_quota: Mutex::new(Throttle::new(remote.copy_quota_window_num, remote.copy_quota_window_size_seconds)),
-            copiers: permits(remote.copier_threads),
-            deleters: permits(remote.expiration_threads),
+            copiers: Slots::default(),
+            deleters: Slots::default(),
             metadata,
             partitions,
             store,

@@ -6,12 +6,11 @@ use bytes::Bytes;
 use model::batch::Batches;
 use model::{Offset, Timestamp};
 use remote_storage::RemoteStore;
-use storage::log::{AbortedTxn, Log, ReadError};
+use storage::log::{AbortedTxn, Log, ReadError, TimestampAndOffset};
 use tiering::{Lineage, LiveSegment, RemoteSegments};
 
 use super::segment::SegmentReader;
 use super::{RemoteFetch, RemoteReadError, RemoteRecords};
-use crate::manager::offsets::FoundOffset;
 use crate::partition::Partition;
 use crate::remote::RemoteLogManager;
 
@@ -125,8 +124,7 @@ impl<'a> Search<'a> {
         loop {
             while from < self.local_start {
                 // Without every segment, aborted records could pass for committed ones.
-                let missing = || RemoteReadError::Unavailable(format!("no remote segment has offset {from}"));
-                let live = self.segments.find(&self.lineage, from).ok_or_else(missing)?;
+                let live = self.segments.find(&self.lineage, from).ok_or(RemoteReadError::NoSegment(from))?;
                 let aborted = SegmentReader::new(&self.store, &live.metadata).aborted().await?;
                 for txn in aborted.into_iter().filter(|txn| (from..=live.last_offset).contains(&txn.last_offset)) {
                     found.extend((txn.first_offset < upto).then_some(txn));
@@ -146,7 +144,12 @@ impl<'a> Search<'a> {
         }
     }
 
-    pub async fn offset_for_timestamp(mut self, timestamp: Timestamp) -> Result<FoundOffset, RemoteReadError> {
+    /// Returns true if a remote segment may have the first record with a timestamp of at least `timestamp`.
+    pub fn needs_store(&self, timestamp: Timestamp) -> bool {
+        self.remote_from(self.log.start_offset()).any(|it| it.metadata.max_timestamp >= timestamp)
+    }
+
+    pub async fn offset_for_timestamp(mut self, timestamp: Timestamp) -> Result<TimestampAndOffset, RemoteReadError> {
         let mut from = self.log.start_offset();
         loop {
             let candidates: Vec<_> =

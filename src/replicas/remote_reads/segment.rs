@@ -6,11 +6,10 @@ use bytes::{Buf, Bytes};
 use model::batch::{Batch, BatchError, Batches, HEADER_LENGTH, LOG_OVERHEAD};
 use model::{Offset, Timestamp};
 use remote_storage::{IndexKind, RemoteSegment, RemoteStore};
-use storage::log::{AbortedTxn, remote_index};
+use storage::log::{AbortedTxn, TimestampAndOffset, remote_index};
 use tiering::SegmentMetadata;
 
 use super::RemoteReadError;
-use crate::manager::offsets::FoundOffset;
 
 /// The read size in bytes when scanning headers. It usually exceeds the distance between two index entries.
 const WINDOW: u64 = 8192;
@@ -93,13 +92,13 @@ impl<'a> SegmentReader<'a> {
         timestamp: Timestamp,
         first: Offset,
         last: Offset,
-    ) -> Result<FoundOffset, RemoteReadError> {
+    ) -> Result<TimestampAndOffset, RemoteReadError> {
         let index = self.index(IndexKind::Time).await?;
         let indexed = remote_index::offset_before(&index, self.metadata.start_offset, timestamp);
         let mut from = indexed.map_err(|error| self.damaged(error))?.max(first);
         while let Some(header) = self.find(from, timestamp).await?.filter(|it| it.last_offset <= last) {
             let bytes = self.bytes(header.position, header.len).await?;
-            let search = move || -> Result<FoundOffset, BatchError> {
+            let search = move || -> Result<TimestampAndOffset, BatchError> {
                 storage::log::first_record_in(&Batch::first(&bytes)?, |time, offset| {
                     time >= timestamp && offset >= first
                 })

@@ -30,10 +30,8 @@ pub struct SegmentData {
     /// The segment. If no record has a timestamp, `max_timestamp` is the file's modification time.
     pub segment: SealedSegment,
     /// The `.log` file, of which the first `segment.size` bytes count. A truncation can change them, so a copy is valid
-    /// only if [`Log::truncations`] still returns `truncations` after the last byte was read.
+    /// only if the replica has led the partition until the last byte was read.
     pub file: Arc<File>,
-    /// See `file`.
-    pub truncations: u64,
     /// The `.index` file.
     pub offset_index: Bytes,
     /// The `.timeindex` file.
@@ -71,7 +69,6 @@ impl Log {
             Ok(Some(SegmentData {
                 segment: SealedSegment { max_timestamp: segment.retention_timestamp()?, ..segment.sealed(next_base) },
                 file: segment.file_uncached()?,
-                truncations,
                 offset_index: segment.read_whole(INDEX)?,
                 time_index: segment.read_whole(TIME_INDEX)?,
                 txn_index: txn_index.filter(|index| !index.is_empty()),

@@ -43,9 +43,10 @@ impl RemoteLogAuxState {
             .map_err(|error| invalid(format!("the leader epochs are damaged: {error}")))?;
         epochs.truncate_from_end(local_start);
         epochs.truncate_from_start(start);
-        if epochs.is_empty() || start >= local_start {
+        // The broker that copied the segment may have had a higher start offset than today's leader.
+        let Some(start) = epochs.earliest().map(|(_, first)| first.max(start)).filter(|it| *it < local_start) else {
             return Err(invalid(format!("there is no leader epoch for the offsets from {start} to {local_start}")));
-        }
+        };
         // Idle producers expire at the next periodic check.
         let producers = Producers::from_snapshot(&snapshot, local_start, now, i64::MAX)
             .map_err(|error| invalid(format!("the producer snapshot is damaged: {error}")))?;

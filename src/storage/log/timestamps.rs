@@ -13,7 +13,7 @@ use super::{Log, ReadError, scan};
 const MAX_BYTES: usize = 1 << 30;
 
 /// A record's timestamp, offset and leader epoch; `None` if no record matches.
-type TimestampAndOffset = Option<(Timestamp, Offset, LeaderEpoch)>;
+pub type TimestampAndOffset = Option<(Timestamp, Offset, LeaderEpoch)>;
 
 impl Log {
     /// Finds the first record with a timestamp of at least `timestamp`; `None` if there is none. Skips batches with

@@ -4,7 +4,7 @@ use model::{Offset, Timestamp};
 
 use super::{finished, leader_log, segment, set_state};
 use crate::copy::{CopyLag, LocalSegments, SealedSegment};
-use crate::expiry::{LeaderLog, Retention, deletable, retained_start};
+use crate::expiry::{LeaderLog, Retention, deletable, first_lost, retained_start};
 use crate::{Record, RemoteSegments, SegmentState};
 
 fn deleted(segments: &RemoteSegments, log: &LeaderLog) -> Vec<u8> {
@@ -44,11 +44,21 @@ fn a_new_leader_learns_what_its_predecessor_deleted() {
 }
 
 #[test]
+fn offsets_without_metadata_are_reported_and_not_expired() {
+    let log = leader_log(&[(0, 0)], 0, 20, 35);
+    for segments in [RemoteSegments::default(), finished([segment(1, 10, 19, &[(0, 10)])])] {
+        assert_eq!((start(&segments, &log, -1, -1), first_lost(&segments, &log)), (0, Some(Offset(0))));
+    }
+    assert_eq!(first_lost(&three(), &log), None);
+}
+
+#[test]
 fn after_an_unclean_election_only_the_shared_records_count() {
     let (segments, mut log) = (three(), leader_log(&[(0, 0), (1, 15)], 0, 12, 40));
     assert_eq!(segments.find(&log.lineage, Offset(12)).unwrap().last_offset, Offset(14));
     assert_eq!(segments.find(&log.lineage, Offset(15)), None);
-    assert_eq!(segments.highest_offset(&log.lineage, log.local_start), Some(Offset(14)));
+    assert_eq!(segments.highest_offset(&log.lineage, log.local_start), Some(Offset(11)));
+    assert_eq!(segments.highest_offset(&log.lineage, Offset(5)), Some(Offset(9)), "no follower could start at 15");
     assert_eq!(deleted(&segments, &log), [2]);
     log.is_fully_replicated = false;
     assert_eq!(deleted(&segments, &log), [], "another election may bring the old lineage back");
@@ -101,5 +111,5 @@ fn segments_are_copied_below_the_last_stable_offset_and_after_their_lag() {
     assert_eq!(due(19, -1, 0), [10, 20]);
     assert_eq!(due(0, 90, -1), [0, 10]);
     assert_eq!(due(0, 1_000, 305), [0]);
-    assert_eq!(due(0, -1, -1), []);
+    assert!(due(0, -1, -1).is_empty());
 }

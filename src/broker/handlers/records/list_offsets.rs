@@ -10,8 +10,9 @@ use kafka_protocol::messages::{ListOffsetsRequest, ListOffsetsResponse};
 use model::acl::AclOperation;
 use model::{ErrorCode, PartitionIndex};
 use replicas::FetchIsolation;
-use replicas::offsets::{FoundOffset, OffsetLookup, Requester};
+use replicas::offsets::{OffsetLookup, Requester};
 use requests::FileSlice;
+use storage::log::TimestampAndOffset;
 use wire::{Context, Handle, HandlerResponse};
 
 use crate::node::Node;
@@ -104,7 +105,7 @@ impl Handle<ListOffsetsRequest> for Node {
 fn partition_response(
     context: &Context,
     index: i32,
-    result: Result<FoundOffset, ErrorCode>,
+    result: Result<TimestampAndOffset, ErrorCode>,
 ) -> ListOffsetsPartitionResponse {
     let response = ListOffsetsPartitionResponse::default().with_partition_index(index);
     match result {

@@ -11,7 +11,13 @@ use crate::log::{
 };
 
 fn tiered() -> LogConfig {
-    let tier = TierConfig { local_retention_bytes: 0, local_retention_ms: -1, is_copy_disabled: false };
+    let tier = TierConfig {
+        local_retention_bytes: 0,
+        local_retention_ms: -1,
+        is_copy_disabled: false,
+        copy_lag_ms: 0,
+        copy_lag_bytes: 0,
+    };
     LogConfig { tier: Some(tier), index_interval_bytes: 1, ..small() }
 }
 
@@ -117,6 +123,19 @@ fn a_replica_restarts_behind_a_copied_segment() {
     };
     assert_restarted(log);
     assert_restarted(unclean(&other, tiered()));
+}
+
+#[test]
+fn a_restarted_replica_starts_no_earlier_than_its_epochs() {
+    let (dir, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let uploader = filled(&dir);
+    uploader.increment_log_start_offset(Offset(2)).unwrap();
+    let data = uploader.segment_data(Offset(3), NOW).unwrap().unwrap();
+    let epochs = data.leader_epochs.to_checkpoint();
+    let state = RemoteLogAuxState::parse(Offset(0), Offset(6), epochs.as_bytes(), data.producer_snapshot, NOW);
+    let log = unclean(&other, tiered());
+    log.restart_from_tier(state.unwrap(), NOW).unwrap();
+    assert_eq!(offsets(&log), [2, 6, 6]);
 }
 
 #[test]
