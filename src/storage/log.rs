@@ -83,7 +83,7 @@ use snapshots::Snapshots;
 pub struct Log {
     partition_dir: Arc<PartitionDir>,
     disk: Arc<Disk>,
-    topic_id: Option<TopicId>,
+    topic_id: OnceLock<TopicId>,
     config: ArcSwap<LogConfig>,
     /// Sorted by base offset, never empty. The last one is the active segment.
     segments: RwLock<Vec<Arc<Segment>>>,
@@ -184,7 +184,7 @@ impl Log {
 
     /// The topic id in `partition.metadata`.
     pub fn topic_id(&self) -> Option<TopicId> {
-        self.topic_id
+        self.topic_id.get().copied()
     }
 
     /// The current configuration.

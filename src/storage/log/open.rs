@@ -12,7 +12,7 @@ use model::{Offset, Timestamp, TopicId, TopicPartition};
 use super::files::PartitionDir;
 use super::flush::Unsynced;
 use super::recovery::{LoadedLog, LogLoader};
-use super::{Log, LogConfig, LogEnd, OpenError, Writer, files};
+use super::{Log, LogConfig, LogEnd, OpenError, StorageError, Writer, files};
 use crate::checkpoints::{DirCheckpoints, Limit};
 use crate::disk::Disk;
 
@@ -118,6 +118,16 @@ impl Log {
         Ok(Self::assemble(options, partition_dir, topic_id, loaded, now))
     }
 
+    /// Writes `partition.metadata` if the log was opened without it, as after a crash during its creation
+    /// (`assignTopicId`). A log without an id would pass for that of a later topic of the same name.
+    pub(crate) fn assign_topic_id(&self, id: TopicId) -> Result<(), StorageError> {
+        if self.topic_id.get().is_none() {
+            files::write_topic_id(&self.dir(), id).map_err(StorageError::Io)?;
+            self.topic_id.get_or_init(|| id);
+        }
+        Ok(())
+    }
+
     fn assemble(
         options: OpenOptions,
         partition_dir: Arc<PartitionDir>,
@@ -133,7 +143,7 @@ impl Log {
         let log = Self {
             partition_dir,
             disk: options.disk,
-            topic_id,
+            topic_id: topic_id.map(OnceLock::from).unwrap_or_default(),
             segments: RwLock::new(loaded.segments),
             log_end: RwLock::new(LogEnd { end: loaded.end, base, size }),
             start: AtomicI64::new(loaded.start.0),

@@ -142,7 +142,9 @@ impl LogManager {
                 // This log belongs to a deleted topic, and its directory is offline. Ignore the log: it becomes a stray
                 // log when the directory is back online.
                 Some(found) if found != spec.topic_id => {}
-                _ if dir.is_online() => return Ok(Some(log.clone())),
+                _ if dir.is_online() && dir.watch(log.assign_topic_id(spec.topic_id)).is_ok() => {
+                    return Ok(Some(log.clone()));
+                }
                 _ => return Err(CreateError::Offline(at.clone())),
             }
         }

@@ -134,6 +134,9 @@ impl LogManager {
             self.take_logs_offline(&hosted.dir);
             Err(error.into())
         };
+        if let Some(Err(error)) = current.log.topic_id().map(|id| future.log.assign_topic_id(id)) {
+            return fail_dir(&future, error);
+        }
         let (original_path, deleted_path) = (current.log.dir(), current.dir.path().join(names::deleted(at)));
         // Sync the first rename before starting the second. Otherwise a power cut could leave two current logs.
         if let Err(error) = current.log.rename_dir(deleted_path.clone()).and_then(|()| sync(&current.dir)) {
