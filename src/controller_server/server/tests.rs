@@ -122,6 +122,19 @@ async fn describe_cluster_reports_authorized_operations_on_request() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn describe_cluster_waits_for_an_election() {
+    let voter = start().await;
+    let leader = voter.quorum.status().leader;
+    let (status, watched) = watch::channel(Status { leader: None, ..voter.quorum.status() });
+    let node = node_with(Some(voter.quorum.clone()), voter.quorum.watch(), watched);
+    let request = DescribeClusterRequest::default().with_endpoint_type(requests::CONTROLLERS);
+    let elect = async { status.send_modify(|status| status.leader = leader) };
+    let (response, ()) = tokio::join!(biased; call(&node, "admin", 1, request), elect);
+    assert_eq!(response.controller_id.0, leader.unwrap().0);
+    voter.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_fetch_ignores_partition_max_bytes() {
     let voter = start().await;
     let response = node_of(&voter).handle_own(fetch(Offset(0), 0)).await.unwrap();

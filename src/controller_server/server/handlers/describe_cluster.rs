@@ -1,5 +1,7 @@
 //! DescribeCluster v1 and v2 on the controller's listeners: the registered controllers (KIP-919).
 
+use std::time::Duration;
+
 use kafka_protocol::messages::describe_cluster_response::DescribeClusterBroker;
 use kafka_protocol::messages::{BrokerId, DescribeClusterRequest, DescribeClusterResponse};
 use model::acl::AclOperation;
@@ -9,6 +11,10 @@ use requests::{BROKERS, CONTROLLERS, FileSlice};
 use wire::{Context, Handle, HandlerResponse};
 
 use crate::server::ControllerNode;
+
+/// How long a response waits for an election. Kafka's admin client does not ask again after a response without an active
+/// controller: its call times out.
+const MAX_ELECTION_WAIT: Duration = Duration::from_secs(3);
 
 impl Handle<DescribeClusterRequest> for ControllerNode {
     async fn handle(
@@ -37,6 +43,9 @@ impl Handle<DescribeClusterRequest> for ControllerNode {
                 return reject(ErrorCode::UnsupportedEndpointType, message).into();
             }
         }
+        let mut status = self.status.clone();
+        let elected = async { status.wait_for(|status| status.leader.is_some()).await.ok()?.leader };
+        let leader = host::task::timeout(MAX_ELECTION_WAIT, elected).await.ok().flatten().unwrap_or(NodeId::NONE);
         let image = self.image();
         let listener = &*context.session().listener;
         let controllers = image.controllers.values().filter_map(|controller| {
@@ -48,7 +57,6 @@ impl Handle<DescribeClusterRequest> for ControllerNode {
                 .with_rack(None);
             Some(node)
         });
-        let leader = self.status.borrow().leader.unwrap_or(NodeId::NONE);
         let mut response = DescribeClusterResponse::default()
             .with_endpoint_type(CONTROLLERS)
             .with_cluster_id(text(self.cluster_id.0.clone()))
