@@ -59,8 +59,8 @@ pub(super) async fn run(leadership: &Leadership) -> Result<(), String> {
 fn check_complete(log: &LeaderLog, segments: &RemoteSegments) -> Result<(), String> {
     expiry::first_lost(segments, log).map_or(Ok(()), |offset| {
         Err(format!(
-            "offset {offset} is not on the disk, and {METADATA_TOPIC} lists no segment with it; restore that topic, or \
-             give the records up with `ottla topic trim`"
+            "offset {offset} is not on the disk, and {METADATA_TOPIC} lists no segment with it; `ottla topic trim` \
+             gives such records up"
         ))
     })
 }

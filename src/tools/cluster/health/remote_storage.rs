@@ -26,14 +26,15 @@ pub fn failing(id: i32, response: &DescribeLogDirsResponse) -> Option<Problem> {
         names += &format!(" and {} more", logs.len() - NAMED);
     }
     let sum = |of: fn(&RemoteLog) -> i64| logs.iter().map(|(_, log)| of(log)).fold(0, i64::saturating_add);
-    let lag = match sum(|log| log.copy_lag_segments) {
-        0 => "no copy is behind".to_owned(),
-        1 => format!("the copies are 1 segment ({} bytes) behind", sum(|log| log.copy_lag_bytes)),
-        segments => format!("the copies are {segments} segments ({} bytes) behind", sum(|log| log.copy_lag_bytes)),
-    };
     let (seconds, failure) = (oldest.failing_ms / 1000, &oldest.failure);
-    let message = format!("remote storage has been failing for {seconds} s for {names} ({failure}), and {lag}");
-    let advice = "check the store, the broker's credentials and its log; segments stay on disk until they are copied";
+    let mut message = format!("remote storage has been failing for {seconds} s for {names} ({failure})");
+    let mut advice = "check the broker's log, the store and its credentials".to_owned();
+    let (segments, bytes) = (sum(|log| log.copy_lag_segments), sum(|log| log.copy_lag_bytes));
+    if segments > 0 {
+        let unit = if segments == 1 { "segment" } else { "segments" };
+        message += &format!(", and the copies are {segments} {unit} ({bytes} bytes) behind");
+        advice += "; segments stay on disk until they are copied";
+    }
     Some(problem(Degraded, format!("broker {id}"), message, advice))
 }
 
