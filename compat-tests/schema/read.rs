@@ -97,7 +97,10 @@ impl Schemas {
     /// # Errors
     /// The jars cannot be fetched, or a jar or a schema is malformed.
     pub fn text_from_jars() -> Result<String> {
-        let schemas = checks::kafka::schemas()?.iter().map(notation::write).collect::<Result<BTreeSet<_>>>()?;
+        let mut schemas = checks::kafka::schemas()?;
+        // The records of `__remote_log_metadata` have the same role and keys as the controller's.
+        schemas.retain(|it| !it["name"].as_str().is_some_and(|name| name.starts_with("RemoteLogSegment")));
+        let schemas = schemas.iter().map(notation::write).collect::<Result<BTreeSet<_>>>()?;
         Ok(schemas.into_iter().collect())
     }
 

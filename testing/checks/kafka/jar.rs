@@ -7,8 +7,11 @@ use anyhow::{Context, Result, bail};
 
 const END: &[u8] = b"PK\x05\x06";
 const ENTRY: &[u8] = b"PK\x01\x02";
+/// The records of `__remote_log_metadata` that Ottla reads and writes.
+const REMOTE_LOG: [&str; 2] =
+    ["message/RemoteLogSegmentMetadataRecord.json", "message/RemoteLogSegmentMetadataUpdateRecord.json"];
 
-/// Returns the name and text of every JSON file under `common/`.
+/// Returns the name and text of every JSON file under `common/`, and of those in [`REMOTE_LOG`].
 ///
 /// # Errors
 /// The file is not a jar.
@@ -26,7 +29,7 @@ pub fn schemas(path: &Path) -> Result<Vec<(String, String)>> {
         let (name_len, extra_len, comment_len) = (name_len?, extra_len?, comment_len?);
         let name = jar.get(at + 46..at + 46 + name_len).context("a file name in the jar is truncated")?;
         let name = String::from_utf8_lossy(name).into_owned();
-        if name.starts_with("common/") && name.ends_with(".json") {
+        if (name.starts_with("common/") && name.ends_with(".json")) || REMOTE_LOG.contains(&name.as_str()) {
             schemas.push((name, file(&jar, at)?));
         }
         at += 46 + name_len + extra_len + comment_len;
