@@ -37,6 +37,7 @@ pub const TIMEOUT: Duration = Duration::from_secs(240);
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(20);
 const TOPIC_ALREADY_EXISTS: i16 = 36;
+const INVALID_CONFIG: i16 = 40;
 
 /// Repeats `attempt` until it succeeds.
 ///
@@ -80,12 +81,14 @@ impl Leader {
             .with_configs(configs.iter().map(config).collect());
         let request = CreateTopicsRequest::default().with_topics(vec![new_topic]).with_timeout_ms(15_000);
         // The request fails until all the brokers are registered.
-        eventually(&format!("{topic} is created"), || {
+        let created = eventually(&format!("{topic} is created"), || {
             let mut connection = Connection::open(addresses.first().context("no broker")?)?;
             let topics = connection.call(5, &request)?.topics;
-            ensure!(topics.iter().all(|it| matches!(it.error_code, 0 | TOPIC_ALREADY_EXISTS)), "{topics:?}");
-            Ok(())
+            let created = topics.into_iter().next().context("the response has no topic")?;
+            ensure!(matches!(created.error_code, 0 | TOPIC_ALREADY_EXISTS | INVALID_CONFIG), "{created:?}");
+            Ok(created)
         })?;
+        ensure!(created.error_code != INVALID_CONFIG, "{topic} is refused: {:?}", created.error_message);
         let mut leader = Self { topic: topic.to_owned(), addresses: addresses.to_vec(), connected: None };
         leader.offset(LATEST)?;
         Ok(leader)

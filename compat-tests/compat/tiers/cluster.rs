@@ -15,6 +15,7 @@ use crate::raw::{Producer, admin};
 
 const TOPIC: &str = "shared";
 const ALL: [i32; 3] = [1, 2, 3];
+const CONTROLLER: i32 = 4;
 
 /// Broker 1 is Apache Kafka. Leadership moves both ways, and each kind is replaced while the other leads.
 pub fn mixed(harness: &Harness, name: &str) -> Result<String> {
@@ -22,7 +23,7 @@ pub fn mixed(harness: &Harness, name: &str) -> Result<String> {
     let store = Folder(dir.join("store"));
     let mut nodes = Nodes::under(Kind::Ottla, &[Kind::Kafka, Kind::Ottla, Kind::Ottla], plugin::RELEASE, &dir, false)?;
     nodes.configure(&ALL, &broker_keys(plugin::keys(&store, 200_000)?))?;
-    nodes.start(&ALL)?;
+    start(&mut nodes)?;
     let mut history = Shape::SMALL.create(&nodes.addresses(), TOPIC, &ALL)?;
     let first = Idempotent::write(&mut history)?;
     for id in [1, 2, 1, 3] {
@@ -47,7 +48,7 @@ pub fn replaced(harness: &Harness, name: &str) -> Result<String> {
     let mut nodes = Nodes::under(Kind::Ottla, &[Kind::Ottla; 3], Release::Judge, &dir, false)?;
     nodes.configure(&ALL, &broker_keys(vec![("ottla.remote.storage.url", format!("file://{}", store.0.display()))]))?;
     nodes.configure(&[3], &[("follower.fetch.last.tiered.offset.enable", "true".to_owned())])?;
-    nodes.start(&ALL)?;
+    start(&mut nodes)?;
     let mut history = shape.create(&nodes.addresses(), TOPIC, &ALL)?;
     let first = Idempotent::write(&mut history)?;
     history.write_transactions(12 * MIB, shape.segment)?;
@@ -62,15 +63,20 @@ pub fn replaced(harness: &Harness, name: &str) -> Result<String> {
             Ok(pending)
         })?;
         replace(&mut nodes, &mut history, id)?;
-        let start = segments::segments(&of_follower)?.into_keys().next().context("no segment")?;
-        let is_right = if id == 3 { start == pending } else { 0 < start && start < pending };
-        ensure!(is_right, "the new broker {id} starts at {start}, and the store ends before {pending}");
-        copied.push(history.end() - start);
+        let base = segments::segments(&of_follower)?.into_keys().next().context("no segment")?;
+        let is_right = if id == 3 { base == pending } else { 0 < base && base < pending };
+        ensure!(is_right, "the new broker {id} starts at {base}, and the store ends before {pending}");
+        copied.push(history.end() - base);
         lead(&mut history, &first, id, shape).with_context(|| format!("led by the new broker {id}"))?;
     }
     settled(&nodes.server(1)?.node.address(), &store, "there are some", |all| !all.is_empty())?;
     nodes.check_health()?;
     Ok(format!("of {} offsets, the new brokers copied {copied:?}", history.end()))
+}
+
+fn start(nodes: &mut Nodes) -> Result<()> {
+    nodes.configure(&[CONTROLLER], &[("remote.log.storage.system.enable", "true".to_owned())])?;
+    nodes.start(&ALL)
 }
 
 /// Replaces a follower by a broker with the same id and an empty disk, and waits until that is in sync.

@@ -244,12 +244,13 @@ impl Nodes {
         servers.for_each(|server| server.node.set_program(program.map(Path::to_owned)));
     }
 
-    /// Adds properties to these brokers, from their next start on.
+    /// Adds properties to these nodes, from their next start on.
     ///
     /// # Errors
     /// The configuration cannot be written.
     pub fn configure(&mut self, ids: &[i32], keys: &[(&str, String)]) -> Result<()> {
-        for Server { node, .. } in self.servers.iter_mut().filter(|server| ids.contains(&server.id)) {
+        let all = self.servers.iter_mut().chain(&mut self.controllers);
+        for Server { node, .. } in all.filter(|server| ids.contains(&server.id)) {
             let layout = keys.iter().fold(node.layout().clone(), |layout, (key, value)| layout.with(key, value));
             *node = Node::at(&node.properties().with_file_name(""), layout, node.port(), node.controller_port())?;
         }

@@ -1,11 +1,13 @@
 //! An HTTP proxy that makes a store slow, down or wrong.
 
-use std::io::{BufRead, BufReader, Read, Write};
+use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::Result;
 use seed::Dice;
+
+use crate::kit::http::Message;
 
 /// What happens to a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -128,53 +130,27 @@ fn lock(state: &Mutex<State>) -> MutexGuard<'_, State> {
 
 /// Serves one request, and closes the connection.
 fn serve(mut client: TcpStream, upstream: &str, state: &Mutex<State>) -> Result<()> {
-    let (request_line, request) = read_request(&client)?;
-    let fault = lock(state).draw(&request_line);
-    let response = match fault {
+    let request = Message::read(&client)?;
+    let fault = lock(state).draw(request.head.lines().next().unwrap_or_default());
+    let mut response = match fault {
         Some(Fault::Unavailable) => refusal("503 Service Unavailable", "SlowDown"),
         Some(Fault::Denied) => refusal("403 Forbidden", "AccessDenied"),
         Some(Fault::Missing) => refusal("404 Not Found", "NoSuchKey"),
         Some(Fault::Silent) => return Ok(client.read_to_end(&mut Vec::new()).map(drop)?),
-        _ => {
-            let (mut server, mut response) = (TcpStream::connect(upstream)?, Vec::new());
-            server.write_all(&request)?;
-            server.read_to_end(&mut response)?;
-            let body_at = response.windows(4).position(|it| it == b"\r\n\r\n").context("no response")? + 4;
-            match fault {
-                Some(Fault::LostResponse) => response.clear(),
-                Some(Fault::Short) => response.truncate(body_at.midpoint(response.len())),
-                Some(Fault::Corrupt) => corrupt(response.get_mut(body_at..).unwrap_or_default()),
-                _ => {}
-            }
-            response
-        }
+        _ => request.send(upstream)?,
     };
-    Ok(client.write_all(&response)?)
-}
-
-/// Returns the first line of a request, and the whole request with `Connection: close`.
-fn read_request(client: &TcpStream) -> Result<(String, Vec<u8>)> {
-    let (mut reader, mut head, mut length) = (BufReader::new(client), String::new(), 0);
-    loop {
-        let mut line = String::new();
-        ensure!(reader.read_line(&mut line)? > 0, "the request is cut off");
-        if line == "\r\n" {
-            break;
-        }
-        if let Some(value) = line.to_ascii_lowercase().strip_prefix("content-length:") {
-            length = value.trim().parse()?;
-        }
-        head += &line;
+    match fault {
+        Some(Fault::LostResponse) => return Ok(()),
+        Some(Fault::Short) => response.body.truncate(response.body.len() / 2),
+        Some(Fault::Corrupt) => corrupt(&mut response.body),
+        _ => {}
     }
-    let mut body = vec![0; length];
-    reader.read_exact(&mut body)?;
-    let request = [head.as_bytes(), b"Connection: close\r\n\r\n", &body].concat();
-    Ok((head.lines().next().unwrap_or_default().to_owned(), request))
+    Ok(client.write_all(&response.encode())?)
 }
 
-fn refusal(status: &str, code: &str) -> Vec<u8> {
-    let body = format!("<Error><Code>{code}</Code></Error>");
-    format!("HTTP/1.1 {status}\r\nContent-Length: {}\r\nConnection: close\r\n\r\n{body}", body.len()).into_bytes()
+fn refusal(status: &str, code: &str) -> Message {
+    let body = format!("<Error><Code>{code}</Code></Error>").into_bytes();
+    Message { head: format!("HTTP/1.1 {status}\r\nContent-Length: {}\r\n", body.len()), body }
 }
 
 /// Flips bits only within values: the CRC of a batch does not cover its offset and its leader epoch.
