@@ -4,7 +4,7 @@ use maud::{Markup, html};
 use model::TopicPartition;
 use model::acl::AclOperation;
 use telemetry::activity::Traffic;
-use tools::queries::{self, PartitionState};
+use tools::queries::{self, PartitionState, is_internal};
 
 use crate::failure::Failure;
 use crate::layout::table::{self, Table};
@@ -66,10 +66,6 @@ pub fn rows(partitions: &[PartitionState]) -> Vec<Row> {
     let mut rows: Vec<Row> = partitions.chunk_by(|a, b| a.topic == b.topic).filter_map(row).collect();
     rows.sort_by_key(|row| is_internal(&row.name));
     rows
-}
-
-fn is_internal(name: &str) -> bool {
-    ["__consumer_offsets", "__transaction_state", "__share_group_state", "__remote_log_metadata"].contains(&name)
 }
 
 /// Fills in the records, sizes and rates of topics.

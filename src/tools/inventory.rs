@@ -139,7 +139,8 @@ pub async fn topic_outline(cluster: &mut Cluster, name: &str) -> Result<TopicOut
         partitions: found.partitions.iter().map(partition).collect(),
         producers: Vec::new(),
     };
-    Ok(TopicOutline { topic, is_internal: found.is_internal, rights: Rights(found.topic_authorized_operations) })
+    let is_internal = found.is_internal || crate::topic::is_internal(name);
+    Ok(TopicOutline { topic, is_internal, rights: Rights(found.topic_authorized_operations) })
 }
 
 /// Returns the extent of each partition, in their order. Sizes need Describe on the cluster.

@@ -6,6 +6,7 @@ use regex::Regex;
 
 use crate::error::ToolError;
 use crate::selection::TopicPartitions;
+use crate::topic::is_internal;
 
 /// The arguments of a command that name topics.
 pub enum TopicArguments<'a> {
@@ -42,7 +43,8 @@ async fn expand<T: Clone + PartialEq>(
         if is_pattern(&written) {
             let pattern = compile(&written).map_err(ToolError::Usage)?;
             let visible = topics.iter().filter(|topic| !topic.is_internal);
-            names = visible.map(|topic| leaders::name(topic).to_string()).filter(|it| pattern.is_match(it)).collect();
+            names = visible.map(|topic| leaders::name(topic).to_string()).collect();
+            names.retain(|name| pattern.is_match(name) && !is_internal(name));
         }
         if names.is_empty() {
             let message = format!("no topic matches {written}");

@@ -28,7 +28,7 @@ pub use crate::report::{Report, write_stdout};
 pub use crate::time::format_datetime;
 pub use crate::topic::describe::{DescribedPartition, DescribedTopic, topic};
 pub use crate::topic::producers::{TopicProducer, producers as topic_producers};
-pub use crate::topic::{ListedTopic, topics};
+pub use crate::topic::{ListedTopic, is_internal, topics};
 pub use crate::txn::blocking::{BlockingTransaction, BlockingTransactions, blocking};
 pub use crate::txn::list::{ListedTransaction, all as transactions};
 pub use crate::txn::producers::Producer;

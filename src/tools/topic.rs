@@ -109,6 +109,11 @@ pub struct ListedTopic {
     pub is_internal: bool,
 }
 
+/// Returns true for a topic that brokers write for themselves. Metadata does not mark `__remote_log_metadata` as one.
+pub fn is_internal(name: &str) -> bool {
+    model::TopicName::from(name).is_internal() || name == "__remote_log_metadata"
+}
+
 /// Returns all topics that the client may see, sorted by name.
 ///
 /// # Errors
@@ -128,7 +133,7 @@ pub async fn topics(cluster: &mut Cluster) -> Result<Vec<ListedTopic>, ToolError
 
 async fn list(cluster: &mut Cluster, args: &ListArgs) -> Result<Report, ToolError> {
     let mut topics = topics(cluster).await?;
-    topics.retain(|topic| args.internal || !topic.is_internal);
+    topics.retain(|topic| args.internal || !(topic.is_internal || is_internal(&topic.name)));
     topics.retain(|topic| args.patterns.is_empty() || args.patterns.iter().any(|it| it.is_match(&topic.name)));
     let mut table = Table::new(["TOPIC", "PARTITIONS", "REPLICAS"]);
     for topic in &topics {

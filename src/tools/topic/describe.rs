@@ -86,7 +86,8 @@ pub async fn describe(cluster: &mut Cluster, args: &DescribeArgs) -> Result<Repo
     cluster.accept_partial_results();
     let mut topics = leaders::topics(cluster, &args.topics).await?;
     // Internal topics are hidden unless they are named or `--problems` is given.
-    topics.retain(|topic| args.problems || !args.topics.is_empty() || !topic.is_internal);
+    let is_internal = |topic: &MetadataResponseTopic| topic.is_internal || super::is_internal(&leaders::name(topic));
+    topics.retain(|topic| args.problems || !args.topics.is_empty() || !is_internal(topic));
     if args.problems {
         topics.iter_mut().for_each(|topic| topic.partitions.retain(has_problem));
         topics.retain(|topic| !topic.partitions.is_empty());

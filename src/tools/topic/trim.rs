@@ -122,7 +122,7 @@ async fn check(
 
 async fn check_topic(cluster: &mut Cluster, topic: &TopicName) -> Result<(), ToolError> {
     rights::on_topic(cluster, topic, AclOperation::Delete).await?;
-    if topic.is_internal() {
+    if super::is_internal(topic) {
         return Err(ToolError::kafka(ErrorCode::InvalidTopicException, "internal topics cannot be trimmed"));
     }
     let described = configs::describe_visible(cluster, &[Resource::topic(topic)], Some(&["cleanup.policy"])).await?;

@@ -114,6 +114,8 @@ async fn patterns_select_topics_on_the_command_line_only() {
     assert_eq!(shell.ok("ottla consume 'a.?:0' --from earliest --until end | sort"), "a.1\na.2\n");
     assert_eq!(shell.ok("ottla topic list '*1' | cut -c1-3"), "TOP\na.1\nab1\n");
     shell.fails("ottla topic describe 'b*'", "no topic matches b*");
+    shell.ok("ottla topic create __remote_log_metadata");
+    assert!(!shell.ok("ottla topic list; ottla topic describe").contains("__remote"));
     shell.fails("ottla topic delete '_*'", "no topic matches _*");
     let cluster = tools::queries::Cluster::open(vec![shell.address()], Default::default()).await.unwrap();
     let from_console = tools::queries::run(cluster, &["topic", "delete", "*"].map(str::to_owned)).await.unwrap();

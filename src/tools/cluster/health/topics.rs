@@ -74,8 +74,7 @@ pub fn problems(partitions: &[PartitionState], configs: &Configs, context: &Cont
     }
     let expected = INTERNAL_REPLICAS.min(brokers);
     // Kafka does not flag the metadata of remote segments as internal, but no tiered topic can do without it.
-    let is_internal = model::TopicName::from(topic).is_internal() || topic == "__remote_log_metadata";
-    if is_internal && first.target().len() < expected {
+    if crate::topic::is_internal(topic) && first.target().len() < expected {
         let message = format!("only {} replicas, although there are {brokers} brokers", first.target().len());
         let command = (context.command)(&format!("partition move --topic {topic} --replication-factor {expected}"));
         problems.push(problem(Risk, &subject, message, format!("run `{command}`")));
