@@ -15,8 +15,9 @@ use crate::args::LogFormat;
 
 /// The log levels used if RUST_LOG is unset, empty or invalid. Logging is off for the `openraft` crate, which logs
 /// every Raft message that fails to reach a voter. The `quorum` crate logs the relevant events instead. It is also off
-/// for `apache_avro`, which criticizes the schemas that producers registered.
-const LEVELS: &str = "info,openraft=off,apache_avro=off";
+/// for `apache_avro`, which criticizes the schemas that producers registered, and for `object_store`, which logs
+/// every retry without saying of what.
+const LEVELS: &str = "info,openraft=off,apache_avro=off,object_store=off";
 
 /// Installs the logger. RUST_LOG sets one level, or levels by crate such as `info,storage=debug`.
 pub fn start(format: LogFormat) {
