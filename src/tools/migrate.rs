@@ -57,6 +57,8 @@ pub struct MigrationCheck {
 impl ClusterCommand for Migrate {
     async fn run_on(self, cluster: &mut Cluster) -> Result<Report, ToolError> {
         let Self(Command::Check(args), startup_check) = self;
+        // What cannot be read in time is an obstacle.
+        cluster.accept_partial_results();
         let mut findings = of_file(args.config, startup_check).await?;
         findings.extend(rules::of_features(&features::finalized(cluster).await?));
         let partitions = state::read_metadata(cluster, None).await?;
