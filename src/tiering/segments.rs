@@ -1,9 +1,9 @@
 //! The remote segments of one partition (`RemoteLogMetadataCache`).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use model::{LeaderEpoch, Offset, Uuid};
+use model::{LeaderEpoch, Offset, Timestamp, Uuid};
 
 use crate::lineage::{Lineage, LiveSegment};
 use crate::record::Record;
@@ -19,6 +19,8 @@ pub struct RemoteSegments {
     longest: i64,
     /// The offset after the highest finished segment whose deletion has begun.
     deleted_end: Offset,
+    /// The segments whose deletion has begun although their upload never finished.
+    abandoned: BTreeSet<Uuid>,
 }
 
 impl RemoteSegments {
@@ -40,7 +42,11 @@ impl RemoteSegments {
                 if (segment.state, update.state) == (SegmentState::CopyFinished, SegmentState::DeleteStarted) {
                     self.deleted_end = self.deleted_end.max(segment.end_offset.plus(1));
                 }
+                if (segment.state, update.state) == (SegmentState::CopyStarted, SegmentState::DeleteStarted) {
+                    self.abandoned.insert(update.id.id);
+                }
                 if update.state == SegmentState::DeleteFinished {
+                    self.abandoned.remove(&update.id.id);
                     self.by_end.remove(&key);
                     self.ends.remove(&update.id.id);
                 } else {
@@ -50,6 +56,12 @@ impl RemoteSegments {
                 }
             }
         }
+    }
+
+    /// Returns true if an unfinished upload was given up less than `wait_ms` ago. The store may still carry out one of
+    /// its requests, so it is too early for the last deletion.
+    pub fn is_settling(&self, segment: &SegmentMetadata, wait_ms: u64, now: Timestamp) -> bool {
+        self.abandoned.contains(&segment.id.id) && now.ms_since(segment.event_timestamp).unsigned_abs() < wait_ms
     }
 
     /// Returns true if there is no segment in any state.

@@ -44,7 +44,7 @@ async fn delete_all(tier: &Tier, topic: TopicId, index: PartitionIndex) -> Resul
     // The topic existed before its segments did. So if current metadata lacks it, it is deleted, and not just new.
     tier.link.catch_up().await?;
     if is_gone(tier, topic) {
-        let all: Vec<_> = segments.all().cloned().collect();
+        let all = deletion::due(tier, &segments, segments.all().cloned());
         for batch in all.chunks(deletion::BATCH) {
             deletion::delete(tier, batch, &RemoteMetrics::default()).await?;
         }

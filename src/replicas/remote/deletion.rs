@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use host::clock::now;
 use telemetry::RemoteMetrics;
-use tiering::{Record, SegmentMetadata, SegmentState};
+use tiering::{Record, RemoteSegments, SegmentMetadata, SegmentState};
 use tracing::info;
 
 use super::stored;
@@ -12,8 +12,22 @@ use super::tier::Tier;
 
 /// The most segments whose deletion is recorded in one batch.
 pub(super) const BATCH: usize = 100;
+/// For how many of its timeouts the store may still carry out a request that got no response.
+const LATE_TIMEOUTS: u64 = 6;
 
-/// Deletes up to [`BATCH`] segments of one partition.
+/// Returns those of `wanted` that can be deleted now.
+pub(super) fn due(
+    tier: &Tier,
+    segments: &RemoteSegments,
+    wanted: impl IntoIterator<Item = Arc<SegmentMetadata>>,
+) -> Vec<Arc<SegmentMetadata>> {
+    let timeout_ms = tier.metadata.config().remote_store.as_ref().map_or(0, |store| store.timeout.as_millis() as u64);
+    let (wait_ms, now) = (timeout_ms.saturating_mul(LATE_TIMEOUTS), now());
+    wanted.into_iter().filter(|it| !segments.is_settling(it, wait_ms, now)).collect()
+}
+
+/// Deletes up to [`BATCH`] segments of one partition. An unfinished upload stays in the metadata, so that it is deleted
+/// once more when it is [`due`].
 pub(super) async fn delete(
     tier: &Tier,
     segments: &[Arc<SegmentMetadata>],
@@ -31,8 +45,10 @@ pub(super) async fn delete(
             result = Err(format!("the remote segment at offset {first} cannot be deleted: {error}"));
             break;
         }
-        info!(%partition, %first, %last, id = %segment.id.id, "deleted a remote segment");
-        finished.push(update(tier, segment, SegmentState::DeleteFinished));
+        if segment.state != SegmentState::CopyStarted {
+            info!(%partition, %first, %last, id = %segment.id.id, "deleted a remote segment");
+            finished.push(update(tier, segment, SegmentState::DeleteFinished));
+        }
     }
     result.and(write(tier, finished).await)
 }

@@ -68,8 +68,8 @@ fn check_complete(log: &LeaderLog, segments: &RemoteSegments) -> Result<(), Stri
 fn plan(leadership: &Leadership, log: &LeaderLog, segments: &RemoteSegments) -> Plan {
     let config = leadership.partition.log().config();
     if config.tier.is_none() {
-        let deletable = if is_deleted_on_disable(leadership) { segments.all().cloned().collect() } else { Vec::new() };
-        return Plan { new_start: None, deletable };
+        let all = if is_deleted_on_disable(leadership) { segments.all().cloned().collect() } else { Vec::new() };
+        return Plan { new_start: None, deletable: deletion::due(&leadership.tier, segments, all) };
     }
     let retention = match config.delete {
         true => Retention { ms: config.retention_ms, bytes: config.retention_bytes },
@@ -80,7 +80,8 @@ fn plan(leadership: &Leadership, log: &LeaderLog, segments: &RemoteSegments) -> 
     let start = expiry::retained_start(segments, log, retention, only_local_size, host::clock::now());
     // A new leader's high watermark may still be below segments that its predecessor copied.
     let start = start.min(leadership.partition.log().high_watermark());
-    Plan { new_start: Some(start).filter(|start| *start > log.start), deletable: expiry::deletable(segments, log) }
+    let deletable = deletion::due(&leadership.tier, segments, expiry::deletable(segments, log));
+    Plan { new_start: Some(start).filter(|start| *start > log.start), deletable }
 }
 
 fn leader_log(Leadership { tier, partition, epoch }: &Leadership) -> LeaderLog {

@@ -113,3 +113,16 @@ fn segments_are_copied_below_the_last_stable_offset_and_after_their_lag() {
     assert_eq!(due(0, 1_000, 305), [0]);
     assert!(due(0, -1, -1).is_empty());
 }
+
+#[test]
+fn only_an_abandoned_upload_waits_for_its_last_deletion() {
+    let (whole, abandoned) = (segment(1, 0, 9, &[(0, 0)]), segment(2, 10, 19, &[(0, 10)]));
+    let mut segments = finished([whole.clone()]);
+    segments.apply(Record::Segment(abandoned.clone()));
+    assert!(!segments.is_settling(&abandoned, 100, Timestamp(0)));
+    set_state(&mut segments, &whole, SegmentState::DeleteStarted);
+    set_state(&mut segments, &abandoned, SegmentState::DeleteStarted);
+    assert!(!segments.is_settling(&whole, 100, Timestamp(0)));
+    let is_settling = |now| segments.is_settling(&abandoned, 100, Timestamp(now));
+    assert_eq!([-100, 0, 99, 100].map(is_settling), [false, true, true, false]);
+}
