@@ -149,6 +149,10 @@ impl MetadataTopic {
             }
             Read::Diverged => {
                 let start = self.reader.offset(source, Bound::Start).await?;
+                // A former leader lacks what has been read from its successor.
+                if !self.source(source.index).is_ok_and(|current| current.leader_epoch == source.leader_epoch) {
+                    return Err("its leader has changed".to_owned());
+                }
                 let mut all = self.read.lock();
                 let partition = all.entry(key).or_default();
                 if partition.position == from {
