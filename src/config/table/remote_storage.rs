@@ -46,7 +46,7 @@ keys! {
     "remote.log.reader.threads" Int "10" at_least(1), Medium ClusterWide,
         "Threads that read remote segments for consumers.";
     "remote.log.reader.max.pending.tasks" Int "100" at_least(1), Medium ReadOnly,
-        "Maximum number of queued remote reads. Further fetches fail.";
+        "Maximum number of queued remote reads. Further fetches wait.";
     "log.local.retention.ms" Long "-2" at_least(-2), Medium ClusterWide,
         "Local retention time of segments that were copied to remote storage; -2 means that log.retention.ms applies.";
     "log.local.retention.bytes" Long "-2" at_least(-2), Medium ClusterWide,
