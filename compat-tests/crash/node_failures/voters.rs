@@ -126,6 +126,7 @@ pub fn take_over_and_give_back(dir: &Path) -> Result<String> {
         controllers.wait_for_voters(&ids)?;
         ids.iter().try_for_each(|id| controllers.kill(*id))?;
         ids.iter().try_for_each(|id| controllers.start(*id, kind))?;
+        ids.iter().try_for_each(|id| controllers.wait_until_loaded(*id))?;
         controllers.wait_for_voters(&ids).with_context(|| format!("after the start of {}", kind.name()))
     };
     controllers.start(11, Kind::Kafka)?;

@@ -6,9 +6,9 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use kafka_protocol::messages::DescribeQuorumRequest;
 use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData};
 use kafka_protocol::messages::describe_quorum_response::{PartitionData as Described, ReplicaState};
+use kafka_protocol::messages::{DescribeClusterRequest, DescribeQuorumRequest};
 
 use crate::kit::broker::{Kind, Layout, Node, Quorum};
 use crate::kit::process::Process;
@@ -125,6 +125,16 @@ impl Controllers {
         let is_observer =
             |it: &Described| it.observers.iter().any(|one| one.replica_id.0 == id && self.is_current(one, it));
         self.wait_until(&format!("controller {id} is an observer"), is_observer).map(drop)
+    }
+
+    /// Waits until a controller has loaded the metadata. Before that, Apache Kafka refuses `--bootstrap-controller`.
+    pub fn wait_until_loaded(&self, id: i32) -> Result<()> {
+        let address = self.address(id)?;
+        let request = DescribeClusterRequest::default().with_endpoint_type(2);
+        let is_loaded = |_: &Described| {
+            Connection::open(&address).and_then(|mut it| it.call(1, &request)).is_ok_and(|it| it.error_code == 0)
+        };
+        self.wait_until(&format!("controller {id} has loaded the metadata"), is_loaded).map(drop)
     }
 
     /// Waits until exactly these controllers are the voters, and all have caught up. `ids` must be sorted.
