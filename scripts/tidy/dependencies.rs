@@ -23,8 +23,10 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("security", &["model", "metadata", "java_regex"]),
     ("share_state", &["model", "machine", "wire"]),
     ("transactions", &["model", "machine", "wire"]),
+    ("tiering", &["model", "replication", "wire"]),
     ("host", &["model", "config"]),
     ("tls", &["config", "host"]),
+    ("remote_storage", &["model", "config", "host", "tls"]),
     ("decoding", &["host", "tls"]),
     ("storage", &["model", "config", "replication", "host"]),
     ("quorum", &["model", "wire", "machine", "metadata", "config", "controller", "storage", "host", "telemetry"]),
@@ -41,7 +43,22 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "channels",
         ],
     ),
-    ("replicas", &["model", "wire", "metadata", "config", "replication", "host", "storage", "client", "telemetry"]),
+    (
+        "replicas",
+        &[
+            "model",
+            "wire",
+            "metadata",
+            "config",
+            "replication",
+            "host",
+            "storage",
+            "client",
+            "telemetry",
+            "tiering",
+            "remote_storage",
+        ],
+    ),
     ("coordinator_runtime", &["model", "wire", "machine", "metadata", "replication", "host", "storage", "replicas"]),
     ("controller_server", ALL_BELOW_CONTROLLER_SERVER),
     ("broker", ALL_BELOW_BROKER),
@@ -105,6 +122,7 @@ const ALLOWED_IN_TESTS: &[(&str, &[&str])] =
     &[("ottla", &["telemetry"]), ("console", &["broker"]), ("quorum", &["config"]), ("transactions", &["replication"])];
 
 const ALL_BELOW_BROKER: &[&str] = &[
+    "remote_storage",
     "telemetry",
     "web",
     "model",
@@ -131,6 +149,7 @@ const ALL_BELOW_BROKER: &[&str] = &[
     "replicas",
     "share",
     "coordinator_runtime",
+    "tiering",
 ];
 
 const ALL_BELOW_CONTROLLER_SERVER: &[&str] = &[
@@ -168,6 +187,7 @@ pub const PURE: &[&str] = &[
     "share",
     "security",
     "share_state",
+    "tiering",
     "transactions",
 ];
 

@@ -20,6 +20,7 @@ mod node_tests;
 mod peers;
 #[cfg(feature = "probe")]
 mod probe;
+mod remote_log_metadata;
 mod security;
 mod server;
 mod share;

@@ -4,7 +4,7 @@ use maud::{Markup, html};
 use model::TopicPartition;
 use model::acl::AclOperation;
 use telemetry::activity::Traffic;
-use tools::queries::{self, PartitionState};
+use tools::queries::{self, PartitionState, is_internal};
 
 use crate::failure::Failure;
 use crate::layout::table::{self, Table};
@@ -42,7 +42,7 @@ pub async fn list(visit: &mut Visit<'_>) -> Result<View, Failure> {
         (layout::card_with(&title, filter, table(visit.may(AclOperation::Describe)).paged(request, rows)))
         p.caption {
             "Records are counted by offsets, which include transaction markers and compacted records. "
-            "Sizes are those of one replica."
+            "Sizes are those of one replica, without remote storage."
         }
     };
     // Offered to all, because no API tells whether an ACL allows some name that does not exist yet.
@@ -66,10 +66,6 @@ pub fn rows(partitions: &[PartitionState]) -> Vec<Row> {
     let mut rows: Vec<Row> = partitions.chunk_by(|a, b| a.topic == b.topic).filter_map(row).collect();
     rows.sort_by_key(|row| is_internal(&row.name));
     rows
-}
-
-fn is_internal(name: &str) -> bool {
-    ["__consumer_offsets", "__transaction_state", "__share_group_state"].contains(&name)
 }
 
 /// Fills in the records, sizes and rates of topics.

@@ -17,7 +17,11 @@ mod metrics;
 mod partition;
 mod partitions;
 mod purgatory;
+pub mod remote;
+mod remote_reads;
 pub mod replica_selector;
+mod slots;
+pub mod special_timestamps;
 mod stalls;
 #[cfg(test)]
 mod tests;

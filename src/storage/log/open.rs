@@ -12,7 +12,7 @@ use model::{Offset, Timestamp, TopicId, TopicPartition};
 use super::files::PartitionDir;
 use super::flush::Unsynced;
 use super::recovery::{LoadedLog, LogLoader};
-use super::{Log, LogConfig, LogEnd, OpenError, Writer, files};
+use super::{Log, LogConfig, LogEnd, OpenError, StorageError, Writer, files};
 use crate::checkpoints::{DirCheckpoints, Limit};
 use crate::disk::Disk;
 
@@ -118,6 +118,16 @@ impl Log {
         Ok(Self::assemble(options, partition_dir, topic_id, loaded, now))
     }
 
+    /// Writes `partition.metadata` if the log was opened without it, as after a crash during its creation
+    /// (`assignTopicId`). A log without an id would pass for that of a later topic of the same name.
+    pub(crate) fn assign_topic_id(&self, id: TopicId) -> Result<(), StorageError> {
+        if self.topic_id.get().is_none() {
+            files::write_topic_id(&self.dir(), id).map_err(StorageError::Io)?;
+            self.topic_id.get_or_init(|| id);
+        }
+        Ok(())
+    }
+
     fn assemble(
         options: OpenOptions,
         partition_dir: Arc<PartitionDir>,
@@ -125,16 +135,20 @@ impl Log {
         loaded: LoadedLog,
         now: Timestamp,
     ) -> Self {
-        let high_watermark = options.high_watermark.min(loaded.end).max(loaded.start);
         let (base, size) = loaded.segments.last().map_or((loaded.end, 0), |active| (active.base, active.size()));
+        let first_base = loaded.segments.first().map_or(loaded.end, |first| first.base);
+        // Records leave the disk only when they are committed.
+        let high_watermark = options.high_watermark.min(loaded.end).max(loaded.start).max(first_base);
         let is_sealed_dirty = loaded.segments.iter().rev().skip(1).any(|segment| segment.is_dirty());
         let log = Self {
             partition_dir,
             disk: options.disk,
-            topic_id,
+            topic_id: topic_id.map(OnceLock::from).unwrap_or_default(),
             segments: RwLock::new(loaded.segments),
             log_end: RwLock::new(LogEnd { end: loaded.end, base, size }),
             start: AtomicI64::new(loaded.start.0),
+            first_base: AtomicI64::new(first_base.0),
+            highest_remote: Mutex::new(None),
             high_watermark: AtomicI64::new(high_watermark.0),
             first_unstable: AtomicI64::new(i64::MAX),
             recovery_point: AtomicI64::new(loaded.recovery_point.0),
