@@ -10,8 +10,10 @@ use checks::{Tally, shell};
 
 use crate::artifacts::Build;
 
-/// With `--workspace`, the dependencies have the features that they have in the tests, and are not compiled again.
-const BUILD: [&str; 3] = ["--workspace", "--bin", "sim"];
+/// The dev profile, which has the assertions, with the workspace's own crates optimized. With `--workspace` and an
+/// example, other crates have the features that they have in the tests, and are not compiled again.
+const BUILD: [&str; 7] =
+    ["--workspace", "--bin", "sim", "--example", "throughput", "--config", "profile.dev.opt-level=1"];
 
 /// Builds the simulation, and runs it with `args`.
 pub fn build_and_run(args: &[&str]) -> Result<Tally> {

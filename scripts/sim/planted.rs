@@ -62,6 +62,15 @@ const BUGS: &[Bug] = &[
         sound: "attempt.unanswered.filter(|_| marker.transaction_version < 2)",
         broken: "attempt.unanswered.filter(|_| marker.transaction_version < 2 && !PLANTED)",
     },
+    Bug {
+        name: "deleted-before-copy-is-recorded",
+        file: "src/replicas/remote/copy.rs",
+        sound: "metrics.copy_bytes.add(segment.size);",
+        broken: "metrics.copy_bytes.add(segment.size);
+            if let Some((epoch, _)) = segment.leader_epochs.last().filter(|_| PLANTED) {
+                partition.log().set_highest_remote_offset(*epoch, segment.end_offset);
+            }",
+    },
 ];
 
 #[derive(clap::Args)]
@@ -113,7 +122,8 @@ pub fn run(options: &Options) -> Result<Tally> {
 fn build() -> Result<PathBuf> {
     let stale = stale()?;
     ensure!(stale.is_empty(), "{}", stale.join("\n"));
-    let (copy, target) = (paths::target()?.join("planted/sources"), paths::target()?.join("planted/target"));
+    let target = paths::target()?;
+    let (copy, program) = (target.join("planted/sources"), target.join("planted/sim"));
     for (path, mut text) in crate::tidy::files(|_| true)? {
         for bug in BUGS.iter().filter(|bug| bug.file == path) {
             let is_chosen = format!("std::env::var({VARIABLE:?}).is_ok_and(|it| it == {:?})", bug.name);
@@ -122,9 +132,11 @@ fn build() -> Result<PathBuf> {
         write_if_changed(&copy.join(path), &text)?;
     }
     let mut cargo = shell::cargo(&["build", "--quiet"])?;
-    cargo.args(BUILD).arg("--target-dir").arg(&target).current_dir(copy);
+    // Other crates are shared with the checkout's builds. Its own are kept apart by a profile that differs.
+    cargo.args(BUILD).args(["--config", "profile.dev.debug=false"]).arg("--target-dir").arg(&target).current_dir(copy);
     ensure!(shell::succeeds(cargo)?, "the sources with the planted bugs do not compile");
-    Ok(target.join("debug/sim"))
+    std::fs::rename(target.join("debug/sim"), &program)?;
+    Ok(program)
 }
 
 /// Leaves an unchanged file alone, so that cargo does not compile it again.

@@ -109,7 +109,10 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("fuzz", &["metadata", "model", "replication", "storage", "wire"]),
     (
         "sim",
-        &["broker", "client", "config", "history", "host", "metadata", "model", "quorum", "replicas", "seed", "wire"],
+        &[
+            "broker", "client", "config", "history", "host", "metadata", "model", "quorum", "replicas", "seed",
+            "tiering", "wire",
+        ],
     ),
     ("history", &[]),
     ("seed", &[]),

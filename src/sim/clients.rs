@@ -118,8 +118,8 @@ impl Clients {
     }
 
     /// Starts to create the topic, and to configure the groups.
-    pub fn set_up(self: &Arc<Self>, cluster: &mut Cluster) {
-        self.spawn(&cluster.add_client_machine("setup"), "setup".to_owned(), 0, admin::set_up);
+    pub fn set_up(self: &Arc<Self>, cluster: &mut Cluster, seed: u64) {
+        self.spawn(&cluster.add_client_machine("setup"), "setup".to_owned(), seed, admin::set_up);
     }
 
     /// Starts a client on a machine of its own. `number` is its number in the plan.

@@ -12,7 +12,7 @@ use crate::faults::Victim;
 use crate::invariants::Invariants;
 use crate::journal::Journal;
 use crate::node::Node;
-use crate::plan::{Crashes, Shape};
+use crate::plan::{Crashes, STORE, Shape};
 
 /// How often the supervisor looks at the nodes, and a condition is tested.
 const TICK_MS: u64 = 100;
@@ -22,6 +22,8 @@ pub struct Cluster {
     /// By id, from 1.
     pub nodes: Vec<Node>,
     pub client_machines: Vec<Machine>,
+    /// The machine whose disk has the [`STORE`].
+    pub store: Machine,
     pub invariants: Invariants,
     pub journal: Arc<Journal>,
     /// The node that has crashed last, until it is in sync again.
@@ -37,8 +39,13 @@ impl Cluster {
         let world = World::new(seed);
         let nodes = shape.nodes().into_iter().map(|id| Node::new(&world, id, &shape, journal.clone())).collect();
         let invariants = Invariants::new(journal.clone());
-        let cluster = Self { shape, nodes, client_machines: Vec::new(), invariants, journal, recovering: None, world };
-        cluster.nodes.iter().for_each(|node| node.machine.set_disk_faults(cluster.sound_disk()));
+        let (store, client_machines) = (world.add_machine("store"), Vec::new());
+        store.inspect(|| host::fs::create_dir(STORE)).expect("the disk is empty");
+        let cluster = Self { shape, nodes, client_machines, store, invariants, journal, recovering: None, world };
+        for node in &cluster.nodes {
+            node.machine.set_disk_faults(cluster.sound_disk());
+            node.machine.mount(STORE, &cluster.store);
+        }
         cluster
     }
 

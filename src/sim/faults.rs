@@ -62,6 +62,8 @@ enum Kind {
     FailingDisk,
     FullDisk,
     ClockJump,
+    /// Errors and delays of the remote storage.
+    FailingStore,
 }
 
 /// Ends a fault.
@@ -80,6 +82,7 @@ pub fn draw(dice: &mut Dice, shape: &Shape) -> Vec<Fault> {
         let count = dice.within(most / 3..=most) as usize;
         kinds.extend(dice.some(count, family));
     }
+    kinds.extend(shape.has_store.then_some(K::FailingStore));
     let (mut faults, mut at_ms) = (Vec::new(), dice.below(3_000));
     let longest_gap_ms = dice.pick(&[4_000, 8_000, 14_000]);
     while at_ms < STORM_MS {
@@ -184,6 +187,13 @@ impl Fault {
                 let capacity = Some(machine.disk_used() + dice.below(2_000));
                 cluster.node(id).break_disk(DiskFaults { capacity, ..sound });
                 return mend_disk(id);
+            }
+            Kind::FailingStore => {
+                let [read_errors, write_errors, sync_errors] = [(); 3].map(|()| dice.pick(&[0.0, 0.1, 1.0]));
+                let sync_delay = Delay::up_to(dice.pick(&[0, 500, 4_000]));
+                let faults = DiskFaults { read_errors, write_errors, sync_errors, sync_delay, ..DiskFaults::default() };
+                cluster.store.set_disk_faults(faults);
+                return Some(Box::new(|cluster| cluster.store.set_disk_faults(DiskFaults::default())));
             }
             Kind::ClockJump => {
                 let ms = dice.pick(&[-600_000, -5_000, 5_000, 600_000]);

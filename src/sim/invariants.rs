@@ -1,6 +1,7 @@
 //! What must hold after every step of every node.
 
 pub mod commits;
+mod copies;
 mod metadata;
 mod replicas;
 mod segments;

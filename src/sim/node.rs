@@ -13,7 +13,7 @@ use quorum::{METADATA_DIR, QuorumState};
 use tokio::sync::Notify;
 
 use crate::journal::Journal;
-use crate::plan::{INTERNAL_PARTITIONS, LOG_DIRS, Shape};
+use crate::plan::{INTERNAL_PARTITIONS, LOG_DIRS, STORE, Shape};
 
 pub const CLUSTER_ID: &str = "b3R0bGEtc2ltdWxhdGlvbg";
 pub const BROKER_PORT: u16 = 9092;
@@ -102,6 +102,16 @@ fn config(id: i32, shape: &Shape) -> String {
     ];
     for topic in ["offsets.topic", "transaction.state.log", "share.coordinator.state.topic"] {
         lines.push(format!("{topic}.num.partitions={INTERNAL_PARTITIONS}"));
+    }
+    if shape.has_store {
+        lines.extend([
+            "remote.log.storage.system.enable=true".to_owned(),
+            format!("ottla.remote.storage.url=file://{STORE}"),
+            "ottla.remote.storage.timeout.ms=2000".to_owned(),
+            "remote.log.manager.task.interval.ms=2000".to_owned(),
+            "remote.log.manager.task.retry.backoff.max.ms=4000".to_owned(),
+            format!("rlmm.config.remote.log.metadata.topic.num.partitions={INTERNAL_PARTITIONS}"),
+        ]);
     }
     lines.extend(shape.settings.iter().map(|(key, value)| format!("{key}={value}")));
     lines.extend(SETTINGS.lines().map(|line| line.trim().to_owned()));

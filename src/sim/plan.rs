@@ -18,6 +18,9 @@ pub const INTERNAL_PARTITIONS: i32 = 2;
 /// A node has the first of these, or both. The first one also has the metadata log.
 pub const LOG_DIRS: [&str; 2] = ["/data/a", "/data/b"];
 
+/// The folder that all nodes share as their remote storage.
+pub const STORE: &str = "/store";
+
 /// The crashes under which no acknowledged record may be lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Crashes {
@@ -36,6 +39,8 @@ pub struct Shape {
     pub brokers: Vec<i32>,
     pub has_dynamic_quorum: bool,
     pub log_dirs: Vec<&'static str>,
+    /// True if the nodes have tiered storage.
+    pub has_store: bool,
     /// The number of partitions of [`TOPIC`].
     pub partitions: i32,
     pub crashes: Crashes,
@@ -130,6 +135,7 @@ impl Shape {
             brokers: brokers.to_vec(),
             has_dynamic_quorum: dice.one_in(2),
             log_dirs: LOG_DIRS[..dice.pick(&[1, 1, 2])].to_vec(),
+            has_store: dice.one_in(3),
             partitions: dice.within(1..=3) as i32,
             crashes,
             timing,
@@ -148,7 +154,8 @@ impl fmt::Display for Plan {
         let Shape { controllers, brokers, log_dirs, partitions, crashes, .. } = &self.shape;
         let quorum = if self.shape.has_dynamic_quorum { "dynamic" } else { "static" };
         writeln!(f, "  {quorum} quorum {controllers:?}, brokers {brokers:?} on {log_dirs:?}")?;
-        writeln!(f, "  {partitions} partitions, crashes: {crashes:?}")?;
+        let tiers = if self.shape.has_store { ", tiered storage" } else { "" };
+        writeln!(f, "  {partitions} partitions{tiers}, crashes: {crashes:?}")?;
         let settings = self.shape.settings.iter().map(|(key, value)| format!("{key}={value}"));
         writeln!(f, "  {}", settings.collect::<Vec<_>>().join(" "))?;
         self.parts().try_for_each(|(number, part)| match part {

@@ -42,6 +42,11 @@ events! {
     Reassigned "a reassignment removes a replica", logged "replica removed after a reassignment";
     MovedLogDir "a replica moves to another log directory", logged "the replica has moved";
     TopicDeleted "a topic is deleted", logged "topic deleted";
+    SegmentCopied "a segment is copied to the store", logged "copied a segment to the store";
+    CopyFailed "a copy to the store fails", logged "tiered storage has failed";
+    RemoteReadFailed "a read from the store fails", logged "cannot read from remote storage";
+    CopyDeleted "an unfinished copy is deleted", logged "deleted a remote segment";
+    StartFromStore "a follower starts from the store", logged "log restarted from remote storage";
     ControllerChanged "another controller becomes active";
     MajorityLost "a controller loses or regains its majority", logged "contact with a majority";
     TornJournal "recovery cuts off a torn Raft entry", logged "truncated a torn chunk";

@@ -55,7 +55,7 @@ pub fn play(plan: &Plan, subject: Option<String>) -> Outcome {
 
 fn start(plan: &Plan, cluster: &mut Cluster, clients: &Arc<Clients>) -> Result<(), Violated> {
     cluster.wait("a new cluster does not start", START_MS, calm::node_that_is_down)?;
-    clients.set_up(cluster);
+    clients.set_up(cluster, plan.seed);
     cluster.wait("a new cluster does not start", START_MS, |_| clients.unfinished())?;
     for (number, part) in plan.parts() {
         if let Part::Client { role, seed } = part {

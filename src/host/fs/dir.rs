@@ -131,6 +131,7 @@ pub fn remove_file(path: impl AsRef<Path>) -> io::Result<()> {
 
 /// Removes a directory; fails unless it is empty.
 pub fn remove_empty_dir(path: impl AsRef<Path>) -> io::Result<()> {
+    if_simulated!(process => process.files().remove_empty_dir(path.as_ref()));
     let path = path.as_ref();
     may_block(|| std::fs::remove_dir(path)).map_err(|e| with_path(path, e))?;
     record(|| Change::Remove(path));
@@ -219,6 +220,7 @@ pub fn is_public(path: impl AsRef<Path>) -> bool {
 
 /// Returns true if a directory exists and is on another file system than its parent.
 pub fn is_mount_point(path: impl AsRef<Path>) -> bool {
+    if_simulated!(_ => false);
     let device = |path: &Path| may_block(|| std::fs::metadata(path)).map(|metadata| metadata.dev());
     matches!((device(path.as_ref()), device(&path.as_ref().join(".."))), (Ok(own), Ok(parent)) if own != parent)
 }

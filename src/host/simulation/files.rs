@@ -31,24 +31,25 @@ pub(crate) enum Mode {
 pub(crate) struct Files(pub(super) Arc<Process>);
 
 impl Files {
-    fn disk(&self) -> io::Result<MutexGuard<'_, Disk>> {
+    fn disk(&self, path: &Path) -> io::Result<MutexGuard<'_, Disk>> {
         self.0.check_alive()?;
-        Ok(self.0.machine.disk())
+        Ok(self.0.machine.disk_with(path))
     }
 
     /// Returns the disk for a change, unless the machine is due to crash.
     fn disk_for(&self, change: &str, path: &Path) -> io::Result<MutexGuard<'_, Disk>> {
-        let crash = if is_caller_exposed() { self.disk()?.count_change() } else { None };
+        self.0.check_alive()?;
+        let crash = if is_caller_exposed() { self.0.machine.disk().count_change() } else { None };
         match crash {
             Some(Crash::Kill) => self.0.machine.kill(),
             Some(Crash::PowerOff) => self.0.machine.power_off(),
             None => self.0.machine.note(change, 0, path.as_os_str().as_encoded_bytes()),
         }
-        self.disk()
+        self.disk(path)
     }
 
     fn look<T>(&self, path: &Path, look: impl FnOnce(&mut Disk) -> io::Result<T>) -> io::Result<T> {
-        self.disk().and_then(|mut disk| look(&mut disk)).map_err(|error| with_path(path, error))
+        self.disk(path).and_then(|mut disk| look(&mut disk)).map_err(|error| with_path(path, error))
     }
 
     fn change<T>(&self, what: &str, path: &Path, change: impl FnOnce(&mut Disk) -> io::Result<T>) -> io::Result<T> {
@@ -90,7 +91,7 @@ impl Files {
     }
 
     pub(crate) fn exists(&self, path: &Path) -> bool {
-        self.disk().is_ok_and(|disk| disk.files.find(path).is_ok())
+        self.disk(path).is_ok_and(|disk| disk.files.find(path).is_ok())
     }
 
     pub(crate) fn create_dir(&self, path: &Path) -> io::Result<bool> {
@@ -139,10 +140,17 @@ impl Files {
         self.change("remove", path, |disk| disk.files.remove(path))
     }
 
+    pub(crate) fn remove_empty_dir(&self, path: &Path) -> io::Result<()> {
+        if !self.list_dir(path)?.is_empty() {
+            return Err(with_path(path, Errno::NOTEMPTY.into()));
+        }
+        self.change("remove", path, |disk| disk.files.remove(path))
+    }
+
     /// Removes entry by entry, so that a crash or an error can leave a part.
     pub(crate) fn remove_dir_all(&self, path: &Path) -> io::Result<()> {
         let mut entries = self.list_dir(path)?;
-        self.disk()?.dice.shuffle(&mut entries);
+        self.disk(path)?.dice.shuffle(&mut entries);
         for entry in entries {
             if entry.is_dir { self.remove_dir_all(&entry.path) } else { self.remove_file(&entry.path) }?;
         }
@@ -194,7 +202,7 @@ pub(crate) struct OpenFile {
 
 impl OpenFile {
     pub(crate) fn read_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
-        let mut disk = self.files.disk()?;
+        let mut disk = self.files.disk(&self.path)?;
         disk.check(&self.path, |faults| faults.read_errors)?;
         let rest = disk.files.inode(self.inode).content.get(position as usize..).unwrap_or_default();
         let len = rest.len().min(buffer.len());
@@ -203,7 +211,7 @@ impl OpenFile {
     }
 
     pub(crate) fn read_cached_at(&self, buffer: &mut [u8], position: u64) -> io::Result<Option<usize>> {
-        let is_missing = self.files.disk()?.strikes(&self.path, |faults| faults.uncached_reads);
+        let is_missing = self.files.disk(&self.path)?.strikes(&self.path, |faults| faults.uncached_reads);
         if is_missing { Ok(None) } else { self.read_at(buffer, position).map(Some) }
     }
 
@@ -240,20 +248,20 @@ impl OpenFile {
     }
 
     pub(crate) fn len(&self) -> io::Result<u64> {
-        Ok(self.files.disk()?.files.inode(self.inode).content.len() as u64)
+        Ok(self.files.disk(&self.path)?.files.inode(self.inode).content.len() as u64)
     }
 
     pub(crate) fn modified(&self) -> io::Result<Timestamp> {
-        Ok(self.files.disk()?.files.inode(self.inode).modified)
+        Ok(self.files.disk(&self.path)?.files.inode(self.inode).modified)
     }
 
     pub(crate) fn set_modified(&self, at: Timestamp) -> io::Result<()> {
-        self.files.disk()?.files.inode(self.inode).modified = at;
+        self.files.disk(&self.path)?.files.inode(self.inode).modified = at;
         Ok(())
     }
 
     pub(crate) fn try_lock_exclusive(&self) -> io::Result<bool> {
-        let is_taken_now = self.files.disk()?.locks.insert(self.inode);
+        let is_taken_now = self.files.disk(&self.path)?.locks.insert(self.inode);
         Ok(self.has_lock.fetch_or(is_taken_now, Relaxed) || is_taken_now)
     }
 }
@@ -263,7 +271,7 @@ impl Drop for OpenFile {
         self.files.0.open_files.fetch_sub(1, Relaxed);
         // A dead process has lost its locks, and its successor may hold them.
         if self.has_lock.load(Relaxed)
-            && let Ok(mut disk) = self.files.disk()
+            && let Ok(mut disk) = self.files.disk(&self.path)
         {
             disk.locks.remove(&self.inode);
         }

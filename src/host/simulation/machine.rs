@@ -2,8 +2,9 @@
 
 use std::fmt;
 use std::net::IpAddr;
-use std::sync::Arc;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use model::Timestamp;
@@ -67,6 +68,7 @@ struct Parts {
     name: String,
     steps: AtomicU64,
     disk: Mutex<Disk>,
+    mount: OnceLock<(PathBuf, Machine)>,
     state: Mutex<State>,
 }
 
@@ -84,7 +86,8 @@ impl Machine {
         let inspections = Dice::new(core.dice.lock().seed());
         let disk = Mutex::new(Disk::new(core.dice.lock().seed()));
         let state = Mutex::new(State { running: None, wall_clock_shift_ms: 0, timing: Timing::default(), inspections });
-        Self(Arc::new(Parts { core, index, name: name.to_owned(), steps: AtomicU64::new(0), disk, state }))
+        let (name, steps, mount) = (name.to_owned(), AtomicU64::new(0), OnceLock::new());
+        Self(Arc::new(Parts { core, index, name, steps, disk, mount, state }))
     }
 
     /// Returns the host name.
@@ -205,6 +208,14 @@ impl Machine {
         self.disk().wipe();
     }
 
+    /// Makes the paths from `path` down those of `server`'s disk, with that disk's faults. Cuts do not affect them.
+    ///
+    /// # Panics
+    /// The machine has a mount already.
+    pub fn mount(&self, path: impl Into<PathBuf>, server: &Self) {
+        self.0.mount.set((path.into(), server.clone())).expect("a machine has one mount");
+    }
+
     /// Replaces the faults of the disk.
     pub fn set_disk_faults(&self, faults: DiskFaults) {
         self.disk().faults = faults;
@@ -260,6 +271,10 @@ impl Machine {
 
     pub(super) fn disk(&self) -> MutexGuard<'_, Disk> {
         self.0.disk.lock()
+    }
+
+    pub(super) fn disk_with(&self, path: &Path) -> MutexGuard<'_, Disk> {
+        self.0.mount.get().filter(|(point, _)| path.starts_with(point)).map_or(self, |(_, server)| server).disk()
     }
 
     pub(super) fn note_step(&self, task: u64) {

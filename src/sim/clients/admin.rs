@@ -1,4 +1,4 @@
-//! An administrator who creates and deletes topics, moves replicas and leaders, and changes the voters.
+//! An administrator who creates and deletes topics, moves replicas and leaders, tiers, and changes the voters.
 
 use std::collections::BTreeMap;
 
@@ -25,7 +25,8 @@ use crate::node::{CLUSTER_ID, CONTROLLER_PORT, directory_of, host_of};
 use crate::plan::{INTERNAL_PARTITIONS, TOPIC};
 
 const TIMEOUT_MS: i32 = 5_000;
-/// The `ConfigResource.Type` of a group.
+/// Values of `ConfigResource.Type`.
+const TOPIC_RESOURCE: i8 = 2;
 const GROUP_RESOURCE: i8 = 32;
 
 /// For each topic whose creation or deletion has succeeded, whether it must exist.
@@ -46,14 +47,13 @@ impl Topics {
 pub async fn set_up(mut client: Client) {
     let partitions = client.all.shape.partitions;
     client.session.timeout_ms = 10_000;
-    let config = AlterableConfig::default().with_name(string("share.auto.offset.reset"));
-    let resource = AlterConfigsResource::default()
-        .with_resource_type(GROUP_RESOURCE)
-        .with_resource_name(string(share_member::GROUP))
-        .with_configs(vec![config.with_value(Some(string("earliest")))]);
-    let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
-    let reply = client.call(&To::AnyBroker, 1, &request, |it| first_error(it.responses.iter().map(|it| it.error_code)));
-    let code = first_error([reply.await.code, create(&mut client, TOPIC, partitions).await.err().unwrap_or(0)]);
+    let earliest = [("share.auto.offset.reset", "earliest")];
+    let configured = configure(&mut client, GROUP_RESOURCE, share_member::GROUP, &earliest).await;
+    let mut code = first_error([configured, create(&mut client, TOPIC, partitions).await.err().unwrap_or(0)]);
+    // Otherwise it is left to an administrator.
+    if code == 0 && client.all.shape.has_store && !client.dice.one_in(5) {
+        code = tier(&mut client).await;
+    }
     if code != 0 {
         client.unexpected("the setup", code);
     }
@@ -68,14 +68,35 @@ pub async fn run(mut client: Client) {
         if client.phase() > Phase::Storm {
             break;
         }
-        match client.dice.below(6) {
+        match client.dice.below(7) {
             0 => create_and_delete(&mut client, &format!("scratch{number}")).await,
             1 => elect_preferred_leaders(&mut client).await,
             2 | 3 if shape.log_dirs.len() > 1 => move_to_log_dir(&mut client).await,
             4 if shape.has_dynamic_quorum && shape.controllers.len() > 1 => remove_and_add_voter(&mut client).await,
+            5 if shape.has_store => _ = tier(&mut client).await,
             _ => reassign(&mut client).await,
         }
     }
+}
+
+/// Sets dynamic configs, and returns the error code.
+async fn configure(client: &mut Client, resource_type: i8, name: &str, values: &[(&str, &str)]) -> i16 {
+    let config =
+        |(key, value): &(&str, &str)| AlterableConfig::default().with_name(string(key)).with_value(Some(string(value)));
+    let resource = AlterConfigsResource::default()
+        .with_resource_type(resource_type)
+        .with_resource_name(string(name))
+        .with_configs(values.iter().map(config).collect());
+    let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
+    client.call(&To::AnyBroker, 1, &request, |it| first_error(it.responses.iter().map(|it| it.error_code))).await.code
+}
+
+/// Tiers the topic, or changes how much of it stays on the disks.
+async fn tier(client: &mut Client) -> i16 {
+    let local_ms = client.dice.pick(&["1", "3000", "10000"]);
+    client.tell(format_args!("tiers {TOPIC}, and keeps {local_ms} ms on the disks"));
+    let values = [("remote.storage.enable", "true"), ("local.retention.ms", local_ms)];
+    configure(client, TOPIC_RESOURCE, TOPIC, &values).await
 }
 
 async fn create(client: &mut Client, name: &str, partitions: i32) -> Result<TopicId, i16> {

@@ -119,7 +119,7 @@ impl Metadata {
         for node in nodes {
             let end = self.seen.get(&node.id).map_or(0, |(_, end)| *end);
             match node.machine.inspect(|| segments::read(&dir, 0..end, &mut None)) {
-                Ok(batches) => batches.into_iter().for_each(|batch| committed.add(node.id, batch, &self.journal)),
+                Ok(batches) => batches.into_iter().for_each(|(batch, _)| committed.add(node.id, batch, &self.journal)),
                 Err(error) => {
                     self.journal.violate("a metadata log cannot be read", format!("node {}: {error}", node.id))
                 }

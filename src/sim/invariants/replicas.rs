@@ -4,18 +4,22 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use model::NodeId;
+use model::batch::Batch;
 use parking_lot::Mutex;
 use replicas::{Partition, ReplicaManager};
 
 use super::commits::{Commits, Committed, Key};
+use super::copies::Copies;
 use super::segments::{self, Cursor};
 use crate::journal::Journal;
 use crate::node::Node;
+use crate::plan::TOPIC;
 use crate::rare::Rare;
 
 pub struct Replicas {
     journal: Arc<Journal>,
     commits: Arc<Mutex<Commits>>,
+    copies: Copies,
     /// By node.
     seen: BTreeMap<i32, Vec<Seen>>,
 }
@@ -37,6 +41,7 @@ pub struct State {
     /// 0 on a follower.
     pub isr_size: usize,
     pub start: i64,
+    pub local_start: i64,
     pub stable: i64,
     pub high_watermark: i64,
     pub end: i64,
@@ -49,6 +54,7 @@ impl State {
             epoch: partition.leader_epoch().0,
             isr_size: if partition.is_suspended() { 0 } else { partition.isr_size() },
             start: log.start_offset().0,
+            local_start: log.local_start_offset().0,
             stable: log.last_stable_offset().0,
             high_watermark: log.high_watermark().0,
             end: log.end_offset().0,
@@ -62,7 +68,7 @@ fn replicas_of(node: &Node) -> Option<Arc<ReplicaManager>> {
 
 impl Replicas {
     pub fn new(journal: Arc<Journal>, commits: Arc<Mutex<Commits>>) -> Self {
-        Self { journal, commits, seen: BTreeMap::new() }
+        Self { journal, commits, copies: Copies::default(), seen: BTreeMap::new() }
     }
 
     /// Makes the next check of each replica begin at the start of its log.
@@ -101,7 +107,14 @@ impl Replicas {
             let mut commits = self.commits.lock();
             let committed = commits.of(key, &partition.id);
             seen.state = state;
-            seen.compare(node, partition, committed, journal);
+            seen.compare(node, partition, committed, &mut self.copies, journal);
+            // The topic's retention never ends, so all that is not on the disk must be in the store.
+            if partition.id.topic.as_str() == TOPIC
+                && let Some(offset) = self.copies.first_missing(key, 0..state.local_start)
+            {
+                let witness = format!("offset {offset} of {} on node {}: {state:?}", partition.id, node.id);
+                journal.violate("a record leaves the disk before its copy is recorded", witness);
+            }
             if let Some(open) = committed.first_open().filter(|open| state.stable > state.start.max(*open)) {
                 let witness = format!("{} on node {}: {state:?}, open since {open}", partition.id, node.id);
                 journal.violate("the last stable offset passes an open transaction", witness);
@@ -123,9 +136,16 @@ impl Replicas {
 
 impl Seen {
     /// Compares the batches that the high watermark has passed with those that are committed.
-    fn compare(&mut self, node: &Node, partition: &Partition, committed: &mut Committed, journal: &Journal) {
+    fn compare(
+        &mut self,
+        node: &Node,
+        partition: &Partition,
+        committed: &mut Committed,
+        copies: &mut Copies,
+        journal: &Journal,
+    ) {
         let (name, state) = (&partition.id, self.state);
-        self.compared = self.compared.min(state.high_watermark).max(state.start);
+        self.compared = self.compared.min(state.high_watermark).max(state.local_start);
         let offsets = self.compared..state.high_watermark;
         if offsets.is_empty() {
             return;
@@ -133,7 +153,10 @@ impl Seen {
         let dir = partition.log().dir();
         let read = node.machine.inspect(|| segments::read(&dir, offsets.clone(), &mut self.cursor));
         let mut next = offsets.start;
-        for batch in read.iter().flatten() {
+        for (batch, bytes) in read.iter().flatten() {
+            if name.topic.as_str() == tiering::METADATA_TOPIC {
+                copies.add(&Batch::first(bytes).expect("the batch is whole"));
+            }
             committed.add(node.id, *batch, journal);
             next = if batch.first <= next { batch.last + 1 } else { next };
         }

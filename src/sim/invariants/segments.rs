@@ -4,6 +4,7 @@ use std::io;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
+use bytes::Bytes;
 use host::fs::{self, File};
 use model::batch::{Batch, Batches, EndTransactionMarker};
 
@@ -29,10 +30,10 @@ pub enum Content {
 pub type Cursor = Option<(PathBuf, u64)>;
 
 /// Returns the intact batches that end within `offsets`. `cursor` is where the last read has ended; it may be stale.
-pub fn read(dir: &Path, offsets: Range<i64>, cursor: &mut Cursor) -> io::Result<Vec<Stored>> {
+pub fn read(dir: &Path, offsets: Range<i64>, cursor: &mut Cursor) -> io::Result<Vec<(Stored, Bytes)>> {
     if let Some((path, position)) = cursor.take().filter(|(path, _)| path.starts_with(dir))
         && let Ok(batches) = read_segment(path, position, &offsets, cursor)
-        && batches.first().zip(batches.last()).is_some_and(|(a, z)| (a.first..z.last + 1) == offsets)
+        && batches.first().zip(batches.last()).is_some_and(|(a, z)| (a.0.first..z.0.last + 1) == offsets)
     {
         return Ok(batches);
     }
@@ -53,15 +54,15 @@ fn read_segment(
     mut position: u64,
     offsets: &Range<i64>,
     cursor: &mut Cursor,
-) -> io::Result<Vec<Stored>> {
+) -> io::Result<Vec<(Stored, Bytes)>> {
     let file = File::open_read(&path)?;
     let mut bytes = vec![0; file.len()?.saturating_sub(position) as usize];
     file.read_exact_at(&mut bytes, position)?;
-    let mut batches = Vec::new();
+    let (bytes, mut batches) = (Bytes::from(bytes), Vec::new());
     for batch in Batches::new(&bytes).map_while(Result::ok).take_while(|batch| batch.last_offset().0 < offsets.end) {
         position += batch.len() as u64;
         if batch.last_offset().0 >= offsets.start && batch.check_crc().is_ok() {
-            batches.push(Stored::of(&batch));
+            batches.push((Stored::of(&batch), bytes.slice_ref(batch.bytes())));
         }
     }
     *cursor = Some((path, position));

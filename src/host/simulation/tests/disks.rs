@@ -32,6 +32,7 @@ fn exercise(root: &std::path::Path) -> Vec<String> {
     note!(fs::rename(at("c"), at("a")), fs::rename(at("g"), at("c")), fs::rename(at("c"), at("g")));
     note!(fs::rename(at("a"), at("a/b/x")), fs::rename(at("no"), at("x")), fs::rename(at("a"), at("c")), list("c"));
     note!(fs::write_atomically(at("g"), b"\xff"), fs::read_to_string(at("g")), fs::metadata_len(at("c/f")));
+    note!(fs::remove_empty_dir(at("c")), fs::remove_empty_dir(at("g")), fs::remove_empty_dir(at("c/b")), list("c"));
     note!(fs::remove_dir_all(at("c")), fs::remove_dir_all(at("c")), fs::sync_dir(at("c")), file.len(), list(""));
     results
 }
@@ -183,4 +184,19 @@ fn a_slow_sync_delays_its_caller_and_no_other_task() {
     world.run(&machine, MINUTE * 60, task::blocking(|| fs::sync_dir("/"))).unwrap().unwrap().unwrap();
     assert!(world.elapsed() > SECOND * 2);
     assert_eq!(count.load(Relaxed), world.elapsed().as_secs());
+}
+
+#[test]
+fn a_mounted_folder_is_shared_and_outlasts_the_disk_of_its_writer() {
+    let world = World::new(seed::get());
+    let [server, writer, reader] = ["server", "writer", "reader"].map(|name| world.add_machine(name));
+    server.inspect(|| fs::create_dir("/shared")).unwrap();
+    writer.mount("/shared", &server);
+    reader.mount("/shared", &server);
+    run(&world, &writer, || ["/shared/f", "/own"].map(|path| fs::write_atomically(path, b"x").unwrap())).unwrap();
+    writer.wipe_disk();
+    let read = || run(&world, &reader, || ["/shared/f", "/own"].map(|path| fs::read(path).is_ok())).unwrap();
+    assert_eq!(read(), [true, false]);
+    server.set_disk_faults(DiskFaults { read_errors: 1.0, ..DiskFaults::default() });
+    assert_eq!(read(), [false, false]);
 }
