@@ -32,7 +32,7 @@ pub struct LoadSummary {
 /// Why the logs cannot be loaded, for reasons other than a disk failure.
 #[derive(Debug, thiserror::Error)]
 pub enum LoadError {
-    /// A partition is in two directories, and the metadata assigns it to neither.
+    /// A partition has records in two directories, and the metadata assigns it to neither.
     #[error(
         "partition {at} is in {} and in {}: a directory failed during a move; remove the log in the failed one",
         .first.display(), .second.display()
@@ -238,8 +238,9 @@ impl LogManager {
     }
 }
 
-/// Resolves two logs of the same partition: keeps the one in the assigned directory, and marks the other as stray.
-/// Apache Kafka can leave such duplicates behind if it is killed while replacing a current log with a future log.
+/// Resolves two logs of the same partition: keeps the one in the assigned directory, or else the one that has had records,
+/// and marks the other as stray. Apache Kafka can leave duplicates behind if it is killed while replacing a current log
+/// with a future log.
 fn keep_assigned(
     at: &TopicPartition,
     first: Hosted,
@@ -250,6 +251,9 @@ fn keep_assigned(
         Some(id) if first.dir.id() == id => (first, second),
         Some(id) if second.dir.id() == id => (second, first),
         _ if !first.dir.is_online() => return Ok(second),
+        // A directory that fails while a log is created in it keeps an empty one, and the log is created elsewhere.
+        _ if second.log.end_offset() == Offset(0) => (first, second),
+        _ if first.log.end_offset() == Offset(0) => (second, first),
         _ => {
             let path = |hosted: &Hosted| hosted.dir.path().to_owned();
             return Err(LoadError::Duplicate { at: at.clone(), first: path(&first), second: path(&second) });
