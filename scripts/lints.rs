@@ -18,7 +18,11 @@ pub fn format() -> Result<Tally> {
 }
 
 pub fn clippy() -> Result<Tally> {
-    check(clippy_with(&["--", "--deny", "warnings"])?)
+    // In the workspace, `host` always has its simulation. The shipped program has it without.
+    let shipped = shell::cargo(&["clippy", "--quiet", "--package", "host", "--", "--deny", "warnings"])?;
+    let mut tally = check(clippy_with(&["--", "--deny", "warnings"])?)?;
+    tally += check(shipped)?;
+    Ok(tally)
 }
 
 /// Lints the files that are not Rust.

@@ -76,6 +76,7 @@ pub fn all() -> Result<bool> {
         ("macOS", "cargo x macos", &lints::macos),
         ("Rust tests", "cargo x unit", &|| rust_tests::run(&Build::dev()?, &[])),
         ("simulation", "cargo x sim --minutes 30", &|| sim::build_and_run(&["--minutes", "30"])),
+        ("planted bugs", "cargo x planted", &|| sim::planted::run(&sim::planted::Options::default())),
         ("fuzz", "cargo x fuzz", &fuzz),
         ("release build", "cargo build --release", &|| Ok(release.set(judge::release_with_kerberos()?))),
         ("system checks", "cargo x compat --all", &|| judge::run(release.get()?, &["compat", "--all"])),

@@ -9,6 +9,7 @@ use checks::{Tally, paths, shell};
 use super::{BUILD, command};
 
 const VARIABLE: &str = "OTTLA_PLANTED";
+const SEEDS: u64 = 1_000;
 
 struct Bug {
     name: &'static str,
@@ -17,6 +18,8 @@ struct Bug {
     sound: &'static str,
     /// What replaces it. `PLANTED` stands for a condition that is true if this bug is chosen.
     broken: &'static str,
+    /// Part of the kind of violation that must reveal it.
+    found_as: &'static str,
 }
 
 const BUGS: &[Bug] = &[
@@ -25,42 +28,49 @@ const BUGS: &[Bug] = &[
         file: "src/replicas/partition/following.rs",
         sound: "Ok(self.log().truncate_to(offset, now).map(drop)?)",
         broken: "if PLANTED { Ok(()) } else { Ok(self.log().truncate_to(offset, now).map(drop)?) }",
+        found_as: "committed record",
     },
     Bug {
         name: "stable-before-marker-commits",
         file: "src/replication/producers.rs",
         sound: "let ended = self.unreplicated.keys().next();",
         broken: "let ended = self.unreplicated.keys().next().filter(|_| !PLANTED);",
+        found_as: "last stable offset",
     },
     Bug {
         name: "isr-grows-without-epoch-check",
         file: "src/replication/leader/isr.rs",
         sound: "progress.end() >= self.epoch_start;",
         broken: "(PLANTED || progress.end() >= self.epoch_start);",
+        found_as: "committed record",
     },
     Bug {
         name: "reply-before-commit",
         file: "src/replication/leader/high_watermark.rs",
         sound: "if self.high_watermark < end_offset {",
         broken: "if self.high_watermark < end_offset && !PLANTED {",
+        found_as: "before its commit",
     },
     Bug {
         name: "vote-not-synced",
         file: "src/quorum/files/quorum_state.rs",
-        sound: "host::fs::write_atomically(",
-        broken: "(if PLANTED { host::fs::replace } else { host::fs::write_atomically })(",
+        sound: "host::fs::write_atomically(dir.join(",
+        broken: "(if PLANTED { host::fs::replace } else { host::fs::write_atomically })(dir.join(",
+        found_as: "a vote is lost",
     },
     Bug {
         name: "snapshot-forgets-batches",
         file: "src/replication/producers/snapshot.rs",
         sound: "entry.batches.splice(..0, earlier.batches);",
         broken: "entry.batches.splice(..0, earlier.batches.into_iter().filter(|_| !PLANTED));",
+        found_as: "the history is wrong",
     },
     Bug {
         name: "marker-still-in-flight",
         file: "src/broker/transactions/markers.rs",
         sound: "attempt.unanswered.filter(|_| marker.transaction_version < 2)",
         broken: "attempt.unanswered.filter(|_| marker.transaction_version < 2 && !PLANTED)",
+        found_as: "the history is wrong",
     },
     Bug {
         name: "deleted-before-copy-is-recorded",
@@ -70,6 +80,7 @@ const BUGS: &[Bug] = &[
             if let Some((epoch, _)) = segment.leader_epochs.last().filter(|_| PLANTED) {
                 partition.log().set_highest_remote_offset(*epoch, segment.end_offset);
             }",
+        found_as: "before its copy is recorded",
     },
 ];
 
@@ -79,8 +90,14 @@ pub struct Options {
     #[arg(value_parser = clap::builder::PossibleValuesParser::new(BUGS.iter().map(|bug| bug.name)))]
     names: Vec<String>,
     /// The number of seeds within which each must be found
-    #[arg(long, value_name = "N", default_value_t = 1_000)]
+    #[arg(long, value_name = "N", default_value_t = SEEDS)]
     seeds: u64,
+}
+
+impl Default for Options {
+    fn default() -> Self {
+        Self { names: Vec::new(), seeds: SEEDS }
+    }
 }
 
 /// Returns the bugs that no longer fit the code.
@@ -99,12 +116,14 @@ pub fn run(options: &Options) -> Result<Tally> {
     let mut tally = Tally::default();
     for bug in BUGS.iter().filter(|bug| options.names.is_empty() || options.names.iter().any(|it| it == bug.name)) {
         println!("== {}", bug.name);
-        let mut search = command(&program, &["--seeds", &options.seeds.to_string(), "--shrink", "0"])?;
+        let mut search =
+            command(&program, &["--seeds", &options.seeds.to_string(), "--until", bug.found_as, "--shrink", "0"])?;
         search.env(VARIABLE, bug.name);
         let mut found = None;
         shell::watched(search, |line| {
-            let seed = line.strip_prefix("replay: cargo x sim --seed ").and_then(|rest| rest.split(' ').next());
-            found = seed.map(str::to_owned).or(found.take());
+            let violation = line.strip_prefix("seed ").and_then(|rest| rest.split_once(':'));
+            let seed = violation.filter(|(_, violation)| violation.contains(bug.found_as)).map(|(seed, _)| seed);
+            found = found.take().or(seed.map(str::to_owned));
         })?;
         let verdict = match &found {
             None => Err("NOT FOUND"),

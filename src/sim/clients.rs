@@ -9,6 +9,7 @@ mod producer;
 mod session;
 mod share_member;
 mod transactional;
+mod trimmer;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -24,6 +25,7 @@ use tokio::sync::Notify;
 use self::session::Session;
 use crate::cluster::Cluster;
 use crate::dice::Draw;
+use crate::faults::STORM_MS;
 use crate::invariants::commits::Commits;
 use crate::journal::Journal;
 use crate::plan::{Shape, TOPIC};
@@ -37,10 +39,13 @@ pub enum Role {
     },
     /// Reads all partitions at both isolation levels.
     Consumer,
+    /// A consumer that begins in the middle of the storm, and so reads old segments.
+    LateConsumer,
     ClassicMember,
     ConsumerMember,
     ShareMember,
     Administrator,
+    Trimmer,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -96,6 +101,8 @@ impl Role {
             roles.extend(vec![member; dice.pick(&[0, 0, 0, 0, 2, 3])]);
         }
         roles.extend(dice.one_in(2).then_some(Self::Administrator));
+        roles.extend(shape.has_store.then_some(Self::LateConsumer));
+        roles.extend(dice.one_in(4).then_some(Self::Trimmer));
         roles
     }
 }
@@ -131,7 +138,9 @@ impl Clients {
             Role::TransactionalProducer { version } => {
                 self.spawn(machine, name, seed, |client| transactional::run(client, number, version));
             }
-            Role::Consumer => self.start_consumer(machine, "a running consumer", seed),
+            Role::Consumer => self.start_consumer(machine, "a running consumer", seed, 0),
+            Role::LateConsumer => self.start_consumer(machine, "a late consumer", seed, STORM_MS),
+            Role::Trimmer => self.spawn(machine, name, seed, trimmer::run),
             Role::ClassicMember => self.spawn(machine, name, seed, classic_member::run),
             Role::ConsumerMember => self.spawn(machine, name, seed, consumer_member::run),
             Role::ShareMember => self.spawn(machine, name, seed, share_member::run),
@@ -142,21 +151,22 @@ impl Clients {
     /// Starts to read all partitions from their start, and the committed offsets of all groups.
     pub fn read_everything(self: &Arc<Self>, cluster: &mut Cluster) {
         let machine = &cluster.add_client_machine("auditor");
-        self.start_consumer(machine, "a new consumer", 0);
+        self.start_consumer(machine, "a new consumer", 0, 0);
         self.spawn(machine, "auditor".to_owned(), 0, |mut client| async move {
             transactional::read_offsets(&mut client).await;
             group::check_offsets(&mut client).await;
         });
     }
 
-    fn start_consumer(self: &Arc<Self>, machine: &Machine, consumer: &'static str, seed: u64) {
+    fn start_consumer(self: &Arc<Self>, machine: &Machine, consumer: &'static str, seed: u64, within_ms: u64) {
         let mut dice = Dice::new(seed);
         for (partition, is_committed) in (0..self.shape.partitions).flat_map(|it| [(it, false), (it, true)]) {
             self.history.lock().views.push(View::new(consumer, partition, is_committed));
             self.positions.lock().push(0);
             let view = self.positions.lock().len() - 1;
             let name = format!("{}.{view}", machine.name());
-            self.spawn(machine, name, dice.next_u64(), |client| consumer::run(client, view));
+            let delay_ms = dice.within(0..=within_ms);
+            self.spawn(machine, name, dice.next_u64(), |client| consumer::run(client, view, delay_ms));
         }
     }
 
@@ -267,10 +277,9 @@ impl Client {
         self.dice.below(self.all.shape.partitions as u64) as i32
     }
 
-    /// Returns true if `node` is the newest leader of a partition. No real client can know this. A deposed leader may
+    /// Returns the newest epoch of a partition, and its leader. No real client can know this. A deposed leader may
     /// answer a read from its old state, so only the answers of the newest one are judged.
-    fn is_newest_leader(&self, node: i32, topic: &str, partition: i32) -> bool {
-        let commits = self.all.commits.lock();
-        commits.named(topic, partition).and_then(|it| it.leader()).is_some_and(|(_, leader)| leader == node)
+    fn newest_leader(&self, topic: &str, partition: i32) -> Option<(i32, i32)> {
+        self.all.commits.lock().named(topic, partition)?.leader()
     }
 }

@@ -28,6 +28,8 @@ pub struct Cluster {
     pub journal: Arc<Journal>,
     /// The node that has crashed last, until it is in sync again.
     recovering: Option<i32>,
+    /// The voter that has lost its disk, until it may start.
+    empty_voter: Option<i32>,
     pub world: World,
 }
 
@@ -41,7 +43,9 @@ impl Cluster {
         let invariants = Invariants::new(journal.clone());
         let (store, client_machines) = (world.add_machine("store"), Vec::new());
         store.inspect(|| host::fs::create_dir(STORE)).expect("the disk is empty");
-        let cluster = Self { shape, nodes, client_machines, store, invariants, journal, recovering: None, world };
+        let (recovering, empty_voter) = (None, None);
+        let cluster =
+            Self { shape, nodes, client_machines, store, invariants, journal, recovering, empty_voter, world };
         for node in &cluster.nodes {
             node.machine.set_disk_faults(cluster.sound_disk());
             node.machine.mount(STORE, &cluster.store);
@@ -55,7 +59,8 @@ impl Cluster {
 
     /// Returns how a disk without a fault behaves.
     pub fn sound_disk(&self) -> DiskFaults {
-        DiskFaults { sync_delay: Delay::up_to(2), uncached_reads: 0.02, ..DiskFaults::default() }
+        let loses_unsynced_names = self.shape.loses_unsynced_names;
+        DiskFaults { sync_delay: Delay::up_to(2), uncached_reads: 0.02, loses_unsynced_names, ..DiskFaults::default() }
     }
 
     /// Adds a machine for a client.
@@ -70,7 +75,9 @@ impl Cluster {
     /// Lets time pass until `end_ms`.
     pub fn run_to(&mut self, end_ms: u64) -> Result<(), Violated> {
         while self.journal.now_ms() < end_ms {
-            self.nodes.iter_mut().for_each(Node::supervise);
+            self.empty_voter
+                .take_if(|id| Self::leader_without(&self.shape, &self.nodes, *id).is_some_and(|it| it != *id));
+            self.nodes.iter_mut().filter(|node| Some(node.id) != self.empty_voter).for_each(Node::supervise);
             let Self { world, nodes, invariants, journal, .. } = self;
             world.run_until(Duration::from_millis(TICK_MS.min(end_ms - journal.now_ms())), || {
                 journal.set_now(world.elapsed().as_millis() as u64);
@@ -132,6 +139,33 @@ impl Cluster {
             self.recovering = Some(id);
         }
         is_admitted
+    }
+
+    /// Returns true if the node may lose its disk now. A voter then stays down until the others have elected a leader.
+    pub fn admit_wipe(&mut self, id: i32) -> bool {
+        if !self.shape.controllers.contains(&id) {
+            return self.admit_crash(id);
+        }
+        let is_replaceable =
+            !self.shape.has_dynamic_quorum && Self::leader_without(&self.shape, &self.nodes, id).is_some();
+        let is_admitted = is_replaceable && self.admit_crash(id);
+        if is_admitted {
+            self.empty_voter = Some(id);
+        }
+        is_admitted
+    }
+
+    /// Returns the leader that the two other voters agree on, if they also have the same metadata.
+    fn leader_without(shape: &Shape, nodes: &[Node], id: i32) -> Option<i32> {
+        let others = shape.controllers.iter().filter(|other| **other != id).map(|other| {
+            let probe = nodes[*other as usize - 1].probe()?;
+            let status = probe.status.borrow();
+            Some((status.leader?.0, status.epoch, probe.images.borrow().end))
+        });
+        match others.collect::<Option<Vec<_>>>()?[..] {
+            [one, other] if one == other => Some(one.0),
+            _ => None,
+        }
     }
 
     fn has_recovered(&self, id: i32) -> bool {

@@ -44,7 +44,7 @@ enum Kind {
     CrashAtWrite(Crash),
     /// A crash of all nodes.
     Blackout(Crash),
-    /// The loss of a broker's disk.
+    /// The loss of all of a node's disks.
     Wipe,
     Pause,
     /// A cut between the node and all others. Clients still reach it.
@@ -112,16 +112,16 @@ impl Fault {
     pub fn begin(&self, cluster: &mut Cluster) -> Option<Repair> {
         let mut dice = Dice::new(self.seed);
         let id = cluster.find(self.victim, &mut dice);
-        let is_crash = matches!(
-            self.kind,
-            Kind::Crash(_) | Kind::CrashAtWrite(_) | Kind::Wipe | Kind::FailingDisk | Kind::FullDisk
-        );
-        if (self.kind == Kind::Wipe && cluster.shape.controllers.contains(&id))
-            || (is_crash && !cluster.admit_crash(id))
-        {
+        let (kind, lasts) = (self.kind, Seconds(self.lasts_ms));
+        let is_admitted = match kind {
+            Kind::Wipe => cluster.admit_wipe(id),
+            Kind::Crash(_) | Kind::CrashAtWrite(_) | Kind::FailingDisk | Kind::FullDisk => cluster.admit_crash(id),
+            _ => true,
+        };
+        if !is_admitted {
+            cluster.journal.tell("fault", format_args!("{kind:?} on node {id} is left out: no promise covers it now"));
             return None;
         }
-        let (kind, lasts) = (self.kind, Seconds(self.lasts_ms));
         cluster.journal.tell("fault", format_args!("{kind:?} on node {id} for {lasts} s"));
         let until_ms = cluster.journal.now_ms() + self.lasts_ms;
         let machine = cluster.node(id).machine.clone();

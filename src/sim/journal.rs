@@ -44,7 +44,9 @@ impl Journal {
     pub fn tell(&self, who: &str, what: fmt::Arguments<'_>) {
         let Some(subject) = &self.subject else { return };
         let line = format!("{who:<10} {what}");
-        if subject == "all" || matches!(who, "fault" | "violation") || line.contains(subject) {
+        let is_whole = |at: usize| !line[at + subject.len()..].starts_with(|next: char| next.is_ascii_digit());
+        let is_named = line.match_indices(subject.as_str()).any(|(at, _)| is_whole(at));
+        if subject == "all" || matches!(who, "fault" | "violation") || is_named {
             println!("{:>8} {line}", Seconds(self.now_ms()).to_string());
         }
     }

@@ -22,10 +22,11 @@ mod shrink;
 #[cfg(test)]
 mod tests;
 
-use std::num::NonZeroUsize;
+use std::num::{NonZeroU64, NonZeroUsize};
 use std::process::ExitCode;
 
-use clap::Parser;
+use clap::error::ErrorKind;
+use clap::{CommandFactory, Parser};
 
 use crate::journal::Seconds;
 use crate::plan::Plan;
@@ -37,18 +38,21 @@ use crate::search::Search;
 struct Options {
     /// Plays this many seeds, from OTTLA_SEED on
     #[arg(long, value_name = "N")]
-    seeds: Option<u64>,
+    seeds: Option<NonZeroU64>,
     /// Begins no more seeds after this time
     #[arg(long, value_name = "M")]
-    minutes: Option<u64>,
+    minutes: Option<NonZeroU64>,
     /// The number of seeds that are played at once [default: one for each core]
     #[arg(long, value_name = "N")]
     jobs: Option<NonZeroUsize>,
     /// Goes on after a violation
     #[arg(long)]
     keep_going: bool,
+    /// Goes on until a violation whose kind contains this text, and reports that one
+    #[arg(long, value_name = "TEXT", conflicts_with = "keep_going")]
+    until: Option<String>,
     /// Plays only this seed, and prints its plan
-    #[arg(long, value_name = "S", conflicts_with_all = ["seeds", "minutes", "jobs", "keep_going"])]
+    #[arg(long, value_name = "S", conflicts_with_all = ["seeds", "minutes", "jobs", "keep_going", "until"])]
     seed: Option<u64>,
     /// Leaves out the faults and clients with these numbers in the plan
     #[arg(long, value_name = "N,...", value_delimiter = ',', requires = "seed")]
@@ -56,7 +60,7 @@ struct Options {
     /// Tells the story of a partition, such as ledger-0, of a node or a client, or of `all`
     #[arg(long, value_name = "NAME", requires = "seed", num_args = 0..=1, default_missing_value = "ledger-0")]
     trace: Option<String>,
-    /// The most runs with fewer faults and clients after a violation [default: 20, with --trace 0]
+    /// The most runs with fewer faults and clients after a violation [default: 20, but none when tracing]
     #[arg(long, value_name = "N")]
     shrink: Option<usize>,
 }
@@ -68,7 +72,13 @@ fn main() -> ExitCode {
     let found = match options.seed {
         Some(seed) => {
             let mut plan = Plan::draw(seed);
+            if let Some(number) = options.without.iter().find(|it| **it >= plan.parts().count()) {
+                refuse(format!("the plan of seed {seed} has no client or fault {number}"));
+            }
             plan.without.extend(options.without);
+            if let Some(subject) = options.trace.as_ref().filter(|it| !plan.subjects().contains(it)) {
+                refuse(format!("seed {seed} has no {subject:?}; --trace takes {}", plan.subjects().join(", ")));
+            }
             print!("{plan}");
             let run::Outcome { violation, records, simulated_ms, steps, hash, .. } = run::play(&plan, options.trace);
             println!("{} simulated seconds, {steps} steps, {records} records, hash {hash:016x}", Seconds(simulated_ms));
@@ -76,18 +86,24 @@ fn main() -> ExitCode {
         }
         None => {
             let first = seed::get();
-            let minutes = options.minutes.unwrap_or(if options.seeds.is_some() { u64::MAX } else { 1 });
+            let minutes = options.minutes.map_or(if options.seeds.is_some() { u64::MAX } else { 1 }, NonZeroU64::get);
+            let until = options.until.unwrap_or_default();
             let search = Search {
-                seeds: first..first.saturating_add(options.seeds.unwrap_or(u64::MAX)),
+                seeds: first..first.saturating_add(options.seeds.map_or(u64::MAX, NonZeroU64::get)),
                 limit_ms: minutes.saturating_mul(60_000),
                 threads: options.jobs.or(NonZeroUsize::new(host::task::processors())).unwrap_or(NonZeroUsize::MIN),
-                keeps_going: options.keep_going,
+                until: (!options.keep_going).then(|| until.clone()),
             };
             println!("seeds from {first} on");
-            search.run().violations.pop_first().map(|(seed, violation)| (Plan::draw(seed), violation))
+            let found = search.run().violations.into_iter().min_by_key(|(_, it)| !it.kind.contains(&until));
+            found.map(|(seed, violation)| (Plan::draw(seed), violation))
         }
     };
     let Some((plan, violation)) = found else { return ExitCode::SUCCESS };
     search::report(plan, &violation, tries);
     ExitCode::FAILURE
+}
+
+fn refuse(reason: String) -> ! {
+    Options::command().error(ErrorKind::InvalidValue, reason).exit()
 }

@@ -14,6 +14,7 @@ use tokio::sync::Notify;
 
 use crate::journal::Journal;
 use crate::plan::{INTERNAL_PARTITIONS, LOG_DIRS, STORE, Shape};
+use crate::rare::Rare;
 
 pub const CLUSTER_ID: &str = "b3R0bGEtc2ltdWxhdGlvbg";
 pub const BROKER_PORT: u16 = 9092;
@@ -207,6 +208,7 @@ impl Node {
 
     /// Kills the node, and gives it a new disk.
     pub fn wipe(&mut self) {
+        self.journal.count(if self.is_controller { Rare::VoterWiped } else { Rare::BrokerWiped });
         self.machine.wipe_disk();
         self.format();
     }

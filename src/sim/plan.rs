@@ -9,9 +9,12 @@ use seed::Dice;
 use crate::clients::Role;
 use crate::dice::Draw;
 use crate::faults::{self, Fault};
+use crate::node::host_of;
 
 /// The topic whose history is checked.
 pub const TOPIC: &str = "ledger";
+/// The topic whose records are deleted.
+pub const TRIMMED_TOPIC: &str = "trimmed";
 /// The number of partitions of each internal topic.
 pub const INTERNAL_PARTITIONS: i32 = 2;
 
@@ -44,6 +47,8 @@ pub struct Shape {
     /// The number of partitions of [`TOPIC`].
     pub partitions: i32,
     pub crashes: Crashes,
+    /// See [`DiskFaults::loses_unsynced_names`](host::simulation::DiskFaults).
+    pub loses_unsynced_names: bool,
     pub timing: Timing,
     /// The settings that differ between seeds.
     pub settings: Vec<(&'static str, u64)>,
@@ -78,6 +83,19 @@ impl Plan {
     /// Returns the parts that are played, with their numbers.
     pub fn parts(&self) -> impl Iterator<Item = (usize, &Part)> {
         self.parts.iter().enumerate().filter(|(number, _)| !self.without.contains(number))
+    }
+
+    /// Returns the names that the story of this plan can be told for.
+    pub fn subjects(&self) -> Vec<String> {
+        let partitions = |topic: &'static str, count| (0..count).map(move |index| format!("{topic}-{index}"));
+        let internal = ["__consumer_offsets", "__transaction_state", "__share_group_state", tiering::METADATA_TOPIC];
+        let clients = self.parts().filter(|(_, part)| matches!(part, Part::Client { .. }));
+        let mut subjects = vec!["all".to_owned()];
+        subjects.extend(partitions(TOPIC, self.shape.partitions).chain(partitions(TRIMMED_TOPIC, 1)));
+        subjects.extend(internal.into_iter().flat_map(|topic| partitions(topic, INTERNAL_PARTITIONS)));
+        subjects.extend(self.shape.nodes().into_iter().map(host_of));
+        subjects.extend(clients.map(|(number, _)| format!("client{number}")));
+        subjects
     }
 
     /// Returns the command that plays this plan.
@@ -138,6 +156,7 @@ impl Shape {
             has_store: dice.one_in(3),
             partitions: dice.within(1..=3) as i32,
             crashes,
+            loses_unsynced_names: dice.one_in(3),
             timing,
             settings,
         }

@@ -36,6 +36,8 @@ events! {
     TornSegment "recovery cuts off a torn batch", logged "truncating invalid bytes";
     LostSegmentEnd "recovery finds a hole before a segment", logged "the previous segment has lost its last records";
     ShorterAfterCrash "a replica returns without records that it had committed";
+    BrokerWiped "a broker loses its disks";
+    VoterWiped "a voter loses its disks";
     FailedLogDir "a log directory fails", logged "log directory failed";
     StalledLogDir "a log directory stalls", logged "the log directory has stalled";
     BehindLogStart "a follower is outside of its leader's log", logged "the follower's log end offset is outside";

@@ -39,9 +39,15 @@ pub fn play(plan: &Plan, subject: Option<String>) -> Outcome {
     tracing::subscriber::with_default(Listener(journal.clone()), || {
         let mut cluster = Cluster::new(plan.seed, plan.shape.clone(), journal.clone());
         let clients = Clients::new(&cluster);
-        let records = start(plan, &mut cluster, &clients)
-            .and_then(|()| storm(plan, &mut cluster, &clients))
-            .and_then(|()| calm::run(&mut cluster, &clients));
+        let played = host::task::catch_panic(|| {
+            start(plan, &mut cluster, &clients)?;
+            storm(plan, &mut cluster, &clients)?;
+            calm::run(&mut cluster, &clients)
+        });
+        let records = played.unwrap_or_else(|panic| {
+            journal.violate("a checker panics", panic);
+            Err(Violated)
+        });
         Outcome {
             violation: journal.violation().cloned(),
             rare_events: journal.rare_events(),

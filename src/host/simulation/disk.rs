@@ -27,8 +27,6 @@ pub struct DiskFaults {
     pub uncached_reads: f64,
     /// How long a sync keeps its task, or the result of its blocking call, waiting.
     pub sync_delay: Delay,
-    /// After a failed sync, its bytes can be read but no later sync stores them, as on Linux.
-    pub failed_sync_loses_data: bool,
     /// A power cut may lose any name whose directory was not synced, even if later changes survive, as POSIX allows.
     pub loses_unsynced_names: bool,
 }

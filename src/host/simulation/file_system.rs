@@ -222,11 +222,6 @@ impl FileSystem {
         }
     }
 
-    /// Marks the unsynced pages of a file as clean without storing them, as Linux does when a sync fails.
-    pub(super) fn forget_writes(&mut self, inode: usize) {
-        self.inodes[inode].stored.since.retain(|(_, data)| matches!(data, Data::Truncate(_)));
-    }
-
     /// Keeps only what a power cut leaves.
     pub(super) fn lose_power(&mut self, seed: u64, loses_unsynced_names: bool) {
         let mut dice = Dice::new(seed);

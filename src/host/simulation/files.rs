@@ -71,13 +71,9 @@ impl Files {
         let mut disk = self.disk_for("sync", path)?;
         let ms = disk.sync_delay_ms(path);
         self.0.core().scheduler.lock().block_for(ms);
-        let result = disk.check(path, |faults| faults.sync_errors);
-        if result.is_ok() {
-            disk.files.sync(inode);
-        } else if disk.faults.failed_sync_loses_data {
-            disk.files.forget_writes(inode);
-        }
-        result
+        disk.check(path, |faults| faults.sync_errors)?;
+        disk.files.sync(inode);
+        Ok(())
     }
 
     pub(crate) fn open(self, path: &Path, mode: Mode) -> io::Result<OpenFile> {

@@ -14,8 +14,8 @@ use rustix::io::Errno;
 use super::Timing;
 use super::dice::{Delay, Dice};
 
-/// From the end of a cut to the next retransmission.
-const RETRANSMISSION: Delay = Delay::up_to(200);
+/// The time between the first retransmissions. It doubles with each, so the next may take as long as all before it.
+const RETRANSMISSION_MS: u64 = 200;
 const FIRST_IP: u32 = Ipv4Addr::new(10, 0, 0, 1).to_bits();
 const FIRST_EPHEMERAL_PORT: u16 = 32_768;
 
@@ -333,8 +333,10 @@ impl Network {
     }
 
     fn retransmit(&mut self) {
-        for (id, _) in self.ends.iter().filter(|(_, end)| !end.sent.is_empty()) {
-            self.arrivals.insert((self.now + self.dice.delay(RETRANSMISSION), *id));
+        for (id, end) in &self.ends {
+            let Some((due, _)) = end.sent.front() else { continue };
+            let longest_ms = self.now.saturating_sub(*due).clamp(RETRANSMISSION_MS, 50 * RETRANSMISSION_MS);
+            self.arrivals.insert((self.now + self.dice.delay(Delay::up_to(longest_ms)), *id));
         }
     }
 

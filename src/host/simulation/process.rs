@@ -98,6 +98,18 @@ impl Process {
         })
     }
 
+    /// Calls `then` when the calls of the current step would have returned.
+    pub(crate) fn after_blocking(&self, then: impl FnOnce() + Send + 'static) {
+        let ms = self.core().scheduler.lock().blocked_ms;
+        if ms == 0 || !self.is_alive() {
+            return then();
+        }
+        task::spawn(async move {
+            task::sleep(Duration::from_millis(ms)).await;
+            then();
+        });
+    }
+
     /// Calls `work` on the items in a drawn order, and returns the results in the order of the items.
     pub(crate) fn parallel<I, T>(&self, items: Vec<I>, work: impl Fn(I) -> T) -> Vec<T> {
         let mut items: Vec<_> = items.into_iter().enumerate().collect();

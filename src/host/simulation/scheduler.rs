@@ -32,7 +32,7 @@ pub(super) struct Scheduler {
     paused: BTreeMap<u64, BTreeSet<u64>>,
     turn: Option<u64>,
     /// The milliseconds that the calls of the current step would have blocked its thread for.
-    blocked_ms: u64,
+    pub(super) blocked_ms: u64,
     /// Wakes the loop that calls [`Scheduler::dispatch`].
     dispatcher: Option<Waker>,
     pub(super) steps: u64,

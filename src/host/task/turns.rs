@@ -63,12 +63,20 @@ impl Turns {
         let slot = std::iter::repeat_with(|| self.taken_at.iter().position(claim)).flatten().next().unwrap_or(0);
         Turn { turns: self.clone(), slot }
     }
+
+    fn end(&self, slot: usize) {
+        self.taken_at.get(slot).into_iter().for_each(|at| at.store(FREE, Relaxed));
+        self.free.add_permits(1);
+    }
 }
 
 impl Drop for Turn {
     fn drop(&mut self) {
-        self.turns.taken_at.get(self.slot).into_iter().for_each(|at| at.store(FREE, Relaxed));
-        self.turns.free.add_permits(1);
+        if_simulated!(process => {
+            let (turns, slot) = (self.turns.clone(), self.slot);
+            process.after_blocking(move || turns.end(slot))
+        });
+        self.turns.end(self.slot);
     }
 }
 

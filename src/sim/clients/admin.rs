@@ -99,7 +99,7 @@ async fn tier(client: &mut Client) -> i16 {
     configure(client, TOPIC_RESOURCE, TOPIC, &values).await
 }
 
-async fn create(client: &mut Client, name: &str, partitions: i32) -> Result<TopicId, i16> {
+pub async fn create(client: &mut Client, name: &str, partitions: i32) -> Result<TopicId, i16> {
     let topic = CreatableTopic::default().with_name(topic_name(name)).with_num_partitions(partitions);
     let topics = vec![topic.with_replication_factor(3)];
     let request = CreateTopicsRequest::default().with_topics(topics).with_timeout_ms(TIMEOUT_MS);

@@ -15,8 +15,9 @@ use crate::dice::Draw;
 use crate::plan::TOPIC;
 
 /// Reads into one of the history's views until the run ends.
-pub async fn run(mut client: Client, view: usize) {
+pub async fn run(mut client: Client, view: usize, delay_ms: u64) {
     client.with_status(|status| status.is_endless = true);
+    host::task::sleep(std::time::Duration::from_millis(delay_ms)).await;
     let (partition, is_committed) = {
         let view = &client.all.history.lock().views[view];
         (view.partition, view.is_committed)

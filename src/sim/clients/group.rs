@@ -25,6 +25,8 @@ pub struct Record {
     senders: Vec<String>,
     /// The offsets whose commits had no clear result.
     in_doubt: BTreeSet<usize>,
+    /// The offsets whose commits have failed for certain.
+    refused: BTreeSet<usize>,
     /// The highest offset of each partition whose commit has succeeded.
     acknowledged: BTreeMap<i32, usize>,
 }
@@ -36,6 +38,8 @@ pub struct Member {
     /// The generation, or the member epoch.
     pub epoch: i32,
     pub partitions: Vec<i32>,
+    /// False until the member has read the offsets of its assignment.
+    has_offsets: bool,
 }
 
 impl Record {
@@ -49,7 +53,7 @@ impl Record {
 
 impl Member {
     pub fn new(client: &Client, group: &'static str, id: String) -> Self {
-        let mut member = Self { group, id, epoch: 0, partitions: Vec::new() };
+        let mut member = Self { group, id, epoch: 0, partitions: Vec::new(), has_offsets: true };
         member.assign(client, Vec::new());
         member
     }
@@ -81,14 +85,20 @@ impl Member {
             record.owners.insert((partition, *epoch), id.clone());
         }
         record.assignments.insert(client.name.clone(), partitions.clone());
+        self.has_offsets &= self.partitions == partitions;
         self.partitions = partitions;
     }
 
     /// Tries once to commit a new offset for all of the member's partitions. Returns false if that fails.
-    pub async fn commit(&self, client: &mut Client) -> bool {
+    pub async fn commit(&mut self, client: &mut Client) -> bool {
         use ErrorCode as E;
         if self.partitions.is_empty() {
             return true;
+        }
+        if !std::mem::replace(&mut self.has_offsets, true) {
+            for partition in &self.partitions {
+                check_offset(client, self.group, *partition).await;
+            }
         }
         let offset = self.with_record(client, |record| {
             record.senders.push(self.id.clone());
@@ -108,6 +118,8 @@ impl Member {
         });
         let Some(code) = reply.await.map(|reply| reply.code) else {
             self.with_record(client, |record| record.in_doubt.insert(offset));
+            // The coordinator may have moved.
+            self.has_offsets = false;
             return false;
         };
         let outdated =
@@ -120,7 +132,9 @@ impl Member {
                     *highest = offset.max(*highest);
                 }
             });
-        } else if !is(code, &outdated) {
+        } else if is(code, &outdated) {
+            self.with_record(client, |record| record.refused.insert(offset));
+        } else {
             client.unexpected("OffsetCommit", code);
         }
         code == 0
@@ -131,21 +145,29 @@ impl Member {
     }
 }
 
-/// Checks that no acknowledged commit is lost. Only a late request of the same member may replace it with an older one.
+/// Checks the offsets of all groups.
 pub async fn check_offsets(client: &mut Client) {
-    let mut acknowledged = Vec::new();
-    for (group, record) in client.all.groups.lock().iter() {
-        acknowledged.extend(record.acknowledged.iter().map(|(partition, offset)| (*group, *partition, *offset)));
-    }
-    for (group, partition, highest) in acknowledged {
-        let found = committed_offset(client, group, partition).await;
-        let groups = client.all.groups.lock();
-        let (senders, in_doubt) = (&groups[group].senders, &groups[group].in_doubt);
-        let is_late = |found: usize| in_doubt.contains(&found) && senders[found] == senders[highest];
-        if !usize::try_from(found).is_ok_and(|found| found >= highest || is_late(found)) {
-            let witness = format!("{group} has {found} for partition {partition}, but {highest} was acknowledged");
-            client.violate("a committed offset is lost", witness);
+    let groups: Vec<_> = client.all.groups.lock().keys().copied().collect();
+    for group in groups {
+        for partition in 0..client.all.shape.partitions {
+            check_offset(client, group, partition).await;
         }
+    }
+}
+
+/// Checks that no acknowledged commit is lost, and no refused one stored. Only a late request of the same member may
+/// replace an offset with an older one.
+async fn check_offset(client: &mut Client, group: &str, partition: i32) {
+    let highest = client.all.groups.lock()[group].acknowledged.get(&partition).copied();
+    let found = usize::try_from(committed_offset(client, group, partition).await).ok();
+    let groups = client.all.groups.lock();
+    let Record { senders, in_doubt, refused, .. } = &groups[group];
+    let is_late = |(found, highest): (usize, usize)| in_doubt.contains(&found) && senders[found] == senders[highest];
+    let witness = format!("{group} has {found:?} for partition {partition}; {highest:?} was acknowledged");
+    if found < highest && !found.zip(highest).is_some_and(is_late) {
+        client.violate("a committed offset is lost", witness);
+    } else if found.is_some_and(|found| refused.contains(&found)) {
+        client.violate("a refused offset is stored", witness);
     }
 }
 
@@ -159,6 +181,7 @@ pub async fn committed_offset(client: &mut Client, group: &str, partition: i32) 
     let java_hash = group.bytes().fold(0i32, |hash, byte| hash.wrapping_mul(31).wrapping_add(byte.into()));
     let (to, shard) = (To::Group(group.to_owned()), java_hash.checked_abs().unwrap_or(0) % INTERNAL_PARTITIONS);
     loop {
+        let leader = client.newest_leader("__consumer_offsets", shard);
         let reply = client.call(&to, 8, &request, |response| {
             let partitions = response.groups.iter().flat_map(|it| &it.topics).flat_map(|it| &it.partitions);
             first_error(response.groups.iter().map(|it| it.error_code).chain(partitions.map(|it| it.error_code)))
@@ -167,7 +190,9 @@ pub async fn committed_offset(client: &mut Client, group: &str, partition: i32) 
         if reply.code != 0 {
             client.unexpected("OffsetFetch", reply.code);
         }
-        if client.is_newest_leader(reply.node, "__consumer_offsets", shard) {
+        if leader.is_some_and(|(_, leader)| leader == reply.node)
+            && leader == client.newest_leader("__consumer_offsets", shard)
+        {
             let found = reply.response.groups.pop().and_then(|mut group| group.topics.pop()?.partitions.pop());
             return found.map_or(-1, |partition| partition.committed_offset);
         }

@@ -101,8 +101,10 @@ impl Producer {
     pub async fn deliver(&self, client: &mut Client, partition: i32, mut batches: VecDeque<Unsent>) -> Result<(), i16> {
         let to = To::Leader(partition);
         while let Some(oldest) = batches.front() {
-            // A broker that does not know a producer takes any sequence number, so the first batch goes alone.
-            let in_flight = if oldest.sequence == 0 { 1 } else { batches.len() };
+            // A broker that does not know a producer takes any sequence number, so the first batch goes alone. Only
+            // version 2 of transactions insists on 0.
+            let is_guarded = self.transactional_id.is_some() && self.version >= 12;
+            let in_flight = if oldest.sequence == 0 && !is_guarded { 1 } else { batches.len() };
             let node = client.route(&to).await.node;
             if in_flight > 1 && batches[1].attempts > 0 {
                 client.all.journal.count(Rare::RetryOfPipeline);

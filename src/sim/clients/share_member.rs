@@ -26,13 +26,14 @@ const RELEASE: i8 = 2;
 /// What the members have seen, as partitions and offsets.
 #[derive(Default)]
 pub struct Record {
+    /// The records that a member has got, and has not given back.
     delivered: BTreeSet<(i32, i64)>,
     /// The records whose acceptance the leader has confirmed.
     accepted: BTreeSet<(i32, i64)>,
 }
 
 impl Record {
-    /// Names a record that a consumer has read, and that no member has got.
+    /// Names a record that a consumer has read, and that no member has kept.
     pub fn undelivered(&self, views: &[View]) -> Option<String> {
         let mut records =
             views.iter().flat_map(|view| view.records.iter().map(|(offset, _)| (view.partition, *offset)));
@@ -96,7 +97,7 @@ async fn consume(client: &mut Client, member: &str, route: Route, partition: i32
         topics: vec![FetchTopic { topic_id: route.topic, partitions, ..Default::default() }],
         ..Default::default()
     };
-    let is_judged = client.is_newest_leader(route.node, TOPIC, partition);
+    let is_judged = client.newest_leader(TOPIC, partition).is_some_and(|(_, leader)| leader == route.node);
     let accepted_before = with_record(client, |record| record.accepted.clone());
     let mut response = client.ask(route.node, 1, &request).await?;
     let data = response.responses.pop().and_then(|mut topic| topic.partitions.pop()).unwrap_or_default();
@@ -116,13 +117,13 @@ async fn consume(client: &mut Client, member: &str, route: Route, partition: i32
         if delivery_count > 1 {
             client.all.journal.count(Rare::Redelivery);
         }
-        with_record(client, |record| record.delivered.extend(records.clone()));
         let verdict = if delivery_count == 1 && client.dice.one_in(6) { RELEASE } else { ACCEPT };
         accepted.extend(records.filter(|_| verdict == ACCEPT));
         let acknowledge_types = vec![verdict];
         let batch = AcknowledgementBatch { first_offset, last_offset, acknowledge_types, ..Default::default() };
         acknowledgement_batches.push(batch);
     }
+    with_record(client, |record| record.delivered.extend(&accepted));
     let partitions = vec![AcknowledgePartition { partition_index, acknowledgement_batches, ..Default::default() }];
     let request = ShareAcknowledgeRequest {
         group_id: request.group_id,

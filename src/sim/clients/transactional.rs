@@ -16,7 +16,7 @@ use kafka_protocol::messages::{
 use model::ErrorCode;
 
 use super::group::committed_offset;
-use super::producer::Producer;
+use super::producer::{MAX_IN_FLIGHT, Producer};
 use super::session::{To, first_error, is};
 use super::{Client, Phase};
 use crate::dice::Draw;
@@ -157,7 +157,8 @@ impl Instance {
 
     /// Writes the records and the position of a new transaction, and returns its place in the history.
     async fn write(&mut self, client: &mut Client, number: u64) -> Result<usize, Ended> {
-        let records: BTreeMap<i32, u64> = (0..2).map(|_| (client.any_partition(), client.dice.within(1..=3))).collect();
+        let records: BTreeMap<i32, u64> =
+            (0..2).map(|_| (client.any_partition(), client.dice.within(1..=MAX_IN_FLIGHT))).collect();
         let consumed = self.position.map(|position| (position, position + 1));
         let outcome = Outcome::Aborted;
         let transaction = Transaction { producer: self.index, number, records: records.clone(), consumed, outcome };

@@ -52,9 +52,14 @@ impl Committed {
         self.batches.get(&offset).map(|batch| batch.crc)
     }
 
-    /// Returns the first offset of the oldest transaction whose marker is not committed.
-    pub fn first_open(&self) -> Option<i64> {
-        self.open.values().copied().min()
+    /// Returns the producer and the first offset of each transaction whose marker is not committed.
+    pub fn open(&self) -> impl Iterator<Item = (i64, i64)> {
+        self.open.iter().map(|(producer, first)| (*producer, *first))
+    }
+
+    /// Returns the highest high watermark of the leaders up to `epoch`.
+    pub fn end_in(&self, epoch: i32) -> i64 {
+        self.leaders.range(..=epoch).map(|(_, (_, highest))| *highest).max().unwrap_or(0)
     }
 
     /// Returns the newest leader epoch and its leader.
@@ -67,8 +72,10 @@ impl Committed {
         let known = self.batches.range(..=batch.last).next_back().map(|(_, known)| *known);
         if let Some(known) = known.filter(|known| known.last >= batch.first) {
             // Compaction, which internal topics have, removes records from a batch.
-            let compacted = Stored { crc: known.crc, content: known.content, ..batch };
-            if known != if self.name.topic.is_internal() { compacted } else { batch } {
+            let is_compacted =
+                self.name.topic.is_internal() && (batch.records.is_none() || batch.records != known.records);
+            let restored = Stored { crc: known.crc, records: known.records, content: known.content, ..batch };
+            if known != if is_compacted { restored } else { batch } {
                 let witness = format!("{} on node {node} has {batch:?}, but {known:?} was committed", self.name);
                 journal.violate("a committed record changes", witness);
             }

@@ -1,6 +1,7 @@
 //! The invariants of partitions: one leader in an epoch, and committed records that every replica agrees on and keeps.
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use model::NodeId;
@@ -10,7 +11,7 @@ use replicas::{Partition, ReplicaManager};
 
 use super::commits::{Commits, Committed, Key};
 use super::copies::Copies;
-use super::segments::{self, Cursor};
+use super::segments::{self, Content, Cursor, Stored};
 use crate::journal::Journal;
 use crate::node::Node;
 use crate::plan::TOPIC;
@@ -33,6 +34,9 @@ struct Seen {
     /// The batches below this offset have been compared with the committed ones.
     compared: i64,
     cursor: Cursor,
+    dir: PathBuf,
+    /// The end of the log when it was last opened, truncated or moved.
+    loaded_end: i64,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -88,13 +92,17 @@ impl Replicas {
             let (key, state) = ((partition.topic_id, partition.id.partition.0), State::of(partition));
             // `seen` is kept in the order of the partitions, so that the usual step needs no search.
             if seen.get(place).is_none_or(|it| it.key != key) {
-                let new = Seen { key, start: 0, state, compared: 0, cursor: None };
+                let new = Seen { key, start: 0, state, compared: 0, cursor: None, dir: PathBuf::new(), loaded_end: 0 };
                 let known = seen.iter().position(|it| it.key == key).map_or(new, |at| seen.remove(at));
                 seen.insert(place, known);
             }
             let seen = &mut seen[place];
             if (seen.start == node.starts && seen.state == state) || partition.log().is_offline() {
                 continue;
+            }
+            let dir = partition.log().dir();
+            if seen.start != node.starts || seen.dir != dir || state.end < seen.state.end {
+                (seen.dir, seen.loaded_end) = (dir, state.end);
             }
             if seen.start != node.starts {
                 if state.end < seen.compared {
@@ -115,10 +123,7 @@ impl Replicas {
                 let witness = format!("offset {offset} of {} on node {}: {state:?}", partition.id, node.id);
                 journal.violate("a record leaves the disk before its copy is recorded", witness);
             }
-            if let Some(open) = committed.first_open().filter(|open| state.stable > state.start.max(*open)) {
-                let witness = format!("{} on node {}: {state:?}, open since {open}", partition.id, node.id);
-                journal.violate("the last stable offset passes an open transaction", witness);
-            }
+            seen.check_stable(node, partition, committed, journal);
             if state.isr_size > 0 {
                 let before = committed.leader();
                 committed.led_by(node.id, state.epoch, state.high_watermark, state.end, journal);
@@ -128,7 +133,7 @@ impl Replicas {
                 {
                     journal.count(Rare::TwoLeaders);
                 }
-                check_isr(&replicas, partition, state, nodes, journal);
+                check_isr(&replicas, partition, committed.end_in(state.epoch), nodes, journal);
             }
         }
     }
@@ -150,8 +155,7 @@ impl Seen {
         if offsets.is_empty() {
             return;
         }
-        let dir = partition.log().dir();
-        let read = node.machine.inspect(|| segments::read(&dir, offsets.clone(), &mut self.cursor));
+        let read = node.machine.inspect(|| segments::read(&self.dir, offsets.clone(), &mut self.cursor));
         let mut next = offsets.start;
         for (batch, bytes) in read.iter().flatten() {
             if name.topic.as_str() == tiering::METADATA_TOPIC {
@@ -168,12 +172,27 @@ impl Seen {
         }
         self.compared = offsets.end;
     }
+
+    /// Checks that the last stable offset waits for each transaction's marker to be committed. As in Kafka, a producer
+    /// snapshot does not say which markers are: one that was loaded from the disk only has to be in the log.
+    fn check_stable(&self, node: &Node, partition: &Partition, committed: &Committed, journal: &Journal) {
+        let state = self.state;
+        for (producer, first) in committed.open().filter(|(_, first)| state.stable > state.start.max(*first)) {
+            let loaded =
+                node.machine.inspect(|| segments::read(&self.dir, state.high_watermark..self.loaded_end, &mut None));
+            let ends_it = |it: &Stored| it.producer == producer && matches!(it.content, Content::Marker { .. });
+            if !loaded.iter().flatten().any(|(batch, _)| ends_it(batch)) {
+                let witness = format!("{} on node {}: {state:?}, open since {first}", partition.id, node.id);
+                journal.violate("the last stable offset passes an open transaction", witness);
+            }
+        }
+    }
 }
 
 /// Checks that the followers in a leader's ISR have its committed records. A follower that has restarted or changed its
 /// epoch without the leader's knowledge does not count.
-fn check_isr(leader: &ReplicaManager, partition: &Partition, state: State, nodes: &[Node], journal: &Journal) {
-    let published = leader.metadata.published();
+fn check_isr(leader: &ReplicaManager, partition: &Partition, committed: i64, nodes: &[Node], journal: &Journal) {
+    let (published, state) = (leader.metadata.published(), State::of(partition));
     for node in nodes.iter().filter(|node| partition.is_in_sync(NodeId(node.id))) {
         let Some(follower) = replicas_of(node) else { continue };
         let registered = published.image.brokers.get(&NodeId(node.id)).map(|broker| broker.broker_epoch);
@@ -181,9 +200,12 @@ fn check_isr(leader: &ReplicaManager, partition: &Partition, state: State, nodes
             && let Some(replica) = follower.partitions.get(partition.topic_id, partition.id.partition)
             && let theirs = State::of(&replica)
             && theirs.epoch == state.epoch
-            && theirs.end < state.high_watermark
+            && theirs.end < committed
         {
-            let witness = format!("{} on node {} has {theirs:?}, its leader {state:?}", partition.id, node.id);
+            let witness = format!(
+                "{} on node {} has {theirs:?}, its leader {state:?}; {committed} is committed",
+                partition.id, node.id
+            );
             journal.violate("a replica in the ISR lacks committed records", witness);
         }
     }

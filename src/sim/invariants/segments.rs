@@ -16,6 +16,8 @@ pub struct Stored {
     pub epoch: i32,
     pub producer: i64,
     pub crc: u32,
+    /// The number of records; `None` if compaction has set a time for deletions, which differs between replicas.
+    pub records: Option<i32>,
     pub content: Content,
 }
 
@@ -83,6 +85,7 @@ impl Stored {
             epoch: batch.leader_epoch().0,
             producer: batch.producer_id().0,
             crc: batch.crc(),
+            records: (!batch.has_delete_horizon()).then(|| batch.count()),
             content,
         }
     }

@@ -158,22 +158,26 @@ fn faults_hit_the_process_and_not_an_inspection() {
 }
 
 #[test]
-fn a_second_sync_need_not_store_what_the_first_failed_to() {
-    for loses_data in [false, true] {
-        let (world, machine) = one_machine(1);
-        let faults = DiskFaults { sync_errors: 1.0, failed_sync_loses_data: loses_data, ..DiskFaults::default() };
-        machine.inspect(|| fs::write_atomically("/log", b"old")).unwrap();
-        machine.set_disk_faults(faults);
-        let file = run(&world, &machine, || {
-            let file = File::open_rw("/log").unwrap();
-            file.write_all_at(b"new", 0).unwrap();
-            file.sync_data().unwrap_err();
-            file
-        });
-        machine.inspect(|| file.unwrap().sync_data()).unwrap();
-        machine.power_off();
-        assert_eq!(machine.inspect(|| fs::read("/log")).unwrap(), if loses_data { b"old" } else { b"new" });
-    }
+fn a_slow_sync_keeps_the_turn_of_its_caller() {
+    let (world, machine) = one_machine(1);
+    machine.set_disk_faults(DiskFaults { sync_delay: Delay::up_to(1_000), ..DiskFaults::default() });
+    let turns = crate::task::Turns::new(1);
+    let taken = turns.clone();
+    machine.spawn(async move {
+        let _turn = taken.take().await;
+        (0..50).for_each(|_| fs::write_atomically("/file", b"x").unwrap());
+    });
+    world.run_for(SECOND);
+    let longest_ms = || {
+        run(&world, &machine, {
+            let turns = turns.clone();
+            move || turns.longest_ms()
+        })
+        .unwrap()
+    };
+    assert!(longest_ms() >= 1_000);
+    world.run_for(5 * MINUTE);
+    assert_eq!(longest_ms(), 0);
 }
 
 #[test]

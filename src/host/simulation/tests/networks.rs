@@ -160,7 +160,7 @@ fn a_cut_holds_back_one_direction_and_its_bytes_arrive_late() {
     echo.world.run_for(MINUTE);
     assert_eq!(echo.heard.load(Relaxed), 2);
     echo.world.heal();
-    echo.world.run_for(SECOND);
+    echo.world.run_for(MINUTE);
     assert_eq!(echo.heard.load(Relaxed), 3, "a request should arrive even after its sender has died");
 }
 
@@ -171,7 +171,7 @@ fn a_reset_loses_the_bytes_on_their_way() {
     assert_eq!(echo.read(&connection, true), None);
     echo.server.reset_connections(&echo.client);
     echo.world.heal();
-    echo.world.run_for(SECOND);
+    echo.world.run_for(MINUTE);
     assert_eq!((echo.read(&connection, false), echo.heard.load(Relaxed)), (Some(Err(ErrorKind::ConnectionReset)), 1));
 }
 
