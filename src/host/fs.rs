@@ -7,9 +7,9 @@ mod file;
 pub mod power;
 
 pub use dir::{
-    DirEntryInfo, FileStamp, absolute, create_dir, create_dir_all, exists, hard_link, is_mount_point, is_public,
-    list_dir, metadata_len, read, read_to_string, remove_dir_all, remove_empty_dir, remove_file, rename, replace,
-    stamp, sync_dir, total_and_usable_space, write_atomically, write_whole,
+    DirEntryInfo, FileStamp, absolute, create_dir, create_dir_all, create_dir_all_durably, exists, hard_link,
+    is_mount_point, is_public, list_dir, metadata_len, read, read_to_string, remove_dir_all, remove_empty_dir,
+    remove_file, rename, replace, stamp, sync_dir, total_and_usable_space, write_atomically, write_whole,
 };
 pub use file::{File, only_cached};
 

@@ -44,7 +44,8 @@ impl RemoteStore {
         let Some(config) = &node.remote_store else { return Ok(None) };
         let (backend, mut location) = backend(node, config)?;
         if let StoreLocation::Folder(_) | StoreLocation::DefaultFolder(_) = &config.location {
-            fs::create_dir_all(&location).map_err(|error| SettingsError(format!("{error} ({REMOTE_STORAGE_URL})")))?;
+            fs::create_dir_all_durably(&location)
+                .map_err(|error| SettingsError(format!("{error} ({REMOTE_STORAGE_URL})")))?;
         }
         if !config.masks_prefix && !config.prefix.is_empty() {
             location = format!("{location}/{}", config.prefix);

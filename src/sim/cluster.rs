@@ -42,7 +42,7 @@ impl Cluster {
         let nodes = shape.nodes().into_iter().map(|id| Node::new(&world, id, &shape, journal.clone())).collect();
         let invariants = Invariants::new(journal.clone());
         let (store, client_machines) = (world.add_machine("store"), Vec::new());
-        store.inspect(|| host::fs::create_dir(STORE)).expect("the disk is empty");
+        store.inspect(|| host::fs::create_dir_all_durably(STORE)).expect("the disk is empty");
         let (recovering, empty_voter) = (None, None);
         let cluster =
             Self { shape, nodes, client_machines, store, invariants, journal, recovering, empty_voter, world };

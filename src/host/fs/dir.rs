@@ -31,6 +31,18 @@ pub fn create_dir_all(path: impl AsRef<Path>) -> io::Result<()> {
     Ok(())
 }
 
+/// Like [`create_dir_all`], and syncs the name of each new directory, which a power failure could otherwise lose.
+pub fn create_dir_all_durably(path: impl AsRef<Path>) -> io::Result<()> {
+    let path = absolute(path)?;
+    let missing: Vec<&Path> = path.ancestors().take_while(|dir| !exists(dir)).collect();
+    create_dir_all(&path)?;
+    missing.into_iter().filter_map(Path::parent).try_for_each(|parent| match sync_dir(parent) {
+        // A directory may be writable without being readable.
+        Err(error) if error.kind() == io::ErrorKind::PermissionDenied => Ok(()),
+        result => result,
+    })
+}
+
 /// Creates a directory whose parent exists. Returns false if the directory already exists.
 pub fn create_dir(path: impl AsRef<Path>) -> io::Result<bool> {
     if_simulated!(process => process.files().create_dir(path.as_ref()));

@@ -182,7 +182,7 @@ fn format_dir(
 ) -> Result<(), FormatError> {
     let own = voters.iter().find(|voter| voter.id == what.node_id);
     let directory_id = own.map_or_else(host::random::uuid, |voter| voter.directory_id);
-    host::fs::create_dir_all(dir)?;
+    host::fs::create_dir_all_durably(dir)?;
     write_bootstrap(dir, records, now)?;
     if !voters.is_empty() {
         write_voters(dir, voters, now)?;

@@ -34,11 +34,10 @@ pub(crate) fn check_dir(dir: &Path, node: NodeId) -> Result<(MetaProperties, Pat
         return Err(StartError::OtherNode(dir.to_owned(), meta.node_id));
     }
     let metadata = dir.join(METADATA_DIR);
-    if !host::fs::exists(&metadata) {
-        // Sync the parent too, or a power failure could lose the new directory with the votes and Raft entries in it.
-        host::fs::create_dir_all(&metadata)?;
-        host::fs::sync_dir(dir)?;
-    }
+    // Sync the parent too, or a power failure could lose the directory with the votes and Raft entries in it. An earlier
+    // start may have ended between the two calls.
+    host::fs::create_dir_all(&metadata)?;
+    host::fs::sync_dir(dir)?;
     Ok((meta, metadata))
 }
 

@@ -106,7 +106,7 @@ impl LogManager {
 }
 
 fn lock_dir(path: &Path) -> Result<LockedDir, LogManagerError> {
-    host::fs::create_dir_all(path).map_err(LockError::Io)?;
+    host::fs::create_dir_all_durably(path).map_err(LockError::Io)?;
     let lock = DirLock::acquire(path)?;
     let meta = MetaProperties::read(path).map_err(|e| LogManagerError::MetaProperties(path.to_owned(), e))?;
     Ok(LockedDir { path: path.to_owned(), lock, meta })

@@ -204,3 +204,19 @@ fn a_mounted_folder_is_shared_and_outlasts_the_disk_of_its_writer() {
     server.set_disk_faults(DiskFaults { read_errors: 1.0, ..DiskFaults::default() });
     assert_eq!(read(), [false, false]);
 }
+
+#[test]
+fn a_directory_that_is_created_durably_outlasts_a_power_cut() {
+    let survivors = |create: fn(&'static str) -> std::io::Result<()>| {
+        let survives = |seed: &u64| {
+            let (_world, machine) = one_machine(*seed);
+            machine.set_disk_faults(DiskFaults { loses_unsynced_names: true, ..DiskFaults::default() });
+            machine.inspect(|| create("/a/b").and_then(|()| fs::write_atomically("/a/b/f", b"x"))).unwrap();
+            machine.power_off();
+            machine.inspect(|| fs::exists("/a/b/f"))
+        };
+        (0..20).filter(survives).count()
+    };
+    assert!(survivors(fs::create_dir_all) < 20);
+    assert_eq!(survivors(fs::create_dir_all_durably), 20);
+}
