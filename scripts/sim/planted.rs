@@ -18,7 +18,7 @@ struct Bug {
     sound: &'static str,
     /// What replaces it. `PLANTED` stands for a condition that is true if this bug is chosen.
     broken: &'static str,
-    /// Part of the kind of violation that must reveal it.
+    /// Part of the violation that must reveal it.
     found_as: &'static str,
 }
 
@@ -28,7 +28,7 @@ const BUGS: &[Bug] = &[
         file: "src/replicas/partition/following.rs",
         sound: "Ok(self.log().truncate_to(offset, now).map(drop)?)",
         broken: "if PLANTED { Ok(()) } else { Ok(self.log().truncate_to(offset, now).map(drop)?) }",
-        found_as: "committed record",
+        found_as: "the cluster does not heal",
     },
     Bug {
         name: "stable-before-marker-commits",
@@ -42,7 +42,7 @@ const BUGS: &[Bug] = &[
         file: "src/replication/leader/isr.rs",
         sound: "progress.end() >= self.epoch_start;",
         broken: "(PLANTED || progress.end() >= self.epoch_start);",
-        found_as: "committed record",
+        found_as: "should join the ISR",
     },
     Bug {
         name: "reply-before-commit",
@@ -63,14 +63,14 @@ const BUGS: &[Bug] = &[
         file: "src/replication/producers/snapshot.rs",
         sound: "entry.batches.splice(..0, earlier.batches);",
         broken: "entry.batches.splice(..0, earlier.batches.into_iter().filter(|_| !PLANTED));",
-        found_as: "the history is wrong",
+        found_as: "OUT_OF_ORDER_SEQUENCE_NUMBER",
     },
     Bug {
         name: "marker-still-in-flight",
         file: "src/broker/transactions/markers.rs",
         sound: "attempt.unanswered.filter(|_| marker.transaction_version < 2)",
         broken: "attempt.unanswered.filter(|_| marker.transaction_version < 2 && !PLANTED)",
-        found_as: "the history is wrong",
+        found_as: "before its producer does",
     },
     Bug {
         name: "deleted-before-copy-is-recorded",

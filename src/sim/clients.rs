@@ -94,8 +94,9 @@ impl Role {
     pub fn draw_all(dice: &mut Dice, shape: &Shape) -> Vec<Self> {
         let mut roles = vec![Self::IdempotentProducer, Self::Consumer];
         roles.extend(vec![Self::IdempotentProducer; dice.index(shape.partitions as usize)]);
-        for _ in 0..dice.below(3) {
-            roles.push(Self::TransactionalProducer { version: dice.pick(&[1, 2]) });
+        roles.extend(vec![Self::TransactionalProducer { version: 2 }; dice.pick(&[0, 0, 1, 2])]);
+        if shape.has_old_transactions {
+            roles.extend(vec![Self::TransactionalProducer { version: 1 }; dice.pick(&[1, 2])]);
         }
         for member in [Self::ClassicMember, Self::ConsumerMember, Self::ShareMember] {
             roles.extend(vec![member; dice.pick(&[0, 0, 0, 0, 2, 3])]);

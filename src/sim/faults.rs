@@ -1,6 +1,7 @@
 //! The faults of a run: how they are drawn, and what they do.
 
 use std::fmt;
+use std::time::Duration;
 
 use host::simulation::{Crash, Delay, DiskFaults, Machine, Timing};
 use seed::Dice;
@@ -8,6 +9,7 @@ use seed::Dice;
 use crate::cluster::Cluster;
 use crate::dice::Draw;
 use crate::journal::Seconds;
+use crate::node::BROKER_PORT;
 use crate::plan::{Crashes, INTERNAL_PARTITIONS, Shape, TOPIC};
 
 /// The time during which there are faults.
@@ -49,6 +51,8 @@ enum Kind {
     Pause,
     /// A cut between the node and all others. Clients still reach it.
     Isolate,
+    /// Isolates a leader until it is fenced. What other brokers have sent to it arrives long after its return.
+    LateRequests,
     /// A cut between the node and another one.
     CutLink,
     /// A cut of what the node sends to some others.
@@ -83,11 +87,12 @@ pub fn draw(dice: &mut Dice, shape: &Shape) -> Vec<Fault> {
         kinds.extend(dice.some(count, family));
     }
     kinds.extend(shape.has_store.then_some(K::FailingStore));
+    kinds.extend(vec![K::LateRequests; dice.pick(&[0, 0, 0, 1, 3])]);
     let (mut faults, mut at_ms) = (Vec::new(), dice.below(3_000));
     let longest_gap_ms = dice.pick(&[4_000, 8_000, 14_000]);
     while at_ms < STORM_MS {
         let longest_ms = dice.pick(&[300, 3_000, 6_000, 15_000]);
-        let lasts_ms = dice.within(1..=longest_ms).min(STORM_MS - at_ms);
+        let lasts_ms = dice.within(1..=longest_ms);
         let partition = dice.below(shape.partitions as u64) as i32;
         let internal = dice.pick(&["__transaction_state", "__consumer_offsets"]);
         let victims = [
@@ -99,6 +104,11 @@ pub fn draw(dice: &mut Dice, shape: &Shape) -> Vec<Fault> {
             Victim::Leader(internal, dice.below(INTERNAL_PARTITIONS as u64) as i32),
         ];
         let (victim, kind) = (dice.pick(&victims), dice.pick(&kinds));
+        let (victim, lasts_ms) = match kind {
+            K::LateRequests => (Victim::Leader(TOPIC, partition), shape.session_ms + dice.below(2_000)),
+            _ => (victim, lasts_ms),
+        };
+        let lasts_ms = lasts_ms.min(STORM_MS - at_ms);
         let warning_ms = dice.below(8 * shape.timing.network.usual_ms + 2);
         faults.push(Fault { at_ms, lasts_ms, warning_ms, victim, kind, seed: dice.next_u64() });
         let gap_ms = if dice.one_in(3) { 1_500 } else { longest_gap_ms };
@@ -151,6 +161,11 @@ impl Fault {
                 return Some(Box::new(move |_| machine.resume()));
             }
             Kind::Isolate => return cut(&[(&one, &others), (&others, &one)]),
+            Kind::LateRequests => {
+                let time = Duration::from_millis(self.lasts_ms + dice.within(2_000..=12_000));
+                others.iter().for_each(|other| other.hold_connections(&machine, BROKER_PORT, time));
+                return cut(&[(&one, &others), (&others, &one)]);
+            }
             Kind::CutLink => return cut(&[(&one, &some[..1]), (&some[..1], &one)]),
             Kind::CutOutgoing => return cut(&[(&one, &some)]),
             Kind::CutIncoming => return cut(&[(&some, &one)]),

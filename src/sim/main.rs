@@ -48,7 +48,7 @@ struct Options {
     /// Goes on after a violation
     #[arg(long)]
     keep_going: bool,
-    /// Goes on until a violation whose kind contains this text, and reports that one
+    /// Goes on until a violation with this text, and reports that one
     #[arg(long, value_name = "TEXT", conflicts_with = "keep_going")]
     until: Option<String>,
     /// Plays only this seed, and prints its plan
@@ -95,7 +95,7 @@ fn main() -> ExitCode {
                 until: (!options.keep_going).then(|| until.clone()),
             };
             println!("seeds from {first} on");
-            let found = search.run().violations.into_iter().min_by_key(|(_, it)| !it.kind.contains(&until));
+            let found = search.run().violations.into_iter().min_by_key(|(_, it)| !it.to_string().contains(&until));
             found.map(|(seed, violation)| (Plan::draw(seed), violation))
         }
     };

@@ -49,6 +49,11 @@ pub struct Shape {
     pub crashes: Crashes,
     /// See [`DiskFaults::loses_unsynced_names`](host::simulation::DiskFaults).
     pub loses_unsynced_names: bool,
+    /// True if there may be transactions of version 1. Brokers then wait for their markers as long as by default: one
+    /// that arrives after its timeout may end the next transaction.
+    pub has_old_transactions: bool,
+    /// `broker.session.timeout.ms`.
+    pub session_ms: u64,
     pub timing: Timing,
     /// The settings that differ between seeds.
     pub settings: Vec<(&'static str, u64)>,
@@ -118,6 +123,7 @@ impl Shape {
         let (controllers, brokers) = dice.pick(&layouts);
         let crashes = dice.pick(&[Crashes::AnyWithSyncs, Crashes::KillsOnly, Crashes::OneAtATime]);
         let session_ms = dice.pick(&[2_000, 4_000, 9_000]);
+        let has_old_transactions = dice.one_in(2);
         let mut settings = vec![
             ("broker.session.timeout.ms", session_ms),
             ("broker.heartbeat.interval.ms", session_ms / 4),
@@ -125,7 +131,7 @@ impl Shape {
             ("replica.fetch.max.bytes", dice.pick(&[200, 1 << 20])),
             ("replica.socket.timeout.ms", dice.pick(&[3_000, 30_000])),
             ("replica.high.watermark.checkpoint.interval.ms", dice.pick(&[1_000, 5_000])),
-            ("request.timeout.ms", dice.pick(&[2_000, 30_000])),
+            ("request.timeout.ms", if has_old_transactions { 30_000 } else { dice.pick(&[2_000, 2_000, 30_000]) }),
             ("controller.socket.timeout.ms", dice.pick(&[3_000, 30_000])),
             ("log.roll.ms", dice.pick(&[2_000, 10_000, 3_600_000])),
             ("log.index.interval.bytes", dice.pick(&[100, 4_096])),
@@ -157,6 +163,8 @@ impl Shape {
             partitions: dice.within(1..=3) as i32,
             crashes,
             loses_unsynced_names: dice.one_in(3),
+            has_old_transactions,
+            session_ms,
             timing,
             settings,
         }

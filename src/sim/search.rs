@@ -20,7 +20,7 @@ pub struct Search {
     /// No seed is begun after this time.
     pub limit_ms: u64,
     pub threads: NonZeroUsize,
-    /// The search ends at the first violation whose kind contains this. `None` never ends it.
+    /// The search ends at the first violation whose text contains this. `None` never ends it.
     pub until: Option<String>,
 }
 
@@ -42,7 +42,7 @@ impl Search {
         let (seeds, findings) = (Mutex::new(self.seeds), Mutex::new(Findings::default()));
         let next = || {
             let is_over = began.elapsed_ms() >= self.limit_ms;
-            let is_wanted = |it: &Violation| self.until.as_ref().is_some_and(|text| it.kind.contains(text));
+            let is_wanted = |it: &Violation| self.until.as_ref().is_some_and(|text| it.to_string().contains(text));
             let has_failed = findings.lock().violations.values().any(is_wanted);
             if is_over || has_failed { None } else { seeds.lock().next() }
         };

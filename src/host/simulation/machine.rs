@@ -237,6 +237,12 @@ impl Machine {
         self.core().network.lock().heal(self.index(), other.index());
     }
 
+    /// Holds back what this machine sends on its present connections to a port of `other`, as a router does that has
+    /// lost their flows. New connections work.
+    pub fn hold_connections(&self, other: &Self, port: u16, time: Duration) {
+        self.core().network.lock().hold(self.index(), other.index(), port, time.as_millis() as u64);
+    }
+
     /// Resets all connections between two machines at both ends, and loses the bytes on their way.
     pub fn reset_connections(&self, other: &Self) {
         self.core().network.lock().reset_between(self.index(), other.index());

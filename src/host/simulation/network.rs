@@ -82,6 +82,8 @@ pub(super) struct End {
     sent: VecDeque<(u64, Packet)>,
     /// The bytes of data in `sent`.
     sent_bytes: usize,
+    /// Nothing in `sent` arrives before this time.
+    held_until: u64,
     pub(super) readers: Waiters,
     pub(super) writers: Waiters,
 }
@@ -122,6 +124,7 @@ impl End {
             is_write_shut: false,
             sent: VecDeque::new(),
             sent_bytes: 0,
+            held_until: 0,
             readers: Waiters::default(),
             writers: Waiters::default(),
         }
@@ -332,6 +335,20 @@ impl Network {
         }
     }
 
+    /// Holds back what `from` sends on its present connections to a port of `to`, unless that is held already.
+    pub(super) fn hold(&mut self, from: usize, to: usize, port: u16, ms: u64) {
+        let until = self.now + ms;
+        for id in self.ends_of(from) {
+            let peer = &self.ends[&peer_of(id)];
+            if (peer.host, peer.address.port()) == (to, port)
+                && let Some(end) = self.ends.get_mut(&id).filter(|end| end.held_until <= self.now)
+            {
+                end.held_until = until;
+                self.arrivals.insert((until, id));
+            }
+        }
+    }
+
     fn retransmit(&mut self) {
         for (id, end) in &self.ends {
             let Some((due, _)) = end.sent.front() else { continue };
@@ -374,7 +391,8 @@ impl Network {
         let (at, packet) = end.sent.front()?;
         // The peer accepts a connection only after packets have passed in both directions.
         let needs_way_back = matches!(packet, Packet::Syn);
-        if *at > self.now || !self.is_linked(end.host, to) || (needs_way_back && !self.is_linked(to, end.host)) {
+        let is_early = end.held_until.max(*at) > self.now;
+        if is_early || !self.is_linked(end.host, to) || (needs_way_back && !self.is_linked(to, end.host)) {
             return None;
         }
         let end = self.ends.get_mut(&id)?;

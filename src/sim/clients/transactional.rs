@@ -51,6 +51,7 @@ fn id_of(index: usize) -> String {
 
 pub async fn run(mut client: Client, index: usize, version: u8) {
     let (consumes, timeout_ms) = (client.dice.one_in(2), client.dice.pick(&[3_000, 15_000]));
+    let longest_pause_ms = client.dice.pick(&[100, 3_000]);
     let (id, is_version_2, mut number) = (id_of(index), version == 2, 0);
     while client.phase() < Phase::Ending {
         let Ok(producer) = init(&mut client, &id, is_version_2, timeout_ms).await else { continue };
@@ -64,7 +65,7 @@ pub async fn run(mut client: Client, index: usize, version: u8) {
                 break;
             }
             client.got_on();
-            client.pause(3_000).await;
+            client.pause(longest_pause_ms).await;
         }
     }
 }
@@ -108,8 +109,8 @@ impl Instance {
             // The last transaction has to time out.
             return Err(Ended);
         }
-        if client.dice.one_in(2) {
-            client.pause(1_500).await;
+        if !client.dice.one_in(4) {
+            client.pause(2_000).await;
         }
         let (ending, version) = (client.dice.below(20), if self.is_version_2 { 5 } else { 3 });
         let (commits, crashes, is_zombie) = (ending >= 5, ending == 5, ending == 6);
@@ -133,7 +134,12 @@ impl Instance {
         if is_zombie {
             init(client, &self.id, self.is_version_2, 3_000).await?;
         }
+        let marked = self.partition_with_marker(client, place);
         let reply = client.call(&to, version, &request, |it| it.error_code).await;
+        if let Some(partition) = marked.filter(|_| commits && reply.code == 0) {
+            let witness = format!("transaction {number} of {} in {TOPIC}-{partition}", self.id);
+            client.violate("a marker ends a transaction before its producer does", witness);
+        }
         if is_zombie {
             if reply.code == 0 {
                 client.violate("a fenced producer commits", format!("transaction {number} of {}", self.id));
@@ -153,6 +159,15 @@ impl Instance {
             self.producer.renew(reply.response.producer_id.0, reply.response.producer_epoch);
         }
         Ok(())
+    }
+
+    /// Returns a partition in which the transaction at `place` in the history is no longer open.
+    fn partition_with_marker(&self, client: &Client, place: usize) -> Option<i32> {
+        let (history, commits) = (client.all.history.lock(), client.all.commits.lock());
+        let is_open = |partition| {
+            commits.named(TOPIC, partition).is_some_and(|it| it.open().any(|(id, _)| id == self.producer.id))
+        };
+        history.transactions[place].records.keys().copied().find(|partition| !is_open(*partition))
     }
 
     /// Writes the records and the position of a new transaction, and returns its place in the history.

@@ -165,6 +165,16 @@ fn a_cut_holds_back_one_direction_and_its_bytes_arrive_late() {
 }
 
 #[test]
+fn a_new_connection_overtakes_one_that_is_held() {
+    let (echo, old) = Echo::connected();
+    echo.client.hold_connections(&echo.server, PORT, 90 * SECOND);
+    assert_eq!(echo.read(&old, true), None);
+    assert_eq!(echo.read(&echo.connect().unwrap().unwrap(), true), Some(Ok(1)));
+    assert_eq!(echo.heard.load(Relaxed), 2);
+    assert_eq!((echo.read(&old, false), echo.heard.load(Relaxed)), (Some(Ok(1)), 3));
+}
+
+#[test]
 fn a_reset_loses_the_bytes_on_their_way() {
     let (echo, connection) = Echo::connected();
     echo.client.cut_to(&echo.server);
