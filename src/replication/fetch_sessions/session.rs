@@ -128,8 +128,8 @@ impl FetchSession {
             || status.preferred_replica
             || status.diverging
             || failed;
-        // After an error, reset the cached high watermark so that the next response includes the partition.
-        cached.high_watermark = if failed { Offset::NONE } else { status.high_watermark };
+        // A follower ignores the offsets that come with an error or a divergence, so the next response repeats them.
+        cached.high_watermark = if failed || status.diverging { Offset::NONE } else { status.high_watermark };
         cached.log_start_offset = status.log_start_offset;
         if status.has_records
             && let Some(cached) = self.by_position.remove(&position)

@@ -77,7 +77,7 @@ fn responses_contain_changed_partitions_only() {
 }
 
 #[test]
-fn the_response_after_an_error_always_contains_the_partition() {
+fn the_response_after_an_error_or_a_divergence_always_contains_the_partition() {
     let sessions = with_session();
     let send = |epoch, status_of_1| {
         let context = sessions.begin(request(7, epoch, &[], &[]), NOW).unwrap();
@@ -87,6 +87,9 @@ fn the_response_after_an_error_always_contains_the_partition() {
     assert!(send(1, PartitionStatus { error: ErrorCode::KafkaStorageError, ..UNCHANGED }));
     assert!(send(2, UNCHANGED));
     assert!(!send(3, UNCHANGED));
+    assert!(send(4, PartitionStatus { diverging: true, ..UNCHANGED }));
+    assert!(send(5, UNCHANGED));
+    assert!(!send(6, UNCHANGED));
 }
 
 #[test]
