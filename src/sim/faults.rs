@@ -51,7 +51,8 @@ enum Kind {
     Pause,
     /// A cut between the node and all others. Clients still reach it.
     Isolate,
-    /// Isolates a leader until it is fenced. What other brokers have sent to it arrives long after its return.
+    /// Holds back what other brokers send to a leader on their present connections. The leader is then isolated until
+    /// it is fenced, and gets those requests after its return.
     LateRequests,
     /// A cut between the node and another one.
     CutLink,
@@ -105,7 +106,14 @@ pub fn draw(dice: &mut Dice, shape: &Shape) -> Vec<Fault> {
         ];
         let (victim, kind) = (dice.pick(&victims), dice.pick(&kinds));
         let (victim, lasts_ms) = match kind {
-            K::LateRequests => (Victim::Leader(TOPIC, partition), shape.session_ms + dice.below(2_000)),
+            K::LateRequests => {
+                let (victim, seed) = (Victim::Leader(TOPIC, partition), dice.next_u64());
+                let (at_ms, lasts_ms) = (at_ms + dice.below(1_000), shape.session_ms + dice.below(1_000));
+                if at_ms + lasts_ms < STORM_MS {
+                    faults.push(Fault { at_ms, lasts_ms, warning_ms: 0, victim, kind: K::Isolate, seed });
+                }
+                (victim, lasts_ms + dice.within(3_000..=12_000))
+            }
             _ => (victim, lasts_ms),
         };
         let lasts_ms = lasts_ms.min(STORM_MS - at_ms);
@@ -162,9 +170,9 @@ impl Fault {
             }
             Kind::Isolate => return cut(&[(&one, &others), (&others, &one)]),
             Kind::LateRequests => {
-                let time = Duration::from_millis(self.lasts_ms + dice.within(2_000..=12_000));
+                let time = Duration::from_millis(self.lasts_ms);
                 others.iter().for_each(|other| other.hold_connections(&machine, BROKER_PORT, time));
-                return cut(&[(&one, &others), (&others, &one)]);
+                return None;
             }
             Kind::CutLink => return cut(&[(&one, &some[..1]), (&some[..1], &one)]),
             Kind::CutOutgoing => return cut(&[(&one, &some)]),

@@ -16,6 +16,8 @@ pub struct Commits(BTreeMap<Key, Committed>);
 /// The committed batches of a partition.
 pub struct Committed {
     name: TopicPartition,
+    /// The highest log start offset of any replica.
+    pub start: i64,
     /// By first offset.
     batches: BTreeMap<i64, Stored>,
     /// The leader of each epoch, and the highest high watermark that it has had.
@@ -40,7 +42,7 @@ impl Commits {
 impl Committed {
     pub fn new(name: TopicPartition) -> Self {
         let (batches, leaders, open, coordinators) = Default::default();
-        Self { name, batches, leaders, open, coordinators }
+        Self { name, start: 0, batches, leaders, open, coordinators }
     }
 
     /// Returns the offset after the last committed record.

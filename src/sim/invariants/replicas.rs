@@ -115,6 +115,7 @@ impl Replicas {
             let mut commits = self.commits.lock();
             let committed = commits.of(key, &partition.id);
             seen.state = state;
+            committed.start = state.start.max(committed.start);
             seen.compare(node, partition, committed, &mut self.copies, journal);
             // The topic's retention never ends, so all that is not on the disk must be in the store.
             if partition.id.topic.as_str() == TOPIC
@@ -150,7 +151,8 @@ impl Seen {
         journal: &Journal,
     ) {
         let (name, state) = (&partition.id, self.state);
-        self.compared = self.compared.min(state.high_watermark).max(state.local_start);
+        // Deleted records that return after a crash are not judged: a follower need not have truncated them.
+        self.compared = self.compared.min(state.high_watermark).max(state.local_start).max(committed.start);
         let offsets = self.compared..state.high_watermark;
         if offsets.is_empty() {
             return;
