@@ -88,7 +88,11 @@ pub fn draw(dice: &mut Dice, shape: &Shape) -> Vec<Fault> {
         kinds.extend(dice.some(count, family));
     }
     kinds.extend(shape.has_store.then_some(K::FailingStore));
-    kinds.extend(vec![K::LateRequests; dice.pick(&[0, 0, 0, 1, 3])]);
+    kinds.extend(dice.one_in(4).then_some(K::LateRequests));
+    // Other faults would end the transactions, and close the connections, before a late marker could meet them.
+    if shape.has_old_transactions && dice.one_in(5) {
+        kinds = vec![K::LateRequests];
+    }
     let (mut faults, mut at_ms) = (Vec::new(), dice.below(3_000));
     let longest_gap_ms = dice.pick(&[4_000, 8_000, 14_000]);
     while at_ms < STORM_MS {
@@ -112,7 +116,7 @@ pub fn draw(dice: &mut Dice, shape: &Shape) -> Vec<Fault> {
                 if at_ms + lasts_ms < STORM_MS {
                     faults.push(Fault { at_ms, lasts_ms, warning_ms: 0, victim, kind: K::Isolate, seed });
                 }
-                (victim, lasts_ms + dice.within(3_000..=12_000))
+                (victim, lasts_ms + dice.within(5_000..=12_000))
             }
             _ => (victim, lasts_ms),
         };
@@ -120,7 +124,7 @@ pub fn draw(dice: &mut Dice, shape: &Shape) -> Vec<Fault> {
         let warning_ms = dice.below(8 * shape.timing.network.usual_ms + 2);
         faults.push(Fault { at_ms, lasts_ms, warning_ms, victim, kind, seed: dice.next_u64() });
         let gap_ms = if dice.one_in(3) { 1_500 } else { longest_gap_ms };
-        at_ms += dice.below(gap_ms);
+        at_ms += if kinds == [K::LateRequests] { lasts_ms + 1_000 } else { dice.below(gap_ms) };
     }
     faults
 }

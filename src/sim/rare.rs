@@ -57,6 +57,7 @@ events! {
     RetryOfCommitted "a producer retries a batch that is committed";
     RetryOfPipeline "a producer retries several batches at once";
     MarkerAfterMove "a marker comes from a coordinator that has moved";
+    MarkerInFlight "a leader is fenced with a marker in flight", logged "a broker was fenced with transaction markers";
     MarkerWithoutRecords "a marker finds no open transaction";
     Fenced "a running transaction is fenced or times out";
     UnknownOutcome "a producer does not learn whether it has committed";

@@ -171,6 +171,7 @@ impl Channel {
             let (mut by_producer, unanswered) = match peers.send(to, request).await {
                 Ok(response) => (by_producer(response), None),
                 Err(PeerError::Fenced(calling)) => {
+                    tracing::debug!(broker = %to, "a broker was fenced with transaction markers in flight");
                     let (in_flight, unanswered) = watch::channel(());
                     host::task::spawn(async move {
                         calling.await;

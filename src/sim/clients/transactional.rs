@@ -37,6 +37,8 @@ struct Instance {
     /// The transactional id, and the id of the group.
     id: String,
     is_version_2: bool,
+    /// True if it neither crashes nor fences itself, and is patient. It then keeps its epoch for many transactions.
+    is_steady: bool,
     producer: Producer,
     /// The position in the input, if the producer consumes.
     position: Option<i64>,
@@ -50,13 +52,17 @@ fn id_of(index: usize) -> String {
 }
 
 pub async fn run(mut client: Client, index: usize, version: u8) {
-    let (consumes, timeout_ms) = (client.dice.one_in(2), client.dice.pick(&[3_000, 15_000]));
-    let longest_pause_ms = client.dice.pick(&[100, 3_000]);
+    let (consumes, is_steady) = (client.dice.one_in(2), client.dice.one_in(2));
+    let (timeout_ms, longest_pause_ms) =
+        if is_steady { (15_000, 100) } else { (client.dice.pick(&[3_000, 15_000]), 3_000) };
+    if is_steady {
+        client.session.timeout_ms = 30_000;
+    }
     let (id, is_version_2, mut number) = (id_of(index), version == 2, 0);
     while client.phase() < Phase::Ending {
         let Ok(producer) = init(&mut client, &id, is_version_2, timeout_ms).await else { continue };
         let position = if consumes { Some(committed_offset(&mut client, &id, 0).await.max(0)) } else { None };
-        let mut instance = Instance { index, id: id.clone(), is_version_2, producer, position };
+        let mut instance = Instance { index, id: id.clone(), is_version_2, is_steady, producer, position };
         let lost = client.session.lost;
         // In version 1, a request that arrives late would count for the next transaction of its epoch (KIP-890).
         while is_version_2 || client.session.lost == lost {
@@ -113,7 +119,8 @@ impl Instance {
             client.pause(2_000).await;
         }
         let (ending, version) = (client.dice.below(20), if self.is_version_2 { 5 } else { 3 });
-        let (commits, crashes, is_zombie) = (ending >= 5, ending == 5, ending == 6);
+        let (commits, crashes, is_zombie) =
+            (ending >= 5, ending == 5 && !self.is_steady, ending == 6 && !self.is_steady);
         let request = EndTxnRequest::default()
             .with_transactional_id(self.transactional_id())
             .with_producer_id(self.producer.id.into())
