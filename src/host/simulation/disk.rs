@@ -27,7 +27,8 @@ pub struct DiskFaults {
     pub uncached_reads: f64,
     /// How long a sync keeps its task, or the result of its blocking call, waiting.
     pub sync_delay: Delay,
-    /// A power cut may lose any name whose directory was not synced, even if later changes survive, as POSIX allows.
+    /// A power cut may lose the newest names of any directory that was not synced, even if later changes elsewhere
+    /// survive.
     pub loses_unsynced_names: bool,
 }
 

@@ -229,7 +229,16 @@ impl FileSystem {
         self.names = std::mem::take(&mut self.first);
         self.journal[..surviving].iter().for_each(|entry| entry.apply(&mut self.names));
         if loses_unsynced_names {
-            self.names.retain(|name, _| !self.unsynced_names.contains(name) || dice.below(2) == 0);
+            // Inodes are numbered in the order of their creation.
+            let mut first_lost = BTreeMap::new();
+            for (name, inode) in self.names.iter().filter(|(name, _)| self.unsynced_names.contains(name)) {
+                if dice.below(3) == 0 {
+                    let first = first_lost.entry(name.0).or_insert(*inode);
+                    *first = (*inode).min(*first);
+                }
+            }
+            let is_lost = |name: &Place, inode: usize| first_lost.get(&name.0).is_some_and(|first| inode >= *first);
+            self.names.retain(|name, inode| !self.unsynced_names.contains(name) || !is_lost(name, *inode));
         }
         self.restart(
             |stored| {
