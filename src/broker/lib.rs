@@ -35,3 +35,14 @@ pub use probe::Probe;
 pub use server::Running;
 pub use server::config_check::check_config;
 pub use server::directories::{FormatOptions, format};
+
+#[cfg(feature = "probe")]
+impl Running {
+    /// Returns a view into this node.
+    pub fn probe(&self) -> Probe {
+        let (images, status) = self.metadata.watch();
+        let replicas =
+            self.broker.as_ref().map(|broker| std::sync::Arc::downgrade(&broker.node.replicas)).unwrap_or_default();
+        Probe { replicas, images, status }
+    }
+}

@@ -1,6 +1,6 @@
 //! A file system in memory that knows what a power cut would leave of it. [`crate::fs::power`] describes the model.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Component, Path};
 

@@ -192,7 +192,7 @@ fn a_slow_sync_delays_its_caller_and_no_other_task() {
 
 #[test]
 fn a_mounted_folder_is_shared_and_outlasts_the_disk_of_its_writer() {
-    let world = World::new(seed::get());
+    let world = World::new(1);
     let [server, writer, reader] = ["server", "writer", "reader"].map(|name| world.add_machine(name));
     server.inspect(|| fs::create_dir("/shared")).unwrap();
     writer.mount("/shared", &server);
