@@ -1,6 +1,7 @@
 //! A client's connections: finds leaders and coordinators, pipelines requests, and retries them.
 
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -107,10 +108,10 @@ impl Client {
 
     async fn send_frame(&mut self, node: i32, frame: Bytes) -> Option<()> {
         let Session { links, timeout_ms, .. } = &mut self.session;
-        if !links.contains_key(&node) {
+        if let Entry::Vacant(entry) = links.entry(node) {
             let (host, channel, deadline) = (host_of(node), ChannelBuilder::default(), monotonic().plus_ms(1_000));
             let (requests, responses) = client::connect(&host, BROKER_PORT, &channel, -1, deadline).await.ok()?;
-            links.insert(node, Link { requests, responses, sent: 0, received: 0 });
+            entry.insert(Link { requests, responses, sent: 0, received: 0 });
         }
         let link = links.get_mut(&node)?;
         link.sent += 1;
