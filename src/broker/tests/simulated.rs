@@ -34,8 +34,8 @@ fn start(node: &Machine) {
 
 /// Writes a record with acks=all until it is acknowledged, and returns its offset. Creates the topic if it is missing.
 async fn write() -> i64 {
-    let attempt = || async {
-        let addresses = (1..=3).map(|id| format!("node{id}:9092")).collect();
+    let attempt = |id: i32| async move {
+        let addresses = vec![format!("node{id}:9092")];
         let mut cluster = Cluster::open(addresses, ChannelBuilder::default()).await?;
         let topic = MetadataRequestTopic::default().with_name(Some(client::protocol::topic_name("events")));
         let request = MetadataRequest::default().with_topics(Some(vec![topic]));
@@ -43,8 +43,11 @@ async fn write() -> i64 {
         let record = NewRecord { key: None, value: Some(b"value"), headers: vec![], partition: None, timestamp: None };
         produce(&mut cluster, "events", &record).await
     };
+    // A node that is cut off keeps answering with its old metadata.
+    let mut id = 0;
     loop {
-        if let Ok(Ok((_, offset))) = host::task::timeout(Duration::from_secs(3), attempt()).await {
+        id = id % 3 + 1;
+        if let Ok(Ok((_, offset))) = host::task::timeout(Duration::from_secs(3), attempt(id)).await {
             return offset;
         }
         host::task::sleep(Duration::from_millis(500)).await;

@@ -163,6 +163,7 @@ fn a_slow_sync_keeps_the_turn_of_its_caller() {
     machine.set_disk_faults(DiskFaults { sync_delay: Delay::up_to(1_000), ..DiskFaults::default() });
     let turns = crate::task::Turns::new(1);
     let taken = turns.clone();
+    machine.start(pending());
     machine.spawn(async move {
         let _turn = taken.take().await;
         (0..50).for_each(|_| fs::write_atomically("/file", b"x").unwrap());
