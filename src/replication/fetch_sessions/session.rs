@@ -31,6 +31,15 @@ struct CachedPartition {
     log_start_offset: Offset,
 }
 
+impl CachedPartition {
+    fn note_sent(&mut self, status: &PartitionStatus) {
+        // A follower ignores the offsets that come with an error or a divergence, so the next response repeats them.
+        let is_ignored = status.error != ErrorCode::None || status.diverging;
+        self.high_watermark = if is_ignored { Offset::NONE } else { status.high_watermark };
+        self.log_start_offset = status.log_start_offset;
+    }
+}
+
 /// Removes duplicates. A partition that is listed more than once keeps the position of its first entry and the fetch
 /// parameters of its last entry.
 pub(super) fn last_of_each(partitions: Vec<(PartitionKey, SessionPartition)>) -> Vec<(PartitionKey, SessionPartition)> {
@@ -56,8 +65,7 @@ impl FetchSession {
             if let Some(cached) =
                 session.position_of.get(key).and_then(|position| session.by_position.get_mut(position))
             {
-                cached.high_watermark = status.high_watermark;
-                cached.log_start_offset = status.log_start_offset;
+                cached.note_sent(status);
             }
         }
         session
@@ -128,9 +136,7 @@ impl FetchSession {
             || status.preferred_replica
             || status.diverging
             || failed;
-        // A follower ignores the offsets that come with an error or a divergence, so the next response repeats them.
-        cached.high_watermark = if failed || status.diverging { Offset::NONE } else { status.high_watermark };
-        cached.log_start_offset = status.log_start_offset;
+        cached.note_sent(status);
         if status.has_records
             && let Some(cached) = self.by_position.remove(&position)
         {

@@ -93,6 +93,16 @@ fn the_response_after_an_error_or_a_divergence_always_contains_the_partition() {
 }
 
 #[test]
+fn a_divergence_in_the_first_response_of_a_session_is_followed_by_the_offsets() {
+    let sessions = FetchSessions::new(2);
+    let context = sessions.begin(request(0, INITIAL_EPOCH, &[(0, 0), (1, 5)], &[]), NOW).unwrap();
+    let first = statuses(&context, |partition| PartitionStatus { diverging: partition == 1, ..UNCHANGED });
+    assert_eq!(sessions.finish(&context, &first, NOW, || 7).session_id, 7);
+    let context = sessions.begin(request(7, 1, &[], &[]), NOW).unwrap();
+    assert_eq!(sessions.finish(&context, &statuses(&context, |_| UNCHANGED), NOW, || 0).include, [false, true]);
+}
+
+#[test]
 fn a_partition_that_returned_records_is_read_last_in_the_next_fetch() {
     let sessions = with_session();
     let context = sessions.begin(request(7, 1, &[(1, 6), (4, 0)], &[2]), NOW).unwrap();
