@@ -97,7 +97,9 @@ impl Replicas {
                 seen.insert(place, known);
             }
             let seen = &mut seen[place];
-            if (seen.start == node.starts && seen.state == state) || partition.log().is_offline() {
+            // A log can commit records in the step in which it fails.
+            let has_committed = seen.start == node.starts && state.high_watermark > seen.state.high_watermark;
+            if (seen.start == node.starts && seen.state == state) || (partition.log().is_offline() && !has_committed) {
                 continue;
             }
             let dir = partition.log().dir();
