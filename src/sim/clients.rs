@@ -4,7 +4,11 @@ mod admin;
 mod classic_member;
 mod consumer;
 mod consumer_member;
+mod fetch_session;
+mod fetcher;
 mod group;
+mod leader_acks;
+mod outcomes;
 mod producer;
 mod session;
 mod share_member;
@@ -15,24 +19,27 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use history::{History, View};
 use host::simulation::Machine;
 use metadata::Image;
 use parking_lot::Mutex;
 use seed::Dice;
 use tokio::sync::Notify;
 
+use self::consumer::Subscription;
+use self::outcomes::Outcomes;
 use self::session::Session;
 use crate::cluster::Cluster;
 use crate::dice::Draw;
 use crate::faults::STORM_MS;
-use crate::invariants::commits::Commits;
+use crate::invariants::commits::{Commits, Committed};
 use crate::journal::Journal;
-use crate::plan::{Shape, TOPIC};
+use crate::plan::{Crashes, Shape, TOPIC};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
     IdempotentProducer,
+    /// A producer with acks=1.
+    LeaderAcksProducer,
     /// With version 2 of KIP-890, each transaction has an epoch of its own.
     TransactionalProducer {
         version: u8,
@@ -64,9 +71,9 @@ pub struct Clients {
     phase: Mutex<Phase>,
     wake: Notify,
     tasks: Mutex<BTreeMap<String, Status>>,
-    history: Mutex<History>,
-    /// The position of each of the history's views.
-    positions: Mutex<Vec<i64>>,
+    outcomes: Mutex<Outcomes>,
+    leader_acks: Mutex<Vec<leader_acks::Ack>>,
+    consumers: Mutex<Vec<Arc<Subscription>>>,
     groups: Mutex<BTreeMap<&'static str, group::Record>>,
     /// `None` without members.
     share_group: Mutex<Option<share_member::Record>>,
@@ -102,8 +109,9 @@ impl Role {
             roles.extend(vec![member; dice.pick(&[0, 0, 0, 0, 2, 3])]);
         }
         roles.extend(dice.one_in(2).then_some(Self::Administrator));
-        roles.extend(shape.has_store.then_some(Self::LateConsumer));
-        roles.extend(dice.one_in(4).then_some(Self::Trimmer));
+        roles.extend((shape.has_store || shape.cleanup.compacts).then_some(Self::LateConsumer));
+        roles.extend(shape.cleanup.is_trimmed.then_some(Self::Trimmer));
+        roles.extend((shape.crashes == Crashes::Never || dice.one_in(4)).then_some(Self::LeaderAcksProducer));
         roles
     }
 }
@@ -117,8 +125,9 @@ impl Clients {
             phase: Mutex::new(Phase::Storm),
             wake: Notify::new(),
             tasks: Mutex::default(),
-            history: Mutex::default(),
-            positions: Mutex::default(),
+            outcomes: Mutex::default(),
+            leader_acks: Mutex::default(),
+            consumers: Mutex::default(),
             groups: Mutex::default(),
             share_group: Mutex::default(),
             topics: Mutex::default(),
@@ -136,11 +145,12 @@ impl Clients {
         let machine = &cluster.add_client_machine(&name);
         match role {
             Role::IdempotentProducer => self.spawn(machine, name, seed, |client| producer::run(client, number)),
+            Role::LeaderAcksProducer => self.spawn(machine, name, seed, |client| leader_acks::run(client, number)),
             Role::TransactionalProducer { version } => {
                 self.spawn(machine, name, seed, |client| transactional::run(client, number, version));
             }
-            Role::Consumer => self.start_consumer(machine, "a running consumer", seed, 0),
-            Role::LateConsumer => self.start_consumer(machine, "a late consumer", seed, STORM_MS),
+            Role::Consumer => self.start_consumer(machine, seed, 0),
+            Role::LateConsumer => self.start_consumer(machine, seed, STORM_MS),
             Role::Trimmer => self.spawn(machine, name, seed, trimmer::run),
             Role::ClassicMember => self.spawn(machine, name, seed, classic_member::run),
             Role::ConsumerMember => self.spawn(machine, name, seed, consumer_member::run),
@@ -152,22 +162,20 @@ impl Clients {
     /// Starts to read all partitions from their start, and the committed offsets of all groups.
     pub fn read_everything(self: &Arc<Self>, cluster: &mut Cluster) {
         let machine = &cluster.add_client_machine("auditor");
-        self.start_consumer(machine, "a new consumer", 0, 0);
+        self.start_consumer(machine, self.journal.now_ms(), 0);
         self.spawn(machine, "auditor".to_owned(), 0, |mut client| async move {
             transactional::read_offsets(&mut client).await;
             group::check_offsets(&mut client).await;
         });
     }
 
-    fn start_consumer(self: &Arc<Self>, machine: &Machine, consumer: &'static str, seed: u64, within_ms: u64) {
+    fn start_consumer(self: &Arc<Self>, machine: &Machine, seed: u64, within_ms: u64) {
         let mut dice = Dice::new(seed);
-        for (partition, is_committed) in (0..self.shape.partitions).flat_map(|it| [(it, false), (it, true)]) {
-            self.history.lock().views.push(View::new(consumer, partition, is_committed));
-            self.positions.lock().push(0);
-            let view = self.positions.lock().len() - 1;
-            let name = format!("{}.{view}", machine.name());
-            let delay_ms = dice.within(0..=within_ms);
-            self.spawn(machine, name, dice.next_u64(), |client| consumer::run(client, view, delay_ms));
+        for (is_committed, level) in [(false, "uncommitted"), (true, "committed")] {
+            let (name, delay_ms) = (format!("{}.{level}", machine.name()), dice.within(0..=within_ms));
+            let subscription = Arc::new(Subscription::new(name.clone(), is_committed, self.shape.partitions));
+            self.consumers.lock().push(subscription.clone());
+            self.spawn(machine, name, dice.next_u64(), |client| consumer::run(client, subscription, delay_ms));
         }
     }
 
@@ -177,7 +185,7 @@ impl Clients {
     {
         self.tasks.lock().insert(name.clone(), Status::default());
         let (all, mut dice) = (self.clone(), Dice::new(seed));
-        let session = Session::new(dice.pick(&[1_000, 3_000, 10_000]));
+        let session = Session::new(dice.pick(&[1_000, 3_000, 10_000]), dice.pick(&[20_000, 300_000, 300_000]));
         let work = run(Client { all: all.clone(), name: name.clone(), dice, session });
         machine.spawn(async move {
             work.await;
@@ -215,30 +223,32 @@ impl Clients {
 
     /// Names a committed record that a consumer or the share group has not got.
     pub fn unread(&self) -> Option<String> {
-        let history = self.history.lock();
-        for (View { consumer, partition, .. }, position) in history.views.iter().zip(&*self.positions.lock()) {
-            let end = self.commits.lock().named(TOPIC, *partition).map_or(0, |committed| committed.end());
-            if *position < end {
-                return Some(format!("{consumer} is at {position} of {end} in {TOPIC}-{partition}"));
-            }
+        let commits = self.commits.lock();
+        if let Some(unread) = self.consumers.lock().iter().find_map(|consumer| consumer.unread(&commits)) {
+            return Some(unread);
         }
-        self.share_group.lock().as_ref()?.undelivered(&history.views)
+        let share_group = self.share_group.lock();
+        (0..self.shape.partitions).find_map(|partition| share_group.as_ref()?.undelivered(&commits, partition))
     }
 
-    /// Checks what was read against what was written, and returns the number of records.
+    /// Checks what was committed against what was written, and returns the number of records.
     pub fn check_history(&self, image: &Image) -> usize {
-        let history = self.history.lock();
-        let faults = history.faults();
-        if let Some(first) = faults.first() {
-            self.journal.violate("the history is wrong", format!("{first} (1 of {} faults)", faults.len()));
+        let commits = self.commits.lock();
+        if self.shape.crashes == Crashes::Never {
+            leader_acks::check(&self.leader_acks.lock(), &commits, &self.journal);
         }
         self.topics.lock().check(image, &self.journal);
-        let read_last = history.views.iter().rev().take(2 * self.shape.partitions as usize);
-        read_last.filter(|view| !view.is_committed).map(|view| view.records.len()).sum()
+        self.outcomes.lock().check(&commits, self.shape.partitions, &self.journal)
     }
 }
 
 impl Client {
+    /// Returns another task of this client, with connections of its own.
+    fn fork(&mut self) -> Self {
+        let session = Session::new(self.session.timeout_ms, self.session.metadata_age_ms);
+        Self { all: self.all.clone(), name: self.name.clone(), dice: Dice::new(self.dice.next_u64()), session }
+    }
+
     fn phase(&self) -> Phase {
         *self.all.phase.lock()
     }
@@ -276,6 +286,11 @@ impl Client {
 
     fn any_partition(&mut self) -> i32 {
         self.dice.below(self.all.shape.partitions as u64) as i32
+    }
+
+    /// Looks at what a partition of [`TOPIC`] has committed, which no real client can.
+    fn with_committed<T>(&self, partition: i32, look: impl FnOnce(&mut Committed) -> T) -> T {
+        look(self.all.commits.lock().named_mut(TOPIC, partition).expect("a replica of the partition has been seen"))
     }
 
     /// Returns the newest epoch of a partition, and its leader. No real client can know this. A deposed leader may

@@ -40,7 +40,7 @@ impl Cluster {
     pub fn new(seed: u64, shape: Shape, journal: Arc<Journal>) -> Self {
         let world = World::new(seed);
         let nodes = shape.nodes().into_iter().map(|id| Node::new(&world, id, &shape, journal.clone())).collect();
-        let invariants = Invariants::new(journal.clone());
+        let invariants = Invariants::new(journal.clone(), shape.cleanup);
         let (store, client_machines) = (world.add_machine("store"), Vec::new());
         store.inspect(|| host::fs::create_dir_all_durably(STORE)).expect("the disk is empty");
         let (recovering, empty_voter) = (None, None);

@@ -3,6 +3,7 @@
 pub mod commits;
 mod copies;
 mod metadata;
+pub mod records;
 mod replicas;
 mod segments;
 
@@ -14,6 +15,7 @@ use parking_lot::Mutex;
 use self::commits::Commits;
 use self::metadata::Metadata;
 pub use self::replicas::Replicas;
+use crate::cleanup::Cleanup;
 use crate::journal::Journal;
 use crate::node::Node;
 
@@ -27,9 +29,10 @@ pub struct Invariants {
 }
 
 impl Invariants {
-    pub fn new(journal: Arc<Journal>) -> Self {
-        let commits = Arc::<Mutex<Commits>>::default();
-        let replicas = Replicas::new(journal.clone(), commits.clone());
+    /// `cleanup` is that of the checked topic.
+    pub fn new(journal: Arc<Journal>, cleanup: Cleanup) -> Self {
+        let commits = Arc::new(Mutex::new(Commits::new(cleanup)));
+        let replicas = Replicas::new(journal.clone(), commits.clone(), cleanup);
         Self { metadata: Metadata::new(journal), replicas, commits, steps: BTreeMap::new() }
     }
 

@@ -7,7 +7,12 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use parking_lot::Mutex;
 
+use crate::excuses::Excuse;
 use crate::rare::Rare;
+use crate::watchdog;
+
+/// Far more steps than any run needs. Tasks that keep each other busy would go on for hours.
+const MOST_STEPS: u64 = 20_000_000;
 
 /// A broken promise.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -16,11 +21,14 @@ pub struct Violation {
     /// What is wrong, in the same words for all violations of a kind.
     pub kind: &'static str,
     pub witness: String,
+    /// True if it ends the run without failing it.
+    pub is_excused: bool,
 }
 
 #[derive(Default)]
 pub struct Journal {
     now_ms: AtomicU64,
+    steps: AtomicU64,
     /// The word that a line of the story must have to be printed. `None` prints nothing.
     subject: Option<String>,
     violation: OnceLock<Violation>,
@@ -36,8 +44,17 @@ impl Journal {
         self.now_ms.load(Relaxed)
     }
 
+    /// Call it between any two steps.
     pub fn set_now(&self, ms: u64) {
         self.now_ms.store(ms, Relaxed);
+        watchdog::note_step();
+        if self.steps.fetch_add(1, Relaxed) == MOST_STEPS {
+            self.violate("the tasks never come to rest", format!("{MOST_STEPS} steps"));
+        }
+    }
+
+    pub fn has_story(&self) -> bool {
+        self.subject.is_some()
     }
 
     /// Adds a line to the story. Faults and violations belong to the story of every partition.
@@ -46,13 +63,17 @@ impl Journal {
         let line = format!("{who:<10} {what}");
         let is_whole = |at: usize| !line[at + subject.len()..].starts_with(|next: char| next.is_ascii_digit());
         let is_named = line.match_indices(subject.as_str()).any(|(at, _)| is_whole(at));
-        if subject == "all" || matches!(who, "fault" | "violation") || is_named {
+        if subject == "all" || matches!(who, "fault" | "violation" | "excuse") || is_named {
             println!("{:>8} {line}", Seconds(self.now_ms()).to_string());
         }
     }
 
     pub fn count(&self, event: Rare) {
         *self.rare.lock().entry(event).or_default() += 1;
+    }
+
+    pub fn has_seen(&self, event: Rare) -> bool {
+        self.rare.lock().contains_key(&event)
     }
 
     pub fn rare_events(&self) -> BTreeMap<Rare, u64> {
@@ -62,7 +83,20 @@ impl Journal {
     /// Reports a violation, which ends the run.
     pub fn violate(&self, kind: &'static str, witness: String) {
         self.tell("violation", format_args!("{kind}: {witness}"));
-        self.violation.get_or_init(|| Violation { at_ms: self.now_ms(), kind, witness });
+        self.violation.get_or_init(|| Violation { at_ms: self.now_ms(), kind, witness, is_excused: false });
+    }
+
+    /// Reports a fault that is known, which may end the run.
+    pub fn excuse(&self, excuse: Excuse, witness: String) {
+        if self.violation().is_some() {
+            return;
+        }
+        let kind = excuse.text();
+        self.tell("excuse", format_args!("{kind}: {witness}"));
+        self.count(Rare::Excused(excuse));
+        if excuse.ends_the_run() {
+            self.violation.get_or_init(|| Violation { at_ms: self.now_ms(), kind, witness, is_excused: true });
+        }
     }
 
     pub fn violation(&self) -> Option<&Violation> {

@@ -32,7 +32,8 @@ impl Subscriber for Listener {
         event.record(&mut |field: &Field, value: &dyn fmt::Debug| {
             let _ = match field.name() {
                 "message" => write!(message, "{value:?}"),
-                name => write!(fields, " {name}={value:?}"),
+                name if self.0.has_story() => write!(fields, " {name}={value:?}"),
+                _ => Ok(()),
             };
         });
         if let Some(event) = Rare::logged_as(&message) {

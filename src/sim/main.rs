@@ -6,14 +6,17 @@
 #![allow(clippy::print_stdout, reason = "a command line program writes to the terminal")]
 
 mod calm;
+mod cleanup;
 mod clients;
 mod cluster;
 mod dice;
+mod excuses;
 mod faults;
 mod invariants;
 mod journal;
 mod logs;
 mod node;
+mod options;
 mod plan;
 mod rare;
 mod run;
@@ -21,6 +24,7 @@ mod search;
 mod shrink;
 #[cfg(test)]
 mod tests;
+mod watchdog;
 
 use std::num::{NonZeroU64, NonZeroUsize};
 use std::process::ExitCode;
@@ -29,41 +33,9 @@ use clap::error::ErrorKind;
 use clap::{CommandFactory, Parser};
 
 use crate::journal::Seconds;
+use crate::options::Options;
 use crate::plan::Plan;
 use crate::search::Search;
-
-/// Simulates whole clusters with their clients and faults, each from one seed. Without options, for a minute.
-#[derive(Parser)]
-#[command(bin_name = "cargo x sim")]
-struct Options {
-    /// Plays this many seeds, from OTTLA_SEED on
-    #[arg(long, value_name = "N")]
-    seeds: Option<NonZeroU64>,
-    /// Begins no more seeds after this time
-    #[arg(long, value_name = "M")]
-    minutes: Option<NonZeroU64>,
-    /// The number of seeds that are played at once [default: one for each core]
-    #[arg(long, value_name = "N")]
-    jobs: Option<NonZeroUsize>,
-    /// Goes on after a violation
-    #[arg(long)]
-    keep_going: bool,
-    /// Goes on until a violation with this text, and reports that one
-    #[arg(long, value_name = "TEXT", conflicts_with = "keep_going")]
-    until: Option<String>,
-    /// Plays only this seed, and prints its plan
-    #[arg(long, value_name = "S", conflicts_with_all = ["seeds", "minutes", "jobs", "keep_going", "until"])]
-    seed: Option<u64>,
-    /// Leaves out the faults and clients with these numbers in the plan
-    #[arg(long, value_name = "N,...", value_delimiter = ',', requires = "seed")]
-    without: Vec<usize>,
-    /// Tells the story of a partition, such as ledger-0, of a node or a client, or of `all`
-    #[arg(long, value_name = "NAME", requires = "seed", num_args = 0..=1, default_missing_value = "ledger-0")]
-    trace: Option<String>,
-    /// The most runs with fewer faults and clients after a violation [default: 20, but none when tracing]
-    #[arg(long, value_name = "N")]
-    shrink: Option<usize>,
-}
 
 fn main() -> ExitCode {
     let options = Options::parse();
@@ -80,7 +52,12 @@ fn main() -> ExitCode {
                 refuse(format!("seed {seed} has no {subject:?}; --trace takes {}", plan.subjects().join(", ")));
             }
             print!("{plan}");
-            let run::Outcome { violation, records, simulated_ms, steps, hash, .. } = run::play(&plan, options.trace);
+            // A story may wait for its reader, which is no hang.
+            let outcome = if options.trace.is_some() { run::play(&plan, options.trace) } else { watchdog::play(&plan) };
+            let run::Outcome { mut violation, records, simulated_ms, steps, hash, .. } = outcome;
+            if let Some(excused) = violation.take_if(|it| it.is_excused) {
+                println!("excused: {excused}");
+            }
             println!("{} simulated seconds, {steps} steps, {records} records, hash {hash:016x}", Seconds(simulated_ms));
             violation.map(|violation| (plan, violation))
         }

@@ -13,7 +13,7 @@ use quorum::{METADATA_DIR, QuorumState};
 use tokio::sync::Notify;
 
 use crate::journal::Journal;
-use crate::plan::{INTERNAL_PARTITIONS, LOG_DIRS, STORE, Shape};
+use crate::plan::{Crashes, INTERNAL_PARTITIONS, LOG_DIRS, STORE, Shape};
 use crate::rare::Rare;
 
 pub const CLUSTER_ID: &str = "b3R0bGEtc2ltdWxhdGlvbg";
@@ -73,6 +73,10 @@ pub fn host_of(id: i32) -> String {
     format!("node{id}")
 }
 
+pub fn rack_of(id: i32) -> String {
+    format!("rack{}", id % 3)
+}
+
 /// Returns the id of a voter's metadata directory in a dynamic quorum.
 pub fn directory_of(id: i32) -> Uuid {
     Uuid::from_bytes([id as u8; 16])
@@ -104,6 +108,11 @@ fn config(id: i32, shape: &Shape) -> String {
     for topic in ["offsets.topic", "transaction.state.log", "share.coordinator.state.topic"] {
         lines.push(format!("{topic}.num.partitions={INTERNAL_PARTITIONS}"));
     }
+    if shape.has_racks {
+        lines.push(format!("broker.rack={}", rack_of(id)));
+        lines.push("replica.selector.class=org.apache.kafka.common.replica.RackAwareReplicaSelector".to_owned());
+    }
+    lines.push(format!("auto.leader.rebalance.enable={}", shape.crashes != Crashes::Never));
     if shape.has_store {
         lines.extend([
             "remote.log.storage.system.enable=true".to_owned(),

@@ -6,6 +6,7 @@ use std::fmt;
 use host::simulation::{Delay, Timing};
 use seed::Dice;
 
+use crate::cleanup::Cleanup;
 use crate::clients::Role;
 use crate::dice::Draw;
 use crate::faults::{self, Fault};
@@ -13,8 +14,6 @@ use crate::node::host_of;
 
 /// The topic whose history is checked.
 pub const TOPIC: &str = "ledger";
-/// The topic whose records are deleted.
-pub const TRIMMED_TOPIC: &str = "trimmed";
 /// The number of partitions of each internal topic.
 pub const INTERNAL_PARTITIONS: i32 = 2;
 
@@ -33,6 +32,8 @@ pub enum Crashes {
     KillsOnly,
     /// A node may lose power or its disk. No other one crashes until it is in sync again.
     OneAtATime,
+    /// Nothing crashes or is cut off, and nobody moves a leader. Disks are slow. Even acks=1 loses nothing.
+    Never,
 }
 
 /// The cluster of a run.
@@ -46,12 +47,17 @@ pub struct Shape {
     pub has_store: bool,
     /// The number of partitions of [`TOPIC`].
     pub partitions: i32,
+    /// How [`TOPIC`] loses records.
+    pub cleanup: Cleanup,
+    /// True if brokers and consumers have racks, and consumers fetch from followers.
+    pub has_racks: bool,
     pub crashes: Crashes,
     /// See [`DiskFaults::loses_unsynced_names`](host::simulation::DiskFaults).
     pub loses_unsynced_names: bool,
-    /// True if there may be transactions of version 1. Brokers then wait for their markers as long as by default: one
-    /// that arrives after its timeout may end the next transaction.
+    /// True if there may be transactions of version 1.
     pub has_old_transactions: bool,
+    /// True if brokers give up their requests sooner than a fault can hold them back.
+    pub has_short_requests: bool,
     /// `broker.session.timeout.ms`.
     pub session_ms: u64,
     pub timing: Timing,
@@ -96,7 +102,7 @@ impl Plan {
         let internal = ["__consumer_offsets", "__transaction_state", "__share_group_state", tiering::METADATA_TOPIC];
         let clients = self.parts().filter(|(_, part)| matches!(part, Part::Client { .. }));
         let mut subjects = vec!["all".to_owned()];
-        subjects.extend(partitions(TOPIC, self.shape.partitions).chain(partitions(TRIMMED_TOPIC, 1)));
+        subjects.extend(partitions(TOPIC, self.shape.partitions));
         subjects.extend(internal.into_iter().flat_map(|topic| partitions(topic, INTERNAL_PARTITIONS)));
         subjects.extend(self.shape.nodes().into_iter().map(host_of));
         subjects.extend(clients.map(|(number, _)| format!("client{number}")));
@@ -122,23 +128,27 @@ impl Shape {
         ];
         let (controllers, brokers) = dice.pick(&layouts);
         let crashes = dice.pick(&[Crashes::AnyWithSyncs, Crashes::KillsOnly, Crashes::OneAtATime]);
-        let session_ms = dice.pick(&[2_000, 4_000, 9_000]);
-        let has_old_transactions = dice.one_in(2);
+        let crashes = if dice.one_in(5) { Crashes::Never } else { crashes };
+        let (session_ms, lag_ms) = match crashes {
+            Crashes::Never => (9_000, 30_000),
+            _ => (dice.pick(&[2_000, 4_000, 9_000]), dice.pick(&[1_500, 5_000, 30_000])),
+        };
+        let (has_old_transactions, has_short_requests, has_store) = (dice.one_in(2), dice.one_in(2), dice.one_in(3));
         let mut settings = vec![
             ("broker.session.timeout.ms", session_ms),
             ("broker.heartbeat.interval.ms", session_ms / 4),
-            ("replica.lag.time.max.ms", dice.pick(&[1_500, 5_000, 30_000])),
+            ("replica.lag.time.max.ms", lag_ms),
             ("replica.fetch.max.bytes", dice.pick(&[200, 1 << 20])),
             ("replica.socket.timeout.ms", dice.pick(&[3_000, 30_000])),
             ("replica.high.watermark.checkpoint.interval.ms", dice.pick(&[1_000, 5_000])),
-            ("request.timeout.ms", if has_old_transactions { 30_000 } else { dice.pick(&[2_000, 2_000, 30_000]) }),
+            ("request.timeout.ms", if has_short_requests { 2_000 } else { 30_000 }),
             ("controller.socket.timeout.ms", dice.pick(&[3_000, 30_000])),
             ("log.roll.ms", dice.pick(&[2_000, 10_000, 3_600_000])),
             ("log.index.interval.bytes", dice.pick(&[100, 4_096])),
             ("log.flush.offset.checkpoint.interval.ms", dice.pick(&[3_000, 60_000])),
             ("leader.imbalance.check.interval.seconds", dice.pick(&[5, 300])),
         ];
-        if crashes == Crashes::AnyWithSyncs {
+        if crashes == Crashes::AnyWithSyncs || (crashes == Crashes::Never && dice.one_in(2)) {
             settings.push(("log.flush.interval.messages", 1));
         }
         if dice.one_in(2) {
@@ -159,11 +169,14 @@ impl Shape {
             brokers: brokers.to_vec(),
             has_dynamic_quorum: dice.one_in(2),
             log_dirs: LOG_DIRS[..dice.pick(&[1, 1, 2])].to_vec(),
-            has_store: dice.one_in(3),
+            has_store,
             partitions: dice.within(1..=3) as i32,
+            cleanup: Cleanup::draw(dice, has_store),
+            has_racks: dice.one_in(3),
             crashes,
             loses_unsynced_names: dice.one_in(3),
             has_old_transactions,
+            has_short_requests,
             session_ms,
             timing,
             settings,
@@ -182,7 +195,9 @@ impl fmt::Display for Plan {
         let quorum = if self.shape.has_dynamic_quorum { "dynamic" } else { "static" };
         writeln!(f, "  {quorum} quorum {controllers:?}, brokers {brokers:?} on {log_dirs:?}")?;
         let tiers = if self.shape.has_store { ", tiered storage" } else { "" };
-        writeln!(f, "  {partitions} partitions{tiers}, crashes: {crashes:?}")?;
+        let racks = if self.shape.has_racks { ", racks" } else { "" };
+        writeln!(f, "  {partitions} partitions{tiers}{racks}, crashes: {crashes:?}")?;
+        writeln!(f, "  {:?}", self.shape.cleanup)?;
         let settings = self.shape.settings.iter().map(|(key, value)| format!("{key}={value}"));
         writeln!(f, "  {}", settings.collect::<Vec<_>>().join(" "))?;
         self.parts().try_for_each(|(number, part)| match part {

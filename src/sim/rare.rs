@@ -1,18 +1,23 @@
 //! Events that the scenarios are meant to bring about. One that never happens is a hole in them.
 
+use crate::excuses::Excuse;
+
 macro_rules! events {
     ($( $name:ident $text:literal $(, logged $message:literal)?; )*) => {
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
         pub enum Rare {
             $( $name, )*
+            Excused(Excuse),
         }
 
         impl Rare {
+            /// All but the excuses.
             pub const ALL: &[Self] = &[$( Self::$name, )*];
 
             pub fn text(self) -> &'static str {
                 match self {
                     $( Self::$name => $text, )*
+                    Self::Excused(excuse) => excuse.text(),
                 }
             }
 
@@ -41,6 +46,7 @@ events! {
     FailedLogDir "a log directory fails", logged "log directory failed";
     StalledLogDir "a log directory stalls", logged "the log directory has stalled";
     BehindLogStart "a follower is outside of its leader's log", logged "the follower's log end offset is outside";
+    Compacted "a log is compacted", logged "compacted a log";
     Reassigned "a reassignment removes a replica", logged "replica removed after a reassignment";
     MovedLogDir "a replica moves to another log directory", logged "the replica has moved";
     TopicDeleted "a topic is deleted", logged "topic deleted";
@@ -58,9 +64,16 @@ events! {
     RetryOfPipeline "a producer retries several batches at once";
     MarkerAfterMove "a marker comes from a coordinator that has moved";
     MarkerInFlight "a leader is fenced with a marker in flight", logged "a broker was fenced with transaction markers";
+    MarkerUnanswered "a request with markers fails", logged "transaction markers could not be sent";
+    LateRequestCounts "a late request or marker breaks a transaction of version 1";
+    StableBeforeMarker "a last stable offset passes a marker that is loaded, and not replicated";
     MarkerWithoutRecords "a marker finds no open transaction";
     Fenced "a running transaction is fenced or times out";
     UnknownOutcome "a producer does not learn whether it has committed";
+    SentToFollower "a consumer is sent to a follower";
+    LeftFetchSession "a partition leaves a consumer's fetch session";
+    ConsumerBehindStart "a consumer falls behind the log start";
+    LateOffsetCommit "a late commit replaces a newer offset";
     MemberFenced "a group member is expelled";
     PartitionHandedOver "a partition passes to another group member";
     Redelivery "a share group delivers a record again";

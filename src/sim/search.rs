@@ -7,11 +7,13 @@ use std::ops::Range;
 use host::clock::{Instant, monotonic};
 use parking_lot::Mutex;
 
+use crate::excuses::Excuse;
 use crate::journal::Violation;
 use crate::plan::Plan;
 use crate::rare::Rare;
-use crate::run::{Outcome, play};
+use crate::run::Outcome;
 use crate::shrink::shrink;
+use crate::watchdog::play;
 
 const PROGRESS_INTERVAL_MS: u64 = 10_000;
 
@@ -30,10 +32,16 @@ pub struct Findings {
     records: usize,
     simulated_ms: u64,
     steps: u64,
-    /// For each event, the number of seeds with it, and how often it has happened.
-    rare_events: BTreeMap<Rare, (u64, u64)>,
+    rare_events: BTreeMap<Rare, Tally>,
     pub violations: BTreeMap<u64, Violation>,
     last_progress_ms: u64,
+}
+
+/// How often an event has happened.
+struct Tally {
+    seeds: u64,
+    times: u64,
+    first_seed: u64,
 }
 
 impl Search {
@@ -48,12 +56,13 @@ impl Search {
         };
         host::task::parallel("sim", self.threads, vec![(); self.threads.get()], |()| {
             while let Some(seed) = next() {
-                let outcome = play(&Plan::draw(seed), None);
+                let outcome = play(&Plan::draw(seed));
                 findings.lock().add(seed, outcome, began);
             }
         });
         let findings = findings.into_inner();
-        findings.print_rare_events();
+        findings.print_events("rare event", Rare::ALL.iter().copied());
+        findings.print_events("excused finding", Excuse::ALL.iter().copied().map(Rare::Excused));
         findings.print_progress(began);
         findings
     }
@@ -66,10 +75,11 @@ impl Findings {
         self.simulated_ms += outcome.simulated_ms;
         self.steps += outcome.steps;
         for (event, count) in outcome.rare_events {
-            let (seeds, times) = self.rare_events.entry(event).or_default();
-            (*seeds, *times) = (*seeds + 1, *times + count);
+            let tally = self.rare_events.entry(event).or_insert(Tally { seeds: 0, times: 0, first_seed: seed });
+            tally.seeds += 1;
+            tally.times += count;
         }
-        if let Some(violation) = outcome.violation {
+        if let Some(violation) = outcome.violation.filter(|it| !it.is_excused) {
             println!("seed {seed}: {violation}");
             self.violations.insert(seed, violation);
         }
@@ -89,12 +99,13 @@ impl Findings {
         );
     }
 
-    fn print_rare_events(&self) {
-        println!("{:>7} {:>8}  rare event", "seeds", "times");
-        for event in Rare::ALL {
-            match self.rare_events.get(event) {
-                Some((seeds, times)) => println!("{seeds:>7} {times:>8}  {}", event.text()),
-                None => println!("{:>7} {:>8}  {}", "never", "", event.text()),
+    fn print_events(&self, title: &str, events: impl Iterator<Item = Rare>) {
+        println!("{:>7} {:>8} {:>20}  {title}", "seeds", "times", "such as");
+        for event in events {
+            let text = event.text();
+            match self.rare_events.get(&event) {
+                Some(Tally { seeds, times, first_seed }) => println!("{seeds:>7} {times:>8} {first_seed:>20}  {text}"),
+                None => println!("{:>7} {:>29}  {text}", "never", ""),
             }
         }
     }
@@ -105,7 +116,7 @@ pub fn report(plan: Plan, violation: &Violation, tries: usize) {
     println!("\nseed {}: {violation}\nreplay: {} --trace all", plan.seed, plan.command());
     let mut smallest = None;
     let plan = shrink(plan, tries, |plan| {
-        let same = play(plan, None).violation.filter(|other| other.kind == violation.kind);
+        let same = play(plan).violation.filter(|other| other.kind == violation.kind);
         println!(
             "with {} faults and clients: {}",
             plan.parts().count(),

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use client::protocol::{string, topic_name};
 use kafka_protocol::messages::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
 use kafka_protocol::messages::alter_replica_log_dirs_request::{AlterReplicaLogDir, AlterReplicaLogDirTopic};
-use kafka_protocol::messages::create_topics_request::CreatableTopic;
+use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use kafka_protocol::messages::delete_topics_request::DeleteTopicState;
 use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use kafka_protocol::messages::{
@@ -19,10 +19,11 @@ use wire::messages::remove_raft_voter::RemoveRaftVoterRequest;
 
 use super::session::{To, first_error};
 use super::{Client, Phase, share_member};
+use crate::cleanup::Cleanup;
 use crate::dice::Draw;
 use crate::journal::Journal;
 use crate::node::{CLUSTER_ID, CONTROLLER_PORT, directory_of, host_of};
-use crate::plan::{INTERNAL_PARTITIONS, TOPIC};
+use crate::plan::{Crashes, INTERNAL_PARTITIONS, TOPIC};
 
 const TIMEOUT_MS: i32 = 5_000;
 /// Values of `ConfigResource.Type`.
@@ -45,11 +46,11 @@ impl Topics {
 }
 
 pub async fn set_up(mut client: Client) {
-    let partitions = client.all.shape.partitions;
+    let (partitions, cleanup) = (client.all.shape.partitions, client.all.shape.cleanup);
     client.session.timeout_ms = 10_000;
     let earliest = [("share.auto.offset.reset", "earliest")];
     let configured = configure(&mut client, GROUP_RESOURCE, share_member::GROUP, &earliest).await;
-    let mut code = first_error([configured, create(&mut client, TOPIC, partitions).await.err().unwrap_or(0)]);
+    let mut code = first_error([configured, create(&mut client, TOPIC, partitions, cleanup).await.err().unwrap_or(0)]);
     // Otherwise it is left to an administrator.
     if code == 0 && client.all.shape.has_store && !client.dice.one_in(5) {
         code = tier(&mut client).await;
@@ -63,6 +64,8 @@ pub async fn set_up(mut client: Client) {
 pub async fn run(mut client: Client) {
     client.session.timeout_ms += TIMEOUT_MS as u64;
     let shape = client.all.shape.clone();
+    // As in Kafka, a leader that is replaced may have acknowledged records with acks=1 that its successor lacks.
+    let moves_leaders = shape.crashes != Crashes::Never;
     for number in 0.. {
         client.pause(6_000).await;
         if client.phase() > Phase::Storm {
@@ -70,11 +73,12 @@ pub async fn run(mut client: Client) {
         }
         match client.dice.below(7) {
             0 => create_and_delete(&mut client, &format!("scratch{number}")).await,
-            1 => elect_preferred_leaders(&mut client).await,
+            1 if moves_leaders => elect_preferred_leaders(&mut client).await,
             2 | 3 if shape.log_dirs.len() > 1 => move_to_log_dir(&mut client).await,
             4 if shape.has_dynamic_quorum && shape.controllers.len() > 1 => remove_and_add_voter(&mut client).await,
             5 if shape.has_store => _ = tier(&mut client).await,
-            _ => reassign(&mut client).await,
+            _ if moves_leaders => reassign(&mut client).await,
+            _ => {}
         }
     }
 }
@@ -99,8 +103,11 @@ async fn tier(client: &mut Client) -> i16 {
     configure(client, TOPIC_RESOURCE, TOPIC, &values).await
 }
 
-pub async fn create(client: &mut Client, name: &str, partitions: i32) -> Result<TopicId, i16> {
-    let topic = CreatableTopic::default().with_name(topic_name(name)).with_num_partitions(partitions);
+async fn create(client: &mut Client, name: &str, partitions: i32, cleanup: Cleanup) -> Result<TopicId, i16> {
+    let mut topic = CreatableTopic::default().with_name(topic_name(name)).with_num_partitions(partitions);
+    for (key, value) in cleanup.configs() {
+        topic.configs.push(CreatableTopicConfig::default().with_name(string(key)).with_value(Some(string(&value))));
+    }
     let topics = vec![topic.with_replication_factor(3)];
     let request = CreateTopicsRequest::default().with_topics(topics).with_timeout_ms(TIMEOUT_MS);
     let reply =
@@ -112,7 +119,7 @@ pub async fn create(client: &mut Client, name: &str, partitions: i32) -> Result<
 }
 
 async fn create_and_delete(client: &mut Client, name: &str) {
-    let Ok(id) = create(client, name, 1).await else { return };
+    let Ok(id) = create(client, name, 1, Cleanup::default()).await else { return };
     if client.dice.one_in(3) {
         return;
     }

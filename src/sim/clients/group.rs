@@ -164,7 +164,9 @@ async fn check_offset(client: &mut Client, group: &str, partition: i32) {
     let Record { senders, in_doubt, refused, .. } = &groups[group];
     let is_late = |(found, highest): (usize, usize)| in_doubt.contains(&found) && senders[found] == senders[highest];
     let witness = format!("{group} has {found:?} for partition {partition}; {highest:?} was acknowledged");
-    if found < highest && !found.zip(highest).is_some_and(is_late) {
+    if found < highest && found.zip(highest).is_some_and(is_late) {
+        client.all.journal.count(Rare::LateOffsetCommit);
+    } else if found < highest {
         client.violate("a committed offset is lost", witness);
     } else if found.is_some_and(|found| refused.contains(&found)) {
         client.violate("a refused offset is stored", witness);

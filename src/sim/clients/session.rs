@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use client::protocol::{string, topic_name};
 use client::{ChannelBuilder, RequestSender, ResponseReceiver};
-use host::clock::monotonic;
+use host::clock::{Instant, monotonic};
 use host::task::{sleep, timeout};
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::{FindCoordinatorRequest, MetadataRequest, ResponseHeader};
@@ -41,10 +41,13 @@ pub struct Route {
 pub struct Session {
     /// `request.timeout.ms`.
     pub timeout_ms: u64,
+    /// `metadata.max.age.ms`. A leader is kept for this long, or until an error.
+    pub metadata_age_ms: u64,
     /// The number of requests without a response. Each of them may still arrive.
     pub lost: u64,
     links: BTreeMap<i32, Link>,
-    routes: BTreeMap<To, Route>,
+    /// Each route, and when it was found.
+    routes: BTreeMap<To, (Route, Instant)>,
     /// The newest leader epoch of each partition. Older metadata is ignored (KIP-320).
     epochs: BTreeMap<i32, i32>,
     failures_in_a_row: u32,
@@ -68,8 +71,8 @@ pub struct Reply<T> {
 }
 
 impl Session {
-    pub fn new(timeout_ms: u64) -> Self {
-        Self { timeout_ms, ..Self::default() }
+    pub fn new(timeout_ms: u64, metadata_age_ms: u64) -> Self {
+        Self { timeout_ms, metadata_age_ms, ..Self::default() }
     }
 
     /// Closes a connection, whatever is in flight on it.
@@ -182,10 +185,6 @@ impl Client {
         }
     }
 
-    pub fn forget_route(&mut self, to: &To) {
-        self.session.routes.remove(to);
-    }
-
     pub fn succeeded(&mut self) {
         self.session.failures_in_a_row = 0;
     }
@@ -193,7 +192,7 @@ impl Client {
     /// Notes a failed request, whose `code` is `None` if it had no response, and waits before the next one.
     pub async fn back_off(&mut self, to: &To, api: i16, node: i32, code: Option<i16>) {
         if code != Some(ErrorCode::ConcurrentTransactions.code()) {
-            self.forget_route(to);
+            self.session.routes.remove(to);
         }
         let receiver = if let To::Leader(index) = to { format!("{TOPIC}-{index}") } else { format!("{to:?}") };
         let api = wire::ApiKey::try_from(api).map_or_else(|_| api.to_string(), |api| format!("{api:?}"));
@@ -209,21 +208,32 @@ impl Client {
     /// Returns where a request goes. Asks drawn brokers until one of them knows.
     pub async fn route(&mut self, to: &To) -> Route {
         loop {
-            if let Some(route) = self.session.routes.get(to) {
+            if let Some((route, since)) = self.session.routes.get(to)
+                && (!matches!(to, To::Leader(_)) || since.elapsed_ms() < self.session.metadata_age_ms)
+            {
                 return *route;
             }
-            let node = self.dice.pick(&self.all.shape.brokers);
-            let (api, found) = match to {
-                To::AnyBroker => return Route { node, ..Route::default() },
-                To::Leader(partition) => (MetadataRequest::KEY, self.find_leader(node, *partition).await),
-                To::Group(id) => (FindCoordinatorRequest::KEY, self.find_coordinator(node, 0, id).await),
-                To::Transaction(id) => (FindCoordinatorRequest::KEY, self.find_coordinator(node, 1, id).await),
-            };
-            match found {
-                Some(Ok(route)) => _ = self.session.routes.insert(to.clone(), route),
-                failed => self.back_off(to, api, node, failed.and_then(Result::err)).await,
+            if let Some(route) = self.look_up(to).await {
+                return route;
             }
         }
+    }
+
+    /// Asks one drawn broker where a request goes. Returns `None`, after a backoff, if it does not know.
+    pub async fn look_up(&mut self, to: &To) -> Option<Route> {
+        let node = self.dice.pick(&self.all.shape.brokers);
+        let (api, found) = match to {
+            To::AnyBroker => return Some(Route { node, ..Route::default() }),
+            To::Leader(partition) => (MetadataRequest::KEY, self.find_leader(node, *partition).await),
+            To::Group(id) => (FindCoordinatorRequest::KEY, self.find_coordinator(node, 0, id).await),
+            To::Transaction(id) => (FindCoordinatorRequest::KEY, self.find_coordinator(node, 1, id).await),
+        };
+        let Some(Ok(route)) = found else {
+            self.back_off(to, api, node, found.and_then(Result::err)).await;
+            return None;
+        };
+        self.session.routes.insert(to.clone(), (route, monotonic()));
+        Some(route)
     }
 
     async fn find_leader(&mut self, node: i32, index: i32) -> Option<Result<Route, i16>> {

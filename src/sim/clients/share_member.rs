@@ -1,8 +1,7 @@
 //! A member of a share group (KIP-932). Each of its share sessions has one fetch.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use history::View;
 use kafka_protocol::protocol::Request;
 use model::{ErrorCode, PartitionIndex};
 use wire::messages::share_acknowledge::{
@@ -14,6 +13,7 @@ use wire::messages::share_group_heartbeat::ShareGroupHeartbeatRequest;
 use super::session::{Route, To, first_error, is};
 use super::{Client, Phase};
 use crate::dice::Draw;
+use crate::invariants::commits::Commits;
 use crate::plan::TOPIC;
 use crate::rare::Rare;
 
@@ -28,17 +28,21 @@ const RELEASE: i8 = 2;
 pub struct Record {
     /// The records that a member has got, and has not given back.
     delivered: BTreeSet<(i32, i64)>,
-    /// The records whose acceptance the leader has confirmed.
-    accepted: BTreeSet<(i32, i64)>,
+    /// The records whose acceptance the leader has confirmed, and when.
+    accepted: BTreeMap<(i32, i64), u64>,
 }
 
 impl Record {
-    /// Names a record that a consumer has read, and that no member has kept.
-    pub fn undelivered(&self, views: &[View]) -> Option<String> {
-        let mut records =
-            views.iter().flat_map(|view| view.records.iter().map(|(offset, _)| (view.partition, *offset)));
-        let (partition, offset) = records.find(|record| !self.delivered.contains(record))?;
+    /// Names a record that no member has kept, and that cannot have been deleted.
+    pub fn undelivered(&self, commits: &Commits, partition: i32) -> Option<String> {
+        let committed = commits.named(TOPIC, partition)?;
+        let mut offsets = committed.records.lasting(committed.start..committed.end());
+        let offset = offsets.find(|offset| !self.delivered.contains(&(partition, *offset)))?;
         Some(format!("the share group has not delivered offset {offset} of {TOPIC}-{partition}"))
+    }
+
+    fn was_accepted_before(&self, record: (i32, i64), ms: u64) -> bool {
+        self.accepted.get(&record).is_some_and(|accepted_ms| *accepted_ms < ms)
     }
 }
 
@@ -98,12 +102,11 @@ async fn consume(client: &mut Client, member: &str, route: Route, partition: i32
         ..Default::default()
     };
     let is_judged = client.newest_leader(TOPIC, partition).is_some_and(|(_, leader)| leader == route.node);
-    let accepted_before = with_record(client, |record| record.accepted.clone());
+    let asked_ms = client.all.journal.now_ms();
     let mut response = client.ask(route.node, 1, &request).await?;
     let data = response.responses.pop().and_then(|mut topic| topic.partitions.pop()).unwrap_or_default();
     let code = first_error([response.error_code, data.error_code]);
     if code != 0 || data.acquired_records.is_empty() {
-        client.forget_route(&To::Leader(partition));
         return Some(code);
     }
     let (mut acknowledgement_batches, mut accepted) = (Vec::new(), Vec::new());
@@ -111,7 +114,8 @@ async fn consume(client: &mut Client, member: &str, route: Route, partition: i32
         let what = format!("{first_offset} to {last_offset} of {TOPIC}-{partition} from node {}", route.node);
         client.tell(format_args!("acquires {what}, delivery {delivery_count}"));
         let records = (first_offset.0..=last_offset.0).map(|offset| (partition, offset));
-        if is_judged && records.clone().any(|record| accepted_before.contains(&record)) {
+        let is_repeated = with_record(client, |seen| records.clone().any(|it| seen.was_accepted_before(it, asked_ms)));
+        if is_judged && is_repeated {
             client.violate("an accepted record is delivered again", what);
         }
         if delivery_count > 1 {
@@ -137,7 +141,8 @@ async fn consume(client: &mut Client, member: &str, route: Route, partition: i32
     let code = first_error(results.map(|it| it.error_code).chain([response.error_code]));
     if code == 0 {
         client.tell(format_args!("node {} confirms the acknowledgements for {TOPIC}-{partition}", route.node));
-        with_record(client, |record| record.accepted.extend(accepted));
+        let now_ms = client.all.journal.now_ms();
+        with_record(client, |record| record.accepted.extend(accepted.into_iter().map(|it| (it, now_ms))));
     }
     Some(code)
 }

@@ -42,6 +42,8 @@ struct Instance {
     producer: Producer,
     /// The position in the input, if the producer consumes.
     position: Option<i64>,
+    /// True if a request of an earlier transaction in this epoch has had no response.
+    has_lost_request: bool,
 }
 
 /// The instance has ended, and a new one must begin.
@@ -62,14 +64,19 @@ pub async fn run(mut client: Client, index: usize, version: u8) {
     while client.phase() < Phase::Ending {
         let Ok(producer) = init(&mut client, &id, is_version_2, timeout_ms).await else { continue };
         let position = if consumes { Some(committed_offset(&mut client, &id, 0).await.max(0)) } else { None };
-        let mut instance = Instance { index, id: id.clone(), is_version_2, is_steady, producer, position };
+        let mut instance =
+            Instance { index, id: id.clone(), is_version_2, is_steady, producer, position, has_lost_request: false };
         let lost = client.session.lost;
-        // In version 1, a request that arrives late would count for the next transaction of its epoch (KIP-890).
-        while is_version_2 || client.session.lost == lost {
+        loop {
             number += 1;
-            if instance.transaction(&mut client, number).await.is_err() {
+            let result = instance.transaction(&mut client, number).await;
+            if instance.is_exposed(&client) {
+                client.all.outcomes.lock().exposed.insert((index, number));
+            }
+            if result.is_err() {
                 break;
             }
+            instance.has_lost_request = client.session.lost != lost;
             client.got_on();
             client.pause(longest_pause_ms).await;
         }
@@ -79,10 +86,11 @@ pub async fn run(mut client: Client, index: usize, version: u8) {
 /// Adds the committed offset of each producer that consumes to the history.
 pub async fn read_offsets(client: &mut Client) {
     let consuming = |it: &Transaction| it.consumed.map(|_| it.producer);
-    let producers: BTreeSet<usize> = client.all.history.lock().transactions.iter().filter_map(consuming).collect();
+    let producers: BTreeSet<usize> =
+        client.all.outcomes.lock().history.transactions.iter().filter_map(consuming).collect();
     for index in producers {
         let offset = committed_offset(client, &id_of(index), 0).await.max(0);
-        client.all.history.lock().committed_offsets.insert(index, offset);
+        client.all.outcomes.lock().history.committed_offsets.insert(index, offset);
     }
 }
 
@@ -109,6 +117,14 @@ fn accepted(client: &Client, api: &str, code: i16) -> Result<(), Ended> {
 }
 
 impl Instance {
+    /// Returns true if a request or a marker that has timed out may count for the present transaction (KIP-890).
+    fn is_exposed(&self, client: &Client) -> bool {
+        let (journal, shape) = (&client.all.journal, &client.all.shape);
+        let has_lost_marker = journal.has_seen(Rare::MarkerUnanswered)
+            || (shape.has_short_requests && journal.has_seen(Rare::MarkerInFlight));
+        !self.is_version_2 && (self.has_lost_request || has_lost_marker)
+    }
+
     async fn transaction(&mut self, client: &mut Client, number: u64) -> Result<(), Ended> {
         let place = self.write(client, number).await?;
         if client.phase() == Phase::Ending {
@@ -128,7 +144,7 @@ impl Instance {
             .with_committed(commits);
         let set_outcome = |client: &Client, outcome| {
             client.tell(format_args!("transaction {number} is {outcome:?}"));
-            client.all.history.lock().transactions[place].outcome = outcome;
+            client.all.outcomes.lock().history.transactions[place].outcome = outcome;
         };
         let to = To::Transaction(self.id.clone());
         if crashes {
@@ -143,7 +159,7 @@ impl Instance {
         }
         let marked = self.partition_with_marker(client, place);
         let reply = client.call(&to, version, &request, |it| it.error_code).await;
-        if let Some(partition) = marked.filter(|_| commits && reply.code == 0) {
+        if let Some(partition) = marked.filter(|_| commits && reply.code == 0 && !self.is_exposed(client)) {
             let witness = format!("transaction {number} of {} in {TOPIC}-{partition}", self.id);
             client.violate("a marker ends a transaction before its producer does", witness);
         }
@@ -170,11 +186,9 @@ impl Instance {
 
     /// Returns a partition in which the transaction at `place` in the history is no longer open.
     fn partition_with_marker(&self, client: &Client, place: usize) -> Option<i32> {
-        let (history, commits) = (client.all.history.lock(), client.all.commits.lock());
-        let is_open = |partition| {
-            commits.named(TOPIC, partition).is_some_and(|it| it.open().any(|(id, _)| id == self.producer.id))
-        };
-        history.transactions[place].records.keys().copied().find(|partition| !is_open(*partition))
+        let is_open = |partition| client.with_committed(partition, |it| it.records.is_open(self.producer.id));
+        let outcomes = client.all.outcomes.lock();
+        outcomes.history.transactions[place].records.keys().copied().find(|partition| !is_open(*partition))
     }
 
     /// Writes the records and the position of a new transaction, and returns its place in the history.
@@ -185,14 +199,15 @@ impl Instance {
         let outcome = Outcome::Aborted;
         let transaction = Transaction { producer: self.index, number, records: records.clone(), consumed, outcome };
         client.tell(format_args!("begins {transaction:?}"));
-        client.all.history.lock().transactions.push(transaction);
-        let place = client.all.history.lock().transactions.len() - 1;
+        client.all.outcomes.lock().history.transactions.push(transaction);
+        let place = client.all.outcomes.lock().history.transactions.len() - 1;
         if !self.is_version_2 {
             self.add_partitions(client, records.keys().copied().collect()).await?;
         }
         for (partition, count) in records {
             let written = (0..count).map(|record| Written { producer: self.index, transaction: number, record });
-            let batches: VecDeque<_> = written.map(|it| self.producer.batch(partition, [it].into_iter())).collect();
+            let batches: VecDeque<_> =
+                written.map(|it| self.producer.batch(&mut client.dice, partition, &[it])).collect();
             let delivered = self.producer.deliver(client, partition, batches).await;
             accepted(client, "Produce", delivered.err().unwrap_or(0))?;
         }

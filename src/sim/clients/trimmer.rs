@@ -1,38 +1,40 @@
-//! Writes large records to a topic of their own and deletes them again, so that followers fall behind the log's start.
+//! Deletes committed records, as Kafka Streams does in its repartition topics.
 
 use client::protocol::topic_name;
+use kafka_protocol::messages::DeleteRecordsRequest;
 use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
-use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
-use kafka_protocol::messages::{DeleteRecordsRequest, ProduceRequest};
-use model::batch::{BatchBuilder, BatchSettings};
 
-use super::{Client, Phase, admin};
+use super::session::{To, first_error};
+use super::{Client, Phase};
 use crate::dice::Draw;
-use crate::plan::TRIMMED_TOPIC as TOPIC;
+use crate::plan::TOPIC;
 
-/// The offset that stands for the high watermark.
-const HIGH_WATERMARK: i64 = -1;
-
-/// Offers each request to all brokers, until the storm ends. The invariants judge the replicas.
+/// Trims until the storm ends, also within batches and open transactions. The invariants judge the replicas.
 pub async fn run(mut client: Client) {
-    // A retry finds that the topic exists.
-    let _ = admin::create(&mut client, TOPIC, 1).await;
-    let partition = DeleteRecordsPartition::default().with_offset(HIGH_WATERMARK);
-    let topic = DeleteRecordsTopic::default().with_name(topic_name(TOPIC)).with_partitions(vec![partition]);
-    let trim = DeleteRecordsRequest::default().with_topics(vec![topic]);
+    let longest_pause_ms = client.dice.pick(&[4_000, 20_000]);
     while client.phase() == Phase::Storm {
-        let mut builder = BatchBuilder::new(BatchSettings::default());
-        let value = vec![client.dice.next_u64() as u8; client.dice.pick(&[10, 10, 20_000])];
-        builder.append(None, Some(&value), &[], host::clock::now());
-        let data = PartitionProduceData::default().with_records(builder.build().ok());
-        let topic = TopicProduceData::default().with_name(topic_name(TOPIC)).with_partition_data(vec![data]);
-        let write = ProduceRequest::default().with_acks(1).with_topic_data(vec![topic]);
-        let trims = client.dice.one_in(3);
-        for node in client.all.shape.brokers.clone() {
-            if client.ask(node, 12, &write).await.is_some() && trims {
-                client.ask(node, 2, &trim).await;
-            }
+        let (partition, kept) = (client.any_partition(), client.dice.pick(&[0, 0, 1, 5, 30]));
+        // The partition may have no replica yet.
+        if client.newest_leader(TOPIC, partition).is_none() {
+            client.pause(1_000).await;
+            continue;
         }
-        client.pause(2_000).await;
+        let offset = client.with_committed(partition, |committed| {
+            committed.trim_asked = committed.trim_asked.max(committed.end() - kept);
+            committed.trim_asked
+        });
+        let wanted = DeleteRecordsPartition::default().with_partition_index(partition).with_offset(offset);
+        let topic = DeleteRecordsTopic::default().with_name(topic_name(TOPIC)).with_partitions(vec![wanted]);
+        let timeout_ms = client.session.timeout_ms as i32 / 2;
+        let request = DeleteRecordsRequest::default().with_topics(vec![topic]).with_timeout_ms(timeout_ms);
+        let to = To::Leader(partition);
+        let reply = client.attempt(&to, 2, &request, |response| {
+            first_error(response.topics.iter().flat_map(|it| &it.partitions).map(|it| it.error_code))
+        });
+        if reply.await.is_some_and(|reply| reply.code == 0) {
+            client.tell(format_args!("has trimmed {TOPIC}-{partition} to {offset}"));
+            client.with_committed(partition, |committed| committed.trim_confirmed = offset);
+        }
+        client.pause(longest_pause_ms).await;
     }
 }

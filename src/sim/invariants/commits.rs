@@ -4,45 +4,69 @@ use std::collections::BTreeMap;
 
 use model::{TopicId, TopicPartition};
 
+use super::records::{Found, Records};
 use super::segments::{Content, Stored};
+use crate::cleanup::Cleanup;
+use crate::excuses::Excuse;
 use crate::journal::Journal;
+use crate::plan::TOPIC;
 use crate::rare::Rare;
 
 pub type Key = (TopicId, i32);
 
-#[derive(Default)]
-pub struct Commits(BTreeMap<Key, Committed>);
+pub struct Commits {
+    partitions: BTreeMap<Key, Committed>,
+    /// That of [`TOPIC`].
+    cleanup: Cleanup,
+}
 
 /// The committed batches of a partition.
 pub struct Committed {
     name: TopicPartition,
     /// The highest log start offset of any replica.
     pub start: i64,
+    /// The highest offset that DeleteRecords was sent with.
+    pub trim_asked: i64,
+    /// The highest offset that DeleteRecords has confirmed.
+    pub trim_confirmed: i64,
+    pub records: Records,
     /// By first offset.
     batches: BTreeMap<i64, Stored>,
     /// The leader of each epoch, and the highest high watermark that it has had.
     leaders: BTreeMap<i32, (i32, i64)>,
-    /// The first offset of each producer's open transaction.
-    open: BTreeMap<i64, i64>,
     /// The coordinator epoch of each producer's last marker.
     coordinators: BTreeMap<i64, i32>,
 }
 
 impl Commits {
+    pub fn new(cleanup: Cleanup) -> Self {
+        Self { partitions: BTreeMap::new(), cleanup }
+    }
+
     pub fn of(&mut self, key: Key, name: &TopicPartition) -> &mut Committed {
-        self.0.entry(key).or_insert_with(|| Committed::new(name.clone()))
+        let cleanup = if name.topic.as_str() == TOPIC { self.cleanup } else { Cleanup::of_internal(&name.topic) };
+        self.partitions.entry(key).or_insert_with(|| Committed::new(name.clone(), cleanup))
     }
 
     /// Returns a partition of a topic that is never deleted.
     pub fn named(&self, topic: &str, partition: i32) -> Option<&Committed> {
-        self.0.values().find(|it| it.name.topic.as_str() == topic && it.name.partition.0 == partition)
+        self.partitions.values().find(|it| it.is(topic, partition))
+    }
+
+    pub fn named_mut(&mut self, topic: &str, partition: i32) -> Option<&mut Committed> {
+        self.partitions.values_mut().find(|it| it.is(topic, partition))
     }
 }
 
 impl Committed {
-    pub fn new(name: TopicPartition) -> Self {
-        let (batches, leaders, open, coordinators) = Default::default();
-        Self { name, start: 0, batches, leaders, open, coordinators }
+    pub fn new(name: TopicPartition, cleanup: Cleanup) -> Self {
+        let (batches, leaders, coordinators) = Default::default();
+        let records = Records::new(cleanup);
+        Self { name, start: 0, trim_asked: 0, trim_confirmed: 0, records, batches, leaders, coordinators }
+    }
+
+    fn is(&self, topic: &str, partition: i32) -> bool {
+        self.name.partition.0 == partition && self.name.topic.as_str() == topic
     }
 
     /// Returns the offset after the last committed record.
@@ -54,9 +78,22 @@ impl Committed {
         self.batches.get(&offset).map(|batch| batch.crc)
     }
 
-    /// Returns the producer and the first offset of each transaction whose marker is not committed.
-    pub fn open(&self) -> impl Iterator<Item = (i64, i64)> {
-        self.open.iter().map(|(producer, first)| (*producer, *first))
+    /// Returns a producer's batches, without the markers.
+    fn batches_of(&self, producer: i64) -> impl DoubleEndedIterator<Item = &Stored> {
+        self.batches.values().filter(move |it| it.producer == producer && !matches!(it.content, Content::Marker { .. }))
+    }
+
+    /// Returns true if a producer's first batch here is a later one of the same epoch.
+    pub fn has_skipped(&self, producer: i64, (epoch, sequence): (i16, i32)) -> bool {
+        self.batches_of(producer).next().is_some_and(|first| first.sequence.0 == epoch && first.sequence.1 > sequence)
+    }
+
+    /// Returns true if a replica may have copied the log without a producer's batch, or else without the one before it.
+    pub fn may_have_forgotten(&self, producer: i64, sequence: (i16, i32)) -> bool {
+        let Some(batch) = self.batches_of(producer).rfind(|it| it.sequence <= sequence) else { return false };
+        // Compaction keeps the header of a producer's last batch.
+        let is_last = self.batches_of(producer).next_back() == Some(batch);
+        batch.last < self.start || (!is_last && self.records.lasting(batch.first..batch.last + 1).next().is_none())
     }
 
     /// Returns the highest high watermark of the leaders up to `epoch`.
@@ -70,34 +107,49 @@ impl Committed {
     }
 
     /// Notes a batch that `node` has below its high watermark.
-    pub fn add(&mut self, node: i32, batch: Stored, journal: &Journal) {
+    pub fn add(&mut self, node: i32, batch: Stored, records: &[Found], journal: &Journal) {
         let known = self.batches.range(..=batch.last).next_back().map(|(_, known)| *known);
         if let Some(known) = known.filter(|known| known.last >= batch.first) {
-            // Compaction, which internal topics have, removes records from a batch.
-            let is_compacted =
-                self.name.topic.is_internal() && (batch.records.is_none() || batch.records != known.records);
-            let restored = Stored { crc: known.crc, records: known.records, content: known.content, ..batch };
-            if known != if is_compacted { restored } else { batch } {
-                let witness = format!("{} on node {node} has {batch:?}, but {known:?} was committed", self.name);
-                journal.violate("a committed record changes", witness);
+            return self.compare(node, batch, known, journal);
+        }
+        if self.name.topic.as_str() == TOPIC && self.breaks_deleted_sequence(&batch) {
+            journal.excuse(Excuse::ProducerForgotten, format!("{} on node {node} has {batch:?}", self.name));
+        }
+        if let Content::Marker { coordinator_epoch, .. } = batch.content {
+            if !self.records.is_open(batch.producer) {
+                journal.count(Rare::MarkerWithoutRecords);
             }
+            if self.coordinators.insert(batch.producer, coordinator_epoch).is_some_and(|it| it < coordinator_epoch) {
+                journal.count(Rare::MarkerAfterMove);
+            }
+        }
+        self.batches.insert(batch.first, batch);
+        self.records.add(&batch, records);
+    }
+
+    fn compare(&self, node: i32, batch: Stored, known: Stored, journal: &Journal) {
+        // Compaction rewrites a batch. Its records are compared one by one.
+        let restored = Stored { crc: known.crc, timestamp: known.timestamp, content: known.content, ..batch };
+        if known == if self.records.cleanup.compacts { restored } else { batch } {
             return;
         }
-        let is_newest = batch.first >= self.end();
-        self.batches.insert(batch.first, batch);
-        match batch.content {
-            Content::Transactional if is_newest => _ = self.open.entry(batch.producer).or_insert(batch.first),
-            Content::Marker { coordinator_epoch } if is_newest => {
-                if self.open.remove(&batch.producer).is_none() {
-                    journal.count(Rare::MarkerWithoutRecords);
-                }
-                if self.coordinators.insert(batch.producer, coordinator_epoch).is_some_and(|it| it < coordinator_epoch)
-                {
-                    journal.count(Rare::MarkerAfterMove);
-                }
-            }
-            _ => {}
+        let witness = format!("{} on node {node} has {batch:?}, but {known:?} was committed", self.name);
+        if batch.first < self.start {
+            journal.excuse(Excuse::DivergenceBelowStart, witness);
+        } else {
+            journal.violate("a committed record changes", witness);
         }
+    }
+
+    /// Returns true if a new batch does not follow on its producer's last one, which is below the log start offset.
+    fn breaks_deleted_sequence(&self, batch: &Stored) -> bool {
+        if self.start == 0 || batch.producer < 0 || matches!(batch.content, Content::Marker { .. }) {
+            return false;
+        }
+        let Some(last) = self.batches_of(batch.producer).next_back() else { return false };
+        let (epoch, sequence) = last.sequence;
+        let next = if batch.sequence.0 == epoch { sequence + (last.last - last.first) as i32 + 1 } else { 0 };
+        last.last < self.start && batch.sequence.1 != next
     }
 
     /// Notes that `node` leads in `epoch`, with a log that ends at `end`.

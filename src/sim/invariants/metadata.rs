@@ -10,6 +10,7 @@ use quorum::{AppliedImage, METADATA_DIR};
 
 use super::commits::Committed;
 use super::segments;
+use crate::cleanup::Cleanup;
 use crate::journal::Journal;
 use crate::node::{Node, metadata_dir};
 use crate::rare::Rare;
@@ -115,11 +116,13 @@ impl Metadata {
     /// Compares the files of the metadata log, as far as each node has published them.
     pub fn check_logs(&self, nodes: &[Node]) {
         let dir = metadata_dir();
-        let mut committed = Committed::new(TopicPartition::new(METADATA_DIR, 0));
+        let mut committed = Committed::new(TopicPartition::new(METADATA_DIR, 0), Cleanup::default());
         for node in nodes {
             let end = self.seen.get(&node.id).map_or(0, |(_, end)| *end);
             match node.machine.inspect(|| segments::read(&dir, 0..end, &mut None)) {
-                Ok(batches) => batches.into_iter().for_each(|(batch, _)| committed.add(node.id, batch, &self.journal)),
+                Ok(batches) => {
+                    batches.into_iter().for_each(|(batch, _)| committed.add(node.id, batch, &[], &self.journal))
+                }
                 Err(error) => {
                     self.journal.violate("a metadata log cannot be read", format!("node {}: {error}", node.id))
                 }

@@ -1,6 +1,7 @@
 //! The invariants of partitions: one leader in an epoch, and committed records that every replica agrees on and keeps.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -11,7 +12,10 @@ use replicas::{Partition, ReplicaManager};
 
 use super::commits::{Commits, Committed, Key};
 use super::copies::Copies;
-use super::segments::{self, Content, Cursor, Stored};
+use super::records::{Deletion, Found, Reader};
+use super::segments::{self, Content, Cursor};
+use crate::cleanup::Cleanup;
+use crate::excuses::Excuse;
 use crate::journal::Journal;
 use crate::node::Node;
 use crate::plan::TOPIC;
@@ -23,6 +27,12 @@ pub struct Replicas {
     copies: Copies,
     /// By node.
     seen: BTreeMap<i32, Vec<Seen>>,
+    /// True if the checked topic has a retention time.
+    expires: bool,
+    /// The latest time that any node's wall clock has shown, if the topic expires.
+    latest_wall_ms: i64,
+    /// True once all replicas have been seen in full. What they lack from then on, they have removed themselves.
+    is_rereading: bool,
 }
 
 /// What is known of a replica in one process.
@@ -71,13 +81,15 @@ fn replicas_of(node: &Node) -> Option<Arc<ReplicaManager>> {
 }
 
 impl Replicas {
-    pub fn new(journal: Arc<Journal>, commits: Arc<Mutex<Commits>>) -> Self {
-        Self { journal, commits, copies: Copies::default(), seen: BTreeMap::new() }
+    pub fn new(journal: Arc<Journal>, commits: Arc<Mutex<Commits>>, cleanup: Cleanup) -> Self {
+        let (copies, seen, expires) = (Copies::default(), BTreeMap::new(), cleanup.retention_ms.is_some());
+        Self { journal, commits, copies, seen, expires, latest_wall_ms: 0, is_rereading: false }
     }
 
     /// Makes the next check of each replica begin at the start of its log.
     pub fn forget(&mut self) {
         self.seen.clear();
+        self.is_rereading = true;
     }
 
     /// Returns the state of a replica, if its node runs.
@@ -87,6 +99,9 @@ impl Replicas {
 
     pub fn check(&mut self, node: &Node, nodes: &[Node]) {
         let Some(replicas) = replicas_of(node) else { return };
+        if self.expires {
+            self.latest_wall_ms = self.latest_wall_ms.max(node.machine.inspect(host::clock::now).0);
+        }
         let (journal, seen) = (&*self.journal, self.seen.entry(node.id).or_default());
         for (place, partition) in replicas.partitions.all().iter().enumerate() {
             let (key, state) = ((partition.topic_id, partition.id.partition.0), State::of(partition));
@@ -106,6 +121,12 @@ impl Replicas {
             if seen.start != node.starts || seen.dir != dir || state.end < seen.state.end {
                 (seen.dir, seen.loaded_end) = (dir, state.end);
             }
+            // A follower may begin again at the first offset of a batch that the log start offset cuts in two.
+            let has_led = seen.start == node.starts && seen.state.isr_size > 0 && seen.state.epoch == state.epoch;
+            if has_led && state.start < seen.state.start {
+                let witness = format!("{} on node {}: {:?}, then {state:?}", partition.id, node.id, seen.state);
+                journal.violate("the log start offset goes back", witness);
+            }
             if seen.start != node.starts {
                 if state.end < seen.compared {
                     journal.count(Rare::ShorterAfterCrash);
@@ -117,11 +138,13 @@ impl Replicas {
             let mut commits = self.commits.lock();
             let committed = commits.of(key, &partition.id);
             seen.state = state;
+            let deleted = committed.start..state.start;
             committed.start = state.start.max(committed.start);
-            seen.compare(node, partition, committed, &mut self.copies, journal);
-            // The topic's retention never ends, so all that is not on the disk must be in the store.
+            let deletions = seen.compare(node, partition, committed, &mut self.copies, journal);
+            seen.check_deletions(node, partition, &deletions, self.is_rereading, journal);
+            check_start(node, partition, committed, deleted, self.latest_wall_ms, journal);
             if partition.id.topic.as_str() == TOPIC
-                && let Some(offset) = self.copies.first_missing(key, 0..state.local_start)
+                && let Some(offset) = self.copies.first_missing(key, committed.start..state.local_start)
             {
                 let witness = format!("offset {offset} of {} on node {}: {state:?}", partition.id, node.id);
                 journal.violate("a record leaves the disk before its copy is recorded", witness);
@@ -136,6 +159,9 @@ impl Replicas {
                 {
                     journal.count(Rare::TwoLeaders);
                 }
+                if state.start < committed.trim_confirmed && committed.leader() == Some((state.epoch, node.id)) {
+                    journal.excuse(Excuse::TrimmedRecordsReturn, format!("{} on node {}", partition.id, node.id));
+                }
                 check_isr(&replicas, partition, committed.end_in(state.epoch), nodes, journal);
             }
         }
@@ -143,7 +169,8 @@ impl Replicas {
 }
 
 impl Seen {
-    /// Compares the batches that the high watermark has passed with those that are committed.
+    /// Compares the batches that the high watermark has passed with those that are committed. Returns the
+    /// tombstones and markers that the replica lacks.
     fn compare(
         &mut self,
         node: &Node,
@@ -151,45 +178,108 @@ impl Seen {
         committed: &mut Committed,
         copies: &mut Copies,
         journal: &Journal,
-    ) {
+    ) -> Vec<Deletion> {
         let (name, state) = (&partition.id, self.state);
-        // Deleted records that return after a crash are not judged: a follower need not have truncated them.
-        self.compared = self.compared.min(state.high_watermark).max(state.local_start).max(committed.start);
-        let offsets = self.compared..state.high_watermark;
+        let offsets = self.compared.min(state.high_watermark)..state.high_watermark;
+        self.compared = offsets.end;
         if offsets.is_empty() {
+            return Vec::new();
+        }
+        let hole = |at: String| {
+            let witness = format!("{name} on node {} has no batch at {at}: {state:?}", node.id);
+            journal.violate("a log has a hole below its high watermark", witness);
+        };
+        let read = node.machine.inspect(|| segments::read(&self.dir, offsets.clone(), &mut self.cursor));
+        let batches = read.inspect_err(|error| hole(format!("{} ({error})", offsets.start))).unwrap_or_default();
+        let mut found = Vec::new();
+        for (stored, bytes) in batches {
+            let batch = Batch::first(&bytes).expect("the batch is whole");
+            if name.topic.as_str() == tiering::METADATA_TOPIC {
+                copies.add(&batch);
+            }
+            // The first replica to commit a batch has had no time to compact it.
+            if stored.first > committed.end().max(state.local_start) {
+                hole(committed.end().to_string());
+            }
+            let records = Found::all_in(&batch);
+            committed.add(node.id, stored, &records, journal);
+            found.extend(records);
+        }
+        if offsets.end > committed.end().max(state.local_start) {
+            hole(committed.end().to_string());
+        }
+        let local = offsets.start.max(state.local_start)..offsets.end;
+        committed.records.check(Reader::Replica, local, &found).unwrap_or_else(|(kind, witness)| {
+            journal.violate(kind, format!("{name} on node {}, {state:?}: {witness}", node.id));
+            Vec::new()
+        })
+    }
+
+    /// Checks that the replica has nothing that needs one of the tombstones and markers that it lacks.
+    fn check_deletions(
+        &self,
+        node: &Node,
+        partition: &Partition,
+        deletions: &[Deletion],
+        has_had_them: bool,
+        journal: &Journal,
+    ) {
+        if deletions.is_empty() {
             return;
         }
-        let read = node.machine.inspect(|| segments::read(&self.dir, offsets.clone(), &mut self.cursor));
-        let mut next = offsets.start;
-        for (batch, bytes) in read.iter().flatten() {
-            if name.topic.as_str() == tiering::METADATA_TOPIC {
-                copies.add(&Batch::first(bytes).expect("the batch is whole"));
+        let read = node.machine.inspect(|| segments::read(&self.dir, 0..self.state.high_watermark, &mut None));
+        for (stored, bytes) in read.iter().flatten() {
+            let batch = Batch::first(bytes).expect("the batch is whole");
+            let Some(deletion) = deletions.iter().find(|it| it.is_needed_by(&batch)) else { continue };
+            let witness = format!("{} on node {} has {stored:?}, and lacks {deletion:?}", partition.id, node.id);
+            match deletion {
+                _ if has_had_them => journal.violate("compaction removes a tombstone or marker too soon", witness),
+                Deletion::Key { .. } => journal.excuse(Excuse::TombstoneMissed, witness),
+                Deletion::Transaction { .. } => journal.excuse(Excuse::MarkerMissed, witness),
             }
-            committed.add(node.id, *batch, journal);
-            next = if batch.first <= next { batch.last + 1 } else { next };
         }
-        // Compaction, which internal topics have, leaves gaps.
-        if read.is_err() || (next < offsets.end && !name.topic.is_internal()) {
-            let error = read.err().map(|error| format!(" ({error})")).unwrap_or_default();
-            let witness = format!("{name} on node {} has no batch at {next}{error}: {state:?}", node.id);
-            journal.violate("a log has a hole below its high watermark", witness);
-        }
-        self.compared = offsets.end;
     }
 
     /// Checks that the last stable offset waits for each transaction's marker to be committed. As in Kafka, a producer
     /// snapshot does not say which markers are: one that was loaded from the disk only has to be in the log.
-    fn check_stable(&self, node: &Node, partition: &Partition, committed: &Committed, journal: &Journal) {
+    fn check_stable(&self, node: &Node, partition: &Partition, committed: &mut Committed, journal: &Journal) {
         let state = self.state;
-        for (producer, first) in committed.open().filter(|(_, first)| state.stable > state.start.max(*first)) {
+        for producer in committed.records.open_within(state.start..state.stable) {
             let loaded =
                 node.machine.inspect(|| segments::read(&self.dir, state.high_watermark..self.loaded_end, &mut None));
-            let ends_it = |it: &Stored| it.producer == producer && matches!(it.content, Content::Marker { .. });
-            if !loaded.iter().flatten().any(|(batch, _)| ends_it(batch)) {
-                let witness = format!("{} on node {}: {state:?}, open since {first}", partition.id, node.id);
+            let outcome = loaded.iter().flatten().find_map(|(batch, _)| match batch.content {
+                Content::Marker { commits, .. } if batch.producer == producer => Some(commits),
+                _ => None,
+            });
+            if let Some(commits) = outcome {
+                journal.count(Rare::StableBeforeMarker);
+                committed.records.decide(producer, commits);
+            } else {
+                let witness = format!("{} on node {}: {state:?}, producer {producer}", partition.id, node.id);
                 journal.violate("the last stable offset passes an open transaction", witness);
             }
         }
+    }
+}
+
+/// Checks that the records which a higher log start offset has `deleted` were trimmed or had expired.
+fn check_start(
+    node: &Node,
+    partition: &Partition,
+    committed: &Committed,
+    deleted: Range<i64>,
+    wall_ms: i64,
+    journal: &Journal,
+) {
+    // The share coordinators trim their topic themselves.
+    if partition.id.topic.as_str() == "__share_group_state" {
+        return;
+    }
+    let untrimmed = deleted.start.max(committed.trim_asked)..deleted.end;
+    if let Some(offset) = committed.records.first_unexpired(untrimmed, wall_ms) {
+        let witness =
+            format!("offset {offset} of {} on node {}, which starts at {}", partition.id, node.id, deleted.end);
+        journal.violate("a record is deleted before its time", witness);
     }
 }
 

@@ -15,9 +15,11 @@ pub struct Stored {
     pub last: i64,
     pub epoch: i32,
     pub producer: i64,
+    /// The producer's epoch, and the first sequence number.
+    pub sequence: (i16, i32),
+    /// The highest timestamp.
+    pub timestamp: i64,
     pub crc: u32,
-    /// The number of records; `None` if compaction has set a time for deletions, which differs between replicas.
-    pub records: Option<i32>,
     pub content: Content,
 }
 
@@ -25,7 +27,7 @@ pub struct Stored {
 pub enum Content {
     Plain,
     Transactional,
-    Marker { coordinator_epoch: i32 },
+    Marker { commits: bool, coordinator_epoch: i32 },
 }
 
 /// A place in a segment.
@@ -75,7 +77,7 @@ impl Stored {
     fn of(batch: &Batch<'_>) -> Self {
         let marker = batch.is_control().then(|| EndTransactionMarker::of(batch).ok().flatten()).flatten();
         let content = match marker {
-            Some(marker) => Content::Marker { coordinator_epoch: marker.coordinator_epoch },
+            Some(marker) => Content::Marker { commits: marker.commit, coordinator_epoch: marker.coordinator_epoch },
             None if batch.is_transactional() && !batch.is_control() => Content::Transactional,
             None => Content::Plain,
         };
@@ -84,8 +86,9 @@ impl Stored {
             last: batch.last_offset().0,
             epoch: batch.leader_epoch().0,
             producer: batch.producer_id().0,
+            sequence: (batch.producer_epoch().0, batch.base_sequence().0),
+            timestamp: batch.max_timestamp().0,
             crc: batch.crc(),
-            records: (!batch.has_delete_horizon()).then(|| batch.count()),
             content,
         }
     }
