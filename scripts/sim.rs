@@ -1,5 +1,8 @@
 //! `cargo x sim`: builds and runs the simulation of whole clusters, `src/sim`.
 
+#[path = "../src/sim/options.rs"]
+#[allow(dead_code, reason = "the simulation reads the values")]
+mod options;
 pub mod planted;
 
 use std::path::Path;
@@ -7,16 +10,15 @@ use std::process::Command;
 
 use anyhow::{Context, Result};
 use checks::{Tally, shell};
+use clap::Parser;
 
 use crate::artifacts::Build;
 
-/// The dev profile, which has the assertions, with the workspace's own crates optimized. With `--workspace` and an
-/// example, other crates have the features that they have in the tests, and are not compiled again.
-const BUILD: [&str; 7] =
-    ["--workspace", "--bin", "sim", "--example", "throughput", "--config", "profile.dev.opt-level=1"];
+const BUILD: [&str; 4] = ["--package", "sim", "--profile", "sim"];
 
-/// Builds the simulation, and runs it with `args`.
+/// Builds the simulation, and runs it with `args`. Exits before the build if they are wrong, or ask for help.
 pub fn build_and_run(args: &[&str]) -> Result<Tally> {
+    options::Options::parse_from(["sim"].iter().chain(args));
     run(&Build::default().and(&BUILD)?, args)
 }
 

@@ -82,6 +82,55 @@ const BUGS: &[Bug] = &[
             }",
         found_as: "before its copy is recorded",
     },
+    Bug {
+        name: "recovery-forgets-aborts",
+        file: "src/storage/log/rebuild.rs",
+        sound: "Some(ended) if ended.aborted =>",
+        broken: "Some(ended) if ended.aborted && !PLANTED =>",
+        found_as: "read_committed gets an open or aborted record",
+    },
+    Bug {
+        name: "recovery-forgets-producers",
+        file: "src/storage/log/rebuild.rs",
+        sound: "update_producers(producers, segment, &batch)?;",
+        broken: "if !PLANTED || batch.is_transactional() { update_producers(producers, segment, &batch)?; }",
+        found_as: "is duplicated",
+    },
+    Bug {
+        name: "compaction-counts-aborted-keys",
+        file: "src/storage/log/cleaner.rs",
+        sound: "} else if !transactions.on_data(&batch) {",
+        broken: "} else if !transactions.on_data(&batch) || PLANTED {",
+        found_as: "a committed record is missing",
+    },
+    Bug {
+        name: "compaction-drops-new-tombstones",
+        file: "src/storage/log/cleaner/record_filter.rs",
+        sound: "is_latest && !is_expired_tombstone",
+        broken: "is_latest && !is_expired_tombstone && !(PLANTED && record.value.is_none())",
+        found_as: "a committed record is missing",
+    },
+    Bug {
+        name: "compaction-drops-needed-markers",
+        file: "src/storage/log/cleaner/transactions.rs",
+        sound: "ControlRecordType::Commit => self.committed.remove(&batch.producer_id()),",
+        broken: "ControlRecordType::Commit => self.committed.remove(&batch.producer_id()) && !PLANTED,",
+        found_as: "a tombstone or marker too soon",
+    },
+    Bug {
+        name: "group-assigns-before-revocation",
+        file: "src/groups/consumer/reconcile.rs",
+        sound: "if was_revoking || !(input.is_owned)(*topic, *partition) {",
+        broken: "if was_revoking || PLANTED || !(input.is_owned)(*topic, *partition) {",
+        found_as: "a partition should have one owner",
+    },
+    Bug {
+        name: "group-keeps-aborted-offsets",
+        file: "src/groups/state.rs",
+        sound: "replay_end_transaction(producer.id, *commit)",
+        broken: "replay_end_transaction(producer.id, *commit || PLANTED)",
+        found_as: "covers the input up to",
+    },
 ];
 
 #[derive(clap::Args)]
@@ -152,9 +201,10 @@ fn build() -> Result<PathBuf> {
     }
     let mut cargo = shell::cargo(&["build", "--quiet"])?;
     // Other crates are shared with the checkout's builds. Its own are kept apart by a profile that differs.
-    cargo.args(BUILD).args(["--config", "profile.dev.debug=false"]).arg("--target-dir").arg(&target).current_dir(copy);
+    cargo.args(BUILD).args(["--config", "profile.sim.overflow-checks=false"]);
+    cargo.arg("--target-dir").arg(&target).current_dir(copy);
     ensure!(shell::succeeds(cargo)?, "the sources with the planted bugs do not compile");
-    std::fs::rename(target.join("debug/sim"), &program)?;
+    std::fs::rename(target.join("sim/sim"), &program)?;
     Ok(program)
 }
 
