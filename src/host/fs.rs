@@ -11,6 +11,8 @@ pub use dir::{
     is_mount_point, is_public, list_dir, metadata_len, read, read_to_string, remove_dir_all, remove_empty_dir,
     remove_file, rename, replace, stamp, sync_dir, total_and_usable_space, write_atomically, write_whole,
 };
+#[cfg(feature = "simulation")]
+pub(crate) use file::outside_only_cached;
 pub use file::{File, only_cached};
 
 /// Prefixes the error message with the path, and preserves the error kind.

@@ -24,7 +24,7 @@ pub fn raise_open_files() -> u64 {
 
 /// Returns the soft limit on open files.
 pub fn open_files() -> u64 {
-    if_simulated!(_ => crate::simulation::OPEN_FILES);
+    if_simulated!(process => process.machine.max_open_files());
     getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX)
 }
 

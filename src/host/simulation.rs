@@ -13,6 +13,7 @@ mod network;
 mod process;
 mod scheduler;
 mod sockets;
+mod step;
 #[cfg(test)]
 mod tests;
 mod trace;
@@ -27,11 +28,12 @@ pub(crate) use files::{Files, Mode, OpenFile};
 pub(crate) use process::{Process, note_panic, process};
 pub(crate) use scheduler::scheduled;
 pub(crate) use sockets::{Io, Port, Socket, Writer, resolve};
+pub(crate) use step::{is_any_waiting, is_in_step, wait_for_lock, wait_ms};
 
 /// The number of processors of every machine.
 pub(crate) const PROCESSORS: usize = 2;
-/// The limit on open files of every process.
-pub(crate) const OPEN_FILES: u64 = 4096;
+/// The limit on open files of a process, unless [`Machine::limit_open_files`] sets another.
+const OPEN_FILES: u64 = 4096;
 
 /// Returns the machine that the calling code runs on.
 pub fn current() -> Option<Machine> {

@@ -1,10 +1,14 @@
 //! Locks whose holder may wait for a disk. A worker thread that waits for such a lock is replaced like one that waits
 //! for the disk itself ([`may_block`]). Use them also for a lock that is held while one of these is taken.
 
+#[cfg(feature = "simulation")]
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
 pub use parking_lot::{MutexGuard, RwLockReadGuard, RwLockWriteGuard};
 
+#[cfg(feature = "simulation")]
+use crate::simulation;
 use crate::task::may_block;
 
 /// A mutual exclusion lock.
@@ -20,7 +24,7 @@ impl<T> Mutex<T> {
     /// Waits for the lock.
     #[inline]
     pub fn lock(&self) -> MutexGuard<'_, T> {
-        self.0.try_lock().unwrap_or_else(|| contended(|| self.0.lock()))
+        self.0.try_lock().unwrap_or_else(|| contended(|| self.0.try_lock(), || self.0.lock()))
     }
 
     /// Takes the lock if it is free.
@@ -30,7 +34,7 @@ impl<T> Mutex<T> {
 
     /// Waits for the lock, for a time that is short enough to keep the thread's other tasks waiting too.
     pub fn try_lock_for(&self, time: Duration) -> Option<MutexGuard<'_, T>> {
-        self.0.try_lock_for(time)
+        self.0.try_lock().or_else(|| contended_for(time, || self.0.try_lock(), || self.0.try_lock_for(time)))
     }
 
     /// Returns the value, to which nobody else has access.
@@ -47,29 +51,78 @@ impl<T> From<T> for Mutex<T> {
 
 /// A lock for many readers or one writer. A waiting writer keeps new readers out.
 #[derive(Debug, Default)]
-pub struct RwLock<T>(parking_lot::RwLock<T>);
+pub struct RwLock<T> {
+    lock: parking_lot::RwLock<T>,
+    /// The simulated steps that wait for exclusive access, of which `lock` does not know.
+    #[cfg(feature = "simulation")]
+    waiting_writers: AtomicUsize,
+}
 
 impl<T> RwLock<T> {
     /// Creates an unlocked lock.
     pub const fn new(value: T) -> Self {
-        Self(parking_lot::RwLock::new(value))
+        Self {
+            lock: parking_lot::RwLock::new(value),
+            #[cfg(feature = "simulation")]
+            waiting_writers: AtomicUsize::new(0),
+        }
     }
 
     /// Waits for shared access.
     #[inline]
     pub fn read(&self) -> RwLockReadGuard<'_, T> {
-        self.0.try_read().unwrap_or_else(|| contended(|| self.0.read()))
+        self.try_read().unwrap_or_else(|| contended(|| self.try_read(), || self.lock.read()))
     }
 
     /// Waits for exclusive access.
     #[inline]
     pub fn write(&self) -> RwLockWriteGuard<'_, T> {
-        self.0.try_write().unwrap_or_else(|| contended(|| self.0.write()))
+        self.lock.try_write().unwrap_or_else(|| {
+            #[cfg(feature = "simulation")]
+            self.waiting_writers.fetch_add(1, Relaxed);
+            let guard = contended(|| self.lock.try_write(), || self.lock.write());
+            #[cfg(feature = "simulation")]
+            self.waiting_writers.fetch_sub(1, Relaxed);
+            guard
+        })
+    }
+
+    /// As [`Mutex::try_lock_for`], for exclusive access.
+    pub fn try_write_for(&self, time: Duration) -> Option<RwLockWriteGuard<'_, T>> {
+        let try_write = || self.lock.try_write();
+        try_write().or_else(|| contended_for(time, try_write, || self.lock.try_write_for(time)))
+    }
+
+    #[inline]
+    fn try_read(&self) -> Option<RwLockReadGuard<'_, T>> {
+        #[cfg(feature = "simulation")]
+        if self.waiting_writers.load(Relaxed) > 0 && simulation::is_in_step() {
+            return None;
+        }
+        self.lock.try_read()
     }
 }
 
 #[cold]
 #[inline(never)]
-fn contended<G>(lock: impl FnOnce() -> G) -> G {
+#[cfg_attr(not(feature = "simulation"), expect(unused_variables, reason = "only a simulated step polls a lock"))]
+fn contended<G>(try_lock: impl Fn() -> Option<G>, lock: impl FnOnce() -> G) -> G {
+    #[cfg(feature = "simulation")]
+    if simulation::is_any_waiting() {
+        return simulation::wait_for_lock(try_lock);
+    }
     may_block(lock)
+}
+
+#[cold]
+#[cfg_attr(not(feature = "simulation"), expect(unused_variables, reason = "only a simulated step polls a lock"))]
+fn contended_for<G>(time: Duration, try_lock: impl Fn() -> Option<G>, lock: impl FnOnce() -> Option<G>) -> Option<G> {
+    #[cfg(feature = "simulation")]
+    if simulation::is_any_waiting() {
+        return (0..time.as_millis()).find_map(|_| {
+            simulation::wait_ms(1);
+            try_lock()
+        });
+    }
+    lock()
 }

@@ -7,6 +7,7 @@
 mod background;
 mod condition;
 mod cpu_bound;
+mod errands;
 mod essential;
 mod join_set;
 mod reserve;
@@ -21,7 +22,10 @@ use std::time::Duration;
 
 pub use background::{background, blocking};
 pub use condition::{wait_for, wait_for_until};
+#[cfg(feature = "simulation")]
+pub(crate) use cpu_bound::outside_cpu_bound;
 pub use cpu_bound::{TimeSlice, cpu_bound};
+pub use errands::Errands;
 #[cfg(feature = "simulation")]
 pub(crate) use essential::panic_message;
 pub use essential::{Essential, Failure, catch_future_panic, catch_panic, restart_on_panic};

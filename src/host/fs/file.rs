@@ -40,6 +40,14 @@ pub fn only_cached<T>(read: impl FnOnce() -> T) -> T {
     read()
 }
 
+/// Calls `wait`, during which other simulated tasks run on this thread.
+#[cfg(feature = "simulation")]
+pub(crate) fn outside_only_cached(wait: impl FnOnce()) {
+    let before = IS_ONLY_CACHED.replace(false);
+    wait();
+    IS_ONLY_CACHED.set(before);
+}
+
 /// An open file. Reads and writes take a position and `&self`, and may block on the disk.
 #[derive(Debug)]
 pub struct File(Handle);

@@ -3,7 +3,9 @@
 use std::collections::BTreeSet;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
+use model::Timestamp;
 use rustix::io::Errno;
 
 use super::dice::{Delay, Dice};
@@ -23,10 +25,16 @@ pub struct DiskFaults {
     pub write_errors: f64,
     /// A sync fails with EIO.
     pub sync_errors: f64,
-    /// A read that must not wait finds its bytes missing from the page cache.
+    /// A read finds its bytes missing from the page cache.
     pub uncached_reads: f64,
-    /// How long a sync keeps its task, or the result of its blocking call, waiting.
+    /// How long a sync lasts. At its end, what was written before its start is durable.
     pub sync_delay: Delay,
+    /// How long a write or another change lasts. It takes effect at its end, but a write may be seen in part before.
+    pub write_delay: Delay,
+    /// How long a read lasts that misses the page cache.
+    pub read_delay: Delay,
+    /// No change and no sync ends before the world is this old.
+    pub frozen_until: Duration,
     /// A power cut may lose the newest names of any directory that was not synced, even if later changes elsewhere
     /// survive.
     pub loses_unsynced_names: bool,
@@ -68,8 +76,19 @@ impl Disk {
         if self.strikes(path, fault) { Err(Errno::IO.into()) } else { Ok(()) }
     }
 
-    pub(super) fn sync_delay_ms(&mut self, path: &Path) -> u64 {
-        if self.is_faulty(path) { self.dice.delay(self.faults.sync_delay) } else { 0 }
+    /// Draws the milliseconds that a change or a sync lasts, if it begins at `now`.
+    pub(super) fn change_ms(&mut self, path: &Path, now: u64, delay: fn(&DiskFaults) -> Delay) -> u64 {
+        if !self.is_faulty(path) {
+            return 0;
+        }
+        let frozen_ms = (self.faults.frozen_until.as_millis() as u64).saturating_sub(now);
+        frozen_ms + self.dice.delay(delay(&self.faults))
+    }
+
+    /// Draws the milliseconds that a read lasts.
+    pub(super) fn read_ms(&mut self, path: &Path) -> u64 {
+        let is_slow = self.faults.read_delay != Delay::NONE && self.strikes(path, |faults| faults.uncached_reads);
+        if is_slow { self.dice.delay(self.faults.read_delay) } else { 0 }
     }
 
     pub(super) fn used(&self) -> u64 {
@@ -100,5 +119,15 @@ impl Disk {
 
     pub(super) fn wipe(&mut self) {
         self.files.wipe();
+    }
+
+    /// Gives an empty disk the directory at which it is mounted, durably.
+    pub(super) fn make_mount_point(&mut self, path: &Path) {
+        let mut parent = self.files.find(Path::new("/")).expect("a disk has a root");
+        for dir in path.ancestors().collect::<Vec<_>>().into_iter().rev().skip(1) {
+            let made = self.files.create(dir, true, Timestamp(0)).expect("the disk is empty");
+            self.files.end_sync(self.files.begin_sync(parent));
+            parent = made;
+        }
     }
 }

@@ -25,8 +25,8 @@ pub(super) struct FileSystem {
     journal: Vec<Entry>,
     /// The number of journal entries that are durable.
     durable: usize,
-    /// Names that were created since the last sync of their directory.
-    unsynced_names: BTreeSet<Place>,
+    /// Names that were created since the last sync of their directory, each with the journal's length before.
+    unsynced_names: BTreeMap<Place, usize>,
 }
 
 #[derive(Debug)]
@@ -35,11 +35,21 @@ pub(super) struct Inode {
     pub(super) content: Vec<u8>,
     pub(super) modified: Timestamp,
     stored: Node,
+    /// The number of changes that syncs have taken out of `stored.since`.
+    synced_changes: usize,
+}
+
+/// The start of a sync: the number of journal entries, and of changes to the file, up to then.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct SyncStart {
+    inode: usize,
+    entries: usize,
+    changes: usize,
 }
 
 impl Inode {
     fn new(is_dir: bool, modified: Timestamp) -> Self {
-        Self { content: Vec::new(), modified, stored: Node { is_dir, ..Node::default() } }
+        Self { content: Vec::new(), modified, stored: Node { is_dir, ..Node::default() }, synced_changes: 0 }
     }
 
     pub(super) fn is_dir(&self) -> bool {
@@ -68,7 +78,7 @@ impl FileSystem {
             first: Tree::new(),
             journal: Vec::new(),
             durable: 0,
-            unsynced_names: BTreeSet::new(),
+            unsynced_names: BTreeMap::new(),
         }
     }
 
@@ -135,7 +145,7 @@ impl FileSystem {
     }
 
     fn add_name(&mut self, place: Place, inode: usize) {
-        self.unsynced_names.insert(place.clone());
+        self.unsynced_names.insert(place.clone(), self.journal.len());
         self.record(Entry::Link(place.0, place.1, inode));
     }
 
@@ -212,14 +222,24 @@ impl FileSystem {
         inode.stored.since.push((self.journal.len(), data));
     }
 
-    pub(super) fn sync(&mut self, inode: usize) {
+    pub(super) fn begin_sync(&self, inode: usize) -> SyncStart {
+        let Inode { stored, synced_changes, .. } = &self.inodes[inode];
+        SyncStart { inode, entries: self.journal.len(), changes: synced_changes + stored.since.len() }
+    }
+
+    /// Makes durable what had changed when the sync began, and nothing later.
+    pub(super) fn end_sync(&mut self, SyncStart { inode, entries, changes }: SyncStart) {
         if self.inodes[inode].is_dir() {
-            self.unsynced_names.retain(|(parent, _)| *parent != inode);
-            let last = self.journal[self.durable..].iter().rposition(|entry| entry.is_in(inode));
-            self.durable += last.map_or(0, |last| last + 1);
-        } else {
-            self.durable = self.durable.max(self.inodes[inode].stored.sync());
+            self.unsynced_names.retain(|(parent, _), entry| *parent != inode || *entry >= entries);
+            let covered = self.journal.get(self.durable..entries).unwrap_or_default();
+            self.durable += covered.iter().rposition(|entry| entry.is_in(inode)).map_or(0, |last| last + 1);
+            return;
         }
+        let Inode { stored, synced_changes, .. } = &mut self.inodes[inode];
+        let count = changes.saturating_sub(*synced_changes);
+        let later = stored.since.split_off(count);
+        self.durable = self.durable.max(stored.sync());
+        (stored.since, *synced_changes) = (later, *synced_changes + count);
     }
 
     /// Keeps only what a power cut leaves.
@@ -231,14 +251,14 @@ impl FileSystem {
         if loses_unsynced_names {
             // Inodes are numbered in the order of their creation.
             let mut first_lost = BTreeMap::new();
-            for (name, inode) in self.names.iter().filter(|(name, _)| self.unsynced_names.contains(name)) {
+            for (name, inode) in self.names.iter().filter(|(name, _)| self.unsynced_names.contains_key(name)) {
                 if dice.below(3) == 0 {
                     let first = first_lost.entry(name.0).or_insert(*inode);
                     *first = (*inode).min(*first);
                 }
             }
             let is_lost = |name: &Place, inode: usize| first_lost.get(&name.0).is_some_and(|first| inode >= *first);
-            self.names.retain(|name, inode| !self.unsynced_names.contains(name) || !is_lost(name, *inode));
+            self.names.retain(|name, inode| !self.unsynced_names.contains_key(name) || !is_lost(name, *inode));
         }
         self.restart(
             |stored| {

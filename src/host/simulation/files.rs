@@ -10,7 +10,7 @@ use parking_lot::MutexGuard;
 use rustix::io::Errno;
 
 use super::disk::{Disk, is_caller_exposed};
-use super::{Crash, Process};
+use super::{Crash, Process, wait_ms};
 use crate::clock;
 use crate::fs::{DirEntryInfo, with_path};
 
@@ -36,8 +36,15 @@ impl Files {
         Ok(self.0.machine.disk_with(path))
     }
 
-    /// Returns the disk for a change, unless the machine is due to crash.
+    /// Waits for as long as a change lasts, and returns the disk for it.
     fn disk_for(&self, change: &str, path: &Path) -> io::Result<MutexGuard<'_, Disk>> {
+        let ms = self.begin(change, path)?.change_ms(path, self.0.core().now(), |faults| faults.write_delay);
+        wait_ms(ms);
+        self.disk(path)
+    }
+
+    /// Returns the disk at the start of a change or a sync, unless the machine is due to crash.
+    fn begin(&self, change: &str, path: &Path) -> io::Result<MutexGuard<'_, Disk>> {
         self.0.check_alive()?;
         let crash = if is_caller_exposed() { self.0.machine.disk().count_change() } else { None };
         match crash {
@@ -68,18 +75,27 @@ impl Files {
     }
 
     fn sync(&self, path: &Path, inode: usize) -> io::Result<()> {
-        let mut disk = self.disk_for("sync", path)?;
-        let ms = disk.sync_delay_ms(path);
-        self.0.core().scheduler.lock().block_for(ms);
+        let mut disk = self.begin("sync", path)?;
+        let (start, ms) = (disk.files.begin_sync(inode), disk.change_ms(path, self.0.core().now(), |it| it.sync_delay));
+        drop(disk);
+        wait_ms(ms);
+        let mut disk = self.disk(path)?;
         disk.check(path, |faults| faults.sync_errors)?;
-        disk.files.sync(inode);
+        disk.files.end_sync(start);
         Ok(())
     }
 
     pub(crate) fn open(self, path: &Path, mode: Mode) -> io::Result<OpenFile> {
+        if self.0.open_files() as u64 >= self.0.machine.max_open_files() {
+            return Err(with_path(path, Errno::MFILE.into()));
+        }
         let inode = match mode {
             Mode::CreateNew => self.create(path, false),
-            Mode::WriteOrCreate if !self.exists(path) => self.create(path, false),
+            Mode::WriteOrCreate if !self.exists(path) => match self.create(path, false) {
+                // Another step has created the file while this one waited.
+                Err(error) if error.kind() == io::ErrorKind::AlreadyExists => return self.open(path, mode),
+                created => created,
+            },
             _ => self.look(path, |disk| disk.files.find_file(path)),
         }?;
         self.0.open_files.fetch_add(1, Relaxed);
@@ -91,7 +107,13 @@ impl Files {
     }
 
     pub(crate) fn create_dir(&self, path: &Path) -> io::Result<bool> {
-        if self.exists(path) { Ok(false) } else { self.create(path, true).map(|_| true) }
+        if self.exists(path) {
+            return Ok(false);
+        }
+        match self.create(path, true) {
+            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => Ok(false),
+            created => created.map(|_| true),
+        }
     }
 
     pub(crate) fn create_dir_all(&self, path: &Path) -> io::Result<()> {
@@ -198,6 +220,12 @@ pub(crate) struct OpenFile {
 
 impl OpenFile {
     pub(crate) fn read_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
+        let ms = self.files.disk(&self.path)?.read_ms(&self.path);
+        wait_ms(ms);
+        self.read_now(buffer, position)
+    }
+
+    fn read_now(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
         let mut disk = self.files.disk(&self.path)?;
         disk.check(&self.path, |faults| faults.read_errors)?;
         let rest = disk.files.inode(self.inode).content.get(position as usize..).unwrap_or_default();
@@ -208,15 +236,27 @@ impl OpenFile {
 
     pub(crate) fn read_cached_at(&self, buffer: &mut [u8], position: u64) -> io::Result<Option<usize>> {
         let is_missing = self.files.disk(&self.path)?.strikes(&self.path, |faults| faults.uncached_reads);
-        if is_missing { Ok(None) } else { self.read_at(buffer, position).map(Some) }
+        if is_missing { Ok(None) } else { self.read_now(buffer, position).map(Some) }
     }
 
-    fn disk_for(&self, change: &str) -> io::Result<MutexGuard<'_, Disk>> {
-        if self.mode == Mode::Read { Err(Errno::BADF.into()) } else { self.files.disk_for(change, &self.path) }
+    fn check_writable(&self) -> io::Result<()> {
+        if self.mode == Mode::Read { Err(Errno::BADF.into()) } else { Ok(()) }
     }
 
     pub(crate) fn write_all_at(&self, bytes: &[u8], position: u64) -> io::Result<()> {
-        let mut disk = self.disk_for("write")?;
+        self.check_writable()?;
+        let mut disk = self.files.begin("write", &self.path)?;
+        let ms = disk.change_ms(&self.path, self.files.0.core().now(), |faults| faults.write_delay);
+        if ms == 0 {
+            return self.write_now(disk, bytes, position);
+        }
+        let (early, late) = bytes.split_at(disk.dice.below(bytes.len()));
+        self.write_now(disk, early, position)?;
+        wait_ms(ms);
+        self.write_now(self.files.disk(&self.path)?, late, position + early.len() as u64)
+    }
+
+    fn write_now(&self, mut disk: MutexGuard<'_, Disk>, bytes: &[u8], position: u64) -> io::Result<()> {
         let (mut len, mut result) = (bytes.len(), disk.check(&self.path, |faults| faults.write_errors));
         if result.is_err() {
             len = disk.dice.below(len);
@@ -237,7 +277,8 @@ impl OpenFile {
     }
 
     pub(crate) fn set_len(&self, len: u64) -> io::Result<()> {
-        let mut disk = self.disk_for("set length")?;
+        self.check_writable()?;
+        let mut disk = self.files.disk_for("set length", &self.path)?;
         disk.check(&self.path, |faults| faults.write_errors)?;
         disk.files.set_len(self.inode, len as usize, clock::now());
         Ok(())

@@ -10,11 +10,11 @@ use std::time::Duration;
 use model::Timestamp;
 use parking_lot::{Mutex, MutexGuard};
 
-use super::Process;
 use super::dice::{Delay, Dice};
 use super::disk::{Disk, DiskFaults};
 use super::network::ip_of;
 use super::world::Core;
+use super::{OPEN_FILES, Process};
 use crate::system::System;
 use crate::task::{self, JoinHandle};
 
@@ -57,8 +57,8 @@ pub enum Crash {
     PowerOff,
 }
 
-/// A computer with an address, a disk, a wall clock, and at most one process. Clones refer to the same machine, and may
-/// be used between runs of the world as well as by any of its tasks.
+/// A computer with an address, one or two disks, a wall clock, and at most one process. Clones refer to the same machine,
+/// and may be used between runs of the world as well as by any of its tasks.
 #[derive(Clone)]
 pub struct Machine(Arc<Parts>);
 
@@ -68,7 +68,9 @@ struct Parts {
     name: String,
     steps: AtomicU64,
     disk: Mutex<Disk>,
+    second_disk: OnceLock<(PathBuf, Mutex<Disk>)>,
     mount: OnceLock<(PathBuf, Machine)>,
+    max_open_files: AtomicU64,
     state: Mutex<State>,
 }
 
@@ -87,7 +89,8 @@ impl Machine {
         let disk = Mutex::new(Disk::new(core.dice.lock().seed()));
         let state = Mutex::new(State { running: None, wall_clock_shift_ms: 0, timing: Timing::default(), inspections });
         let (name, steps, mount) = (name.to_owned(), AtomicU64::new(0), OnceLock::new());
-        Self(Arc::new(Parts { core, index, name, steps, disk, mount, state }))
+        let (second_disk, max_open_files) = (OnceLock::new(), AtomicU64::new(OPEN_FILES));
+        Self(Arc::new(Parts { core, index, name, steps, disk, second_disk, mount, max_open_files, state }))
     }
 
     /// Returns the host name.
@@ -174,11 +177,16 @@ impl Machine {
         self.running().is_some_and(|(process, _)| self.core().scheduler.lock().is_paused(process.id))
     }
 
+    /// Returns true while a step of the process waits inside a call, so that its work on the disk may be half done.
+    pub fn is_in_call(&self) -> bool {
+        self.running().is_some_and(|(process, _)| self.core().scheduler.lock().is_in_call(process.id))
+    }
+
     /// Cuts the power. Peers are told nothing, and what was not synced may be lost or torn.
     pub fn power_off(&self) {
         self.end_process("power off");
         self.core().network.lock().power_off(self.index());
-        self.disk().lose_power();
+        self.disks().for_each(|mut disk| disk.lose_power());
     }
 
     /// Boots the machine without a process: it refuses new connections, and resets old ones when bytes arrive on them.
@@ -202,10 +210,34 @@ impl Machine {
         self.disk().crash_in = None;
     }
 
-    /// Kills the process, and replaces the disk with an empty one.
+    /// Kills the process, and replaces all disks with empty ones.
     pub fn wipe_disk(&self) {
-        self.kill();
+        self.wipe_second_disk();
         self.disk().wipe();
+    }
+
+    /// Kills the process, and replaces the disk of [`Machine::add_disk`] with an empty one.
+    pub fn wipe_second_disk(&self) {
+        self.kill();
+        if let Some((path, disk)) = self.0.second_disk.get() {
+            disk.lock().wipe();
+            disk.lock().make_mount_point(path);
+        }
+    }
+
+    /// Puts the paths from `path` down on a second disk, which has its own journal and its own free space.
+    ///
+    /// # Panics
+    /// The machine has two disks already.
+    pub fn add_disk(&self, path: impl Into<PathBuf>) {
+        let (path, mut disk) = (path.into(), Disk::new(self.core().dice.lock().seed()));
+        disk.make_mount_point(&path);
+        self.0.second_disk.set((path, Mutex::new(disk))).expect("a machine has at most two disks");
+    }
+
+    /// Sets the limit on open files. Sockets do not count.
+    pub fn limit_open_files(&self, count: u64) {
+        self.0.max_open_files.store(count, Relaxed);
     }
 
     /// Makes the paths from `path` down those of `server`'s disk, with that disk's faults. Cuts do not affect them.
@@ -216,14 +248,14 @@ impl Machine {
         self.0.mount.set((path.into(), server.clone())).expect("a machine has one mount");
     }
 
-    /// Replaces the faults of the disk.
+    /// Replaces the faults of all disks.
     pub fn set_disk_faults(&self, faults: DiskFaults) {
-        self.disk().faults = faults;
+        self.disks().for_each(|mut disk| disk.faults = faults.clone());
     }
 
-    /// Returns the total length of the files that count towards [`DiskFaults::capacity`].
-    pub fn disk_used(&self) -> u64 {
-        self.disk().used()
+    /// Returns the total length of the files from `path` down, on the disk that has it.
+    pub fn disk_used(&self, path: impl AsRef<Path>) -> u64 {
+        self.disk_with(path.as_ref()).files.used(path.as_ref())
     }
 
     /// Holds back everything that this machine sends to `other`. The opposite direction is not affected, except that no
@@ -279,8 +311,20 @@ impl Machine {
         self.0.disk.lock()
     }
 
+    fn disks(&self) -> impl Iterator<Item = MutexGuard<'_, Disk>> {
+        [&self.0.disk].into_iter().chain(self.0.second_disk.get().map(|(_, disk)| disk)).map(Mutex::lock)
+    }
+
     pub(super) fn disk_with(&self, path: &Path) -> MutexGuard<'_, Disk> {
-        self.0.mount.get().filter(|(point, _)| path.starts_with(point)).map_or(self, |(_, server)| server).disk()
+        match (self.0.mount.get(), self.0.second_disk.get()) {
+            (Some((point, server)), _) if path.starts_with(point) => server.disk(),
+            (_, Some((point, disk))) if path.starts_with(point) => disk.lock(),
+            _ => self.disk(),
+        }
+    }
+
+    pub(crate) fn max_open_files(&self) -> u64 {
+        self.0.max_open_files.load(Relaxed)
     }
 
     pub(super) fn note_step(&self, task: u64) {
@@ -312,7 +356,7 @@ impl Machine {
         let Some((process, _)) = self.0.state.lock().running.take() else { return false };
         self.note(how, 0, &[]);
         process.die();
-        self.disk().forget_process();
+        self.disks().for_each(|mut disk| disk.forget_process());
         true
     }
 }

@@ -2,17 +2,15 @@
 
 use std::any::Any;
 use std::collections::BTreeMap;
-use std::future::poll_fn;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
-use std::task::Poll;
 use std::time::Duration;
 use std::{fmt, io};
 
 use parking_lot::Mutex;
 
 use super::world::Core;
-use super::{Files, Machine, OPEN_FILES};
+use super::{Files, Machine};
 use crate::process::Usage;
 use crate::task::JoinHandle;
 use crate::{clock, system, task};
@@ -52,7 +50,7 @@ impl Process {
         self.machine.core()
     }
 
-    pub(super) fn is_alive(&self) -> bool {
+    pub(crate) fn is_alive(&self) -> bool {
         self.is_alive.load(Relaxed)
     }
 
@@ -84,7 +82,7 @@ impl Process {
         })
     }
 
-    /// Runs a blocking call as a task, after a drawn delay. Its result is late by the time that its syncs took.
+    /// Runs a blocking call as a task, after a drawn delay.
     pub(crate) fn blocking<T: Send + 'static>(&self, call: Box<dyn FnOnce() -> T + Send>) -> JoinHandle<T> {
         let delay = self.machine.timing().blocking;
         let ms = self.core().dice.lock().delay(delay);
@@ -92,22 +90,8 @@ impl Process {
             if ms > 0 {
                 task::sleep(Duration::from_millis(ms)).await;
             }
-            let result = call();
-            next_step().await;
-            result
+            call()
         })
-    }
-
-    /// Calls `then` when the calls of the current step would have returned.
-    pub(crate) fn after_blocking(&self, then: impl FnOnce() + Send + 'static) {
-        let ms = self.core().scheduler.lock().blocked_ms;
-        if ms == 0 || !self.is_alive() {
-            return then();
-        }
-        task::spawn(async move {
-            task::sleep(Duration::from_millis(ms)).await;
-            then();
-        });
     }
 
     /// Calls `work` on the items in a drawn order, and returns the results in the order of the items.
@@ -125,25 +109,12 @@ impl Process {
             resident_bytes: None,
             virtual_bytes: None,
             open_files: Some(self.open_files() as u64),
-            max_open_files: OPEN_FILES,
+            max_open_files: self.machine.max_open_files(),
             started: clock::now().plus_ms(-clock::uptime().0),
             disk_read_bytes: None,
             disk_write_bytes: None,
         }
     }
-}
-
-/// Ends the current step of a task.
-async fn next_step() {
-    let mut has_yielded = false;
-    poll_fn(|cx| {
-        if std::mem::replace(&mut has_yielded, true) {
-            return Poll::Ready(());
-        }
-        cx.waker().wake_by_ref();
-        Poll::Pending
-    })
-    .await;
 }
 
 impl fmt::Debug for Process {

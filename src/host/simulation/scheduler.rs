@@ -6,6 +6,7 @@
 //! that cannot be seeded.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::future::poll_fn;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::pin::Pin;
 use std::sync::Arc;
@@ -14,6 +15,7 @@ use std::task::{Context, Poll, Wake, Waker};
 use parking_lot::Mutex;
 
 use super::dice::Dice;
+use super::step::{self, Progress, Wait, Waiting};
 use super::{Process, note_panic, process};
 use crate::task::{BoxFuture, panic_message};
 
@@ -31,8 +33,10 @@ pub(super) struct Scheduler {
     /// The tasks that were woken, for each paused process.
     paused: BTreeMap<u64, BTreeSet<u64>>,
     turn: Option<u64>,
-    /// The milliseconds that the calls of the current step would have blocked its thread for.
-    pub(super) blocked_ms: u64,
+    /// The tasks whose steps wait for a lock, for each process.
+    locked_out: BTreeMap<u64, BTreeSet<u64>>,
+    /// The tasks whose steps wait inside a call.
+    waiting: BTreeSet<u64>,
     /// Wakes the loop that calls [`Scheduler::dispatch`].
     dispatcher: Option<Waker>,
     pub(super) steps: u64,
@@ -65,7 +69,8 @@ impl Scheduler {
             held: BTreeSet::new(),
             paused: BTreeMap::new(),
             turn: None,
-            blocked_ms: 0,
+            locked_out: BTreeMap::new(),
+            waiting: BTreeSet::new(),
             dispatcher: None,
             steps: 0,
             last_ms: (0, 0),
@@ -98,7 +103,7 @@ impl Scheduler {
                 self.held.insert((task.not_before, id));
             } else {
                 task.waker.iter().for_each(Waker::wake_by_ref);
-                (self.turn, self.blocked_ms) = (Some(id), 0);
+                self.turn = Some(id);
                 self.steps += 1;
                 return Dispatched::Task;
             }
@@ -106,9 +111,14 @@ impl Scheduler {
         Dispatched::NoneUntil(self.held.first().map_or(u64::MAX, |(until, _)| *until))
     }
 
-    /// Keeps the running task from its next step for this much longer.
-    pub(super) fn block_for(&mut self, ms: u64) {
-        self.blocked_ms += ms;
+    /// Returns true if a step waits inside a call.
+    pub(super) fn has_waiting_steps(&self) -> bool {
+        !self.waiting.is_empty()
+    }
+
+    /// Returns true if a step of this process waits inside a call.
+    pub(super) fn is_in_call(&self, process: u64) -> bool {
+        self.waiting.iter().filter_map(|id| self.tasks.get(id)).any(|task| task.process == process)
     }
 
     pub(super) fn pause(&mut self, process: u64) {
@@ -123,7 +133,7 @@ impl Scheduler {
         self.ready.extend(self.paused.remove(&process).into_iter().flatten());
     }
 
-    /// Gives each task of a dead process one more turn, in which it is dropped.
+    /// Lets each task of a dead process end its step, and gives it one more turn, in which it is dropped.
     pub(super) fn reap(&mut self, process: u64) {
         self.paused.remove(&process);
         for (id, task) in self.tasks.iter_mut().filter(|(_, task)| task.process == process) {
@@ -155,10 +165,39 @@ impl Scheduler {
 
     fn end_turn(&mut self, id: u64, not_before: u64) {
         if let Some(task) = self.tasks.get_mut(&id) {
-            task.not_before = not_before + self.blocked_ms;
+            task.not_before = not_before;
         }
         self.turn.take_if(|turn| *turn == id);
         self.dispatcher.iter().for_each(Waker::wake_by_ref);
+    }
+
+    /// Ends the turn of a task whose step waits inside a call.
+    fn suspend(&mut self, id: u64, process: u64, wait: Wait, now: u64) {
+        if !self.waiting.insert(id) && wait != Wait::SameLock {
+            self.retry_locks(process);
+        }
+        match wait {
+            Wait::Milliseconds(ms) => {
+                self.ready.insert(id);
+                self.end_turn(id, now.saturating_add(ms));
+            }
+            Wait::Lock | Wait::SameLock => {
+                self.locked_out.entry(process).or_default().insert(id);
+                self.end_turn(id, now);
+            }
+        }
+    }
+
+    /// Notes the end of a step that has waited. The task may have been woken meanwhile, so it gets another turn.
+    fn end_wait(&mut self, id: u64, process: u64) {
+        self.waiting.remove(&id);
+        self.ready.insert(id);
+        self.retry_locks(process);
+    }
+
+    /// Only a step that has waited can release a lock that others wait for.
+    fn retry_locks(&mut self, process: u64) {
+        self.ready.extend(self.locked_out.remove(&process).into_iter().flatten());
     }
 
     fn remove(&mut self, id: u64) {
@@ -179,39 +218,80 @@ impl Wake for TaskWaker {
 /// Puts the future of a new task under its world's scheduler, if the caller is a simulated process.
 pub(crate) fn scheduled<T: 'static>(future: BoxFuture<'static, T>) -> BoxFuture<'static, T> {
     let Some(process) = process() else { return future };
-    let scheduler = process.core().scheduler.clone();
-    let id = scheduler.lock().add(process.id);
-    let waker = Waker::from(Arc::new(TaskWaker(scheduler, id)));
-    Box::pin(Scheduled { future: Some(future), process, id, waker })
+    let id = process.core().scheduler.lock().add(process.id);
+    Box::pin(Scheduled::new(Stage::BetweenSteps(future), process, id))
 }
 
-struct Scheduled<T> {
-    /// `None` once the process has died.
-    future: Option<BoxFuture<'static, T>>,
+struct Scheduled<T: 'static> {
+    stage: Stage<T>,
     process: Arc<Process>,
     id: u64,
     waker: Waker,
+}
+
+enum Stage<T> {
+    BetweenSteps(BoxFuture<'static, T>),
+    InStep(Waiting),
+    /// The task was aborted in this step, and ends with it.
+    InLastStep(Waiting),
+    Ended,
+}
+
+/// The result of a step: the task's future, and what polling it gave.
+type Stepped<T> = (BoxFuture<'static, T>, std::thread::Result<Poll<T>>);
+
+impl<T> Scheduled<T> {
+    fn new(stage: Stage<T>, process: Arc<Process>, id: u64) -> Self {
+        let waker = Waker::from(Arc::new(TaskWaker(process.core().scheduler.clone(), id)));
+        Self { stage, process, id, waker }
+    }
+
+    fn begin_step(&self, mut future: BoxFuture<'static, T>) -> Progress<Stepped<T>> {
+        let waker = self.waker.clone();
+        step::begin(move || {
+            let polled = catch_unwind(AssertUnwindSafe(|| future.as_mut().poll(&mut Context::from_waker(&waker))));
+            (future, polled)
+        })
+    }
 }
 
 impl<T> Future for Scheduled<T> {
     type Output = T;
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<T> {
-        let Self { future, process, id, waker } = self.get_mut();
+        let this = self.get_mut();
+        let (process, id) = (&this.process, this.id);
         let core = process.core();
-        if !core.scheduler.lock().has_turn(*id, cx.waker()) {
+        if !core.scheduler.lock().has_turn(id, cx.waker()) {
             return Poll::Pending;
         }
-        let Some(running) = future.as_mut().filter(|_| process.is_alive()) else {
-            core.scheduler.lock().remove(*id);
-            *future = None;
-            return Poll::Pending;
+        process.machine.note_step(id);
+        let stage = std::mem::replace(&mut this.stage, Stage::Ended);
+        let (has_waited, is_last) = (!matches!(stage, Stage::BetweenSteps(_)), matches!(stage, Stage::InLastStep(_)));
+        let progress = match stage {
+            Stage::InStep(waiting) | Stage::InLastStep(waiting) => waiting.resume(),
+            Stage::BetweenSteps(future) if process.is_alive() => this.begin_step(future),
+            Stage::BetweenSteps(_) | Stage::Ended => {
+                core.scheduler.lock().remove(id);
+                return Poll::Pending;
+            }
         };
-        process.machine.note_step(*id);
-        let polled = catch_unwind(AssertUnwindSafe(|| running.as_mut().poll(&mut Context::from_waker(waker))));
-        let delay = process.machine.timing().task;
-        let not_before = core.now() + core.dice.lock().delay(delay);
-        core.scheduler.lock().end_turn(*id, not_before);
+        let (future, polled) = match progress {
+            Progress::Done(stepped) => stepped,
+            Progress::Waits(wait, waiting) => {
+                this.stage = if is_last { Stage::InLastStep(waiting) } else { Stage::InStep(waiting) };
+                core.scheduler.lock().suspend(id, process.id, wait, core.now());
+                return Poll::Pending;
+            }
+        };
+        let not_before = core.now() + core.dice.lock().delay(process.machine.timing().task);
+        if has_waited {
+            core.scheduler.lock().end_wait(id, process.id);
+        }
+        core.scheduler.lock().end_turn(id, not_before);
+        if !is_last {
+            this.stage = Stage::BetweenSteps(future);
+        }
         polled.unwrap_or_else(|panic| {
             note_panic(&panic_message(&*panic));
             resume_unwind(panic)
@@ -221,6 +301,16 @@ impl<T> Future for Scheduled<T> {
 
 impl<T> Drop for Scheduled<T> {
     fn drop(&mut self) {
-        self.process.core().scheduler.lock().remove(self.id);
+        let core = self.process.core();
+        let Stage::InStep(waiting) = std::mem::replace(&mut self.stage, Stage::Ended) else {
+            return core.scheduler.lock().remove(self.id);
+        };
+        // An abort does not interrupt a thread's call. Another task of Tokio takes this one's place until the step ends.
+        if let Some(task) = core.scheduler.lock().tasks.get_mut(&self.id) {
+            task.waker = None;
+        }
+        let rest = Self::new(Stage::InLastStep(waiting), self.process.clone(), self.id);
+        let mut rest = Box::pin(rest);
+        core.runtime.spawn(crate::system::inherit(poll_fn(move |cx| rest.as_mut().poll(cx).map(drop))));
     }
 }

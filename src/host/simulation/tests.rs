@@ -2,6 +2,7 @@
 
 mod disks;
 mod networks;
+mod waits;
 
 use std::collections::BTreeSet;
 use std::future::pending;

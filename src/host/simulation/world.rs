@@ -170,9 +170,10 @@ impl World {
     }
 }
 
-/// A machine and its process refer to each other until the process is killed.
+/// A machine and its process refer to each other until the process is killed. A step that waits must end, too.
 impl Drop for World {
     fn drop(&mut self) {
         self.machines.get_mut().iter().for_each(Machine::kill);
+        self.run_until(Duration::from_secs(1), || !self.core.scheduler.lock().has_waiting_steps());
     }
 }

@@ -4,10 +4,12 @@
 use std::cell::Cell;
 use std::future::poll_fn;
 use std::pin::pin;
+use std::sync::Arc;
 use std::task::Poll;
 
+use parking_lot::Mutex;
 use tokio::runtime::{Handle, RuntimeFlavor};
-use tokio::sync::Semaphore;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::yield_now;
 
 use crate::clock::{Instant, monotonic};
@@ -19,22 +21,46 @@ static PERMITS: PerProcess<Semaphore> = PerProcess::new(|| Semaphore::new(super:
 thread_local! {
     /// True while this thread is polling a future passed to [`cpu_bound`].
     static IS_CPU_BOUND: Cell<bool> = const { Cell::new(false) };
+    static HELD: Arc<HeldPermit> = Arc::default();
+}
+
+/// The permit of the computation on one thread.
+#[derive(Debug, Default)]
+pub(super) struct HeldPermit(Mutex<Option<OwnedSemaphorePermit>>);
+
+impl HeldPermit {
+    pub(super) fn of_this_thread() -> Arc<Self> {
+        HELD.with(Arc::clone)
+    }
+
+    /// Passes the permit on. A thread that waits for a disk needs no processor, and ends its poll without a permit.
+    pub(super) fn release(&self) {
+        self.0.lock().take();
+    }
+}
+
+/// Calls `wait`, during which other simulated tasks run on this thread.
+#[cfg(feature = "simulation")]
+pub(crate) fn outside_cpu_bound(wait: impl FnOnce()) {
+    HELD.with(|held| held.release());
+    let before = IS_CPU_BOUND.replace(false);
+    wait();
+    IS_CPU_BOUND.set(before);
 }
 
 /// Runs a future that may compute for milliseconds or seconds without reaching an `await`. Each poll first waits for a
 /// permit, which limits the number of concurrent computations. During the poll, the runtime moves this thread's other
 /// tasks to another thread. The future should await [`TimeSlice::yield_if_over`] now and then, to release its permit to
-/// others. Calls may be nested.
+/// others. It also loses the permit if a call in [`may_block`](super::may_block) lasts. Calls may be nested.
 pub async fn cpu_bound<F: Future>(work: F) -> F::Output {
     let mut work = pin!(work);
     loop {
         let polled = if IS_CPU_BOUND.get() {
             poll_fn(|cx| Poll::Ready(work.as_mut().poll(cx))).await
         } else {
-            let permits = PERMITS.get();
-            // The result needs no check: `acquire` fails only on a closed semaphore, and this one is never closed.
-            let _permit = permits.acquire().await;
-            poll_fn(|cx| Poll::Ready(compute(|| work.as_mut().poll(cx)))).await
+            // `acquire_owned` fails only on a closed semaphore, and this one is never closed.
+            let mut permit = PERMITS.get().into_owned().acquire_owned().await.ok();
+            poll_fn(|cx| Poll::Ready(compute(permit.take(), || work.as_mut().poll(cx)))).await
         };
         if let Poll::Ready(output) = polled {
             return output;
@@ -45,8 +71,9 @@ pub async fn cpu_bound<F: Future>(work: F) -> F::Output {
     }
 }
 
-fn compute<T>(work: impl FnOnce() -> T) -> T {
+fn compute<T>(permit: Option<OwnedSemaphorePermit>, work: impl FnOnce() -> T) -> T {
     let work = || {
+        HELD.with(|held| *held.0.lock() = permit);
         IS_CPU_BOUND.set(true);
         // Use a guard to reset the flag even after a panic, because the thread goes on to run other tasks.
         let _reset = ResetOnDrop;
@@ -64,6 +91,7 @@ struct ResetOnDrop;
 impl Drop for ResetOnDrop {
     fn drop(&mut self) {
         IS_CPU_BOUND.set(false);
+        HELD.with(|held| held.release());
     }
 }
 

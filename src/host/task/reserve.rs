@@ -19,6 +19,8 @@ use parking_lot::Mutex;
 use tokio::runtime::{Builder, Handle};
 use tokio::task::block_in_place;
 
+use super::cpu_bound::HeldPermit;
+
 /// A call that is in progress at two ticks in a row gets its worker replaced.
 const TICK: Duration = Duration::from_millis(4);
 /// The watchdog sleeps after this many ticks without a call.
@@ -43,6 +45,9 @@ pub struct Runtime {
 struct Reserve {
     state: Mutex<State>,
     members: Mutex<Vec<Watched>>,
+    /// While no more calls than this last, their threads pass their permits to compute on. The next computation may
+    /// get stuck too, and threads must be left for the workers.
+    max_stuck: usize,
     /// True while a call has outlasted a tick. Further calls will probably wait too, so they do not wait for a tick.
     has_stuck: AtomicBool,
     watchdog: OnceLock<Thread>,
@@ -68,6 +73,7 @@ struct Calls(AtomicU64);
 #[derive(Debug)]
 struct Watched {
     calls: Arc<Calls>,
+    permit: Arc<HeldPermit>,
     /// The count at the last tick.
     seen: u64,
     /// The count of the last call for which a thread was released.
@@ -78,7 +84,8 @@ impl Runtime {
     /// Starts `workers` threads for tasks, and `reserve` more. Tasks stop running only if more than `reserve` threads
     /// wait at once.
     pub fn new(workers: usize, reserve: usize) -> io::Result<Self> {
-        let (threads, reserve) = (reserve, Arc::new(Reserve::default()));
+        let threads = reserve;
+        let reserve = Arc::new(Reserve { max_stuck: threads.saturating_sub(workers), ..Reserve::default() });
         let joined = reserve.clone();
         let inner = Builder::new_multi_thread()
             .enable_all()
@@ -171,7 +178,8 @@ impl Drop for Call {
 impl Reserve {
     fn join(self: &Arc<Self>) {
         let calls = Arc::new(Calls::default());
-        self.members.lock().push(Watched { calls: calls.clone(), seen: 0, relieved: 0 });
+        let permit = HeldPermit::of_this_thread();
+        self.members.lock().push(Watched { calls: calls.clone(), permit, seen: 0, relieved: 0 });
         MEMBER.with(|member| drop(member.set((self.clone(), calls))));
     }
 
@@ -237,19 +245,22 @@ impl Reserve {
     /// Releases a thread for each call that has lasted since the last tick. Returns the number of starts and ends of
     /// calls since then, and whether any call has lasted.
     fn tick(&self) -> (u64, bool) {
-        let (mut progress, mut has_stuck) = (0, false);
+        let (mut progress, mut stuck) = (0, Vec::new());
         for member in &mut *self.members.lock() {
             let count = member.calls.0.load(SeqCst);
             let before = std::mem::replace(&mut member.seen, count);
             progress += count - before;
             if count == before && !count.is_multiple_of(2) {
-                has_stuck = true;
+                stuck.push(member.permit.clone());
                 if std::mem::replace(&mut member.relieved, count) != count {
                     self.release();
                 }
             }
         }
-        (progress, has_stuck)
+        if stuck.len() <= self.max_stuck {
+            stuck.iter().for_each(|permit| permit.release());
+        }
+        (progress, !stuck.is_empty())
     }
 }
 
@@ -304,6 +315,25 @@ mod tests {
             first.0.send(()).unwrap();
             spawn(async move { second.0.send(()) }).await.unwrap().unwrap();
             assert_eq!(second.1.await.unwrap(), Ok(Ok(())));
+        });
+    }
+
+    #[test]
+    fn computations_go_on_while_as_many_as_have_permits_wait_for_a_disk() {
+        let permits = super::super::processors().div_ceil(2);
+        Runtime::new(1, permits + 3).unwrap().block_on(async {
+            let mut waiting = Vec::new();
+            for _ in 0..permits {
+                let ((begin, begun), (end, ended)) = (oneshot::channel(), mpsc::channel::<()>());
+                let wait = move || begin.send(()).map(|()| ended.recv_timeout(LONG));
+                waiting.push((end, spawn(cpu_bound(async { may_block(wait) }))));
+                begun.await.unwrap();
+            }
+            spawn(cpu_bound(async {})).await.unwrap();
+            for (end, task) in waiting {
+                end.send(()).expect("the computation should not have waited for the end of this call");
+                assert_eq!(task.await.unwrap(), Ok(Ok(())));
+            }
         });
     }
 

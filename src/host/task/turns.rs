@@ -72,10 +72,6 @@ impl Turns {
 
 impl Drop for Turn {
     fn drop(&mut self) {
-        if_simulated!(process => {
-            let (turns, slot) = (self.turns.clone(), self.slot);
-            process.after_blocking(move || turns.end(slot))
-        });
         self.turns.end(self.slot);
     }
 }

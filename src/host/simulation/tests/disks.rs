@@ -114,7 +114,7 @@ fn a_killed_process_loses_its_locks_and_its_destructors_write_nothing() {
     let new = run(&world, &machine, lock).unwrap();
     drop(old);
     assert!(new.is_some() && run(&world, &machine, lock).unwrap().is_none());
-    assert_eq!(machine.disk_used(), 0);
+    assert_eq!(machine.disk_used("/"), 0);
 }
 
 #[test]
@@ -132,7 +132,7 @@ fn a_full_disk_takes_a_part_of_a_write_until_a_file_is_removed() {
         file.write_all_at(&[1; 50], 0).unwrap();
     };
     run(&world, &machine, filling).unwrap();
-    assert_eq!(machine.disk_used(), 50);
+    assert_eq!(machine.disk_used("/small"), 50);
 }
 
 #[test]
