@@ -21,6 +21,7 @@ use std::time::Duration;
 
 use host::clock;
 use host::sync::{Mutex, MutexGuard};
+use host::task::Turn;
 use machine::{Clocks, Shard};
 use model::{ErrorCode, LeaderEpoch, Offset, Timestamp};
 use replicas::Partition;
@@ -37,7 +38,10 @@ use super::writer::{WriteError, Writer};
 const LOCK_TIMEOUT: Duration = Duration::from_millis(1);
 
 /// The state machine's lock, and a turn to write the records of a decision.
-type Locked<'a, M> = (MutexGuard<'a, Core<M>>, host::task::Turn);
+type Locked<'a, M> = (MutexGuard<'a, Core<M>>, Turn);
+
+/// The reply channels of the requests that have no reply yet, by token (the number that identifies a request).
+type Waiting<M> = Arc<Mutex<BTreeMap<u64, oneshot::Sender<CoordinatorResult<M>>>>>;
 
 /// The reply of a coordinator, or the error of the request.
 pub type CoordinatorResult<M> = Result<<M as CoordinatorShard>::Reply, ErrorCode>;
@@ -56,6 +60,8 @@ pub struct Coordinator<M: CoordinatorShard> {
     partition: Arc<Partition>,
     epoch: LeaderEpoch,
     core: Mutex<Core<M>>,
+    /// Shared with `core`, so that requests can be sent on while a write to a stalled disk holds that lock.
+    waiting: Waiting<M>,
     backlog: Backlog<M>,
     last_token: AtomicU64,
     /// True once [`Coordinator::resign`] was called.
@@ -71,8 +77,7 @@ pub(super) struct Core<M: CoordinatorShard> {
     /// The state machine, with its committed and uncommitted state (`SnapshottableCoordinator`).
     shard: Shard<M::Machine>,
     phase: Phase,
-    /// The reply channels of the requests that have no reply yet, by token (the number that identifies a request).
-    waiting: BTreeMap<u64, oneshot::Sender<CoordinatorResult<M>>>,
+    waiting: Waiting<M>,
     /// The token of the request that [`Coordinator::send`] is processing, and its reply if already known. Most replies
     /// are immediate, and storing them here avoids creating a channel.
     current: Option<(u64, Option<CoordinatorResult<M>>)>,
@@ -104,7 +109,7 @@ impl<M: CoordinatorShard> Coordinator<M> {
         let core = Core {
             shard: Shard::new(machine),
             phase: Phase::Loading,
-            waiting: BTreeMap::new(),
+            waiting: Arc::default(),
             current: None,
             parked: false,
             timeout_check_at: None,
@@ -116,6 +121,7 @@ impl<M: CoordinatorShard> Coordinator<M> {
             runtime,
             partition,
             epoch,
+            waiting: core.waiting.clone(),
             core: Mutex::new(core),
             backlog: Backlog::default(),
             last_token: AtomicU64::new(0),
@@ -167,7 +173,7 @@ impl<M: CoordinatorShard> Coordinator<M> {
                 core.deadlines_queued = false;
                 tracing::debug!(%partition, %end, took_ms = begun.elapsed_ms(), "coordinator loaded");
                 for event in initial_events().into_iter().chain([M::loaded_event()]) {
-                    self.handle_event(&mut core, event);
+                    self.handle_event(&mut core, event, None);
                 }
                 true
             }
@@ -181,38 +187,46 @@ impl<M: CoordinatorShard> Coordinator<M> {
     pub(crate) fn send(self: &Arc<Self>, request: M::Request) -> Result<PendingReply<M>, ErrorCode> {
         let token = self.last_token.fetch_add(1, Ordering::Relaxed) + 1;
         let event = M::request_event(token, request);
-        let Some((mut core, _turn)) = self.lock_if_idle(&event)? else {
+        let Some((mut core, turn)) = self.lock_if_idle(&event)? else {
             let (sender, receiver) = oneshot::channel();
             self.enqueue(Job::Event(event, Some((token, sender))));
             return Ok(PendingReply::Later(receiver));
         };
         core.current = Some((token, None));
-        self.handle_event(&mut core, event);
+        self.handle_event(&mut core, event, Some(turn));
         if let Some((_, Some(result))) = core.current.take() {
             return Ok(PendingReply::Now(result));
         }
         core.check_serving()?;
         let (sender, receiver) = oneshot::channel();
-        core.waiting.insert(token, sender);
+        core.waiting.lock().insert(token, sender);
         Ok(PendingReply::Later(receiver))
     }
 
     /// Sends an event that has no reply. If the coordinator is still loading, the event is dropped. This is safe,
     /// because the `initial_events` of [`Coordinator::load`] bring the state machine up to date afterwards.
+    /// The caller serves all coordinators, so it never waits for the disk of one.
     pub fn notify(self: &Arc<Self>, event: M::Event) {
-        // The caller serves all coordinators, so it must not wait for the disk of one.
-        let is_stalled = self.partition.log().disk().is_stalled();
-        match self.lock_if_idle(&event).map(|locked| locked.filter(|_| !is_stalled)) {
-            Ok(Some((mut core, _turn))) => self.handle_event(&mut core, event),
+        if !self.has_resigned() {
+            self.enqueue(Job::Event(event, None));
+        }
+    }
+
+    /// As [`Coordinator::notify`], on a task that serves only this coordinator.
+    fn notify_directly(self: &Arc<Self>, event: M::Event) {
+        match self.lock_if_idle(&event) {
+            Ok(Some((mut core, turn))) => self.handle_event(&mut core, event, Some(turn)),
             Ok(None) => self.enqueue(Job::Event(event, None)),
             Err(_) => {}
         }
     }
 
     /// Stops the coordinator when its leadership ends: requests get NOT_COORDINATOR. Returns at once, even during a
-    /// long decision.
+    /// long decision or write.
     pub fn resign(self: &Arc<Self>) {
         self.resigned.store(true, Ordering::Release);
+        self.backlog.clear();
+        self.waiting.lock().clear();
         self.wakeup.notify_one();
     }
 
@@ -278,10 +292,10 @@ impl<M: CoordinatorShard> Coordinator<M> {
             };
             let mut core = self.core.lock();
             match (self.check_serving(&core), waiter) {
-                (Ok(()), None) => self.handle_event(&mut core, event),
+                (Ok(()), None) => self.handle_event(&mut core, event, None),
                 (Ok(()), Some((token, sender))) => {
-                    core.waiting.insert(token, sender);
-                    self.handle_event(&mut core, event);
+                    core.waiting.lock().insert(token, sender);
+                    self.handle_event(&mut core, event, None);
                 }
                 (Err(error), Some((_, sender))) => drop(sender.send(Err(error))),
                 (Err(_), None) => {}
@@ -293,11 +307,13 @@ impl<M: CoordinatorShard> Coordinator<M> {
         if self.has_resigned() { Err(ErrorCode::NotCoordinator) } else { core.check_serving() }
     }
 
-    fn handle_event(self: &Arc<Self>, core: &mut Core<M>, event: M::Event) {
+    fn handle_event(self: &Arc<Self>, core: &mut Core<M>, event: M::Event, turn: Option<Turn>) {
         let (steady, wall) = clock::steady_and_wall();
         let transaction_check = M::transaction_check(&event);
         M::set_max_batch_bytes(core.shard.machine_mut(), self.partition.rules.load().max_message_bytes);
         let written = core.shard.on_event_written(Clocks { steady, wall }, event, |append| {
+            // A turn is what reveals a stall. If none is free, the writes that hold them do.
+            let _turn = turn.or_else(|| self.partition.try_write_turn());
             core.writer.append::<M>(&self.partition, append, transaction_check, wall)?;
             Ok(self.high_watermark())
         });
@@ -320,7 +336,7 @@ impl<M: CoordinatorShard> Coordinator<M> {
         let partition = &self.partition.id;
         tracing::warn!(%partition, reason, "reloading the coordinator's partition");
         core.phase = Phase::Loading;
-        core.fail_waiting();
+        self.waiting.lock().clear();
         self.wakeup.notify_one();
     }
 
@@ -342,7 +358,7 @@ impl<M: CoordinatorShard> Coordinator<M> {
         let this = self.clone();
         drop(host::task::spawn(async move {
             if let Some(event) = M::run_command(command, this.epoch, this.runtime.services.clone()).await {
-                this.notify(event);
+                this.notify_directly(event);
             }
         }));
     }
@@ -456,7 +472,7 @@ impl<M: CoordinatorShard> Coordinator<M> {
                 drop(core);
                 return self.enqueue(Job::Deadlines(now));
             }
-            self.handle_event(&mut core, M::tick_event());
+            self.handle_event(&mut core, M::tick_event(), None);
         }
     }
 
@@ -470,14 +486,16 @@ impl<M: CoordinatorShard> Coordinator<M> {
                 core.deadlines_queued = false;
                 return self.wakeup.notify_one();
             }
-            self.handle_event(&mut core, M::tick_event());
+            self.handle_event(&mut core, M::tick_event(), None);
         }
     }
 
     /// Fails all pending requests after the leadership has ended.
     pub(super) fn close(&self) {
         self.backlog.clear();
-        self.core.lock().fail_waiting();
+        // A decision in progress may still add its request.
+        let _core = self.core.lock();
+        self.waiting.lock().clear();
     }
 }
 
@@ -528,14 +546,8 @@ impl<M: CoordinatorShard> Core<M> {
             Some((current, reply)) if *current == to => *reply = Some(result),
             _ => {
                 // Ignore a failed send: the receiver is gone if the client's connection has closed.
-                let _ = self.waiting.remove(&to).map(|waiter| waiter.send(result));
+                let _ = self.waiting.lock().remove(&to).map(|waiter| waiter.send(result));
             }
-        }
-    }
-
-    fn fail_waiting(&mut self) {
-        for (_, waiter) in std::mem::take(&mut self.waiting) {
-            let _ = waiter.send(Err(ErrorCode::NotCoordinator));
         }
     }
 }

@@ -20,11 +20,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use host::sync::RwLock;
+use host::sync::{Mutex, RwLock};
 use metadata::Image;
 use model::batch::Compression;
 use model::{BrokerEpoch, ErrorCode, LeaderEpoch, NodeId, PartitionIndex, TopicPartition};
 use replicas::ReplicaManager;
+use storage::disk::Disk;
 use tokio::sync::Semaphore;
 
 pub use call::{Pending, coordinator_response, coordinator_result};
@@ -69,8 +70,8 @@ pub struct Runtime<M: CoordinatorShard> {
     make: Box<dyn Fn() -> M::Machine + Send + Sync>,
     config: RuntimeConfig,
     /// Limits concurrent loads to one per CPU. Loading more partitions at once would need more buffers and would not be
-    /// faster.
-    loads: Semaphore,
+    /// faster. Each disk has its own limit, so that a stalled one holds up no other.
+    loads: Mutex<Vec<(Arc<Disk>, Arc<Semaphore>)>>,
     /// The services passed to [`CoordinatorShard::run_command`].
     services: Arc<M::Services>,
 }
@@ -82,8 +83,17 @@ impl<M: CoordinatorShard> Runtime<M> {
         services: M::Services,
         make: impl Fn() -> M::Machine + Send + Sync + 'static,
     ) -> Self {
-        let loads = Semaphore::new(host::limits::processors());
-        Self { make: Box::new(make), config, loads, services: Arc::new(services) }
+        Self { make: Box::new(make), config, loads: Mutex::default(), services: Arc::new(services) }
+    }
+
+    fn loads_from(&self, disk: &Arc<Disk>) -> Arc<Semaphore> {
+        let mut loads = self.loads.lock();
+        if let Some((_, permits)) = loads.iter().find(|(known, _)| Arc::ptr_eq(known, disk)) {
+            return permits.clone();
+        }
+        let permits = Arc::new(Semaphore::new(host::limits::processors()));
+        loads.push((disk.clone(), permits.clone()));
+        permits
     }
 }
 
@@ -195,7 +205,7 @@ async fn run<M: CoordinatorShard>(
     initial_events: impl Fn() -> Vec<M::Event> + Clone + Send + 'static,
 ) {
     while !coordinator.has_resigned() {
-        let permit = runtime.loads.acquire().await;
+        let permit = runtime.loads_from(coordinator.partition().log().disk()).acquire_owned().await;
         let (loading, initial_events) = (coordinator.clone(), initial_events.clone());
         let loaded = host::task::blocking(move || loading.load(initial_events)).await.unwrap_or(false);
         drop(permit);

@@ -3,7 +3,6 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use host::sync::Mutex;
 use indexmap::IndexMap;
@@ -16,7 +15,7 @@ use storage::manager::LogManager;
 
 use crate::controller_link::ControllerLink;
 use crate::metadata_cache::MetadataCache;
-use crate::partition::Partition;
+use crate::partition::{Partition, Standing};
 
 /// The assignments of replicas to log directories.
 pub struct Assignments {
@@ -55,23 +54,15 @@ impl Assignments {
     /// it is the move's target.
     pub(crate) fn report_if_changed(&self, partition: &Partition, registered: &PartitionRegistration) {
         let Some(dir) = self.logs.dir_of(&partition.id) else { return };
-        let is_unusable = partition.log().is_corrupt() || partition.is_given_up.load(Ordering::Acquire);
-        let directory = match is_unusable && registered.replicas.len() > 1 {
-            // Report the replica as lost even though its directory is online, so that another broker becomes leader.
-            true => DirectoryId::LOST_DIR,
-            false => partition.future().and_then(|future| future.directory()).unwrap_or(dir.id()),
+        let target = partition.future().and_then(|future| future.directory());
+        // A replica is reported as lost even though its directory is online, so that another broker becomes leader.
+        let directory = match partition.standing() {
+            _ if partition.log().is_corrupt() && registered.replicas.len() > 1 => DirectoryId::LOST_DIR,
+            Standing::Leaving => DirectoryId::LOST_DIR,
+            Standing::Away => target.unwrap_or(DirectoryId::LOST_DIR),
+            Standing::Serving | Standing::Draining => target.unwrap_or(dir.id()),
         };
         if registered.directory(self.metadata.id()) != Some(directory) && !directory.is_zero() {
-            self.add(partition.topic_id, partition.id.partition, directory);
-        }
-    }
-
-    /// Has the controller take a replica for offline, or for online again.
-    pub(crate) fn set_given_up(&self, partition: &Partition, is_given_up: bool) {
-        partition.is_given_up.store(is_given_up, Ordering::Release);
-        // Queue it whatever the metadata shows: the opposite report may be queued, or on its way.
-        if let Some(dir) = self.logs.dir_of(&partition.id) {
-            let directory = if is_given_up { DirectoryId::LOST_DIR } else { dir.id() };
             self.add(partition.topic_id, partition.id.partition, directory);
         }
     }

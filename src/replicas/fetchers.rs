@@ -6,11 +6,13 @@
 //! `replication::follower` decides what to do with each response.
 
 mod fetcher_task;
+mod inquiry;
 mod request;
 mod tier;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use client::ChannelBuilder;
 use host::sync::Mutex;
@@ -27,6 +29,9 @@ use crate::partition::{FollowerError, Partition};
 use crate::partitions::Partitions;
 use crate::remote_reads::RemoteReads;
 use crate::throttles::Throttles;
+
+/// How long a partition's new fetcher waits for a write of the old one, before the partition is postponed.
+const HANDOVER_PATIENCE: Duration = Duration::from_millis(5);
 
 /// The fetchers of this broker, by leader and number.
 pub struct Fetchers {
@@ -65,9 +70,8 @@ struct LeaderFetcher {
     node: NodeId,
     /// Tells the fetchers of one leader apart.
     number: u32,
+    /// Never held during a call to a disk. Lock a partition's `fetching` first.
     fetcher: Mutex<Fetcher>,
-    /// Held while a response is applied to a log; counts the partitions that were removed. Lock it before `fetcher`.
-    applying: Mutex<u64>,
     /// Notified when partitions are added, to interrupt the pending fetch.
     changed: Notify,
 }
@@ -95,8 +99,8 @@ impl Fetchers {
                 continue;
             }
             let task = tasks.entry(id).or_insert_with(|| {
-                let (fetcher, applying, changed) = Default::default();
-                let state = Arc::new(LeaderFetcher { node: id.0, number: id.1, fetcher, applying, changed });
+                let (fetcher, changed) = Default::default();
+                let state = Arc::new(LeaderFetcher { node: id.0, number: id.1, fetcher, changed });
                 let (weak, task_state) = (Arc::downgrade(local), state.clone());
                 let run = move |stop| fetcher_task::run(weak.clone(), task_state.clone(), stop);
                 FetcherTask { leader: state, worker: Worker::restarted("fetcher", run) }
@@ -153,26 +157,25 @@ fn number_of((topic, index): TopicIdPartition, count: u32) -> u32 {
 }
 
 impl LeaderFetcher {
-    /// Adds the partition in this epoch. Returns false if it is already being fetched in this epoch.
+    /// Adds the partition in this epoch. Returns false if it is already being fetched in this epoch, or if it is
+    /// postponed because its former fetcher is still writing.
     fn add(&self, local: &LocalReplicas, partition: &Partition, epoch: LeaderEpoch) -> bool {
         let key = (partition.topic_id, partition.id.partition);
-        let mut fetcher = self.fetcher.lock();
-        if fetcher.follower(key).is_some_and(|follower| follower.leader_epoch() == epoch) {
+        if self.fetcher.lock().follower(key).is_some_and(|follower| follower.leader_epoch() == epoch) {
             return false;
         }
-        let step = fetcher.add(key, epoch, &*partition.log());
-        drop(fetcher);
+        let Some(mut handovers) = partition.fetching.try_lock_for(HANDOVER_PATIENCE) else {
+            local.partitions.postpone(key.0, key.1);
+            return false;
+        };
+        *handovers += 1;
+        let step = self.fetcher.lock().add(key, epoch, &*partition.log());
         self.apply_step(local, partition, epoch, step);
         true
     }
 
-    /// On return, this fetcher no longer changes the partition's log, so another one may take over in the same epoch.
+    /// On return, this fetcher begins no further change of the partition's log.
     fn remove(&self, key: TopicIdPartition) {
-        if self.fetcher.lock().follower(key).is_none() {
-            return;
-        }
-        let mut removals = self.applying.lock();
-        *removals += 1;
         if self.fetcher.lock().remove(key) {
             tracing::debug!(topic = %key.0, partition = %key.1, leader = %self.node, "partition is no longer fetched from this leader");
         }
@@ -183,7 +186,6 @@ impl LeaderFetcher {
     fn apply_step(&self, local: &LocalReplicas, partition: &Partition, epoch: LeaderEpoch, step: FollowerStep) {
         let key = (partition.topic_id, partition.id.partition);
         let now = host::clock::now();
-        let mut fetcher = self.fetcher.lock();
         let high_watermark = partition.log().high_watermark();
         let (result, target) = match step {
             FollowerStep::Truncate(offset) => (partition.truncate_to(epoch, offset, now), offset),
@@ -201,12 +203,10 @@ impl LeaderFetcher {
                 }
                 tracing::info!(partition = %partition.id, leader = %self.node, to = %target, "log truncated");
                 let (end, last_epoch) = (log.end_offset(), log.latest_epoch());
-                fetcher.update(key, epoch, log.start_offset(), |follower| follower.truncated(end, last_epoch));
+                let start = log.start_offset();
+                self.fetcher.lock().update(key, epoch, start, |follower| follower.truncated(end, last_epoch));
             }
-            Err(error) => {
-                drop(fetcher);
-                self.failed(local, partition, epoch, &error);
-            }
+            Err(error) => self.failed(local, partition, epoch, &error),
         }
     }
 

@@ -23,11 +23,13 @@ use crate::brokers::Brokers;
 use crate::controller_link::ControllerLink;
 use crate::fetchers::{Fetchers, LocalReplicas};
 use crate::isr::IsrManager;
+use crate::log_errands::LogErrands;
 use crate::metadata_cache::MetadataCache;
 use crate::metrics::ReplicaMetrics;
 use crate::partitions::Partitions;
 use crate::remote::RemoteLogManager;
 use crate::remote_reads::RemoteReads;
+use crate::successors::Successors;
 use crate::throttles::Throttles;
 
 /// All replicas on this broker.
@@ -54,6 +56,9 @@ pub struct ReplicaManager {
     pub throttles: Arc<Throttles>,
     /// The counters.
     pub metrics: Arc<ReplicaMetrics>,
+    /// The leaders that have succeeded this broker ahead of its metadata.
+    pub successors: Successors,
+    log_errands: Arc<LogErrands>,
     remote_reads: Arc<RemoteReads>,
     brokers: Arc<Brokers>,
 }
@@ -90,6 +95,8 @@ impl ReplicaManager {
             controller,
         ));
         Self {
+            log_errands: Arc::new(LogErrands::new(logs.clone())),
+            successors: Successors::default(),
             metadata,
             logs,
             partitions,
@@ -105,9 +112,12 @@ impl ReplicaManager {
         }
     }
 
-    /// Stops the fetchers and the moves, and waits for their tasks.
+    /// Stops the fetchers and the moves, and waits for their tasks, and for the logs that are being created or deleted.
     pub async fn stop(&self) {
         self.fetchers.stop().await;
         self.moves.stop().await;
+        let errands = self.log_errands.clone();
+        // An error means that the runtime is shutting down.
+        let _ = host::task::blocking(move || errands.finish()).await;
     }
 }

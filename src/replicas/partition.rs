@@ -4,11 +4,12 @@ mod following;
 mod future_replica;
 mod queries;
 mod role_lock;
+mod standing;
 #[cfg(test)]
 mod tests;
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicI32, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI32, AtomicI64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use arc_swap::{ArcSwap, ArcSwapOption};
@@ -27,9 +28,12 @@ use crate::purgatory::{DelayedFetches, Watchers};
 pub use following::{FetchedRecords, FollowerError};
 pub use future_replica::{FutureReplica, ReplaceLogError};
 use role_lock::RoleLock;
+pub use standing::Standing;
 
 /// How often a request that waits for a stalled disk checks whether the leadership has moved.
 const LEADERSHIP_CHECK: Duration = Duration::from_millis(100);
+/// How long a change of the role waits for the writes in progress, before it suspends the replica instead.
+const ROLE_PATIENCE: Duration = Duration::from_millis(20);
 
 /// This broker's replica of a partition. It holds the log and the role (leader or follower).
 ///
@@ -64,15 +68,17 @@ pub struct Partition {
     pub rules: ArcSwap<Rules>,
     /// True if no other replica has led the partition since this one did.
     pub was_last_leader: AtomicBool,
-    /// True while the controller is to take this replica for offline, because its disk has stalled.
-    pub is_given_up: AtomicBool,
-    /// True while `role` is outdated, and cannot be changed because a write to a stalled disk may hold it.
+    /// Held by a fetcher while it changes the log. Counts how often a fetcher has been given the partition.
+    pub(crate) fetching: Mutex<u64>,
+    /// The [`Standing`].
+    standing: AtomicUsize,
+    /// True while `role` is outdated, and cannot be changed because a write to this replica's log holds it.
     is_suspended: AtomicBool,
     /// Appends hold this lock, so that no append is in progress when the role changes or the log is replaced.
     role: RoleLock,
     log: ArcSwap<Log>,
-    /// The future replica, while this replica is moving to another log directory. Changed only with `role` held for
-    /// writing.
+    /// The future replica, while this replica is moving to another log directory. A move begins and completes only
+    /// while `role` keeps writes out.
     future: ArcSwapOption<FutureReplica>,
     brokers: Arc<Brokers>,
     leader_epoch: AtomicI32,
@@ -88,6 +94,8 @@ enum Role {
         /// terms. Re-electing the current leader bumps the leader epoch, but does not start a new term. Within one term
         /// the log is never truncated.
         leader_term: u64,
+        /// The end of the last append that was acknowledged before it was replicated (acks=0 or acks=1).
+        acknowledged_early: AtomicI64,
     },
     Follower {
         /// The `leader_term` in which this broker last led the partition, or 0 if it never has.
@@ -130,7 +138,8 @@ impl Partition {
             metrics: Arc::default(),
             rules: ArcSwap::from_pointee(rules),
             was_last_leader: AtomicBool::new(false),
-            is_given_up: AtomicBool::new(false),
+            fetching: Mutex::default(),
+            standing: AtomicUsize::new(Standing::Serving as usize),
             is_suspended: AtomicBool::new(false),
             role: RoleLock::new(Role::Follower { last_term: 0 }),
             brokers,
@@ -147,7 +156,7 @@ impl Partition {
     }
 
     /// Makes this broker the leader of the partition, or updates the ISR and replicas if it already leads
-    /// (`makeLeader`).
+    /// (`makeLeader`). If a write to the log lasts, the replica is suspended instead, and the call must be repeated.
     ///
     /// # Errors
     /// The log is offline or closed, and cannot start the new leader epoch.
@@ -170,7 +179,10 @@ impl Partition {
             self.delayed_deletes.wake();
             return Ok(());
         }
-        let mut role = self.role.write();
+        let Some(mut role) = self.role.try_write(self.role_patience()) else {
+            self.suspend();
+            return Ok(());
+        };
         if epoch > self.leader_epoch() || matches!(*role, Role::Follower { .. }) {
             // Start the epoch now, not with its first record, so that OffsetForLeaderEpoch can return where the
             // previous epoch ended.
@@ -182,7 +194,9 @@ impl Partition {
                 let (end, high_watermark) = (self.log().end_offset(), self.log().high_watermark());
                 let (leader, effects) =
                     Leader::new(me, leadership, end, high_watermark, isr_config, now, &*self.brokers);
-                *role = Role::Leader { leader: Mutex::new(leader), leader_term: *last_term + 1 };
+                // The log may have records that an earlier leader has acknowledged early.
+                let acknowledged_early = AtomicI64::new(end.0);
+                *role = Role::Leader { leader: Mutex::new(leader), leader_term: *last_term + 1, acknowledged_early };
                 effects
             }
         };
@@ -197,12 +211,13 @@ impl Partition {
         Ok(())
     }
 
-    /// Makes this broker a follower (`makeFollower`). Also called when the partition has no leader.
+    /// Makes this broker a follower (`makeFollower`). Also called when the partition has no leader. May suspend the
+    /// replica instead, as [`Partition::become_leader`] does.
     pub fn become_follower(&self, epoch: LeaderEpoch) {
         if self.has_role(false, epoch) {
             return self.wake();
         }
-        let mut role = self.role.write();
+        let Some(mut role) = self.role.try_write(self.role_patience()) else { return self.suspend() };
         if let Role::Leader { leader_term, .. } = *role {
             *role = Role::Follower { last_term: leader_term };
         }
@@ -213,18 +228,24 @@ impl Partition {
     }
 
     /// Returns true if this broker leads, or follows, in `epoch` already.
-    pub(crate) fn has_role(&self, leads: bool, epoch: LeaderEpoch) -> bool {
+    fn has_role(&self, leads: bool, epoch: LeaderEpoch) -> bool {
         !self.is_suspended() && self.is_leader() == leads && self.leader_epoch() == epoch
     }
 
-    /// Stops serving as the leader until the next change of the role, without waiting for appends in progress.
-    pub(crate) fn suspend(&self) {
+    /// A suspended replica begins no write, so its role is free unless the write that suspended it still lasts.
+    fn role_patience(&self) -> Duration {
+        if self.is_suspended() { Duration::ZERO } else { ROLE_PATIENCE }
+    }
+
+    /// Stops leading and following until the next change of the role, without waiting for writes in progress.
+    fn suspend(&self) {
         if !self.is_suspended.swap(true, Ordering::AcqRel) {
+            tracing::info!(partition = %self.id, "the replica takes its new role when the disk has finished its write");
             self.wake();
         }
     }
 
-    /// Returns true if a change of the role is waiting for a stalled disk.
+    /// Returns true if a change of the role is waiting for a write to the log.
     pub fn is_suspended(&self) -> bool {
         self.is_suspended.load(Ordering::Acquire)
     }
@@ -238,7 +259,7 @@ impl Partition {
         let writes = self.log().disk().writes.clone();
         Box::pin(async {
             let mut turn = std::pin::pin!(writes.take());
-            while self.is_leader() && !self.may_be_replaced() {
+            while self.is_leader() && !self.refuses_writes(true) {
                 if let Ok(turn) = host::task::timeout(LEADERSHIP_CHECK, &mut turn).await {
                     return Some(turn);
                 }
@@ -267,11 +288,11 @@ impl Partition {
         now: Timestamp,
     ) -> Result<LeaderAppend, LeaderAppendError> {
         let role = self.role.hold();
-        let Role::Leader { leader, leader_term } = &*role else {
+        let Role::Leader { leader, leader_term, acknowledged_early } = &*role else {
             return Err(LeaderAppendError::Rejected(ErrorCode::NotLeaderOrFollower));
         };
         let current = self.leader_epoch();
-        if self.may_be_replaced() || epoch.is_some_and(|epoch| epoch != current) {
+        if self.refuses_writes(acks_all) || epoch.is_some_and(|epoch| epoch != current) {
             return Err(LeaderAppendError::Rejected(ErrorCode::NotLeaderOrFollower));
         }
         if acks_all {
@@ -279,15 +300,20 @@ impl Partition {
         }
         let log = self.log();
         let appended = log.append_as_leader(validated, current, now).map_err(LeaderAppendError::Log)?;
+        // The log's end may be further on, at records whose sync has not ended. Those must not be committed yet.
+        let end = appended.last_offset.plus(1);
         let mut leader = leader.lock();
-        let end = log.end_offset();
         let effects = leader.on_appended(end, host::clock::uptime(), &*self.brokers);
-        let acknowledged = leader.acknowledged(appended.last_offset.plus(1));
+        let acknowledged = leader.acknowledged(end);
         drop(leader);
         self.apply_effects(&log, &effects);
         self.follower_fetches.on_new_records(&log);
         self.log_dir_move.wake();
-        if self.may_be_replaced() {
+        if !acks_all {
+            // Either a handover sees this offset, or the check below sees the handover.
+            acknowledged_early.fetch_max(end.0, Ordering::SeqCst);
+        }
+        if self.refuses_writes(acks_all) {
             // The write has outlasted the leadership. Not even acks=1 may be acknowledged, as the log may be truncated.
             return Err(LeaderAppendError::Rejected(ErrorCode::NotLeaderOrFollower));
         }
@@ -298,7 +324,7 @@ impl Partition {
     /// being replicated.
     pub fn acknowledged(&self, end_offset: Offset, leader_term: u64) -> Option<Result<(), ErrorCode>> {
         match &*self.role.read() {
-            Role::Leader { leader, leader_term: current } if *current == leader_term && !self.is_suspended() => {
+            Role::Leader { leader, leader_term: current, .. } if *current == leader_term && !self.is_suspended() => {
                 leader.lock().acknowledged(end_offset)
             }
             _ => Some(Err(ErrorCode::NotLeaderOrFollower)),
@@ -389,11 +415,6 @@ impl Partition {
         self.consumer_fetches.wake();
         self.follower_fetches.wake();
         Watchers::wake_each(&[&self.log_dir_move, &self.delayed_produces, &self.delayed_deletes, &self.share_fetches]);
-    }
-
-    /// Returns true if another broker may be the leader by now, although `role` does not say so.
-    fn may_be_replaced(&self) -> bool {
-        self.is_suspended() || self.is_given_up.load(Ordering::Acquire)
     }
 
     fn isr_config(&self, lag_max_ms: i64) -> IsrConfig {

@@ -7,6 +7,7 @@ use host::sync::{Mutex, RwLock};
 use model::{ErrorCode, PartitionIndex, TopicId, TopicPartition};
 use storage::log::{ReadError, StorageError};
 use storage::manager::LogManager;
+use tokio::sync::Notify;
 
 use crate::metadata_cache::MetadataCache;
 use crate::partition::Partition;
@@ -16,13 +17,14 @@ pub struct Partitions {
     metadata: Arc<MetadataCache>,
     logs: Arc<LogManager>,
     hosted: RwLock<BTreeMap<(TopicId, PartitionIndex), Arc<Partition>>>,
-    /// Assigned partitions whose logs could not be opened, or whose disks have stalled. The metadata publisher retries.
+    /// Assigned partitions whose logs could not be opened, or that wait for their disks. The metadata publisher retries.
     postponed: Mutex<BTreeSet<(TopicId, PartitionIndex)>>,
+    on_postponed: Notify,
 }
 
 impl Partitions {
     pub(crate) fn new(metadata: Arc<MetadataCache>, logs: Arc<LogManager>) -> Self {
-        Self { metadata, logs, hosted: RwLock::default(), postponed: Mutex::default() }
+        Self { metadata, logs, hosted: RwLock::default(), postponed: Mutex::default(), on_postponed: Notify::new() }
     }
 
     /// Returns a partition that this broker leads.
@@ -110,6 +112,14 @@ impl Partitions {
     /// Adds a partition to which the metadata could not be applied, so that it is tried again.
     pub(crate) fn postpone(&self, topic: TopicId, partition: PartitionIndex) {
         self.postponed.lock().insert((topic, partition));
+        self.on_postponed.notify_one();
+    }
+
+    /// Waits until a partition awaits a retry. Only one task may call this.
+    pub async fn until_postponed(&self) {
+        while !self.has_postponed() {
+            self.on_postponed.notified().await;
+        }
     }
 
     /// Removes and returns the postponed partitions, for a retry.

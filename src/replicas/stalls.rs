@@ -1,74 +1,156 @@
 //! Hands over the leaderships of a log directory whose disk stays stalled, and offers its replicas again afterwards.
 //!
 //! The directory does not go offline, which would last until a restart. Its replicas are only reported as being in a
-//! lost directory (KIP-858), for which any controller elects another leader.
+//! lost directory (KIP-858), for which any controller elects another leader. No acknowledged record is lost on the way,
+//! whatever its `acks`: each step waits for evidence (see [`Standing`]).
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
+use metadata::Partition as PartitionRegistration;
+use model::{DirectoryId, NodeId};
+use replication::alter_log_dirs::AssignedDirectory;
 use storage::dirs::LogDir;
+use storage::disk::STALL_MS;
 
 use crate::manager::ReplicaManager;
-use crate::partition::Partition;
+use crate::partition::{Partition, Standing};
 
-/// How long a write may last before leaderships are handed over, in milliseconds.
-const PATIENCE_MS: i64 = 5_000;
 /// A follower that has not been caught up for this many milliseconds may have left the ISR.
 const MAX_LAG_MS: i64 = 3_000;
-/// Checks for which the disk must work before replicas are offered again. Until then they refuse writes, because the
-/// metadata log may be on the same disk, and must first bring the news of their successors.
-const CALM_CHECKS: u32 = 4;
+/// A disk counts as working again after this many checks without a write that is half way to a stall. This only keeps
+/// the leaderships from going back and forth.
+const CALM_CHECKS: u32 = 6;
 
 /// Watches one log directory.
 pub struct StallWatch {
     dir: Arc<LogDir>,
-    /// The replicas that were given up; `None` while the disk works.
-    given_up: Option<Vec<Arc<Partition>>>,
+    /// The replicas whose standing is not `Serving`.
+    handed_over: Vec<Arc<Partition>>,
+    is_stalled: bool,
     calm_checks: u32,
+    /// Counts the inquiries, so that each asks other followers.
+    inquiries: usize,
 }
 
 impl StallWatch {
     /// Starts with a disk that works.
     pub fn new(dir: Arc<LogDir>) -> Self {
-        Self { dir, given_up: None, calm_checks: 0 }
+        Self { dir, handed_over: Vec::new(), is_stalled: false, calm_checks: 0, inquiries: 0 }
     }
 
     /// Looks at the disk, without touching it. Call it twice a second.
     pub fn check(&mut self, replicas: &ReplicaManager) {
-        let (disk, dir) = (self.dir.disk(), self.dir.path().display());
-        let waited_ms = disk.writes.longest_ms();
-        self.calm_checks = if disk.is_stalled() { 0 } else { self.calm_checks.saturating_add(1) };
-        if waited_ms >= PATIENCE_MS {
-            let mut partitions = replicas.partitions.all();
-            partitions.retain(|it| Arc::ptr_eq(it.log().disk(), disk) && can_hand_over(replicas, it));
-            if self.given_up.is_none() || !partitions.is_empty() {
-                tracing::warn!(
-                    %dir, waited_ms, partitions = partitions.len(),
-                    "the log directory has stalled; handing over the leaderships that other replicas can take"
-                );
+        let waited_ms = self.dir.disk().writes.longest_ms();
+        self.calm_checks = if waited_ms < STALL_MS / 2 { self.calm_checks.saturating_add(1) } else { 0 };
+        if waited_ms >= STALL_MS {
+            self.begin_handovers(replicas, waited_ms);
+        } else if self.is_stalled && self.calm_checks >= CALM_CHECKS {
+            self.is_stalled = false;
+            let (dir, partitions) = (self.dir.path().display(), self.handed_over.len());
+            tracing::info!(%dir, partitions, "the log directory works again; its replicas catch up");
+        }
+        for partition in &self.handed_over {
+            self.advance(replicas, partition);
+        }
+        self.handed_over.retain(|partition| partition.standing() != Standing::Serving);
+    }
+
+    /// Asks followers who has succeeded this broker, for the partitions whose metadata does not say yet. It may not
+    /// until the stall ends, because the metadata log may be on the same disk.
+    pub async fn inquire(&mut self, replicas: &ReplicaManager) {
+        let me = replicas.metadata.id();
+        let mut by_follower: BTreeMap<NodeId, Vec<Arc<Partition>>> = BTreeMap::new();
+        for partition in self.handed_over.iter().filter(|partition| partition.standing() == Standing::Leaving) {
+            let Some(registered) = registration(replicas, partition).filter(|it| it.leader == me) else { continue };
+            let mut followers = registered.isr.iter().filter(|id| **id != me).cycle();
+            if let Some(follower) = followers.nth(self.inquiries % registered.replicas.len()) {
+                by_follower.entry(*follower).or_default().push(partition.clone());
             }
-            partitions.iter().for_each(|partition| replicas.assignments.set_given_up(partition, true));
-            self.given_up.get_or_insert_default().extend(partitions);
-        } else if let Some(partitions) = self.given_up.take_if(|_| self.calm_checks >= CALM_CHECKS) {
-            tracing::info!(%dir, partitions = partitions.len(), "the log directory works again; its replicas catch up");
-            partitions.iter().for_each(|partition| replicas.assignments.set_given_up(partition, false));
+        }
+        self.inquiries += 1;
+        for (follower, partitions) in by_follower {
+            for (key, successor) in replicas.fetchers.ask_for_leaders(follower, &partitions).await {
+                tracing::debug!(topic = %key.0, partition = %key.1, ?successor, "a follower knows the successor");
+                replicas.successors.insert(key, successor);
+                replicas.partitions.postpone(key.0, key.1);
+            }
         }
     }
+
+    fn begin_handovers(&mut self, replicas: &ReplicaManager, waited_ms: i64) {
+        let mut partitions = replicas.partitions.all();
+        partitions.retain(|it| self.has(it) && it.standing() == Standing::Serving && can_hand_over(replicas, it));
+        if !self.is_stalled || !partitions.is_empty() {
+            tracing::warn!(
+                dir = %self.dir.path().display(), waited_ms, partitions = partitions.len(),
+                "the log directory has stalled; handing over the leaderships that other replicas can take"
+            );
+        }
+        self.is_stalled = true;
+        partitions.iter().for_each(|partition| partition.set_standing(Standing::Draining));
+        self.handed_over.extend(partitions);
+    }
+
+    /// Moves a replica on to its next standing, if it is due.
+    fn advance(&self, replicas: &ReplicaManager, partition: &Arc<Partition>) {
+        let Some(registered) = registration(replicas, partition) else {
+            return partition.set_standing(Standing::Serving);
+        };
+        let me = replicas.metadata.id();
+        let is_over = !self.is_stalled || !self.has(partition);
+        let report = |directory| replicas.assignments.add(partition.topic_id, partition.id.partition, directory);
+        match partition.standing() {
+            Standing::Draining if is_over || !can_hand_over(replicas, partition) => {
+                partition.set_standing(Standing::Serving);
+            }
+            Standing::Draining if partition.is_drained() => {
+                partition.set_standing(Standing::Leaving);
+                report(DirectoryId::LOST_DIR);
+            }
+            Standing::Leaving if registered.directory(me) == Some(DirectoryId::LOST_DIR) => {
+                partition.set_standing(Standing::Away);
+            }
+            // A replica that is away can be elected once it is assigned to the target of a move.
+            Standing::Away if is_over || registered.leader == me => {
+                partition.set_standing(Standing::Serving);
+                // Queue it whatever the metadata shows: the opposite report may be queued, or on its way.
+                let target = partition.future().and_then(|future| future.directory());
+                target.or_else(|| Some(replicas.logs.dir_of(&partition.id)?.id())).into_iter().for_each(report);
+            }
+            Standing::Serving | Standing::Draining | Standing::Leaving | Standing::Away => {}
+        }
+    }
+
+    fn has(&self, partition: &Partition) -> bool {
+        Arc::ptr_eq(partition.log().disk(), self.dir.disk())
+    }
+}
+
+/// Returns the published registration of a partition; `None` if this replica of it was removed.
+fn registration(replicas: &ReplicaManager, partition: &Arc<Partition>) -> Option<PartitionRegistration> {
+    let (topic, index) = (partition.topic_id, partition.id.partition);
+    replicas.partitions.get(topic, index).filter(|hosted| Arc::ptr_eq(hosted, partition))?;
+    let published = replicas.metadata.published();
+    published.image.topic_by_id(topic)?.partitions.get(&index).cloned()
 }
 
 /// Only a leader gives up, and only if enough replicas remain. So disks that stall together leave a partition a leader,
 /// and as many in-sync replicas as its writes need.
-fn can_hand_over(replicas: &ReplicaManager, partition: &Partition) -> bool {
+fn can_hand_over(replicas: &ReplicaManager, partition: &Arc<Partition>) -> bool {
+    let Some(registered) = registration(replicas, partition) else { return false };
+    if registered.leader != replicas.metadata.id()
+        || replicas.assignments.assigned(partition) == AssignedDirectory::Unsupported
+    {
+        return false;
+    }
     let successors = if partition.is_suspended() {
-        // The replica may have been elected during the stall, so that only the metadata knows.
-        let published = replicas.metadata.published();
-        let topic = published.image.topic_by_id(partition.topic_id);
-        let registered = topic.and_then(|topic| topic.partitions.get(&partition.id.partition));
-        registered.filter(|it| it.leader == replicas.metadata.id()).map_or(0, |it| it.isr.len().saturating_sub(1))
+        // The replica was elected during the stall, so that only the metadata knows its followers.
+        registered.isr.len().saturating_sub(1)
     } else {
         // The metadata may be as old as the stall, so count only the followers that keep fetching.
         let followers = partition.candidates(partition.log().high_watermark()).unwrap_or_default();
         followers.iter().filter(|follower| follower.lag_ms < MAX_LAG_MS).count()
     };
-    !partition.is_given_up.load(Ordering::Acquire) && successors >= partition.min_insync_replicas().max(1)
+    successors >= partition.min_insync_replicas().max(1)
 }

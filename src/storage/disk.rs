@@ -5,8 +5,10 @@ use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 
 use host::task::Turns;
 
+/// A write that has lasted for this many milliseconds makes its disk count as slow.
+const SLOW_MS: i64 = 500;
 /// A write that has lasted for this many milliseconds makes its disk count as stalled.
-const STALL_MS: i64 = 500;
+pub const STALL_MS: i64 = 5_000;
 
 /// The disk of a log directory.
 #[derive(Debug)]
@@ -32,7 +34,12 @@ impl Default for Disk {
 }
 
 impl Disk {
-    /// Returns true while a write has lasted for long.
+    /// Returns true while a write has lasted for longer than usual. The disk's other logs may be written as ever.
+    pub fn is_slow(&self) -> bool {
+        self.writes.longest_ms() >= SLOW_MS
+    }
+
+    /// Returns true while a write has lasted for so long that clients are better served elsewhere.
     pub fn is_stalled(&self) -> bool {
         self.writes.longest_ms() >= STALL_MS
     }

@@ -107,8 +107,9 @@ pub struct Log {
     producers: Mutex<Producers>,
     /// Serializes flushes, so that one flush cannot advance the recovery point while another is still syncing.
     flushing: Mutex<()>,
-    /// True if a sealed (no longer active) segment has unsynced files, for example its indexes.
-    is_sealed_dirty: AtomicBool,
+    /// The number of rolls that no finished flush has covered. While there is one, a sealed (no longer active) segment
+    /// has unsynced files, for example its indexes.
+    unsynced_rolls: AtomicU64,
     /// The checkpoints of the log directory, and this log's key in them; `None` once the log is deleted. The read lock
     /// is held while the log writes a checkpoint, so that deleting the log waits for that write.
     checkpoints: RwLock<Option<(Arc<DirCheckpoints>, TopicPartition)>>,

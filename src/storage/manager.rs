@@ -4,6 +4,7 @@
 //! A failed log directory goes offline with its logs; the others stay online. The metadata log is not managed here: the
 //! `quorum` crate keeps it, either in one of these directories or in a separate one.
 
+mod changes;
 mod cleaner;
 mod create;
 mod describe;
@@ -38,6 +39,7 @@ pub use load::{LoadError, LoadSummary};
 pub use names::is_too_long_to_move;
 pub use open::LogManagerError;
 
+use changes::Changes;
 use housekeeping::Schedule;
 
 /// The log manager's configuration. [`LogManagerConfig::new`] returns Kafka's defaults.
@@ -98,8 +100,7 @@ pub struct LogManager {
     /// For partitions that have no log yet: the directory in which to create the log, as requested by
     /// AlterReplicaLogDirs.
     preferred_dirs: Mutex<BTreeMap<TopicPartition, Arc<LogDir>>>,
-    /// Held while logs are created or deleted (`logCreationOrDeletionLock`).
-    creation_or_deletion: Mutex<()>,
+    changes: Changes,
     deleted: Mutex<Vec<Deleted>>,
     /// Logs that could not be opened. Their files are not touched.
     unopened: Mutex<BTreeMap<TopicPartition, Unopened>>,
@@ -157,6 +158,14 @@ impl LogManager {
     /// Returns the log directory of a partition.
     pub fn dir_of(&self, at: &TopicPartition) -> Option<Arc<LogDir>> {
         self.logs.read().get(at).map(|hosted| hosted.dir.clone())
+    }
+
+    /// Returns the log directories in which a partition has files: those of its log, even if that could not be opened,
+    /// and of its future log.
+    pub fn dirs_of(&self, at: &TopicPartition) -> Vec<Arc<LogDir>> {
+        let unopened = self.unopened.lock().get(at).map(|unopened| unopened.dir.clone());
+        let future = self.future_log(at).map(|(_, dir)| dir);
+        [self.dir_of(at), unopened, future].into_iter().flatten().collect()
     }
 
     /// Returns all partitions with their logs.

@@ -39,18 +39,26 @@ impl Housekeeping {
         let logs = self.replicas.logs.clone();
         let mut watches: Vec<_> = logs.dirs().cloned().map(StallWatch::new).collect();
         let task = Worker::essential(tasks, "housekeeping", |stop| async move {
-            // Report the replicas' log directories to the controller in a separate loop, so that an unresponsive
-            // controller does not delay the other tasks.
+            // These wait for other nodes, so each has its own loop.
+            let watching = async {
+                loop {
+                    host::task::sleep(TICK).await;
+                    for watch in &mut watches {
+                        watch.check(&self.replicas);
+                        watch.inquire(&self.replicas).await;
+                    }
+                }
+            };
             let assigning = async {
                 loop {
                     host::task::sleep(TICK).await;
-                    watches.iter_mut().for_each(|watch| watch.check(&self.replicas));
                     self.replicas.assignments.send().await;
                 }
             };
             tokio::select! {
                 biased;
                 () = self.tick(stop) => {}
+                () = watching => {}
                 () = assigning => {}
                 () = self.share.coordinators.maintain() => {}
             }

@@ -29,7 +29,7 @@ use crate::share::Share;
 use crate::transactions::TransactionCoordinators;
 
 /// Time after which postponed partitions are tried again.
-const OPEN_RETRY: Duration = Duration::from_secs(1);
+const RETRY: Duration = Duration::from_millis(100);
 
 /// The parts of a broker that follow the metadata.
 pub struct Publisher {
@@ -68,23 +68,28 @@ impl Publisher {
                 let newest = images.borrow_and_update().clone();
                 let applying = publisher.clone();
                 let applied = host::task::blocking(move || applying.apply_newest_image(&newest)).await;
-                let is_complete = applied.unwrap_or_else(|error| {
+                if let Err(error) = &applied {
                     error!(%error, "new metadata could not be applied; retrying");
-                    false
-                });
+                }
+                let retry = async {
+                    if applied.is_ok() {
+                        publisher.replicas.partitions.until_postponed().await;
+                    }
+                    host::task::sleep(if applied.is_ok() { RETRY } else { 10 * RETRY }).await;
+                };
                 tokio::select! {
                     biased;
                     _ = &mut stopped => return,
                     changed = images.changed() => if changed.is_err() { return },
-                    () = host::task::sleep(OPEN_RETRY), if !is_complete => {}
+                    () = retry => {}
                 }
             }
         })
     }
 
-    /// Applies the newest image if it is newer than the published one, and retries postponed partitions. Returns
-    /// false if some still need a retry. Blocks on the disk.
-    fn apply_newest_image(&self, newest: &AppliedImage) -> bool {
+    /// Applies the newest image if it is newer than the published one, and retries postponed partitions. Blocks on
+    /// the disk.
+    fn apply_newest_image(&self, newest: &AppliedImage) {
         let published = self.replicas.metadata.published();
         let offset = newest.end.0 - 1;
         if offset > published.offset {
@@ -94,13 +99,12 @@ impl Publisher {
         } else {
             self.controllers.set_published(Offset(published.offset).plus(1));
         }
-        !self.replicas.partitions.has_postponed()
     }
 
     /// Applies the changes from the published image to `image`. On return, the changes are in effect on this broker and
     /// visible to clients.
     pub fn apply_metadata(&self, image: Arc<Image>, offset: i64) {
-        let before = self.replicas.metadata.published();
+        let (before, image) = (self.replicas.metadata.published(), self.replicas.successors.written_into(image));
         let delta = Delta::between(&before.image, &image);
         let has_new_defaults = self.apply_broker_configs(&image, &delta);
         dynamic_config::log_without_effect(&image, &delta.configs);

@@ -8,6 +8,7 @@ mod open_transactions;
 mod own_fields;
 mod secure_cluster;
 mod simulated;
+mod slow_disks;
 mod starts;
 #[path = "../test_client.rs"]
 mod test_client;

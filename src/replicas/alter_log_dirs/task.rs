@@ -11,7 +11,7 @@ use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, watch};
 use tracing::{error, info, warn};
 
 use super::AlterLogDirsManager;
-use crate::partition::{FutureReplica, Partition, ReplaceLogError};
+use crate::partition::{FutureReplica, Partition, ReplaceLogError, Standing};
 
 /// Time to wait for a directory assignment to appear in the metadata before resending it to the controller.
 const ASSIGN_RETRY: Duration = Duration::from_secs(1);
@@ -176,6 +176,10 @@ impl AlterLogDirsTask {
     /// Asks the controller to assign the replica to the target log directory.
     async fn assign(&mut self, moves: &AlterLogDirsManager) {
         self.assigned = host::clock::monotonic();
+        // A handover ends only when the metadata shows the replica as lost.
+        if self.partition.standing() == Standing::Leaving {
+            return;
+        }
         moves.assignments.add(self.partition.topic_id, self.partition.id.partition, self.future.dir.id());
         moves.assignments.send().await;
     }

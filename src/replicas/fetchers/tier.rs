@@ -106,7 +106,7 @@ impl LeaderFetcher {
 
     fn restart(&self, local: &LocalReplicas, partition: &Partition, epoch: LeaderEpoch, state: RemoteLogAuxState) {
         let key = (partition.topic_id, partition.id.partition);
-        let _applying = self.applying.lock();
+        let _fetching = partition.fetching.lock();
         let (end, last_epoch) = (state.local_start(), state.last_epoch());
         let is_fetched = self.fetcher.lock().follower(key).is_some_and(|follower| follower.leader_epoch() == epoch);
         if !is_fetched || partition.log().end_offset() >= end {

@@ -160,7 +160,9 @@ impl ReplicaManager {
         min_one_batch: bool,
     ) -> Result<PartitionRead, ReadFailure> {
         match params.reader {
-            Reader::Consumer { from_followers: true } => partition.check_epoch(requested.leader_epoch)?,
+            Reader::Consumer { from_followers: true } if partition.keeps_up() => {
+                partition.check_epoch(requested.leader_epoch)?;
+            }
             Reader::Consumer { .. } | Reader::Follower(..) => partition.check_leads(requested.leader_epoch)?,
         }
         let log = partition.log();

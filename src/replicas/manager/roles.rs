@@ -20,7 +20,7 @@ use crate::topic_settings::TopicSettings;
 /// Changed partitions by topic.
 type Changed = BTreeMap<TopicId, BTreeSet<PartitionIndex>>;
 
-/// Partitions whose logs failed to open earlier, or whose disks had stalled.
+/// Partitions whose logs failed to open earlier, or that had to wait for their disks.
 type Postponed = BTreeSet<(TopicId, PartitionIndex)>;
 
 /// A partition that needs its log opened.
@@ -61,14 +61,7 @@ impl ReplicaManager {
                     continue;
                 }
                 if let Some(partition) = hosted {
-                    let leads = registered.leader == self.metadata.id();
-                    if partition.log().disk().is_stalled() && !partition.has_role(leads, registered.leader_epoch) {
-                        // A new role waits for the writes of the old one. The rest of the metadata must not.
-                        partition.suspend();
-                        self.partitions.postpone(id, index);
-                    } else {
-                        followers.extend(self.apply_role(&partition, registered));
-                    }
+                    followers.extend(self.apply_role(&partition, registered));
                     self.assignments.report_if_changed(&partition, registered);
                     continue;
                 }
@@ -89,19 +82,28 @@ impl ReplicaManager {
             topic_id: it.topic.id,
             assigned: it.registered.directory(self.metadata.id()),
             config: it.settings.log.clone(),
+            placed: None,
         });
-        let logs = self.logs.get_or_create_all(specs.collect());
+        let logs = self.log_errands.get_or_create_all(specs.collect());
         for (it, log) in to_open.into_iter().zip(logs) {
             let at = TopicPartition { topic: it.topic.name.clone(), partition: it.index };
             match log {
-                Ok(log) => followers.extend(self.add_partition(at, &it, log)),
-                Err(error) => self.log_not_opened(&at, &it, &error, postponed),
+                Some(Ok(log)) => followers.extend(self.add_partition(at, &it, log)),
+                Some(Err(error)) => self.log_not_opened(&at, &it, &error, postponed),
+                None => {
+                    if !postponed.contains(&(it.topic.id, it.index)) {
+                        warn!(partition = %at, "the partition is offline until its disk has created its log");
+                    }
+                    self.partitions.postpone(it.topic.id, it.index);
+                }
             }
         }
     }
 
     fn add_partition(&self, at: TopicPartition, it: &LogToOpen<'_>, log: Arc<Log>) -> Option<FollowerPartition> {
         let settings = &it.settings;
+        // The log may have been created under an older configuration.
+        log.set_config(settings.log.clone());
         let metrics = self.metrics.topics.of(&at.topic);
         let mut partition = Partition::new(at, it.topic.id, log, settings.rules.clone(), self.brokers.clone());
         partition.metrics = metrics;
@@ -139,17 +141,23 @@ impl ReplicaManager {
     /// broker leads no partition until it has registered. If the metadata names it as leader before then, that refers
     /// to its previous incarnation.
     fn apply_role(&self, partition: &Arc<Partition>, registered: &PartitionRegistration) -> Option<FollowerPartition> {
-        let (leader, epoch) = (registered.leader, registered.leader_epoch);
-        let is_last_leader = leader == self.metadata.id() || registered.last_known_elr == [self.metadata.id()];
-        let was_last_leader = partition.was_last_leader.swap(is_last_leader, Relaxed);
-        if leader != self.metadata.id() || self.metadata.epoch() == BrokerEpoch(-1) {
+        let (me, leader, epoch) = (self.metadata.id(), registered.leader, registered.leader_epoch);
+        if leader == me && self.metadata.epoch() != BrokerEpoch(-1) {
+            self.lead(partition, registered);
+        } else {
             partition.become_follower(epoch);
-            return (leader != self.metadata.id()).then(|| FollowerPartition {
-                partition: partition.clone(),
-                leader,
-                epoch,
-            });
         }
+        if partition.is_suspended() {
+            // A new role waits for the writes of the old one. The rest of the metadata must not.
+            self.partitions.postpone(partition.topic_id, partition.id.partition);
+            return None;
+        }
+        partition.was_last_leader.store(leader == me || registered.last_known_elr == [me], Relaxed);
+        (leader != me).then(|| FollowerPartition { partition: partition.clone(), leader, epoch })
+    }
+
+    fn lead(&self, partition: &Partition, registered: &PartitionRegistration) {
+        let (epoch, epoch_before) = (registered.leader_epoch, partition.leader_epoch());
         let leadership = PartitionLeadership {
             leader_epoch: epoch,
             partition_epoch: registered.partition_epoch,
@@ -157,10 +165,13 @@ impl ReplicaManager {
             isr: registered.isr.clone(),
         };
         self.fetchers.remove_partition(partition.topic_id, partition.id.partition);
+        let from = partition.log().end_offset();
+        if let Err(error) = partition.become_leader(self.metadata.id(), leadership, self.lag_max_ms()) {
+            self.partitions.storage_failed(&partition.id, &error);
+        }
         let has_other_replicas = registered.replicas.len() > 1;
-        if has_other_replicas && registered.recovering && epoch > partition.leader_epoch() {
-            let from = partition.log().end_offset();
-            if was_last_leader {
+        if has_other_replicas && registered.recovering && partition.leader_epoch() > epoch_before {
+            if partition.was_last_leader.load(Relaxed) {
                 info!(
                     partition = %partition.id, end = %from, %epoch,
                     "the last leader leads again after an unclean shutdown, with all records that reached its disk"
@@ -172,10 +183,6 @@ impl ReplicaManager {
                 );
             }
         }
-        if let Err(error) = partition.become_leader(self.metadata.id(), leadership, self.lag_max_ms()) {
-            self.partitions.storage_failed(&partition.id, &error);
-        }
-        None
     }
 
     /// Returns `replica.lag.time.max.ms`.
@@ -191,11 +198,12 @@ impl ReplicaManager {
         for topic in delta.topics.keys().filter(is_gone).filter_map(|id| before.topic_by_id(*id)) {
             for index in topic.partitions.keys() {
                 if let Some(partition) = self.partitions.get(topic.id, *index) {
-                    let _ = partition.end_move();
+                    let _ = partition.abandon_move();
                 }
                 self.delete_log(topic, *index);
             }
         }
+        self.log_errands.wait();
     }
 
     /// Removes the partitions of deleted topics, and those whose replicas were reassigned to other brokers
@@ -223,24 +231,17 @@ impl ReplicaManager {
                 }
             }
         }
+        self.log_errands.wait();
     }
 
     fn remove_partition(&self, topic: TopicId, index: PartitionIndex) {
         self.fetchers.remove_partition(topic, index);
         if let Some(partition) = self.partitions.remove(topic, index) {
-            let _ = partition.end_move();
+            let _ = partition.abandon_move();
         }
     }
 
-    /// Deletes the log of a partition, unless it belongs to a new topic with the same name.
     fn delete_log(&self, topic: &Topic, index: PartitionIndex) {
-        let partition = TopicPartition { topic: topic.name.clone(), partition: index };
-        let topic_id = self.logs.get(&partition).and_then(|log| log.topic_id());
-        if topic_id.is_some_and(|topic_id| topic_id != topic.id) {
-            return;
-        }
-        if let Err(error) = self.logs.delete(&partition) {
-            warn!(%partition, %error, "failed to delete the log of a removed replica");
-        }
+        self.log_errands.delete(TopicPartition { topic: topic.name.clone(), partition: index }, topic.id);
     }
 }

@@ -110,7 +110,7 @@ impl Partition {
     ) -> Result<(), FollowerError> {
         let role = self.role.hold();
         match *role {
-            Role::Follower { .. } if self.leader_epoch() == epoch => act(),
+            Role::Follower { .. } if self.leader_epoch() == epoch && !self.is_suspended() => act(),
             _ => Err(FollowerError::StaleEpoch),
         }
     }

@@ -75,15 +75,19 @@ impl Partition {
 
     /// Starts a move to the log directory of `future`.
     pub fn begin_move(&self, future: Arc<FutureReplica>) {
-        let _role = self.role.write();
+        let _no_writes = self.role.exclude_writes();
         self.future.store(Some(future));
     }
 
     /// Cancels the move and returns its future replica; `None` if there is no move, or if it has just completed.
     pub fn end_move(&self) -> Option<Arc<FutureReplica>> {
-        let role = self.role.write();
+        let _no_writes = self.role.exclude_writes();
+        self.abandon_move()
+    }
+
+    /// As [`Partition::end_move`], for a replica that is being deleted: waits for nothing, so the move may yet complete.
+    pub fn abandon_move(&self) -> Option<Arc<FutureReplica>> {
         let ended = self.future.swap(None);
-        drop(role);
         if let Some(future) = &ended {
             future.ended.notify_one();
         }
@@ -103,7 +107,7 @@ impl Partition {
         swap: impl FnOnce() -> Result<Arc<Log>, ReplaceError>,
         now: Timestamp,
     ) -> Result<bool, ReplaceLogError> {
-        let role = self.role.write();
+        let no_writes = self.role.exclude_writes();
         if !self.is_moving_to(future) {
             return Ok(false);
         }
@@ -119,9 +123,14 @@ impl Partition {
             return Ok(false);
         }
         future.log.finish_copy(&current).map_err(ReplaceLogError::Future)?;
-        self.log.store(swap()?);
+        let promoted = swap()?;
+        // Followers' fetches have gone on, and may have advanced the high watermark.
+        let role = no_writes.exclude_readers();
+        promoted.set_high_watermark(current.high_watermark());
+        self.log.store(promoted);
         self.future.store(None);
         drop(role);
+        drop(no_writes);
         self.wake();
         Ok(true)
     }

@@ -2,6 +2,7 @@
 //! perhaps for a stalled disk. Those who only look at the role must not queue behind it.
 
 use std::ops::{Deref, DerefMut};
+use std::time::Duration;
 
 use host::sync::{RwLock, RwLockReadGuard, RwLockWriteGuard};
 
@@ -15,6 +16,12 @@ pub(super) struct RoleLock {
 
 /// A guard of the role, and one of the writes.
 pub(super) struct Guard<R, W>(R, W);
+
+/// Keeps writes to the log out.
+pub(super) struct NoWrites<'a> {
+    lock: &'a RoleLock,
+    _writes: RwLockWriteGuard<'a, ()>,
+}
 
 impl RoleLock {
     pub(super) fn new(role: Role) -> Self {
@@ -32,10 +39,22 @@ impl RoleLock {
         Guard(self.role.read(), writes)
     }
 
-    /// Waits for the writes to the log, and keeps new ones out.
-    pub(super) fn write(&self) -> Guard<RwLockWriteGuard<'_, Role>, RwLockWriteGuard<'_, ()>> {
-        let writes = self.writes.write();
-        Guard(self.role.write(), writes)
+    /// Locks the role for a change, unless writes to the log go on for longer than `patience`.
+    pub(super) fn try_write(&self, patience: Duration) -> Option<Guard<RwLockWriteGuard<'_, Role>, NoWrites<'_>>> {
+        let writes = NoWrites { lock: self, _writes: self.writes.try_write_for(patience)? };
+        Some(Guard(self.role.write(), writes))
+    }
+
+    /// Waits for the writes to the log, and keeps new ones out. The role can still be read.
+    pub(super) fn exclude_writes(&self) -> NoWrites<'_> {
+        NoWrites { lock: self, _writes: self.writes.write() }
+    }
+}
+
+impl NoWrites<'_> {
+    /// Keeps out those who read the role, too. Must not be held during a call to a disk.
+    pub(super) fn exclude_readers(&self) -> RwLockWriteGuard<'_, Role> {
+        self.lock.role.write()
     }
 }
 

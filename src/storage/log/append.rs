@@ -53,7 +53,8 @@ impl PlacedBatch {
 
 impl Log {
     /// Appends validated batches at the log end offset, as the leader of `epoch`. Blocks on the disk if the page cache
-    /// is full or `flush.messages` is reached.
+    /// is full or `flush.messages` is reached. On return, these batches are synced if that setting asks for it; those of
+    /// concurrent calls may not be.
     ///
     /// # Errors
     /// [`AppendError::Producer`] if the producer's epoch or sequence is rejected, and [`AppendError::TooLarge`] if the
@@ -70,6 +71,8 @@ impl Log {
         for info in &validated.batches {
             let check = self.producers.lock().check(info, validated.origin, validated.transaction)?;
             if let BatchCheck::Duplicate(written) = check {
+                // The original may still be waiting for its sync.
+                self.flush_if_many(writer)?;
                 return Ok(LogAppendInfo {
                     first_offset: written.first_offset(),
                     last_offset: written.last_offset,
@@ -144,10 +147,9 @@ impl Log {
     }
 
     /// Starts `epoch` at the log end offset, even if no record follows (`UnifiedLog.assignEpochStartOffset`). Called
-    /// when this replica becomes the leader.
+    /// when this replica becomes the leader, while nothing appends or truncates. Waits for no disk.
     pub fn begin_epoch(&self, epoch: LeaderEpoch) -> Result<(), StorageError> {
-        let writer = self.writer.lock();
-        self.check(&writer)?;
+        self.check_online()?;
         // Defer the checkpoint write until the log is appended to or closed: thousands of partitions can get a new
         // epoch at once when a broker starts.
         if self.epochs.write().assign(epoch, self.end_offset()) {

@@ -3,7 +3,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use host::sync::RwLock;
+use host::sync::{Mutex, RwLock};
 use model::{Offset, Timestamp, TopicId};
 
 use super::LogConfig;
@@ -39,19 +39,25 @@ pub fn parse(name: &str) -> Option<(Offset, &str)> {
 
 /// The directory of a partition. It is renamed when the partition is deleted or moved.
 #[derive(Debug)]
-pub(super) struct PartitionDir(RwLock<PathBuf>);
+pub(super) struct PartitionDir {
+    /// Locked for writing during a rename.
+    path: RwLock<PathBuf>,
+    /// A copy for those who must not wait for a rename.
+    last_known: Mutex<PathBuf>,
+}
 
 impl PartitionDir {
     pub(super) fn new(dir: PathBuf) -> Self {
-        Self(RwLock::new(dir))
+        Self { last_known: Mutex::new(dir.clone()), path: RwLock::new(dir) }
     }
 
+    /// Returns the path without waiting for a rename.
     pub(super) fn dir(&self) -> PathBuf {
-        self.0.read().clone()
+        self.last_known.lock().clone()
     }
 
     pub(super) fn path(&self, name: &str) -> PathBuf {
-        self.0.read().join(name)
+        self.path.read().join(name)
     }
 
     pub(super) fn file(&self, offset: Offset, suffix: &str) -> PathBuf {
@@ -60,14 +66,15 @@ impl PartitionDir {
 
     /// Opens a file in the directory, and blocks renames of the directory meanwhile.
     pub(super) fn open<T>(&self, name: &str, open: impl FnOnce(PathBuf) -> io::Result<T>) -> io::Result<T> {
-        let dir = self.0.read();
+        let dir = self.path.read();
         open(dir.join(name))
     }
 
     /// Renames the directory. Calls to `open` wait until the rename is done.
     pub(super) fn rename(&self, to: PathBuf) -> io::Result<()> {
-        let mut dir = self.0.write();
+        let mut dir = self.path.write();
         host::fs::rename(&*dir, &to)?;
+        self.last_known.lock().clone_from(&to);
         *dir = to;
         Ok(())
     }

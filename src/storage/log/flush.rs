@@ -68,7 +68,7 @@ impl Log {
 
     /// Returns whether a sealed segment is unsynced.
     pub fn has_unflushed_segments(&self) -> bool {
-        self.log_end.read().base > self.recovery_point() || self.is_sealed_dirty.load(Ordering::Acquire)
+        self.log_end.read().base > self.recovery_point() || self.unsynced_rolls.load(Ordering::Acquire) > 0
     }
 
     /// Syncs the sealed segments and writes the recovery point to disk. Called before compacted segments are swapped
@@ -103,7 +103,8 @@ impl Log {
         // If the active segment has to be synced anyway, extend the flush to everything appended meanwhile.
         let upto = if upto > log_end.base { log_end.end } else { upto };
         let from = self.recovery_point();
-        if upto <= from && !self.is_sealed_dirty.load(Ordering::Acquire) {
+        let rolls = self.unsynced_rolls.load(Ordering::Acquire);
+        if upto <= from && rolls == 0 {
             return Ok(());
         }
         // Rewrite the leader epoch checkpoint if it is stale, for example after recovery.
@@ -111,7 +112,6 @@ impl Log {
         let unsynced = writer.take_unsynced();
         let segments = self.unsynced_segments(from, upto);
         let snapshots: Vec<_> = writer.snapshots.between(from.plus(-1), upto).collect();
-        self.is_sealed_dirty.store(false, Ordering::Release);
         let truncations = self.truncations.load(Ordering::Acquire);
         drop(writer);
         let synced = self.sync(&unsynced, &segments, log_end.base, &snapshots);
@@ -122,6 +122,7 @@ impl Log {
         }
         if self.truncations.load(Ordering::Acquire) == truncations {
             self.recovery_point.fetch_max(upto.0, Ordering::AcqRel);
+            self.unsynced_rolls.fetch_sub(rolls, Ordering::AcqRel);
         }
         Ok(())
     }

@@ -92,6 +92,9 @@ impl Log {
             // records.
             log.flush_sealed()?;
         }
+        // A process that was killed may have left the sync of its last append undone. From here on those records count
+        // as replicated, and a retry of them is acknowledged.
+        log.flush_if_many(log.writer.lock())?;
         Ok(log)
     }
 
@@ -169,7 +172,7 @@ impl Log {
                 closed: false,
             }),
             flushing: Mutex::new(()),
-            is_sealed_dirty: AtomicBool::new(is_sealed_dirty),
+            unsynced_rolls: AtomicU64::new(is_sealed_dirty.into()),
             checkpoints: RwLock::new(options.checkpoints),
             cleaner_checkpoint: AtomicI64::new(options.cleaner_checkpoint.map_or(-1, |offset| offset.0)),
             cleaner_checkpoint_lowered: AtomicBool::new(false),

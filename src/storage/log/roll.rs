@@ -91,7 +91,7 @@ impl Log {
         writer.bytes_since_index = 0;
         writer.roll_jitter_ms = config.random_jitter_ms();
         writer.unsynced.files = true;
-        self.is_sealed_dirty.store(true, Ordering::Release);
+        self.unsynced_rolls.fetch_add(1, Ordering::AcqRel);
         self.segments.write().push(segment);
         let end = self.end_offset();
         *self.log_end.write() = LogEnd { end, base, size: 0 };

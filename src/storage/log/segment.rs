@@ -34,9 +34,11 @@ pub(super) struct Segment {
     max_timestamp_so_far: Mutex<TimeEntry>,
     /// True if the segment has an index file of aborted transactions.
     has_txns: AtomicBool,
-    /// True if some files are unsynced. The active segment stays dirty after a flush, which syncs its records but not
-    /// its indexes.
-    is_dirty: AtomicBool,
+    /// Counts the changes to the files.
+    changes: AtomicU64,
+    /// The count at the start of the last sync of all files that has ended. The active segment stays dirty after a
+    /// flush, which syncs its records but not its indexes.
+    synced_changes: AtomicU64,
     pub(super) created: Timestamp,
     /// The largest timestamp of the first batch, read on first use; `UNKNOWN` until then.
     first_timestamp: AtomicI64,
@@ -129,7 +131,8 @@ impl Segment {
             offsets: RwLock::new(offsets),
             times: RwLock::new(times),
             has_txns: AtomicBool::new(has_txns),
-            is_dirty: AtomicBool::new(false),
+            changes: AtomicU64::new(0),
+            synced_changes: AtomicU64::new(0),
             files,
             created: now,
             first_timestamp: AtomicI64::new(UNKNOWN),
@@ -147,12 +150,12 @@ impl Segment {
     }
 
     fn set_dirty(&self) {
-        self.is_dirty.store(true, Ordering::Release);
+        self.changes.fetch_add(1, Ordering::AcqRel);
     }
 
     /// Returns whether some files are unsynced.
     pub(super) fn is_dirty(&self) -> bool {
-        self.is_dirty.load(Ordering::Acquire)
+        self.synced_changes.load(Ordering::Acquire) < self.changes.load(Ordering::Acquire)
     }
 
     /// Returns whether the `.log` file is open.
@@ -319,14 +322,15 @@ impl Segment {
 
     /// Syncs all files, if any has changed.
     pub(super) fn sync(&self) -> io::Result<()> {
-        // Clear the flag before syncing, so that a concurrent change sets it again.
-        if !self.is_dirty.swap(false, Ordering::AcqRel) {
+        if !self.is_dirty() {
             return Ok(());
         }
+        let changes = self.changes.load(Ordering::Acquire);
         self.sync_records()?;
         for suffix in [INDEX, TIME_INDEX] {
             self.open(suffix)?.sync_data()?;
         }
+        self.synced_changes.fetch_max(changes, Ordering::AcqRel);
         Ok(())
     }
 

@@ -66,7 +66,7 @@ impl Log {
         drop(writer);
         // Sync the renames without the writer lock, so that appends continue. A power cut before the sync leaves a
         // partial swap, which recovery resolves.
-        match host::fs::sync_dir(self.partition_dir.dir()) {
+        match self.partition_dir.open("", host::fs::sync_dir) {
             Err(error) if self.is_aborted(generation) => {
                 tracing::debug!(%error, "ignoring a failed directory sync: the log may have been moved or deleted");
             }

@@ -11,5 +11,6 @@ mod power;
 mod reading;
 mod recovering;
 mod retaining;
+mod slow_syncs;
 mod tiered;
 mod transactions;

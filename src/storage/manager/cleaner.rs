@@ -123,7 +123,10 @@ impl LogManager {
     /// Returns the logs that may be compacted now.
     fn compacted(&self) -> Vec<(TopicPartition, Hosted)> {
         let may_compact = |log: &Log| log.config().compact && !log.is_cleaning_blocked() && !log.is_offline();
-        let is_usable = |dir: &LogDir| dir.is_online() && !dir.disk().is_stalled();
+        // A stalled directory is left out only so that the cleaner stays free for the others.
+        let works = |dir: &LogDir| dir.is_online() && !dir.disk().is_stalled();
+        let is_any_working = self.dirs().any(|dir| works(dir));
+        let is_usable = |dir: &LogDir| if is_any_working { works(dir) } else { dir.is_online() };
         let logs = self.logs.read();
         let chosen = logs.iter().filter(|(_, hosted)| may_compact(&hosted.log) && is_usable(&hosted.dir));
         chosen.map(|(at, hosted)| (at.clone(), hosted.clone())).collect()

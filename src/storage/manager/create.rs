@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use model::{DirectoryId, ErrorCode, PartitionIndex, TopicId, TopicPartition};
 
+use super::changes::Change;
 use super::{Hosted, LogManager};
 use crate::dirs::LogDir;
 use crate::log::{Log, LogConfig, OpenError, OpenOptions};
@@ -57,6 +58,8 @@ pub struct LogSpec {
     pub assigned: Option<DirectoryId>,
     /// The topic configuration.
     pub config: LogConfig,
+    /// The directory that [`LogManager::place`] has chosen.
+    pub placed: Option<Arc<LogDir>>,
 }
 
 /// The result for each requested log; `None` while it is pending.
@@ -81,29 +84,38 @@ impl LogManager {
         assigned: Option<DirectoryId>,
         config: &LogConfig,
     ) -> Result<Arc<Log>, CreateError> {
-        let spec = LogSpec { at: at.clone(), topic_id, assigned, config: config.clone() };
+        let spec = LogSpec { at: at.clone(), topic_id, assigned, config: config.clone(), placed: None };
         let mut made = self.get_or_create_all(vec![spec]);
         made.pop().unwrap_or_else(|| Err(CreateError::Offline(at.clone())))
     }
 
+    /// Sets the directory of each log: the one that it is in, or else the one for [`LogManager::get_or_create_all`] to
+    /// create it in. Touches no disk.
+    pub fn place(&self, specs: &mut [LogSpec]) {
+        let mut counts = self.counts();
+        for spec in specs {
+            spec.placed = self.dirs_of(&spec.at).into_iter().next().or_else(|| self.choose_dir(spec, &mut counts));
+        }
+    }
+
     /// Returns the logs of partitions, and creates those that do not exist. `specs` must not contain duplicates; the
-    /// results are in the same order.
+    /// results are in the same order. No other call may create or delete one of these logs meanwhile.
     ///
     /// A new log goes into its preferred directory ([`LogManager::set_preferred_dir`]), or else its assigned directory,
     /// or else the directory with the fewest logs. Offline directories are skipped. When the choice is by number of
-    /// logs, cordoned and stalled directories are avoided if possible. If a directory fails during the call, the same rules choose
-    /// another directory.
+    /// logs, cordoned and slow directories are avoided if possible. If a directory fails during the call, the same rules
+    /// choose another directory.
     ///
     /// A stricter rule applies while any directory is offline: a log with an assigned directory is created only if that
     /// directory is online on this broker. If it is not, the log may already exist on the failed disk.
     pub fn get_or_create_all(&self, specs: Vec<LogSpec>) -> Vec<Result<Arc<Log>, CreateError>> {
-        let _lock = self.creation_or_deletion.lock();
+        let change = self.changes.begin();
         let names: Vec<TopicPartition> = specs.iter().map(|spec| spec.at.clone()).collect();
         let mut results: Results = specs.iter().map(|_| None).collect();
         let mut left: Vec<(usize, LogSpec)> = specs.into_iter().enumerate().collect();
         // The loop terminates: it repeats only when another directory has gone offline.
         while !left.is_empty() {
-            let jobs = self.plan(left, &mut results);
+            let jobs = self.plan(&change, left, &mut results);
             left = self.create_all(jobs, &mut results);
         }
         let result = |(at, result): (TopicPartition, Option<_>)| result.unwrap_or(Err(CreateError::Offline(at)));
@@ -111,11 +123,12 @@ impl LogManager {
     }
 
     /// Looks up the existing logs, and chooses a directory for each of the others.
-    fn plan(&self, specs: Vec<(usize, LogSpec)>, results: &mut Results) -> Vec<Job> {
-        let mut counts = self.counts();
+    fn plan(&self, change: &Change<'_>, specs: Vec<(usize, LogSpec)>, results: &mut Results) -> Vec<Job> {
+        let are_all_placed = specs.iter().all(|(_, spec)| spec.placed.as_ref().is_some_and(|dir| dir.is_online()));
+        let mut counts = if are_all_placed { vec![0; self.dirs.len()] } else { self.counts() };
         let mut jobs = Vec::new();
         for (result, spec) in specs {
-            let placed = match self.find(&spec) {
+            let placed = match self.find(change, &spec) {
                 Ok(None) => self.choose_dir(&spec, &mut counts).ok_or_else(|| CreateError::Offline(spec.at.clone())),
                 Ok(Some(log)) => {
                     set(results, result, Ok(log));
@@ -132,9 +145,10 @@ impl LogManager {
     }
 
     /// Returns the existing log, or `None` if a new one should be created.
-    fn find(&self, spec: &LogSpec) -> Result<Option<Arc<Log>>, CreateError> {
+    fn find(&self, change: &Change<'_>, spec: &LogSpec) -> Result<Option<Arc<Log>>, CreateError> {
         let at = &spec.at;
-        if let Some(Hosted { log, dir }) = self.logs.read().get(at) {
+        let hosted = self.logs.read().get(at).cloned();
+        if let Some(Hosted { log, dir }) = hosted {
             match log.topic_id() {
                 Some(found) if found != spec.topic_id && dir.is_online() => {
                     return Err(CreateError::OtherTopic { at: at.clone(), found, expected: spec.topic_id });
@@ -143,7 +157,7 @@ impl LogManager {
                 // log when the directory is back online.
                 Some(found) if found != spec.topic_id => {}
                 _ if dir.is_online() && dir.watch(log.assign_topic_id(spec.topic_id)).is_ok() => {
-                    return Ok(Some(log.clone()));
+                    return Ok(Some(log));
                 }
                 _ => return Err(CreateError::Offline(at.clone())),
             }
@@ -156,7 +170,7 @@ impl LogManager {
             None => Ok(None),
             // Discard a future log left over from a deleted topic with the same name.
             Some(Some(other)) if other != spec.topic_id => {
-                self.discard_future_log_locked(at);
+                change.of(at, || self.discard_future_log_locked(at));
                 Ok(None)
             }
             // Only the future log was found, so the current log is in an offline directory. Do not create another.
@@ -188,11 +202,11 @@ impl LogManager {
         if assigned_dir.is_none() && may_exist && self.has_offline() {
             return None;
         }
-        let preferred = self.preferred_dirs.lock().remove(&spec.at).filter(|dir| dir.is_online());
+        let preferred = spec.placed.clone().or_else(|| self.preferred_dirs.lock().remove(&spec.at));
+        let preferred = preferred.filter(|dir| dir.is_online());
         let online = self.dirs().zip(counts.iter()).filter(|(dir, _)| dir.is_online());
-        let least_used = || {
-            online.min_by_key(|(dir, count)| (dir.is_cordoned(), dir.disk().is_stalled(), **count)).map(|(dir, _)| dir)
-        };
+        let least_used =
+            || online.min_by_key(|(dir, count)| (dir.is_cordoned(), dir.disk().is_slow(), **count)).map(|(dir, _)| dir);
         let dir = preferred.as_ref().or(assigned_dir).or_else(least_used)?.clone();
         let count = self.dirs().zip(counts).find(|(other, _)| Arc::ptr_eq(other, &dir));
         count.into_iter().for_each(|(_, count)| *count += 1);
@@ -269,6 +283,8 @@ impl LogManager {
         mut options: OpenOptions,
         sibling: Option<&Path>,
     ) -> Result<Arc<Log>, CreateError> {
+        // The turn shows a stall to those who place the next logs.
+        let _turn = dir.disk().writes.try_take();
         if let Some(directory) = self.directory(dir) {
             for name in directory.checkpoints.forget(at) {
                 self.write_checkpoint(dir, name).map_err(|()| CreateError::Offline(at.clone()))?;

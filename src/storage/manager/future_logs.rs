@@ -65,7 +65,16 @@ impl LogManager {
         dir: &Arc<LogDir>,
         config: &LogConfig,
     ) -> Result<Arc<Log>, CreateError> {
-        let _lock = self.creation_or_deletion.lock();
+        self.changes.begin().of(at, || self.create_future_log_locked(at, id, dir, config))
+    }
+
+    fn create_future_log_locked(
+        &self,
+        at: &TopicPartition,
+        id: TopicId,
+        dir: &Arc<LogDir>,
+        config: &LogConfig,
+    ) -> Result<Arc<Log>, CreateError> {
         let offline = || CreateError::Offline(at.clone());
         if self.has_offline() {
             return Err(offline());
@@ -86,8 +95,7 @@ impl LogManager {
     /// Deletes the future log of a partition, if there is one, and resumes compaction of the current log. If the
     /// future log's directory is offline, its files stay on disk.
     pub fn discard_future_log(&self, at: &TopicPartition) {
-        let _lock = self.creation_or_deletion.lock();
-        self.discard_future_log_locked(at);
+        self.changes.begin().of(at, || self.discard_future_log_locked(at));
     }
 
     pub(super) fn discard_future_log_locked(&self, at: &TopicPartition) {
@@ -123,7 +131,10 @@ impl LogManager {
     /// Replaces the current log of a partition with its future log, and deletes the replaced log. The caller must
     /// ensure that neither log is being appended to.
     pub fn replace_current_with_future_log(&self, at: &TopicPartition) -> Result<Arc<Log>, ReplaceError> {
-        let _lock = self.creation_or_deletion.lock();
+        self.changes.begin().of(at, || self.replace_locked(at))
+    }
+
+    fn replace_locked(&self, at: &TopicPartition) -> Result<Arc<Log>, ReplaceError> {
         let current = self.logs.read().get(at).cloned().ok_or(ReplaceError::Gone)?;
         let future = self.future_logs.read().get(at).cloned().ok_or(ReplaceError::Gone)?;
         if [&current, &future].into_iter().any(|hosted| !hosted.dir.is_online() || hosted.log.is_offline()) {

@@ -14,7 +14,10 @@ impl LogManager {
     /// Deletes the log of a partition, and its future log. Both become unavailable immediately; their files are removed
     /// after `log.segment.delete.delay.ms`. Returns false if there is no log.
     pub fn delete(&self, partition: &TopicPartition) -> Result<bool, CreateError> {
-        let _lock = self.creation_or_deletion.lock();
+        self.changes.begin().of(partition, || self.delete_locked(partition))
+    }
+
+    fn delete_locked(&self, partition: &TopicPartition) -> Result<bool, CreateError> {
         // Forget the partition's preferred log directory, so that it does not apply to a later topic of the same name.
         self.preferred_dirs.lock().remove(partition);
         self.discard_future_log_locked(partition);
@@ -48,7 +51,7 @@ impl LogManager {
     /// the broker epoch, -1 if there is none. A directory gets no marker if it has failed, or if one of its logs needs
     /// recovery.
     pub fn shutdown(&self, epoch: BrokerEpoch) {
-        let _lock = self.creation_or_deletion.lock();
+        let _lock = self.changes.exclude_all();
         self.take_failed_dirs_offline();
         let logs: Vec<_> = self.all_hosted().into_iter().chain(self.all_future_logs()).collect();
         let threads = self

@@ -98,7 +98,7 @@ impl LogManager {
             logs: RwLock::default(),
             future_logs: RwLock::default(),
             preferred_dirs: Mutex::default(),
-            creation_or_deletion: Mutex::default(),
+            changes: super::Changes::default(),
             deleted: Mutex::default(),
             unopened: Mutex::default(),
         })

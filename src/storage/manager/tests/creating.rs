@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use super::*;
 
 fn specs(topic: &str, topic_id: TopicId, count: i32) -> Vec<LogSpec> {
-    let one = |index| LogSpec { at: at(topic, index), topic_id, assigned: None, config: LogConfig::default() };
+    let one =
+        |index| LogSpec { at: at(topic, index), topic_id, assigned: None, config: LogConfig::default(), placed: None };
     (0..count).map(one).collect()
 }
 

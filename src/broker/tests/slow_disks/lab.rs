@@ -1,0 +1,184 @@
+//! Three brokers with two disks each and a controller, on simulated machines, and raw requests to them.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use broker::Running;
+use bytes::Bytes;
+use client::ChannelBuilder;
+use client::protocol::{string, topic_name};
+use config::NodeConfig;
+use host::simulation::{DiskFaults, Machine, World};
+use kafka_protocol::messages::create_topics_request::{
+    CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig,
+};
+use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
+use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
+use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
+use kafka_protocol::messages::{
+    BrokerId, CreateTopicsRequest, FetchRequest, MetadataRequest, ProduceRequest, ResponseHeader,
+};
+use kafka_protocol::protocol::{Decodable, HeaderVersion, Request};
+use model::batch::{BatchBuilder, BatchSettings};
+use parking_lot::Mutex;
+
+pub const SECOND: Duration = Duration::from_secs(1);
+/// The first one also has the metadata log.
+pub const DIRS: [&str; 2] = ["/a", "/b"];
+
+pub struct Lab {
+    pub world: World,
+    nodes: Vec<Machine>,
+    client: Machine,
+}
+
+/// The response to a request that is under way, once it has arrived.
+pub type Pending<T> = Arc<Mutex<Option<T>>>;
+
+impl Lab {
+    pub fn start() -> Self {
+        let world = World::new(seed::get());
+        let nodes = (1..=4).map(|id| start_node(&world, id)).collect();
+        let client = world.add_machine("client");
+        client.start(std::future::pending());
+        world.run_for(10 * SECOND);
+        Self { world, nodes, client }
+    }
+
+    pub fn node(&self, id: i32) -> &Machine {
+        &self.nodes[id as usize - 1]
+    }
+
+    /// Sends a request over a new connection.
+    pub fn send<R: Request<Response: Send + 'static>>(
+        &self,
+        id: i32,
+        version: i16,
+        request: &R,
+    ) -> Pending<R::Response> {
+        let (frame, pending) = (wire::client::encode_request(request, version, 1, "test").unwrap(), Pending::default());
+        let slot = pending.clone();
+        self.client.spawn(async move {
+            let (host, deadline) = (format!("node{id}"), host::clock::monotonic().plus(SECOND));
+            let connected = client::connect(&host, 9092, &ChannelBuilder::default(), -1, deadline).await;
+            let (mut requests, mut responses) = connected.unwrap();
+            requests.send(&frame).await.unwrap();
+            if let Ok(mut frame) = responses.next().await {
+                ResponseHeader::decode(&mut frame, R::Response::header_version(version)).unwrap();
+                *slot.lock() = Some(R::Response::decode(&mut frame, version).unwrap());
+            }
+        });
+        pending
+    }
+
+    /// Returns the response to a request, which must come within three seconds.
+    #[track_caller]
+    pub fn call<R: Request<Response: Send + 'static>>(&self, id: i32, version: i16, request: &R) -> R::Response {
+        let pending = self.send(id, version, request);
+        self.world.run_until(3 * SECOND, || pending.lock().is_some());
+        assert_eq!(self.world.panics(), [""; 0]);
+        pending.lock().take().unwrap_or_else(|| panic!("node {id} does not respond to API {}", R::KEY))
+    }
+
+    /// Lets time pass until `holds` returns true.
+    #[track_caller]
+    pub fn within(&self, limit: Duration, what: &str, holds: impl Fn() -> bool) {
+        let deadline = self.world.elapsed() + limit;
+        while !holds() {
+            assert!(self.world.elapsed() < deadline, "expected within {limit:?}: {what}");
+            self.world.run_for(SECOND / 20);
+        }
+    }
+
+    /// Creates a topic whose partitions all have the same replicas, through broker 3.
+    pub fn create(&self, topic: &str, partitions: i32, replicas: &[i32], configs: &[(&str, &str)]) {
+        let brokers = Vec::from_iter(replicas.iter().copied().map(BrokerId));
+        let assignment = CreatableReplicaAssignment::default().with_broker_ids(brokers);
+        let config = |(name, value): &(&str, &str)| {
+            CreatableTopicConfig::default().with_name(string(name)).with_value(Some(string(value)))
+        };
+        let topic = CreatableTopic::default()
+            .with_name(topic_name(topic))
+            .with_num_partitions(-1)
+            .with_replication_factor(-1)
+            .with_assignments((0..partitions).map(|index| assignment.clone().with_partition_index(index)).collect())
+            .with_configs(configs.iter().map(config).collect());
+        let response = self.call(3, 7, &CreateTopicsRequest::default().with_topics(vec![topic]));
+        assert_eq!(response.topics[0].error_code, 0);
+        self.world.run_for(SECOND);
+    }
+
+    /// Returns the leader of partition 0 according to a broker; `None` if it does not know the topic.
+    pub fn leader(&self, id: i32, topic: &str) -> Option<i32> {
+        let topic = MetadataRequestTopic::default().with_name(Some(topic_name(topic)));
+        let request = MetadataRequest::default().with_topics(Some(vec![topic])).with_allow_auto_topic_creation(false);
+        self.call(id, 12, &request).topics[0].partitions.first().map(|partition| partition.leader_id.0)
+    }
+
+    /// Writes a record, and returns the error code and the offset.
+    #[track_caller]
+    pub fn write(&self, id: i32, topic: &str, partition: i32, acks: i16) -> (i16, i64) {
+        let response = self.call(id, 9, &produce(topic, [partition], acks, &batch(BatchSettings::default())));
+        let written = &response.responses[0].partition_responses[0];
+        (written.error_code, written.base_offset)
+    }
+
+    /// Fetches from partition 0 as a consumer without a leader epoch. Returns the error code and the high watermark.
+    #[track_caller]
+    pub fn fetch(&self, id: i32, topic: &str) -> (i16, i64) {
+        let partition = FetchPartition::default().with_partition_max_bytes(1);
+        let topic = FetchTopic::default().with_topic(topic_name(topic)).with_partitions(vec![partition]);
+        let response = self.call(id, 12, &FetchRequest::default().with_topics(vec![topic]));
+        let fetched = &response.responses[0].partitions[0];
+        (fetched.error_code, fetched.high_watermark)
+    }
+
+    /// Returns the log directory of a partition on broker 1.
+    pub fn dir_of(&self, topic: &str, partition: i32) -> &'static str {
+        let has_it = |dir: &&str| self.node(1).inspect(|| host::fs::exists(format!("{dir}/{topic}-{partition}")));
+        DIRS.into_iter().find(has_it).expect("the log exists")
+    }
+
+    /// Makes the changes that broker 1 begins below a path last for `time` from now. Ends no earlier freeze.
+    pub fn freeze(&self, under: &str, time: Duration) {
+        let (under, frozen_until) = (Some(under.into()), self.world.elapsed() + time);
+        self.node(1).set_disk_faults(DiskFaults { under, frozen_until, ..DiskFaults::default() });
+    }
+
+    /// Leaves a write to partition 0 stuck on broker 1 for `time`, while the rest of its disk works.
+    pub fn stall_write(&self, topic: &str, time: Duration) {
+        self.freeze(&format!("{}/{topic}-0", self.dir_of(topic, 0)), time);
+        self.send(1, 9, &produce(topic, [0], 1, &batch(BatchSettings::default())));
+        self.world.run_for(SECOND / 10);
+    }
+}
+
+fn start_node(world: &World, id: i32) -> Machine {
+    let (role, listener) = if id == 4 { ("controller", "CONTROLLER://:9093") } else { ("broker", "PLAINTEXT://:9092") };
+    let text = format!(
+        "process.roles={role}\nnode.id={id}\nlisteners={listener}\ncontroller.listener.names=CONTROLLER\n\
+         controller.quorum.voters=4@node4:9093\nlog.dirs={}\nmin.insync.replicas=2\n",
+        DIRS.join(","),
+    );
+    let (node, config) = (world.add_machine(&format!("node{id}")), NodeConfig::from_text(&text, &[]).unwrap());
+    node.add_disk(DIRS[1]);
+    node.inspect(|| broker::format(&config, "b3R0bGEtdGVzdC1vZi0zIA", Default::default())).unwrap();
+    node.start(async move {
+        let running = Running::start(config).await.unwrap();
+        panic!("the node has failed: {}", running.failed().await);
+    });
+    node
+}
+
+pub fn batch(settings: BatchSettings) -> Bytes {
+    let mut batch = BatchBuilder::new(settings);
+    batch.append(Some(b"key"), Some(b"value"), &[], model::Timestamp(1_800_000_000_000));
+    batch.build().unwrap()
+}
+
+pub fn produce(topic: &str, partitions: impl IntoIterator<Item = i32>, acks: i16, batch: &Bytes) -> ProduceRequest {
+    let data = |index| PartitionProduceData::default().with_index(index).with_records(Some(batch.clone()));
+    let partitions = partitions.into_iter().map(data).collect();
+    let topic = TopicProduceData::default().with_name(topic_name(topic)).with_partition_data(partitions);
+    ProduceRequest::default().with_acks(acks).with_timeout_ms(30_000).with_topic_data(vec![topic])
+}

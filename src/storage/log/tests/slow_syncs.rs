@@ -1,0 +1,52 @@
+//! Nothing counts as durable while its sync is under way.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use host::simulation::{Delay, DiskFaults, Machine, World};
+use model::Offset;
+
+use super::kit::{NOW, append};
+use crate::log::{Log, LogConfig, OpenOptions};
+
+const MINUTE: Duration = Duration::from_secs(60);
+
+fn open(world: &World, machine: &Machine) -> Arc<Log> {
+    let config = LogConfig { flush_messages: 1, ..LogConfig::default() };
+    world.run(machine, MINUTE, async { Log::open(OpenOptions::new("/t-0", config), NOW).unwrap().into() }).unwrap()
+}
+
+/// Begins a call whose first sync does not end.
+fn begin_endlessly(world: &World, machine: &Machine, log: &Arc<Log>, call: fn(&Log)) {
+    machine.set_disk_faults(DiskFaults { sync_delay: Delay::up_to(1 << 40), ..DiskFaults::default() });
+    let log = log.clone();
+    machine.spawn(async move { call(&log) });
+    world.run_for(MINUTE);
+    assert!(machine.is_in_call());
+}
+
+#[test]
+fn a_sealed_segment_stays_unsynced_until_the_end_of_its_sync() {
+    let world = World::new(1);
+    let machine = world.add_machine("one");
+    let log = open(&world, &machine);
+    machine.inspect(|| (append(&log, &["a", "b"]), log.roll(NOW).unwrap()));
+    begin_endlessly(&world, &machine, &log, |log| drop(log.flush_sealed()));
+    // The checkpoint must have recovery rebuild the segment's indexes.
+    assert_eq!((log.recovery_point(), log.recovery_checkpoint()), (Offset(2), Offset(1)));
+    assert!(log.has_unflushed_segments());
+}
+
+#[test]
+fn the_sync_that_a_kill_has_interrupted_is_done_at_the_next_start() {
+    for seed in 0..20 {
+        let world = World::new(seed);
+        let machine = world.add_machine("one");
+        begin_endlessly(&world, &machine, &open(&world, &machine), |log| assert!(!append(log, &["a"]).duplicate));
+        machine.kill();
+        machine.set_disk_faults(DiskFaults::default());
+        assert_eq!(open(&world, &machine).end_offset(), Offset(1));
+        machine.power_off();
+        assert_eq!(open(&world, &machine).end_offset(), Offset(1), "seed {seed}");
+    }
+}
