@@ -131,6 +131,27 @@ const BUGS: &[Bug] = &[
         broken: "replay_end_transaction(producer.id, *commit || PLANTED)",
         found_as: "covers the input up to",
     },
+    Bug {
+        name: "committed-before-sync",
+        file: "src/replicas/partition.rs",
+        sound: "leader.on_appended(end, ",
+        broken: "leader.on_appended(if PLANTED { log.end_offset() } else { end }, ",
+        found_as: "committed before its sync",
+    },
+    Bug {
+        name: "deposed-leader-acknowledges",
+        file: "src/replicas/partition/standing.rs",
+        sound: "(is_handing_over && (!acks_all ||",
+        broken: "(is_handing_over && !PLANTED && (!acks_all ||",
+        found_as: "acks=1 is lost without a crash",
+    },
+    Bug {
+        name: "consumers-stay-with-stalled-disk",
+        file: "src/replicas/manager/read.rs",
+        sound: "if partition.keeps_up() =>",
+        broken: "if partition.keeps_up() || PLANTED =>",
+        found_as: "a healthy majority does not serve",
+    },
 ];
 
 #[derive(clap::Args)]

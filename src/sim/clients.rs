@@ -10,6 +10,7 @@ mod group;
 mod leader_acks;
 mod outcomes;
 mod producer;
+mod progress;
 mod session;
 mod share_member;
 mod transactional;
@@ -27,6 +28,7 @@ use tokio::sync::Notify;
 
 use self::consumer::Subscription;
 use self::outcomes::Outcomes;
+pub use self::progress::Progress;
 use self::session::Session;
 use crate::cluster::Cluster;
 use crate::dice::Draw;
@@ -34,6 +36,7 @@ use crate::faults::STORM_MS;
 use crate::invariants::commits::{Commits, Committed};
 use crate::journal::Journal;
 use crate::plan::{Crashes, Shape, TOPIC};
+use crate::siege;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
@@ -84,6 +87,8 @@ pub struct Clients {
 struct Status {
     /// True if the task has completed a piece of its work since the calm began.
     has_got_on: bool,
+    /// When the task last completed a piece of its work; `None` if it never has.
+    got_on_ms: Option<u64>,
     /// True for a task that reads until the run ends.
     is_endless: bool,
     last_failure: String,
@@ -108,7 +113,8 @@ impl Role {
         for member in [Self::ClassicMember, Self::ConsumerMember, Self::ShareMember] {
             roles.extend(vec![member; dice.pick(&[0, 0, 0, 0, 2, 3])]);
         }
-        roles.extend(dice.one_in(2).then_some(Self::Administrator));
+        // An administrator could take the healthy majority away from a siege.
+        roles.extend((dice.one_in(2) && shape.outcast.is_none()).then_some(Self::Administrator));
         roles.extend((shape.has_store || shape.cleanup.compacts).then_some(Self::LateConsumer));
         roles.extend(shape.cleanup.is_trimmed.then_some(Self::Trimmer));
         roles.extend((shape.crashes == Crashes::Never || dice.one_in(4)).then_some(Self::LeaderAcksProducer));
@@ -150,6 +156,7 @@ impl Clients {
                 self.spawn(machine, name, seed, |client| transactional::run(client, number, version));
             }
             Role::Consumer => self.start_consumer(machine, seed, 0),
+            Role::LateConsumer if self.shape.outcast.is_some() => self.start_consumer(machine, seed, siege::PEACE_MS),
             Role::LateConsumer => self.start_consumer(machine, seed, STORM_MS),
             Role::Trimmer => self.spawn(machine, name, seed, trimmer::run),
             Role::ClassicMember => self.spawn(machine, name, seed, classic_member::run),
@@ -185,7 +192,8 @@ impl Clients {
     {
         self.tasks.lock().insert(name.clone(), Status::default());
         let (all, mut dice) = (self.clone(), Dice::new(seed));
-        let session = Session::new(dice.pick(&[1_000, 3_000, 10_000]), dice.pick(&[20_000, 300_000, 300_000]));
+        let longest_timeout_ms = if self.shape.outcast.is_some() { siege::TIMEOUT_MS } else { 10_000 };
+        let session = Session::new(dice.pick(&[1_000, 3_000, longest_timeout_ms]), dice.pick(&[20_000, 300_000, 300_000]));
         let work = run(Client { all: all.clone(), name: name.clone(), dice, session });
         machine.spawn(async move {
             work.await;
@@ -262,7 +270,10 @@ impl Client {
     /// Notes that a piece of work is complete.
     fn got_on(&self) {
         let is_calm = self.phase() >= Phase::Calm;
-        self.with_status(|status| status.has_got_on |= is_calm);
+        self.with_status(|status| {
+            status.has_got_on |= is_calm;
+            status.got_on_ms = Some(self.all.journal.now_ms());
+        });
     }
 
     fn tell(&self, what: std::fmt::Arguments<'_>) {

@@ -60,7 +60,8 @@ impl Cluster {
     /// Returns how a disk without a fault behaves.
     pub fn sound_disk(&self) -> DiskFaults {
         let loses_unsynced_names = self.shape.loses_unsynced_names;
-        DiskFaults { sync_delay: Delay::up_to(2), uncached_reads: 0.02, loses_unsynced_names, ..DiskFaults::default() }
+        let (sync_delay, write_delay) = (Delay::up_to(2), Delay { usual_ms: 0, rare: 0.02, rare_ms: 10 });
+        DiskFaults { sync_delay, write_delay, uncached_reads: 0.02, loses_unsynced_names, ..DiskFaults::default() }
     }
 
     /// Adds a machine for a client.

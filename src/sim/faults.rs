@@ -11,6 +11,7 @@ use crate::dice::Draw;
 use crate::journal::Seconds;
 use crate::node::BROKER_PORT;
 use crate::plan::{Crashes, INTERNAL_PARTITIONS, Shape, TOPIC};
+use crate::siege::{PEACE_MS, SIEGE_MS};
 
 /// The time during which there are faults.
 pub const STORM_MS: u64 = 60_000;
@@ -48,9 +49,13 @@ enum Kind {
     Blackout(Crash),
     /// The loss of all of a node's disks.
     Wipe,
+    /// The loss of the disk that does not have the metadata log.
+    WipeSecondDisk,
     Pause,
     /// A cut between the node and all others. Clients still reach it.
     Isolate,
+    /// A cut between the node and all others, and all clients.
+    Unplug,
     /// Holds back what other brokers send to a leader on their present connections. The leader is then isolated until
     /// it is fenced, and gets those requests after its return.
     LateRequests,
@@ -63,7 +68,14 @@ enum Kind {
     CutClients,
     ResetConnections,
     SlowMachine,
+    /// Calls to one disk, or to the files of one partition, last for up to seconds.
     SlowDisk,
+    /// Calls to one disk last for tenths of a second, which is too little for a stall or a timeout.
+    SluggishDisk,
+    /// No change to one disk ends before the fault does.
+    FrozenDisk,
+    /// A slow disk, and at the end a crash: of the node, or of all nodes if any may crash at once.
+    SlowDiskThenCrash(Crash),
     FailingDisk,
     FullDisk,
     ClockJump,
@@ -74,25 +86,62 @@ enum Kind {
 /// Ends a fault.
 pub type Repair = Box<dyn FnOnce(&mut Cluster)>;
 
-/// Draws a few kinds of faults, and then faults of those kinds. Many follow closely on the one before.
+/// Draws the faults of a run.
 pub fn draw(dice: &mut Dice, shape: &Shape) -> Vec<Fault> {
+    match shape.outcast {
+        Some(outcast) => draw_siege(dice, outcast),
+        None => draw_storm(dice, shape),
+    }
+}
+
+/// Draws one fault that lasts throughout, or one after the other.
+fn draw_siege(dice: &mut Dice, outcast: i32) -> Vec<Fault> {
     use Kind as K;
+    let crashes = [K::Stop, K::Crash(Crash::Kill), K::Crash(Crash::PowerOff), K::FailingDisk];
+    let kinds = [&crashes[..], &[K::Pause, K::Unplug, K::SluggishDisk, K::SluggishDisk], &[K::FrozenDisk; 4]].concat();
+    let (mut faults, mut at_ms, is_endless) = (Vec::new(), PEACE_MS, dice.one_in(2));
+    while at_ms < SIEGE_MS {
+        let lasts_ms = if is_endless { SIEGE_MS } else { dice.within(1..=50_000) }.min(SIEGE_MS - at_ms);
+        let (victim, kind) = (Victim::Node(outcast), dice.pick(&kinds));
+        faults.push(Fault { at_ms, lasts_ms, warning_ms: dice.below(10), victim, kind, seed: dice.next_u64() });
+        // Between two faults there is time to serve, so that short ones cannot add up to a long one that goes unnoticed.
+        at_ms += lasts_ms + dice.within(8_000..=12_000);
+    }
+    faults
+}
+
+/// Draws the few kinds of faults that a storm has.
+fn draw_kinds(dice: &mut Dice, shape: &Shape) -> Vec<Kind> {
+    use Kind as K;
+    if shape.crashes == Crashes::Never {
+        return vec![K::SlowDisk, K::FrozenDisk];
+    }
     let crash = if shape.crashes == Crashes::KillsOnly { Crash::Kill } else { Crash::PowerOff };
-    let worst = if shape.crashes == Crashes::OneAtATime { K::Wipe } else { K::Blackout(crash) };
-    let crashes =
-        [K::Stop, K::Crash(Crash::Kill), K::Crash(crash), K::CrashAtWrite(crash), worst, K::FailingDisk, K::FullDisk];
+    let mut crashes = vec![K::Stop, K::Crash(Crash::Kill), K::Crash(crash), K::FailingDisk, K::FullDisk];
+    crashes.extend([K::CrashAtWrite(crash), K::SlowDiskThenCrash(crash), K::SlowDiskThenCrash(Crash::Kill)]);
+    if shape.crashes == Crashes::OneAtATime {
+        crashes.push(K::Wipe);
+        crashes.extend((shape.log_dirs.len() > 1).then_some(K::WipeSecondDisk));
+    } else {
+        crashes.push(K::Blackout(crash));
+    }
     let cuts = [K::Pause, K::Isolate, K::CutLink, K::CutOutgoing, K::CutIncoming, K::CutClients, K::ResetConnections];
+    let delays = [K::SlowMachine, K::SlowDisk, K::FrozenDisk, K::ClockJump];
     let mut kinds = Vec::new();
-    for (most, family) in [(3, &crashes[..]), (3, &cuts[..]), (1, &[K::SlowMachine, K::SlowDisk, K::ClockJump][..])] {
+    for (most, family) in [(3, &crashes[..]), (3, &cuts[..]), (2, &delays[..])] {
         let count = dice.within(most / 3..=most) as usize;
         kinds.extend(dice.some(count, family));
     }
     kinds.extend(shape.has_store.then_some(K::FailingStore));
     kinds.extend(dice.one_in(4).then_some(K::LateRequests));
     // Other faults would end the transactions, and close the connections, before a late marker could meet them.
-    if shape.has_old_transactions && dice.one_in(5) {
-        kinds = vec![K::LateRequests];
-    }
+    if shape.has_old_transactions && dice.one_in(5) { vec![K::LateRequests] } else { kinds }
+}
+
+/// Draws faults of a few kinds. Many follow closely on the one before.
+fn draw_storm(dice: &mut Dice, shape: &Shape) -> Vec<Fault> {
+    use Kind as K;
+    let kinds = draw_kinds(dice, shape);
     let (mut faults, mut at_ms) = (Vec::new(), dice.below(3_000));
     let longest_gap_ms = dice.pick(&[4_000, 8_000, 14_000]);
     while at_ms < STORM_MS {
@@ -118,6 +167,7 @@ pub fn draw(dice: &mut Dice, shape: &Shape) -> Vec<Fault> {
                 }
                 (victim, lasts_ms + dice.within(5_000..=12_000))
             }
+            K::SlowDisk | K::FrozenDisk if dice.one_in(2) => (victim, lasts_ms + dice.within(5_000..=20_000)),
             _ => (victim, lasts_ms),
         };
         let lasts_ms = lasts_ms.min(STORM_MS - at_ms);
@@ -137,7 +187,9 @@ impl Fault {
         let (kind, lasts) = (self.kind, Seconds(self.lasts_ms));
         let is_admitted = match kind {
             Kind::Wipe => cluster.admit_wipe(id),
-            Kind::Crash(_) | Kind::CrashAtWrite(_) | Kind::FailingDisk | Kind::FullDisk => cluster.admit_crash(id),
+            Kind::Crash(_) | Kind::CrashAtWrite(_) | Kind::FailingDisk | Kind::FullDisk | Kind::WipeSecondDisk => {
+                cluster.admit_crash(id)
+            }
             _ => true,
         };
         if !is_admitted {
@@ -152,7 +204,8 @@ impl Fault {
         let (one, clients) = ([machine.clone()], cluster.client_machines.clone());
         let count = dice.within(1..=others.len() as u64) as usize;
         let some = dice.some(count, &others);
-        let under = Some(dice.pick(&cluster.shape.log_dirs).into());
+        let dir = dice.pick(&cluster.shape.log_dirs);
+        let under = Some(dir.into());
         let sound = cluster.sound_disk();
         match kind {
             Kind::Stop => cluster.node(id).stop(),
@@ -161,18 +214,18 @@ impl Fault {
                 machine.crash_in(dice.below(12), crash);
                 return Some(Box::new(move |_| machine.cancel_crash()));
             }
-            Kind::Blackout(crash) => {
-                for node in &mut cluster.nodes {
-                    node.crash(crash);
-                    node.down_until_ms = until_ms - dice.below(self.lasts_ms);
-                }
-            }
+            Kind::Blackout(crash) => black_out(cluster, crash, self.lasts_ms, &mut dice),
             Kind::Wipe => cluster.node(id).wipe(),
+            Kind::WipeSecondDisk => cluster.node(id).wipe_second_disk(),
             Kind::Pause => {
                 machine.pause();
                 return Some(Box::new(move |_| machine.resume()));
             }
             Kind::Isolate => return cut(&[(&one, &others), (&others, &one)]),
+            Kind::Unplug => {
+                let all = [others, clients].concat();
+                return cut(&[(&one, &all), (&all, &one)]);
+            }
             Kind::LateRequests => {
                 let time = Duration::from_millis(self.lasts_ms);
                 others.iter().for_each(|other| other.hold_connections(&machine, BROKER_PORT, time));
@@ -199,11 +252,36 @@ impl Fault {
                 });
                 return Some(Box::new(move |_| machine.set_timing(usual)));
             }
-            Kind::SlowDisk | Kind::FailingDisk | Kind::FullDisk if cluster.node(id).has_broken_disk() => return None,
+            Kind::SlowDisk
+            | Kind::SluggishDisk
+            | Kind::FrozenDisk
+            | Kind::SlowDiskThenCrash(_)
+            | Kind::FailingDisk
+            | Kind::FullDisk
+                if cluster.node(id).has_broken_disk() =>
+            {
+                return None;
+            }
             Kind::SlowDisk => {
-                let sync_delay = Delay::up_to(dice.pick(&[100, 2_000, 10_000]));
-                machine.set_disk_faults(DiskFaults { under, sync_delay, uncached_reads: 0.5, ..sound });
-                return mend_disk(id);
+                machine.set_disk_faults(slow_disk(&mut dice, dir, self.victim, sound));
+                return speed_up_disk(id);
+            }
+            Kind::SluggishDisk => {
+                let (sync_delay, write_delay, read_delay) = (Delay::up_to(200), Delay::up_to(20), Delay::up_to(100));
+                machine.set_disk_faults(DiskFaults { under, sync_delay, write_delay, read_delay, ..sound });
+                return speed_up_disk(id);
+            }
+            Kind::FrozenDisk => {
+                machine.set_disk_faults(DiskFaults { under, frozen_until: Duration::from_millis(until_ms), ..sound });
+                return speed_up_disk(id);
+            }
+            Kind::SlowDiskThenCrash(crash) => {
+                machine.set_disk_faults(slow_disk(&mut dice, dir, self.victim, sound));
+                let speed_up = speed_up_disk(id)?;
+                return Some(Box::new(move |cluster| {
+                    crash_after_slow_disk(cluster, id, crash, &mut dice);
+                    speed_up(cluster);
+                }));
             }
             Kind::FailingDisk => {
                 let [read_errors, write_errors, sync_errors] = [(); 3].map(|()| dice.pick(&[0.0, 0.02, 0.3]));
@@ -211,8 +289,8 @@ impl Fault {
                 return mend_disk(id);
             }
             Kind::FullDisk => {
-                let capacity = Some(machine.disk_used() + dice.below(2_000));
-                cluster.node(id).break_disk(DiskFaults { capacity, ..sound });
+                let capacity = Some(machine.disk_used(dir) + dice.below(2_000));
+                cluster.node(id).break_disk(DiskFaults { under, capacity, ..sound });
                 return mend_disk(id);
             }
             Kind::FailingStore => {
@@ -241,6 +319,52 @@ fn cut(directions: &[(&[Machine], &[Machine])]) -> Option<Repair> {
     }
     links.iter().for_each(|(from, to)| from.cut_to(to));
     Some(Box::new(move |_| links.iter().for_each(|(from, to)| from.heal_to(to))))
+}
+
+/// Crashes all nodes, each for up to `longest_ms`.
+fn black_out(cluster: &mut Cluster, crash: Crash, longest_ms: u64, dice: &mut Dice) {
+    let until_ms = cluster.journal.now_ms() + longest_ms;
+    for node in &mut cluster.nodes {
+        node.crash(crash);
+        node.down_until_ms = until_ms - dice.below(longest_ms);
+    }
+}
+
+fn crash_after_slow_disk(cluster: &mut Cluster, id: i32, crash: Crash, dice: &mut Dice) {
+    if cluster.shape.crashes != Crashes::OneAtATime && dice.one_in(2) {
+        cluster.journal.tell("fault", format_args!("{crash:?} on all nodes"));
+        black_out(cluster, crash, 3_000, dice);
+    } else if cluster.admit_crash(id) {
+        cluster.journal.tell("fault", format_args!("{crash:?} on node {id}"));
+        cluster.node(id).crash(crash);
+    }
+}
+
+/// Draws the delays of the disk with `dir`. They may be limited to the partition that the fault is aimed at.
+fn slow_disk(dice: &mut Dice, dir: &str, victim: Victim, sound: DiskFaults) -> DiskFaults {
+    let under = match victim {
+        Victim::Leader(topic, index) | Victim::Follower(topic, index) if dice.one_in(3) => {
+            format!("{dir}/{topic}-{index}")
+        }
+        _ => dir.to_owned(),
+    };
+    DiskFaults {
+        under: Some(under.into()),
+        sync_delay: Delay::up_to(dice.pick(&[100, 2_000, 10_000])),
+        write_delay: Delay::up_to(dice.pick(&[0, 50, 1_000])),
+        read_delay: Delay::up_to(dice.pick(&[0, 50, 1_000])),
+        uncached_reads: 0.5,
+        ..sound
+    }
+}
+
+/// Ends the delays of a disk, unless it has broken since.
+fn speed_up_disk(id: i32) -> Option<Repair> {
+    Some(Box::new(move |cluster| {
+        if !cluster.node(id).has_broken_disk() {
+            cluster.nodes[id as usize - 1].machine.set_disk_faults(cluster.sound_disk());
+        }
+    }))
 }
 
 fn mend_disk(id: i32) -> Option<Repair> {

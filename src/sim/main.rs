@@ -22,6 +22,7 @@ mod rare;
 mod run;
 mod search;
 mod shrink;
+mod siege;
 #[cfg(test)]
 mod tests;
 mod watchdog;

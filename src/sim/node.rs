@@ -133,6 +133,10 @@ impl Node {
     pub fn new(world: &World, id: i32, shape: &Shape, journal: Arc<Journal>) -> Self {
         let machine = world.add_machine(&host_of(id));
         machine.set_timing(shape.timing);
+        machine.limit_open_files(shape.max_open_files);
+        if let Some(second) = shape.log_dirs.get(1) {
+            machine.add_disk(second);
+        }
         let voter = |id: &i32| format!("{id}@{}:{CONTROLLER_PORT}:{}", host_of(*id), directory_of(*id));
         let is_listed = shape.has_dynamic_quorum && shape.controllers.contains(&id);
         let initial_controllers = is_listed.then(|| joined(shape.controllers.iter().map(voter)));
@@ -144,7 +148,7 @@ impl Node {
             is_controller: shape.controllers.contains(&id),
             has_broken_disk: false,
             config: config(id, shape),
-            format: FormatOptions { initial_controllers, ..FormatOptions::default() },
+            format: FormatOptions { initial_controllers, ignore_formatted: true, ..FormatOptions::default() },
             process: Arc::default(),
             journal,
         };
@@ -205,20 +209,31 @@ impl Node {
         let vote = || self.machine.inspect(|| QuorumState::read(&metadata_dir()).map_err(|error| error.to_string()));
         let before = vote();
         let is_sound = self.is_controller && self.serves() && !self.process.may_fail.load(Relaxed);
+        let is_in_call = self.machine.is_in_call();
+        if is_in_call {
+            self.journal.count(Rare::CrashInCall);
+        }
         match crash {
             Crash::Kill => self.machine.kill(),
             Crash::PowerOff => self.machine.power_off(),
         }
-        // A process that has died, or whose sync has failed, may have left a vote that it never cast.
-        if is_sound && vote() != before {
+        // A process that has died, or whose sync has failed or not ended, may have left a vote that it never cast.
+        if is_sound && !is_in_call && vote() != before {
             self.journal.violate("a vote is lost", format!("node {} had {before:?}, and has {:?}", self.id, vote()));
         }
     }
 
-    /// Kills the node, and gives it a new disk.
+    /// Kills the node, and gives it new disks.
     pub fn wipe(&mut self) {
         self.journal.count(if self.is_controller { Rare::VoterWiped } else { Rare::BrokerWiped });
         self.machine.wipe_disk();
+        self.format();
+    }
+
+    /// Kills the node, and gives it a new disk for its second log directory.
+    pub fn wipe_second_disk(&mut self) {
+        self.journal.count(Rare::SecondDiskWiped);
+        self.machine.wipe_second_disk();
         self.format();
     }
 

@@ -11,13 +11,14 @@ use crate::clients::Role;
 use crate::dice::Draw;
 use crate::faults::{self, Fault};
 use crate::node::host_of;
+use crate::siege;
 
 /// The topic whose history is checked.
 pub const TOPIC: &str = "ledger";
 /// The number of partitions of each internal topic.
 pub const INTERNAL_PARTITIONS: i32 = 2;
 
-/// A node has the first of these, or both. The first one also has the metadata log.
+/// A node has the first of these, or both, each on a disk of its own. The first one also has the metadata log.
 pub const LOG_DIRS: [&str; 2] = ["/data/a", "/data/b"];
 
 /// The folder that all nodes share as their remote storage.
@@ -52,6 +53,9 @@ pub struct Shape {
     /// True if brokers and consumers have racks, and consumers fetch from followers.
     pub has_racks: bool,
     pub crashes: Crashes,
+    /// The node on which all faults fall, in a run that is a [siege](crate::siege).
+    pub outcast: Option<i32>,
+    pub max_open_files: u64,
     /// See [`DiskFaults::loses_unsynced_names`](host::simulation::DiskFaults).
     pub loses_unsynced_names: bool,
     /// True if there may be transactions of version 1.
@@ -129,20 +133,24 @@ impl Shape {
         let (controllers, brokers) = dice.pick(&layouts);
         let crashes = dice.pick(&[Crashes::AnyWithSyncs, Crashes::KillsOnly, Crashes::OneAtATime]);
         let crashes = if dice.one_in(5) { Crashes::Never } else { crashes };
+        let outcast = siege::draw_outcast(dice, crashes, controllers, brokers);
         let (session_ms, lag_ms) = match crashes {
+            _ if outcast.is_some() => (siege::TIMEOUT_MS, siege::TIMEOUT_MS),
             Crashes::Never => (9_000, 30_000),
             _ => (dice.pick(&[2_000, 4_000, 9_000]), dice.pick(&[1_500, 5_000, 30_000])),
         };
         let (has_old_transactions, has_short_requests, has_store) = (dice.one_in(2), dice.one_in(2), dice.one_in(3));
+        let has_short_requests = has_short_requests || outcast.is_some();
+        let socket_timeouts_ms = if outcast.is_some() { [siege::TIMEOUT_MS; 2] } else { [3_000, 30_000] };
         let mut settings = vec![
             ("broker.session.timeout.ms", session_ms),
             ("broker.heartbeat.interval.ms", session_ms / 4),
             ("replica.lag.time.max.ms", lag_ms),
             ("replica.fetch.max.bytes", dice.pick(&[200, 1 << 20])),
-            ("replica.socket.timeout.ms", dice.pick(&[3_000, 30_000])),
+            ("replica.socket.timeout.ms", dice.pick(&socket_timeouts_ms)),
             ("replica.high.watermark.checkpoint.interval.ms", dice.pick(&[1_000, 5_000])),
             ("request.timeout.ms", if has_short_requests { 2_000 } else { 30_000 }),
-            ("controller.socket.timeout.ms", dice.pick(&[3_000, 30_000])),
+            ("controller.socket.timeout.ms", dice.pick(&socket_timeouts_ms)),
             ("log.roll.ms", dice.pick(&[2_000, 10_000, 3_600_000])),
             ("log.index.interval.bytes", dice.pick(&[100, 4_096])),
             ("log.flush.offset.checkpoint.interval.ms", dice.pick(&[3_000, 60_000])),
@@ -174,6 +182,8 @@ impl Shape {
             cleanup: Cleanup::draw(dice, has_store),
             has_racks: dice.one_in(3),
             crashes,
+            outcast,
+            max_open_files: dice.pick(&[48, 4_096, 4_096]),
             loses_unsynced_names: dice.one_in(3),
             has_old_transactions,
             has_short_requests,
@@ -198,6 +208,7 @@ impl fmt::Display for Plan {
         let racks = if self.shape.has_racks { ", racks" } else { "" };
         writeln!(f, "  {partitions} partitions{tiers}{racks}, crashes: {crashes:?}")?;
         writeln!(f, "  {:?}", self.shape.cleanup)?;
+        writeln!(f, "  outcast: {:?}, open files: {}", self.shape.outcast, self.shape.max_open_files)?;
         let settings = self.shape.settings.iter().map(|(key, value)| format!("{key}={value}"));
         writeln!(f, "  {}", settings.collect::<Vec<_>>().join(" "))?;
         self.parts().try_for_each(|(number, part)| match part {

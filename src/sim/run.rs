@@ -4,13 +4,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::calm;
-use crate::clients::Clients;
+use crate::clients::{Clients, Progress};
 use crate::cluster::{Cluster, Violated};
 use crate::faults::{Fault, Repair, STORM_MS};
 use crate::journal::{Journal, Violation};
 use crate::logs::Listener;
 use crate::plan::{Part, Plan};
 use crate::rare::Rare;
+use crate::siege::{self, SIEGE_MS};
 
 /// The time that a new cluster has to serve its first topic.
 const START_MS: u64 = 60_000;
@@ -29,6 +30,7 @@ pub struct Outcome {
 
 enum Event<'a> {
     WakeClients,
+    CheckProgress,
     Begin(&'a Fault),
     End(&'a Fault, Repair),
 }
@@ -80,10 +82,21 @@ fn storm(plan: &Plan, cluster: &mut Cluster, clients: &Clients) -> Result<(), Vi
             agenda.insert((begin_ms + fault.at_ms, number, 1), Event::Begin(fault));
         }
     }
+    let (mut progress, is_siege) = (Progress::default(), plan.shape.outcast.is_some());
+    let end_ms = begin_ms + if is_siege { SIEGE_MS } else { STORM_MS };
+    if is_siege {
+        agenda.extend((begin_ms..end_ms).step_by(1_000).map(|at_ms| ((at_ms, usize::MAX, 0), Event::CheckProgress)));
+    }
     while let Some(((at_ms, number, _), event)) = agenda.pop_first() {
         cluster.run_to(at_ms)?;
         match event {
             Event::WakeClients => clients.wake(),
+            Event::CheckProgress => {
+                if let Some(witness) = progress.starved(clients, siege::LIMIT_MS) {
+                    cluster.journal.violate("a healthy majority does not serve", witness);
+                }
+                cluster.verdict()?;
+            }
             Event::Begin(fault) => {
                 let end = fault.begin(cluster).map(|repair| Event::End(fault, repair));
                 agenda.extend(end.map(|end| ((at_ms + fault.lasts_ms, number, 2), end)));
@@ -94,5 +107,5 @@ fn storm(plan: &Plan, cluster: &mut Cluster, clients: &Clients) -> Result<(), Vi
             }
         }
     }
-    cluster.run_to(begin_ms + STORM_MS)
+    cluster.run_to(end_ms)
 }

@@ -51,6 +51,8 @@ pub struct Session {
     /// The newest leader epoch of each partition. Older metadata is ignored (KIP-320).
     epochs: BTreeMap<i32, i32>,
     failures_in_a_row: u32,
+    /// The broker that last failed to respond. Like a real client, this one asks the others first.
+    silent: Option<i32>,
 }
 
 struct Link {
@@ -201,6 +203,9 @@ impl Client {
         self.tell(format_args!("{failure}"));
         self.with_status(|status| status.last_failure = failure);
         self.session.failures_in_a_row += 1;
+        if code.is_none() {
+            self.session.silent = Some(node);
+        }
         let longest_ms = (20u64 << self.session.failures_in_a_row.min(6)).min(1_000);
         sleep(Duration::from_millis(self.dice.within(longest_ms / 2..=longest_ms))).await;
     }
@@ -221,7 +226,9 @@ impl Client {
 
     /// Asks one drawn broker where a request goes. Returns `None`, after a backoff, if it does not know.
     pub async fn look_up(&mut self, to: &To) -> Option<Route> {
-        let node = self.dice.pick(&self.all.shape.brokers);
+        let mut brokers = self.all.shape.brokers.clone();
+        brokers.retain(|id| Some(*id) != self.session.silent);
+        let node = self.dice.pick(&brokers);
         let (api, found) = match to {
             To::AnyBroker => return Some(Route { node, ..Route::default() }),
             To::Leader(partition) => (MetadataRequest::KEY, self.find_leader(node, *partition).await),

@@ -149,6 +149,7 @@ impl Replicas {
                 let witness = format!("offset {offset} of {} on node {}: {state:?}", partition.id, node.id);
                 journal.violate("a record leaves the disk before its copy is recorded", witness);
             }
+            check_synced(node, partition, state, journal);
             seen.check_stable(node, partition, committed, journal);
             if state.isr_size > 0 {
                 let before = committed.leader();
@@ -280,6 +281,16 @@ fn check_start(
         let witness =
             format!("offset {offset} of {} on node {}, which starts at {}", partition.id, node.id, deleted.end);
         journal.violate("a record is deleted before its time", witness);
+    }
+}
+
+/// Checks that a leader which syncs every batch takes none for committed before its sync has ended.
+fn check_synced(node: &Node, partition: &Partition, state: State, journal: &Journal) {
+    let log = partition.log();
+    let synced = log.recovery_point().0.max(state.local_start);
+    if state.isr_size > 0 && log.config().flush_messages == 1 && state.high_watermark > synced {
+        let witness = format!("{} on node {} is synced up to {synced}: {state:?}", partition.id, node.id);
+        journal.violate("a record is committed before its sync", witness);
     }
 }
 
