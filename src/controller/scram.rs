@@ -13,12 +13,13 @@ use crate::{AlterScramCredentials, ApiError, Decision, Reply, ScramDeletion, Scr
 /// Changes at most one credential of each user: if a request names a user twice, both changes are rejected.
 pub(crate) fn alter_credentials(image: &Image, request: AlterScramCredentials) -> Decision {
     let is_supported = image.metadata_version().is_some_and(MetadataVersion::has_scram);
-    let mut changes: BTreeMap<String, Result<Record, ApiError>> = BTreeMap::new();
+    // A record is large, and in a large request most changes are errors.
+    let mut changes: BTreeMap<String, Result<Box<Record>, ApiError>> = BTreeMap::new();
     let deletions = request.deletions.into_iter().map(|it| (it.user.clone(), delete(image, it)));
     let upsertions = request.upsertions.into_iter().map(|it| (it.user.clone(), upsert(it)));
     for (user, change) in deletions.chain(upsertions) {
         match changes.entry(user) {
-            Entry::Vacant(entry) if is_supported => _ = entry.insert(change),
+            Entry::Vacant(entry) if is_supported => _ = entry.insert(change.map(Box::new)),
             Entry::Vacant(entry) => {
                 let message = "The current metadata.version does not support SCRAM";
                 entry.insert(Err(ApiError::new(ErrorCode::UnsupportedVersion, message)));
@@ -31,7 +32,7 @@ pub(crate) fn alter_credentials(image: &Image, request: AlterScramCredentials) -
         }
     }
     let mut records = Vec::new();
-    let results = changes.into_iter().map(|(user, change)| (user, change.map(|record| records.push(record))));
+    let results = changes.into_iter().map(|(user, change)| (user, change.map(|record| records.push(*record))));
     let results = results.collect();
     Decision::atomic(records, Reply::AlterScramCredentials(results))
 }

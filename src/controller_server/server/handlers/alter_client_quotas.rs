@@ -6,12 +6,12 @@ use std::net::IpAddr;
 use controller::{AlterClientQuotas, ApiError, Event, QuotaAlteration, Reply};
 use host::task::JoinSet;
 use kafka_protocol::messages::alter_client_quotas_response::{EntityData, EntryData};
-use kafka_protocol::messages::{AlterClientQuotasRequest, AlterClientQuotasResponse};
+use kafka_protocol::messages::{AlterClientQuotasRequest, AlterClientQuotasResponse, alter_client_quotas_request};
 use metadata::QuotaEntity;
 use model::ErrorCode;
 use model::acl::AclOperation;
 use requests::FileSlice;
-use requests::text::{text, text_or_null};
+use requests::text::{owned_or_none, text, text_or_null};
 use wire::{Context, Handle, HandlerResponse};
 
 use super::submit_error;
@@ -26,30 +26,26 @@ impl Handle<AlterClientQuotasRequest> for ControllerNode {
         context: &Context,
         request: AlterClientQuotasRequest,
     ) -> HandlerResponse<AlterClientQuotasResponse, FileSlice> {
-        let alterations = request.entries.into_iter().map(|entry| QuotaAlteration {
-            entity: entry
-                .entity
-                .into_iter()
-                .map(|part| (part.entity_type.to_string(), part.entity_name.map(|name| name.to_string())))
-                .collect(),
-            quotas: entry.ops.into_iter().map(|op| (op.key.to_string(), (!op.remove).then_some(op.value))).collect(),
-        });
-        let alterations: Vec<QuotaAlteration> = alterations.collect();
-        let entities: Vec<QuotaEntity> = alterations.iter().map(|alteration| alteration.entity.clone()).collect();
-        let reject = |entities: Vec<QuotaEntity>, error: ApiError| {
-            entities.into_iter().map(|entity| (entity, Err(error.clone()))).collect()
-        };
+        let (mut alterations, mut entities) = (Vec::with_capacity(request.entries.len()), Vec::new());
+        for entry in request.entries {
+            let quotas = entry.ops.iter().map(|op| (op.key.to_string(), (!op.remove).then_some(op.value)));
+            alterations.push(QuotaAlteration { entity: entity(&entry.entity), quotas: quotas.collect() });
+            // A rejection names the entities. Keep them as they came: a `QuotaEntity` takes several times the memory.
+            entities.push(entry.entity);
+        }
+        let reject = |error: ApiError| entities.iter().map(|parts| (entity(parts), Err(error.clone()))).collect();
         let results = if !self.authorization(context).cluster(AclOperation::AlterConfigs) {
-            let message = "Cluster authorization failed.";
-            reject(entities, ApiError::new(ErrorCode::ClusterAuthorizationFailed, message))
+            drop(alterations);
+            reject(ApiError::new(ErrorCode::ClusterAuthorizationFailed, "Cluster authorization failed."))
         } else {
-            let unknown_hosts = unknown_hosts(&entities).await;
+            let unknown_hosts = unknown_hosts(&alterations).await;
             let event = AlterClientQuotas { alterations, unknown_hosts, validate_only: request.validate_only };
             match self.submit(Event::AlterClientQuotas(event)).await {
                 Ok(Reply::AlterClientQuotas(results)) => results,
-                other => reject(entities, submit_error(context, &other)),
+                other => reject(submit_error(context, &other)),
             }
         };
+        drop(entities);
         let entries = results.into_iter().map(|(entity, result)| {
             let entity = entity.into_iter().map(|(kind, name)| {
                 EntityData::default().with_entity_type(text(kind)).with_entity_name(text_or_null(name))
@@ -67,9 +63,13 @@ impl Handle<AlterClientQuotasRequest> for ControllerNode {
     }
 }
 
+fn entity(parts: &[alter_client_quotas_request::EntityData]) -> QuotaEntity {
+    parts.iter().map(|part| (part.entity_type.to_string(), owned_or_none(part.entity_name.clone()))).collect()
+}
+
 /// Returns the invalid names of `ip` entities. A valid name is an IP address or a resolvable host name.
-async fn unknown_hosts(entities: &[QuotaEntity]) -> BTreeSet<String> {
-    let names = entities.iter().filter_map(|entity| entity.get("ip")?.as_deref());
+async fn unknown_hosts(alterations: &[QuotaAlteration]) -> BTreeSet<String> {
+    let names = alterations.iter().filter_map(|alteration| alteration.entity.get("ip")?.as_deref());
     let hosts: BTreeSet<&str> = names.filter(|name| name.parse::<IpAddr>().is_err()).collect();
     let mut unknown: BTreeSet<String> = hosts.into_iter().map(str::to_owned).collect();
     let mut lookups = JoinSet::new();

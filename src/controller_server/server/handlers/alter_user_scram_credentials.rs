@@ -1,11 +1,12 @@
 //! AlterUserScramCredentials v0: creates, replaces and deletes the SCRAM credentials of users (KIP-554).
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use controller::{AlterScramCredentials, ApiError, Event, Reply, ScramDeletion, ScramUpsertion};
 use kafka_protocol::messages::alter_user_scram_credentials_response::AlterUserScramCredentialsResult;
 use kafka_protocol::messages::{AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse};
+use kafka_protocol::protocol::StrBytes;
 use model::acl::AclOperation;
 use requests::FileSlice;
 use requests::text::{text, text_or_null};
@@ -22,30 +23,14 @@ impl Handle<AlterUserScramCredentialsRequest> for ControllerNode {
         request: AlterUserScramCredentialsRequest,
     ) -> HandlerResponse<AlterUserScramCredentialsResponse, FileSlice> {
         let users = request.deletions.iter().map(|it| &it.name).chain(request.upsertions.iter().map(|it| &it.name));
-        let users: BTreeSet<String> = users.map(|name| name.to_string()).collect();
-        let event = AlterScramCredentials {
-            deletions: request
-                .deletions
-                .iter()
-                .map(|it| ScramDeletion { user: it.name.to_string(), mechanism: it.mechanism })
-                .collect(),
-            upsertions: request
-                .upsertions
-                .iter()
-                .map(|it| ScramUpsertion {
-                    user: it.name.to_string(),
-                    mechanism: it.mechanism,
-                    iterations: it.iterations,
-                    // Copy the salt, so that the metadata image does not keep the whole request buffer alive.
-                    salt: Bytes::copy_from_slice(&it.salt),
-                    password: SaltedPassword(it.salted_password.clone()),
-                })
-                .collect(),
+        let users: Vec<StrBytes> = users.cloned().collect();
+        let reject_all = |error: ApiError| {
+            let users = users.iter().map(|name| (name.to_string(), Err(error.clone())));
+            BTreeMap::from_iter(users).into_iter().collect()
         };
-        let reject_all = |error: ApiError| users.into_iter().map(|user| (user, Err(error.clone()))).collect();
         let results = match self.authorization(context).check_cluster(AclOperation::Alter) {
             Err(error) => reject_all(error),
-            Ok(()) => match self.submit(Event::AlterScramCredentials(event)).await {
+            Ok(()) => match self.submit(Event::AlterScramCredentials(event(request))).await {
                 Ok(Reply::AlterScramCredentials(results)) => results,
                 other => reject_all(submit_error(context, &other)),
             },
@@ -59,4 +44,19 @@ impl Handle<AlterUserScramCredentialsRequest> for ControllerNode {
         });
         AlterUserScramCredentialsResponse::default().with_results(results.collect()).into()
     }
+}
+
+/// Consumes the request, so that its entries are not in memory twice while the controller decides.
+fn event(request: AlterUserScramCredentialsRequest) -> AlterScramCredentials {
+    let deletions =
+        request.deletions.iter().map(|it| ScramDeletion { user: it.name.to_string(), mechanism: it.mechanism });
+    let upsertions = request.upsertions.iter().map(|it| ScramUpsertion {
+        user: it.name.to_string(),
+        mechanism: it.mechanism,
+        iterations: it.iterations,
+        // Copy the salt, so that the metadata image does not keep the whole request buffer alive.
+        salt: Bytes::copy_from_slice(&it.salt),
+        password: SaltedPassword(it.salted_password.clone()),
+    });
+    AlterScramCredentials { deletions: deletions.collect(), upsertions: upsertions.collect() }
 }
