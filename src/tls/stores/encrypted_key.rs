@@ -8,6 +8,7 @@ use des::{Des, TdesEde3};
 use md5::Md5;
 use pkcs8::der::Decode;
 use pkcs8::der::asn1::{AnyRef, OctetStringRef};
+use pkcs8::pkcs5::pbes2::Kdf;
 use pkcs8::spki::AlgorithmIdentifierRef;
 use pkcs8::{EncryptedPrivateKeyInfoRef, PrivateKeyInfoRef};
 use pkcs12::kdf::{Pkcs12KeyType, derive_key_utf8};
@@ -22,6 +23,8 @@ use crate::x509::items;
 const MALFORMED: &str = "the encrypted private key is malformed";
 /// Java's limit for the number of rounds.
 const MAX_ITERATIONS: i32 = 5_000_000;
+/// OpenSSL's limit for the memory of scrypt. Here it applies to all parallel runs together, and so bounds the time too.
+const MAX_SCRYPT_BYTES: u128 = 32 << 20;
 
 /// Returns the key in PKCS#8 format, or why it cannot be decrypted.
 pub(super) fn decrypt(encrypted: &[u8], password: &str) -> Result<Vec<u8>, String> {
@@ -33,6 +36,9 @@ pub(super) fn decrypt(encrypted: &[u8], password: &str) -> Result<Vec<u8>, Strin
         "1.2.840.113549.1.5.13" => {
             let info = EncryptedPrivateKeyInfoRef::from_der(encrypted);
             let info = info.map_err(|error| format!("the encryption of the private key is not supported: {error}"))?;
+            if !info.encryption_algorithm.pbes2().is_some_and(|scheme| is_affordable(&scheme.kdf)) {
+                return Err("the cost of decrypting the private key is out of range".to_owned());
+            }
             info.decrypt(password).ok().map(|key| key.as_bytes().to_vec())
         }
         "1.2.840.113549.1.5.3" => derivation()?.md5_and_des(data),
@@ -48,6 +54,18 @@ pub(super) fn decrypt(encrypted: &[u8], password: &str) -> Result<Vec<u8>, Strin
     // Most schemes have no checksum, so a wrong password may show only in what it yields.
     let key = key.filter(|key| PrivateKeyInfoRef::from_der(key).is_ok());
     key.ok_or_else(|| "the password of the private key is incorrect".to_owned())
+}
+
+/// Returns true if a derivation takes bounded time and memory. A client may send a key in a dynamic configuration.
+fn is_affordable(derivation: &Kdf) -> bool {
+    match derivation {
+        Kdf::Pbkdf2(pbkdf2) => (1..=MAX_ITERATIONS.unsigned_abs()).contains(&pbkdf2.iteration_count),
+        Kdf::Scrypt(scrypt) => {
+            let blocks = u128::from(scrypt.block_size) * u128::from(scrypt.parallelization);
+            (1..=MAX_SCRYPT_BYTES).contains(&(128 * u128::from(scrypt.cost_parameter) * blocks))
+        }
+        _ => false,
+    }
 }
 
 /// What the key of a cipher is derived from.
@@ -105,4 +123,31 @@ impl<'a> Derivation<'a> {
 fn cbc<C: BlockCipherDecrypt + KeyInit>(key: &[u8], iv: &[u8], data: &[u8]) -> Option<Vec<u8>> {
     let mode = cbc::Decryptor::inner_iv_slice_init(C::new_from_slice(key).ok()?, iv).ok()?;
     mode.decrypt_padded_vec::<Pkcs7>(data).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use pkcs8::der::Encode;
+    use pkcs8::pkcs5::EncryptionScheme;
+
+    use super::*;
+    use crate::stores::pem;
+
+    #[test]
+    fn a_key_cannot_ask_for_any_time_or_memory() {
+        let keys = pem::blocks(include_str!("../testdata/forms/encrypted-keys.txt")).unwrap();
+        let [.., (_, with_pbkdf2), (_, with_scrypt)] = &keys[..] else { panic!("there are too few keys") };
+        for (key, cost) in [(with_pbkdf2, 5_000_001), (with_scrypt, 0), (with_scrypt, 1 << 16), (with_scrypt, 1 << 40)]
+        {
+            let mut info = EncryptedPrivateKeyInfoRef::from_der(key).unwrap();
+            let EncryptionScheme::Pbes2(scheme) = &mut info.encryption_algorithm else { panic!("it is not PBES2") };
+            match &mut scheme.kdf {
+                Kdf::Pbkdf2(pbkdf2) => pbkdf2.iteration_count = u32::try_from(cost).unwrap(),
+                Kdf::Scrypt(scrypt) => scrypt.cost_parameter = cost,
+                other => panic!("{other:?}"),
+            }
+            let error = decrypt(&info.to_der().unwrap(), "changekey").unwrap_err();
+            assert!(error.contains("out of range"), "{cost}: {error}");
+        }
+    }
 }

@@ -251,7 +251,7 @@ fn inline(key: &str, form: &str, password: &str) -> Result<ServerTls, TlsError> 
 #[test]
 fn a_pem_key_may_have_any_encryption_of_java() {
     let keys = std::fs::read_to_string(format!("{STORES}forms/encrypted-keys.txt")).unwrap();
-    assert_eq!(keys.split('#').skip(1).count(), 8);
+    assert_eq!(keys.split('#').skip(1).count(), 9);
     for key in keys.split('#').skip(1) {
         inline(key, "version1", "changekey").unwrap_or_else(|error| panic!("{key}: {error}"));
         let error = inline(key, "version1", "wrong").unwrap_err().to_string();

@@ -68,7 +68,8 @@ form rsa2560 ca256 "${rsa}2560" "$host"
 form secp256k1 ca256 "${ec}secp256k1" "$host"
 
 # The key of version1.pem, in each encryption.
-for scheme in -v1\ PBE-{MD5-DES,SHA1-{3DES,RC2-40,RC2-128,RC4-40,RC4-128}} -v2\ {des3,'aes128 -v2prf hmacWithSHA1'}; do
+for scheme in -v1\ PBE-{MD5-DES,SHA1-{3DES,RC2-40,RC2-128,RC4-40,RC4-128}} -v2\ {des3,'aes128 -v2prf hmacWithSHA1'} \
+    '-scrypt -scrypt_N 16'; do
     read -ra options <<<"$scheme"
     echo "# $scheme"
     openssl pkcs8 -topk8 -in version1.key -passout pass:changekey -provider legacy -provider default "${options[@]}"
