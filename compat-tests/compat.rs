@@ -24,6 +24,7 @@ mod migration;
 mod node_logins;
 mod open_files;
 mod page;
+mod parts;
 mod queues;
 mod quotas;
 mod releases;
@@ -41,8 +42,9 @@ mod tiers;
 mod tokens;
 
 use anyhow::{Result, ensure};
-use checks::need;
+use checks::journal::Journal;
 use checks::options::{Compat as Options, Gate};
+use checks::{SystemPart, need};
 
 use crate::kit::{Check, Kind, Report};
 use entry::{Entry, Phase, Tier};
@@ -54,16 +56,22 @@ use harness::Harness;
 /// Invalid arguments, or something that the checks need cannot be installed.
 #[expect(clippy::print_stdout, reason = "the list is for the person at the terminal")]
 pub fn compat(options: &Options) -> Result<bool> {
-    let entries = selected(options)?;
+    let selected = selected(options)?;
     if options.list {
-        for entry in &entries {
+        for (part, entry) in &selected {
             let needs: Vec<String> = entry.needs.iter().map(|need| need.name()).collect();
-            println!("{:5}  {}  [{}]", format!("{:?}", entry.tier).to_lowercase(), entry.name, needs.join(" "));
+            let tier = format!("{:?}", entry.tier).to_lowercase();
+            println!("{tier:5}  {:19}  {}  [{}]", part.name(), entry.name, needs.join(" "));
         }
         return Ok(true);
     }
-    ensure!(!entries.is_empty(), "these options select no check");
-    if options.all || options.tier == Some(Gate::Ci) {
+    ensure!(!selected.is_empty(), "these options select no check");
+    let mut entries: Vec<Entry> = selected.into_iter().map(|(_, entry)| entry).collect();
+    let journal = options.journal.as_ref().map(Journal::at);
+    if let Some(journal) = &journal {
+        entries = journal.pending(entries, |entry| &entry.name)?;
+    }
+    if options.all || options.tier == Some(Gate::Ci) || journal.is_some() {
         need::install(&entries.iter().flat_map(|entry| entry.needs.iter().copied()).collect())?;
     }
     if options.record {
@@ -71,15 +79,12 @@ pub fn compat(options: &Options) -> Result<bool> {
     }
     let harness = Harness::new(options)?;
     let is_strict = options.tier == Some(Gate::Ci) || options.record || !options.names.is_empty();
-    let report = Report::of(command_for_one(options)).strict(is_strict);
+    let report = Report::of(command_for_one(options)).strict(is_strict).noting(journal.as_ref());
     for phase in Phase::ALL {
         let checks: Vec<Check<'_>> = entries
             .iter()
             .filter(|entry| entry.phase == phase)
-            .map(|entry| {
-                let run = || need::require(&entry.needs).and_then(|()| (entry.run)(&harness, &entry.name));
-                Check { limit: entry.limit(options.all), ..Check::new(entry.name.as_str(), run) }
-            })
+            .map(|entry| Check { limit: entry.limit(options.all), ..Check::new(&entry.name, || run(entry, &harness)) })
             .collect();
         report.run(&checks, if options.tight { 1 } else { phase.threads(options.threads) });
     }
@@ -92,43 +97,14 @@ pub fn compat(options: &Options) -> Result<bool> {
     Ok(report.conclude().is_green())
 }
 
-fn selected(options: &Options) -> Result<Vec<Entry>> {
-    let only_for_ottla = [
-        faults::entries(),
-        releases::entries(),
-        containers::entries(),
-        installation::entries(),
-        manual::entries(),
-        tiers::entries(),
-    ];
-    let all = [
-        differential::entries(),
-        directory::entries(options),
-        start::entries(),
-        compaction::entries(),
-        schemas::entries(),
-        kcat::entries(),
-        scripts::entries(),
-        quotas::entries(),
-        metrics::entries(),
-        console::entries(),
-        tokens::entries(),
-        secure_cluster::entries(),
-        kerberos::entries(options),
-        node_logins::entries(options),
-        groups::entries(),
-        queues::entries(),
-        replication::entries(),
-        migration::entries(),
-        command_line::entries(),
-        open_files::entries(),
-        stalls::entries(),
-        replicas::entries(),
-        applications::entries(),
-        suites::entries()?,
-        clients::entries(options),
-    ];
-    let all = all.into_iter().chain(only_for_ottla.into_iter().filter(|_| options.against == Kind::Ottla)).flatten();
+fn run(entry: &Entry, harness: &Harness) -> Result<String> {
+    need::require(&entry.needs)?;
+    let remark = (entry.run)(harness, &entry.name)?;
+    harness.remove_folders(&entry.name);
+    Ok(remark)
+}
+
+fn selected(options: &Options) -> Result<Vec<(SystemPart, Entry)>> {
     let is_wanted = |entry: &Entry| match options.tier {
         _ if entry.own_directory && options.address.is_some() => false,
         _ if options.record => entry.name.starts_with("recording of") || entry.name.starts_with("released"),
@@ -136,7 +112,11 @@ fn selected(options: &Options) -> Result<Vec<Entry>> {
         Some(gate) => entry.is_in(gate, seed::get()),
         None => options.all || entry.tier != Tier::All || !options.names.is_empty(),
     };
-    checks::select(all.filter(is_wanted).collect(), &options.names, |entry| &entry.name)
+    let mut wanted = Vec::new();
+    for part in SystemPart::all().filter(|part| options.part.is_none_or(|only| only == *part)) {
+        wanted.extend(parts::entries(part, options)?.into_iter().filter(is_wanted).map(|entry| (part, entry)));
+    }
+    checks::select(wanted, &options.names, |(_, entry)| &entry.name)
 }
 
 /// Returns the command that runs one check in the same way, given its name.

@@ -2,7 +2,7 @@
 //! clients must still get correct and prompt responses.
 
 mod attacks;
-mod batches;
+pub mod batches;
 mod bombs;
 mod costly;
 mod honest;

@@ -8,6 +8,7 @@ mod crash;
 mod demo;
 mod differential;
 mod flat;
+mod fuzz_seeds;
 mod hostile;
 pub mod kit;
 mod pause;
@@ -28,7 +29,7 @@ pub enum Judge {
     Suite(Suite),
     /// Runs the minimal server of the bench
     Floor { port: u16, dir: PathBuf },
-    /// Writes valid inputs for the fuzz targets
+    /// Writes the first inputs of the fuzz targets
     Seeds { dir: PathBuf },
 }
 
@@ -45,7 +46,7 @@ impl Judge {
             Self::Suite(Suite::Cluster(options)) => demo::demo(&options),
             Self::Suite(Suite::Hostile(options)) => hostile::hostile(&options),
             Self::Floor { port, dir } => bench::floor::serve(port, dir),
-            Self::Seeds { dir } => hostile::seeds::write(&dir),
+            Self::Seeds { dir } => fuzz_seeds::write(&dir),
         }
     }
 }

@@ -2,6 +2,7 @@
 
 mod contents;
 pub mod directories;
+pub mod queues_and_tiers;
 
 use std::path::PathBuf;
 use std::process::Command;
@@ -21,6 +22,7 @@ pub struct Release {
 pub const RELEASES: &[Release] = &[
     Release { format: 1, commit: "de9c6e04d3fce680e227952fb68b6fba9e46d72a" },
     Release { format: 2, commit: "d19583a038cdd5bd149ed6b74fd7a5d36315e5bf" },
+    Release { format: 3, commit: "0c15748f1aa944065e569389e1185132aeeaff90" },
 ];
 
 /// The number of nodes of a stored cluster.
@@ -33,6 +35,15 @@ pub enum Size {
 impl Release {
     pub fn has_transactions_and_security(&self) -> bool {
         self.format >= 2
+    }
+
+    /// Returns true if the release has share groups, streams groups and tiered storage.
+    pub fn has_queues_and_tiers(&self) -> bool {
+        self.format >= 3
+    }
+
+    pub fn has_dynamic_quorum(&self) -> bool {
+        self.format >= 3
     }
 
     /// Returns the release's `ottla`, which is built from the git history on first use.
@@ -52,7 +63,8 @@ impl Release {
             run(checkout, &sources).context("this check needs the whole git history")?;
             // Build without optimization, which takes a fraction of the time.
             let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-            cargo.args(["build", "--quiet", "--locked", "--package", "cli", "--target-dir", "target"]);
+            cargo.args(["build", "--quiet", "--locked", "--manifest-path", "src/cli/Cargo.toml"]);
+            cargo.args(["--target-dir", "target"]);
             cargo.args(["--config", "profile.dev.package.'*'.opt-level=0", "--config", "profile.dev.debug=false"]);
             cargo.env("CARGO_INCREMENTAL", "0");
             run(cargo, &sources)?;

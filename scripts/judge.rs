@@ -36,8 +36,13 @@ fn release(with_kerberos: bool) -> Result<Build> {
 
 /// Runs `judge ARGS`, and returns the last tally that it printed.
 pub fn run(build: &Build, args: &[&str]) -> Result<Tally> {
+    tally_of(command(build, args)?)
+}
+
+/// Runs a [`command`], and returns the last tally that it printed.
+pub fn tally_of(command: Command) -> Result<Tally> {
     let mut last_tally = None;
-    let succeeded = shell::watched(command(build, args)?, |line| last_tally = Tally::read(line).or(last_tally))?;
+    let succeeded = shell::watched(command, |line| last_tally = Tally::read(line).or(last_tally))?;
     Ok(last_tally.unwrap_or_default().with_exit(succeeded))
 }
 

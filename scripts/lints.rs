@@ -46,9 +46,9 @@ pub fn scripts() -> Result<Tally> {
     Ok(tally)
 }
 
-/// Type-checks the program for macOS. Nothing is linked, so the C libraries are not compiled.
+/// Type-checks the program and its tests for macOS. Nothing is linked, so the C libraries are not compiled.
 pub fn macos() -> Result<Tally> {
-    let args = ["check", "--quiet", "--locked", "--target", MACOS];
+    let args = ["check", "--quiet", "--locked", "--workspace", "--all-targets", "--target", MACOS];
     let mut cargo = shell::cargo(&args)?;
     if !shell::program("rustup", &["target", "add", MACOS])?.output().is_ok_and(|it| it.status.success()) {
         RUST_FOR_MACOS.install()?;

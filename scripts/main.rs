@@ -1,6 +1,7 @@
 //! `cargo x`: the development commands of this project.
 #![allow(clippy::print_stdout, reason = "a command line program writes to the terminal")]
 
+mod all;
 mod artifacts;
 mod cluster;
 mod dist;
@@ -13,6 +14,7 @@ mod schemas;
 mod sim;
 mod tidy;
 mod tiers;
+mod usage;
 
 use std::process::ExitCode;
 
@@ -29,11 +31,7 @@ use crate::artifacts::Build;
 #[command(bin_name = "cargo x")]
 enum Command {
     /// Runs the tests that need only Rust and a C compiler
-    Test {
-        /// Runs every check, on the release binary and with a fresh seed; installs what they need
-        #[arg(long)]
-        all: bool,
-    },
+    Test(all::Options),
     /// Runs what CI adds to `test`: lints, real clients, Apache Kafka; installs what they need
     Ci,
     /// Runs the Rust tests only
@@ -51,9 +49,9 @@ enum Command {
         #[arg(long)]
         check: bool,
     },
-    /// Lints the Python code, the shell scripts, the chart and the workflow
+    /// Lints the Python code, the shell scripts, the chart and the workflows
     Lint,
-    /// Checks that the program compiles for macOS
+    /// Checks that the program and its tests compile for macOS
     Macos,
     /// Builds the tarball, the Debian package, the Python wheel and the images in target/packages
     Dist(dist::Options),
@@ -70,7 +68,7 @@ enum Command {
         #[arg(long, conflicts_with = "needs")]
         all: bool,
     },
-    /// Fuzzes the decoders, from a stored corpus
+    /// Fuzzes the code that parses untrusted bytes, from a stored corpus
     Fuzz(fuzz::Options),
     /// Simulates whole clusters with their clients and faults, each from one seed
     #[command(disable_help_flag = true)]
@@ -100,10 +98,10 @@ fn run(command: Command) -> Result<bool> {
     let args: Vec<String> = std::env::args().skip(1).collect();
     let args: Vec<&str> = args.iter().map(String::as_str).collect();
     Ok(match command {
-        Command::Test { all: false } => tiers::test(),
-        Command::Test { all: true } => tiers::all()?,
+        Command::Test(options) if options.all => all::all(&options)?,
+        Command::Test(_) => tiers::test(),
         Command::Ci => tiers::ci(),
-        Command::Unit { names } => rust_tests::run(&Build::dev()?, &names)?.is_green(),
+        Command::Unit { names } => rust_tests::run(&Build::dev()?, &names, None)?.is_green(),
         Command::Fix => lints::fix()?,
         Command::Tidy => tidy::tidy()?.is_green(),
         Command::Schemas { check: true } => schemas::check()?.is_green(),
@@ -118,7 +116,7 @@ fn run(command: Command) -> Result<bool> {
             need::install(&if needs.is_empty() { by_default.collect() } else { needs.into_iter().collect() })?;
             true
         }
-        Command::Fuzz(options) => fuzz::fuzz(&options)?.is_green(),
+        Command::Fuzz(options) => fuzz::fuzz(&options, None)?.is_green(),
         Command::Sim { options } => sim::build_and_run(&Vec::from_iter(options.iter().map(String::as_str)))?.is_green(),
         Command::Planted(options) => sim::planted::run(&options)?.is_green(),
         Command::Suite(Suite::Cluster(options)) => cluster::cluster(&options, &args)?,

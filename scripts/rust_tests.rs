@@ -4,7 +4,8 @@ use std::io::Read;
 use std::time::Duration;
 
 use anyhow::{Result, bail, ensure};
-use checks::{Check, Report, Tally, shell};
+use checks::journal::Journal;
+use checks::{Check, Report, Skipped, Tally, TimeLimit, shell};
 
 use crate::artifacts::{Build, TestBinary};
 
@@ -14,7 +15,7 @@ const LIMIT_SECONDS: u64 = 300;
 const PORTABLE: [&str; 3] = ["host::", "net::", "cli::run::a_test_kills"];
 
 /// Runs the tests that `names` select, or all. A test's name is its crate and its path: `storage::log::tests::NAME`.
-pub fn run(build: &Build, names: &[String]) -> Result<Tally> {
+pub fn run(build: &Build, names: &[String], journal: Option<&Journal>) -> Result<Tally> {
     let mut checks = Vec::new();
     for binary in &build.test_binaries {
         let list = shell::output(shell::program(&binary.path, &["--list", "--format", "terse"])?)?;
@@ -28,8 +29,11 @@ pub fn run(build: &Build, names: &[String]) -> Result<Tally> {
         }
     }
     checks.sort_by(|one, other| one.name.cmp(&other.name));
-    let checks = checks::select(checks, names, |check| &check.name)?;
-    let report = Report::of("cargo x unit").quiet_below(Duration::from_secs(5));
+    let mut checks = checks::select(checks, names, |check| &check.name)?;
+    if let Some(journal) = journal {
+        checks = journal.pending(checks, |check| &check.name)?;
+    }
+    let report = Report::of("cargo x unit").quiet_below(Duration::from_secs(5)).noting(journal);
     // Many tests wait for timers, so run more tests than there are cores.
     report.run(&checks, 2 * std::thread::available_parallelism()?.get());
     Ok(report.conclude())
@@ -37,9 +41,10 @@ pub fn run(build: &Build, names: &[String]) -> Result<Tally> {
 
 fn run_one(binary: &TestBinary, test: &str, is_portable: bool) -> Result<String> {
     let (mut reader, writer) = std::io::pipe()?;
-    // `timeout` kills the whole process group, so also the brokers that a test has started.
-    let mut command = shell::program("timeout", &["--signal=KILL", &LIMIT_SECONDS.to_string()])?;
-    command.arg(&binary.path).args(["--exact", test, "--nocapture"]).current_dir(&binary.crate_dir);
+    let mut command = shell::program(&binary.path, &["--exact", test, "--nocapture"])?;
+    command.current_dir(&binary.crate_dir);
+    // The limit also holds for the brokers that a test has started.
+    let _limit = TimeLimit::on(&mut command, Duration::from_secs(LIMIT_SECONDS))?;
     command.env("CARGO_MANIFEST_DIR", &binary.crate_dir).env(seed::VARIABLE, seed::get().to_string());
     command.envs(is_portable.then_some(("OTTLA_PORTABLE", "1")));
     let mut child = command.stdout(writer.try_clone()?).stderr(writer).spawn()?;
@@ -48,6 +53,7 @@ fn run_one(binary: &TestBinary, test: &str, is_portable: bool) -> Result<String>
     reader.read_to_end(&mut output)?;
     let (status, output) = (child.wait()?, String::from_utf8_lossy(&output));
     match status.code() {
+        Some(0) if output.contains("0 passed; 0 failed; 1 ignored") => bail!(Skipped("not on this system".to_owned())),
         Some(0) => ensure!(output.contains("test result: ok. 1 passed"), "the test did not run\n{output}"),
         Some(_) => bail!("{}", output.trim()),
         None => bail!("{}\nended by {status}; the time limit is {LIMIT_SECONDS} s", output.trim()),

@@ -217,11 +217,21 @@ fn fetch(stream: &mut TcpStream, mut frame: Bytes, logs: &Logs) -> Result<()> {
         if let Some((log, mut position, mut left)) = piece {
             let file = lock(&log).file.try_clone()?;
             while left > 0 {
-                let sent = rustix::fs::sendfile(&*stream, &file, Some(&mut position), left)?;
+                let sent = send_file(stream, &file, &mut position, left)?;
                 ensure!(sent > 0, "the log file is shorter than expected");
                 left -= sent;
             }
         }
     }
     Ok(())
+}
+
+#[cfg(target_os = "linux")]
+fn send_file(stream: &TcpStream, file: &File, position: &mut u64, length: usize) -> Result<usize> {
+    Ok(rustix::fs::sendfile(stream, file, Some(position), length)?)
+}
+
+#[cfg(not(target_os = "linux"))]
+fn send_file(_: &TcpStream, _: &File, _: &mut u64, _: usize) -> Result<usize> {
+    bail!("the minimal server needs Linux's sendfile")
 }

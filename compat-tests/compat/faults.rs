@@ -12,7 +12,7 @@ use super::{Entry, Phase, Tier};
 use crate::kit::process::Process;
 
 /// A run of a suite.
-struct Run {
+pub struct Run {
     name: &'static str,
     tier: Tier,
     needs: &'static [Need],
@@ -32,7 +32,7 @@ const POWER: &[Need] = &[Need::Java, Need::FileSystems];
 /// The run whose nodes use the calls that macOS uses.
 const PORTABLE: &str = "crash with portable system calls";
 
-const RUNS: &[Run] = &[
+pub const CRASHES: &[Run] = &[
     run("crash of one node", Tier::Test, &[], "crash --no-java", "--quick --rounds 5"),
     run("crash in compactions", Tier::Test, &[], "crash --compaction --no-java", "--rounds 3"),
     run("crash in moves between directories", Tier::Test, &[], "crash --moves --no-java", "--rounds 3"),
@@ -45,8 +45,14 @@ const RUNS: &[Run] = &[
     run("crash in moves, read by Kafka", Tier::Slice, JAVA, "crash --moves", "--quick"),
     run("crash, pause, cut and full disk", Tier::Ci, &[], "crash --cluster", "--quick"),
     run("crash, pause and cut with transactions", Tier::Ci, &[], "crash --cluster --transactions", "--quick"),
+];
+
+pub const POWER_CUTS: &[Run] = &[
     run("power cuts of one node", Tier::Ci, POWER, "crash --power", "--rounds 5"),
     run("power cuts in a cluster", Tier::Ci, POWER, "crash --cluster --power", "--rounds 2"),
+];
+
+pub const HOSTILE: &[Run] = &[
     run("hostile clients", Tier::Ci, &[Need::Kcat], "hostile", "--quick"),
     run("costly requests", Tier::All, &[], "hostile --costly", "--quick"),
 ];
@@ -60,17 +66,18 @@ const BOUNDS: &[(&str, &str, u64)] = &[
 ];
 const FAILOVER_ALLOWANCE: Duration = Duration::from_secs(3);
 
-pub fn entries() -> Vec<Entry> {
+pub fn entries(runs: &[Run]) -> Vec<Entry> {
     let entry = |run: &Run| {
         let entry = Entry::isolated(run.name, check).tier(run.tier).needs(run.needs);
         let is_bounded = BOUNDS.iter().any(|(name, ..)| *name == run.name);
         if is_bounded { entry.in_phase(Phase::Alone).bounding_time() } else { entry }
     };
-    RUNS.iter().map(entry).collect()
+    runs.iter().map(entry).collect()
 }
 
 fn check(harness: &Harness, name: &str) -> Result<String> {
-    let run = RUNS.iter().find(|run| run.name == name).context("there is no such run")?;
+    let mut runs = [CRASHES, POWER_CUTS, HOSTILE].into_iter().flatten();
+    let run = runs.find(|run| run.name == name).context("there is no such run")?;
     let mut args = format!("{} {}", run.args, if harness.options.all { "" } else { run.short });
     if let Some((_, flag, tight_ms)) = BOUNDS.iter().find(|(it, ..)| *it == name) {
         let mut limit = harness.allow(Duration::from_millis(*tight_ms));

@@ -3,7 +3,6 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
@@ -21,7 +20,8 @@ pub struct Harness {
     reference: OnceLock<Result<Target, String>>,
     /// The targets started by `with_broker` and `with_cluster`, by name.
     dedicated: Mutex<BTreeMap<&'static str, Arc<Started>>>,
-    folders: AtomicU32,
+    /// The folders that [`Harness::folder`] has made, each with the name of its check.
+    folders: Mutex<Vec<(String, PathBuf)>>,
 }
 
 /// A started broker, or its startup error.
@@ -68,7 +68,7 @@ impl Harness {
             judged: OnceLock::new(),
             reference: OnceLock::new(),
             dedicated: Mutex::default(),
-            folders: AtomicU32::new(0),
+            folders: Mutex::default(),
         })
     }
 
@@ -163,11 +163,21 @@ impl Harness {
 
     /// Creates a directory for one check.
     pub fn folder(&self, name: &str) -> Result<PathBuf> {
-        let number = self.folders.fetch_add(1, Ordering::Relaxed);
+        let mut folders = self.folders.lock().unwrap_or_else(PoisonError::into_inner);
         let safe: String = name.chars().map(|c| if c.is_ascii_alphanumeric() { c } else { '-' }).collect();
-        let path = self.path().join(format!("{safe}-{number}"));
+        let path = self.path().join(format!("{safe}-{}", folders.len()));
         std::fs::create_dir_all(&path)?;
+        folders.push((name.to_owned(), path.clone()));
         Ok(path)
+    }
+
+    /// Frees the disk of a check that has passed.
+    pub fn remove_folders(&self, name: &str) {
+        let folders = self.folders.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        for (_, path) in folders.iter().filter(|(check, _)| check == name) {
+            // Ignore errors: the check may have removed the folder, and what is left goes at the end of the run.
+            let _ = std::fs::remove_dir_all(path);
+        }
     }
 
     fn path(&self) -> &Path {

@@ -12,25 +12,33 @@ use super::{Entry, Phase, Tier};
 use crate::kit::cache::run;
 use crate::kit::paths;
 
-/// The checks that `install/check.sh` runs, each with its ways to install.
-const WAYS: [(&str, &[&str]); 2] = [
-    ("installation with cargo", &["cargo"]),
-    ("installation from packages", &["dist", "tarball", "wheel", "deb", "images", "dockerfile"]),
-];
-
-pub fn entries() -> Vec<Entry> {
-    let needs = [Need::Kcat, Need::Podman, Need::Packaging, Need::Debootstrap];
-    let ways = WAYS.map(|(name, _)| Entry::isolated(name, install).needs(&needs));
-    let chart = Entry::isolated("installation with the chart", chart).needs(&[Need::Kcat, Need::Kubernetes]);
-    ways.into_iter().chain([chart]).map(|entry| entry.tier(Tier::All).in_phase(Phase::Alone)).collect()
+pub fn with_cargo() -> Entry {
+    by_script("installation with cargo", |harness, name| install(harness, name, &["cargo"]))
 }
 
-fn install(harness: &Harness, name: &str) -> Result<String> {
+pub fn from_packages() -> Entry {
+    by_script("installation from packages", |harness, name| {
+        install(harness, name, &["dist", "tarball", "wheel", "deb", "images", "dockerfile"])
+    })
+}
+
+pub fn with_the_chart() -> Entry {
+    let entry = Entry::isolated("installation with the chart", chart).needs(&[Need::Kcat, Need::Kubernetes]);
+    entry.tier(Tier::All).in_phase(Phase::Alone)
+}
+
+fn by_script(name: &str, run: fn(&Harness, &str) -> Result<String>) -> Entry {
+    let needs = [Need::Kcat, Need::Podman, Need::Packaging, Need::Debootstrap];
+    Entry::isolated(name, run).needs(&needs).tier(Tier::All).in_phase(Phase::Alone)
+}
+
+/// Runs `install/check.sh` with these ways to install.
+fn install(harness: &Harness, name: &str, ways: &[&str]) -> Result<String> {
     ensure!(rustix::process::geteuid().is_root(), Skipped("the Debian systems need root".to_owned()));
     let podman = Podman::new(&harness.folder(name)?)?;
     podman.try_container().map_err(|error| Skipped(format!("this machine cannot run containers: {error:#}")))?;
     let mut script = podman.environment(Command::new(paths::checkout()?.join("compat-tests/install/check.sh")));
-    script.arg(paths::cache()?).args(WAYS.iter().filter(|(it, _)| *it == name).flat_map(|(_, ways)| *ways));
+    script.arg(paths::cache()?).args(ways);
     Ok(last_line(&run(script, podman.folder())?))
 }
 

@@ -32,6 +32,5 @@ fn open(harness: &Harness, name: &str) -> Result<String> {
 }
 
 fn roll(harness: &Harness, name: &str) -> Result<String> {
-    let release = release(name)?;
-    upgrade::run(&release.program()?, release.has_transactions_and_security(), &harness.folder(name)?)
+    upgrade::run(release(name)?, &harness.folder(name)?)
 }

@@ -12,7 +12,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
-use checks::Need;
+use checks::{Need, SystemPart};
 
 use super::harness::{Harness, Target};
 use super::{Entry, Phase, Tier, kills};
@@ -97,7 +97,17 @@ struct CheckRun<'a> {
     under_kills: bool,
 }
 
-pub fn entries() -> Result<Vec<Entry>> {
+/// Returns the checks of one part of `cargo x test --all`.
+pub fn entries(part: SystemPart) -> Result<Vec<Entry>> {
+    let part_of = |entry: &Entry| match entry.name.split(' ').collect::<Vec<_>>()[..] {
+        [_, "librdkafka", test, ..] if test.starts_with(|c: char| c.is_ascii_digit()) => SystemPart::Librdkafka,
+        [_, suite, ..] if suite.starts_with("librdkafka") => SystemPart::LibrdkafkaVariants,
+        _ => SystemPart::Suites,
+    };
+    Ok(all_entries()?.into_iter().filter(|entry| part_of(entry) == part).collect())
+}
+
+fn all_entries() -> Result<Vec<Entry>> {
     let mut entries = Vec::new();
     for (number, suite) in (0..).zip(SUITES) {
         // Fetching and building a suite takes minutes, so each seed's slice has checks of only one.

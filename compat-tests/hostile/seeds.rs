@@ -1,8 +1,6 @@
 //! Valid request frames, used as seeds for malformed frames and for fuzzing. Hand-written frames cover producing,
 //! fetching, and topic and cluster administration. The other frames are generated from Kafka's schemas.
 
-use std::path::Path;
-
 use anyhow::Result;
 use bytes::Bytes;
 use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
@@ -188,23 +186,4 @@ fn all<R: Request + Default>(
         let api = ApiKey::try_from(R::KEY).map_or("Unknown".to_owned(), |key| format!("{key:?}"));
         seeds.extend(frame.ok().map(|frame| (format!("{api}-v{version:02}"), frame)));
     }
-}
-
-/// `judge seeds DIR`: writes the seeds for fuzzing. These are frames without their length prefix, and batches of every
-/// codec.
-///
-/// # Errors
-/// The directory cannot be written.
-pub fn write(dir: &Path) -> Result<bool> {
-    for kind in ["frame", "batch"] {
-        std::fs::create_dir_all(dir.join(kind))?;
-    }
-    for (name, frame) in frames()? {
-        std::fs::write(dir.join("frame").join(name), frame.get(4..).unwrap_or_default())?;
-    }
-    for (name, bytes) in super::batches::seeds()? {
-        // Prepend the byte that selects the fuzz target's validation rules. 7 means `compression.type=producer`.
-        std::fs::write(dir.join("batch").join(name), [&[7], &bytes[..]].concat())?;
-    }
-    Ok(true)
 }

@@ -55,6 +55,24 @@ impl Node {
         Ok(node)
     }
 
+    /// Returns this node as a founder of a dynamic quorum (KIP-853). `voters` has the id and the controller port of each
+    /// founder, also of this one.
+    ///
+    /// # Errors
+    /// The node is not among the voters, or its directory cannot be written.
+    pub fn founding(&self, voters: &[(i32, u16)]) -> Result<Self> {
+        let (_, controller_port) = voters.iter().find(|(id, _)| *id == self.layout.node_id).context("not a voter")?;
+        let addresses: Vec<String> = voters.iter().map(|(_, port)| format!("127.0.0.1:{port}")).collect();
+        // The last field is the id of the node's directory.
+        let founders: Vec<String> =
+            voters.iter().map(|(id, port)| format!("{id}@127.0.0.1:{port}:{id:Q>21}A")).collect();
+        let mut layout =
+            Layout { quorum: Quorum::Joining, initial_controllers: Some(founders.join(",")), ..self.layout.clone() };
+        layout.extra.retain(|(key, _)| key != "controller.quorum.voters");
+        let layout = layout.with("controller.quorum.bootstrap.servers", &addresses.join(","));
+        Self::at(&self.dir, layout, self.port, *controller_port)
+    }
+
     pub fn properties(&self) -> PathBuf {
         self.dir.join("server.properties")
     }

@@ -12,6 +12,9 @@ use anyhow::{Result, bail};
 /// connections. So no connection can take the port of a restarting broker.
 const PORTS: Range<u16> = 10_000..32_000;
 
+/// The start of the ports that [`free`] never returns, for addresses that are stored in the repository.
+pub const FIXED: u16 = PORTS.end;
+
 /// The number of ports that stay reserved. Each takes a file descriptor.
 const MAX_RESERVED: usize = 256;
 
@@ -36,4 +39,12 @@ pub fn free() -> Result<u16> {
         }
     }
     bail!("found no free port from {} to {}", PORTS.start, PORTS.end - 1)
+}
+
+/// Reserves the ports from [`FIXED`] on against other checks and test processes, until the socket is dropped.
+///
+/// # Errors
+/// They are reserved already.
+pub fn reserve_fixed() -> Result<UdpSocket> {
+    Ok(UdpSocket::bind((Ipv4Addr::LOCALHOST, FIXED))?)
 }

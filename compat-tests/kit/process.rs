@@ -221,10 +221,14 @@ impl Drop for Process {
 }
 
 /// Returns the same command under `setpriv --pdeathsig KILL`, so that the kernel kills the child when the test program
-/// ends. A test program that is killed cannot clean up its own child processes.
+/// ends. A test program that is killed cannot clean up its own child processes. Only Linux has this signal.
 fn killed_with_parent(command: &Command) -> Command {
-    let mut wrapped = Command::new("setpriv");
-    wrapped.args(["--pdeathsig", "KILL", "--"]).arg(command.get_program()).args(command.get_args());
+    let mut wrapped = Command::new(command.get_program());
+    if cfg!(target_os = "linux") {
+        wrapped = Command::new("setpriv");
+        wrapped.args(["--pdeathsig", "KILL", "--"]).arg(command.get_program());
+    }
+    wrapped.args(command.get_args());
     for (name, value) in command.get_envs() {
         match value {
             Some(value) => wrapped.env(name, value),

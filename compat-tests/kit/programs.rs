@@ -3,8 +3,10 @@
 use std::ffi::OsStr;
 use std::io::Write;
 use std::process::{Command, Stdio};
+use std::time::Duration;
 
 use anyhow::{Context, Result};
+use checks::TimeLimit;
 
 use super::paths;
 use super::tools::Output;
@@ -12,8 +14,7 @@ use super::tools::Output;
 /// Runs kcat with these arguments and this stdin.
 ///
 /// # Errors
-/// The `timeout` command, which starts kcat, cannot be run. If kcat itself is missing or fails, that is reported in
-/// [`Output::status`] instead.
+/// kcat is missing. If it runs and fails, that is reported in [`Output::status`] instead.
 pub fn kcat(address: &str, args: &[&str], input: &[u8]) -> Result<Output> {
     let args = [&["-b", address], args].concat();
     run(OsStr::new("kcat"), &args, input).context("kcat cannot be run: `cargo x setup` installs it")
@@ -28,14 +29,10 @@ pub fn ottla(args: &[&str], input: &[u8]) -> Result<Output> {
 }
 
 fn run(program: &OsStr, args: &[&str], input: &[u8]) -> Result<Output> {
-    let mut child = Command::new("timeout")
-        .arg("60")
-        .arg(program)
-        .args(args)
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()?;
+    let mut command = Command::new(program);
+    command.args(args).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    let _limit = TimeLimit::on(&mut command, Duration::from_secs(60))?;
+    let mut child = command.spawn()?;
     let mut stdin = child.stdin.take().context("the program has no stdin")?;
     let input = input.to_owned();
     // Ignore write errors: the program may exit before it has read all input, and its exit status shows whether it

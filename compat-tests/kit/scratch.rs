@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use anyhow::Result;
+use checks::paths;
 use tempfile::TempDir;
 
 /// The directory for all files of one check.
@@ -21,7 +22,7 @@ impl Scratch {
     /// The system's temporary directory is not writable.
     pub fn new(name: &str) -> Result<Self> {
         let safe_name: String = name.chars().map(|c| if c.is_ascii_alphanumeric() { c } else { '-' }).collect();
-        let dir = tempfile::Builder::new().prefix(&format!("ottla-{safe_name}-")).tempdir()?;
+        let dir = tempfile::Builder::new().prefix(&format!("ottla-{safe_name}-")).tempdir_in(paths::scratch())?;
         Ok(Self { path: dir.path().to_owned(), dir: Some(dir), keep: AtomicBool::new(false) })
     }
 

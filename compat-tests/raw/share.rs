@@ -65,7 +65,7 @@ pub fn initialize(connection: &mut Connection, group: &str, topic: &str) -> Resu
 /// The first offset, last offset and delivery count of acquired records.
 pub type Acquired = (i64, i64, i16);
 
-/// A share session on one partition, whose member accepts every record.
+/// A share session on one partition, whose member accepts every record unless it closes the session.
 #[derive(Debug)]
 pub struct Session {
     connection: Connection,
@@ -127,5 +127,19 @@ impl Session {
             }
         }
         bail!("no record was delivered")
+    }
+
+    /// Acknowledges the records from `first` on, each with its own type, and closes the session.
+    ///
+    /// # Errors
+    /// The response has an error.
+    pub fn close(mut self, first: i64, types: &[i8]) -> Result<()> {
+        let last = first + i64::try_from(types.len())? - 1;
+        let batch = AcknowledgementBatch::default().with_first_offset(first).with_last_offset(last);
+        for partition in self.request.topics.iter_mut().flat_map(|topic| &mut topic.partitions) {
+            partition.acknowledgement_batches = vec![batch.clone().with_acknowledge_types(types.to_vec())];
+        }
+        self.request.share_session_epoch = -1;
+        self.fetch(1).map(drop)
     }
 }

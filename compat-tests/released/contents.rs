@@ -8,9 +8,11 @@ use kafka_protocol::messages::*;
 use kafka_protocol::protocol::{Request, StrBytes};
 
 use super::Release;
+use super::queues_and_tiers::QueuesAndTiers;
 use crate::crash::node_failures::state;
 use crate::differential::{group_requests, requests};
 use crate::flat::flat;
+use crate::kit::broker::Node;
 use crate::kit::{Cluster, Stopwatch};
 use crate::raw::record::{self, BatchOptions, Codec, NewRecord, encode_batch};
 use crate::raw::transaction::TransactionalProducer;
@@ -24,10 +26,10 @@ const GROUP: &str = "readers";
 const TRANSACTIONAL_ID: &str = "payments";
 /// The timestamp of the first record, in the year 2096, so that neither records nor producers expire.
 const FUTURE: i64 = 4_000_000_000_000;
-const PLAIN: BatchOptions = BatchOptions { codec: Codec::None, producer: None, is_transactional: false };
+pub const PLAIN: BatchOptions = BatchOptions { codec: Codec::None, producer: None, is_transactional: false };
 
-/// Stores topics, records, configurations and a group. If the release has them, adds transactions, an ACL, a user and a
-/// quota.
+/// Stores topics, records, configurations and a group. If the release has them, adds transactions, an ACL, a user, a
+/// quota, and [`QueuesAndTiers`].
 pub fn fill(cluster: &Cluster, release: &Release) -> Result<()> {
     // All partitions get the same leader, so that one connection serves all requests.
     let ids: Vec<i32> = cluster.nodes().iter().map(|node| node.layout().node_id).collect();
@@ -66,7 +68,14 @@ pub fn fill(cluster: &Cluster, release: &Release) -> Result<()> {
     if release.has_transactions_and_security() {
         fill_transactions_and_security(connection)?;
     }
+    if release.has_queues_and_tiers() {
+        queues_and_tiers(cluster).fill(&ids)?;
+    }
     Ok(())
+}
+
+fn queues_and_tiers(cluster: &Cluster) -> QueuesAndTiers {
+    QueuesAndTiers { topic: "tiered".to_owned(), addresses: cluster.nodes().iter().map(Node::address).collect() }
 }
 
 fn fill_transactions_and_security(connection: &mut Connection) -> Result<()> {
@@ -161,24 +170,30 @@ pub fn describe(cluster: &Cluster, release: &Release) -> Result<Vec<String>> {
         add("users", &succeed(any, 0, &DescribeUserScramCredentialsRequest::default().with_users(None))?.results);
         add("quotas", &succeed(any, 1, &DescribeClientQuotasRequest::default())?.entries);
     }
+    if release.has_dynamic_quorum() {
+        add("voters", &state::voters(any)?);
+    }
+    if release.has_queues_and_tiers() {
+        lines.extend(queues_and_tiers(cluster).describe()?);
+    }
     Ok(lines)
 }
 
-/// Returns the dynamic configurations of a topic (type 2) or of all brokers (type 4).
-fn overrides(connection: &mut Connection, resource_type: i8, name: &str) -> Result<Vec<String>> {
+/// Returns the dynamic configurations of a topic (type 2), of all brokers (type 4) or of a group (type 32).
+pub fn overrides(connection: &mut Connection, resource_type: i8, name: &str) -> Result<Vec<String>> {
     let resource = describe_configs_request::DescribeConfigsResource::default()
         .with_resource_type(resource_type)
         .with_resource_name(requests::s(name))
         .with_configuration_keys(None);
     let mut response = succeed(connection, 4, &DescribeConfigsRequest::default().with_resources(vec![resource]))?;
-    let dynamic = response.results.remove(0).configs.into_iter().filter(|it| matches!(it.config_source, 1..=3));
+    let dynamic = response.results.remove(0).configs.into_iter().filter(|it| matches!(it.config_source, 1..=3 | 8));
     let mut lines: Vec<String> = dynamic.map(|it| format!("{}={}", it.name, it.value.unwrap_or_default())).collect();
     lines.sort();
     Ok(lines)
 }
 
 /// Returns the two records of the batch with this number. The keys are unique, so compaction changes nothing.
-fn records(batch: i32) -> [NewRecord; 2] {
+pub fn records(batch: i32) -> [NewRecord; 2] {
     [0, 1].map(|n| NewRecord {
         timestamp: FUTURE + i64::from(1_000 * batch + n),
         key: format!("{batch}{n}").into_bytes(),
@@ -194,7 +209,11 @@ fn leader(cluster: &Cluster, topic: &str) -> Result<Connection> {
 }
 
 /// Sends a request whose response must have no error code at any depth.
-fn succeed<R: Request<Response: Debug>>(connection: &mut Connection, version: i16, request: &R) -> Result<R::Response> {
+pub fn succeed<R: Request<Response: Debug>>(
+    connection: &mut Connection,
+    version: i16,
+    request: &R,
+) -> Result<R::Response> {
     let response = connection.call(version, request)?;
     let text = format!("{response:?}");
     ensure!(text.split("error_code: ").skip(1).all(|rest| rest.starts_with('0')), "{text}");

@@ -1,20 +1,24 @@
 //! Small data directories that each release wrote, in `released/format-N`. They never change. Beside each lies what the
 //! release itself served from it, and every later build must serve the same.
 
+use std::net::UdpSocket;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 
-use super::{Release, Size, contents};
+use super::{Release, Size, contents, queues_and_tiers};
 use crate::differential::difference;
 use crate::kit::broker::Node;
-use crate::kit::{Cluster, Kind, Layout, Stopwatch, paths, programs};
+use crate::kit::{Cluster, Kind, Layout, Stopwatch, cluster, paths, port, programs};
 use crate::pause;
+use crate::raw::leader::eventually;
 
 /// How long the nodes may take until all partitions and coordinators are loaded.
 const TIMEOUT: Duration = Duration::from_secs(60);
 const CONTENTS: &str = "contents.txt";
+/// The folder that the nodes tier to.
+const STORE: &str = "store";
 
 /// Runs the release and stores its directories, unless they exist. One node is shut down; three nodes are killed.
 ///
@@ -25,6 +29,7 @@ pub fn write_if_missing(release: &Release, size: Size, dir: &Path) -> Result<()>
     if stored.exists() {
         return Ok(());
     }
+    let _ports = reserve_ports(release, size)?;
     let cluster = Cluster::start_on(Kind::Ottla, nodes(release, size, Some(release.program()?), dir)?)?;
     contents::fill(&cluster, release)?;
     let lines = contents::describe(&cluster, release)?;
@@ -40,6 +45,9 @@ pub fn write_if_missing(release: &Release, size: Size, dir: &Path) -> Result<()>
     for node in cluster.end(size == Size::One)? {
         copy(&log_dir(&node)?, &stored.join(folder_name(&node)))?;
     }
+    if release.has_queues_and_tiers() {
+        copy(&dir.join(STORE), &stored.join(STORE))?;
+    }
     Ok(std::fs::write(stored.join(CONTENTS), lines.join("\n") + "\n")?)
 }
 
@@ -53,6 +61,10 @@ pub fn open(release: &Release, size: Size, dir: &Path) -> Result<String> {
     for node in &nodes {
         copy(&stored.join(folder_name(node)), &log_dir(node)?)?;
     }
+    if release.has_queues_and_tiers() {
+        copy(&stored.join(STORE), &dir.join(STORE))?;
+    }
+    let _ports = reserve_ports(release, size)?;
     let expected: Vec<String> = std::fs::read_to_string(stored.join(CONTENTS))?.lines().map(str::to_owned).collect();
     let (cluster, since) = (Cluster::start_on(Kind::Ottla, nodes)?, Stopwatch::start());
     loop {
@@ -81,10 +93,26 @@ fn nodes(release: &Release, size: Size, program: Option<PathBuf>, dir: &Path) ->
             .with("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer")
             .with("super.users", "User:ANONYMOUS");
     }
-    match size {
-        Size::One => Ok(vec![Node::new(dir, layout)?]),
-        Size::Three => Cluster::prepare(dir, &layout),
+    if release.has_queues_and_tiers() {
+        layout = queues_and_tiers::keys(&dir.join(STORE)).iter().fold(layout, |it, (key, value)| it.with(key, value));
     }
+    if size == Size::One {
+        return Ok(vec![Node::new(dir, layout)?]);
+    }
+    let nodes = Cluster::prepare(dir, &layout)?;
+    if !release.has_dynamic_quorum() {
+        return Ok(nodes);
+    }
+    let voters: Vec<(i32, u16)> = cluster::IDS.into_iter().zip(port::FIXED..).collect();
+    nodes.iter().map(|node| node.founding(&voters)).collect()
+}
+
+/// The voters of a dynamic quorum find each other at the addresses in their logs, so their ports are always the same.
+fn reserve_ports(release: &Release, size: Size) -> Result<Option<UdpSocket>> {
+    if size == Size::One || !release.has_dynamic_quorum() {
+        return Ok(None);
+    }
+    eventually("no other check uses the ports of the voters", port::reserve_fixed).map(Some)
 }
 
 fn stored(release: &Release, size: Size) -> Result<PathBuf> {

@@ -1,6 +1,5 @@
 //! Fuzzes record batches: reads arbitrary bytes, decompresses them up to a limit, and validates them. Accepted batches
 //! must be readable afterwards.
-#![cfg_attr(not(test), no_main)]
 
 use bytes::Bytes;
 use model::Timestamp;
@@ -11,23 +10,9 @@ const LIMIT: usize = 1 << 20;
 const CODECS: [Compression; 5] =
     [Compression::None, Compression::Gzip, Compression::Snappy, Compression::Lz4, Compression::Zstd];
 
-#[cfg(not(test))]
-libfuzzer_sys::fuzz_target!(|data: &[u8]| check(data));
-
-#[test]
-fn the_corpus_of_batches_is_replayed() {
-    let corpus = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../fuzz/corpus/batch")).unwrap();
-    let files: Vec<_> = corpus.map(|entry| entry.unwrap().path()).collect();
-    assert!(!files.is_empty());
-    for file in files {
-        eprintln!("{}", file.display());
-        check(&std::fs::read(file).unwrap());
-    }
-}
-
-fn check(data: &[u8]) {
+pub fn check(data: &[u8]) -> bool {
     // The first byte selects the validation rules. If its high bit is clear, first fix the batches' checksums.
-    let Some((rules_byte, data)) = data.split_first() else { return };
+    let Some((rules_byte, data)) = data.split_first() else { return false };
     let mut bytes = data.to_vec();
     if rules_byte & 0x80 == 0 {
         fix_checksums(&mut bytes);
@@ -50,7 +35,7 @@ fn check(data: &[u8]) {
         max_decompressed_bytes: LIMIT,
         ..Rules::default()
     };
-    let Ok(validated) = validate(&bytes, &rules, Timestamp(1_700_000_000_000)) else { return };
+    let Ok(validated) = validate(&bytes, &rules, Timestamp(1_700_000_000_000)) else { return false };
     let mut accepted = 0;
     for batch in Batches::new(&validated.bytes) {
         let batch = batch.expect("an accepted batch should be complete");
@@ -60,6 +45,7 @@ fn check(data: &[u8]) {
         accepted += 1;
     }
     assert_eq!(accepted, validated.batches.len(), "the number of batches should be reported correctly");
+    true
 }
 
 /// Sets the correct checksum of each batch, so that the code after the CRC check is reached.

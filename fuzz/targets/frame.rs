@@ -1,6 +1,5 @@
 //! Fuzzes the decoding of request frames: the header parser, the length check, and the decoder of every API and
 //! version. None of them may panic or allocate much memory.
-#![cfg_attr(not(test), no_main)]
 
 use std::future::Future;
 use std::net::{IpAddr, Ipv4Addr};
@@ -17,7 +16,7 @@ use wire::{ApiKey, ApiRequestHandler, Context, Handle, HandlerResponse, Header, 
 #[path = "../../src/broker/apis.rs"]
 mod apis;
 
-mod node {
+pub mod node {
     /// Accepts every request and never responds: only decoding is fuzzed.
     pub struct Node;
 }
@@ -49,27 +48,14 @@ impl<R: Request> Handle<R> for Node {
     }
 }
 
-#[cfg(not(test))]
-libfuzzer_sys::fuzz_target!(|data: &[u8]| check(data));
-
-#[test]
-fn the_corpus_of_frames_is_replayed() {
-    let corpus = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../fuzz/corpus/frame")).unwrap();
-    let files: Vec<_> = corpus.map(|entry| entry.unwrap().path()).collect();
-    assert!(!files.is_empty());
-    for file in files {
-        eprintln!("{}", file.display());
-        check(&std::fs::read(file).unwrap());
-    }
-}
-
-fn check(data: &[u8]) {
+pub fn check(data: &[u8]) -> bool {
     let mut frame = Bytes::copy_from_slice(data);
-    let Ok(header) = Header::decode(APIS, &mut frame) else { return };
+    let Ok(header) = Header::decode(APIS, &mut frame) else { return false };
     let session = Session::new(IpAddr::V4(Ipv4Addr::LOCALHOST), "PLAINTEXT".into(), SecurityProtocol::Plaintext);
     let served = pin!(dispatch(&Node, Context::new(header, Arc::new(session)), frame));
     // Decoding never waits, so poll once instead of starting a runtime.
-    let Poll::Ready(_) = served.poll(&mut Task::from_waker(Waker::noop())) else {
+    let Poll::Ready(result) = served.poll(&mut Task::from_waker(Waker::noop())) else {
         panic!("decoding did not complete in one poll");
     };
+    result.is_ok()
 }

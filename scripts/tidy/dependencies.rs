@@ -106,7 +106,6 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "wire",
         ],
     ),
-    ("fuzz", &["metadata", "model", "replication", "storage", "wire"]),
     (
         "sim",
         &[
@@ -121,8 +120,13 @@ const ALLOWED: &[(&str, &[&str])] = &[
 ];
 
 /// Dependencies that are permitted only in tests and examples. The tests of any crate may also use `seed`.
-const ALLOWED_IN_TESTS: &[(&str, &[&str])] =
-    &[("ottla", &["telemetry"]), ("console", &["broker"]), ("quorum", &["config"]), ("transactions", &["replication"])];
+const ALLOWED_IN_TESTS: &[(&str, &[&str])] = &[
+    ("compat-tests", &["tls", "web"]),
+    ("ottla", &["telemetry"]),
+    ("console", &["broker"]),
+    ("quorum", &["config"]),
+    ("transactions", &["replication"]),
+];
 
 const ALL_BELOW_BROKER: &[&str] = &[
     "remote_storage",

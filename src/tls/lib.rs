@@ -11,6 +11,7 @@
 mod client;
 mod distinguished_name;
 mod error;
+pub mod fuzzing;
 pub mod https;
 mod own_keys;
 mod path_rules;

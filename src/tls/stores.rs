@@ -130,7 +130,7 @@ fn checked(
     Err(settings.unusable(source, reason))
 }
 
-fn is_well_formed(certificate: &CertificateDer<'_>) -> bool {
+pub(crate) fn is_well_formed(certificate: &CertificateDer<'_>) -> bool {
     RootCertStore::empty().add(certificate.clone()).is_ok()
 }
 
@@ -153,7 +153,7 @@ fn read(settings: &dyn SslSettings, path: &str) -> Result<Vec<u8>, TlsError> {
 }
 
 /// Returns the private key and all certificates in these PEM texts. There must be exactly one key.
-fn of_pem(texts: &[&str], password: Option<&str>) -> Result<KeyEntry, String> {
+pub(crate) fn of_pem(texts: &[&str], password: Option<&str>) -> Result<KeyEntry, String> {
     let (mut keys, mut chain) = (Vec::new(), Vec::new());
     for text in texts {
         for (label, content) in pem::blocks(text).ok_or("the PEM text is malformed")? {
@@ -184,7 +184,11 @@ fn certificates_of_pem(text: &str) -> Result<Vec<CertificateDer<'static>>, Strin
 
 /// Returns the private keys of a file. As in Java, the format is detected from the content, not from the configured
 /// store type.
-fn of_store(file: &[u8], password: &str, key_password: &str) -> Result<Vec<Result<KeyEntry, String>>, String> {
+pub(crate) fn of_store(
+    file: &[u8],
+    password: &str,
+    key_password: &str,
+) -> Result<Vec<Result<KeyEntry, String>>, String> {
     if !jks::is_java_store(file) {
         return Ok(p12::keys(file, password, key_password)?.into_iter().map(Ok).collect());
     }
@@ -195,7 +199,10 @@ fn of_store(file: &[u8], password: &str, key_password: &str) -> Result<Vec<Resul
     Ok(entries.collect())
 }
 
-fn certificates_of_store(file: &[u8], password: Option<&str>) -> Result<Vec<CertificateDer<'static>>, String> {
+pub(crate) fn certificates_of_store(
+    file: &[u8],
+    password: Option<&str>,
+) -> Result<Vec<CertificateDer<'static>>, String> {
     if !jks::is_java_store(file) {
         return p12::certificates(file, password);
     }

@@ -32,6 +32,7 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{Method, Response};
 use hyper_util::rt::{TokioIo, TokioTimer};
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::Semaphore;
 
 pub use hyper::StatusCode;
@@ -231,12 +232,20 @@ pub async fn serve(listener: Arc<Listener>, pages: Arc<dyn Pages>) {
 
 async fn serve_connection(stream: Stream, pages: Arc<dyn Pages>) {
     let peer = stream.peer_addr();
+    if let Err(error) = answer(stream.into_io(), pages).await {
+        tracing::debug!(%peer, %error, "an HTTP connection failed");
+    }
+}
+
+/// Answers the requests of one connection.
+///
+/// # Errors
+/// The connection breaks, or a request is malformed or late.
+pub async fn answer(connection: impl AsyncRead + AsyncWrite + Unpin, pages: Arc<dyn Pages>) -> hyper::Result<()> {
     let service = service_fn(|request| respond(request, pages.clone()));
     let mut server = http1::Builder::new();
     server.timer(TokioTimer::new()).header_read_timeout(HEAD_TIMEOUT);
-    if let Err(error) = server.serve_connection(TokioIo::new(stream.into_io()), service).await {
-        tracing::debug!(%peer, %error, "an HTTP connection failed");
-    }
+    server.serve_connection(TokioIo::new(connection), service).await
 }
 
 async fn respond(

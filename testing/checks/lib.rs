@@ -5,6 +5,7 @@
 #![allow(clippy::print_stdout, reason = "reports are for the person at the terminal")]
 
 pub mod cache;
+pub mod journal;
 pub mod kafka;
 pub mod need;
 pub mod options;
@@ -12,12 +13,16 @@ pub mod paths;
 mod report;
 pub mod shell;
 pub mod stopwatch;
+mod system_part;
 mod tally;
+mod time_limit;
 
 pub use need::Need;
 pub use report::{Check, Report, Skipped};
 pub use stopwatch::Stopwatch;
+pub use system_part::SystemPart;
 pub use tally::Tally;
+pub use time_limit::TimeLimit;
 
 /// Returns the items that `patterns` select, or all if there are none. A pattern selects the item with that name, or
 /// else all whose names contain it.

@@ -34,7 +34,7 @@ pub enum Need {
     /// A KDC, and what the feature `gssapi` is built with
     Kerberos,
     CargoDeny,
-    /// The linters for Python, shell scripts, the chart and the workflow; needs micromamba
+    /// The linters for Python, shell scripts, the chart and the workflows; needs micromamba
     Linters,
     /// What `cargo x dist` builds with
     Packaging,

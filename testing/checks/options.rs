@@ -4,6 +4,8 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand, ValueEnum};
 
+use crate::SystemPart;
+
 /// A test suite of `compat-tests`.
 #[derive(Clone, Debug, Subcommand)]
 pub enum Suite {
@@ -57,7 +59,7 @@ pub enum Gate {
 pub struct Compat {
     /// Only the check with this name, or else those whose names contain it
     pub names: Vec<String>,
-    /// Prints the names of the checks, with their tiers and needs
+    /// Prints the names of the checks, with their tiers, parts and needs
     #[arg(long)]
     pub list: bool,
     /// Runs the slow checks too, and the long form of all; installs what they need
@@ -66,6 +68,12 @@ pub struct Compat {
     /// Only the checks of this tier
     #[arg(long, conflicts_with = "all")]
     pub tier: Option<Gate>,
+    /// Only the checks of this part of `cargo x test --all`
+    #[arg(long)]
+    pub part: Option<SystemPart>,
+    /// Only the checks that have not ended according to this journal; notes how they end, and installs what they need
+    #[arg(long, value_name = "FILE", hide = true)]
+    pub journal: Option<PathBuf>,
     /// Tests the binary that the Rust tests are built with, instead of the release binary
     #[arg(long)]
     pub dev: bool,

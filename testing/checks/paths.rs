@@ -4,6 +4,15 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
 
+/// The environment variable that replaces the temporary directory for the files of system checks. Unlike `TMPDIR`, it
+/// does not reach the programs that they run in containers.
+pub const SCRATCH_VARIABLE: &str = "OTTLA_SCRATCH";
+
+/// Returns the folder for the files of system checks.
+pub fn scratch() -> PathBuf {
+    std::env::var_os(SCRATCH_VARIABLE).map_or_else(std::env::temp_dir, PathBuf::from)
+}
+
 /// Returns the root of this checkout.
 pub fn checkout() -> Result<&'static Path> {
     Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).context("this crate should be two folders below the root")

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use anyhow::{Result, anyhow};
 
+use crate::journal::{Journal, State};
 use crate::{Stopwatch, Tally};
 
 /// The number of lines from the start and from the end of a failed check's output that the conclusion repeats.
@@ -49,6 +50,7 @@ pub struct Report {
     is_strict: bool,
     /// Checks that pass in less time get no line.
     quiet_below: Duration,
+    journal: Option<Journal>,
     rows: Mutex<Vec<Row>>,
 }
 
@@ -64,6 +66,16 @@ enum Outcome {
     Passed(String),
     Skipped(String),
     Failed(String),
+}
+
+impl Outcome {
+    fn state(&self) -> State {
+        match self {
+            Self::Passed(_) => State::Passed,
+            Self::Skipped(_) => State::Skipped,
+            Self::Failed(_) => State::Failed,
+        }
+    }
 }
 
 impl Report {
@@ -82,6 +94,12 @@ impl Report {
     #[must_use]
     pub fn quiet_below(self, quiet_below: Duration) -> Self {
         Self { quiet_below, ..self }
+    }
+
+    /// Notes in a journal how each check ends.
+    #[must_use]
+    pub fn noting(self, journal: Option<&Journal>) -> Self {
+        Self { journal: journal.cloned(), ..self }
     }
 
     /// Runs the checks on up to `threads` threads. A check that panics counts as failed.
@@ -132,6 +150,12 @@ impl Report {
             Outcome::Skipped(reason) => println!("skipped {head}  {reason}"),
             // Print the whole output now: the conclusion shortens it, and a long run may be interrupted.
             Outcome::Failed(output) => println!("FAILED  {head}\n{output}"),
+        }
+        if let Some(journal) = &self.journal
+            && let Err(error) = journal.write(&row.name, row.outcome.state(), row.took)
+        {
+            // The check stays pending, so it runs again.
+            println!("{error:#}");
         }
         rows.push(row);
     }

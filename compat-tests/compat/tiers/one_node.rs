@@ -70,7 +70,10 @@ fn run(dir: &Path, store: &dyn Store, keys: Keys, shape: Shape, bytes: u64) -> R
     history.verify(0)?;
     eventually("the sizes are shown", || check_shown(&broker, &segments))?;
     check_share_fetch(&address)?;
-    let peak_mib = broker.process().resident_kib()?.1 / 1024;
+    let memory = match broker.process().resident_kib() {
+        Ok((_, peak_kib)) => format!("; at most {} MiB resident", peak_kib / 1024),
+        Err(_) => String::new(),
+    };
 
     let broker = broker.kill().start(Kind::Ottla)?;
     let middle = history.batch_from(history.end() / 2)?;
@@ -78,7 +81,7 @@ fn run(dir: &Path, store: &dyn Store, keys: Keys, shape: Shape, bytes: u64) -> R
     expire(&mut history, &address, store, middle, &partition)?;
     broker.stop()?;
     let (mib, count) = (bytes / MIB, segments.len());
-    Ok(format!("{mib} MiB in {count} remote segments came back whole; at most {peak_mib} MiB resident"))
+    Ok(format!("{mib} MiB in {count} remote segments came back whole{memory}"))
 }
 
 /// Checks the metrics, `ottla topic describe` and the console.

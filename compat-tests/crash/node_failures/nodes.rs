@@ -244,6 +244,18 @@ impl Nodes {
         servers.for_each(|server| server.node.set_program(program.map(Path::to_owned)));
     }
 
+    /// Makes the nodes found a dynamic quorum (KIP-853) instead of a static one. They must not have been started.
+    ///
+    /// # Errors
+    /// The configuration cannot be written.
+    pub fn make_quorum_dynamic(&mut self) -> Result<()> {
+        let voters: Vec<(i32, u16)> = self.servers.iter().map(|it| (it.id, it.node.controller_port())).collect();
+        for server in &mut self.servers {
+            server.node = server.node.founding(&voters)?;
+        }
+        Ok(())
+    }
+
     /// Adds properties to these nodes, from their next start on.
     ///
     /// # Errors

@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 use anyhow::{Context, Result, ensure};
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData};
+use kafka_protocol::messages::describe_quorum_response::PartitionData as Quorum;
 use kafka_protocol::messages::{CreateTopicsRequest, DescribeQuorumRequest, MetadataRequest};
+use uuid::Uuid;
 
 use crate::raw::{Connection, admin};
 
@@ -46,12 +48,27 @@ pub fn partitions(connection: &mut Connection) -> Result<Partitions> {
 /// # Errors
 /// The node does not respond.
 pub fn active_controller(connection: &mut Connection) -> Result<i32> {
+    Ok(describe_quorum(connection, 1)?.map_or(-1, |quorum| quorum.leader_id.0))
+}
+
+/// Returns the id and the directory of each voter, ordered by id. In a static quorum, the directories are zero.
+///
+/// # Errors
+/// The node does not respond, or there is no active controller.
+pub fn voters(connection: &mut Connection) -> Result<Vec<(i32, Uuid)>> {
+    let quorum = describe_quorum(connection, 2)?.context("there is no active controller")?;
+    let mut voters = Vec::from_iter(quorum.current_voters.iter().map(|it| (it.replica_id.0, it.replica_directory_id)));
+    voters.sort_unstable();
+    Ok(voters)
+}
+
+fn describe_quorum(connection: &mut Connection, version: i16) -> Result<Option<Quorum>> {
     let topic = TopicData::default()
         .with_topic_name(admin::name("__cluster_metadata"))
         .with_partitions(vec![PartitionData::default()]);
-    let response = connection.call(1, &DescribeQuorumRequest::default().with_topics(vec![topic]))?;
-    let partition = response.topics.iter().flat_map(|topic| &topic.partitions).next();
-    Ok(partition.filter(|it| it.error_code == 0).map_or(-1, |it| it.leader_id.0))
+    let response = connection.call(version, &DescribeQuorumRequest::default().with_topics(vec![topic]))?;
+    let partition = response.topics.into_iter().flat_map(|topic| topic.partitions).next();
+    Ok(partition.filter(|it| it.error_code == 0))
 }
 
 /// Creates a topic with the cluster's default configuration and replication factor. Succeeds if it already exists.

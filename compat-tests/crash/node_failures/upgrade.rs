@@ -8,30 +8,47 @@ use seed::Dice;
 
 use super::nodes::Nodes;
 use super::{Act, Cluster, TIMEOUT, TOPIC, state, transactions, under_load};
-use crate::kit::{Kind, Stopwatch};
+use crate::differential::difference;
+use crate::kit::{Kind, Stopwatch, programs};
 use crate::pause;
+use crate::raw::leader::eventually;
 use crate::raw::{Connection, admin};
+use crate::released::Release;
+use crate::released::queues_and_tiers::{self, QueuesAndTiers};
 
 /// Topic configurations that may have long values, and have no effect while no throttle rate is set.
 const LONG_CONFIGS: [&str; 2] = ["leader.replication.throttled.replicas", "follower.replication.throttled.replicas"];
 
-/// Upgrades a cluster that runs the program `old`. The active controller comes last, and restarts once before its
+/// Upgrades a cluster that runs a release. The active controller comes last, and restarts once before its
 /// upgrade. So new nodes work under an old controller, and then an old node under a new one.
 ///
 /// # Errors
 /// A node does not come back, a change does not reach every node, or something is lost, duplicated or moved.
-pub fn run(old: &Path, with_transactions: bool, dir: &Path) -> Result<String> {
-    let mut nodes = Nodes::new(Kind::Ottla, dir, transactions::KEYS)?;
+pub fn run(release: &Release, dir: &Path) -> Result<String> {
+    let (old, mut nodes) = (release.program()?, Nodes::new(Kind::Ottla, dir, transactions::KEYS)?);
     let ids = nodes.ids();
-    ids.iter().for_each(|id| nodes.set_program(*id, Some(old)));
+    ids.iter().for_each(|id| nodes.set_program(*id, Some(&old)));
+    if release.has_queues_and_tiers() {
+        nodes.configure(&ids, &queues_and_tiers::keys(&dir.join("store")))?;
+        nodes.configure(&ids, &[("share.coordinator.state.topic.replication.factor", "3".to_owned())])?;
+    }
+    if release.has_dynamic_quorum() {
+        nodes.make_quorum_dynamic()?;
+    }
     nodes.start(&ids)?;
-    under_load(nodes, (None, BTreeMap::new()), &mut Dice::seeded(), |cluster| match with_transactions {
-        true => transactions::run(cluster, upgrade).map(drop),
-        false => upgrade(cluster),
+    under_load(nodes, (None, BTreeMap::new()), &mut Dice::seeded(), |cluster| {
+        match release.has_transactions_and_security() {
+            true => transactions::run(cluster, |cluster| upgrade(cluster, release)).map(drop),
+            false => upgrade(cluster, release),
+        }
     })
 }
 
-fn upgrade(cluster: &mut Cluster<'_>) -> Result<()> {
+fn upgrade(cluster: &mut Cluster<'_>, release: &Release) -> Result<()> {
+    let mut stored = Vec::new();
+    if release.has_queues_and_tiers() {
+        check_and_add_state(cluster, &mut stored).context("before the upgrade")?;
+    }
     let mut old = cluster.nodes.ids();
     while !old.is_empty() {
         let controller = active_controller(cluster)?;
@@ -41,7 +58,52 @@ fn upgrade(cluster: &mut Cluster<'_>) -> Result<()> {
         if let [last] = old[..] {
             cluster.kill_node(last, Act::Term).with_context(|| format!("while the old node {last} restarts"))?;
         }
-        make_large_change(cluster, id).with_context(|| format!("after the upgrade of node {id}"))?;
+        let when = || format!("after the upgrade of node {id}");
+        make_large_change(cluster, id).with_context(when)?;
+        if release.has_dynamic_quorum() {
+            remove_and_add_voter(cluster, id).with_context(when)?;
+        }
+        if release.has_queues_and_tiers() {
+            check_and_add_state(cluster, &mut stored).with_context(when)?;
+        }
+    }
+    Ok(())
+}
+
+/// Checks that the nodes serve what they have stored at each earlier stage, and has them store the same anew.
+fn check_and_add_state(cluster: &Cluster<'_>, stored: &mut Vec<(QueuesAndTiers, Vec<String>)>) -> Result<()> {
+    cluster.wait_in_sync()?;
+    for (state, expected) in stored.iter() {
+        eventually(&format!("{} and its groups are as they were", state.topic), || {
+            let lines = difference(expected, &state.describe()?);
+            ensure!(lines.is_empty(), "{}", lines.join("\n"));
+            Ok(())
+        })?;
+    }
+    // Each node gets to lead a topic.
+    let mut replicas = cluster.nodes.ids();
+    replicas.rotate_left(stored.len() % 3);
+    let state = QueuesAndTiers { topic: format!("tiered-{}", stored.len()), addresses: cluster.nodes.addresses() };
+    state.fill(&replicas)?;
+    let lines = eventually("the new state is served", || state.describe())?;
+    stored.push((state, lines));
+    Ok(())
+}
+
+fn remove_and_add_voter(cluster: &Cluster<'_>, id: i32) -> Result<()> {
+    let voters = || state::voters(&mut cluster.connect_except(0)?);
+    let (before, address) = (eventually("the voters are known", voters)?, cluster.nodes.server(id)?.node.address());
+    for (command, is_voter) in [("remove-controller", false), ("add-controller", true)] {
+        // The command is refused while the quorum elects a leader, or the node is not yet known as an observer.
+        eventually(&format!("{command} {id} takes effect"), || {
+            if voters()?.iter().any(|(voter, _)| *voter == id) != is_voter {
+                programs::ottla(&["cluster", "quorum", command, &id.to_string(), "-b", &address], b"")?.ok()?;
+            }
+            let expected = Vec::from_iter(before.iter().copied().filter(|(voter, _)| is_voter || *voter != id));
+            let found = voters()?;
+            ensure!(found == expected, "the voters are {found:?}");
+            Ok(())
+        })?;
     }
     Ok(())
 }

@@ -116,7 +116,7 @@ impl Disk {
     /// # Errors
     /// The write fails.
     pub fn sync(&self) -> Result<()> {
-        Ok(rustix::fs::syncfs(std::fs::File::open(&self.at)?)?)
+        run(Command::new("sync").arg("--file-system").arg(&self.at))
     }
 
     /// Cuts the power: unsynced data is lost, unless the kernel happens to have written it back.

@@ -12,6 +12,12 @@ use rustix::net::RecvFlags;
 use super::kinds::Burst;
 use crate::kit::Stopwatch;
 
+/// With `MSG_TRUNC`, Linux discards the bytes without copying them.
+#[cfg(target_os = "linux")]
+const DISCARD: RecvFlags = RecvFlags::TRUNC;
+#[cfg(not(target_os = "linux"))]
+const DISCARD: RecvFlags = RecvFlags::empty();
+
 /// The numbers of completed and rejected bursts, and the total size of the responses.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Responses {
@@ -82,8 +88,7 @@ fn one(
         *bytes += left as u64;
         while left > 0 {
             let want = left.min(discarded.len());
-            // With `MSG_TRUNC`, the kernel discards the bytes without copying them.
-            match rustix::net::recv(&*stream, &mut discarded[..want], RecvFlags::TRUNC) {
+            match rustix::net::recv(&*stream, &mut discarded[..want], DISCARD) {
                 Ok((_, 0)) => bail!("the broker closed the connection"),
                 Ok((_, read)) => left -= read.min(left),
                 Err(error) if is_timeout(&error.into()) && !is_late() => (),

@@ -8,6 +8,7 @@ use net::Limits;
 const CONNECTIONS: usize = 2_000;
 
 #[tokio::test]
+#[cfg_attr(not(target_os = "linux"), ignore = "reads /proc")]
 async fn idle_connections_are_small() {
     assert!(host::limits::raise_open_files() > 2 * CONNECTIONS as u64 + 50, "the limit on open files is too low");
     let setup = serve(Limits::default());

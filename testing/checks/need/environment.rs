@@ -36,7 +36,7 @@ pub const ZIG: Environment = environment("zig", Registry::Pypi, &["ziglang==0.15
 /// The linter and the type checker for Python, and what the checked code imports.
 pub const PYTHON_LINTERS: Environment =
     environment("python-linters", Registry::Pypi, &["ruff==0.17.8", "mypy==2.5.0", "pytest==9.0.2"]);
-/// The linters for the chart, the workflow and shell scripts.
+/// The linters for the chart, the workflows and shell scripts.
 pub const LINTERS: Environment =
     environment("linters", Registry::CondaForge, &["actionlint=1.7.12", "kubernetes-helm=4.2.0", "shellcheck=0.11.0"]);
 /// Kubernetes without a kubelet, and a librdkafka with which kcat can log in by SCRAM.

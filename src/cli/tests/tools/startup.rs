@@ -228,6 +228,7 @@ fn full_disk() -> Stdio {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs /dev/full")]
 fn a_node_outlives_an_unwritable_stdout() {
     let setup = Setup::new("");
     for arguments in [&["serve", "-c", "server.properties"], &["container", "--mounted", "server.properties"]] {
@@ -243,6 +244,7 @@ fn a_node_outlives_an_unwritable_stdout() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs /dev/full")]
 fn commands_keep_their_exit_codes_if_their_output_is_unwritable() {
     let setup = Setup::new("");
     let code = |arguments: &[&str]| setup.command(arguments).stdout(full_disk()).stderr(full_disk()).status().unwrap();
