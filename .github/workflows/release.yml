@@ -1,4 +1,4 @@
-# Builds the packages of a tag on each architecture, and attaches them to a draft release.
+# Tests a tag, builds its packages on each architecture, and attaches them to a draft release.
 name: release
 on:
   push:
@@ -6,6 +6,8 @@ on:
 permissions:
   contents: read
 jobs:
+  test:
+    uses: ./.github/workflows/test.yml
   build:
     strategy:
       matrix:
@@ -26,7 +28,7 @@ jobs:
           name: ${{ matrix.runner }}
           path: target/packages/*/*
   release:
-    needs: build
+    needs: [test, build]
     runs-on: ubuntu-24.04
     permissions:
       contents: write
