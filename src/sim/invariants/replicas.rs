@@ -112,6 +112,10 @@ impl Replicas {
                 seen.insert(place, known);
             }
             let seen = &mut seen[place];
+            // A follower that begins again at its leader's start has the new high watermark while it deletes its files.
+            if state.isr_size == 0 && state.high_watermark > state.end {
+                continue;
+            }
             // A log can commit records in the step in which it fails.
             let has_committed = seen.start == node.starts && state.high_watermark > seen.state.high_watermark;
             if (seen.start == node.starts && seen.state == state) || (partition.log().is_offline() && !has_committed) {

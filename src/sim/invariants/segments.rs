@@ -41,14 +41,21 @@ pub fn read(dir: &Path, offsets: Range<i64>, cursor: &mut Cursor) -> io::Result<
     {
         return Ok(batches);
     }
-    let base = |name: &str| name.strip_suffix(".log")?.parse::<i64>().ok();
+    // While compaction swaps segments, a new one is named `.swap`, and some of those that it replaces are still there.
+    let base = |name: &str| name.trim_end_matches(".swap").strip_suffix(".log")?.parse::<i64>().ok();
     let mut segments: Vec<_> =
         fs::list_dir(dir)?.into_iter().filter_map(|it| Some((base(&it.name)?, it.path))).collect();
     segments.sort();
+    segments.dedup_by_key(|(base, _)| *base);
     let first = segments.iter().rposition(|(base, _)| *base <= offsets.start).unwrap_or(0);
-    let mut batches = Vec::new();
+    let (mut batches, mut swapped_end) = (Vec::new(), 0);
     for (_, path) in segments.into_iter().skip(first).take_while(|(base, _)| *base < offsets.end) {
-        batches.extend(read_segment(path, 0, &offsets, cursor)?);
+        let is_swap = path.extension().is_some_and(|it| it == "swap");
+        let read = read_segment(path, 0, &offsets, cursor)?;
+        batches.extend(read.into_iter().filter(|(batch, _)| batch.first >= swapped_end));
+        if is_swap && let Some((batch, _)) = batches.last() {
+            swapped_end = batch.last + 1;
+        }
     }
     Ok(batches)
 }
