@@ -11,8 +11,8 @@ pub enum Excuse {
     /// A batch is refused, or stored out of sequence, and the batch that would place it has been deleted or compacted
     /// away. A replica that has copied the log since cannot know that one.
     ProducerForgotten,
-    /// A leader's log starts below an offset that DeleteRecords has confirmed, and did so when its epoch or its
-    /// process began.
+    /// A leader's log starts below an offset that DeleteRecords has confirmed, and its broker has restarted or been
+    /// fenced.
     TrimmedRecordsReturn,
     /// A replica keeps a batch that was never committed and begins below the log start offset, where no leader can tell
     /// it to truncate. It lacks what was committed there, which may be a marker.

@@ -47,14 +47,12 @@ pub struct Unsent {
 
 /// Writes until the run ends. In the history, each batch is a transaction of its own.
 pub async fn run(mut client: Client, index: usize) {
-    let request = InitProducerIdRequest::default().with_transactional_id(None);
-    let reply = client.call(&To::AnyBroker, 4, &request, |it| it.error_code).await;
-    if reply.code != 0 {
-        return client.unexpected("InitProducerId", reply.code);
-    }
-    let mut producer = Producer::new(None, reply.response.producer_id.0, reply.response.producer_epoch, 12);
-    let mut number = 0;
+    let (mut producer, mut number) = (Producer::init(&mut client).await, 0);
     while client.phase() < Phase::Ending {
+        // A restart lets a producer's first batches meet the faults.
+        if client.dice.one_in(12) {
+            producer = Producer::init(&mut client).await;
+        }
         let (partition, mut batches) = (client.any_partition(), VecDeque::new());
         for _ in 0..client.dice.within(1..=MAX_IN_FLIGHT) {
             let count = client.dice.within(1..=3);
@@ -79,6 +77,16 @@ impl Producer {
     pub fn new(transactional_id: Option<&str>, id: i64, epoch: i16, version: i16) -> Self {
         let transactional_id = transactional_id.map(|id| TransactionalId(string(id)));
         Self { transactional_id, id, epoch, version, sequences: BTreeMap::new() }
+    }
+
+    /// Returns an idempotent producer with a new id.
+    async fn init(client: &mut Client) -> Self {
+        let request = InitProducerIdRequest::default().with_transactional_id(None);
+        let reply = client.call(&To::AnyBroker, 4, &request, |it| it.error_code).await;
+        if reply.code != 0 {
+            client.unexpected("InitProducerId", reply.code);
+        }
+        Self::new(None, reply.response.producer_id.0, reply.response.producer_epoch, 12)
     }
 
     /// Returns a producer that is not idempotent, and has acks=1.

@@ -1,6 +1,6 @@
 //! The invariants of partitions: one leader in an epoch, and committed records that every replica agrees on and keeps.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -27,6 +27,8 @@ pub struct Replicas {
     copies: Copies,
     /// By node.
     seen: BTreeMap<i32, Vec<Seen>>,
+    /// The brokers that a leader has taken for fenced. DeleteRecords does not wait for those.
+    were_fenced: BTreeSet<i32>,
     /// True if the checked topic has a retention time.
     expires: bool,
     /// The latest time that any node's wall clock has shown, if the topic expires.
@@ -83,7 +85,16 @@ fn replicas_of(node: &Node) -> Option<Arc<ReplicaManager>> {
 impl Replicas {
     pub fn new(journal: Arc<Journal>, commits: Arc<Mutex<Commits>>, cleanup: Cleanup) -> Self {
         let (copies, seen, expires) = (Copies::default(), BTreeMap::new(), cleanup.retention_ms.is_some());
-        Self { journal, commits, copies, seen, expires, latest_wall_ms: 0, is_rereading: false }
+        Self {
+            journal,
+            commits,
+            copies,
+            seen,
+            were_fenced: BTreeSet::new(),
+            expires,
+            latest_wall_ms: 0,
+            is_rereading: false,
+        }
     }
 
     /// Makes the next check of each replica begin at the start of its log.
@@ -112,10 +123,6 @@ impl Replicas {
                 seen.insert(place, known);
             }
             let seen = &mut seen[place];
-            // A follower that begins again at its leader's start has the new high watermark while it deletes its files.
-            if state.isr_size == 0 && state.high_watermark > state.end {
-                continue;
-            }
             // A log can commit records in the step in which it fails.
             let has_committed = seen.start == node.starts && state.high_watermark > seen.state.high_watermark;
             if (seen.start == node.starts && seen.state == state) || (partition.log().is_offline() && !has_committed) {
@@ -164,9 +171,10 @@ impl Replicas {
                 {
                     journal.count(Rare::TwoLeaders);
                 }
-                if state.start < committed.trim_confirmed && committed.leader() == Some((state.epoch, node.id)) {
-                    journal.excuse(Excuse::TrimmedRecordsReturn, format!("{} on node {}", partition.id, node.id));
-                }
+                let published = replicas.metadata.published();
+                self.were_fenced.extend(published.image.brokers.iter().filter(|(_, it)| it.fenced).map(|(id, _)| id.0));
+                let was_away = node.starts > 1 || self.were_fenced.contains(&node.id);
+                check_trimmed(node, partition, committed, was_away, journal);
                 check_isr(&replicas, partition, committed.end_in(state.epoch), nodes, journal);
             }
         }
@@ -264,6 +272,20 @@ impl Seen {
                 journal.violate("the last stable offset passes an open transaction", witness);
             }
         }
+    }
+}
+
+/// Checks that the newest leader has none of the records whose deletion is confirmed.
+fn check_trimmed(node: &Node, partition: &Partition, committed: &Committed, was_away: bool, journal: &Journal) {
+    let (state, confirmed) = (State::of(partition), committed.trim_confirmed);
+    if state.start >= confirmed || committed.leader() != Some((state.epoch, node.id)) {
+        return;
+    }
+    let witness = format!("{} on node {} was trimmed to {confirmed}: {state:?}", partition.id, node.id);
+    if was_away {
+        journal.excuse(Excuse::TrimmedRecordsReturn, witness);
+    } else {
+        journal.violate("DeleteRecords does not wait for a replica", witness);
     }
 }
 
