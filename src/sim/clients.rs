@@ -193,7 +193,8 @@ impl Clients {
         self.tasks.lock().insert(name.clone(), Status::default());
         let (all, mut dice) = (self.clone(), Dice::new(seed));
         let longest_timeout_ms = if self.shape.outcast.is_some() { siege::TIMEOUT_MS } else { 10_000 };
-        let session = Session::new(dice.pick(&[1_000, 3_000, longest_timeout_ms]), dice.pick(&[20_000, 300_000, 300_000]));
+        let session =
+            Session::new(dice.pick(&[1_000, 3_000, longest_timeout_ms]), dice.pick(&[20_000, 300_000, 300_000]));
         let work = run(Client { all: all.clone(), name: name.clone(), dice, session });
         machine.spawn(async move {
             work.await;

@@ -8,7 +8,7 @@ use std::time::Duration;
 use crate::plan::Plan;
 use crate::run::{self, Outcome};
 
-/// The watchdog counts its own looks and reads no clock, so a program that is suspended or starved does not seem to hang.
+/// The watchdog counts its own looks and reads no clock, so a suspended or starved program does not seem to hang.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 /// A step takes microseconds.
 const LOOKS_WITHOUT_STEP: u32 = 120;

@@ -1,4 +1,4 @@
-//! Every record that a partition has committed, whatever was deleted since. Replicas and consumers are compared with it.
+//! Every record that a partition has ever committed. Replicas and consumers are compared with it.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
