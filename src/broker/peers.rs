@@ -50,7 +50,7 @@ pub struct Peers<R> {
     own: Weak<dyn OwnHandler<R>>,
 }
 
-impl<R: ClientRequest<Response: Send> + Send + Sync + 'static> Peers<R> {
+impl<R: ClientRequest<Response: Send + 'static> + Send + Sync + 'static> Peers<R> {
     /// `name` is as in [`Connector::pool`].
     pub fn new(connector: &Connector, name: &str, own: Weak<dyn OwnHandler<R>>) -> Self {
         Self { connector: connector.clone(), pool: Arc::new(connector.pool(name)), own }
@@ -60,15 +60,14 @@ impl<R: ClientRequest<Response: Send> + Send + Sync + 'static> Peers<R> {
     /// partitions then get new leaders.
     pub async fn send(&self, to: NodeId, request: R) -> Result<R::Response, PeerError> {
         let Connector { metadata, controllers, .. } = &self.connector;
-        if to == metadata.id() {
-            let own = self.own.upgrade().ok_or(PeerError::Absent)?;
-            return own.handle_own(request).await.ok_or(PeerError::Absent);
-        }
         let config = metadata.config();
+        let timeout = Duration::from_millis(config.server.request_timeout_ms.max(1).unsigned_abs().into());
+        if to == metadata.id() {
+            return self.handle_here(request, timeout).await;
+        }
         let is_fenced = |image: &Image| image.brokers.get(&to).is_none_or(|broker| broker.fenced);
         let address = metadata.address_of(to, &config.listeners.inter_broker);
         let (host, port) = address.filter(|_| !metadata.with_image(is_fenced)).ok_or(PeerError::Absent)?;
-        let timeout = Duration::from_millis(config.server.request_timeout_ms.max(1).unsigned_abs().into());
         let pool = self.pool.clone();
         let mut calling =
             Box::pin(async move { pool.call(&Address { node: to, host, port }, &request, timeout).await });
@@ -78,5 +77,17 @@ impl<R: ClientRequest<Response: Send> + Send + Sync + 'static> Peers<R> {
             _ = controllers.until_applied(is_fenced) => {}
         }
         Err(PeerError::Fenced(Box::pin(async { drop(calling.await) })))
+    }
+
+    /// Calls this broker's handler in a task of its own. It may get stuck in a stalled disk, and the caller must then go
+    /// on to the partition's next leader.
+    async fn handle_here(&self, request: R, timeout: Duration) -> Result<R::Response, PeerError> {
+        let own = self.own.upgrade().ok_or(PeerError::Absent)?;
+        let mut handling = host::task::JoinSet::new();
+        handling.spawn(async move { own.handle_own(request).await });
+        match host::task::timeout(timeout, handling.join_next()).await {
+            Ok(handled) => handled.and_then(Result::ok).flatten().ok_or(PeerError::Absent),
+            Err(_) => Err(PeerError::Unreachable(io::ErrorKind::TimedOut.into())),
+        }
     }
 }

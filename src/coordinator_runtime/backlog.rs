@@ -6,15 +6,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use host::sync::Mutex;
 use model::Timestamp;
-use tokio::sync::oneshot;
 
-use super::coordinator::CoordinatorResult;
 use super::shard::CoordinatorShard;
 
 /// An entry of the queue.
 pub(super) enum Job<M: CoordinatorShard> {
-    /// An event. If it is a request, it comes with a token that identifies it and a channel for the reply.
-    Event(M::Event, Option<(u64, oneshot::Sender<CoordinatorResult<M>>)>),
+    /// An event. If it is a request, it comes with the token under which its reply is awaited.
+    Event(M::Event, Option<u64>),
     /// Process the deadlines that are due by this time.
     Deadlines(Timestamp),
 }
@@ -56,7 +54,7 @@ impl<M: CoordinatorShard> Backlog<M> {
         next
     }
 
-    /// Drops all jobs. Their reply channels close, so their requests fail with NOT_COORDINATOR.
+    /// Drops all jobs. The caller must fail their requests.
     pub(super) fn clear(&self) {
         let mut jobs = self.jobs.lock();
         self.busy.store(false, Ordering::Release);

@@ -189,7 +189,8 @@ impl<M: CoordinatorShard> Coordinator<M> {
         let event = M::request_event(token, request);
         let Some((mut core, turn)) = self.lock_if_idle(&event)? else {
             let (sender, receiver) = oneshot::channel();
-            self.enqueue(Job::Event(event, Some((token, sender))));
+            self.waiting.lock().insert(token, sender);
+            self.enqueue(Job::Event(event, Some(token)));
             return Ok(PendingReply::Later(receiver));
         };
         core.current = Some((token, None));
@@ -283,21 +284,19 @@ impl<M: CoordinatorShard> Coordinator<M> {
     /// Processes queued events one by one. Blocks.
     fn run_backlog(self: &Arc<Self>) {
         while let Some(job) = self.backlog.next() {
-            let (event, waiter) = match job {
-                Job::Event(event, waiter) => (event, waiter),
+            let (event, token) = match job {
+                Job::Event(event, token) => (event, token),
                 Job::Deadlines(until) => {
                     self.process_queued_deadlines(until);
                     continue;
                 }
             };
             let mut core = self.core.lock();
-            match (self.check_serving(&core), waiter) {
-                (Ok(()), None) => self.handle_event(&mut core, event, None),
-                (Ok(()), Some((token, sender))) => {
-                    core.waiting.lock().insert(token, sender);
-                    self.handle_event(&mut core, event, None);
-                }
-                (Err(error), Some((_, sender))) => drop(sender.send(Err(error))),
+            match (self.check_serving(&core), token) {
+                // A reload has failed the request meanwhile.
+                (Ok(()), Some(token)) if !self.waiting.lock().contains_key(&token) => {}
+                (Ok(()), _) => self.handle_event(&mut core, event, None),
+                (Err(error), Some(token)) => core.reply(token, Err(error)),
                 (Err(_), None) => {}
             }
         }

@@ -5,11 +5,12 @@ mod lab;
 use client::protocol::{string, topic_name};
 use host::simulation::{Delay, DiskFaults};
 use kafka_protocol::messages::alter_replica_log_dirs_request::{AlterReplicaLogDir, AlterReplicaLogDirTopic};
+use kafka_protocol::messages::describe_quorum_request::TopicData;
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use kafka_protocol::messages::{
-    AlterReplicaLogDirsRequest, DeleteTopicsRequest, FindCoordinatorRequest, InitProducerIdRequest, ListGroupsRequest,
-    ListOffsetsRequest, OffsetCommitRequest,
+    AlterReplicaLogDirsRequest, DeleteTopicsRequest, DescribeQuorumRequest, FindCoordinatorRequest,
+    InitProducerIdRequest, ListGroupsRequest, ListOffsetsRequest, OffsetCommitRequest,
 };
 use model::batch::BatchSettings;
 use model::{ErrorCode, ProducerEpoch, ProducerId, Sequence};
@@ -206,4 +207,18 @@ fn a_follower_that_cannot_write_sends_its_consumers_away() {
     lab.world.run_for(6 * SECOND);
     assert_eq!(lab.fetch(1, "t").0, ErrorCode::NotLeaderOrFollower.code());
     lab.within(20 * SECOND, "the follower serves again", || lab.fetch(1, "t") == (0, 1));
+}
+
+#[test]
+fn a_broker_without_new_metadata_finds_the_next_controller_and_is_not_fenced() {
+    let lab = Lab::with_controllers(&[4, 5, 6]);
+    lab.create("t", 1, &[1, 2, 3], &[]);
+    let log = TopicData::default().with_topic_name(topic_name("__cluster_metadata"));
+    let describe = DescribeQuorumRequest::default().with_topics(vec![log.with_partitions(vec![Default::default()])]);
+    let active = lab.call(3, 1, &describe).topics[0].partitions[0].leader_id.0;
+    lab.freeze("/a/__cluster_metadata-0", 120 * SECOND);
+    lab.create("not-learned", 1, &[2], &[]);
+    lab.node(active).kill();
+    lab.world.run_for(30 * SECOND);
+    assert_eq!((lab.leader(1, "not-learned"), lab.leader(3, "t")), (None, Some(1)));
 }

@@ -1,4 +1,4 @@
-//! Three brokers with two disks each and a controller, on simulated machines, and raw requests to them.
+//! Three brokers with two disks each and their controllers, on simulated machines, and raw requests to them.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -6,7 +6,7 @@ use std::time::Duration;
 use broker::Running;
 use bytes::Bytes;
 use client::ChannelBuilder;
-use client::protocol::{string, topic_name};
+use client::protocol::{joined, string, topic_name};
 use config::NodeConfig;
 use host::simulation::{DiskFaults, Machine, World};
 use kafka_protocol::messages::create_topics_request::{
@@ -37,8 +37,13 @@ pub type Pending<T> = Arc<Mutex<Option<T>>>;
 
 impl Lab {
     pub fn start() -> Self {
+        Self::with_controllers(&[4])
+    }
+
+    /// The controllers' ids follow those of the brokers.
+    pub fn with_controllers(controllers: &[i32]) -> Self {
         let world = World::new(seed::get());
-        let nodes = (1..=4).map(|id| start_node(&world, id)).collect();
+        let nodes = [1, 2, 3].iter().chain(controllers).map(|id| start_node(&world, *id, controllers)).collect();
         let client = world.add_machine("client");
         client.start(std::future::pending());
         world.run_for(10 * SECOND);
@@ -61,7 +66,7 @@ impl Lab {
         self.client.spawn(async move {
             let (host, deadline) = (format!("node{id}"), host::clock::monotonic().plus(SECOND));
             let connected = client::connect(&host, 9092, &ChannelBuilder::default(), -1, deadline).await;
-            let (mut requests, mut responses) = connected.unwrap();
+            let (requests, mut responses) = connected.unwrap();
             requests.send(&frame).await.unwrap();
             if let Ok(mut frame) = responses.next().await {
                 ResponseHeader::decode(&mut frame, R::Response::header_version(version)).unwrap();
@@ -153,12 +158,14 @@ impl Lab {
     }
 }
 
-fn start_node(world: &World, id: i32) -> Machine {
-    let (role, listener) = if id == 4 { ("controller", "CONTROLLER://:9093") } else { ("broker", "PLAINTEXT://:9092") };
+fn start_node(world: &World, id: i32, controllers: &[i32]) -> Machine {
+    let (role, listener) =
+        if controllers.contains(&id) { ("controller", "CONTROLLER://:9093") } else { ("broker", "PLAINTEXT://:9092") };
     let text = format!(
         "process.roles={role}\nnode.id={id}\nlisteners={listener}\ncontroller.listener.names=CONTROLLER\n\
-         controller.quorum.voters=4@node4:9093\nlog.dirs={}\nmin.insync.replicas=2\n",
-        DIRS.join(","),
+         controller.quorum.voters={}\nlog.dirs={}\nmin.insync.replicas=2\n",
+        joined(controllers.iter().map(|id| format!("{id}@node{id}:9093"))),
+        joined(DIRS),
     );
     let (node, config) = (world.add_machine(&format!("node{id}")), NodeConfig::from_text(&text, &[]).unwrap());
     node.add_disk(DIRS[1]);
