@@ -57,7 +57,7 @@ pub async fn run(mut client: Client, index: usize, version: u8) {
     let (consumes, is_steady) = (client.dice.one_in(2), client.dice.one_in(2));
     let (timeout_ms, longest_pause_ms) =
         if is_steady { (15_000, 100) } else { (client.dice.pick(&[3_000, 15_000]), 3_000) };
-    if is_steady {
+    if is_steady && client.all.shape.outcast.is_none() {
         client.session.timeout_ms = 30_000;
     }
     let (id, is_version_2, mut number) = (id_of(index), version == 2, 0);

@@ -5,7 +5,7 @@ use std::io;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-use model::batch::{Batch, BatchError};
+use model::batch::{Batch, BatchError, LOG_OVERHEAD};
 use model::{LeaderEpoch, Offset};
 use replication::epochs::EpochCache;
 use replication::producers::Producers;
@@ -73,7 +73,11 @@ impl LogLoader<'_> {
             producers.set_end_offset(producers.end_offset().max(base));
         }
         let (end, problem) = self.rebuild(segment, producers)?;
-        if let (0, Some(BatchError::Magic(magic @ 0..=1))) = (end, problem) {
+        // A power cut can leave a zero in the place of the magic byte of a batch that was not synced.
+        let was_synced = self.options.clean || base < self.options.recovery_point;
+        if let (0, Some(BatchError::Magic(magic @ 0..=1))) = (end, problem)
+            && (magic != 0 || was_synced || starts_with_old_message(segment)?)
+        {
             return Err(OpenError::Format(segment.path(LOG), magic));
         }
         let has_invalid_tail = end < size;
@@ -221,6 +225,22 @@ pub(super) fn advance(
     }
     producers.set_end_offset(upto.max(producers.end_offset()));
     Ok(())
+}
+
+/// Returns true if a segment starts with a message of the old formats whose checksum is right.
+fn starts_with_old_message(segment: &Segment) -> io::Result<bool> {
+    let (file, mut head) = (segment.file()?, [0; 16]);
+    file.read_exact_at(&mut head, 0)?;
+    let [.., a, b, c, d, crc_a, crc_b, crc_c, crc_d] = head;
+    let (mut at, end) = (head.len() as u64, LOG_OVERHEAD as u64 + u64::from(u32::from_be_bytes([a, b, c, d])));
+    let (mut checksum, mut buffer) = (crc32fast::Hasher::new(), vec![0; 64 << 10]);
+    while at < end.min(segment.size()) {
+        let len = (end.min(segment.size()) - at).min(buffer.len() as u64) as usize;
+        file.read_exact_at(&mut buffer[..len], at)?;
+        checksum.update(&buffer[..len]);
+        at += len as u64;
+    }
+    Ok(at > head.len() as u64 && checksum.finalize() == u32::from_be_bytes([crc_a, crc_b, crc_c, crc_d]))
 }
 
 /// Adds a batch to the producer state. For an abort marker, also adds the transaction to the `.txnindex`.

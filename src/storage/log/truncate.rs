@@ -89,17 +89,18 @@ impl Log {
         self.abort_cleaning();
         self.truncate_checkpoints(offset.min(self.end_offset()))?;
         self.lower_cleaner_checkpoint(offset);
-        self.high_watermark.store(offset.0, Ordering::Release);
+        // Readers and checkpoints see the empty log from here on, however long its files take to go.
+        self.high_watermark.fetch_min(offset.0, Ordering::AcqRel);
         let removed = std::mem::take(&mut *self.segments.write());
+        *self.log_end.write() = LogEnd { end: offset, base: offset, size: 0 };
+        self.start.store(offset.0, Ordering::Release);
+        self.first_base.store(offset.0, Ordering::Release);
+        self.high_watermark.store(offset.0, Ordering::Release);
         for segment in removed.into_iter().rev() {
             self.delete_segment(writer, segment, now)?;
         }
         let segment = Arc::new(Segment::create(&self.partition_dir, offset, now, None)?);
         self.segments.write().push(segment);
-        *self.log_end.write() = LogEnd { end: offset, base: offset, size: 0 };
-        self.high_watermark.store(offset.0, Ordering::Release);
-        self.start.store(offset.0, Ordering::Release);
-        self.first_base.store(offset.0, Ordering::Release);
         (writer.bytes_since_index, writer.next_offset) = (0, offset);
         self.epochs.write().clear();
         self.write_epochs(writer)?;

@@ -224,6 +224,23 @@ fn a_segment_in_an_old_record_format_is_rejected_and_left_unchanged() {
 }
 
 #[test]
+fn a_torn_first_batch_is_not_taken_for_a_message_of_format_0() {
+    let open = |content: &[u8], recovery_point| {
+        let dir = tempfile::tempdir().unwrap();
+        host::fs::write_atomically(dir.path().join("00000000000000000000.log"), content).unwrap();
+        let opened = Log::open(OpenOptions { recovery_point, ..OpenOptions::new(dir.path(), small()) }, NOW);
+        opened.map(|log| log.size()).map_err(|error| matches!(error, OpenError::Format(_, 0)))
+    };
+    let mut torn = batch(&["a"], NOW, Default::default()).to_vec();
+    torn[14..].fill(0);
+    assert_eq!((open(&torn, Offset(0)), open(&torn, Offset(1))), (Ok(0), Err(true)));
+    // The magic byte, the attributes, no key, and a value of 60 bytes.
+    let body = [&[0, 0, 255, 255, 255, 255, 0, 0, 0, 60][..], &[7; 60]].concat();
+    let old = [&[0; 8][..], &74u32.to_be_bytes(), &crc32fast::hash(&body).to_be_bytes(), &body].concat();
+    assert_eq!(open(&old, Offset(0)), Err(true));
+}
+
+#[test]
 fn a_flush_advances_the_recovery_point() {
     let dir = tempfile::tempdir().unwrap();
     let log = filled(&dir);
