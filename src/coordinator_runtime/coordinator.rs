@@ -10,9 +10,9 @@
 //! When this broker stops leading the partition, the coordinator resigns, whatever its phase. From then on `send()`
 //! returns NOT_COORDINATOR.
 //!
-//! A decision is the state machine's handling of one event. Cheap decisions run on the thread that handles the request.
-//! Expensive ones run on a blocking thread, in the order of their arrival (see [`super::backlog`]), so that a large
-//! group cannot stall a network thread.
+//! A decision is the state machine's handling of one event. Cheap decisions run on the task that handles the request,
+//! or on one of their own if the partition is replicated. Expensive ones run on a blocking thread, in the order of their
+//! arrival (see [`super::backlog`]), so that a large group cannot stall a network thread.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -187,9 +187,17 @@ impl<M: CoordinatorShard> Coordinator<M> {
     pub(crate) fn send(self: &Arc<Self>, request: M::Request) -> Result<PendingReply<M>, ErrorCode> {
         let token = self.last_token.fetch_add(1, Ordering::Relaxed) + 1;
         let event = M::request_event(token, request);
-        let Some((mut core, turn)) = self.lock_if_idle(&event)? else {
+        // A write may get stuck in the disk, and with it the connection. If another replica can take over, the client
+        // must learn of that, so the event gets a task of its own.
+        let is_replicated = self.partition.isr_size() > 1;
+        let locked = if is_replicated { None } else { self.lock_if_idle(&event)? };
+        let Some((mut core, turn)) = locked else {
             let (sender, receiver) = oneshot::channel();
             self.waiting.lock().insert(token, sender);
+            if self.has_resigned() {
+                self.waiting.lock().remove(&token);
+                return Err(ErrorCode::NotCoordinator);
+            }
             self.enqueue(Job::Event(event, Some(token)));
             return Ok(PendingReply::Later(receiver));
         };
@@ -272,8 +280,7 @@ impl<M: CoordinatorShard> Coordinator<M> {
         if self.backlog.put(job) {
             let this = self.clone();
             drop(host::task::spawn(async move {
-                let runner = this.clone();
-                if host::task::background(move || runner.run_backlog()).await.is_err() {
+                if host::task::catch_future_panic(this.drain_backlog()).await != Ok(true) {
                     this.backlog.clear();
                     this.reload(&mut this.core.lock(), "a panic occurred while processing an event");
                 }
@@ -281,24 +288,43 @@ impl<M: CoordinatorShard> Coordinator<M> {
         }
     }
 
+    /// Processes the queued events: in this task while they are cheap, and from then on on a blocking thread. Returns
+    /// false if that thread has panicked.
+    async fn drain_backlog(self: &Arc<Self>) -> bool {
+        while self.run_cheap_job() {
+            host::task::consume_budget().await;
+        }
+        let this = self.clone();
+        self.backlog.end_if_empty() || host::task::background(move || this.run_backlog()).await.is_ok()
+    }
+
+    /// Processes the next queued event if it is cheap, the state machine is idle and the disk keeps up.
+    fn run_cheap_job(self: &Arc<Self>) -> bool {
+        let Some(mut core) = self.core.try_lock_for(LOCK_TIMEOUT) else { return false };
+        let Some(turn) = self.partition.try_write_turn() else { return false };
+        let is_cheap = |event: &M::Event| !M::is_heavy(core.shard.machine(), core.shard.latest(), event);
+        let Some(Job::Event(event, token)) = self.backlog.next_event_if(is_cheap) else { return false };
+        self.handle_queued(&mut core, event, token, Some(turn));
+        true
+    }
+
     /// Processes queued events one by one. Blocks.
     fn run_backlog(self: &Arc<Self>) {
         while let Some(job) = self.backlog.next() {
-            let (event, token) = match job {
-                Job::Event(event, token) => (event, token),
-                Job::Deadlines(until) => {
-                    self.process_queued_deadlines(until);
-                    continue;
-                }
-            };
-            let mut core = self.core.lock();
-            match (self.check_serving(&core), token) {
-                // A reload has failed the request meanwhile.
-                (Ok(()), Some(token)) if !self.waiting.lock().contains_key(&token) => {}
-                (Ok(()), _) => self.handle_event(&mut core, event, None),
-                (Err(error), Some(token)) => core.reply(token, Err(error)),
-                (Err(_), None) => {}
+            match job {
+                Job::Event(event, token) => self.handle_queued(&mut self.core.lock(), event, token, None),
+                Job::Deadlines(until) => self.process_queued_deadlines(until),
             }
+        }
+    }
+
+    fn handle_queued(self: &Arc<Self>, core: &mut Core<M>, event: M::Event, token: Option<u64>, turn: Option<Turn>) {
+        match (self.check_serving(core), token) {
+            // A reload has failed the request meanwhile.
+            (Ok(()), Some(token)) if !self.waiting.lock().contains_key(&token) => {}
+            (Ok(()), _) => self.handle_event(core, event, turn),
+            (Err(error), Some(token)) => core.reply(token, Err(error)),
+            (Err(_), None) => {}
         }
     }
 

@@ -33,8 +33,6 @@ pub struct AlterLogDirsManager {
     assignments: Arc<Assignments>,
     throttles: Arc<Throttles>,
     controller: Arc<dyn ControllerLink>,
-    /// Held while a request starts or cancels moves.
-    altering: Mutex<()>,
     tasks: Mutex<Vec<JoinHandle<()>>>,
     stop: watch::Sender<bool>,
     /// Limits how many replicas are copied at the same time (`num.replica.alter.log.dirs.threads`).
@@ -63,7 +61,6 @@ impl AlterLogDirsManager {
             assignments,
             throttles,
             controller,
-            altering: Mutex::default(),
             tasks: Mutex::default(),
             stop: watch::Sender::new(false),
             permits: Arc::new(Semaphore::new(permits)),
@@ -107,7 +104,6 @@ impl AlterLogDirsManager {
     /// As in Apache Kafka: INVALID_TOPIC_EXCEPTION, LOG_DIR_NOT_FOUND, KAFKA_STORAGE_ERROR, INVALID_REPLICA_ASSIGNMENT
     /// for a cordoned directory, REPLICA_NOT_AVAILABLE, UNKNOWN_TOPIC_OR_PARTITION.
     pub fn start(self: &Arc<Self>, at: &TopicPartition, path: &str) -> Result<(), ErrorCode> {
-        let _altering = self.altering.lock();
         if is_too_long_to_move(at) {
             return Err(ErrorCode::InvalidTopicException);
         }
@@ -127,6 +123,7 @@ impl AlterLogDirsManager {
                 return Err(if partition_exists { ErrorCode::ReplicaNotAvailable } else { error });
             }
         };
+        let _altering = partition.altering.lock();
         match partition.future() {
             Some(future) if Arc::ptr_eq(&future.dir, dir) => return Ok(()),
             Some(_) => self.cancel(&partition),

@@ -16,10 +16,13 @@ use storage::log::Log;
 use storage::manager::{CreateError, LogManager, LogSpec};
 use tracing::warn;
 
-/// How long the publisher waits for one errand. Meanwhile no other change of the metadata takes effect on this broker.
-const PATIENCE: Duration = Duration::from_secs(2);
+/// How long the publisher waits for an errand that creates logs. Meanwhile no other change of the metadata takes effect
+/// on this broker.
+const CREATION_PATIENCE: Duration = Duration::from_secs(2);
+/// The same for any other errand. Only a new log of the same name depends on a deletion.
+const PATIENCE: Duration = Duration::from_millis(300);
 /// The number of logs that one errand creates.
-const LOGS_PER_ERRAND: usize = 64;
+const LOGS_PER_ERRAND: usize = 16;
 
 /// A log that was asked for; `None` if its disk has not got to it yet.
 pub type Opened = Option<Result<Arc<Log>, CreateError>>;
@@ -27,13 +30,19 @@ pub type Opened = Option<Result<Arc<Log>, CreateError>>;
 pub struct LogErrands {
     logs: Arc<LogManager>,
     /// By the directories that their errands touch.
-    queues: Mutex<BTreeMap<Vec<PathBuf>, Errands>>,
+    queues: Mutex<BTreeMap<Vec<PathBuf>, Queue>>,
     /// The partitions with unfinished errands. Later errands for them must join the same queue.
     busy: Arc<Mutex<BTreeMap<TopicPartition, Busy>>>,
 }
 
+#[derive(Clone)]
+struct Queue {
+    errands: Errands,
+    dirs: Arc<[PathBuf]>,
+}
+
 struct Busy {
-    queue: Errands,
+    queue: Queue,
     errands: usize,
 }
 
@@ -52,16 +61,36 @@ impl LogErrands {
     /// are not there yet.
     pub fn get_or_create_all(&self, specs: Vec<LogSpec>) -> Vec<Opened> {
         let mut opened: Vec<Opened> = specs.iter().map(|_| None).collect();
-        let is_free = |(_, spec): &(usize, LogSpec)| !self.busy.lock().contains_key(&spec.at);
-        let (places, mut specs): (Vec<usize>, Vec<LogSpec>) = specs.into_iter().enumerate().filter(is_free).unzip();
+        let (all, mut places, mut specs) = (specs, Vec::new(), Vec::new());
+        for (place, spec) in all.into_iter().enumerate() {
+            if self.busy.lock().contains_key(&spec.at) {
+                continue;
+            }
+            match self.logs.get(&spec.at) {
+                Some(log) if log.topic_id() == Some(spec.topic_id) && !log.is_offline() => {
+                    opened[place] = Some(Ok(log))
+                }
+                _ => {
+                    places.push(place);
+                    specs.push(spec);
+                }
+            }
+        }
+        if specs.is_empty() {
+            return opened;
+        }
         self.logs.place(&mut specs);
         let mut by_dir: BTreeMap<Vec<PathBuf>, Vec<(usize, LogSpec)>> = BTreeMap::new();
         for (place, spec) in places.into_iter().zip(specs) {
             by_dir.entry(paths(spec.placed.as_slice())).or_default().push((place, spec));
         }
-        let done = Arc::new(Mutex::new(Vec::new()));
+        let (done, mut awaited) = (Arc::new(Mutex::new(Vec::new())), Vec::new());
         for (dirs, specs) in by_dir {
             let queue = self.queue(dirs);
+            // A queue that was left behind before is not waited for again.
+            if queue.errands.wait(Duration::ZERO) {
+                awaited.push(queue.clone());
+            }
             for some in specs.chunks(LOGS_PER_ERRAND) {
                 let (places, specs): (Vec<usize>, Vec<LogSpec>) = some.iter().cloned().unzip();
                 let (logs, done) = (self.logs.clone(), done.clone());
@@ -71,15 +100,28 @@ impl LogErrands {
                 });
             }
         }
-        self.wait();
+        for queue in awaited {
+            queue.errands.wait(CREATION_PATIENCE);
+        }
         for (place, log) in done.lock().drain(..) {
             opened[place] = Some(log);
         }
         opened
     }
 
-    /// Begins to delete the log of a partition, unless it belongs to a new topic with the same name.
-    pub fn delete(&self, partition: TopicPartition, topic_id: TopicId) {
+    /// Deletes the logs of partitions, except those that belong to a new topic with the same name. Returns early if a
+    /// disk is slow.
+    pub fn delete_all(&self, partitions: Vec<(TopicPartition, TopicId)>) {
+        if partitions.is_empty() {
+            return;
+        }
+        for (partition, topic_id) in partitions {
+            self.delete(partition, topic_id);
+        }
+        self.wait_with(PATIENCE);
+    }
+
+    fn delete(&self, partition: TopicPartition, topic_id: TopicId) {
         let joined = self.busy.lock().get(&partition).map(|busy| busy.queue.clone());
         let (logs, dirs, at) = (self.logs.clone(), paths(&self.logs.dirs_of(&partition)), partition.clone());
         let delete = move || {
@@ -97,9 +139,10 @@ impl LogErrands {
         }
     }
 
-    /// Blocks until all errands have ended, except those behind one that lasts.
-    pub fn wait(&self) {
-        self.wait_with(PATIENCE);
+    /// Returns true if a partition's errands are behind one that has stalled.
+    pub fn is_stalled(&self, partition: &TopicPartition) -> bool {
+        let Some(queue) = self.busy.lock().get(partition).map(|busy| busy.queue.clone()) else { return false };
+        self.logs.dirs().any(|dir| dir.disk().is_stalled() && queue.dirs.iter().any(|path| path == dir.path()))
     }
 
     /// Blocks until all errands have ended.
@@ -108,24 +151,25 @@ impl LogErrands {
     }
 
     fn wait_with(&self, patience: Duration) {
-        let queues: Vec<Errands> = self.queues.lock().values().cloned().collect();
+        let queues: Vec<Queue> = self.queues.lock().values().cloned().collect();
         for queue in queues {
-            queue.wait(patience);
+            queue.errands.wait(patience);
         }
     }
 
-    fn queue(&self, dirs: Vec<PathBuf>) -> Errands {
-        self.queues.lock().entry(dirs).or_default().clone()
+    fn queue(&self, dirs: Vec<PathBuf>) -> Queue {
+        let new = |dirs: &Vec<PathBuf>| Queue { errands: Errands::default(), dirs: dirs.as_slice().into() };
+        self.queues.lock().entry(dirs).or_insert_with_key(new).clone()
     }
 
-    fn add(&self, queue: &Errands, partitions: Vec<TopicPartition>, errand: impl FnOnce() + Send + 'static) {
+    fn add(&self, queue: &Queue, partitions: Vec<TopicPartition>, errand: impl FnOnce() + Send + 'static) {
         let mut busy = self.busy.lock();
         for partition in &partitions {
             busy.entry(partition.clone()).or_insert_with(|| Busy { queue: queue.clone(), errands: 0 }).errands += 1;
         }
         drop(busy);
         let claim = Claim { busy: self.busy.clone(), partitions };
-        queue.add(move || {
+        queue.errands.add(move || {
             errand();
             drop(claim);
         });

@@ -12,9 +12,12 @@ mod roles;
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use client::ChannelBuilder;
+use host::sync::Mutex;
+use model::{PartitionIndex, TopicId};
 use storage::manager::LogManager;
 
 use crate::alter_log_dirs::AlterLogDirsManager;
@@ -59,6 +62,8 @@ pub struct ReplicaManager {
     /// The leaders that have succeeded this broker ahead of its metadata.
     pub successors: Successors,
     log_errands: Arc<LogErrands>,
+    /// The replicas that were reported as lost while they waited for their logs, until the metadata shows it.
+    given_up_unopened: Mutex<BTreeSet<(TopicId, PartitionIndex)>>,
     remote_reads: Arc<RemoteReads>,
     brokers: Arc<Brokers>,
 }
@@ -97,6 +102,7 @@ impl ReplicaManager {
         Self {
             log_errands: Arc::new(LogErrands::new(logs.clone())),
             successors: Successors::default(),
+            given_up_unopened: Mutex::default(),
             metadata,
             logs,
             partitions,

@@ -33,7 +33,9 @@ pub use standing::Standing;
 /// How often a request that waits for a stalled disk checks whether the leadership has moved.
 const LEADERSHIP_CHECK: Duration = Duration::from_millis(100);
 /// How long a change of the role waits for the writes in progress, before it suspends the replica instead.
-const ROLE_PATIENCE: Duration = Duration::from_millis(20);
+const ROLE_PATIENCE: Duration = Duration::from_millis(500);
+/// The same on a disk that is slow already, so that the waits of its replicas do not add up.
+const ROLE_PATIENCE_IF_SLOW: Duration = Duration::from_millis(20);
 
 /// This broker's replica of a partition. It holds the log and the role (leader or follower).
 ///
@@ -70,6 +72,8 @@ pub struct Partition {
     pub was_last_leader: AtomicBool,
     /// Held by a fetcher while it changes the log. Counts how often a fetcher has been given the partition.
     pub(crate) fetching: Mutex<u64>,
+    /// Held while a request starts or cancels a move to another log directory.
+    pub(crate) altering: Mutex<()>,
     /// The [`Standing`].
     standing: AtomicUsize,
     /// True while `role` is outdated, and cannot be changed because a write to this replica's log holds it.
@@ -139,6 +143,7 @@ impl Partition {
             rules: ArcSwap::from_pointee(rules),
             was_last_leader: AtomicBool::new(false),
             fetching: Mutex::default(),
+            altering: Mutex::default(),
             standing: AtomicUsize::new(Standing::Serving as usize),
             is_suspended: AtomicBool::new(false),
             role: RoleLock::new(Role::Follower { last_term: 0 }),
@@ -234,7 +239,10 @@ impl Partition {
 
     /// A suspended replica begins no write, so its role is free unless the write that suspended it still lasts.
     fn role_patience(&self) -> Duration {
-        if self.is_suspended() { Duration::ZERO } else { ROLE_PATIENCE }
+        if self.is_suspended() {
+            return Duration::ZERO;
+        }
+        if self.log.load().disk().is_slow() { ROLE_PATIENCE_IF_SLOW } else { ROLE_PATIENCE }
     }
 
     /// Stops leading and following until the next change of the role, without waiting for writes in progress.
@@ -313,8 +321,8 @@ impl Partition {
             // Either a handover sees this offset, or the check below sees the handover.
             acknowledged_early.fetch_max(end.0, Ordering::SeqCst);
         }
-        if self.refuses_writes(acks_all) {
-            // The write has outlasted the leadership. Not even acks=1 may be acknowledged, as the log may be truncated.
+        if self.is_suspended() || (!acks_all && self.refuses_writes(acks_all)) {
+            // The write may have outlasted the leadership, and be truncated. With acks=all, the followers decide that.
             return Err(LeaderAppendError::Rejected(ErrorCode::NotLeaderOrFollower));
         }
         Ok(LeaderAppend { appended, acknowledged, leader_term: *leader_term })

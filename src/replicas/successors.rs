@@ -17,7 +17,11 @@ pub struct Successors(Mutex<BTreeMap<TopicIdPartition, (NodeId, LeaderEpoch)>>);
 
 impl Successors {
     pub(crate) fn insert(&self, partition: TopicIdPartition, successor: (NodeId, LeaderEpoch)) {
-        self.0.lock().insert(partition, successor);
+        let mut successors = self.0.lock();
+        // A follower that lags may name an earlier one.
+        if successors.get(&partition).is_none_or(|(_, known)| *known < successor.1) {
+            successors.insert(partition, successor);
+        }
     }
 
     /// Returns `image` with each successor that is newer than its leader.

@@ -87,8 +87,8 @@ pub struct Clients {
 struct Status {
     /// True if the task has completed a piece of its work since the calm began.
     has_got_on: bool,
-    /// When the task last completed a piece of its work; `None` if it never has.
-    got_on_ms: Option<u64>,
+    /// When the task was last served; `None` if it never was.
+    served_ms: Option<u64>,
     /// True for a task that reads until the run ends.
     is_endless: bool,
     last_failure: String,
@@ -271,10 +271,13 @@ impl Client {
     /// Notes that a piece of work is complete.
     fn got_on(&self) {
         let is_calm = self.phase() >= Phase::Calm;
-        self.with_status(|status| {
-            status.has_got_on |= is_calm;
-            status.got_on_ms = Some(self.all.journal.now_ms());
-        });
+        self.with_status(|status| status.has_got_on |= is_calm);
+        self.was_served();
+    }
+
+    /// Notes that a piece of work, or a large part of one, is complete.
+    fn was_served(&self) {
+        self.with_status(|status| status.served_ms = Some(self.all.journal.now_ms()));
     }
 
     fn tell(&self, what: std::fmt::Arguments<'_>) {

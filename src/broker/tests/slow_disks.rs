@@ -185,7 +185,7 @@ fn a_broker_without_new_metadata_sends_every_client_to_its_successor() {
     lab.within(5 * SECOND, "broker 1 serves", || errors(1) == [0; 4]);
 
     lab.freeze(DIRS[0], 120 * SECOND);
-    let [_stuck, queued] = [(); 2].map(|()| {
+    let stuck_and_queued = [(); 2].map(|()| {
         let pending = lab.send(1, 8, &commit);
         lab.world.run_for(SECOND / 10);
         pending
@@ -193,7 +193,9 @@ fn a_broker_without_new_metadata_sends_every_client_to_its_successor() {
     lab.world.run_for(8 * SECOND);
     let (elsewhere, not_coordinator) = (ErrorCode::NotLeaderOrFollower.code(), ErrorCode::NotCoordinator.code());
     assert_eq!(errors(1), [elsewhere, elsewhere, not_coordinator, not_coordinator]);
-    assert_eq!(queued.lock().as_ref().map(|it| it.topics[0].partitions[0].error_code), Some(not_coordinator));
+    for commit in stuck_and_queued {
+        assert_eq!(commit.lock().as_ref().map(|it| it.topics[0].partitions[0].error_code), Some(not_coordinator));
+    }
     let find = FindCoordinatorRequest::default().with_coordinator_keys(vec![string("g")]);
     assert_eq!((lab.leader(1, "t"), lab.call(1, 4, &find).coordinators[0].node_id.0), (Some(2), 2));
     assert_eq!(errors(2), [0; 4]);
@@ -221,4 +223,14 @@ fn a_broker_without_new_metadata_finds_the_next_controller_and_is_not_fenced() {
     lab.node(active).kill();
     lab.world.run_for(30 * SECOND);
     assert_eq!((lab.leader(1, "not-learned"), lab.leader(3, "t")), (None, Some(1)));
+}
+
+#[test]
+fn a_partition_whose_log_cannot_be_created_gets_another_leader() {
+    let lab = Lab::start();
+    lab.create("first", 1, &[1], &[]);
+    lab.freeze(DIRS[1], 30 * SECOND);
+    lab.create("t", 1, &[1, 2, 3], &[]);
+    lab.within(7 * SECOND, "broker 2 takes a write", || lab.write(2, "t", 0, ALL).0 == 0);
+    lab.within(30 * SECOND, "broker 1 has the record", || lab.fetch(1, "t") == (0, 1));
 }

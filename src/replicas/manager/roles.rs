@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
-use metadata::{Delta, Image, Partition as PartitionRegistration, Topic};
+use metadata::{Delta, Image, MetadataVersion, Partition as PartitionRegistration, Topic};
 use model::{BrokerEpoch, DirectoryId, PartitionIndex, TopicId, TopicPartition};
 use replication::leader::PartitionLeadership;
 use storage::log::Log;
@@ -65,6 +65,10 @@ impl ReplicaManager {
                     self.assignments.report_if_changed(&partition, registered);
                     continue;
                 }
+                if self.is_leaving_unopened((id, index), registered) {
+                    self.partitions.postpone(id, index);
+                    continue;
+                }
                 let settings = settings.get_or_insert_with(|| TopicSettings::of(&config, image, &topic.name).into());
                 to_open.push(LogToOpen { topic, index, registered, settings: settings.clone() });
             }
@@ -90,12 +94,7 @@ impl ReplicaManager {
             match log {
                 Some(Ok(log)) => followers.extend(self.add_partition(at, &it, log)),
                 Some(Err(error)) => self.log_not_opened(&at, &it, &error, postponed),
-                None => {
-                    if !postponed.contains(&(it.topic.id, it.index)) {
-                        warn!(partition = %at, "the partition is offline until its disk has created its log");
-                    }
-                    self.partitions.postpone(it.topic.id, it.index);
-                }
+                None => self.log_not_ready(&at, &it, postponed),
             }
         }
     }
@@ -114,6 +113,33 @@ impl ReplicaManager {
         self.assignments.report_if_changed(&partition, it.registered);
         self.moves.resume(&partition);
         follower
+    }
+
+    /// Handles a log that waits for its disk. If that has stalled, a leader gives up: it has acknowledged nothing.
+    fn log_not_ready(&self, at: &TopicPartition, it: &LogToOpen<'_>, postponed: &Postponed) {
+        let key = (it.topic.id, it.index);
+        if !postponed.contains(&key) {
+            warn!(partition = %at, "the partition is offline until its disk has created its log");
+        }
+        self.partitions.postpone(key.0, key.1);
+        let has_successors = it.registered.isr.len() > it.settings.min_insync_replicas.max(1) as usize;
+        let can_report =
+            self.metadata.with_image(Image::metadata_version).is_some_and(MetadataVersion::has_directories);
+        if it.registered.leader == self.metadata.id() && has_successors && can_report && self.log_errands.is_stalled(at)
+        {
+            self.given_up_unopened.lock().insert(key);
+            self.assignments.add(key.0, key.1, DirectoryId::LOST_DIR);
+        }
+    }
+
+    /// Returns true if a replica without a log was given up, and the metadata does not show that yet. Until then it must
+    /// not be opened, or it would lead while its successor is being elected.
+    fn is_leaving_unopened(&self, key: (TopicId, PartitionIndex), registered: &PartitionRegistration) -> bool {
+        let mut given_up = self.given_up_unopened.lock();
+        if registered.directory(self.metadata.id()) == Some(DirectoryId::LOST_DIR) {
+            given_up.remove(&key);
+        }
+        given_up.contains(&key)
     }
 
     /// Handles a log that cannot be opened: its partition is offline.
@@ -195,20 +221,22 @@ impl ReplicaManager {
     /// replica, and fail with KAFKA_STORAGE_ERROR.
     pub(super) fn delete_logs(&self, before: &Image, image: &Image, delta: &Delta) {
         let is_gone = |id: &&TopicId| image.topic_by_id(**id).is_none();
+        let mut deleted = Vec::new();
         for topic in delta.topics.keys().filter(is_gone).filter_map(|id| before.topic_by_id(*id)) {
             for index in topic.partitions.keys() {
                 if let Some(partition) = self.partitions.get(topic.id, *index) {
                     let _ = partition.abandon_move();
                 }
-                self.delete_log(topic, *index);
+                deleted.push((TopicPartition { topic: topic.name.clone(), partition: *index }, topic.id));
             }
         }
-        self.log_errands.wait();
+        self.log_errands.delete_all(deleted);
     }
 
     /// Removes the partitions of deleted topics, and those whose replicas were reassigned to other brokers
     /// (`stopPartitions`).
     pub(super) fn remove_stopped_replicas(&self, before: &Image, image: &Image, delta: &Delta) {
+        let mut deleted = Vec::new();
         for (id, partitions) in &delta.topics {
             let Some(topic) = image.topic_by_id(*id) else {
                 partitions.iter().for_each(|index| self.remove_partition(*id, *index));
@@ -226,22 +254,19 @@ impl ReplicaManager {
                     before.topic_by_id(*id).and_then(|it| it.partitions.get(index)).is_some_and(is_replica);
                 if !stays && (was_replica || self.partitions.get(*id, *index).is_some()) {
                     self.remove_partition(*id, *index);
-                    self.delete_log(topic, *index);
+                    deleted.push((TopicPartition { topic: topic.name.clone(), partition: *index }, topic.id));
                     info!(topic = %topic.name, partition = %index, "replica removed after a reassignment");
                 }
             }
         }
-        self.log_errands.wait();
+        self.log_errands.delete_all(deleted);
     }
 
     fn remove_partition(&self, topic: TopicId, index: PartitionIndex) {
         self.fetchers.remove_partition(topic, index);
+        self.given_up_unopened.lock().remove(&(topic, index));
         if let Some(partition) = self.partitions.remove(topic, index) {
             let _ = partition.abandon_move();
         }
-    }
-
-    fn delete_log(&self, topic: &Topic, index: PartitionIndex) {
-        self.log_errands.delete(TopicPartition { topic: topic.name.clone(), partition: index }, topic.id);
     }
 }

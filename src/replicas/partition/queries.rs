@@ -33,8 +33,8 @@ impl Partition {
     /// failed.
     pub fn delete_records(&self, before: Offset) -> Result<Result<(), ReadError>, ErrorCode> {
         match &*self.role.hold() {
-            Role::Leader { .. } => Ok(self.log().increment_log_start_offset(before)),
-            Role::Follower { .. } => Err(ErrorCode::NotLeaderOrFollower),
+            Role::Leader { .. } if !self.is_suspended() => Ok(self.log().increment_log_start_offset(before)),
+            Role::Leader { .. } | Role::Follower { .. } => Err(ErrorCode::NotLeaderOrFollower),
         }
     }
 

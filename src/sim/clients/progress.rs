@@ -18,7 +18,7 @@ impl Progress {
     /// regularly.
     pub fn starved(&mut self, clients: &Clients, limit_ms: u64) -> Option<String> {
         let now_ms = clients.journal.now_ms();
-        let idle = clients.task_that(|status| status.got_on_ms.is_some_and(|ms| now_ms - ms > limit_ms));
+        let idle = clients.task_that(|status| status.served_ms.is_some_and(|ms| now_ms - ms > limit_ms));
         idle.or_else(|| self.starved_consumer(clients, limit_ms))
     }
 

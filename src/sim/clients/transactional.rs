@@ -57,7 +57,10 @@ pub async fn run(mut client: Client, index: usize, version: u8) {
     let (consumes, is_steady) = (client.dice.one_in(2), client.dice.one_in(2));
     let (timeout_ms, longest_pause_ms) =
         if is_steady { (15_000, 100) } else { (client.dice.pick(&[3_000, 15_000]), 3_000) };
-    if is_steady && client.all.shape.outcast.is_none() {
+    let is_siege = client.all.shape.outcast.is_some();
+    // In a siege, no transaction may fail for a slow disk alone, and no request may wait for long.
+    let timeout_ms = if is_siege { 15_000 } else { timeout_ms };
+    if is_steady && !is_siege {
         client.session.timeout_ms = 30_000;
     }
     let (id, is_version_2, mut number) = (id_of(index), version == 2, 0);
@@ -127,6 +130,7 @@ impl Instance {
 
     async fn transaction(&mut self, client: &mut Client, number: u64) -> Result<(), Ended> {
         let place = self.write(client, number).await?;
+        client.was_served();
         if client.phase() == Phase::Ending {
             // The last transaction has to time out.
             return Err(Ended);
