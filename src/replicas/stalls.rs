@@ -114,6 +114,7 @@ impl StallWatch {
             // A replica that is away can be elected once it is assigned to the target of a move.
             Standing::Away if is_over || registered.leader == me => {
                 partition.set_standing(Standing::Serving);
+                replicas.partitions.postpone(partition.topic_id, partition.id.partition);
                 // Queue it whatever the metadata shows: the opposite report may be queued, or on its way.
                 let target = partition.future().and_then(|future| future.directory());
                 target.or_else(|| Some(replicas.logs.dir_of(&partition.id)?.id())).into_iter().for_each(report);

@@ -2,6 +2,8 @@
 
 mod lab;
 
+use std::time::Duration;
+
 use client::protocol::{string, topic_name};
 use host::simulation::{Delay, DiskFaults};
 use kafka_protocol::messages::alter_replica_log_dirs_request::{AlterReplicaLogDir, AlterReplicaLogDirTopic};
@@ -50,17 +52,19 @@ fn with_neighbours(replicas: &[i32]) -> Lab {
     lab
 }
 
-/// Writes to `t` with acks=1 for 20 seconds, where broker 1 says that its leader is, and calls `meanwhile` with the
-/// tenths of seconds. Then checks that a successor has a record for each acknowledgement.
-fn loses_no_early_acknowledgement(lab: &Lab, meanwhile: impl Fn(u32)) {
-    let mut offsets = Vec::new();
-    for tenth in 0..200 {
-        meanwhile(tenth);
+/// Writes to `t` with acks=1 ten times a second, where broker 1 says that its leader is. Adds the acknowledged offsets.
+fn write_early(lab: &Lab, time: Duration, offsets: &mut Vec<i64>) {
+    let end = lab.world.elapsed() + time;
+    while lab.world.elapsed() < end {
         if let (0, offset) = lab.write(lab.leader(1, "t").unwrap(), "t", 0, 1) {
             offsets.push(offset);
         }
         lab.world.run_for(SECOND / 10);
     }
+}
+
+/// Checks that a successor has a record for each acknowledgement.
+fn assert_handed_over(lab: &Lab, offsets: &[i64]) {
     lab.world.run_for(30 * SECOND);
     let leader = lab.leader(3, "t").unwrap();
     assert_ne!(leader, 1, "the leadership should have moved");
@@ -69,30 +73,28 @@ fn loses_no_early_acknowledgement(lab: &Lab, meanwhile: impl Fn(u32)) {
 
 #[test]
 fn a_deposed_leader_acknowledges_nothing_however_late_its_metadata_is() {
-    let lab = with_neighbours(&[1, 2, 3]);
+    let (lab, mut offsets) = (with_neighbours(&[1, 2, 3]), Vec::new());
     lab.stall_write("stuck", 7 * SECOND);
     lab.freeze("/a/__cluster_metadata-0", 25 * SECOND);
+    write_early(&lab, 4 * SECOND, &mut offsets);
+    lab.world.run_for(SECOND / 2);
     // Nor does it hear of its successor from the others.
-    loses_no_early_acknowledgement(&lab, |tenth| {
-        for follower in [2, 3].map(|id| lab.node(id)) {
-            match tenth {
-                56 => lab.node(1).cut_to(follower),
-                150 => lab.node(1).heal_to(follower),
-                _ => {}
-            }
-        }
-    });
+    [2, 3].into_iter().for_each(|follower| lab.node(1).cut_to(lab.node(follower)));
+    lab.world.run_for(2 * SECOND);
+    write_early(&lab, 10 * SECOND, &mut offsets);
+    lab.world.heal();
+    write_early(&lab, 5 * SECOND, &mut offsets);
+    assert_handed_over(&lab, &offsets);
 }
 
 #[test]
 fn a_leader_hands_over_only_when_its_followers_have_all_that_it_has_acknowledged() {
-    let lab = with_neighbours(&[1, 2, 3]);
+    let (lab, mut offsets) = (with_neighbours(&[1, 2, 3]), Vec::new());
     lab.stall_write("stuck", 15 * SECOND);
-    loses_no_early_acknowledgement(&lab, |tenth| {
-        for follower in [2, 3].into_iter().filter(|_| tenth == 40) {
-            lab.node(follower).hold_connections(lab.node(1), 9092, 5 * SECOND / 2);
-        }
-    });
+    write_early(&lab, 4 * SECOND, &mut offsets);
+    [2, 3].into_iter().for_each(|follower| lab.node(follower).hold_connections(lab.node(1), 9092, 5 * SECOND / 2));
+    write_early(&lab, 10 * SECOND, &mut offsets);
+    assert_handed_over(&lab, &offsets);
 }
 
 #[test]

@@ -14,7 +14,7 @@ use tracing::{debug, info, warn};
 
 use super::ReplicaManager;
 use crate::fetchers::FollowerPartition;
-use crate::partition::Partition;
+use crate::partition::{Partition, Standing};
 use crate::topic_settings::TopicSettings;
 
 /// Changed partitions by topic.
@@ -179,7 +179,9 @@ impl ReplicaManager {
             return None;
         }
         partition.was_last_leader.store(leader == me || registered.last_known_elr == [me], Relaxed);
-        (leader != me).then(|| FollowerPartition { partition: partition.clone(), leader, epoch })
+        // A replica that has handed over must not fetch: it would rejoin the ISR, and hold up the next write.
+        let has_handed_over = matches!(partition.standing(), Standing::Leaving | Standing::Away);
+        (leader != me && !has_handed_over).then(|| FollowerPartition { partition: partition.clone(), leader, epoch })
     }
 
     fn lead(&self, partition: &Partition, registered: &PartitionRegistration) {
