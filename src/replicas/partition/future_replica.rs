@@ -124,8 +124,17 @@ impl Partition {
         }
         future.log.finish_copy(&current).map_err(ReplaceLogError::Future)?;
         let promoted = swap()?;
-        // Followers' fetches have gone on, and may have advanced the high watermark.
-        let role = no_writes.exclude_readers();
+        // Retention has gone on, and may have advanced the log start offset. So have followers' fetches, and the high
+        // watermark. A failure takes the promoted log offline, and it replaces the current one all the same.
+        let role = loop {
+            let start = current.start_offset();
+            promoted.set_high_watermark(current.high_watermark());
+            let has_failed = promoted.increment_log_start_offset(start).is_err();
+            let role = no_writes.exclude_readers();
+            if has_failed || current.start_offset() == start {
+                break role;
+            }
+        };
         promoted.set_high_watermark(current.high_watermark());
         self.log.store(promoted);
         self.future.store(None);

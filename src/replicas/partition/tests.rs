@@ -138,3 +138,22 @@ fn a_fetch_with_another_leader_epoch_does_not_advance_the_high_watermark() {
     assert!(case.fetch(1).is_ok());
     assert_eq!(case.partition.log().high_watermark(), Offset(1));
 }
+
+#[test]
+fn a_moved_log_keeps_what_changed_while_its_directories_were_renamed() {
+    let (case, target) = (Case::new(), tempfile::tempdir().unwrap());
+    case.append();
+    case.append();
+    let log = Arc::new(Log::open(OpenOptions::new(target.path(), LogConfig::default()), Timestamp(0)).unwrap());
+    let dir = storage::dirs::LogDir::new(target.path().to_owned(), host::random::uuid());
+    let future = Arc::new(FutureReplica::new(log.clone(), dir));
+    case.partition.begin_move(future.clone());
+    let swap = || {
+        case.fetch(2).unwrap();
+        case.partition.log().increment_log_start_offset(Offset(1)).unwrap();
+        Ok(log.clone())
+    };
+    assert!(case.partition.replace_with_future(&future, swap, Timestamp(1)).unwrap());
+    assert!(Arc::ptr_eq(&case.partition.log(), &log));
+    assert_eq!((log.start_offset(), log.high_watermark()), (Offset(1), Offset(2)));
+}
