@@ -151,7 +151,14 @@ impl Replicas {
             seen.state = state;
             let deleted = committed.start..state.start;
             committed.start = state.start.max(committed.start);
-            let deletions = seen.compare(node, partition, committed, &mut self.copies, journal);
+            let (local, found) = seen.compare(node, partition, committed, &mut self.copies, journal);
+            // Before the records are checked: the cleaner acts on the outcomes that this learns.
+            seen.check_stable(node, partition, committed, journal);
+            let deletions =
+                committed.records.check(Reader::Replica, local, &found).unwrap_or_else(|(kind, witness)| {
+                    journal.violate(kind, format!("{} on node {}, {state:?}: {witness}", partition.id, node.id));
+                    Vec::new()
+                });
             seen.check_deletions(node, partition, &deletions, self.is_rereading, journal);
             check_start(node, partition, committed, deleted, self.latest_wall_ms, journal);
             if partition.id.topic.as_str() == TOPIC
@@ -161,7 +168,6 @@ impl Replicas {
                 journal.violate("a record leaves the disk before its copy is recorded", witness);
             }
             check_synced(node, partition, state, journal);
-            seen.check_stable(node, partition, committed, journal);
             if state.isr_size > 0 {
                 let before = committed.leader();
                 committed.led_by(node.id, state.epoch, state.high_watermark, state.end, journal);
@@ -183,7 +189,7 @@ impl Replicas {
 
 impl Seen {
     /// Compares the batches that the high watermark has passed with those that are committed. Returns the
-    /// tombstones and markers that the replica lacks.
+    /// offsets among them that should be on the disk, and the records that are.
     fn compare(
         &mut self,
         node: &Node,
@@ -191,12 +197,12 @@ impl Seen {
         committed: &mut Committed,
         copies: &mut Copies,
         journal: &Journal,
-    ) -> Vec<Deletion> {
+    ) -> (Range<i64>, Vec<Found>) {
         let (name, state) = (&partition.id, self.state);
         let offsets = self.compared.min(state.high_watermark)..state.high_watermark;
         self.compared = offsets.end;
         if offsets.is_empty() {
-            return Vec::new();
+            return (offsets, Vec::new());
         }
         let hole = |at: String| {
             let witness = format!("{name} on node {} has no batch at {at}: {state:?}", node.id);
@@ -221,11 +227,7 @@ impl Seen {
         if offsets.end > committed.end().max(state.local_start) {
             hole(committed.end().to_string());
         }
-        let local = offsets.start.max(state.local_start)..offsets.end;
-        committed.records.check(Reader::Replica, local, &found).unwrap_or_else(|(kind, witness)| {
-            journal.violate(kind, format!("{name} on node {}, {state:?}: {witness}", node.id));
-            Vec::new()
-        })
+        (offsets.start.max(state.local_start)..offsets.end, found)
     }
 
     /// Checks that the replica has nothing that needs one of the tombstones and markers that it lacks.
