@@ -4,7 +4,7 @@ import time
 
 from kafka import KafkaAdminClient, KafkaConsumer, KafkaProducer, TopicPartition
 from kafka.admin import ConfigResource, ConfigResourceType, NewPartitions, NewTopic
-from kafka.errors import CommitFailedError
+from kafka.errors import CommitFailedError, RebalanceInProgressError
 
 from contract import CERTIFICATES, SCENARIO, TIMEOUT, Record, main
 
@@ -144,7 +144,7 @@ class Client:
     def commit(self):
         try:
             self.the_consumer.commit()
-        except CommitFailedError:
+        except (CommitFailedError, RebalanceInProgressError):
             # After a rebalance, the new owner of the partition reads the records again.
             pass
 
