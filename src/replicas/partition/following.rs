@@ -44,9 +44,11 @@ impl Partition {
             let log = self.log();
             if !fetched.bytes.is_empty() {
                 match log.append_as_follower(fetched.bytes, epoch, now) {
-                    // The first fetched batch may begin below the log start offset. If the log is empty, restart it at
-                    // that batch's base offset, and append again.
-                    Err(AppendError::OutOfOrder { offset, end }) if log.start_offset() == end => {
+                    // The first fetched batch may begin below the log start offset. If the log is empty, or has only
+                    // what the leader has deleted, restart it at that batch's base offset, and append again.
+                    Err(AppendError::OutOfOrder { offset, end })
+                        if log.start_offset() == end || end <= fetched.log_start =>
+                    {
                         log.truncate_fully_and_start_at(offset, now)?;
                         log.append_as_follower(fetched.bytes, epoch, now)?
                     }

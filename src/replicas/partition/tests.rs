@@ -157,3 +157,20 @@ fn a_moved_log_keeps_what_changed_while_its_directories_were_renamed() {
     assert!(Arc::ptr_eq(&case.partition.log(), &log));
     assert_eq!((log.start_offset(), log.high_watermark()), (Offset(1), Offset(2)));
 }
+
+#[test]
+fn a_follower_starts_again_only_if_the_leader_has_deleted_all_that_it_has() {
+    let (case, epoch) = (Case::new(), LeaderEpoch(EPOCH.0 + 1));
+    case.append();
+    case.partition.become_follower(epoch);
+    let mut batch = BatchBuilder::new(BatchSettings { leader_epoch: epoch, ..BatchSettings::default() });
+    (0..3).for_each(|_| batch.append(None, Some(b"other"), &[], Timestamp(1)));
+    let bytes = batch.build().unwrap().to_vec();
+    let append = |log_start| {
+        let fetched = FetchedRecords { bytes: &bytes, high_watermark: Offset(3), log_start };
+        let is_appended = case.partition.append_as_follower(epoch, &fetched, Timestamp(1)).is_ok();
+        (is_appended, case.partition.log().start_offset().0, case.partition.log().end_offset().0)
+    };
+    assert_eq!(append(Offset(0)), (false, 0, 1));
+    assert_eq!(append(Offset(1)), (true, 1, 3));
+}

@@ -88,7 +88,11 @@ impl Log {
             FutureLogStep::Copy(from) => {
                 let limit = max_bytes.min(usize::try_from(self.config().segment_bytes).unwrap_or(max_bytes));
                 let bytes = current.read_untruncated(from, limit).map_err(CopyError::Current)?;
-                if bytes.is_empty() { CopyStep::NotReady } else { self.append_copy(&bytes, now)? }
+                if bytes.is_empty() {
+                    CopyStep::NotReady
+                } else {
+                    self.append_copy(&bytes, current.start_offset(), now)?
+                }
             }
         };
         self.set_high_watermark(Log::high_watermark(current));
@@ -144,12 +148,14 @@ impl Log {
         if self.truncations() == before { read } else { Ok(Bytes::new()) }
     }
 
-    fn append_copy(&self, bytes: &[u8], now: Timestamp) -> Result<CopyStep, CopyError> {
+    fn append_copy(&self, bytes: &[u8], current_start: Offset, now: Timestamp) -> Result<CopyStep, CopyError> {
         let any_epoch = LeaderEpoch(i32::MAX);
         let appended = match self.append_as_follower(bytes, any_epoch, now) {
-            // The future log is empty, and the first batch begins below its log start offset. Restart the future log at
-            // that batch's base offset, and append again.
-            Err(AppendError::OutOfOrder { offset, end }) if self.start_offset() == end && offset < end => {
+            // The future log is empty, or has only what the current log has deleted, and the first batch begins below
+            // its end. Restart the future log at that batch's base offset, and append again.
+            Err(AppendError::OutOfOrder { offset, end })
+                if (self.start_offset() == end || end <= current_start) && offset < end =>
+            {
                 self.truncate_fully_and_start_at(offset, now).map_err(CopyError::Future)?;
                 self.append_as_follower(bytes, any_epoch, now)
             }

@@ -122,3 +122,15 @@ fn retention_raises_the_log_start_offset_before_it_deletes_segments() {
     assert!(log.enforce_retention(NOW).is_err());
     assert_eq!((log.start_offset(), log.first_segment_base()), (Offset(100), Offset(100)));
 }
+
+#[test]
+fn a_future_log_that_diverges_below_the_start_offset_is_copied_again() {
+    let dirs = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
+    let [current, future] = dirs.each_ref().map(|dir| unclean(dir, small()));
+    append(&future, &["truncated"]);
+    append(&current, &["a", "b", "c"]);
+    current.set_high_watermark(Offset(3));
+    current.increment_log_start_offset(Offset(1)).unwrap();
+    future.copy_from(&current, 1 << 20, NOW).unwrap();
+    assert_eq!((future.start_offset(), future.end_offset()), (Offset(1), Offset(3)));
+}
