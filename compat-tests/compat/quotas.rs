@@ -13,6 +13,7 @@ use crate::raw::{Connection, admin, frames, split_batches};
 /// The quota window: Kafka averages rates over 11 one-second samples. A client may use a whole window's allowance in
 /// one burst, so only whole windows are measured.
 const WINDOW: Duration = Duration::from_secs(11);
+const SAMPLE: Duration = Duration::from_secs(1);
 const TOLERANCE: f64 = 0.05;
 const TOPIC: &str = "quotas";
 
@@ -54,9 +55,10 @@ fn run(harness: &Harness, name: &str) -> Result<String> {
             let (bytes, _) =
                 result.map_err(|_| anyhow!("{who} panicked"))?.with_context(|| format!("{name}: {who}"))?;
             let share = bytes as f64 / (time.as_secs_f64() * f64::from(QUOTA));
-            // A slow machine can only make a client use less.
+            // A slow machine makes a client use less, or shifts its requests so that one more sample expires in time.
+            let most = 1.0 + TOLERANCE + SAMPLE.div_duration_f64(time);
             let shortfall = time.mul_f64((1.0 - share).max(0.0));
-            let is_near = share <= 1.0 + TOLERANCE && shortfall <= harness.allow(time.mul_f64(TOLERANCE));
+            let is_near = share <= most && shortfall <= harness.allow(time.mul_f64(TOLERANCE));
             ensure!(is_near, "{who} used {:.1} % of its quota", share * 100.0);
             report.push(format!("{who} used {:.1} % of its quota", share * 100.0));
         }
