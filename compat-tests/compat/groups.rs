@@ -12,7 +12,10 @@ use std::time::Duration;
 use anyhow::{Result, bail};
 
 use super::Entry;
+use crate::kit::stopwatch::now_ms;
 use crate::kit::{Layout, Stopwatch};
+use crate::raw::batch::batch;
+use crate::raw::{Connection, frames};
 
 /// Session timeout for the consumer protocol (KIP-848), where it is a broker setting rather than a client setting.
 const SESSION: Duration = Duration::from_secs(12);
@@ -30,6 +33,13 @@ fn layout() -> Layout {
         .with("group.consumer.session.timeout.ms", &SESSION.as_millis().to_string())
         .with("group.consumer.min.heartbeat.interval.ms", "500")
         .with("group.consumer.heartbeat.interval.ms", "500")
+}
+
+/// Writes one record to each of the first `partitions`. Its timestamp is the present, or retention would delete it.
+fn write_one_more(connection: &mut Connection, topic: &str, partitions: i32) -> Result<()> {
+    let one = batch([&b"one more"[..]], None, i64::try_from(now_ms())?)?;
+    let batches: Vec<(i32, &[u8])> = (0..partitions).map(|part| (part, one.as_slice())).collect();
+    connection.exchange(frames::produce(topic, -1, &batches)?).map(drop)
 }
 
 /// Waits until `holds` returns true. On a timeout, the error message includes the current state, which `seen` returns.

@@ -10,9 +10,8 @@ use super::super::Entry;
 use super::super::harness::Harness;
 use super::member::Member;
 use super::verifiable::check_all_read;
-use super::{layout, until};
-use crate::raw::batch::batch;
-use crate::raw::{Connection, admin, frames};
+use super::{layout, until, write_one_more};
+use crate::raw::{Connection, admin};
 
 const PARTITIONS: i32 = 6;
 
@@ -117,9 +116,7 @@ impl Migration<'_> {
     }
 
     fn write(&mut self) -> Result<()> {
-        let one = batch(std::iter::once(&b"one more"[..]), None, 1)?;
-        let all: Vec<(i32, &[u8])> = (0..PARTITIONS).map(|part| (part, one.as_slice())).collect();
-        self.connection.exchange(frames::produce(self.topic, -1, &all)?)?;
+        write_one_more(&mut self.connection, self.topic, PARTITIONS)?;
         self.written += 1;
         Ok(())
     }

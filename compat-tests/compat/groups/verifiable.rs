@@ -11,11 +11,10 @@ use super::super::Entry;
 use super::super::harness::Harness;
 use super::member::{Member, OwnedPartitions, ReadOffsets};
 use super::offset_monitor::OffsetMonitor;
-use super::{SESSION, TIMEOUT, layout, until};
+use super::{SESSION, TIMEOUT, layout, until, write_one_more};
 use crate::kit::process::Process;
 use crate::kit::{Stopwatch, jars};
-use crate::raw::batch::batch;
-use crate::raw::{Connection, admin, frames};
+use crate::raw::{Connection, admin};
 
 const PARTITIONS: i32 = 6;
 
@@ -135,9 +134,7 @@ impl GroupTest<'_> {
             // A commit may have failed during a rebalance, and VerifiableConsumer commits again only after it reads
             // more records. So produce a few from time to time.
             if polls % 200 == 0 {
-                let one = batch(std::iter::once(&b"one more"[..]), None, 1)?;
-                let batches: Vec<(i32, &[u8])> = (0..PARTITIONS).map(|part| (part, one.as_slice())).collect();
-                connection.exchange(frames::produce(self.topic, -1, &batches)?)?;
+                write_one_more(connection, self.topic, PARTITIONS)?;
                 let offsets = admin::end_offsets(connection, self.topic, PARTITIONS)?;
                 ends = (0..).zip(offsets.into_iter().flatten()).collect();
             }
