@@ -23,8 +23,9 @@ use crate::x509::items;
 const MALFORMED: &str = "the encrypted private key is malformed";
 /// Java's limit for the number of rounds.
 const MAX_ITERATIONS: i32 = 5_000_000;
-/// OpenSSL's limit for the memory of scrypt. Here it applies to all parallel runs together, and so bounds the time too.
-const MAX_SCRYPT_BYTES: u128 = 32 << 20;
+/// Twice the memory of scrypt at the cost that OWASP recommends. It applies to all parallel runs together, and so bounds
+/// the time too.
+const MAX_SCRYPT_BYTES: u128 = 256 << 20;
 
 /// Returns the key in PKCS#8 format, or why it cannot be decrypted.
 pub(super) fn decrypt(encrypted: &[u8], password: &str) -> Result<Vec<u8>, String> {
@@ -137,7 +138,7 @@ mod tests {
     fn a_key_cannot_ask_for_any_time_or_memory() {
         let keys = pem::blocks(include_str!("../testdata/forms/encrypted-keys.txt")).unwrap();
         let [.., (_, with_pbkdf2), (_, with_scrypt)] = &keys[..] else { panic!("there are too few keys") };
-        for (key, cost) in [(with_pbkdf2, 5_000_001), (with_scrypt, 0), (with_scrypt, 1 << 16), (with_scrypt, 1 << 40)]
+        for (key, cost) in [(with_pbkdf2, 5_000_001), (with_scrypt, 0), (with_scrypt, 1 << 19), (with_scrypt, 1 << 40)]
         {
             let mut info = EncryptedPrivateKeyInfoRef::from_der(key).unwrap();
             let EncryptionScheme::Pbes2(scheme) = &mut info.encryption_algorithm else { panic!("it is not PBES2") };
