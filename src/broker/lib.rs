@@ -43,6 +43,6 @@ impl Running {
         let (images, status) = self.metadata.watch();
         let replicas =
             self.broker.as_ref().map(|broker| std::sync::Arc::downgrade(&broker.node.replicas)).unwrap_or_default();
-        Probe { replicas, images, status }
+        Probe { replicas, images, newest: self.metadata.lookahead().watch().0, status }
     }
 }

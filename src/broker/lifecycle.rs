@@ -36,8 +36,6 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 /// How long to wait for the controller. The broker abandons a controlled shutdown if it gets no response for this long.
 /// It also logs a warning if being unfenced takes this long.
 const UNRESPONSIVE_AFTER: Duration = Duration::from_secs(3);
-/// After heartbeats have failed for this many milliseconds, each goes to another controller.
-const SEARCH_AFTER_MS: u64 = 2_000;
 /// Time limit of a controlled shutdown.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -182,7 +180,6 @@ impl HeartbeatSender {
     async fn run(&self, mut reported_offline: usize) {
         let mut failures = LastingWait::default();
         let mut unreported_since: Option<Instant> = None;
-        let mut failing_since: Option<Instant> = None;
         loop {
             let (offline, sent_at) = (self.logs.offline_dirs().len(), host::clock::monotonic());
             let interval =
@@ -195,7 +192,7 @@ impl HeartbeatSender {
                     if failures.end() {
                         info!("the controller accepts heartbeats from this broker again");
                     }
-                    (reported_offline, unreported_since, failing_since) = (offline, None, None);
+                    (reported_offline, unreported_since) = (offline, None);
                     delay
                 }
                 Err(error) => {
@@ -206,9 +203,6 @@ impl HeartbeatSender {
                     if offline > reported_offline && unreported_since.get_or_insert(sent_at).elapsed_ms() >= timeout_ms
                     {
                         self.lifecycle.report_timed_out.send_replace(true);
-                    }
-                    if failing_since.get_or_insert_with(host::clock::monotonic).elapsed_ms() >= SEARCH_AFTER_MS {
-                        self.controllers.try_next_controller();
                     }
                     self.controllers.pause().await;
                     RETRY_INTERVAL

@@ -10,8 +10,10 @@ use tokio::sync::watch;
 pub struct Probe {
     /// The replicas; none on a node without the broker role.
     pub replicas: Weak<ReplicaManager>,
-    /// The newest committed metadata that the node has.
+    /// The newest committed metadata that the node has stored.
     pub images: watch::Receiver<AppliedImage>,
+    /// The metadata that its broker gets, which a slow disk does not hold back.
+    pub newest: watch::Receiver<AppliedImage>,
     /// The quorum, as the node sees it.
     pub status: watch::Receiver<Status>,
 }

@@ -23,9 +23,9 @@ use controller_server::{
     Addresses, BrokerLivenessMonitor, ControllerNode, ControllerRegistration, ControllerService, Controllers,
 };
 use host::task::{BoxFuture, Essential, Worker};
-use model::{BrokerEpoch, ClusterId};
+use model::{BrokerEpoch, ClusterId, DirectoryId, NodeId};
 use net::{Server, SharedLimits};
-use quorum::{AppliedImage, ChangeHistory, Observer, Quorum, Status};
+use quorum::{AppliedImage, ChangeHistory, Lookahead, Observer, Quorum, Status};
 use replicas::{MetadataCache, Published};
 use storage::manager::LogManager;
 use telemetry::ChannelMetrics;
@@ -53,6 +53,8 @@ pub struct Running {
     /// Counters of the Raft traffic with controllers: votes and metadata log replication.
     raft_channel: Arc<ChannelMetrics>,
     controller: Option<RunningController>,
+    /// Keeps the broker's metadata up to date while the disk of the metadata log is slow.
+    lookahead: Option<Worker>,
     pub(crate) broker: Option<RunningBroker>,
     /// Serves metrics, if `ottla.metrics.listener` is set.
     metrics: Option<Worker>,
@@ -77,6 +79,13 @@ impl Metadata {
         match self {
             Self::Voter(quorum) => (quorum.watch(), quorum.watch_status()),
             Self::Observer(observer) => (observer.watch(), observer.watch_status()),
+        }
+    }
+
+    pub(crate) fn lookahead(&self) -> Lookahead {
+        match self {
+            Self::Voter(quorum) => quorum.lookahead(),
+            Self::Observer(observer) => observer.lookahead(),
         }
     }
 }
@@ -164,6 +173,7 @@ impl Running {
             addresses,
             tasks: tasks.clone(),
             controller,
+            lookahead: None,
             broker: None,
             metrics: None,
             console: metrics::Console::default(),
@@ -172,13 +182,24 @@ impl Running {
             raft_channel: controller_addresses.raft_metrics().clone(),
         };
         if config.is_broker {
-            let applied = running.metadata.watch().0.borrow().clone();
+            let lookahead = running.metadata.lookahead();
+            let (images, status) = lookahead.watch();
+            let no_replica = (NodeId::NONE, DirectoryId::ZERO);
+            let source = directories::metadata_fetcher(&config, &logs, controller_addresses, no_replica);
+            let static_voters = config.voters.len();
+            running.lookahead = Some(Worker::essential(&tasks, "metadata lookahead", |stop| async move {
+                tokio::select! {
+                    biased;
+                    () = stop.wait() => {}
+                    never = lookahead.run(&source, static_voters) => match never {},
+                }
+            }));
+            let applied = images.borrow().clone();
             let published = Published { image: metadata::Image::clone(&applied.image), offset: applied.end.0 - 1 };
-            let controllers = Controllers::new(config.node_id, local_node, running.metadata.watch(), request_timeout);
+            let controllers = Controllers::new(config.node_id, local_node, (images.clone(), status), request_timeout);
             let channel = channels::inter_broker_channel(&shared_config)?;
             let metadata = Arc::new(MetadataCache::new(cluster_id.0, shared_config, published));
             let parts = broker::Parts { metadata, logs, controllers: Arc::new(controllers), channel, listener_tls };
-            let images = running.metadata.watch().0;
             let broker = tokio::select! {
                 biased;
                 // Abort startup if the node fails in the meantime: a broker that cannot write must not be unfenced.
@@ -326,6 +347,7 @@ impl Running {
             epoch = broker.node.metadata.epoch();
             broker.stop().await;
         }
+        Worker::stop_all(self.lookahead).await;
         if let Some(controller) = &self.controller {
             controller.registration.abort();
         }

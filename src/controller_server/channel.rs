@@ -8,7 +8,6 @@
 //! - [`Controllers::until_applied`] and [`Controllers::until_published`] wait for metadata on this node.
 
 mod addresses;
-mod guess;
 mod metadata_fetcher;
 mod voter_transport;
 
@@ -34,7 +33,6 @@ use wire::{Chunk, Context, Handle, HandlerResponse, forwarded_throttle_time};
 
 use crate::server::{APPLIED, ControllerNode};
 pub use addresses::Addresses;
-use guess::Guess;
 pub use metadata_fetcher::MetadataFetcher;
 pub use voter_transport::VoterTransport;
 
@@ -55,8 +53,6 @@ pub struct Controllers {
     /// The offset after the last metadata record that this node's broker has published, that is, made visible to
     /// clients.
     published: watch::Sender<Offset>,
-    /// Where this node's own requests go while `status` is of no use.
-    guess: watch::Sender<Option<Guess>>,
     pool: Pool,
     /// Each forwarded request holds a permit. Requests beyond `MAX_FORWARDED` wait for one.
     in_flight: Semaphore,
@@ -137,8 +133,7 @@ impl Controllers {
     ) -> Self {
         let pool = Pool::new(format!("broker-{node_id}-to-controller"), local.addresses.channel().clone());
         let (published, in_flight) = (watch::Sender::new(Offset(0)), Semaphore::new(MAX_FORWARDED));
-        let guess = watch::Sender::new(None);
-        Self { local, node_id, status, images, published, guess, pool, in_flight, request_timeout }
+        Self { local, node_id, status, images, published, pool, in_flight, request_timeout }
     }
 
     /// Sends a request to the active controller, without retries.
@@ -150,13 +145,12 @@ impl Controllers {
     where
         ControllerNode: Handle<R>,
     {
-        let change = self.next_change_of_route();
-        match self.guessed_route().unwrap_or_else(|| self.route()) {
+        match self.route() {
             Route::Local => self.local.handle_own(request).await.ok_or(ControllerError::Unknown),
             Route::Remote(address) => tokio::select! {
                 biased;
                 response = self.pool.call(&address, &request, self.request_timeout) => Ok(response?),
-                () = change => Err(ControllerError::Unknown),
+                () = self.resigned(&address) => Err(ControllerError::Unknown),
             },
             Route::Unknown => Err(ControllerError::Unknown),
         }

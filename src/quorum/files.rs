@@ -9,6 +9,7 @@
 pub(crate) mod batches;
 pub(crate) mod codec;
 pub(crate) mod control;
+pub(crate) mod disk;
 pub(crate) mod entry;
 pub(crate) mod features;
 pub(crate) mod format;

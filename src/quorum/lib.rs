@@ -7,6 +7,8 @@
 //! A *broker* without the controller role runs an [`Observer`]. [`Observer::start`] keeps a copy of the log by fetching
 //! from a [`MetadataSource`], and [`Observer::watch`] watches the image.
 //!
+//! A broker reads the metadata through the [`Lookahead`] of either, which does not wait for a slow disk.
+//!
 //! Voters replicate entries with openraft. An entry carries the records that the [`controller`] state machine produced
 //! on the active controller. Committed records are appended to `__cluster_metadata-0` in Kafka's format, so that Apache
 //! Kafka and Ottla can each start on a directory that the other wrote. Every controller appends the same bytes. After
@@ -19,6 +21,7 @@ mod error;
 mod fetch;
 mod files;
 mod lasting_wait;
+mod lookahead;
 mod observer;
 mod settings;
 mod state;
@@ -40,10 +43,11 @@ pub use files::quorum_state::QuorumState;
 pub use files::snapshot::{SnapshotError, SnapshotId};
 pub use files::voter_set::ReplicaKey;
 pub use lasting_wait::LastingWait;
+pub use lookahead::Lookahead;
 pub use observer::{MetadataFetchResponse, MetadataSource, Observer, ObserverConfig, SourceFuture};
 pub use settings::{ElectionConfig, MetadataLogConfig, QuorumConfig};
 pub use state::change_history::ChangeHistory;
-pub use state::metadata_state_machine::AppliedImage;
+pub use state::metadata_state_machine::{AppliedImage, ReplayState};
 pub use status::Status;
 pub use voter::change::VoterChangeError;
 pub use voter::describe::{Description, VoterState};

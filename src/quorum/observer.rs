@@ -24,6 +24,7 @@ use crate::error::StartError;
 use crate::fetch::{MetadataFetch, SnapshotChunk};
 use crate::files::control::Voter;
 use crate::files::snapshot::SnapshotId;
+use crate::lookahead::Lookahead;
 use crate::settings::MetadataLogConfig;
 use crate::state::change_history::ChangeHistory;
 use crate::state::metadata_state_machine::AppliedImage;
@@ -158,6 +159,11 @@ impl Observer {
     /// Returns a receiver that watches the latest image. A slow watcher may miss intermediate images.
     pub fn watch(&self) -> watch::Receiver<AppliedImage> {
         self.publisher.watch()
+    }
+
+    /// Returns the metadata for this node's broker.
+    pub fn lookahead(&self) -> Lookahead {
+        Lookahead::new(self.publisher.clone(), self.status.clone())
     }
 
     /// Returns the recent changes to partition leaders, ISRs and brokers.

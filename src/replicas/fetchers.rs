@@ -6,7 +6,6 @@
 //! `replication::follower` decides what to do with each response.
 
 mod fetcher_task;
-mod inquiry;
 mod request;
 mod tier;
 

@@ -24,7 +24,6 @@ pub mod replica_selector;
 mod slots;
 pub mod special_timestamps;
 mod stalls;
-mod successors;
 #[cfg(test)]
 mod tests;
 mod throttles;
@@ -40,4 +39,3 @@ pub use partition::{LeaderAppend, LeaderAppendError, Partition};
 pub use partitions::Partitions;
 pub use purgatory::{DelayedFetchLimit, FetchIsolation, Watchers};
 pub use stalls::StallWatch;
-pub use successors::Successors;

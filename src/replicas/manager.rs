@@ -32,7 +32,6 @@ use crate::metrics::ReplicaMetrics;
 use crate::partitions::Partitions;
 use crate::remote::RemoteLogManager;
 use crate::remote_reads::RemoteReads;
-use crate::successors::Successors;
 use crate::throttles::Throttles;
 
 /// All replicas on this broker.
@@ -59,8 +58,6 @@ pub struct ReplicaManager {
     pub throttles: Arc<Throttles>,
     /// The counters.
     pub metrics: Arc<ReplicaMetrics>,
-    /// The leaders that have succeeded this broker ahead of its metadata.
-    pub successors: Successors,
     log_errands: Arc<LogErrands>,
     /// The replicas that were reported as lost while they waited for their logs, until the metadata shows it.
     given_up_unopened: Mutex<BTreeSet<(TopicId, PartitionIndex)>>,
@@ -101,7 +98,6 @@ impl ReplicaManager {
         ));
         Self {
             log_errands: Arc::new(LogErrands::new(logs.clone())),
-            successors: Successors::default(),
             given_up_unopened: Mutex::default(),
             metadata,
             logs,

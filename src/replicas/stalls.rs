@@ -4,11 +4,10 @@
 //! lost directory (KIP-858), for which any controller elects another leader. No acknowledged record is lost on the way,
 //! whatever its `acks`: each step waits for evidence (see [`Standing`]).
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use metadata::Partition as PartitionRegistration;
-use model::{DirectoryId, NodeId};
+use model::DirectoryId;
 use replication::alter_log_dirs::AssignedDirectory;
 use storage::dirs::LogDir;
 use storage::disk::STALL_MS;
@@ -29,14 +28,12 @@ pub struct StallWatch {
     handed_over: Vec<Arc<Partition>>,
     is_stalled: bool,
     calm_checks: u32,
-    /// Counts the inquiries, so that each asks other followers.
-    inquiries: usize,
 }
 
 impl StallWatch {
     /// Starts with a disk that works.
     pub fn new(dir: Arc<LogDir>) -> Self {
-        Self { dir, handed_over: Vec::new(), is_stalled: false, calm_checks: 0, inquiries: 0 }
+        Self { dir, handed_over: Vec::new(), is_stalled: false, calm_checks: 0 }
     }
 
     /// Looks at the disk, without touching it. Call it twice a second.
@@ -54,28 +51,6 @@ impl StallWatch {
             self.advance(replicas, partition);
         }
         self.handed_over.retain(|partition| partition.standing() != Standing::Serving);
-    }
-
-    /// Asks followers who has succeeded this broker, for the partitions whose metadata does not say yet. It may not
-    /// until the stall ends, because the metadata log may be on the same disk.
-    pub async fn inquire(&mut self, replicas: &ReplicaManager) {
-        let me = replicas.metadata.id();
-        let mut by_follower: BTreeMap<NodeId, Vec<Arc<Partition>>> = BTreeMap::new();
-        for partition in self.handed_over.iter().filter(|partition| partition.standing() == Standing::Leaving) {
-            let Some(registered) = registration(replicas, partition).filter(|it| it.leader == me) else { continue };
-            let mut followers = registered.isr.iter().filter(|id| **id != me).cycle();
-            if let Some(follower) = followers.nth(self.inquiries % registered.replicas.len()) {
-                by_follower.entry(*follower).or_default().push(partition.clone());
-            }
-        }
-        self.inquiries += 1;
-        for (follower, partitions) in by_follower {
-            for (key, successor) in replicas.fetchers.ask_for_leaders(follower, &partitions).await {
-                tracing::debug!(topic = %key.0, partition = %key.1, ?successor, "a follower knows the successor");
-                replicas.successors.insert(key, successor);
-                replicas.partitions.postpone(key.0, key.1);
-            }
-        }
     }
 
     fn begin_handovers(&mut self, replicas: &ReplicaManager, waited_ms: i64) {
@@ -149,7 +124,7 @@ fn can_hand_over(replicas: &ReplicaManager, partition: &Arc<Partition>) -> bool 
         // The replica was elected during the stall, so that only the metadata knows its followers.
         registered.isr.len().saturating_sub(1)
     } else {
-        // The metadata may be as old as the stall, so count only the followers that keep fetching.
+        // A follower that has stopped stays in the ISR for a while, so count only those that keep fetching.
         let followers = partition.candidates(partition.log().high_watermark()).unwrap_or_default();
         followers.iter().filter(|follower| follower.lag_ms < MAX_LAG_MS).count()
     };

@@ -47,7 +47,7 @@ events! {
     CrashInCall "a node crashes inside a call to its disk";
     RoleWaits "a new role waits for a write", logged "the replica takes its new role when";
     CreationWaits "a new log waits for its disk", logged "the partition is offline until its disk";
-    SuccessorFound "a leader learns of its successor ahead of its metadata", logged "a follower knows the successor";
+    MetadataAheadOfDisk "a broker gets metadata ahead of its disk";
     FailedLogDir "a log directory fails", logged "log directory failed";
     StalledLogDir "a log directory stalls", logged "the log directory has stalled";
     BehindLogStart "a follower is outside of its leader's log", logged "the follower's log end offset is outside";

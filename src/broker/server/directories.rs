@@ -225,11 +225,20 @@ pub async fn observer(config: &NodeConfig, logs: &LogManager, addresses: Arc<Add
         snapshot_max_bytes: bytes(config.quorum.fetch_snapshot_max_bytes),
         dir: dir.clone(),
     };
-    let timeout = Duration::from_millis(milliseconds(config.quorum.request_timeout_ms).max(1));
     let directory = MetaProperties::read(&dir)?.and_then(|meta| meta.directory_id).unwrap_or(DirectoryId::ZERO);
-    let cluster_id = logs.cluster_id().0.clone();
-    let fetcher = Arc::new(MetadataFetcher::new((config.node_id, directory), cluster_id, addresses, timeout));
+    let fetcher = Arc::new(metadata_fetcher(config, logs, addresses, (config.node_id, directory)));
     Ok(Observer::start(settings, logs.lock_of(&dir), fetcher, |_| {}).await?.0)
+}
+
+/// Returns a source of metadata for the replica `key`. The quorum does not list one whose id is negative.
+pub fn metadata_fetcher(
+    config: &NodeConfig,
+    logs: &LogManager,
+    addresses: Arc<Addresses>,
+    key: (NodeId, DirectoryId),
+) -> MetadataFetcher {
+    let timeout = Duration::from_millis(milliseconds(config.quorum.request_timeout_ms).max(1));
+    MetadataFetcher::new(key, logs.cluster_id().0.clone(), addresses, timeout)
 }
 
 fn static_voters(config: &NodeConfig) -> Vec<NodeId> {

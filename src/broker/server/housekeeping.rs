@@ -45,7 +45,6 @@ impl Housekeeping {
                     host::task::sleep(TICK).await;
                     for watch in &mut watches {
                         watch.check(&self.replicas);
-                        watch.inquire(&self.replicas).await;
                     }
                 }
             };

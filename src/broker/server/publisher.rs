@@ -104,7 +104,7 @@ impl Publisher {
     /// Applies the changes from the published image to `image`. On return, the changes are in effect on this broker and
     /// visible to clients.
     pub fn apply_metadata(&self, image: Arc<Image>, offset: i64) {
-        let (before, image) = (self.replicas.metadata.published(), self.replicas.successors.written_into(image));
+        let before = self.replicas.metadata.published();
         let delta = Delta::between(&before.image, &image);
         let has_new_defaults = self.apply_broker_configs(&image, &delta);
         dynamic_config::log_without_effect(&image, &delta.configs);

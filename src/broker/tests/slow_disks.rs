@@ -6,13 +6,14 @@ use std::time::Duration;
 
 use client::protocol::{string, topic_name};
 use host::simulation::{Delay, DiskFaults};
+use kafka_protocol::messages::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
 use kafka_protocol::messages::alter_replica_log_dirs_request::{AlterReplicaLogDir, AlterReplicaLogDirTopic};
 use kafka_protocol::messages::describe_quorum_request::TopicData;
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use kafka_protocol::messages::{
-    AlterReplicaLogDirsRequest, DeleteTopicsRequest, DescribeQuorumRequest, FindCoordinatorRequest,
-    InitProducerIdRequest, ListGroupsRequest, ListOffsetsRequest, OffsetCommitRequest,
+    AlterPartitionReassignmentsRequest, AlterReplicaLogDirsRequest, DeleteTopicsRequest, DescribeQuorumRequest,
+    FindCoordinatorRequest, InitProducerIdRequest, ListGroupsRequest, ListOffsetsRequest, OffsetCommitRequest,
 };
 use model::batch::BatchSettings;
 use model::{ErrorCode, ProducerEpoch, ProducerId, Sequence};
@@ -75,11 +76,9 @@ fn assert_handed_over(lab: &Lab, offsets: &[i64]) {
 fn a_deposed_leader_acknowledges_nothing_however_late_its_metadata_is() {
     let (lab, mut offsets) = (with_neighbours(&[1, 2, 3]), Vec::new());
     lab.stall_write("stuck", 7 * SECOND);
-    lab.freeze("/a/__cluster_metadata-0", 25 * SECOND);
     write_early(&lab, 4 * SECOND, &mut offsets);
     lab.world.run_for(SECOND / 2);
-    // Nor does it hear of its successor from the others.
-    [2, 3].into_iter().for_each(|follower| lab.node(1).cut_to(lab.node(follower)));
+    lab.node(4).cut_to(lab.node(1));
     lab.world.run_for(2 * SECOND);
     write_early(&lab, 10 * SECOND, &mut offsets);
     lab.world.heal();
@@ -169,7 +168,7 @@ fn the_end_of_a_move_off_a_stalled_disk_holds_up_no_reader_and_no_other_log() {
 }
 
 #[test]
-fn a_broker_without_new_metadata_sends_every_client_to_its_successor() {
+fn a_broker_that_cannot_store_metadata_sends_every_client_to_its_successor() {
     let lab = Lab::start();
     for topic in ["t", "__consumer_offsets", "__transaction_state"] {
         lab.create(topic, 1, &[1, 2, 3], &[]);
@@ -214,17 +213,34 @@ fn a_follower_that_cannot_write_sends_its_consumers_away() {
 }
 
 #[test]
-fn a_broker_without_new_metadata_finds_the_next_controller_and_is_not_fenced() {
+fn a_broker_that_cannot_store_metadata_finds_the_next_controller_and_is_not_fenced() {
     let lab = Lab::with_controllers(&[4, 5, 6]);
     lab.create("t", 1, &[1, 2, 3], &[]);
     let log = TopicData::default().with_topic_name(topic_name("__cluster_metadata"));
     let describe = DescribeQuorumRequest::default().with_topics(vec![log.with_partitions(vec![Default::default()])]);
     let active = lab.call(3, 1, &describe).topics[0].partitions[0].leader_id.0;
     lab.freeze("/a/__cluster_metadata-0", 120 * SECOND);
-    lab.create("not-learned", 1, &[2], &[]);
+    lab.create("before", 1, &[2], &[]);
     lab.node(active).kill();
     lab.world.run_for(30 * SECOND);
-    assert_eq!((lab.leader(1, "not-learned"), lab.leader(3, "t")), (None, Some(1)));
+    lab.create("after", 1, &[2], &[]);
+    assert_eq!((lab.leader(1, "after"), lab.leader(3, "t")), (Some(2), Some(1)));
+}
+
+#[test]
+fn a_broker_that_cannot_store_metadata_follows_elections() {
+    let lab = Lab::start();
+    lab.create("t", 1, &[2, 1, 3], &[]);
+    lab.freeze("/a/__cluster_metadata-0", 120 * SECOND);
+    lab.node(2).kill();
+    lab.within(2 * SECOND, "broker 1 takes a write as the new leader", || lab.write(1, "t", 0, ALL).0 == 0);
+
+    let partition = ReassignablePartition::default().with_replicas(Some(vec![3.into()]));
+    let topic = ReassignableTopic::default().with_name(topic_name("t")).with_partitions(vec![partition]);
+    let moving = lab.call(3, 0, &AlterPartitionReassignmentsRequest::default().with_topics(vec![topic]));
+    assert_eq!(moving.responses[0].partitions[0].error_code, 0);
+    lab.within(SECOND / 2, "broker 1 refuses acks=1", || lab.write(1, "t", 0, 1).0 != 0);
+    assert_eq!(lab.leader(1, "t"), Some(3));
 }
 
 #[test]

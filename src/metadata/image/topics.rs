@@ -71,17 +71,6 @@ impl Image {
         self.topic(topic)?.partitions.get(&index)
     }
 
-    /// Sets the leader of a partition before the record that elects it has arrived. The former leader leaves the ISR.
-    pub fn anticipate_leader(&mut self, topic: TopicId, index: PartitionIndex, leader: NodeId, epoch: LeaderEpoch) {
-        if let Some(topic) = self.topics.get_mut(&topic)
-            && let Some(partition) = topic.partitions.get_mut(&index)
-        {
-            let former = std::mem::replace(&mut partition.leader, leader);
-            partition.isr.retain(|id| *id != former || *id == leader);
-            partition.leader_epoch = epoch;
-        }
-    }
-
     pub(super) fn replay_topic(&mut self, record: &TopicRecord) {
         let topic = Topic { name: record.name.clone(), id: record.topic_id, partitions: Map::default() };
         self.topics.insert_mut(record.topic_id, topic);

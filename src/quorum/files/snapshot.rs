@@ -162,13 +162,18 @@ pub(crate) struct Head {
 }
 
 /// Reads a snapshot, and calls `each` with the offset and encoded bytes of every metadata record.
-pub(crate) fn read(
+pub(crate) fn read(path: &Path, each: impl FnMut(Offset, &[u8]) -> Result<(), Damaged>) -> Result<Head, SnapshotError> {
+    parse(path, &host::fs::read(path)?, each)
+}
+
+/// As [`read`], from memory. `path` only names the snapshot in errors.
+pub(crate) fn parse(
     path: &Path,
+    bytes: &[u8],
     mut each: impl FnMut(Offset, &[u8]) -> Result<(), Damaged>,
 ) -> Result<Head, SnapshotError> {
-    let bytes = host::fs::read(path)?;
     let (mut head, mut has_footer) = (Head::default(), false);
-    batches::for_each(&bytes, Offset(0), |at, _, entry| {
+    batches::for_each(bytes, Offset(0), |at, _, entry| {
         match entry {
             Entry::Control(Control::SnapshotHeader { last_contained }) => head.last_contained = last_contained,
             Entry::Control(Control::SnapshotFooter) => has_footer = true,

@@ -11,6 +11,7 @@ use super::error::{ApplyError, BadResponse, ObserverFailure};
 use super::replica::{BatchIdentity, LogReplica};
 use super::{MetadataFetchResponse, MetadataSource, ObserverConfig};
 use crate::fetch::{Fetched, SnapshotChunk};
+use crate::files::disk;
 use crate::files::position::OffsetAndEpoch;
 use crate::files::snapshot::SnapshotId;
 use crate::lasting_wait::LastingWait;
@@ -119,7 +120,7 @@ impl Fetcher {
                 Err(ApplyError::Fatal(reason)) => {
                     // Ignore a second failure: the first one says more.
                     let replica = self.replica.clone();
-                    let _ = task::blocking(move || replica.record_committed()).await;
+                    let _ = disk::blocking(move || replica.record_committed()).await;
                     return Err(reason);
                 }
             }
@@ -133,7 +134,7 @@ impl Fetcher {
 
     async fn doubt_last_batch(&mut self) {
         let replica = self.replica.clone();
-        self.unconfirmed = task::blocking(move || replica.last_batch()).await.ok().flatten();
+        self.unconfirmed = disk::blocking(move || replica.last_batch()).await.ok().flatten();
     }
 
     fn next(&self) -> Request {
@@ -230,12 +231,12 @@ impl Fetcher {
     async fn housekeeping(&mut self) -> Result<(), ObserverFailure> {
         self.next_housekeeping = clock::monotonic().plus_ms(HOUSEKEEPING_MS);
         let replica = self.replica.clone();
-        task::blocking(move || replica.flush_and_clean()).await?
+        disk::blocking(move || replica.flush_and_clean()).await?
     }
 
     async fn finish(&mut self) -> Result<(), ObserverFailure> {
         let replica = self.replica.clone();
-        task::blocking(move || replica.close()).await?
+        disk::blocking(move || replica.close()).await?
     }
 }
 
@@ -262,7 +263,7 @@ async fn send(
 async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, ApplyError> + Send + 'static,
 ) -> Result<T, ApplyError> {
-    task::blocking(work).await.map_err(ObserverFailure::Task)?
+    disk::blocking(work).await.map_err(ObserverFailure::Task)?
 }
 
 fn failure(error: io::Error) -> ApplyError {

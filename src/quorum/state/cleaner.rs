@@ -7,10 +7,10 @@ use std::sync::Arc;
 
 use host::clock::{self, Instant};
 use host::sync::Mutex;
-use host::task;
 use model::{Offset, Timestamp};
 
 use super::metadata_state_machine::{self, MetadataSnapshot, MetadataStateMachine};
+use crate::files::disk;
 use crate::files::log::{LogError, MetadataLog};
 use crate::files::snapshot::{self, SnapshotError, SnapshotId};
 use crate::settings::MetadataLogConfig;
@@ -135,7 +135,7 @@ pub(crate) async fn take_snapshot(state_machine: &Arc<Mutex<MetadataStateMachine
     let Some(snapshot) = snapshot_if_due(state_machine, now) else { return Ok(false) };
     let state_machine = state_machine.clone();
     let written =
-        task::blocking(move || metadata_state_machine::write_snapshot(&state_machine, &snapshot, clock::now()));
+        disk::blocking(move || metadata_state_machine::write_snapshot(&state_machine, &snapshot, clock::now()));
     written.await.map_err(io::Error::other)??;
     Ok(true)
 }

@@ -45,6 +45,27 @@ pub struct AppliedImage {
     /// The level of `kraft.version`: 1 if the log stores the voters (a dynamic quorum, KIP-853), else 0. It comes from
     /// a control record, so it is not among the features in `image`.
     pub kraft_version: i16,
+    /// What the replay of the next records needs besides.
+    pub replay: ReplayState,
+}
+
+/// The state at an offset that an image does not show.
+#[derive(Clone, Debug)]
+pub struct ReplayState {
+    /// The image with the records of a metadata transaction that has not ended (KIP-868).
+    pub(crate) open_transaction: Option<Arc<Image>>,
+    pub(crate) kraft_state: KraftState,
+    /// The timestamp of the last batch.
+    pub(crate) last_timestamp: Timestamp,
+}
+
+impl AppliedImage {
+    pub(crate) fn new(image: &Image, at: OffsetAndEpoch, kraft_state: KraftState, last_timestamp: Timestamp) -> Self {
+        let open_transaction = image.in_transaction().then(|| Arc::new(image.clone()));
+        let (image, kraft_version) = (Arc::new(image.visible().clone()), kraft_state.kraft_version);
+        let replay = ReplayState { open_transaction, kraft_state, last_timestamp };
+        Self { image, end: at.end, epoch: at.epoch, kraft_version, replay }
+    }
 }
 
 /// Fatal failure of the state machine.
@@ -234,9 +255,7 @@ impl MetadataStateMachine {
         if let Some(unconfirmed) = &self.unconfirmed {
             return unconfirmed.confirmed.clone();
         }
-        let image = Arc::new(self.image.visible().clone());
-        let OffsetAndEpoch { end, epoch } = self.mark.position;
-        AppliedImage { image, end, epoch, kraft_version: self.kraft_state.kraft_version }
+        AppliedImage::new(&self.image, self.mark.position, self.kraft_state.clone(), self.last_timestamp)
     }
 
     /// Returns the end offset and epoch of the published image.

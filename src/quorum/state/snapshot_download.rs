@@ -8,6 +8,7 @@ use bytes::Bytes;
 use host::sync::Mutex;
 
 use super::metadata_state_machine::{MetadataSnapshot, MetadataStateMachine};
+use crate::files::disk;
 use crate::files::mark::Mark;
 use crate::files::snapshot::SUFFIX;
 
@@ -43,7 +44,7 @@ impl SnapshotDownload {
     /// Appends the next chunk.
     pub(crate) async fn append(&mut self, chunk: Bytes) -> io::Result<()> {
         let (file, at, len) = (self.file.clone(), self.received, chunk.len() as u64);
-        host::task::blocking(move || file.write_all_at(&chunk, at)).await.map_err(io::Error::other)??;
+        disk::blocking(move || file.write_all_at(&chunk, at)).await.map_err(io::Error::other)??;
         self.received += len;
         Ok(())
     }

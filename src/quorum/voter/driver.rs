@@ -27,6 +27,7 @@ use super::change::ChangeRequest;
 use super::failure::VoterFailure;
 use super::handle::SubmitError;
 use super::raft::{self, Heartbeats, Peers, Raft, RestartRequest, Store};
+use crate::files::disk;
 use crate::files::entry;
 use crate::files::voter_set::{Node, ReplicaKey};
 use crate::lasting_wait::LastingWait;
@@ -327,7 +328,7 @@ impl Driver {
             return false;
         }
         let (state_machine, store) = (self.state_machine.clone(), self.store.clone());
-        let work = task::blocking(move || {
+        let work = disk::blocking(move || {
             if let Some(snapshot) = snapshot {
                 metadata_state_machine::write_snapshot(&state_machine, &snapshot, clock::now())?;
             }

@@ -22,6 +22,7 @@ use super::start::{self, LoadedVoter};
 use super::transport::Transport;
 use crate::error::StartError;
 use crate::lasting_wait::LastingWait;
+use crate::lookahead::Lookahead;
 use crate::settings::QuorumConfig;
 use crate::state::change_history::ChangeHistory;
 use crate::state::metadata_state_machine::AppliedImage;
@@ -286,6 +287,11 @@ impl Quorum {
     /// Returns a receiver that watches the latest image. A slow watcher may miss intermediate images.
     pub fn watch(&self) -> watch::Receiver<AppliedImage> {
         self.parts.publisher.watch()
+    }
+
+    /// Returns the metadata for this node's broker.
+    pub fn lookahead(&self) -> Lookahead {
+        Lookahead::new(self.parts.publisher.clone(), self.status.clone())
     }
 
     /// Returns the latest changes of leaders, ISRs and brokers.

@@ -2,7 +2,6 @@
 //! (`KafkaRaftClient.initialize`).
 
 use std::path::Path;
-use std::sync::Arc;
 
 use metadata::Image;
 use metadata::history::History;
@@ -201,9 +200,9 @@ fn replay_replacement(dir: &Path, latest: Option<SnapshotId>, mark: &Mark) -> Re
 /// Returns the state to publish while the log's tail may be uncommitted: the state in the latest snapshot.
 fn unconfirmed(dir: &Path, latest: Option<SnapshotId>, replaces_log: bool) -> Result<Unconfirmed, StartError> {
     let snapshot = replay_snapshot(dir, latest)?;
-    let (image, kraft_version) = (Arc::new(snapshot.image), snapshot.kraft_state.kraft_version);
-    let (end, epoch) = latest.map_or_else(Default::default, |id| (id.end, id.epoch));
-    Ok(Unconfirmed { confirmed: AppliedImage { image, end, epoch, kraft_version }, replaces_log })
+    let position = latest.map_or_else(Default::default, |id| OffsetAndEpoch { end: id.end, epoch: id.epoch });
+    let confirmed = AppliedImage::new(&snapshot.image, position, snapshot.kraft_state, snapshot.last_timestamp);
+    Ok(Unconfirmed { confirmed, replaces_log })
 }
 
 /// Returns the voters of the last VotersRecord, or else the configured ones.

@@ -10,7 +10,7 @@ use host::clock::Instant;
 use host::task::StopSignal;
 use kafka_protocol::messages::fetch_response::PartitionData;
 use kafka_protocol::messages::{FetchRequest, FetchResponse, ListOffsetsRequest};
-use model::{ErrorCode, LeaderEpoch, NodeId, Offset, Timestamp};
+use model::{ErrorCode, LeaderEpoch, Offset, Timestamp};
 use replication::follower::{FollowerStep, PartitionResponse, SessionStatus, TopicIdPartition};
 
 use super::tier::Restarts;
@@ -125,13 +125,10 @@ async fn idle(leader: &LeaderFetcher, wake: Option<Timestamp>) {
 }
 
 pub(super) async fn connect(local: &LocalReplicas, leader: &LeaderFetcher) -> io::Result<Connection> {
-    connect_to(local, leader.node, format!("broker-{}-fetcher-{}", local.metadata.id(), leader.number)).await
-}
-
-pub(super) async fn connect_to(local: &LocalReplicas, broker: NodeId, client_id: String) -> io::Result<Connection> {
     let config = local.metadata.config();
-    let address = local.metadata.address_of(broker, &config.listeners.inter_broker);
+    let address = local.metadata.address_of(leader.node, &config.listeners.inter_broker);
     let (host, port) = address.ok_or_else(|| io::Error::other("the metadata has no address for the leader"))?;
+    let client_id = format!("broker-{}-fetcher-{}", local.metadata.id(), leader.number);
     // Set the receive buffer size only if it is configured explicitly: a fixed size turns off the kernel's autotuning,
     // and Kafka's default is small.
     let is_configured = config.settings().contains_key("replica.socket.receive.buffer.bytes");
@@ -140,7 +137,7 @@ pub(super) async fn connect_to(local: &LocalReplicas, broker: NodeId, client_id:
 }
 
 /// Returns the deadline of a request that is sent now (`replica.socket.timeout.ms`).
-pub(super) fn deadline(local: &LocalReplicas) -> Instant {
+fn deadline(local: &LocalReplicas) -> Instant {
     host::clock::monotonic().plus_ms(local.metadata.config().replication.socket_timeout_ms.unsigned_abs().into())
 }
 

@@ -23,11 +23,19 @@ pub struct Metadata {
     images: BTreeMap<i64, (AppliedImage, i32)>,
     /// The start of each node and the end of its image, at its last check.
     seen: BTreeMap<i32, (u64, i64)>,
+    /// The end of the last image that each node had ahead of its disk.
+    seen_ahead: BTreeMap<i32, i64>,
 }
 
 impl Metadata {
     pub fn new(journal: Arc<Journal>) -> Self {
-        Self { journal, leaders: BTreeMap::new(), images: BTreeMap::new(), seen: BTreeMap::new() }
+        Self {
+            journal,
+            leaders: BTreeMap::new(),
+            images: BTreeMap::new(),
+            seen: BTreeMap::new(),
+            seen_ahead: BTreeMap::new(),
+        }
     }
 
     /// Returns the newest image that any node has had.
@@ -56,6 +64,11 @@ impl Metadata {
                 self.journal.violate("the metadata goes back", format!("on node {}, from {before} to {end}", node.id));
             }
             _ => self.check_image(node.id, probe.images.borrow().clone()),
+        }
+        let newest = probe.newest.borrow().end.0;
+        if newest > end && self.seen_ahead.insert(node.id, newest) != Some(newest) {
+            self.journal.count(Rare::MetadataAheadOfDisk);
+            self.check_image(node.id, probe.newest.borrow().clone());
         }
     }
 

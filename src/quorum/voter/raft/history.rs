@@ -11,6 +11,7 @@ use model::batch::Batch;
 use model::{Offset, Timestamp};
 
 use super::{MessageError, Raft, Vote};
+use crate::files::disk;
 use crate::files::entry::{LogId, term};
 use crate::files::journal::Journal;
 use crate::files::journal::{Place, Point};
@@ -149,7 +150,7 @@ impl History {
             return Ok(None);
         }
         let state_machine = self.state_machine.clone();
-        let read = host::task::blocking(move || read_stored(&state_machine.lock(), end));
+        let read = disk::blocking(move || read_stored(&state_machine.lock(), end));
         read.await.map_err(|_| MessageError::Unavailable)?.ok_or(MessageError::Unavailable)
     }
 }

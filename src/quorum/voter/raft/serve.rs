@@ -13,6 +13,7 @@ use super::peers::LeaderMessageGuard;
 use super::probes::Change;
 use super::transfer::{PartOutcome, Reassembly};
 use super::{ElectionTimer, Envelope, Message, MessageError, Peers, Probes, Raft, Types, Vote};
+use crate::files::disk;
 use crate::files::entry::{LogId, Members, term};
 use crate::files::journal::Journal;
 use crate::files::mark::Mark;
@@ -315,7 +316,7 @@ impl Server {
         // Persist the snapshot's mark (its Raft log id and position) first, then give the downloaded file its final
         // name.
         let finished =
-            host::task::blocking(move || download.finish(&state_machine, metadata_state_machine::note_incoming)).await;
+            disk::blocking(move || download.finish(&state_machine, metadata_state_machine::note_incoming)).await;
         let finished = finished.map_err(io::Error::other).and_then(|result| result);
         let snapshot = finished.map_err(|error| self.receive_failed(&error))?;
         self.install(vote, snapshot).await
@@ -333,7 +334,7 @@ impl Server {
         }
         if let Some(download) = download {
             let path = foreign_log::replacement_path(self.state_machine.lock().dir(), mark.position.id());
-            let saved = host::task::blocking(move || download.save_as(&path)).await;
+            let saved = disk::blocking(move || download.save_as(&path)).await;
             saved.map_err(io::Error::other).and_then(|result| result).map_err(|error| self.receive_failed(&error))?;
         }
         let (done, restarted) = oneshot::channel();

@@ -9,6 +9,7 @@ use openraft::storage::{RaftStateMachine, Snapshot};
 use openraft::{AnyError, OptionalSend, RaftSnapshotBuilder, SnapshotMeta, StorageError, StorageIOError};
 
 use super::Types;
+use crate::files::disk;
 use crate::files::entry::{Entry, LogId, Members};
 use crate::files::position::ApplyResult;
 use crate::files::voter_set::Node;
@@ -50,7 +51,7 @@ impl StateMachineAdapter {
         work: impl FnOnce(&Self) -> Result<T, StateMachineError> + Send + 'static,
     ) -> Result<T, Failed> {
         let this = self.clone();
-        let done = host::task::blocking(move || work(&this)).await.map_err(io::Error::other);
+        let done = disk::blocking(move || work(&this)).await.map_err(io::Error::other);
         done.map_err(StateMachineError::from)
             .and_then(|result| result)
             .map_err(|error| StorageIOError::write_state_machine(AnyError::new(&error)).into())

@@ -12,6 +12,7 @@ use openraft::storage::{LogFlushed, LogState, RaftLogStorage};
 use openraft::{AnyError, OptionalSend, RaftLogReader, StorageError, StorageIOError};
 
 use super::{Types, Vote, epoch_of, node_id, raft_id};
+use crate::files::disk;
 use crate::files::entry::{Entry, LogId, term};
 use crate::files::journal::Journal;
 use crate::files::mark::{Mark, Marks};
@@ -91,7 +92,7 @@ impl Store {
         work: impl FnOnce(&Self) -> io::Result<T> + Send + 'static,
     ) -> Result<T, Failed> {
         let this = self.clone();
-        let done = host::task::blocking(move || work(&this)).await.map_err(io::Error::other);
+        let done = disk::blocking(move || work(&this)).await.map_err(io::Error::other);
         done.and_then(|result| result).map_err(|error| wrap(AnyError::new(&error)).into())
     }
 
