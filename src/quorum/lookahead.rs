@@ -2,8 +2,8 @@
 //!
 //! A node publishes a record only after it has stored it. A broker that waited for that would stay unfenced and miss
 //! every election: it would not serve the partitions that it is given, and would acknowledge records for those that it
-//! has lost. So while the disk is slow, the committed records are fetched a second time, and replayed in memory. A crash
-//! does no harm, because a broker catches up with the quorum before it opens its logs.
+//! has lost. So while the disk is slow, the committed records are fetched a second time, and replayed in memory. After a
+//! crash, a broker catches up with the quorum before it opens its logs.
 
 mod replay;
 
@@ -29,21 +29,32 @@ use crate::status::Status;
 const MAX_BYTES: usize = 1024 * 1024;
 /// The pause after a fetch that has failed, or that has returned only uncommitted records.
 const PAUSE: Duration = Duration::from_millis(50);
+/// The pause once fetches have failed for some seconds.
+const LONG_PAUSE: Duration = Duration::from_millis(500);
+
+/// What the fetches say about the active controller.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Contact {
+    /// Nothing, or there are none.
+    Unknown,
+    Answering(NodeId, LeaderEpoch),
+    /// They have failed for some seconds. The broker should send no heartbeats, so that it is fenced.
+    Lost,
+}
 
 /// The newest committed metadata that a node can get, whether it has stored it or not.
 pub struct Lookahead {
     publisher: Arc<ImagePublisher>,
     /// The status of the voter or the observer.
     stored: watch::Receiver<Status>,
-    /// The active controller that has answered, while the disk is slow.
-    answering: watch::Sender<Option<(NodeId, LeaderEpoch)>>,
+    contact: watch::Sender<Contact>,
     status: watch::Sender<Status>,
 }
 
 impl Lookahead {
     pub(crate) fn new(publisher: Arc<ImagePublisher>, stored: watch::Receiver<Status>) -> Self {
         let status = watch::Sender::new(stored.borrow().clone());
-        Self { publisher, stored, answering: watch::Sender::new(None), status }
+        Self { publisher, stored, contact: watch::Sender::new(Contact::Unknown), status }
     }
 
     /// Returns receivers that watch the newest image, and the status with the newest leader.
@@ -61,19 +72,21 @@ impl Lookahead {
     }
 
     async fn pass_on_status(&self) -> Infallible {
-        let (mut stored, mut answering) = (self.stored.clone(), self.answering.subscribe());
+        let (mut stored, mut contact) = (self.stored.clone(), self.contact.subscribe());
         loop {
             let mut status = stored.borrow_and_update().clone();
-            if let Some((leader, epoch)) = *answering.borrow_and_update()
-                && (epoch > status.epoch || epoch == status.epoch && status.leader.is_none())
-            {
-                status = Status { leader: Some(leader), epoch, active: false, ..status };
+            match *contact.borrow_and_update() {
+                Contact::Answering(leader, epoch) if (epoch, true) > (status.epoch, status.leader.is_some()) => {
+                    status = Status { leader: Some(leader), epoch, active: false, ..status };
+                }
+                Contact::Lost if !status.active => status.leader = None,
+                Contact::Unknown | Contact::Answering(..) | Contact::Lost => {}
             }
             self.status.send_if_modified(|before| std::mem::replace(before, status.clone()) != status);
             tokio::select! {
                 biased;
                 Ok(()) = stored.changed() => {}
-                _ = answering.changed() => {}
+                _ = contact.changed() => {}
             }
         }
     }
@@ -86,31 +99,38 @@ impl Lookahead {
             let voters = self.newest().replay.kraft_state.dynamic_voters().map_or(static_voters, <[_]>::len);
             if voters <= 1 && self.stored.borrow().active {
                 // Nobody else has any records.
-                task::sleep(10 * PAUSE).await;
+                task::sleep(LONG_PAUSE).await;
                 continue;
             }
             self.follow_while_slow(source).await;
-            self.answering.send_replace(None);
+            self.set_contact(Contact::Unknown);
         }
     }
 
     async fn follow_while_slow(&self, source: &dyn MetadataSource) {
         let (mut is_compared, mut failures, mut wait) = (false, LastingWait::default(), LastingWait::default());
-        while disk::is_slow() || self.is_ahead() {
-            if self.is_ahead() && wait.should_report("") {
+        while disk::is_slow() || self.publisher.is_ahead() {
+            if self.publisher.is_ahead() && wait.should_report("") {
                 tracing::warn!("the disk of the metadata log is slow; the broker gets new metadata without storing it");
             }
-            let fetched = if is_compared { self.advance(source).await } else { self.compare(source).await };
-            is_compared = fetched.is_ok();
-            match fetched {
-                Ok(()) => failures = LastingWait::default(),
-                Err(reason) => {
-                    if failures.should_report(&reason.to_string()) {
-                        tracing::warn!(%reason, "the disk of the metadata log is slow, and fetching metadata fails");
-                    }
-                    task::sleep(PAUSE).await;
+            let fetched = async {
+                if !is_compared {
+                    self.compare(source).await?;
                 }
+                self.advance(source).await
+            };
+            let fetched = fetched.await;
+            is_compared = fetched.is_ok();
+            let Err(reason) = fetched else {
+                failures = LastingWait::default();
+                continue;
+            };
+            if failures.should_report(&reason.to_string()) {
+                tracing::warn!(%reason, "the disk of the metadata log is slow, and fetching metadata fails");
+                self.set_contact(Contact::Lost);
             }
+            let is_lost = *self.contact.borrow() == Contact::Lost;
+            task::sleep(if is_lost { LONG_PAUSE } else { PAUSE }).await;
         }
         if wait.end() {
             tracing::info!("the metadata log has caught up");
@@ -121,8 +141,8 @@ impl Lookahead {
         self.publisher.watch_newest().borrow().clone()
     }
 
-    fn is_ahead(&self) -> bool {
-        self.newest().end > self.stored.borrow().end
+    fn set_contact(&self, contact: Contact) {
+        self.contact.send_if_modified(|before| std::mem::replace(before, contact) != contact);
     }
 
     /// Fetches the last batch again. Controllers that have lost their disks may have another log by now.
@@ -131,8 +151,9 @@ impl Lookahead {
         source.set_voters(newest.replay.kraft_state.dynamic_voters().unwrap_or_default());
         let response = source.fetch(newest.end.plus(-1), newest.epoch, 1).await?;
         match response.fetch.fetched {
-            Fetched::Batches(bytes) => replay::compare(&newest, &bytes),
-            Fetched::Diverging { .. } | Fetched::Snapshot(_) => Ok(()),
+            Fetched::Snapshot(_) => Ok(()),
+            Fetched::Batches(bytes) if replay::begin_with_last_batch(&bytes, &newest)? => Ok(()),
+            Fetched::Batches(_) | Fetched::Diverging { .. } => Err(self.diverged(&newest, response.epoch)),
         }
     }
 
@@ -154,12 +175,25 @@ impl Lookahead {
                 let bytes = download(source, id).await?;
                 Some(task::blocking(move || replay::snapshot(id, &bytes)).await??)
             }
-            Fetched::Snapshot(_) | Fetched::Diverging { .. } => anyhow::bail!(replay::DIVERGED),
+            Fetched::Snapshot(_) | Fetched::Diverging { .. } => return Err(self.diverged(&newest, epoch)),
         };
-        next.into_iter().for_each(|next| self.publisher.publish_newest(next));
-        let answering = response.leader.map(|leader| (leader, epoch));
-        self.answering.send_if_modified(|before| std::mem::replace(before, answering) != answering);
+        next.into_iter().for_each(|next| self.publisher.publish_ahead(next));
+        self.set_contact(response.leader.map_or(Contact::Unknown, |leader| Contact::Answering(leader, epoch)));
         Ok(())
+    }
+
+    /// Stops the node if the broker has acted on records that the quorum has lost. The voter or observer cannot notice
+    /// that, and with their next image the broker would delete the logs of the lost topics.
+    fn diverged(&self, newest: &AppliedImage, leader_epoch: LeaderEpoch) -> anyhow::Error {
+        let error = anyhow::anyhow!(
+            "the active controller lacks committed metadata below offset {}, which this broker has applied",
+            newest.end
+        );
+        // A deposed leader lacks records too, and a voter may store one before the leader does.
+        if leader_epoch >= newest.epoch && self.publisher.is_ahead() {
+            self.publisher.fail(&error.to_string());
+        }
+        error
     }
 }
 

@@ -212,13 +212,50 @@ fn a_follower_that_cannot_write_sends_its_consumers_away() {
     lab.within(20 * SECOND, "the follower serves again", || lab.fetch(1, "t") == (0, 1));
 }
 
+fn active_controller(lab: &Lab) -> i32 {
+    let log = TopicData::default().with_topic_name(topic_name("__cluster_metadata"));
+    let describe = DescribeQuorumRequest::default().with_topics(vec![log.with_partitions(vec![Default::default()])]);
+    lab.call(3, 1, &describe).topics[0].partitions[0].leader_id.0
+}
+
+#[test]
+fn a_controller_that_cannot_apply_what_it_has_committed_gets_a_successor() {
+    let lab = Lab::with_controllers(&[4, 5, 6]);
+    lab.create("t", 1, &[2, 1, 3], &[]);
+    let under = Some("/a/__cluster_metadata-0/00000000000000000000.log".into());
+    let faults = DiskFaults { under, frozen_until: lab.world.elapsed() + 120 * SECOND, ..DiskFaults::default() };
+    lab.node(active_controller(&lab)).set_disk_faults(faults);
+    lab.node(2).kill();
+    lab.within(30 * SECOND, "broker 1 learns of its election", || lab.leader(1, "t") == Some(1));
+}
+
+#[test]
+fn a_broker_stops_and_keeps_its_logs_if_the_controller_loses_metadata_that_it_could_not_store() {
+    let lab = Lab::start();
+    lab.freeze("/a/__cluster_metadata-0", 8 * SECOND);
+    lab.create("stored", 1, &[2], &[]);
+    let files = lab.node(4).inspect(|| host::fs::list_dir("/a/__cluster_metadata-0").unwrap());
+    let read = |path: &std::path::PathBuf| lab.node(4).inspect(|| host::fs::read(path).unwrap());
+    let backup = Vec::from_iter(files.iter().map(|file| (&file.path, read(&file.path))));
+    lab.create("lost", 1, &[1], &[]);
+    assert_eq!(lab.write(1, "lost", 0, ALL), (0, 0));
+
+    [2, 3, 4].into_iter().for_each(|id| lab.node(id).kill());
+    backup.iter().for_each(|(path, bytes)| lab.node(4).inspect(|| host::fs::replace(path, bytes).unwrap()));
+    lab.node(1).cut_to(lab.node(4));
+    lab.restart(4);
+    lab.world.run_for(8 * SECOND);
+    lab.world.heal();
+    lab.world.run_for(20 * SECOND);
+    assert!(lab.world.panics().concat().contains("lacks committed metadata"), "{:?}", lab.world.panics());
+    lab.dir_of("lost", 0);
+}
+
 #[test]
 fn a_broker_that_cannot_store_metadata_finds_the_next_controller_and_is_not_fenced() {
     let lab = Lab::with_controllers(&[4, 5, 6]);
     lab.create("t", 1, &[1, 2, 3], &[]);
-    let log = TopicData::default().with_topic_name(topic_name("__cluster_metadata"));
-    let describe = DescribeQuorumRequest::default().with_topics(vec![log.with_partitions(vec![Default::default()])]);
-    let active = lab.call(3, 1, &describe).topics[0].partitions[0].leader_id.0;
+    let active = active_controller(&lab);
     lab.freeze("/a/__cluster_metadata-0", 120 * SECOND);
     lab.create("before", 1, &[2], &[]);
     lab.node(active).kill();

@@ -18,15 +18,11 @@ use crate::files::snapshot::{self, SnapshotId};
 use crate::state::metadata_state_machine::uncommitted::check_batches;
 use crate::state::metadata_state_machine::{AppliedImage, ReplayState, decode, replay_record};
 
-pub(super) const DIVERGED: &str = "the active controller has another metadata log than this node";
-
-/// Fails unless `bytes` begin with the last batch of `applied`.
-pub(super) fn compare(applied: &AppliedImage, bytes: &[u8]) -> anyhow::Result<()> {
+/// Returns true if `bytes` begin with the last batch of `applied`.
+pub(super) fn begin_with_last_batch(bytes: &[u8], applied: &AppliedImage) -> anyhow::Result<bool> {
     ensure!(!bytes.is_empty(), "the active controller has not caught up yet");
     let batch = Batch::first(bytes)?;
-    let theirs = (batch.next_offset(), batch.leader_epoch(), batch.max_timestamp());
-    ensure!(theirs == (applied.end, applied.epoch, applied.replay.last_timestamp), DIVERGED);
-    Ok(())
+    Ok((batch.next_offset(), batch.leader_epoch(), batch.max_timestamp()) == applied.last_batch())
 }
 
 /// Replays the batches that end at or below `committed`. Returns `None` if there is none.

@@ -66,6 +66,11 @@ impl AppliedImage {
         let replay = ReplayState { open_transaction, kraft_state, last_timestamp };
         Self { image, end: at.end, epoch: at.epoch, kraft_version, replay }
     }
+
+    /// Returns the end offset, epoch and timestamp of the last batch, which tell the logs of two quorums apart.
+    pub(crate) fn last_batch(&self) -> (Offset, LeaderEpoch, Timestamp) {
+        (self.end, self.epoch, self.replay.last_timestamp)
+    }
 }
 
 /// Fatal failure of the state machine.

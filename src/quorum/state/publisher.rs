@@ -20,13 +20,15 @@ pub(crate) struct ImagePublisher {
     images: watch::Sender<AppliedImage>,
     /// As `images`, but it may be ahead of the disk; see [`crate::Lookahead`].
     newest: watch::Sender<AppliedImage>,
+    /// True from an image that is not stored until the stored one is the same. Lock it before `newest` is changed.
+    is_ahead: Mutex<bool>,
     status: Arc<watch::Sender<Status>>,
 }
 
 impl ImagePublisher {
     pub(crate) fn new(first: AppliedImage, status: Arc<watch::Sender<Status>>) -> Self {
         let (images, newest) = (watch::Sender::new(first.clone()), watch::Sender::new(first));
-        Self { on_applied: Mutex::new(None), images, newest, status }
+        Self { on_applied: Mutex::new(None), images, newest, is_ahead: Mutex::new(false), status }
     }
 
     /// Sets the listener and returns the current image. The listener is called only for later images.
@@ -48,15 +50,24 @@ impl ImagePublisher {
         self.newest.subscribe()
     }
 
-    /// Publishes an image to the watchers of the newest one, unless they have a later one.
-    pub(crate) fn publish_newest(&self, applied: AppliedImage) {
-        self.newest.send_if_modified(|newest| {
-            let is_newest = applied.end >= newest.end;
-            if is_newest {
-                *newest = applied;
-            }
-            is_newest
-        });
+    /// Publishes an image that is not stored to the watchers of the newest one, unless they have a later one.
+    pub(crate) fn publish_ahead(&self, applied: AppliedImage) {
+        let mut is_ahead = self.is_ahead.lock();
+        if applied.end > self.newest.borrow().end {
+            *is_ahead = applied.last_batch() != self.images.borrow().last_batch();
+            self.newest.send_replace(applied);
+        }
+    }
+
+    /// Returns true if the newest image has records that the stored log is not known to have. A stored image that merely
+    /// ends later does not show that: the controllers may have lost those records, and written others.
+    pub(crate) fn is_ahead(&self) -> bool {
+        *self.is_ahead.lock()
+    }
+
+    /// Reports that the node cannot go on.
+    pub(crate) fn fail(&self, reason: &str) {
+        self.status.send_modify(|status| status.failure = Some(reason.into()));
     }
 
     /// Publishes a new image. Images must be published in offset order.
@@ -67,8 +78,13 @@ impl ImagePublisher {
             on_applied(&applied);
         }
         let end = applied.end;
-        self.publish_newest(applied.clone());
+        let mut is_ahead = self.is_ahead.lock();
+        *is_ahead &= applied.last_batch() != self.newest.borrow().last_batch();
+        if !*is_ahead {
+            self.newest.send_replace(applied.clone());
+        }
         self.images.send_replace(applied);
+        drop(is_ahead);
         // Update the status last. The update wakes tasks that wait for this offset, and they must see the new image.
         self.status.send_modify(|status| status.end = end);
     }

@@ -28,7 +28,7 @@ pub const DIRS: [&str; 2] = ["/a", "/b"];
 
 pub struct Lab {
     pub world: World,
-    nodes: Vec<Machine>,
+    nodes: Vec<(Machine, NodeConfig)>,
     client: Machine,
 }
 
@@ -51,7 +51,12 @@ impl Lab {
     }
 
     pub fn node(&self, id: i32) -> &Machine {
-        &self.nodes[id as usize - 1]
+        &self.nodes[id as usize - 1].0
+    }
+
+    /// Starts a node that was killed.
+    pub fn restart(&self, id: i32) {
+        run(self.node(id), self.nodes[id as usize - 1].1.clone());
     }
 
     /// Sends a request over a new connection.
@@ -158,7 +163,7 @@ impl Lab {
     }
 }
 
-fn start_node(world: &World, id: i32, controllers: &[i32]) -> Machine {
+fn start_node(world: &World, id: i32, controllers: &[i32]) -> (Machine, NodeConfig) {
     let (role, listener) =
         if controllers.contains(&id) { ("controller", "CONTROLLER://:9093") } else { ("broker", "PLAINTEXT://:9092") };
     let text = format!(
@@ -170,11 +175,15 @@ fn start_node(world: &World, id: i32, controllers: &[i32]) -> Machine {
     let (node, config) = (world.add_machine(&format!("node{id}")), NodeConfig::from_text(&text, &[]).unwrap());
     node.add_disk(DIRS[1]);
     node.inspect(|| broker::format(&config, "b3R0bGEtdGVzdC1vZi0zIA", Default::default())).unwrap();
+    run(&node, config.clone());
+    (node, config)
+}
+
+fn run(node: &Machine, config: NodeConfig) {
     node.start(async move {
         let running = Running::start(config).await.unwrap();
         panic!("the node has failed: {}", running.failed().await);
     });
-    node
 }
 
 pub fn batch(settings: BatchSettings) -> Bytes {

@@ -51,8 +51,8 @@ fn a_transaction_that_spans_two_fetches_is_visible_at_its_end() {
 fn another_batch_at_the_same_offset_and_epoch_is_told_apart() {
     let bytes = log(0, 7, &[topic("a")]);
     let applied = batches(&empty(), &bytes, EPOCH, Offset(1)).unwrap().unwrap();
-    compare(&applied, &bytes).unwrap();
-    assert_eq!(compare(&applied, &log(0, 8, &[topic("b")])).unwrap_err().to_string(), DIVERGED);
+    assert!(begin_with_last_batch(&bytes, &applied).unwrap());
+    assert!(!begin_with_last_batch(&log(0, 8, &[topic("b")]), &applied).unwrap());
 }
 
 #[test]
@@ -62,6 +62,6 @@ fn a_snapshot_is_read_from_memory_unless_it_is_incomplete() {
     let bytes = host::fs::read(dir.path().join(id.file_name())).unwrap();
     let applied = snapshot(id, &bytes).unwrap();
     assert_eq!((topics(&applied), applied.end), (vec!["a".to_owned()], Offset(40)));
-    compare(&applied, &log(39, 7, &[topic("a")])).unwrap();
+    assert!(begin_with_last_batch(&log(39, 7, &[topic("a")]), &applied).unwrap());
     assert!(snapshot(id, Batch::first(&bytes).unwrap().bytes()).is_err());
 }

@@ -3,7 +3,8 @@
 //!
 //! A heartbeat is an empty AppendEntries request. Before each round of heartbeats, the leader asks openraft (the Raft
 //! library) for the commit index. That call does not return while the disk hangs. A leader with a hung disk therefore
-//! sends no heartbeats, and the other voters elect a leader that can write.
+//! sends no heartbeats, and the other voters elect a leader that can write. The same holds for a leader whose journal
+//! works, but that has been unable to apply a committed entry for five seconds.
 //!
 //! A voter denies pre-votes as long as it receives heartbeats. A leader that has lost its majority may still reach some
 //! voters, and its heartbeats would keep them from electing a successor. Such a leader therefore alternates between
@@ -16,6 +17,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use host::clock;
 use host::task::{self, JoinSet};
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
+use storage::disk::STALL_MS;
 
 use super::{Message, Peers, Raft, raft_id};
 use crate::files::journal::Journal;
@@ -52,6 +54,8 @@ impl Heartbeats {
         let mut metrics = raft.server_metrics();
         // A quorum of one needs no heartbeats.
         let _ = self.peers.roster.watch_voters().wait_for(|voters| voters.keys.len() > 1).await;
+        // The last applied entry, and when it was first seen with committed entries behind it.
+        let mut waiting = None;
         loop {
             let leads = metrics.wait_for(|seen| seen.current_leader == Some(me) && seen.vote.committed).await;
             let Ok(vote) = leads.map(|seen| seen.vote) else { return };
@@ -67,7 +71,10 @@ impl Heartbeats {
                 }
                 let period = self.peers.election.longest_election_ms();
                 let is_paused = now.ms_since(had_majority_at) % (2 * period) >= period;
-                let is_silent = is_paused || self.resigned.load(Ordering::Relaxed);
+                let applied = raft.metrics().borrow().last_applied;
+                waiting = waiting.filter(|(at, _)| *at == applied).or((applied < committed).then_some((applied, now)));
+                let is_stuck = waiting.is_some_and(|(_, since)| now.ms_since(since) >= STALL_MS.unsigned_abs());
+                let is_silent = is_paused || is_stuck || self.resigned.load(Ordering::Relaxed);
                 if !is_silent && beats.len() < UNANSWERED * self.peers.roster.voters().keys.len() {
                     let beat =
                         AppendEntriesRequest { vote, prev_log_id: None, entries: vec![], leader_commit: committed };
