@@ -12,6 +12,7 @@ mod append;
 mod cleaner;
 mod config;
 mod copy;
+mod divergence;
 mod error;
 mod files;
 mod flush;

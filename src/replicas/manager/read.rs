@@ -188,6 +188,15 @@ impl ReplicaManager {
             }
             error => self.partitions.read_failed(&partition.id, &error).into(),
         };
+        match unproven_tail(&log, requested, params.reader) {
+            Ok(None) => {}
+            Ok(Some(from)) => return found(Found::Diverging(LeaderEpoch(requested.last_fetched_epoch), from)),
+            Err(error) if error.would_block() => {
+                is_disk_busy.set(true);
+                return found(Found::Nothing);
+            }
+            Err(error) => return Err(failed(error)),
+        }
         let read_upto = |end| {
             let slice = log.read(requested.fetch_offset, max, end, min_one_batch)?;
             LogRead::of(&log, slice, params.committed_only, copies)
@@ -342,4 +351,14 @@ fn diverging(partition: &Partition, requested: &FetchPartition) -> Result<Option
         return Err(ErrorCode::OffsetOutOfRange.into());
     }
     Ok((epoch.0 < requested.last_fetched_epoch || end < requested.fetch_offset).then_some((epoch, end)))
+}
+
+/// Returns the offset from which a follower's records cannot be compared with this log: see [`Log::unproven_tail`].
+fn unproven_tail(log: &Log, requested: &FetchPartition, reader: Reader) -> Result<Option<Offset>, ReadError> {
+    let epoch = LeaderEpoch(requested.last_fetched_epoch);
+    if matches!(reader, Reader::Follower(..)) && epoch.0 >= 0 && Some(epoch) < log.latest_epoch() {
+        read_from_disk(log, || log.unproven_tail(epoch, requested.fetch_offset))
+    } else {
+        Ok(None)
+    }
 }

@@ -160,3 +160,25 @@ async fn the_directory_of_a_new_replica_is_reported_once() {
         requests.iter().flat_map(|it| &it.directories).map(|it| (it.id, it.topics[0].topic_id)).collect();
     assert_eq!(reported, [(broker.replicas.logs.online_ids()[0].0, partition.topic_id.0)]);
 }
+
+#[test]
+fn a_follower_that_ends_in_a_gap_between_epochs_is_told_to_truncate() {
+    let broker = TestBroker::new();
+    let partition = broker.create("compacted", &[1, 2], &[1]);
+    broker.produce(&partition, 2);
+    // What a copy of a compacted log has: the next epoch's first records are gone.
+    let mut later = batch(1).to_vec();
+    later[..8].copy_from_slice(&7_i64.to_be_bytes());
+    later[12..16].copy_from_slice(&(LEADER_EPOCH + 1).to_be_bytes());
+    partition.log().append_as_follower(&later, LeaderEpoch(LEADER_EPOCH + 1), host::clock::now()).unwrap();
+    let divergence = |offset, reader| {
+        let mut requested = at(&partition, offset);
+        requested[0].last_fetched_epoch = LEADER_EPOCH;
+        match only(broker.replicas.read_now(&requested, &params(reader))).unwrap() {
+            Found::Diverging(epoch, end) => Some((epoch.0, end.0)),
+            _ => None,
+        }
+    };
+    assert_eq!(divergence(5, FOLLOWER), Some((LEADER_EPOCH, 2)));
+    assert_eq!([divergence(2, FOLLOWER), divergence(5, CONSUMER)], [None; 2]);
+}

@@ -67,7 +67,7 @@ impl Log {
     /// Does one copy step. If this future log diverges from `current`, truncates it. Otherwise copies up to
     /// `max_bytes`, or one batch if that is larger. Also copies the high watermark and the log start offset.
     pub fn copy_from(&self, current: &Self, max_bytes: usize, now: Timestamp) -> Result<CopyStep, CopyError> {
-        let step = match alter_log_dirs::next_step(current, self) {
+        let step = match self.next_copy_step(current)? {
             FutureLogStep::Copy(from) if from < current.local_start_offset() => {
                 match current.remote_aux_state(now).map_err(CopyError::Current)? {
                     Some(state) => {
@@ -99,6 +99,15 @@ impl Log {
         match self.increment_log_start_offset(current.start_offset()) {
             Ok(()) | Err(ReadError::OutOfRange { .. }) => Ok(step),
             Err(ReadError::Storage(error)) => Err(CopyError::Future(error)),
+        }
+    }
+
+    fn next_copy_step(&self, current: &Self) -> Result<FutureLogStep, CopyError> {
+        let step = alter_log_dirs::next_step(current, self);
+        let (FutureLogStep::Copy(from), Some(epoch)) = (step, self.latest_epoch()) else { return Ok(step) };
+        match current.unproven_tail(epoch, from) {
+            Err(ReadError::Storage(error)) => Err(CopyError::Current(error)),
+            tail => Ok(tail.ok().flatten().map_or(step, FutureLogStep::Truncate)),
         }
     }
 
