@@ -238,12 +238,17 @@ impl Machine for Groups {
 
     /// Called for records that an earlier coordinator wrote, which may still be uncommitted after loading.
     ///
-    /// Responses never wait for those records to be committed, because the wait could last as long as the ISR is below
-    /// `min.insync.replicas`. During that time, members would lose their partitions and new consumers could not fetch
-    /// offsets. It is safe if those records are lost later: members rejoin, and any offset commits in the records were
-    /// never acknowledged.
-    fn record_scope(_: &Record) -> Scope {
-        Scope::Independent
+    /// A group waits only for the records that give its members their partitions: if those were lost, the next
+    /// coordinator could assign the same generation or epoch differently. Nothing waits for the others, because the
+    /// wait could last as long as the ISR is below `min.insync.replicas`, and new consumers must fetch their offsets
+    /// even then.
+    fn record_scope(record: &Record) -> Scope {
+        match record {
+            Record::GroupMetadata(key, _) => scope_of(&key.group),
+            Record::ConsumerGroupCurrentMemberAssignment(key, _) => scope_of(&key.group_id),
+            Record::StreamsGroupCurrentMemberAssignment(key, _) => scope_of(&key.group_id),
+            _ => Scope::Independent,
+        }
     }
 
     fn replay(state: &mut State, record: &Record) {

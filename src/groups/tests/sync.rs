@@ -194,6 +194,20 @@ fn a_group_is_empty_when_all_members_have_expired() {
 }
 
 #[test]
+fn a_loaded_assignment_is_handed_out_only_once_it_is_committed() {
+    let mut first = script();
+    join(&mut first, 1, joining("a"));
+    pass(&mut first, 6_000);
+    let request = || Event::Request { to: Token(1), request: Request::SyncGroup(syncing("a", 1, &[("a", "a")])) };
+    let append = first.shard.on_event(first.now, request()).append.unwrap();
+    let uncommitted = append.records.iter().map(<Groups as machine::Machine>::record_scope).collect();
+    let mut next = take_over(&first, Settings::default()).shard.with_uncommitted(model::Offset(99), uncommitted);
+    next.on_event(first.now, Event::Loaded);
+    assert_eq!(next.on_event(first.now, request()).effects, []);
+    assert!(format!("{:?}", next.on_committed(model::Offset(100))).contains(r#"assignment: b"a""#));
+}
+
+#[test]
 fn session_timeouts_restart_when_the_partition_is_loaded() {
     let mut script = stable(&["a", "b"]);
     pass(&mut script, 9_999);
