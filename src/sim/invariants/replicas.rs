@@ -138,7 +138,8 @@ impl Replicas {
                 let witness = format!("{} on node {}: {:?}, then {state:?}", partition.id, node.id, seen.state);
                 journal.violate("the log start offset goes back", witness);
             }
-            if seen.start != node.starts {
+            let has_restarted = seen.start != node.starts;
+            if has_restarted {
                 if state.end < seen.compared {
                     journal.count(Rare::ShorterAfterCrash);
                 }
@@ -148,12 +149,16 @@ impl Replicas {
             journal.tell(node.machine.name(), format_args!("{role} {}: {state:?}", partition.id));
             let mut commits = self.commits.lock();
             let committed = commits.of(key, &partition.id);
+            // A truncation moves the log's end first, and the last stable offset once it has reloaded the producers.
+            let is_truncating = state.end < seen.state.end && state.stable <= seen.state.stable && !has_restarted;
             seen.state = state;
             let deleted = committed.start..state.start;
             committed.start = state.start.max(committed.start);
             let (local, found) = seen.compare(node, partition, committed, &mut self.copies, journal);
             // Before the records are checked: the cleaner acts on the outcomes that this learns.
-            seen.check_stable(node, partition, committed, journal);
+            if !is_truncating {
+                seen.check_stable(node, partition, committed, journal);
+            }
             let deletions =
                 committed.records.check(Reader::Replica, local, &found).unwrap_or_else(|(kind, witness)| {
                     journal.violate(kind, format!("{} on node {}, {state:?}: {witness}", partition.id, node.id));
