@@ -23,6 +23,7 @@ use metadata::records::{BrokerRegistrationChangeRecord, RegisterBrokerRecord, Un
 use metadata::{Image, MetadataVersion, Record};
 use model::{BrokerEpoch, ErrorCode, NodeId, Offset, Uuid};
 
+use crate::draft::Draft;
 use crate::partition_change::BrokerChange;
 use crate::sessions::BrokerSession;
 use crate::{ApiError, BrokerHeartbeat, BrokerStatus, Controller, Decision, Reply};
@@ -59,15 +60,20 @@ impl Controller {
             false if request.want_shut_down => BrokerState::ShutdownNow,
             false => state,
         };
-        let mut records = Vec::new();
+        let mut draft = Draft::new(image);
         if state != next {
+            let (image, records) = draft.next_step();
             match next {
-                BrokerState::Fenced | BrokerState::ShutdownNow => self.write_fenced(image, broker, &mut records),
-                BrokerState::Unfenced => self.write_unfenced(image, broker, &mut records),
-                BrokerState::ControlledShutdown(_) => self.write_shutting_down(image, broker, &mut records),
+                BrokerState::Fenced | BrokerState::ShutdownNow => self.write_fenced(image, broker, records),
+                BrokerState::Unfenced => self.write_unfenced(image, broker, records),
+                BrokerState::ControlledShutdown(_) => self.write_shutting_down(image, broker, records),
             }
         }
-        self.write_offline_directories(image, broker, &request.offline_log_dirs, &mut records);
+        if reports_failed_directory(image, &request) {
+            let (image, records) = draft.next_step();
+            self.write_offline_directories(image, broker, &request.offline_log_dirs, records);
+        }
+        let mut records = draft.into_records();
         write_cordoned_directories(image, broker, request.cordoned_log_dirs, &mut records);
 
         let session = self.sessions.touch(id, request.epoch);
@@ -180,9 +186,6 @@ impl Controller {
     ) {
         let id = broker.broker_id;
         let (failed, online): (Vec<Uuid>, Vec<Uuid>) = broker.log_dirs.iter().partition(|dir| offline.contains(dir));
-        if failed.is_empty() || !image.metadata_version().is_some_and(MetadataVersion::has_directories) {
-            return;
-        }
         self.update_leaders(image, BrokerChange::Removed(id), records, |partition| {
             partition.directory(id).is_some_and(|dir| failed.contains(&dir))
         });

@@ -1,11 +1,11 @@
 //! Assignment of replicas to log directories (AssignReplicasToDirs, KIP-858).
 
-use std::collections::BTreeSet;
-
 use metadata::{Image, MetadataVersion, Partition, Topic};
 use model::{ErrorCode, NodeId, PartitionIndex, TopicId};
 
 use crate::brokers::check_epoch;
+use crate::draft::Draft;
+use crate::elections::after_broker_change;
 use crate::partition_change::{BrokerChange, PartitionChange};
 use crate::{ApiError, AssignReplicas, Controller, Decision, Reply};
 
@@ -19,37 +19,25 @@ impl Controller {
             return Decision::reply(Reply::AssignReplicas(Err(error)));
         }
         let defaults = self.effective_config.election_defaults(image);
-        let mut lost = BTreeSet::new();
-        let mut records = Vec::new();
+        let mut draft = Draft::new(image);
         let mut results = Vec::new();
         for (directory, topic_id, index) in request.replicas {
+            let (image, records) = draft.next_step();
             let found = find(image, request.broker, topic_id, index);
             results.push(found.map(|(topic, partition)| {
-                let (min_isr, _) = defaults.for_topic(image, topic);
-                let moved = Some((request.broker, directory));
-                let change = PartitionChange { moved, ..PartitionChange::new(image, partition, min_isr) };
+                let settings @ (min_isr, _) = defaults.for_topic(image, topic);
+                // A replica in an offline directory leaves the ISR in the same record. Kafka writes two, and the first
+                // may complete a reassignment that keeps only the lost replica.
+                let mut change = if image.has_online_dir(request.broker, directory) {
+                    PartitionChange::new(image, partition, min_isr)
+                } else {
+                    after_broker_change(image, BrokerChange::Removed(request.broker), settings, partition)
+                };
+                change.moved = Some((request.broker, directory));
                 records.extend(change.record(topic_id, index).map(metadata::Record::from));
-                if !image.has_online_dir(request.broker, directory) {
-                    lost.insert((topic_id, index));
-                }
             }));
         }
-        self.leave_offline_directories(image, request.broker, &lost, &mut records);
-        Decision::of(records, Reply::AssignReplicas(Ok(results)))
-    }
-
-    /// Removes the broker from the ISR of each partition in `lost`. The broker's replicas of these partitions have just
-    /// been assigned to an offline directory.
-    fn leave_offline_directories(
-        &mut self,
-        image: &Image,
-        broker: NodeId,
-        lost: &BTreeSet<(TopicId, PartitionIndex)>,
-        records: &mut Vec<metadata::Record>,
-    ) {
-        for (topic_id, index) in lost {
-            self.update_leader(image, BrokerChange::Removed(broker), (*topic_id, *index), records);
-        }
+        Decision::of(draft.into_records(), Reply::AssignReplicas(Ok(results)))
     }
 }
 

@@ -2,7 +2,7 @@
 
 use metadata::records::PartitionChangeRecord;
 use metadata::{Image, Partition, Record, Topic};
-use model::{ErrorCode, NodeId, PartitionIndex, TopicId};
+use model::{ErrorCode, NodeId, PartitionIndex};
 
 use crate::effective_config::ElectionDefaults;
 use crate::partition_change::{BrokerChange, Election, PartitionChange};
@@ -33,22 +33,6 @@ impl Controller {
                 );
             }
         }
-    }
-
-    /// Appends the leader and ISR change of one partition to `records`.
-    pub(crate) fn update_leader(
-        &mut self,
-        image: &Image,
-        broker_change: BrokerChange,
-        (topic, index): (TopicId, PartitionIndex),
-        records: &mut Vec<Record>,
-    ) {
-        let Some(topic) = image.topic_by_id(topic) else { return };
-        let Some(partition) = topic.partitions.get(&index) else { return };
-        let settings = self.effective_config.election_defaults(image).for_topic(image, topic);
-        records.extend(
-            after_broker_change(image, broker_change, settings, partition).record(topic.id, index).map(Record::from),
-        );
     }
 
     pub(crate) fn elect_leaders(&mut self, image: &Image, request: ElectLeaders) -> Decision {
@@ -137,7 +121,7 @@ fn is_not_needed(result: &Result<(), ApiError>) -> bool {
 
 /// Returns the change that a partition needs after `broker_change`: a removed broker leaves the ISR, and a leader is
 /// elected if needed.
-fn after_broker_change<'a>(
+pub(crate) fn after_broker_change<'a>(
     image: &'a Image,
     broker_change: BrokerChange,
     (min_isr, unclean): (usize, bool),

@@ -4,6 +4,7 @@ use metadata::{Image, Partition, Record};
 use model::{BrokerEpoch, ErrorCode, NodeId};
 
 use crate::brokers::check_epoch;
+use crate::draft::Draft;
 use crate::partition_change::{Election, PartitionChange, SAME_LEADER};
 use crate::{AlterPartition, AlterPartitionResult, ApiError, Controller, Decision, NewIsr, Reply};
 
@@ -12,14 +13,15 @@ impl Controller {
         if let Err(error) = check_epoch(image, request.broker, request.epoch) {
             return Decision::reply(Reply::AlterPartition(Err(error)));
         }
-        let mut records = Vec::new();
+        let mut draft = Draft::new(image);
         let mut results = Vec::new();
         for wanted in request.partitions {
             let (topic_id, partition) = (wanted.topic_id, wanted.partition);
-            let result = self.alter_one(image, request.broker, wanted, &mut records);
+            let (image, records) = draft.next_step();
+            let result = self.alter_one(image, request.broker, wanted, records);
             results.push(AlterPartitionResult { topic_id, partition, result });
         }
-        Decision::of(records, Reply::AlterPartition(Ok(results)))
+        Decision::of(draft.into_records(), Reply::AlterPartition(Ok(results)))
     }
 
     fn alter_one(

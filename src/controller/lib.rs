@@ -24,6 +24,7 @@ mod client_quotas;
 mod configs;
 mod delegation_tokens;
 mod directories;
+mod draft;
 mod effective_config;
 mod elections;
 mod eligible_leader_replicas;

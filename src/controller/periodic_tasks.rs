@@ -2,10 +2,11 @@
 //! preferred leader elections, unclean leader elections, and removing expired delegation tokens.
 
 use machine::EventContext;
-use metadata::{Image, Record};
+use metadata::Image;
 use model::{NodeId, Timestamp};
 
 use crate::delegation_tokens::expired_tokens;
+use crate::draft::Draft;
 use crate::sessions::Elapsed;
 use crate::{Controller, Decision, Reply};
 
@@ -17,25 +18,11 @@ pub(crate) struct PeriodicTasks {
     next_token_expiration: Option<Elapsed>,
 }
 
-/// The records that a tick has produced so far. The first `replayed` records have been applied to `image`.
-struct Draft {
-    image: Image,
-    records: Vec<Record>,
-    replayed: usize,
-}
-
-impl Draft {
-    fn replay_new_records(&mut self) {
-        self.records.iter().skip(self.replayed).for_each(|record| self.image.replay(record));
-        self.replayed = self.records.len();
-    }
-}
-
 impl Controller {
     /// Runs the tasks that are due. The reply contains the delay until the next tick.
     pub(crate) fn tick(&mut self, image: &Image, at: EventContext) -> Decision {
         let now = self.sessions.advance(image, at.now);
-        let mut draft = Draft { image: image.clone(), records: vec![], replayed: 0 };
+        let mut draft = Draft::new(image);
         for broker in self.sessions.expired(image) {
             self.fence_expired(&mut draft, broker);
         }
@@ -46,15 +33,15 @@ impl Controller {
             self.expire_tokens_if_due(&mut draft, now, at.wall) - now,
         ];
         let next_tick_ms = delays_ms.into_iter().min().unwrap_or(0).max(0);
-        Decision::of(draft.records, Reply::Tick { next_tick_ms })
+        Decision::of(draft.into_records(), Reply::Tick { next_tick_ms })
     }
 
     /// Fences one broker. Applies this tick's earlier records first, because fencing another broker may have just made
     /// this one a leader.
     fn fence_expired(&mut self, draft: &mut Draft, id: NodeId) {
-        draft.replay_new_records();
-        if let Some(broker) = draft.image.brokers.get(&id).cloned() {
-            self.write_fenced(&draft.image, &broker, &mut draft.records);
+        let (image, records) = draft.next_step();
+        if let Some(broker) = image.brokers.get(&id) {
+            self.write_fenced(image, broker, records);
         }
     }
 
@@ -70,8 +57,8 @@ impl Controller {
         if now < due {
             return due;
         }
-        draft.replay_new_records();
-        let more = self.balance_leaders(&draft.image, &mut draft.records);
+        let (image, records) = draft.next_step();
+        let more = self.balance_leaders(image, records);
         *self.periodic.next_leader_balance.insert(if more { now } else { now.saturating_add(interval) })
     }
 
@@ -81,8 +68,8 @@ impl Controller {
         if now < due {
             return due;
         }
-        draft.replay_new_records();
-        let more = self.elect_unclean_leaders(&draft.image, &mut draft.records);
+        let (image, records) = draft.next_step();
+        let more = self.elect_unclean_leaders(image, records);
         *self.periodic.next_unclean_election.insert(if more { now } else { now.saturating_add(interval) })
     }
 
@@ -92,7 +79,8 @@ impl Controller {
         if now < due {
             return due;
         }
-        draft.records.extend(expired_tokens(&draft.image, wall));
+        let (image, records) = draft.next_step();
+        records.extend(expired_tokens(image, wall));
         *self.periodic.next_token_expiration.insert(now.saturating_add(interval))
     }
 }

@@ -6,6 +6,7 @@ use metadata::records::PartitionChangeRecord;
 use metadata::{Image, Partition, Record, Topic};
 use model::{ErrorCode, NodeId, PartitionIndex};
 
+use crate::draft::Draft;
 use crate::partition_change::{Election, PartitionChange};
 use crate::topics::MAX_RECORDS;
 use crate::topics::assignment::{check_manual, invalid};
@@ -16,10 +17,11 @@ use crate::{
 
 impl Controller {
     pub(crate) fn alter_reassignments(&mut self, image: &Image, request: AlterReassignments) -> Decision {
-        let mut records: Vec<Record> = Vec::new();
+        let mut draft = Draft::new(image);
         let mut results = Vec::new();
         for (name, partitions) in request.topics {
             let mut alter = |wanted: &ReassignedPartition| {
+                let (image, records) = draft.next_step();
                 let record = self.reassign(image, &name, wanted, request.allow_replication_factor_change)?;
                 if record.is_some() && records.len() >= MAX_RECORDS {
                     return Err(ApiError::code(ErrorCode::UnknownServerError)); // Kafka's error for too many records.
@@ -30,7 +32,7 @@ impl Controller {
             let partitions = partitions.iter().map(|wanted| (wanted.partition, alter(wanted))).collect();
             results.push(ReassignmentResult { topic: name, partitions });
         }
-        Decision::atomic(records, Reply::AlterReassignments(results))
+        Decision::atomic(draft.into_records(), Reply::AlterReassignments(results))
     }
 
     fn reassign(

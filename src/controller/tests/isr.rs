@@ -86,8 +86,7 @@ fn a_broker_assigns_its_replicas_to_directories() {
         > assign
         < Reply { to: Token(7), body: AssignReplicas(Ok([Ok(()), Ok(()), Err(UNKNOWN_TOPIC_OR_PARTITION), Err(UNKNOWN_TOPIC_ID)])) }
         > assign
-        + PartitionChangeRecord { partition_id: 0, topic_id: AQEBAQEBAQEBAQEBAQEBAQ, directories: [AAAAAAAAAAAAAAAAAAAAAg] }
-        + PartitionChangeRecord { partition_id: 0, topic_id: AQEBAQEBAQEBAQEBAQEBAQ, isr: [], leader: -1, eligible_leader_replicas: [1], last_known_elr: [1] }
+        + PartitionChangeRecord { partition_id: 0, topic_id: AQEBAQEBAQEBAQEBAQEBAQ, isr: [], leader: -1, directories: [AAAAAAAAAAAAAAAAAAAAAg], eligible_leader_replicas: [1], last_known_elr: [1] }
         < Reply { to: Token(7), body: AssignReplicas(Ok([Ok(())])) }
     "#]].assert_eq(&script.text());
 }
@@ -176,7 +175,17 @@ fn a_directory_failure_affects_only_the_replicas_in_that_directory() {
         + PartitionChangeRecord { partition_id: 0, topic_id: AQEBAQEBAQEBAQEBAQEBAQ, isr: [2], leader: 2 }
         + BrokerRegistrationChangeRecord { broker_id: 1, broker_epoch: 15, log_dirs: [b29vb29vb29vb29vb29vbw] }
         assign
-        + PartitionChangeRecord { partition_id: 2, topic_id: AQEBAQEBAQEBAQEBAQEBAQ, directories: [ZWVlZWVlZWVlZWVlZWVlZQ, ZmZmZmZmZmZmZmZmZmZmZg] }
-        + PartitionChangeRecord { partition_id: 2, topic_id: AQEBAQEBAQEBAQEBAQEBAQ, isr: [2], leader: 2 }
+        + PartitionChangeRecord { partition_id: 2, topic_id: AQEBAQEBAQEBAQEBAQEBAQ, isr: [2], leader: 2, directories: [ZWVlZWVlZWVlZWVlZWVlZQ, ZmZmZmZmZmZmZmZmZmZmZg] }
     "#]].assert_eq(&written_records(&mut script));
+}
+
+#[test]
+fn the_second_isr_in_one_request_has_a_stale_epoch() {
+    let mut script = cluster(3);
+    send(&mut script, "", create(vec![assigned("t", 1, &[(0, &[1, 2, 3])])]));
+    let partitions = vec![new_isr(&script, &[1, 2]), new_isr(&script, &[1, 3])];
+    let request = AlterPartition { broker: NodeId(1), epoch: heartbeat(&script, 1).epoch, partitions };
+    send(&mut script, "alter", Event::AlterPartition(request));
+    assert!(script.text().contains("INVALID_UPDATE_VERSION"));
+    assert_eq!(partition(script.shard.latest(), "t", 0).isr, [NodeId(1), NodeId(2)]);
 }

@@ -40,6 +40,8 @@ enum Step {
     Unreachable(i32, Evidence),
     NewActiveController,
     Directory(i32, u8, i32, u8),
+    /// Two steps in one request.
+    Both(Box<[Step; 2]>),
 }
 
 fn step() -> impl Strategy<Value = Step> {
@@ -51,6 +53,15 @@ fn step() -> impl Strategy<Value = Step> {
         prop_oneof![Just(Evidence::Disconnected), Just(Evidence::ConnectionRefused), Just(Evidence::NotServing)];
     let topic = 0..2u8;
     let index = 0..3i32;
+    let both = prop_oneof![
+        (topic.clone(), index.clone(), any::<[u8; 2]>())
+            .prop_map(|(n, index, masks)| masks.map(|mask| Step::Isr(n, index, mask))),
+        (topic.clone(), index.clone(), [replicas.clone(), replicas.clone()])
+            .prop_map(|(n, index, targets)| targets.map(|ids| Step::Reassign(n, index, ids))),
+        (broker.clone(), topic.clone(), index.clone(), [0..3u8, 0..3u8])
+            .prop_map(|(id, n, index, dirs)| dirs.map(|dir| Step::Directory(id, n, index, dir))),
+        (broker.clone(), 0..2u8).prop_map(|(id, dir)| [Step::Stop(id), Step::DiskFails(id, dir)]),
+    ];
     prop_oneof![
         6 => broker.clone().prop_map(Step::Heartbeat),
         4 => broker.clone().prop_map(Step::Fence),
@@ -72,6 +83,7 @@ fn step() -> impl Strategy<Value = Step> {
         2 => (broker.clone(), evidence).prop_map(|(id, evidence)| Step::Unreachable(id, evidence)),
         1 => Just(Step::NewActiveController),
         1 => (broker, topic, index, 0..3u8).prop_map(|(id, n, index, dir)| Step::Directory(id, n, index, dir)),
+        4 => both.prop_map(|steps| Step::Both(Box::new(steps))),
     ]
 }
 
@@ -171,7 +183,22 @@ fn event(script: &mut Script, step: Step, seed: u8) -> Option<Event> {
             let epoch = heartbeat(script, broker).epoch;
             Event::AssignReplicas(AssignReplicas { broker: NodeId(broker), epoch, replicas })
         }
+        Step::Both(steps) => {
+            let [first, second] = steps.map(|step| event(script, step, seed));
+            joined(first?, second?)
+        }
     })
+}
+
+fn joined(mut first: Event, second: Event) -> Event {
+    match (&mut first, second) {
+        (Event::AlterPartition(it), Event::AlterPartition(more)) => it.partitions.extend(more.partitions),
+        (Event::AlterReassignments(it), Event::AlterReassignments(more)) => it.topics.extend(more.topics),
+        (Event::AssignReplicas(it), Event::AssignReplicas(more)) => it.replicas.extend(more.replicas),
+        (Event::BrokerHeartbeat(it), Event::BrokerHeartbeat(more)) => it.offline_log_dirs = more.offline_log_dirs,
+        other => panic!("no request has both of {other:?}"),
+    }
+    first
 }
 
 fn check(before: &Image, after: &Image) {

@@ -1,7 +1,7 @@
 //! Partition reassignments, as in Kafka's `ReplicationControlManager`.
 
 use expect_test::expect;
-use model::{NodeId, PartitionIndex};
+use model::{NodeId, PartitionIndex, Uuid};
 
 use super::kit::*;
 use crate::*;
@@ -188,4 +188,32 @@ fn invalid_reassignments_are_rejected() {
         INVALID_REPLICA_ASSIGNMENT "The manual partition assignment includes the broker 1 more than once."
         INVALID_REPLICATION_FACTOR "The replication factor is changed from 2 to 3"
         INVALID_REPLICATION_FACTOR "The replication factor is changed from 2 to 1""#]].assert_eq(&errors.join("\n"));
+}
+
+#[test]
+fn a_lost_directory_does_not_complete_the_reassignment_to_it() {
+    let mut script = cluster(2);
+    send(&mut script, "create", create(vec![assigned("t", 1, &[(0, &[1])])]));
+    send(&mut script, "allow", alter(2, "t", &[("unclean.leader.election.enable", 0, Some("true"))]));
+    reassign(&mut script, Some(&[2]));
+    fence(&mut script, 1);
+    send_heartbeat(&mut script, 1);
+    assert_eq!(partition(script.shard.latest(), "t", 0).leader, NodeId(2));
+
+    let (epoch, replicas) = (heartbeat(&script, 2).epoch, vec![(Uuid::LOST_DIR, id(1), PartitionIndex(0))]);
+    send(&mut script, "lost", Event::AssignReplicas(AssignReplicas { broker: NodeId(2), epoch, replicas }));
+    let after = partition(script.shard.latest(), "t", 0);
+    assert_eq!((&after.replicas[..], after.leader), (&[NodeId(2), NodeId(1)][..], NodeId(1)));
+}
+
+#[test]
+fn the_second_target_in_one_request_starts_from_the_first() {
+    let mut script = cluster(3);
+    send(&mut script, "create", create(vec![assigned("t", 1, &[(0, &[1, 2, 3])])]));
+    let target = |id| ReassignedPartition { partition: PartitionIndex(0), replicas: Some(vec![NodeId(id)]) };
+    let topics = vec![("t".to_owned(), vec![target(2), target(3)])];
+    let request = AlterReassignments { topics, allow_replication_factor_change: true };
+    send(&mut script, "reassign", Event::AlterReassignments(request));
+    let after = partition(script.shard.latest(), "t", 0);
+    assert_eq!((&after.isr[..], &after.adding_replicas[..]), (&[NodeId(2)][..], &[NodeId(3)][..]));
 }
