@@ -46,6 +46,13 @@ pub fn next_step(current: &impl LogView, future: &impl LogView) -> FutureLogStep
     if future_end < current_start || future.start() > current_start {
         return FutureLogStep::StartAt(current_start);
     }
+    // The current log has deleted the epochs that would show whether the future log's last records were committed.
+    if future_end == current_start
+        && future.high_watermark() < future_end
+        && future.latest_epoch() != current.latest_epoch()
+    {
+        return FutureLogStep::StartAt(current_start);
+    }
     if let Some(future_epoch) = future.latest_epoch() {
         let (epoch, epoch_end) = match (current.end_of_epoch(future_epoch), current.latest_epoch()) {
             // A truncation has removed `future_epoch` from the current log. Compare the future log with the current

@@ -50,7 +50,10 @@ pub trait LogView {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PartitionResponse {
     /// Zero or more records, starting at the fetch offset.
-    Records,
+    Records {
+        /// The leader's log start offset.
+        log_start: Offset,
+    },
     /// The logs diverge: either the leader's log lacks the follower's last fetched epoch, or that epoch ends below the
     /// fetch offset.
     Diverging {
@@ -90,6 +93,8 @@ pub struct Follower {
     last_epoch: Option<LeaderEpoch>,
     state: FetchState,
     in_sync: bool,
+    /// True once this log is known to be a prefix of the leader's.
+    is_matched: bool,
     /// Consecutive errors.
     errors: u32,
     /// The offset at which the logs last diverged, and how many times in a row they have diverged there again.
@@ -148,8 +153,19 @@ impl Follower {
             None => (log.end(), FetchState::Fetching, FollowerStep::Wait),
         };
         let (truncated_at, resume_at) = ((Offset::NONE, 0), None);
-        let in_sync = false;
-        (Self { leader_epoch, fetch_offset, last_epoch, state, in_sync, errors: 0, truncated_at, resume_at }, step)
+        let (in_sync, is_matched, errors) = (false, last_epoch == Some(leader_epoch), 0);
+        let follower = Self {
+            leader_epoch,
+            fetch_offset,
+            last_epoch,
+            state,
+            in_sync,
+            is_matched,
+            errors,
+            truncated_at,
+            resume_at,
+        };
+        (follower, step)
     }
 
     /// Returns the leader epoch.
@@ -193,8 +209,16 @@ impl Follower {
     /// Decides what to do with the leader's response.
     pub fn on_response(&mut self, response: PartitionResponse, log: &impl LogView, backoff: Backoff) -> FollowerStep {
         match response {
-            PartitionResponse::Records => {
-                self.state = FetchState::Fetching;
+            // The leader has deleted the epochs that would show whether the last records here were committed. In their
+            // place it may have had a transaction marker, so the producer state must go with them.
+            PartitionResponse::Records { log_start }
+                if !self.is_matched && log.end() <= log_start && log.high_watermark() < log.end() =>
+            {
+                self.state = FetchState::Truncating;
+                FollowerStep::StartAt(log_start)
+            }
+            PartitionResponse::Records { .. } => {
+                (self.state, self.is_matched) = (FetchState::Fetching, true);
                 FollowerStep::Append
             }
             // Truncate to the offset where the logs diverge (`truncateOnFetchResponse`).

@@ -14,9 +14,6 @@ pub enum Excuse {
     /// A leader's log starts below an offset that DeleteRecords has confirmed, and its broker has restarted or been
     /// fenced.
     TrimmedRecordsReturn,
-    /// A replica keeps a batch that was never committed and begins below the log start offset, where no leader can tell
-    /// it to truncate. It lacks what was committed there, which may be a marker.
-    DivergenceBelowStart,
     /// A replica has copied the log after compaction had removed a tombstone, and still has an older record of its key.
     TombstoneMissed,
     /// A replica has copied the log after compaction had removed a marker, and still has a batch of its transaction.
@@ -28,7 +25,6 @@ impl Excuse {
         Self::FirstBatchLost,
         Self::ProducerForgotten,
         Self::TrimmedRecordsReturn,
-        Self::DivergenceBelowStart,
         Self::TombstoneMissed,
         Self::MarkerMissed,
     ];
@@ -38,7 +34,6 @@ impl Excuse {
             Self::FirstBatchLost => "a new producer can never write its first batch",
             Self::ProducerForgotten => "a leader has forgotten a producer's batch with its records",
             Self::TrimmedRecordsReturn => "records return after DeleteRecords",
-            Self::DivergenceBelowStart => "a replica keeps uncommitted records below the log start",
             Self::TombstoneMissed => "a replica misses a tombstone",
             Self::MarkerMissed => "a replica misses a marker",
         }

@@ -79,7 +79,7 @@ pub fn partition_response(data: &PartitionData) -> PartitionResponse {
             epoch: LeaderEpoch(data.diverging_epoch.epoch),
             end: Offset(data.diverging_epoch.end_offset),
         },
-        ErrorCode::None => PartitionResponse::Records,
+        ErrorCode::None => PartitionResponse::Records { log_start: Offset(data.log_start_offset) },
         error => PartitionResponse::Failed(error),
     }
 }

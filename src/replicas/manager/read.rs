@@ -166,6 +166,8 @@ impl ReplicaManager {
             Reader::Consumer { .. } | Reader::Follower(..) => partition.check_leads(requested.leader_epoch)?,
         }
         let log = partition.log();
+        // Before the log start offset is read, from which a follower learns how much could be compared.
+        let divergence = diverging(partition, requested);
         let high_watermark = log.high_watermark();
         let last_stable_offset = log.last_stable_offset();
         let log_start = log.start_offset();
@@ -173,7 +175,7 @@ impl ReplicaManager {
         if let Some(closer) = selector.and_then(|it| it.select(self.metadata.id(), partition, requested.fetch_offset)) {
             return found(Found::CloserReplica(closer));
         }
-        if let Some((epoch, end)) = diverging(partition, requested)? {
+        if let Some((epoch, end)) = divergence? {
             return found(Found::Diverging(epoch, end));
         }
         let end = match params.isolation() {
@@ -232,7 +234,11 @@ impl ReplicaManager {
                 fetch_offset: requested.fetch_offset,
                 log_start: requested.log_start,
             };
-            self.isr.record_follower_fetch(partition, fetch, requested.leader_epoch)?;
+            // No epoch vouches for records below the log start. Such a follower joins the ISR when it has dropped them.
+            let has_only_deleted = fetch.fetch_offset == log_start && (0..log_start.0).contains(&fetch.log_start.0);
+            if !has_only_deleted || partition.is_in_sync(follower) {
+                self.isr.record_follower_fetch(partition, fetch, requested.leader_epoch)?;
+            }
             // Send no records to a throttled follower while the quota is exceeded. In-sync replicas are exempt, because
             // acks=all waits for them (`ReplicaManager.shouldLeaderThrottle`).
             if partition.is_leader_throttled() && !partition.is_in_sync(follower) && self.throttles.leader.is_exceeded()

@@ -182,3 +182,18 @@ fn a_follower_that_ends_in_a_gap_between_epochs_is_told_to_truncate() {
     assert_eq!(divergence(5, FOLLOWER), Some((LEADER_EPOCH, 2)));
     assert_eq!([divergence(2, FOLLOWER), divergence(5, CONSUMER)], [None; 2]);
 }
+
+#[test]
+fn a_follower_outside_the_isr_counts_only_once_it_has_dropped_what_the_leader_has_deleted() {
+    let broker = TestBroker::new();
+    let partition = broker.create("t", &[1, 2], &[1]);
+    broker.produce(&partition, 2);
+    partition.delete_records(Offset(2)).unwrap().unwrap();
+    let known_start = [0, 2].map(|log_start| {
+        let mut requested = at(&partition, 2);
+        requested[0].log_start = Offset(log_start);
+        only(broker.replicas.read_now(&requested, &params(FOLLOWER))).unwrap();
+        partition.low_watermark().unwrap()
+    });
+    assert_eq!(known_start, [Offset::NONE, Offset(2)]);
+}

@@ -87,7 +87,13 @@ impl FetchSession {
     pub(super) fn update(&mut self, partitions: &[(PartitionKey, SessionPartition)], forgotten: &[PartitionKey]) {
         for (key, fetch) in partitions {
             match self.position_of.get(key).and_then(|position| self.by_position.get_mut(position)) {
-                Some(cached) => cached.fetch = *fetch,
+                Some(cached) => {
+                    // A follower ignores the response to a request of an earlier leader epoch.
+                    if fetch.log_start_offset != Offset::NONE && cached.fetch.leader_epoch != fetch.leader_epoch {
+                        cached.high_watermark = Offset::NONE;
+                    }
+                    cached.fetch = *fetch;
+                }
                 None => self.push_back(CachedPartition {
                     key: key.clone(),
                     fetch: *fetch,

@@ -263,3 +263,15 @@ fn a_session_keeps_the_names_of_deleted_topics() {
     assert_eq!(sessions.name_of(7, &original), Some("t".into()));
     assert_eq!(sessions.name_of(7, &added), None, "a partition added after the deletion should have no topic name");
 }
+
+#[test]
+fn a_follower_gets_the_offsets_again_in_a_new_leader_epoch() {
+    let sessions = with_session();
+    let fetch = SessionPartition { leader_epoch: Some(LeaderEpoch(4)), log_start_offset: Offset(0), ..fetch_from(5) };
+    let included = [1, 2].map(|epoch| {
+        let request = SessionRequest { partitions: vec![(key("t", 1), fetch)], ..request(7, epoch, &[], &[]) };
+        let context = sessions.begin(request, NOW).unwrap();
+        sessions.finish(&context, &statuses(&context, |_| UNCHANGED), NOW, || 0).include
+    });
+    assert_eq!(included, [[false, true, false], [false; 3]]);
+}

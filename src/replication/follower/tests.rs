@@ -5,6 +5,8 @@ use crate::epochs::EpochCache;
 use crate::fetch_sessions::INVALID_SESSION_ID;
 use model::{PartitionIndex, TopicId};
 
+const RECORDS: PartitionResponse = PartitionResponse::Records { log_start: Offset(0) };
+
 struct View {
     start: i64,
     end: i64,
@@ -64,7 +66,7 @@ fn a_log_that_diverges_again_at_the_same_offset_delays_the_next_fetch() {
         assert_eq!(follower.on_response(diverging, &log, backoff(0)), FollowerStep::Truncate(Offset(7)));
         follower.truncated(Offset(7), Some(LeaderEpoch(0)));
         waits.push(follower.ready_at().map(|at| at.0));
-        assert_eq!(follower.on_response(PartitionResponse::Records, &log, backoff(0)), FollowerStep::Append);
+        assert_eq!(follower.on_response(RECORDS, &log, backoff(0)), FollowerStep::Append);
         follower.appended(Offset(10), Some(LeaderEpoch(3)), Offset(10));
     }
     assert_eq!(waits, [None, Some(10), Some(20), Some(40), Some(80)]);
@@ -76,7 +78,7 @@ fn records_that_cannot_be_appended_are_refetched_with_increasing_delays() {
     let mut follower = follow(&log);
     let mut waits = Vec::new();
     for _ in 0..3 {
-        assert_eq!(follower.on_response(PartitionResponse::Records, &log, backoff(0)), FollowerStep::Append);
+        assert_eq!(follower.on_response(RECORDS, &log, backoff(0)), FollowerStep::Append);
         let _ = follower.failed(backoff(0));
         waits.push(follower.ready_at().map(|at| at.0));
     }
@@ -141,7 +143,7 @@ fn a_follower_backs_off_after_errors_and_stops_if_its_leader_epoch_is_fenced() {
         now += wait;
         assert_eq!((follower.is_ready(Timestamp(now - 1)), follower.is_ready(Timestamp(now))), (false, true));
     }
-    assert_eq!(follower.on_response(PartitionResponse::Records, &log, backoff(now)), FollowerStep::Append);
+    assert_eq!(follower.on_response(RECORDS, &log, backoff(now)), FollowerStep::Append);
     follower.appended(Offset(10), Some(LeaderEpoch(1)), Offset(10));
     assert_eq!(follower.on_response(error, &log, backoff(now)), FollowerStep::Wait);
     assert!(follower.is_ready(Timestamp(now + 10)), "a successful fetch should reset the delay");
@@ -294,4 +296,21 @@ fn throttled_partitions_are_fetched_after_their_delay() {
     assert_eq!(shape(fetcher.request(Timestamp(50))), (77, 3, vec![], vec![]));
     fetcher.on_response(session(77)).unwrap();
     assert_eq!(shape(fetcher.request(Timestamp(90))), (77, 4, vec![1], vec![]));
+}
+
+#[test]
+fn a_log_starts_over_if_its_uncommitted_tail_is_below_the_start_of_the_leader() {
+    let respond = |follower: &mut Follower, log: &View, start| {
+        follower.on_response(PartitionResponse::Records { log_start: Offset(start) }, log, backoff(0))
+    };
+    let unproven = View { high_watermark: 9, ..log_with(&[(3, 0)], 10) };
+    assert_eq!(respond(&mut follow(&unproven), &unproven, 10), FollowerStep::StartAt(Offset(10)));
+
+    let mut matched = follow(&unproven);
+    assert_eq!([9, 10].map(|start| respond(&mut matched, &unproven, start)), [FollowerStep::Append; 2]);
+    let committed = View { high_watermark: 10, ..log_with(&[(3, 0)], 10) };
+    let from_this_leader = log_with(&[(3, 0), (9, 8)], 10);
+    for log in [committed, from_this_leader] {
+        assert_eq!(respond(&mut follow(&log), &log, 10), FollowerStep::Append);
+    }
 }

@@ -346,7 +346,7 @@ impl Cluster {
             return;
         }
         let data = match &response {
-            Response::Records { .. } => PartitionResponse::Records,
+            Response::Records { .. } => PartitionResponse::Records { log_start: Offset(0) },
             Response::Diverging { epoch, end } => PartitionResponse::Diverging { epoch: *epoch, end: *end },
             Response::Failed(error) => PartitionResponse::Failed(*error),
         };

@@ -134,11 +134,7 @@ impl Committed {
             return;
         }
         let witness = format!("{} on node {node} has {batch:?}, but {known:?} was committed", self.name);
-        if batch.first < self.start {
-            journal.excuse(Excuse::DivergenceBelowStart, witness);
-        } else {
-            journal.violate("a committed record changes", witness);
-        }
+        journal.violate("a committed record changes", witness);
     }
 
     /// Returns true if a new batch does not follow on its producer's last one, which is below the log start offset.

@@ -79,7 +79,8 @@ impl Log {
             FutureLogStep::UpToDate => CopyStep::CaughtUp,
             FutureLogStep::Truncate(offset) => {
                 self.truncate_to(offset, now).map_err(CopyError::Future)?;
-                CopyStep::Copied(0)
+                // What is left may diverge too, so it must not count as committed or deleted yet.
+                return Ok(CopyStep::Copied(0));
             }
             FutureLogStep::StartAt(offset) => {
                 self.truncate_fully_and_start_at(offset, now).map_err(CopyError::Future)?;

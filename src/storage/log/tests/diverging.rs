@@ -57,3 +57,16 @@ fn a_future_log_drops_uncommitted_records_in_a_gap_of_the_current_log() {
         assert_eq!(one_line(&future), expected);
     }
 }
+
+#[test]
+fn a_future_log_drops_uncommitted_records_below_the_start_of_the_current_log() {
+    for diverging in [&[("a", 1), ("lost", 1)][..], &[("a", 1), ("lost", 1), ("lost", 1)]] {
+        let (current_dir, future_dir) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let (current, future) =
+            (written(&current_dir, &[("a", 1), ("b", 2), ("c", 2)]), written(&future_dir, diverging));
+        current.set_high_watermark(Offset(3));
+        current.increment_log_start_offset(Offset(2)).unwrap();
+        catch_up(&future, &current);
+        assert_eq!((future.first_segment_base(), one_line(&future).as_str()), (Offset(2), "2:c=2"));
+    }
+}
