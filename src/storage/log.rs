@@ -16,6 +16,7 @@ mod divergence;
 mod error;
 mod files;
 mod flush;
+mod gaps;
 mod index;
 pub mod inspect;
 mod invariants;
@@ -160,9 +161,6 @@ struct Writer {
     snapshots: Snapshots,
     bytes_since_index: u64,
     roll_jitter_ms: i64,
-    /// The offset after the last record. The log end offset can be higher than this if the log was truncated to an
-    /// offset inside a gap left by compaction.
-    next_offset: Offset,
     deleted_files: DeletedFiles,
     last_flush: Timestamp,
     unsynced: Unsynced,

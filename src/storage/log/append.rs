@@ -113,6 +113,7 @@ impl Log {
 
     /// Appends batches fetched from the leader of `epoch`, with their offsets and epochs unchanged. An incomplete batch
     /// at the end of `bytes` is ignored. The append stops at the first invalid batch; the next fetch starts there.
+    /// It also stops before a batch after a gap, unless the next batch confirms its base offset, or it is the only one.
     /// The batches may exceed `segment.bytes`, because that limit may have been lowered since the leader accepted them
     /// (KAFKA-17375).
     ///
@@ -128,18 +129,8 @@ impl Log {
     ) -> Result<LogAppendInfo, AppendError> {
         let mut writer = self.writer.lock();
         self.check(&writer)?;
-        let mut next = self.end_offset();
-        let (mut placed, mut at) = (Vec::new(), 0);
-        for batch in Batches::new(bytes) {
-            match batch.map_err(AppendError::from).and_then(|batch| place_replicated(&batch, at, next, epoch)) {
-                Ok(one) => {
-                    (next, at) = (one.last().plus(1), at + one.info.len);
-                    placed.push(one);
-                }
-                Err(error) if placed.is_empty() => return Err(error),
-                Err(_) => break,
-            }
-        }
+        let placed = place_all_replicated(bytes, self.end_offset(), epoch)?;
+        let at = placed.last().map_or(0, |last| last.info.at + last.info.len);
         let slices = [IoSlice::new(bytes.get(..at).unwrap_or_default())];
         let appended = self.write(&mut writer, &slices, &placed, None, Timestamp::NONE, now)?;
         self.flush_if_many(writer)?;
@@ -201,7 +192,6 @@ impl Log {
         self.index_batches(writer, placed, position).map_err(|error| self.fail(error))?;
         active.set_size(position + bytes);
         let end = last.last().plus(1);
-        writer.next_offset = end;
         // The first unstable offset is published by now. Otherwise a follower's fetch could advance the high watermark
         // first, which would move the last stable offset into an open transaction.
         *self.log_end.write() = LogEnd { end, base: active.base, size: position + bytes };
@@ -239,6 +229,29 @@ impl Log {
         let log_start_offset = self.start_offset();
         LogAppendInfo { first_offset, last_offset, log_start_offset, append_time, duplicate: false }
     }
+}
+
+/// Returns the batches at the start of `bytes` that a log which ends at `end` may append.
+fn place_all_replicated(bytes: &[u8], mut end: Offset, epoch: LeaderEpoch) -> Result<Vec<PlacedBatch>, AppendError> {
+    let (mut placed, mut at, mut is_after_gap) = (Vec::new(), 0, false);
+    for batch in Batches::new(bytes) {
+        match batch.map_err(AppendError::from).and_then(|batch| place_replicated(&batch, at, end, epoch)) {
+            Ok(one) => {
+                (is_after_gap, end, at) = (one.base > end, one.last().plus(1), at + one.info.len);
+                placed.push(one);
+            }
+            Err(error) if placed.is_empty() => return Err(error),
+            Err(AppendError::OutOfOrder { .. }) if is_after_gap && placed.len() == 1 => {
+                return Err(BatchError::Records("the batch after a gap overlaps the next one").into());
+            }
+            Err(_) => break,
+        }
+    }
+    // The next read then begins in the gap, and the leader checks it (`gaps.rs`).
+    if is_after_gap && placed.len() > 1 {
+        placed.pop();
+    }
+    Ok(placed)
 }
 
 /// Checks a batch fetched from the leader of `epoch`. `at` is the batch's byte position in the fetched records, and

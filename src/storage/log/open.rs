@@ -162,7 +162,6 @@ impl Log {
                 snapshots: loaded.snapshots,
                 bytes_since_index: 0,
                 roll_jitter_ms: options.config.random_jitter_ms(),
-                next_offset: loaded.end,
                 deleted_files: loaded.deleted_files,
                 last_flush: now,
                 // Mark the leader epoch file and the partition's directory entry as unsynced, unless a clean shutdown

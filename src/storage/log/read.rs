@@ -109,7 +109,7 @@ impl Log {
     ///
     /// # Errors
     /// [`ReadError::OutOfRange`] if `from` is below the local log start offset or above the log end offset;
-    /// [`StorageError::Corrupt`] if the position of `from` cannot be found.
+    /// [`StorageError::Corrupt`] if the position of `from` cannot be found, or its batch has a wrong base offset.
     pub fn read(&self, from: Offset, max_bytes: usize, upto: Offset, min_one_batch: bool) -> Result<Slice, ReadError> {
         self.check_online()?;
         let slice = self.retry_if_corrupt(|| self.plan(from, max_bytes, upto, min_one_batch))?;
@@ -159,7 +159,11 @@ impl Log {
             // For the active segment, use the size in `log_end`: a concurrent append may have grown the file.
             let size = if segment.base == log_end.base { log_end.size } else { segment.size() };
             let file = self.file_of(&segment, log_end.base)?;
-            let Some(first) = segment.find(&file, from, size)? else {
+            let first = segment.find(&file, from, size)?;
+            if first.is_none_or(|first| first.base_offset > from) {
+                segment.check_gap(&file, from, size)?;
+            }
+            let Some(first) = first else {
                 // This segment has no record at or after `from`: continue with the next segment.
                 here = next_base.and_then(|base| self.segment_with(base));
                 continue;

@@ -112,6 +112,10 @@ impl LogLoader<'_> {
             if problem.is_some() || batch.base_offset() <= last || !fits {
                 return Ok(ControlFlow::Break(()));
             }
+            // Ask only at the first gap: a compacted segment may have one before each batch.
+            if is_dense && segment.is_misplaced(&batch, position, last.plus(1))? {
+                return Ok(ControlFlow::Break(()));
+            }
             is_dense &= batch.base_offset() == last.plus(1);
             last = offset;
             segment.note_timestamp(batch.max_timestamp(), offset);

@@ -127,7 +127,7 @@ impl Log {
             if scope == Scope::Local && (next.is_none() || copied_end < segment_end) {
                 // Only a sealed segment is copied, so the records of an idle partition would stay on the disk.
                 if next.is_none() {
-                    self.roll_at(writer, writer.next_offset, now)?;
+                    self.roll_at(writer, self.end_offset(), now)?;
                 }
                 break;
             }

@@ -14,8 +14,7 @@ impl Log {
     pub fn roll(&self, now: Timestamp) -> Result<(), StorageError> {
         let mut writer = self.writer.lock();
         self.check(&writer)?;
-        let next = writer.next_offset;
-        self.roll_at(&mut writer, next, now)
+        self.roll_at(&mut writer, self.end_offset(), now)
     }
 
     /// Rolls if the active segment is too full or too old for the next append. That append has size `bytes`, offsets
@@ -44,7 +43,7 @@ impl Log {
             // Start the new segment at the log end offset even if `first` is higher, because recovery would mistake a
             // gap between segments for lost records. The exception: start at `first` if `last` would still be too far
             // from the new base offset.
-            let next = writer.next_offset;
+            let next = self.end_offset();
             let still_overflows = last.0 - next.0 > i64::from(i32::MAX);
             self.roll_at(writer, if still_overflows { first } else { next }, now)?;
         }

@@ -1,15 +1,17 @@
 //! Sealed (no longer active) segments, and their parts for a copy to remote storage (`LogSegmentData`).
 
+use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use host::fs::File;
+use model::batch::Batch;
 use model::{Offset, Timestamp};
 use replication::epochs::EpochCache;
 
 use super::files::{INDEX, TIME_INDEX, TXN_INDEX};
 use super::segment::Segment;
-use super::{Log, StorageError};
+use super::{Log, StorageError, scan};
 
 /// A segment that gets no more appends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,6 +44,39 @@ pub struct SegmentData {
     pub producer_snapshot: Bytes,
     /// The leader epochs from the log start offset to the end of the segment.
     pub leader_epochs: EpochCache,
+}
+
+impl SegmentData {
+    /// Reads all batches, and checks their checksums and what those do not cover. Blocks on the disk.
+    ///
+    /// # Errors
+    /// [`StorageError::Corrupt`] names the first damaged batch.
+    pub fn verify(&self) -> Result<(), StorageError> {
+        let (mut next, mut damage) = (self.segment.base, None);
+        let (position, unreadable) = scan::batches(&self.file, 0, self.segment.size, |_, batch| {
+            damage = self.damage_in(&batch, next);
+            if damage.is_some() {
+                return Ok(ControlFlow::Break(()));
+            }
+            next = batch.next_offset();
+            Ok(ControlFlow::Continue(()))
+        })?;
+        let Some(damage) = damage.or(unreadable.map(|error| error.to_string())) else { return Ok(()) };
+        Err(StorageError::Corrupt(format!("position {position} of {:020}.log: {damage}", self.segment.base.0)))
+    }
+
+    /// Describes what is wrong with a batch, if the one before it ends at `next`.
+    fn damage_in(&self, batch: &Batch<'_>, next: Offset) -> Option<String> {
+        let (first, epoch, end) = (batch.base_offset(), batch.leader_epoch(), self.segment.next_base);
+        if let Err(error) = batch.check_crc() {
+            return Some(error.to_string());
+        }
+        if !(next..end).contains(&first) || batch.last_offset() >= end {
+            return Some(format!("the batch at offset {first} does not lie between {next} and {end}"));
+        }
+        let known = self.leader_epochs.epoch_for_offset(first)?;
+        (epoch != known).then(|| format!("the batch at offset {first} has leader epoch {epoch} instead of {known}"))
+    }
 }
 
 impl Log {

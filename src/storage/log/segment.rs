@@ -452,9 +452,8 @@ impl Segment {
         Ok(())
     }
 
-    /// Removes the batch that contains `end` and all later batches, with their index entries. Returns the offset and
-    /// the file position after the last remaining batch.
-    pub(super) fn truncate(&self, end: Offset) -> io::Result<Tail> {
+    /// Removes the batch that contains `end` and all later batches, with their index entries.
+    pub(super) fn truncate(&self, end: Offset) -> io::Result<()> {
         let file = self.file()?;
         let size = self.find(&file, end, self.size())?.map_or(self.size(), |header| header.position);
         self.offsets.write().truncate(&self.path(INDEX), |entry| entry.last_offset < end)?;
@@ -471,7 +470,7 @@ impl Segment {
         if size == 0 {
             self.first_timestamp.store(UNKNOWN, Ordering::Relaxed);
         }
-        self.scan_tail()
+        self.scan_tail().map(drop)
     }
 
     /// Reads the headers after the last index entry, to find the end of the segment and its largest timestamp.

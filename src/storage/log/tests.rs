@@ -4,6 +4,7 @@ mod appending;
 mod compacting;
 mod compaction_crash;
 mod compaction_model;
+mod damage;
 mod diverging;
 mod keyed;
 mod kit;

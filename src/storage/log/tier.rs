@@ -136,7 +136,6 @@ impl Log {
         *self.epochs.write() = state.epochs;
         self.change_producers(|producers| *producers = state.producers);
         *self.log_end.write() = LogEnd { end: base, base, size: 0 };
-        writer.next_offset = base;
         self.set_high_watermark(base);
         Ok(())
     }

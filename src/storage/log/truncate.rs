@@ -14,6 +14,9 @@ use crate::checkpoints::Limit;
 impl Log {
     /// Removes all records from `offset` on, including the whole batch that contains `offset`. Returns false if
     /// `offset` is at or above the log end offset. A tiered log that has no segment for `offset` loses all records.
+    ///
+    /// The log then ends after its last remaining batch, which may be below `offset`. A follower must fetch the offsets
+    /// in between: only its leader knows whether they have records.
     pub fn truncate_to(&self, offset: Offset, now: Timestamp) -> Result<bool, StorageError> {
         let mut writer = self.writer.lock();
         self.check(&writer)?;
@@ -48,7 +51,9 @@ impl Log {
         Ok(())
     }
 
-    fn truncate_tail(&self, writer: &mut Writer, end: Offset, now: Timestamp) -> io::Result<()> {
+    fn truncate_tail(&self, writer: &mut Writer, offset: Offset, now: Timestamp) -> io::Result<()> {
+        let Some((segment, _)) = self.segment_with(offset) else { return Ok(()) };
+        let end = segment.end_below(offset)?;
         self.truncations.fetch_add(1, Ordering::AcqRel);
         self.abort_cleaning();
         self.truncate_checkpoints(end)?;
@@ -68,7 +73,7 @@ impl Log {
         self.lower_cleaner_checkpoint(active.base);
         // Lower the high watermark before removing records, so that consumers stop at the new end.
         self.high_watermark.fetch_min(end.0, Ordering::AcqRel);
-        writer.next_offset = active.truncate(end)?.next_offset;
+        active.truncate(end)?;
         *self.log_end.write() = LogEnd { end, base: active.base, size: active.size() };
         // Lower the high watermark again: a concurrent `set_high_watermark` may have raised it up to the old log end
         // offset.
@@ -80,8 +85,7 @@ impl Log {
         }
         self.reload_producers(writer, end, now)?;
         // Append nothing to a segment with offset gaps: recovery could not tell if a power cut took its last records.
-        let next = writer.next_offset;
-        if was_compacted && next > active.base { self.begin_segment(writer, &active, next, now) } else { Ok(()) }
+        if was_compacted && end > active.base { self.begin_segment(writer, &active, end, now) } else { Ok(()) }
     }
 
     pub(super) fn truncate_fully(&self, writer: &mut Writer, offset: Offset, now: Timestamp) -> io::Result<()> {
@@ -101,7 +105,7 @@ impl Log {
         }
         let segment = Arc::new(Segment::create(&self.partition_dir, offset, now, None)?);
         self.segments.write().push(segment);
-        (writer.bytes_since_index, writer.next_offset) = (0, offset);
+        writer.bytes_since_index = 0;
         self.epochs.write().clear();
         self.write_epochs(writer)?;
         writer.snapshots.remove(&self.partition_dir, |_| true)?;

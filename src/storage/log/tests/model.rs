@@ -120,11 +120,10 @@ impl World {
                 self.records.retain(|(offset, _)| *offset < to);
                 self.batches.retain(|(base, _)| *base < to);
                 self.epochs.retain(|(_, start)| *start < to);
-                // Expect the log end offset to be `to`, even if there is an offset gap between the last record and
-                // `to`. A later restart may drop that gap (see below).
-                self.end = to;
-                self.start = self.start.min(to);
-                self.log.set_high_watermark(Offset(to));
+                // A gap before `to` goes too.
+                let base = self.log.active().unwrap().base.0;
+                self.end = self.batches.last().map_or(base, |(_, last)| base.max(last + 1));
+                self.start = self.start.min(self.end);
             }
             Step::DeleteRecords(count) => {
                 self.start = (self.start + count).min(self.end);
@@ -154,16 +153,6 @@ impl World {
                 assert_eq!(records(&self.log, Offset(from), max), expected, "from {from}");
             }
             Step::ReadUpTo(from, back, max) => self.read_up_to(from, back, max),
-        }
-        // A restart drops an offset gap at the end of the log, so lower the expected log end offset to match.
-        if let Some((_, last)) = self.batches.last()
-            && matches!(step, Step::Close | Step::Crash(_))
-            && self.log.end_offset().0 < self.end
-        {
-            assert!(self.log.end_offset().0 > *last);
-            self.end = self.log.end_offset().0;
-        } else if self.batches.is_empty() && self.log.end_offset().0 < self.end {
-            self.end = self.log.end_offset().0;
         }
         self.check();
     }

@@ -97,8 +97,9 @@ impl ExpectedLog {
         // removed its newest one.
         self.former.push(records(log));
         self.records.retain(|record| record.offset < to.0);
-        self.synced.1 = self.synced.1.min(to.0);
-        self.synced.0 = self.synced.0.min(to.0);
+        // The log ends after its last batch, which lies before any gap below `to`.
+        let end = log.segment_with(to).unwrap().0.end_below(to).unwrap();
+        self.synced = (self.synced.0.min(end.0), self.synced.1.min(end.0));
         log.truncate_to(to, now).unwrap();
         if self.compacted {
             self.records.retain(|record| record.offset < log.start_offset().0);

@@ -1,0 +1,51 @@
+//! Tells a gap that compaction has left from one that a damaged base offset feigns.
+//!
+//! No checksum covers the base offset of a batch. But where the offsets were consecutive, a batch that has moved leaves
+//! a gap on one side, and overlaps its neighbour on the other.
+
+use std::io;
+
+use host::fs::File;
+use model::Offset;
+use model::batch::Batch;
+
+use super::error::is_corruption;
+use super::scan::BatchHeaders;
+use super::segment::Segment;
+
+impl Segment {
+    /// Checks the batches around `offset`, which no batch below the position `limit` contains.
+    ///
+    /// # Errors
+    /// `InvalidData` if two of them overlap.
+    pub(super) fn check_gap(&self, file: &File, offset: Offset, limit: u64) -> io::Result<()> {
+        let Some(before) = self.find(file, offset.plus(-1), limit)? else { return Ok(()) };
+        let mut headers = self.headers(file, before.position, limit);
+        while headers.next()?.is_some_and(|header| header.last_offset < offset) {}
+        headers.next().map(drop)
+    }
+
+    /// Returns the offset after the batches that lie entirely below `offset`, and at least the base offset.
+    pub(super) fn end_below(&self, offset: Offset) -> io::Result<Offset> {
+        let file = self.file()?;
+        let limit = self.find(&file, offset, self.size())?.map_or(self.size(), |header| header.position);
+        let mut headers = self.headers(&file, self.boundary_before(limit.saturating_sub(1))?, limit);
+        let mut end = self.base;
+        while let Some(header) = headers.next()? {
+            end = header.last_offset.plus(1);
+        }
+        Ok(end)
+    }
+
+    /// Returns true if the `batch` at `position` does not begin at `expected`, but the next one begins as if it did.
+    pub(super) fn is_misplaced(&self, batch: &Batch<'_>, position: u64, expected: Offset) -> io::Result<bool> {
+        if batch.base_offset() == expected {
+            return Ok(false);
+        }
+        let expected_next = expected.plus(i64::from(batch.last_offset_delta()) + 1);
+        match BatchHeaders::of_any_segment(&*self.file()?, position + batch.len() as u64, self.size()).next() {
+            Err(error) if is_corruption(&error) => Ok(false),
+            next => Ok(next?.is_some_and(|next| next.base_offset == expected_next)),
+        }
+    }
+}

@@ -1,0 +1,101 @@
+//! A flipped bit leaves no hole in a copy of the log, and does not reach remote storage.
+
+use host::fs::File;
+use model::Offset;
+
+use super::kit::*;
+use crate::log::{Log, StorageError};
+
+const BATCHES: u64 = 8;
+
+/// A log whose first segment has [`BATCHES`] batches of the same size.
+struct Original {
+    dir: tempfile::TempDir,
+    log: Log,
+    batch_len: u64,
+}
+
+impl Original {
+    fn new(values: &[&str]) -> Self {
+        let dir = tempfile::tempdir().unwrap();
+        let log = unclean(&dir, small());
+        for _ in 0..BATCHES {
+            append(&log, values);
+        }
+        Self { batch_len: log.size() / BATCHES, dir, log }
+    }
+
+    fn with_second_segment(values: &[&str]) -> Self {
+        let original = Self::new(values);
+        original.log.roll(NOW).unwrap();
+        append(&original.log, &["later"; 40]);
+        original
+    }
+
+    fn flip(&self, batch: u64, byte: u64, bit: u64) {
+        let file = File::open_rw(self.dir.path().join("00000000000000000000.log")).unwrap();
+        let (position, mut content) = (batch * self.batch_len + byte, [0]);
+        file.read_exact_at(&mut content, position).unwrap();
+        file.write_all_at(&[content[0] ^ 1 << bit], position).unwrap();
+    }
+}
+
+/// Fetches until the first error, or the end of the leader's log.
+fn follow(follower: &Log, leader: &Log, max_bytes: u64) {
+    while let Ok(slice) = leader.read(follower.end_offset(), max_bytes as usize, leader.end_offset(), true)
+        && slice.len > 0
+        && follower.append_as_follower(&slice.read_all().unwrap(), EPOCH, NOW).is_ok()
+    {}
+}
+
+#[test]
+fn a_follower_stops_before_a_wrong_base_offset() {
+    for values in [&["a"][..], &["a", "b", "c"]] {
+        let leader = Original::with_second_segment(values);
+        let all = records(&leader.log, Offset(0), 1000);
+        for (batch, bit) in (0..BATCHES).flat_map(|batch| [0, 1, 2, 4, 7].map(|bit| (batch, bit))) {
+            leader.flip(batch, 7, bit);
+            for batches_in_fetch in [1, 2, 100] {
+                let dir = tempfile::tempdir().unwrap();
+                let follower = unclean(&dir, small());
+                follow(&follower, &leader.log, batches_in_fetch * leader.batch_len);
+                let (copied, case) = (records(&follower, Offset(0), 1000), (batch, bit, batches_in_fetch));
+                assert!(all[..batch as usize * values.len()].starts_with(&copied), "{case:?}: {copied:?}");
+            }
+            leader.flip(batch, 7, bit);
+        }
+    }
+}
+
+#[test]
+fn recovery_ends_the_log_before_a_raised_base_offset() {
+    let original = Original::new(&["a", "b"]);
+    original.flip(3, 7, 5);
+    assert_eq!(unclean(&original.dir, small()).end_offset(), Offset(6));
+}
+
+#[test]
+fn a_follower_whose_last_batch_has_moved_fetches_it_again_after_its_truncation() {
+    let leader = Original::new(&["a", "b"]);
+    for open in [clean, unclean] {
+        let damaged = Original::new(&["a", "b"]);
+        damaged.log.close().unwrap();
+        damaged.flip(BATCHES - 1, 6, 4);
+        let follower = open(&damaged.dir, small());
+        follower.truncate_to(leader.log.end_offset(), NOW).unwrap();
+        follow(&follower, &leader.log, 1000);
+        assert_eq!(records(&follower, Offset(0), 1000), records(&leader.log, Offset(0), 1000));
+    }
+}
+
+#[test]
+fn every_flipped_bit_of_a_sealed_segment_is_found() {
+    let original = Original::with_second_segment(&["a", "b"]);
+    let data = original.log.segment_data(Offset(0), NOW).unwrap().unwrap();
+    for (byte, bit) in (0..data.segment.size * 8).map(|bit| (bit / 8, bit % 8)) {
+        original.flip(0, byte, bit);
+        assert!(matches!(data.verify(), Err(StorageError::Corrupt(_))), "byte {byte}, bit {bit}");
+        original.flip(0, byte, bit);
+    }
+    data.verify().unwrap();
+}
