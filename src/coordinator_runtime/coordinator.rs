@@ -58,7 +58,7 @@ pub enum PendingReply<M: CoordinatorShard> {
 pub struct Coordinator<M: CoordinatorShard> {
     runtime: Arc<Runtime<M>>,
     partition: Arc<Partition>,
-    epoch: LeaderEpoch,
+    pub(super) epoch: LeaderEpoch,
     core: Mutex<Core<M>>,
     /// Shared with `core`, so that requests can be sent on while a write to a stalled disk holds that lock.
     waiting: Waiting<M>,

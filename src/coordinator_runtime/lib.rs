@@ -24,7 +24,7 @@ use host::sync::{Mutex, RwLock};
 use metadata::Image;
 use model::batch::Compression;
 use model::{BrokerEpoch, ErrorCode, LeaderEpoch, NodeId, PartitionIndex, TopicPartition};
-use replicas::ReplicaManager;
+use replicas::{ReplicaManager, UnfitLeaders};
 use storage::disk::Disk;
 use tokio::sync::Semaphore;
 
@@ -143,7 +143,8 @@ impl<M: CoordinatorShard> Coordinators<M> {
                 let coordinator = Coordinator::new(self.runtime.clone(), partition, epoch);
                 let (runtime, running, initial_events) =
                     (self.runtime.clone(), coordinator.clone(), initial_events.clone());
-                let run = move || run(runtime.clone(), running.clone(), initial_events.clone());
+                let unfit = replicas.partitions.unfit.clone();
+                let run = move || run(runtime.clone(), running.clone(), unfit.clone(), initial_events.clone());
                 drop(host::task::spawn(host::task::restart_on_panic("coordinator", run)));
                 coordinator
             });
@@ -202,6 +203,7 @@ impl<M: CoordinatorShard> Drop for Coordinators<M> {
 async fn run<M: CoordinatorShard>(
     runtime: Arc<Runtime<M>>,
     coordinator: Arc<Coordinator<M>>,
+    unfit: Arc<UnfitLeaders>,
     initial_events: impl Fn() -> Vec<M::Event> + Clone + Send + 'static,
 ) {
     while !coordinator.has_resigned() {
@@ -211,7 +213,8 @@ async fn run<M: CoordinatorShard>(
         drop(permit);
         if loaded {
             coordinator.serve().await;
-        } else {
+        } else if !coordinator.has_resigned() {
+            unfit.ask_for_successor(coordinator.partition(), coordinator.epoch);
             let _ = host::task::timeout(LOAD_RETRY, coordinator.until_resigned()).await;
         }
     }

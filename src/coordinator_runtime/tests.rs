@@ -194,7 +194,7 @@ fn start(partition: &Arc<Partition>, runtime: Runtime<Sum>, add_30: bool) -> Arc
     let runtime = Arc::new(runtime);
     let coordinator = Coordinator::new(runtime.clone(), partition.clone(), EPOCH);
     let first = move || if add_30 { vec![Event::Request(NO_REPLY, 30)] } else { vec![] };
-    drop(host::task::spawn(run(runtime, coordinator.clone(), first)));
+    drop(host::task::spawn(run(runtime, coordinator.clone(), Arc::default(), first)));
     coordinator
 }
 

@@ -29,6 +29,7 @@ mod tests;
 mod throttles;
 pub mod tiered_storage;
 mod topic_settings;
+mod unfit;
 
 pub use cleaner::Cleaner;
 pub use controller_link::ControllerLink;
@@ -39,3 +40,4 @@ pub use partition::{LeaderAppend, LeaderAppendError, Partition};
 pub use partitions::Partitions;
 pub use purgatory::{DelayedFetchLimit, FetchIsolation, Watchers};
 pub use stalls::StallWatch;
+pub use unfit::UnfitLeaders;

@@ -70,6 +70,8 @@ pub struct Partition {
     pub rules: ArcSwap<Rules>,
     /// True if no other replica has led the partition since this one did.
     pub was_last_leader: AtomicBool,
+    /// The base offset of the last segment that was too damaged for remote storage, or -1.
+    pub(crate) uncopied_segment: AtomicI64,
     /// Held by a fetcher while it changes the log. Counts how often a fetcher has been given the partition.
     pub(crate) fetching: Mutex<u64>,
     /// Held while a request starts or cancels a move to another log directory.
@@ -142,6 +144,7 @@ impl Partition {
             metrics: Arc::default(),
             rules: ArcSwap::from_pointee(rules),
             was_last_leader: AtomicBool::new(false),
+            uncopied_segment: AtomicI64::new(-1),
             fetching: Mutex::default(),
             altering: Mutex::default(),
             standing: AtomicUsize::new(Standing::Serving as usize),

@@ -11,9 +11,12 @@ use tokio::sync::Notify;
 
 use crate::metadata_cache::MetadataCache;
 use crate::partition::Partition;
+use crate::unfit::UnfitLeaders;
 
 /// The hosted partitions (`ReplicaManager.allPartitions`).
 pub struct Partitions {
+    /// The leaders whose logs are damaged.
+    pub unfit: Arc<UnfitLeaders>,
     metadata: Arc<MetadataCache>,
     logs: Arc<LogManager>,
     hosted: RwLock<BTreeMap<(TopicId, PartitionIndex), Arc<Partition>>>,
@@ -24,7 +27,8 @@ pub struct Partitions {
 
 impl Partitions {
     pub(crate) fn new(metadata: Arc<MetadataCache>, logs: Arc<LogManager>) -> Self {
-        Self { metadata, logs, hosted: RwLock::default(), postponed: Mutex::default(), on_postponed: Notify::new() }
+        let (unfit, hosted, postponed) = Default::default();
+        Self { unfit, metadata, logs, hosted, postponed, on_postponed: Notify::new() }
     }
 
     /// Returns a partition that this broker leads.

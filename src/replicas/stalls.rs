@@ -2,7 +2,8 @@
 //!
 //! The directory does not go offline, which would last until a restart. Its replicas are only reported as being in a
 //! lost directory (KIP-858), for which any controller elects another leader. No acknowledged record is lost on the way,
-//! whatever its `acks`: each step waits for evidence (see [`Standing`]).
+//! whatever its `acks`: each step waits for evidence (see [`Standing`]). A leader with a damaged log (`unfit.rs`)
+//! takes the same steps.
 
 use std::sync::Arc;
 
@@ -25,9 +26,15 @@ const CALM_CHECKS: u32 = 6;
 pub struct StallWatch {
     dir: Arc<LogDir>,
     /// The replicas whose standing is not `Serving`.
-    handed_over: Vec<Arc<Partition>>,
+    handed_over: Vec<(Arc<Partition>, Cause)>,
     is_stalled: bool,
     calm_checks: u32,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Cause {
+    Stall,
+    Damage,
 }
 
 impl StallWatch {
@@ -47,15 +54,19 @@ impl StallWatch {
             let (dir, partitions) = (self.dir.path().display(), self.handed_over.len());
             tracing::info!(%dir, partitions, "the log directory works again; its replicas catch up");
         }
-        for partition in &self.handed_over {
-            self.advance(replicas, partition);
+        for partition in replicas.partitions.unfit.take_due(|it| self.can_begin(replicas, it)) {
+            tracing::warn!(partition = %partition.id, "the log cannot be used; handing the leadership to another replica");
+            self.begin(partition, Cause::Damage);
         }
-        self.handed_over.retain(|partition| partition.standing() != Standing::Serving);
+        for (partition, cause) in &self.handed_over {
+            self.advance(replicas, partition, *cause);
+        }
+        self.handed_over.retain(|(partition, _)| partition.standing() != Standing::Serving);
     }
 
     fn begin_handovers(&mut self, replicas: &ReplicaManager, waited_ms: i64) {
         let mut partitions = replicas.partitions.all();
-        partitions.retain(|it| self.has(it) && it.standing() == Standing::Serving && can_hand_over(replicas, it));
+        partitions.retain(|it| self.can_begin(replicas, it));
         if !self.is_stalled || !partitions.is_empty() {
             tracing::warn!(
                 dir = %self.dir.path().display(), waited_ms, partitions = partitions.len(),
@@ -63,12 +74,20 @@ impl StallWatch {
             );
         }
         self.is_stalled = true;
-        partitions.iter().for_each(|partition| partition.set_standing(Standing::Draining));
-        self.handed_over.extend(partitions);
+        partitions.into_iter().for_each(|partition| self.begin(partition, Cause::Stall));
+    }
+
+    fn can_begin(&self, replicas: &ReplicaManager, partition: &Arc<Partition>) -> bool {
+        self.has(partition) && partition.standing() == Standing::Serving && can_hand_over(replicas, partition)
+    }
+
+    fn begin(&mut self, partition: Arc<Partition>, cause: Cause) {
+        partition.set_standing(Standing::Draining);
+        self.handed_over.push((partition, cause));
     }
 
     /// Moves a replica on to its next standing, if it is due.
-    fn advance(&self, replicas: &ReplicaManager, partition: &Arc<Partition>) {
+    fn advance(&self, replicas: &ReplicaManager, partition: &Arc<Partition>, cause: Cause) {
         let Some(registered) = registration(replicas, partition) else {
             return partition.set_standing(Standing::Serving);
         };
@@ -76,7 +95,7 @@ impl StallWatch {
         let is_over = !self.is_stalled || !self.has(partition);
         let report = |directory| replicas.assignments.add(partition.topic_id, partition.id.partition, directory);
         match partition.standing() {
-            Standing::Draining if is_over || !can_hand_over(replicas, partition) => {
+            Standing::Draining if (is_over && cause == Cause::Stall) || !can_hand_over(replicas, partition) => {
                 partition.set_standing(Standing::Serving);
             }
             Standing::Draining if partition.is_drained() => {

@@ -3,7 +3,9 @@
 mod authentication;
 mod client_quotas;
 mod cluster;
+mod damage;
 mod every_version;
+mod lab;
 mod open_transactions;
 mod own_fields;
 mod secure_cluster;

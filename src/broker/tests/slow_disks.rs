@@ -1,7 +1,5 @@
 //! A broker whose disk is slow or stalls: what it may acknowledge, what must go on, and how it sends its clients on.
 
-mod lab;
-
 use std::time::Duration;
 
 use client::protocol::{string, topic_name};
@@ -10,15 +8,14 @@ use kafka_protocol::messages::alter_partition_reassignments_request::{Reassignab
 use kafka_protocol::messages::alter_replica_log_dirs_request::{AlterReplicaLogDir, AlterReplicaLogDirTopic};
 use kafka_protocol::messages::describe_quorum_request::TopicData;
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
-use kafka_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use kafka_protocol::messages::{
     AlterPartitionReassignmentsRequest, AlterReplicaLogDirsRequest, DeleteTopicsRequest, DescribeQuorumRequest,
-    FindCoordinatorRequest, InitProducerIdRequest, ListGroupsRequest, ListOffsetsRequest, OffsetCommitRequest,
+    FindCoordinatorRequest, InitProducerIdRequest, ListGroupsRequest, ListOffsetsRequest,
 };
 use model::batch::BatchSettings;
 use model::{ErrorCode, ProducerEpoch, ProducerId, Sequence};
 
-use self::lab::{DIRS, Lab, SECOND, batch, produce};
+use crate::lab::{DIRS, Lab, SECOND, batch, offset_commit, produce};
 
 const ALL: i16 = -1;
 
@@ -174,9 +171,7 @@ fn a_broker_that_cannot_store_metadata_sends_every_client_to_its_successor() {
         lab.create(topic, 1, &[1, 2, 3], &[]);
         lab.create(&format!("beside{topic}"), 1, &[1], &[]);
     }
-    let partitions = vec![OffsetCommitRequestPartition::default()];
-    let topic = OffsetCommitRequestTopic::default().with_name(topic_name("t")).with_partitions(partitions);
-    let commit = OffsetCommitRequest::default().with_group_id(string("g").into()).with_topics(vec![topic]);
+    let commit = offset_commit();
     let init = InitProducerIdRequest::default().with_transactional_id(Some(string("x").into()));
     let init = init.with_transaction_timeout_ms(60_000);
     let errors = |id| {

@@ -1,11 +1,12 @@
 //! Copies the leader's sealed segments to the store (`RLMCopyTask`).
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use host::clock::{monotonic, now, uptime};
 use model::Offset;
-use storage::log::SegmentData;
+use storage::log::{SegmentData, StorageError};
 use tiering::copy::CopyLag;
 use tiering::{Lineage, Record, RemoteSegments, SegmentId, SegmentMetadata, SegmentState};
 use tracing::{debug, info};
@@ -22,6 +23,8 @@ const QUOTA_CHECK: Duration = Duration::from_millis(100);
 #[derive(Default)]
 pub(super) struct Copier {
     unfinished: Option<Unfinished>,
+    /// The base offset of a segment that is not worth another upload, and why.
+    damaged: Option<(Offset, String)>,
 }
 
 enum Unfinished {
@@ -45,6 +48,9 @@ impl Copier {
             let first_missing = update_highest_offset(&log, &*leadership.known_segments().await?);
             let local = leadership.local_segments();
             let Some(next) = local.due(first_missing, lag, now()).first() else { break };
+            if let Some((_, why)) = self.damaged.as_ref().filter(|(base, _)| *base == next.base_offset) {
+                return Err(why.clone());
+            }
             if copied == Some(next.base_offset) {
                 return Err(format!("the copy of the segment at offset {} did not take effect", next.base_offset));
             }
@@ -106,12 +112,37 @@ impl Copier {
         let metrics = &partition.metrics.remote;
         metrics.copy_requests.add(1);
         segment.custom_metadata =
-            upload(leadership, &segment, data).await.inspect_err(|_| metrics.copy_errors.add(1))?;
+            upload(leadership, &segment, data.clone()).await.inspect_err(|_| metrics.copy_errors.add(1))?;
+        self.verify(leadership, data).await.inspect_err(|_| metrics.copy_errors.add(1))?;
         if leadership.holds() {
             metrics.copy_bytes.add(segment.size);
             self.unfinished = Some(Unfinished::Finishing(segment));
         }
         self.finish(leadership).await
+    }
+
+    /// Checks an uploaded segment before the other replicas may delete theirs. After the upload its pages are cached,
+    /// and the retries during an outage of the store read nothing.
+    async fn verify(&mut self, leadership: &Leadership, data: SegmentData) -> Result<(), String> {
+        let (Leadership { tier, partition, .. }, base) = (leadership, data.segment.base);
+        let Err(error) = host::task::blocking(move || data.verify()).await.map_err(|it| it.to_string())? else {
+            return Ok(());
+        };
+        let why = format!("the segment at offset {base} is not copied: {error}");
+        // A follower may have truncated the segment.
+        if !leadership.holds() {
+            return Err(why);
+        }
+        tier.partitions.storage_failed(&partition.id, &error);
+        if matches!(error, StorageError::Corrupt(_)) {
+            self.damaged = Some((base, why.clone()));
+            self.give_up(leadership).await;
+            // Only once for a segment, because the successor's may be damaged too.
+            if partition.uncopied_segment.swap(base.0, Relaxed) != base.0 {
+                tier.partitions.unfit.ask_for_successor(partition, leadership.epoch);
+            }
+        }
+        Err(why)
     }
 
     /// Records that the uploaded segment is finished, if there is one.

@@ -13,10 +13,12 @@ use kafka_protocol::messages::create_topics_request::{
     CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig,
 };
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
+use kafka_protocol::messages::fetch_response::PartitionData;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
+use kafka_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use kafka_protocol::messages::{
-    BrokerId, CreateTopicsRequest, FetchRequest, MetadataRequest, ProduceRequest, ResponseHeader,
+    BrokerId, CreateTopicsRequest, FetchRequest, MetadataRequest, OffsetCommitRequest, ProduceRequest, ResponseHeader,
 };
 use kafka_protocol::protocol::{Decodable, HeaderVersion, Request};
 use model::batch::{BatchBuilder, BatchSettings};
@@ -42,9 +44,18 @@ impl Lab {
 
     /// The controllers' ids follow those of the brokers.
     pub fn with_controllers(controllers: &[i32]) -> Self {
+        Self::with(controllers, "")
+    }
+
+    /// Adds `settings` to those of each node. All nodes share the folder `/store`.
+    pub fn with(controllers: &[i32], settings: &str) -> Self {
         let world = World::new(seed::get());
-        let nodes = [1, 2, 3].iter().chain(controllers).map(|id| start_node(&world, *id, controllers)).collect();
+        let nodes = Vec::from_iter(
+            [1, 2, 3].iter().chain(controllers).map(|id| start_node(&world, *id, controllers, settings)),
+        );
         let client = world.add_machine("client");
+        client.inspect(|| host::fs::create_dir_all("/store")).unwrap();
+        nodes.iter().for_each(|(node, _)| node.mount("/store", &client));
         client.start(std::future::pending());
         world.run_for(10 * SECOND);
         Self { world, nodes, client }
@@ -136,11 +147,17 @@ impl Lab {
     /// Fetches from partition 0 as a consumer without a leader epoch. Returns the error code and the high watermark.
     #[track_caller]
     pub fn fetch(&self, id: i32, topic: &str) -> (i16, i64) {
+        let fetched = self.first_batch(id, topic);
+        (fetched.error_code, fetched.high_watermark)
+    }
+
+    /// As [`Lab::fetch`], with the whole response for the partition.
+    #[track_caller]
+    pub fn first_batch(&self, id: i32, topic: &str) -> PartitionData {
         let partition = FetchPartition::default().with_partition_max_bytes(1);
         let topic = FetchTopic::default().with_topic(topic_name(topic)).with_partitions(vec![partition]);
         let response = self.call(id, 12, &FetchRequest::default().with_topics(vec![topic]));
-        let fetched = &response.responses[0].partitions[0];
-        (fetched.error_code, fetched.high_watermark)
+        response.responses[0].partitions[0].clone()
     }
 
     /// Returns the log directory of a partition on broker 1.
@@ -163,12 +180,12 @@ impl Lab {
     }
 }
 
-fn start_node(world: &World, id: i32, controllers: &[i32]) -> (Machine, NodeConfig) {
+fn start_node(world: &World, id: i32, controllers: &[i32], settings: &str) -> (Machine, NodeConfig) {
     let (role, listener) =
         if controllers.contains(&id) { ("controller", "CONTROLLER://:9093") } else { ("broker", "PLAINTEXT://:9092") };
     let text = format!(
         "process.roles={role}\nnode.id={id}\nlisteners={listener}\ncontroller.listener.names=CONTROLLER\n\
-         controller.quorum.voters={}\nlog.dirs={}\nmin.insync.replicas=2\n",
+         controller.quorum.voters={}\nlog.dirs={}\nmin.insync.replicas=2\n{settings}",
         joined(controllers.iter().map(|id| format!("{id}@node{id}:9093"))),
         joined(DIRS),
     );
@@ -197,4 +214,11 @@ pub fn produce(topic: &str, partitions: impl IntoIterator<Item = i32>, acks: i16
     let partitions = partitions.into_iter().map(data).collect();
     let topic = TopicProduceData::default().with_name(topic_name(topic)).with_partition_data(partitions);
     ProduceRequest::default().with_acks(acks).with_timeout_ms(30_000).with_topic_data(vec![topic])
+}
+
+/// Returns a commit of the group `g` for `t-0`.
+pub fn offset_commit() -> OffsetCommitRequest {
+    let partitions = vec![OffsetCommitRequestPartition::default()];
+    let topic = OffsetCommitRequestTopic::default().with_name(topic_name("t")).with_partitions(partitions);
+    OffsetCommitRequest::default().with_group_id(string("g").into()).with_topics(vec![topic])
 }

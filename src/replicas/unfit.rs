@@ -1,0 +1,50 @@
+//! Leaders that cannot do their work with their own copy of the log. `stalls.rs` hands their partitions over.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Weak};
+
+use host::clock::{Instant, monotonic};
+use host::sync::Mutex;
+use model::{LeaderEpoch, PartitionIndex, TopicId};
+
+use crate::partition::Partition;
+
+/// The least time between two handovers of a replica. If all copies are damaged, the leadership keeps coming back.
+const PAUSE_MS: u64 = 30_000;
+
+/// The leaders on this broker that want a successor.
+#[derive(Default)]
+pub struct UnfitLeaders(Mutex<BTreeMap<(TopicId, PartitionIndex), Unfit>>);
+
+struct Unfit {
+    partition: Weak<Partition>,
+    epoch: LeaderEpoch,
+    not_before: Instant,
+}
+
+impl UnfitLeaders {
+    /// Has the leadership of `epoch` handed over as soon as enough replicas are in sync. The replica then follows.
+    pub fn ask_for_successor(&self, partition: &Arc<Partition>, epoch: LeaderEpoch) {
+        let (mut all, key) = (self.0.lock(), (partition.topic_id, partition.id.partition));
+        let not_before = all.get(&key).map_or_else(monotonic, |earlier| earlier.not_before);
+        all.insert(key, Unfit { partition: Arc::downgrade(partition), epoch, not_before });
+    }
+
+    /// Returns the leaders whose handover is due and that `can_begin`, and starts their pauses.
+    pub(crate) fn take_due(&self, can_begin: impl Fn(&Arc<Partition>) -> bool) -> Vec<Arc<Partition>> {
+        let (now, mut due) = (monotonic(), Vec::new());
+        self.0.lock().retain(|_, unfit| {
+            if now < unfit.not_before {
+                return true;
+            }
+            let partition = unfit.partition.upgrade();
+            let Some(leader) = partition.filter(|it| it.leader_epoch() == unfit.epoch) else { return false };
+            if can_begin(&leader) {
+                unfit.not_before = now.plus_ms(PAUSE_MS);
+                due.push(leader);
+            }
+            true
+        });
+        due
+    }
+}
