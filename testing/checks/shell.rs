@@ -18,7 +18,15 @@ pub fn program(name: impl AsRef<OsStr>, args: &[&str]) -> Result<Command> {
 
 /// Returns a command that invokes the same cargo binary that started this program.
 pub fn cargo(args: &[&str]) -> Result<Command> {
-    program(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()), args)
+    let mut command = program(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()), args)?;
+    // `cargo run` sets these, and ring's build script watches them. With them, every switch between `cargo x` and a
+    // plain `cargo build` would compile ring again, and all that depends on it.
+    for (name, _) in std::env::vars_os() {
+        if name.to_str().is_some_and(|name| name.starts_with("CARGO_PKG_") || name.starts_with("CARGO_MANIFEST_")) {
+            command.env_remove(name);
+        }
+    }
+    Ok(command)
 }
 
 /// Runs the program with inherited output, and returns whether it succeeded.
