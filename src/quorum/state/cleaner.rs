@@ -54,9 +54,10 @@ impl Snapshots {
         self.ids.contains(&id)
     }
 
-    /// Returns the earliest snapshot.
-    pub(crate) fn earliest(&self) -> Option<SnapshotId> {
-        self.ids.first().copied()
+    /// Returns the earliest snapshot that a log with this start offset continues. A failed or interrupted deletion may
+    /// have left older ones.
+    pub(crate) fn earliest(&self, log_start: Offset) -> Option<SnapshotId> {
+        self.ids.iter().copied().find(|id| id.end >= log_start)
     }
 
     /// Returns the latest snapshot.

@@ -345,6 +345,10 @@ async fn a_voter_that_lags_too_far_gets_a_snapshot() {
     let chunk = restarted.fetch_snapshot(id, 0, 1 << 20).unwrap();
     assert_eq!(chunk.bytes.len() as u64, chunk.size);
     assert_eq!(restarted.fetch_snapshot(id, 10, 7).unwrap().bytes, chunk.bytes.slice(10..17));
+    // An observer goes on from the snapshot, even if an older one could not be deleted.
+    let left_over = crate::files::snapshot::SnapshotId { epoch: LeaderEpoch(0), end: Offset(1) };
+    restarted.parts.state_machine.lock().snapshots.add(left_over);
+    assert!(matches!(restarted.fetch(id.end, id.epoch, 1 << 20).unwrap().fetched, Fetched::Batches(_)));
     drop(restarted);
     // Check that the snapshot survives a kill, and that the voter then helps to form a majority without the old leader.
     cluster.kill(lagging).await;

@@ -39,7 +39,7 @@ impl Quorum {
             let state_machine = self.parts.state_machine.lock();
             (
                 state_machine.log().clone(),
-                state_machine.snapshots.earliest(),
+                state_machine.snapshots.earliest(state_machine.log().start()),
                 state_machine.snapshots.latest(),
                 state_machine.published_position(),
             )

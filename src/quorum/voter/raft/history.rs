@@ -172,7 +172,9 @@ fn read_stored(state_machine: &MetadataStateMachine, end: Offset) -> Option<Opti
             batch.max_timestamp(),
         )));
     }
-    let Some(id) = state_machine.snapshots.earliest().filter(|id| id.end == end) else { return Some(None) };
+    let Some(id) = state_machine.snapshots.earliest(state_machine.log().start()).filter(|id| id.end == end) else {
+        return Some(None);
+    };
     let timestamp = snapshot::last_contained(&state_machine.dir().join(id.file_name())).ok()?;
     Some(Some((OffsetAndEpoch { end, epoch: id.epoch }, timestamp)))
 }
