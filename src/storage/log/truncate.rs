@@ -93,16 +93,21 @@ impl Log {
         self.abort_cleaning();
         self.truncate_checkpoints(offset.min(self.end_offset()))?;
         self.lower_cleaner_checkpoint(offset);
-        // Readers and checkpoints see the empty log from here on, however long its files take to go.
+        let start_at = |start: Offset| {
+            for marker in [&self.start, &self.first_base, &self.high_watermark] {
+                marker.store(start.0, Ordering::Release);
+            }
+        };
+        // Readers and checkpoints see an empty log from here on, however long its files take to go. Until they are gone
+        // the high watermark must not rise: after a crash, it would vouch for their uncommitted records.
         self.high_watermark.fetch_min(offset.0, Ordering::AcqRel);
         let removed = std::mem::take(&mut *self.segments.write());
         *self.log_end.write() = LogEnd { end: offset, base: offset, size: 0 };
-        self.start.store(offset.0, Ordering::Release);
-        self.first_base.store(offset.0, Ordering::Release);
-        self.high_watermark.store(offset.0, Ordering::Release);
+        start_at(self.high_watermark());
         for segment in removed.into_iter().rev() {
             self.delete_segment(writer, segment, now)?;
         }
+        start_at(offset);
         let segment = Arc::new(Segment::create(&self.partition_dir, offset, now, None)?);
         self.segments.write().push(segment);
         writer.bytes_since_index = 0;

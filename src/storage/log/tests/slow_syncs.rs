@@ -6,7 +6,7 @@ use std::time::Duration;
 use host::simulation::{Delay, DiskFaults, Machine, World};
 use model::Offset;
 
-use super::kit::{NOW, append};
+use super::kit::{EPOCH, NOW, append, plain};
 use crate::log::{Log, LogConfig, OpenOptions};
 
 const MINUTE: Duration = Duration::from_secs(60);
@@ -48,5 +48,21 @@ fn the_sync_that_a_kill_has_interrupted_is_done_at_the_next_start() {
         assert_eq!(open(&world, &machine).end_offset(), Offset(1));
         machine.power_off();
         assert_eq!(open(&world, &machine).end_offset(), Offset(1), "seed {seed}");
+    }
+}
+
+#[test]
+fn a_log_that_starts_over_commits_nothing_while_its_old_records_are_on_the_disk() {
+    let world = World::new(1);
+    let machine = world.add_machine("one");
+    let log = open(&world, &machine);
+    machine
+        .inspect(|| (append(&log, &["a"]), log.append_as_leader(&plain(&["uncommitted"], NOW), EPOCH, NOW).unwrap()));
+    machine.set_disk_faults(DiskFaults { frozen_until: world.elapsed() + 2 * MINUTE, ..DiskFaults::default() });
+    let restarting = log.clone();
+    machine.spawn(async move { restarting.truncate_fully_and_start_at(Offset(2), NOW).unwrap() });
+    for (wait, expected) in [(MINUTE, Offset(1)), (2 * MINUTE, Offset(2))] {
+        world.run_for(wait);
+        assert_eq!((log.start_offset(), log.high_watermark()), (expected, expected));
     }
 }
