@@ -146,9 +146,12 @@ impl Log {
 
     /// Restores the producer state at `end`, from the newest snapshot at or below `end` and the batches after it.
     fn reload_producers(&self, writer: &mut Writer, end: Offset, now: Timestamp) -> io::Result<()> {
+        // Begin with the segment of the log start offset. A transaction below that offset may be open, and a crash can
+        // bring its records back.
         let start = self.start_offset();
+        let start = self.segment_with(start).map_or(start, |(segment, _)| segment.base.min(start));
         let expiration = self.config.load().producer_expiration_ms;
-        writer.snapshots.remove(&self.partition_dir, |offset| offset > end || offset <= start)?;
+        writer.snapshots.remove(&self.partition_dir, |offset| offset > end || offset < start)?;
         let mut producers = writer.snapshots.load(&self.partition_dir, start, end, now, expiration)?;
         let segments = self.segments.read().clone();
         advance(&mut producers, &segments, end, |_| Ok(()))?;

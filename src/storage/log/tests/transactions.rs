@@ -163,3 +163,22 @@ fn aborted_transactions_are_found_after_all_indexes_were_removed() {
         assert_eq!(aborted(&clean(&dir, config), 0, 8), [(1, 0, 3, 1), (3, 4, 6, 7)], "{suffixes:?}");
     }
 }
+
+#[test]
+fn a_truncation_keeps_a_transaction_open_that_began_below_the_log_start() {
+    for rolls in [false, true] {
+        let dir = tempfile::tempdir().unwrap();
+        let log = unclean(&dir, small());
+        write(&log, 1, 0);
+        if rolls {
+            log.roll(NOW).unwrap();
+        }
+        append(&log, &["kept"]);
+        append(&log, &["truncated"]);
+        log.increment_log_start_offset(Offset(1)).unwrap();
+        log.truncate_to(Offset(2), NOW).unwrap();
+        assert_eq!(log.last_stable_offset(), Offset(1));
+        end(&log, 1, false);
+        assert_eq!(aborted(&log, 0, 3), [(1, 0, 2, 3)]);
+    }
+}
