@@ -135,12 +135,13 @@ impl Records {
         self.open.contains_key(&producer)
     }
 
-    /// Returns the producers whose transaction has no committed marker, and has a record within `offsets`.
-    pub fn open_within(&self, offsets: Range<i64>) -> Vec<i64> {
+    /// Returns the producers whose transaction has no committed marker, and has a record within `offsets`, each with
+    /// the transaction's first offset.
+    pub fn open_within(&self, offsets: Range<i64>) -> Vec<(i64, i64)> {
         let has_record = |producer: i64, first: i64| {
             self.within(offsets.start.max(first)..offsets.end).any(|entry| entry.producer == producer)
         };
-        self.open.iter().filter(|(producer, first)| has_record(**producer, **first)).map(|(id, _)| *id).collect()
+        self.open.iter().map(|(id, first)| (*id, *first)).filter(|(id, first)| has_record(*id, *first)).collect()
     }
 
     fn within(&self, offsets: Range<i64>) -> impl Iterator<Item = &Entry> {

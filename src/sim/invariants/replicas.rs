@@ -260,11 +260,19 @@ impl Seen {
         }
     }
 
+    /// Returns true if `offsets` are on the disk, without a batch of the producer. A leader that has loaded the marker may
+    /// have compacted them before they were copied; `Records::check` judges whether they may be gone.
+    fn is_compacted_away(&self, node: &Node, producer: i64, offsets: Range<i64>) -> bool {
+        let is_local = offsets.start >= self.state.local_start;
+        let read = node.machine.inspect(|| segments::read(&self.dir, offsets, &mut None));
+        is_local && read.is_ok_and(|batches| batches.iter().all(|(batch, _)| batch.producer != producer))
+    }
+
     /// Checks that the last stable offset waits for each transaction's marker to be committed. As in Kafka, a producer
     /// snapshot does not say which markers are: one that was loaded from the disk only has to be in the log.
     fn check_stable(&self, node: &Node, partition: &Partition, committed: &mut Committed, journal: &Journal) {
         let state = self.state;
-        for producer in committed.records.open_within(state.start..state.stable) {
+        for (producer, first) in committed.records.open_within(state.start..state.stable) {
             let loaded =
                 node.machine.inspect(|| segments::read(&self.dir, state.high_watermark..self.loaded_end, &mut None));
             let outcome = loaded.iter().flatten().find_map(|(batch, _)| match batch.content {
@@ -274,7 +282,7 @@ impl Seen {
             if let Some(commits) = outcome {
                 journal.count(Rare::StableBeforeMarker);
                 committed.records.decide(producer, commits);
-            } else {
+            } else if !self.is_compacted_away(node, producer, first.max(state.start)..state.stable) {
                 let witness = format!("{} on node {}: {state:?}, producer {producer}", partition.id, node.id);
                 journal.violate("the last stable offset passes an open transaction", witness);
             }
