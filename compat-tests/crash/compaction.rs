@@ -90,6 +90,7 @@ pub fn run_rounds(contender: Contender, dir: &Path, rounds: u64, rng: &mut Dice,
             running.stop()?;
             say(&dump::all(&log_dir, &[(TOPIC, PARTITIONS)], with_java)?);
             running = site.start()?;
+            admin::wait_served(&mut Connection::open(&site.address())?, TOPIC, PARTITIONS)?;
         }
     }
     run_last_round(&running, &mut loads, &folders)?;
