@@ -55,7 +55,7 @@ impl StallWatch {
             tracing::info!(%dir, partitions, "the log directory works again; its replicas catch up");
         }
         for partition in replicas.partitions.unfit.take_due(|it| self.can_begin(replicas, it)) {
-            tracing::warn!(partition = %partition.id, "the log cannot be used; handing the leadership to another replica");
+            tracing::warn!(partition = %partition.id, "the log cannot be used; handing over the leadership");
             self.begin(partition, Cause::Damage);
         }
         for (partition, cause) in &self.handed_over {
