@@ -141,9 +141,13 @@ impl Log {
         }
         // Drop this copy of the list, which would keep the files of all deleted segments open.
         drop(segments);
+        let start = self.segments.read().get(count).map_or(Offset(0), |segment| segment.base);
+        // The next segment's name may be all that tells where the log ends. Without it, offsets would begin again at 0.
+        if start >= self.recovery_point() && self.has_unflushed_segments() {
+            self.partition_dir.open("", host::fs::sync_dir).map_err(|error| self.fail(error))?;
+        }
         // Raise the log start offset before removing the segments. Otherwise a concurrent read would silently skip the
         // deleted records instead of failing as out of range.
-        let start = self.segments.read().get(count).map_or(Offset(0), |segment| segment.base);
         let start_was_raised = scope == Scope::Whole && self.start.fetch_max(start.0, Ordering::AcqRel) < start.0;
         self.first_base.store(start.0, Ordering::Release);
         let mut finish = || -> io::Result<()> {

@@ -66,3 +66,20 @@ fn a_log_that_starts_over_commits_nothing_while_its_old_records_are_on_the_disk(
         assert_eq!((log.start_offset(), log.high_watermark()), (expected, expected));
     }
 }
+
+#[test]
+fn a_log_whose_records_have_all_expired_keeps_its_end_in_a_power_cut() {
+    for seed in 0..40 {
+        let world = World::new(seed);
+        let machine = world.add_machine("one");
+        machine.set_disk_faults(DiskFaults { loses_unsynced_names: true, ..DiskFaults::default() });
+        let log = open(&world, &machine);
+        let expire = async move {
+            append(&log, &["a", "b"]);
+            log.enforce_retention(NOW.plus_ms(1 << 40)).unwrap()
+        };
+        assert_eq!(world.run(&machine, MINUTE, expire).unwrap(), 1);
+        machine.power_off();
+        assert_eq!(open(&world, &machine).end_offset(), Offset(2), "seed {seed}");
+    }
+}
