@@ -42,7 +42,14 @@ impl Transactions {
             _ => check_v1(transaction, request),
         };
         match end {
-            Err(error) => return Some(Err(error)),
+            Err(error) => {
+                // This refusal is fatal for the producer. Write the state again, so that it waits for a commit, which a
+                // deposed coordinator does not get.
+                if may_have_begun_elsewhere(transaction, request) {
+                    out.write(&request.id, Some(Arc::new(Transaction::clone(transaction))));
+                }
+                return Some(Err(error));
+            }
             Ok(End::Repeated) => return Some(Ok(transaction.producer)),
             Ok(End::Now) => {}
         }
@@ -56,6 +63,14 @@ impl Transactions {
         out.write(&request.id, Some(prepared_txn));
         Some(Ok(producer))
     }
+}
+
+/// Returns true if a successor of this coordinator may have the transaction that a request ends. Under transaction
+/// version 2 the brokers add the partitions, so a producer does not notice that its coordinator has moved.
+fn may_have_begun_elsewhere(transaction: &Transaction, request: &EndTxn) -> bool {
+    request.version == TransactionVersion::V2
+        && request.producer == transaction.producer
+        && !transaction.state.is_open()
 }
 
 /// Returns true if ending the transaction requires a new producer id, because the current id's epochs are exhausted.

@@ -36,8 +36,8 @@ fn assert_transition(before: &Transaction, after: &Transaction) {
         Empty => !from.is_open(),
         Ongoing | PrepareAbort => !from.is_prepared(),
         PrepareCommit => from == Ongoing,
-        CompleteCommit => from == PrepareCommit,
-        CompleteAbort => from == PrepareAbort,
+        CompleteCommit => from == PrepareCommit || before == after,
+        CompleteAbort => from == PrepareAbort || before == after,
     };
     debug_assert!(is_allowed, "a transaction should not go from {from:?} to {to:?}");
     let may_change_id = before.producer.is_exhausted() || before.next_producer_id.is_some();

@@ -4,6 +4,7 @@ mod authentication;
 mod client_quotas;
 mod cluster;
 mod damage;
+mod deposed;
 mod every_version;
 mod lab;
 mod open_transactions;
