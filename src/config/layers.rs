@@ -210,7 +210,11 @@ impl Resolved {
     /// Returns the value as a `T`, which must match the key's declared type. A test checks this for every key that
     /// `sections.rs` reads.
     pub(crate) fn get<T: FromValue>(&self, name: &'static str) -> Result<T, ConfigError> {
-        T::from_value(self.value(name)).ok_or(ConfigError::Missing { key: name })
+        let own = match (crate::own_keys().find(|key| key.name == name), self.raw.get(name)) {
+            (Some(key), Some(text)) => Some(key.parse(text)?),
+            (key, _) => key.and_then(Key::default_value),
+        };
+        T::from_value(own.as_ref().or(self.value(name))).ok_or(ConfigError::Missing { key: name })
     }
 
     pub(crate) fn long(&self, name: &str) -> Option<i64> {

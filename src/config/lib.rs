@@ -58,9 +58,9 @@ pub use remote::{
     StoreCompression, StoreLocation, StoreService, is_valid_key,
 };
 pub use sections::{
-    ControllerQuorumConfig, FetchConfig, GroupCoordinatorConfig, KraftConfig, QuotasConfig, RemoteLogConfig,
-    ReplicationConfig, ServerConfig, ServerLogsConfig, ShareGroupsConfig, SocketConfig, StreamsGroupsConfig,
-    TopicValues, TopicsConfig, TransactionsConfig,
+    ControllerQuorumConfig, FetchConfig, GroupCoordinatorConfig, HealingConfig, KraftConfig, QuotasConfig,
+    RemoteLogConfig, ReplicationConfig, ServerConfig, ServerLogsConfig, ShareGroupsConfig, SocketConfig,
+    StreamsGroupsConfig, TopicValues, TopicsConfig, TransactionsConfig,
 };
 pub use synonyms::{group_synonym, topic_synonyms};
 pub use table::{dynamic_only, key, keys, own_keys};

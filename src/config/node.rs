@@ -77,6 +77,8 @@ pub struct NodeConfig {
     pub remote_store: Option<RemoteStoreConfig>,
     /// The topic for the metadata of remote segments.
     pub remote_metadata: RemoteMetadataConfig,
+    /// How the cluster heals itself.
+    pub healing: crate::sections::HealingConfig,
     /// Fetch requests and sessions.
     pub fetch: FetchConfig,
     /// The delivery of records to share groups.
@@ -193,6 +195,7 @@ impl NodeConfig {
             remote: RemoteLogConfig::read(r)?,
             remote_store: None,
             remote_metadata: RemoteMetadataConfig::read(r)?,
+            healing: crate::sections::HealingConfig::read(r)?,
             fetch: FetchConfig::read(r)?,
             share_delivery: crate::sections::ShareDeliveryConfig::read(r)?,
             replication: ReplicationConfig::read(r)?,

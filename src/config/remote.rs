@@ -12,7 +12,7 @@ use std::time::Duration;
 pub(crate) use options::{NO_CLIENTS, ONE_CACHE, why_ignored};
 
 use crate::layers::Resolved;
-use crate::{ConfigError, NodeConfig, own_keys};
+use crate::{ConfigError, NodeConfig};
 use options::PlugIn;
 
 /// The key for the location of the remote segments.
@@ -207,13 +207,10 @@ fn location(node: &NodeConfig, plug_in: &PlugIn<'_>) -> Result<(StoreLocation, S
 
 /// Returns the value of one of Ottla's own keys. If it is not set, `of_plug_in` goes before its default.
 fn own_number(resolved: &Resolved, name: &'static str, of_plug_in: Option<u64>) -> Result<u64, ConfigError> {
-    let key = own_keys().find(|key| key.name == name).ok_or(ConfigError::Missing { key: name })?;
-    let value = match (resolved.raw.get(name), of_plug_in) {
-        (Some(text), _) => Some(key.parse(text)?),
-        (None, Some(number)) => return Ok(number),
-        (None, None) => key.default_value(),
-    };
-    value.and_then(|value| u64::try_from(value.as_i64()?).ok()).ok_or(ConfigError::Missing { key: name })
+    match of_plug_in.filter(|_| !resolved.raw.contains_key(name)) {
+        Some(number) => Ok(number),
+        None => u64::try_from(resolved.get::<i64>(name)?).map_err(|_| ConfigError::Missing { key: name }),
+    }
 }
 
 fn check_class(resolved: &Resolved, key: &str, built_in: &str) -> Result<(), ConfigError> {

@@ -36,6 +36,19 @@ sections! {
         sasl_max_receive_size: i32 = "sasl.server.max.receive.size",
     }
 
+    /// The search for damage, repairs, and the replicas that the controller adds.
+    HealingConfig {
+        scrub_interval_ms: i64 = "ottla.scrub.interval.ms",
+        scrub_max_bytes_per_second: i64 = "ottla.scrub.max.bytes.per.second",
+        read_check_max_bytes_per_second: i64 = "ottla.read.check.max.bytes.per.second",
+        repair_max_bytes_per_second: i64 = "ottla.repair.max.bytes.per.second",
+        set_aside_retention_ms: i64 = "ottla.set.aside.retention.ms",
+        set_aside_retention_bytes: i64 = "ottla.set.aside.retention.bytes",
+        leader_recovery_wait_ms: i64 = "ottla.leader.recovery.wait.ms",
+        add_internal_replicas: bool = "ottla.internal.topics.add.replicas.enable",
+        broker_replace_after_ms: i64 = "ottla.broker.replace.after.ms",
+    }
+
     /// Delegation tokens.
     DelegationTokensConfig {
         max_lifetime_ms: i64 = "delegation.token.max.lifetime.ms",

@@ -13,7 +13,7 @@ pub use dir::{
 };
 #[cfg(feature = "simulation")]
 pub(crate) use file::outside_only_cached;
-pub use file::{File, only_cached};
+pub use file::{File, UNCACHED_ALIGNMENT, only_cached};
 
 /// Prefixes the error message with the path, and preserves the error kind.
 pub(crate) fn with_path(path: &std::path::Path, error: std::io::Error) -> std::io::Error {

@@ -51,6 +51,11 @@ pub(crate) fn read_cached_at(file: &File, buffer: &mut [u8], position: u64) -> i
     either!(read_cached_at(file, buffer, position))
 }
 
+/// Lets reads of a file bypass the page cache, if the system and the file system can.
+pub(crate) fn bypass_cache(file: &File) {
+    either!(bypass_cache(file))
+}
+
 /// Writes to a socket without waiting. `more` says that another write follows at once.
 pub(crate) fn send(socket: &TcpStream, slices: &[IoSlice<'_>], more: bool) -> io::Result<usize> {
     either!(send(socket, slices, more))

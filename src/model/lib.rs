@@ -9,7 +9,9 @@ mod api_error;
 pub mod batch;
 mod error;
 mod ids;
+mod internal_topic;
 pub mod java_order;
+mod log_summary;
 mod numbers;
 mod security;
 mod subnet;
@@ -20,6 +22,8 @@ mod transaction_check;
 pub use api_error::ApiError;
 pub use error::ErrorCode;
 pub use ids::{ClusterId, DirectoryId, TopicId, Uuid};
+pub use internal_topic::InternalTopic;
+pub use log_summary::LogSummary;
 pub use numbers::{
     BrokerEpoch, LeaderEpoch, NodeId, Offset, PartitionEpoch, PartitionIndex, ProducerEpoch, ProducerId,
     ProducerIdAndEpoch, Sequence, Timestamp,

@@ -5,6 +5,7 @@ use std::fmt;
 use std::ops::Deref;
 use std::sync::Arc;
 
+use crate::InternalTopic;
 use crate::PartitionIndex;
 
 /// The name of the metadata topic (KIP-500).
@@ -57,7 +58,7 @@ impl TopicName {
     /// Returns whether the topic is internal (`Topic.INTERNAL_TOPICS`). Only clients with the id `__admin_client` may
     /// produce to internal topics.
     pub fn is_internal(&self) -> bool {
-        matches!(self.as_str(), "__consumer_offsets" | "__transaction_state" | "__share_group_state")
+        InternalTopic::named(self.as_str()).is_some_and(InternalTopic::has_coordinators)
     }
 }
 

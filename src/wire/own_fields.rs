@@ -3,11 +3,14 @@
 //! To ask for such a field, a client adds an empty field with the same tag to its request ([`request`]). Apache Kafka
 //! ignores the empty field, and other clients ignore tags that they do not know.
 
+mod healing;
+
 use std::collections::BTreeMap;
 
 use bytes::{Bytes, BytesMut};
 use model::Timestamp;
 
+pub use self::healing::*;
 use crate::schema;
 use crate::schema::Message;
 
@@ -127,6 +130,13 @@ pub fn insert<T: OwnField>(fields: &mut TaggedFields, value: &T) {
     if value.encode_body(&mut bytes, 0).is_ok() {
         fields.insert(T::TAG, bytes.freeze());
     }
+}
+
+/// Returns tagged fields that consist of `value`.
+pub fn with<T: OwnField>(value: &T) -> TaggedFields {
+    let mut fields = TaggedFields::new();
+    insert(&mut fields, value);
+    fields
 }
 
 /// Returns the field `T` of a response; `None` if the broker did not send it, or it is malformed.

@@ -19,4 +19,22 @@ keys! {
         "Memory for the batches and indexes that are read from remote storage.";
     "ottla.remote.storage.timeout.ms" Int "10000" at_least(1), Low ReadOnly,
         "Time for one attempt of a request to remote storage. A request gets a tenth more for each MiB that it transfers.";
+    "ottla.scrub.interval.ms" Long "604800000" at_least(0), Medium ReadOnly,
+        "Time over which the scrubber reads all segments of a log directory, to find damage. 0 turns it off.";
+    "ottla.scrub.max.bytes.per.second" Long "16777216" at_least(65_536), Low ReadOnly,
+        "Limit for the scrubber's reads from each log directory.";
+    "ottla.read.check.max.bytes.per.second" Long "33554432" at_least(-1), Medium ReadOnly,
+        "How many bytes a broker checks for damage on their way to consumers; the rest is sent unchecked. -1 checks all.";
+    "ottla.repair.max.bytes.per.second" Long "104857600" at_least(65_536), Low ReadOnly,
+        "Limit on each broker for repairs, and separately for ottla partition verify and for replicas that the controller adds.";
+    "ottla.set.aside.retention.ms" Long "604800000" at_least(0), Low ReadOnly,
+        "How long damaged segments, and committed records that a replica had to drop, are kept as .aside files.";
+    "ottla.set.aside.retention.bytes" Long "4294967296" at_least(0), Low ReadOnly,
+        "Limit for the .aside files of each log directory. The oldest go first.";
+    "ottla.leader.recovery.wait.ms" Long "10000" at_least(0), Low ReadOnly,
+        "After all in-sync replicas of a partition have crashed: how long the controller waits for the remaining ones, once enough have returned.";
+    "ottla.internal.topics.add.replicas.enable" Boolean "true" any(), Medium ReadOnly,
+        "Whether the controller adds replicas to an internal topic that has fewer than its replication factor setting asks for.";
+    "ottla.broker.replace.after.ms" Long "0" at_least(0), Medium ReadOnly,
+        "Time after which the controller moves the replicas of a broker that is down to the others. 0 means never.";
 }

@@ -17,6 +17,8 @@ use crate::os::{self, Durable};
 use crate::simulation::{Mode, OpenFile};
 use crate::task::may_block;
 
+/// See [`File::bypass_cache`].
+pub const UNCACHED_ALIGNMENT: usize = 4096;
 /// Maximum number of buffers per system call (`IOV_MAX`).
 const MAX_SLICES: usize = 1024;
 
@@ -266,6 +268,12 @@ impl File {
         let mut byte = [0];
         let mut is_cached_at = |at| !matches!(self.read_cached_at(&mut byte, at), Ok(None));
         is_cached_at(position) && (len < 2 || is_cached_at(position + len - 1))
+    }
+
+    /// Makes reads go to the disk, and leave the page cache as it is, where the system can do that. Their positions,
+    /// lengths and buffers must then be multiples of [`UNCACHED_ALIGNMENT`].
+    pub fn bypass_cache(&self) {
+        self.real().into_iter().for_each(os::bypass_cache);
     }
 
     /// Reads a range into the page cache, blocking until done. Stops silently at an error.

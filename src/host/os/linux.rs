@@ -12,6 +12,7 @@ use tokio::io::Interest;
 use tokio::net::TcpStream;
 
 use super::{Durable, portable};
+use crate::fs::UNCACHED_ALIGNMENT;
 use crate::process::Usage;
 
 pub(super) fn sync(file: &File, durable: Durable) -> io::Result<()> {
@@ -28,6 +29,17 @@ pub(super) fn read_cached_at(file: &File, buffer: &mut [u8], position: u64) -> i
         Err(Errno::AGAIN) => Ok(None),
         Err(error) if is_unsupported(error) => portable::read_cached_at(file, buffer, position),
         Err(error) => Err(error.into()),
+    }
+}
+
+pub(super) fn bypass_cache(file: &File) {
+    use rustix::fs::{OFlags, fcntl_setfl};
+    // Some file systems take the flag, and then refuse reads of this alignment.
+    let mut buffer = [0; 2 * UNCACHED_ALIGNMENT];
+    let start = buffer.as_ptr().addr().wrapping_neg() % UNCACHED_ALIGNMENT;
+    let read = || rustix::io::pread(file, &mut buffer[start..start + UNCACHED_ALIGNMENT], 0);
+    if fcntl_setfl(file, OFlags::DIRECT).is_ok() && crate::task::may_block(read) == Err(Errno::INVAL) {
+        let _ = fcntl_setfl(file, OFlags::empty());
     }
 }
 

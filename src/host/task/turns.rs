@@ -42,6 +42,12 @@ impl Turns {
         Some(self.begin())
     }
 
+    /// Takes a turn without waiting, for a thread that is there to block. If none is free, this one is not counted:
+    /// the calls that hold the others reveal a stall.
+    pub fn take_or_exceed(self: &Arc<Self>) -> Turn {
+        self.try_take().unwrap_or_else(|| Turn { turns: self.clone(), slot: self.taken_at.len() })
+    }
+
     /// Waits for a turn. Cancel-safe.
     pub async fn take(self: &Arc<Self>) -> Turn {
         // `acquire` fails only on a closed semaphore, and this one is never closed.
@@ -65,8 +71,10 @@ impl Turns {
     }
 
     fn end(&self, slot: usize) {
-        self.taken_at.get(slot).into_iter().for_each(|at| at.store(FREE, Relaxed));
-        self.free.add_permits(1);
+        if let Some(taken_at) = self.taken_at.get(slot) {
+            taken_at.store(FREE, Relaxed);
+            self.free.add_permits(1);
+        }
     }
 }
 

@@ -1,0 +1,39 @@
+//! The topics that brokers create for themselves.
+
+/// A topic in which brokers keep their own state.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum InternalTopic {
+    /// Groups and their committed offsets.
+    Offsets,
+    /// Transactions.
+    Transactions,
+    /// The state of share partitions.
+    ShareState,
+    /// The segments in remote storage.
+    RemoteLogMetadata,
+}
+
+impl InternalTopic {
+    /// All of them.
+    pub const ALL: [Self; 4] = [Self::Offsets, Self::Transactions, Self::ShareState, Self::RemoteLogMetadata];
+
+    /// Returns the name.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Offsets => "__consumer_offsets",
+            Self::Transactions => "__transaction_state",
+            Self::ShareState => "__share_group_state",
+            Self::RemoteLogMetadata => "__remote_log_metadata",
+        }
+    }
+
+    /// Returns the topic with this name.
+    pub fn named(name: &str) -> Option<Self> {
+        Self::ALL.into_iter().find(|topic| topic.name() == name)
+    }
+
+    /// Returns true if only coordinators write to it. Kafka's protocol calls only those topics internal.
+    pub fn has_coordinators(self) -> bool {
+        self != Self::RemoteLogMetadata
+    }
+}
