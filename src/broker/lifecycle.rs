@@ -22,11 +22,12 @@ use host::task::{Essential, Worker};
 use metadata::MetadataVersion;
 use model::{ErrorCode, Offset};
 use quorum::LastingWait;
-use replicas::MetadataCache;
+use replicas::{Healing, MetadataCache};
 use storage::manager::LogManager;
 use tokio::sync::{Notify, watch};
 use tracing::{info, warn};
 use wire::broker_heartbeat::BrokerHeartbeatRequest;
+use wire::own_fields::{self, BrokerState};
 
 pub use registration::{BrokerRegistration, register};
 
@@ -161,6 +162,7 @@ pub struct HeartbeatSender {
     pub metadata: Arc<MetadataCache>,
     pub controllers: Arc<Controllers>,
     pub logs: Arc<LogManager>,
+    pub healing: Arc<Healing>,
 }
 
 impl HeartbeatSender {
@@ -226,12 +228,19 @@ impl HeartbeatSender {
         let published = self.metadata.published();
         // Send `cordoned_log_dirs` only if `metadata.version` guarantees that the controllers understand the field.
         let can_cordon = published.image.metadata_version().is_some_and(MetadataVersion::has_cordoned_directories);
+        let state = BrokerState {
+            leaderless: self.healing.leaderless(),
+            usable_bytes: self.healing.usable_bytes().map_or(-1, |bytes| i64::try_from(bytes).unwrap_or(i64::MAX)),
+            internal_topics: crate::internal_topics::wanted_replicas(&self.metadata.config()),
+            ..Default::default()
+        };
         BrokerHeartbeatRequest {
             broker_id: self.metadata.id(),
             broker_epoch: self.metadata.epoch(),
             current_metadata_offset: Offset(published.offset),
             offline_log_dirs: self.logs.offline_dirs(),
             cordoned_log_dirs: can_cordon.then(|| self.logs.cordoned_dirs()),
+            unknown_tags: own_fields::with(&state).into_iter().map(|(tag, bytes)| (tag as u32, bytes)).collect(),
             ..Default::default()
         }
     }

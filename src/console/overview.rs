@@ -46,7 +46,10 @@ async fn of_cluster(visit: &mut Visit<'_>) -> Result<Markup, Failure> {
     let activity = visit.console.activity.lock();
     let busiest = busiest(&activity, topics.iter().map(|topic| topic.name.as_str()));
     Ok(html! {
-        (or_missing(health, |health| verdict(&health.problems)))
+        (or_missing(health, |health| html! {
+            (verdict(&health.problems))
+            @for repairs in &health.repairs { p.quiet { (repairs) } }
+        }))
         (figures)
         (charts::of_cluster(&activity, busiest))
         (brokers)

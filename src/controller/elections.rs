@@ -6,6 +6,7 @@ use model::{ErrorCode, NodeId, PartitionIndex};
 
 use crate::effective_config::ElectionDefaults;
 use crate::partition_change::{BrokerChange, Election, PartitionChange};
+use crate::recovery::{Reports, compares_logs, running};
 use crate::topics::MAX_RECORDS;
 use crate::{ApiError, Controller, Decision, ElectLeaders, ElectionKind, ElectionResult, Reply};
 
@@ -41,7 +42,7 @@ impl Controller {
         let mut elect_one = |name: &str, index: PartitionIndex| {
             let found = find(image, name, index);
             let result = found.and_then(|(topic, partition)| {
-                let record = elect(image, &defaults, topic, (index, partition), request.kind)?;
+                let record = elect(image, &defaults, &self.reports, topic, (index, partition), request.kind)?;
                 if records.len() >= MAX_RECORDS {
                     return Err(ApiError::code(ErrorCode::UnknownServerError)); // Too many metadata records.
                 }
@@ -97,7 +98,8 @@ impl Controller {
         let defaults = self.effective_config.election_defaults(image);
         let initial_len = records.len();
         for topic in image.topics() {
-            let leaderless = topic.partitions.iter().filter(|(_, it)| it.leader == NodeId::NONE);
+            let leaderless =
+                topic.partitions.iter().filter(|(_, it)| it.leader == NodeId::NONE && !compares_logs(image, it));
             for (index, partition) in leaderless {
                 let (_, unclean) = defaults.for_topic(image, topic);
                 if !unclean {
@@ -106,7 +108,7 @@ impl Controller {
                 if records.len() - initial_len >= MAX_ELECTIONS {
                     return true;
                 }
-                let elected = elect(image, &defaults, topic, (*index, partition), ElectionKind::Unclean);
+                let elected = elect(image, &defaults, &self.reports, topic, (*index, partition), ElectionKind::Unclean);
                 records.extend(elected.ok().map(Record::from));
             }
         }
@@ -145,6 +147,7 @@ fn find<'a>(image: &'a Image, name: &str, index: PartitionIndex) -> Result<(&'a 
 fn elect(
     image: &Image,
     defaults: &ElectionDefaults,
+    reports: &Reports,
     topic: &Topic,
     (index, partition): (PartitionIndex, &Partition),
     kind: ElectionKind,
@@ -169,6 +172,12 @@ fn elect(
         return Err(ApiError::new(ErrorCode::ElectionNotNeeded, message));
     }
     let (min_isr, _) = defaults.for_topic(image, topic);
+    if kind == ElectionKind::Unclean && compares_logs(image, partition) && running(image, partition).next().is_some() {
+        let not_yet =
+            ApiError::new(ErrorCode::LeaderNotAvailable, "Not all running replicas have reported their logs yet.");
+        let choice = reports.choose(image, (topic.id, index), partition, min_isr).ok_or(not_yet)?;
+        return choice.record(image, (topic.id, index), partition, min_isr).ok_or(unavailable);
+    }
     let change = PartitionChange { election, ..PartitionChange::new(image, partition, min_isr) };
     change.record(topic.id, index).ok_or(unavailable)
 }

@@ -37,6 +37,8 @@ pub enum Event {
     RegisterBroker(RegisterBroker),
     /// BrokerHeartbeat (KIP-631).
     BrokerHeartbeat(BrokerHeartbeat),
+    /// What a broker of Ottla adds to its heartbeat.
+    BrokerReport(BrokerReport),
     /// Evidence that a broker's process has ended, though its session has not expired.
     BrokerUnreachable(BrokerUnreachable),
     /// Fences a broker, whatever the state of its session.

@@ -32,12 +32,14 @@ mod event;
 mod features;
 mod invariants;
 mod isr;
+mod missing_replicas;
 mod partition_change;
 mod partition_quota;
 mod periodic_tasks;
 mod placement;
 mod producer_ids;
 mod reassignment;
+mod recovery;
 mod registration;
 mod reply;
 mod scram;
@@ -62,6 +64,7 @@ pub use features::invalid_feature_update;
 pub use model::ApiError;
 pub use partition_quota::has_partition_quotas;
 pub use reassignment::list_reassignments;
+pub use recovery::REPORTS_FEATURE;
 pub use reply::*;
 pub use scram::scram_record;
 pub use topics::batch_too_large;
@@ -85,6 +88,8 @@ pub struct Controller {
     sessions: sessions::BrokerSessions,
     periodic: periodic_tasks::PeriodicTasks,
     partition_quota: partition_quota::PartitionQuota,
+    reports: recovery::Reports,
+    missing_replicas: missing_replicas::MissingReplicas,
 }
 
 impl Controller {
@@ -93,14 +98,14 @@ impl Controller {
         let effective_config = effective_config::EffectiveConfig::new(config.node.clone(), config.node_id);
         let sessions = sessions::BrokerSessions::new(config.node.kraft.broker_session_timeout_ms);
         let partition_quota = partition_quota::PartitionQuota::new(&config.node);
-        let periodic = periodic_tasks::PeriodicTasks::default();
-        Self { config, effective_config, sessions, periodic, partition_quota }
+        let (periodic, reports, missing_replicas) = Default::default();
+        Self { config, effective_config, sessions, periodic, partition_quota, reports, missing_replicas }
     }
 
     /// Resets the broker sessions and the periodic task timers. Called when this node becomes the active controller.
     pub fn become_active(&mut self) {
         self.sessions.clear();
-        self.periodic = periodic_tasks::PeriodicTasks::default();
+        (self.periodic, self.reports, self.missing_replicas) = Default::default();
     }
 }
 
@@ -164,6 +169,7 @@ impl Controller {
             Event::RegisterBroker(request) => self.register_broker(image, at, request),
             Event::BrokerHeartbeat(request) => self.broker_heartbeat(image, at, request),
             Event::BrokerUnreachable(report) => self.broker_unreachable(image, at, report),
+            Event::BrokerReport(report) => self.broker_report(image, at, report),
             Event::FenceBroker(broker) => self.fence_broker(image, broker),
             Event::UnregisterBroker(broker) => self.unregister_broker(image, broker),
             Event::AlterPartition(request) => self.alter_partition(image, request),

@@ -13,6 +13,7 @@ use model::{DirectoryId, NodeId, PartitionIndex, TopicId};
 use crate::invariants;
 use crate::placement::default_directory;
 use crate::reassignment::completed;
+use crate::recovery::compares_logs;
 
 /// In the record's leader field, this value means that the leader and the leader epoch stay the same
 /// (`NO_LEADER_CHANGE`).
@@ -47,8 +48,10 @@ pub(crate) enum Election {
     Online,
     /// As [`Election::Online`], but tries the preferred replica before the current leader.
     Preferred,
-    /// As [`Election::Online`], but elects any live replica as a last resort.
+    /// As [`Election::Online`], but elects any live replica as a last resort, unless there are logs to compare.
     Unclean,
+    /// As [`Election::Online`], with the last resort that `recovery.rs` has chosen.
+    Chosen { leader: NodeId, is_safe: bool },
 }
 
 impl Election {
@@ -133,7 +136,7 @@ impl<'a> PartitionChange<'a> {
             record.leader = elected.leader;
             if elected.unclean {
                 record.isr = Some(vec![elected.leader]);
-                if !old.recovering {
+                if !old.recovering && !matches!(self.election, Election::Chosen { is_safe: true, .. }) {
                     record.leader_recovery_state = 1;
                 }
             }
@@ -198,6 +201,12 @@ impl<'a> PartitionChange<'a> {
         }
         if let Some(leader) = self.replicas.iter().find(|id| is_electable(id)) {
             return clean(*leader);
+        }
+        if let Election::Chosen { leader, .. } = self.election {
+            return Elected { leader, unclean: true };
+        }
+        if compares_logs(self.image, old) {
+            return clean(NodeId::NONE);
         }
         let no_candidates = self.isr.is_empty() && elr.is_empty() && self.image.has_elr();
         if let ([last], true) = (old.last_known_elr.as_slice(), no_candidates)

@@ -35,7 +35,7 @@ impl Controller {
         Decision::atomic(draft.into_records(), Reply::AlterReassignments(results))
     }
 
-    fn reassign(
+    pub(crate) fn reassign(
         &mut self,
         image: &Image,
         name: &str,

@@ -74,6 +74,8 @@ pub enum Reply {
         /// The maximum delay until the next tick, in milliseconds.
         next_tick_ms: i64,
     },
+    /// The reply to a broker's report: what the controller has done about it, as lines for its log.
+    Healed(Vec<String>),
 }
 
 /// The election results of one topic.

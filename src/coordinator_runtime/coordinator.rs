@@ -337,9 +337,8 @@ impl<M: CoordinatorShard> Coordinator<M> {
         let transaction_check = M::transaction_check(&event);
         M::set_max_batch_bytes(core.shard.machine_mut(), self.partition.rules.load().max_message_bytes);
         let written = core.shard.on_event_written(Clocks { steady, wall }, event, |append| {
-            // A turn is what reveals a stall. If none is free, the writes that hold them do.
-            let _turn = turn.or_else(|| self.partition.try_write_turn());
-            core.writer.append::<M>(&self.partition, append, transaction_check, wall)?;
+            let turn = turn.unwrap_or_else(|| self.partition.log().disk().writes.take_or_exceed());
+            core.writer.append::<M>(&turn, &self.partition, append, transaction_check, wall)?;
             Ok(self.high_watermark())
         });
         match written {

@@ -36,7 +36,7 @@ pub fn read<M: CoordinatorShard>(
     let mut next = log.start_offset();
     let mut loaded = LoadedLog { state: M::State::default(), end, uncommitted: BTreeSet::new() };
     while next < end && should_continue() {
-        let slice = log.read(next, buffer_bytes, end, true).map_err(|error| error.to_string())?;
+        let slice = log.read_checked(next..end, buffer_bytes).map_err(|error| error.to_string())?;
         let bytes = slice.read_all().map_err(|error| error.to_string())?;
         for batch in Batches::new(&bytes) {
             let batch = batch.map_err(|error| format!("after offset {next}: {error}"))?;

@@ -1,6 +1,7 @@
 //! Writes the records of a coordinator to its partition.
 
 use bytes::{Bytes, BytesMut};
+use host::task::Turn;
 use machine::{Append, RejectedAppend};
 use model::batch::{Batch, BatchBuilder, BatchSettings, Compression};
 use model::{ErrorCode, LeaderEpoch, Offset, Timestamp, TransactionCheck};
@@ -44,13 +45,14 @@ impl Writer {
     /// A batch cannot be encoded or written. The error includes the number of records appended before the failure.
     pub fn append<M: CoordinatorShard>(
         &mut self,
+        turn: &Turn,
         partition: &Partition,
         append: &Append<M::Record>,
         transaction: TransactionCheck,
         now: Timestamp,
     ) -> Result<(), RejectedAppend<WriteError>> {
         let mut next = append.base;
-        self.write::<M>(partition, append, transaction, now, &mut next).map_err(|error| {
+        self.write::<M>(turn, partition, append, transaction, now, &mut next).map_err(|error| {
             let written = usize::try_from(next.0 - append.base.0).unwrap_or_default();
             RejectedAppend { written, error }
         })
@@ -59,6 +61,7 @@ impl Writer {
     /// Appends the batches; `next` is set to the log end offset after each one.
     fn write<M: CoordinatorShard>(
         &mut self,
+        turn: &Turn,
         partition: &Partition,
         append: &Append<M::Record>,
         transaction: TransactionCheck,
@@ -78,7 +81,7 @@ impl Writer {
             return Err(WriteError::Diverged(format!("the log end offset is {end} instead of {}", append.base)));
         }
         for batch in first.into_iter().chain(others) {
-            *next = write(partition, self.epoch, batch, transaction, now)?;
+            *next = write(turn, partition, self.epoch, batch, transaction, now)?;
         }
         Ok(())
     }
@@ -139,6 +142,7 @@ enum BatchError {
 }
 
 fn write(
+    turn: &Turn,
     partition: &Partition,
     epoch: LeaderEpoch,
     bytes: Bytes,
@@ -156,7 +160,7 @@ fn write(
         origin: AppendOrigin::Coordinator,
         transaction,
     };
-    match partition.append(&validated, Some(epoch), true, now) {
+    match partition.append(turn, &validated, Some(epoch), true, now) {
         Ok(written) => Ok(written.appended.last_offset.plus(1)),
         Err(LeaderAppendError::Rejected(error)) => Err(WriteError::Rejected(error)),
         Err(LeaderAppendError::Log(AppendError::Storage(StorageError::Closed))) => {

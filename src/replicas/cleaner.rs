@@ -4,14 +4,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use config::NodeConfig;
-use host::clock::Instant;
 use host::sync::Mutex;
 use host::task::{Essential, StopSignal, Worker};
 use storage::log::CleanerConfig;
-use storage::manager::LogManager;
 use tracing::warn;
 
-use crate::metadata_cache::MetadataCache;
+use crate::manager::ReplicaManager;
+use crate::throttles::Throttler;
 
 /// Interval between checks for a changed configuration.
 const CONFIG_CHECK: Duration = Duration::from_millis(500);
@@ -55,12 +54,12 @@ pub struct Cleaner(Option<Worker>);
 
 impl Cleaner {
     /// Starts the cleaner tasks, if `log.cleaner.enable` is set.
-    pub fn start(tasks: &Essential, metadata: Arc<MetadataCache>, logs: Arc<LogManager>, memory: Memory) -> Self {
-        if !metadata.config().logs.cleaner_enable {
+    pub fn start(tasks: &Essential, replicas: Arc<ReplicaManager>, memory: Memory) -> Self {
+        if !replicas.metadata.config().logs.cleaner_enable {
             warn!("log.cleaner.enable=false: compacted topics, including __consumer_offsets, will grow without limit");
             return Self(None);
         }
-        Self(Some(Worker::essential(tasks, "log cleaner", |stop| supervise(metadata, logs, memory, stop))))
+        Self(Some(Worker::essential(tasks, "log cleaner", |stop| supervise(replicas, memory, stop))))
     }
 
     /// Stops the cleaner tasks. A compaction in progress is abandoned.
@@ -71,13 +70,14 @@ impl Cleaner {
 
 /// Runs the configured number of cleaner tasks, and restarts them when the configuration changes
 /// (`LogCleaner.reconfigure`).
-async fn supervise(metadata: Arc<MetadataCache>, logs: Arc<LogManager>, memory: Memory, stop: StopSignal) {
+async fn supervise(replicas: Arc<ReplicaManager>, memory: Memory, stop: StopSignal) {
+    let metadata = &replicas.metadata;
     while !stop.is_set() {
         let settings = Settings::of(&metadata.config(), memory);
         let throttler = Arc::new(Mutex::new(Throttler::new(settings.bytes_per_second, host::clock::monotonic())));
         let start = |_| {
-            let (logs, throttler) = (logs.clone(), throttler.clone());
-            Worker::restarted("log cleaner", move |stop| work(logs.clone(), settings, throttler.clone(), stop))
+            let (replicas, throttler) = (replicas.clone(), throttler.clone());
+            Worker::restarted("log cleaner", move |stop| work(replicas.clone(), settings, throttler.clone(), stop))
         };
         let workers: Vec<Worker> = (0..settings.threads).map(start).collect();
         while Settings::of(&metadata.config(), memory) == settings && stop.sleep(CONFIG_CHECK).await {}
@@ -87,10 +87,10 @@ async fn supervise(metadata: Arc<MetadataCache>, logs: Arc<LogManager>, memory: 
 
 /// Compacts logs one at a time, highest dirty ratio first, and deletes old segments of compacted logs. Backs off after
 /// a failed compaction, or when no compaction is due.
-async fn work(logs: Arc<LogManager>, settings: Settings, throttler: Arc<Mutex<Throttler>>, stop: StopSignal) {
+async fn work(replicas: Arc<ReplicaManager>, settings: Settings, throttler: Arc<Mutex<Throttler>>, stop: StopSignal) {
     while !stop.is_set() {
-        let cleaned = clean_one(&logs, settings.each, &throttler, &stop).await;
-        let logs = logs.clone();
+        let cleaned = clean_one(&replicas, settings.each, &throttler, &stop).await;
+        let logs = replicas.logs.clone();
         let deleted = host::task::blocking(move || logs.delete_from_compacted(host::clock::now())).await;
         if let (Err(error), _) | (_, Err(error)) = (&cleaned, &deleted) {
             warn!(%error, "log compaction failed");
@@ -104,15 +104,17 @@ async fn work(logs: Arc<LogManager>, settings: Settings, throttler: Arc<Mutex<Th
 /// Compacts the log with the highest dirty ratio. Returns false if no log needs compaction, or if the compaction
 /// failed.
 async fn clean_one(
-    manager: &Arc<LogManager>,
+    replicas: &ReplicaManager,
     settings: CleanerConfig,
     throttler: &Mutex<Throttler>,
     stop: &StopSignal,
 ) -> Result<bool, host::task::JoinError> {
+    let manager = &replicas.logs;
     let logs = manager.clone();
     let job = host::task::blocking(move || logs.clean_filthiest(settings, host::clock::now())).await?;
     let Some(mut job) = job else { return Ok(false) };
-    let log = job.log().clone();
+    let (log, id) = (job.log().clone(), job.partition().clone());
+    job.set_compacted_elsewhere(replicas.others.compacted_upto(&id).await);
     while !stop.is_set() {
         let logs = manager.clone();
         let bytes;
@@ -133,28 +135,6 @@ async fn clean_one(
     // Drop the job on a blocking thread, since dropping it deletes its unfinished files.
     host::task::blocking(move || drop(job)).await?;
     Ok(!has_failed)
-}
-
-/// Limits the I/O of all cleaner tasks together.
-struct Throttler {
-    bytes_per_ms: f64,
-    /// How far the I/O is ahead of the allowed rate, in milliseconds.
-    ahead_ms: f64,
-    at: Instant,
-}
-
-impl Throttler {
-    fn new(bytes_per_second: f64, now: Instant) -> Self {
-        Self { bytes_per_ms: bytes_per_second.max(1.0) / 1000.0, ahead_ms: 0.0, at: now }
-    }
-
-    /// Records bytes that were read or written, and returns the milliseconds to wait.
-    fn charge(&mut self, bytes: u64, now: Instant) -> u64 {
-        let passed = now.ms_since(self.at) as f64;
-        self.at = now;
-        self.ahead_ms = (self.ahead_ms - passed).max(0.0) + bytes as f64 / self.bytes_per_ms;
-        self.ahead_ms as u64
-    }
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@
 //! `replication::follower` decides what to do with each response.
 
 mod fetcher_task;
-mod request;
+pub mod request;
 mod tier;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,17 +16,19 @@ use std::time::Duration;
 use client::ChannelBuilder;
 use host::sync::Mutex;
 use host::task::Worker;
-use model::{LeaderEpoch, NodeId, PartitionIndex, TopicId};
+use model::{LeaderEpoch, NodeId, Offset, PartitionIndex, TopicId};
 use replication::follower::{Fetcher, Follower, FollowerStep, TopicIdPartition};
-use storage::log::AppendError;
+use replication::producers::Producers;
+use storage::log::{AppendError, StorageError};
 use tokio::sync::Notify;
 
 use crate::assignments::Assignments;
 use crate::metadata_cache::MetadataCache;
 use crate::metrics::ReplicaMetrics;
+use crate::other_replicas::OtherReplicas;
 use crate::partition::{FollowerError, Partition};
 use crate::partitions::Partitions;
-use crate::remote_reads::RemoteReads;
+use crate::read::remote::RemoteReads;
 use crate::throttles::Throttles;
 
 /// How long a partition's new fetcher waits for a write of the old one, before the partition is postponed.
@@ -46,6 +48,7 @@ pub struct LocalReplicas {
     pub throttles: Arc<Throttles>,
     pub metrics: Arc<ReplicaMetrics>,
     pub remote_reads: Arc<RemoteReads>,
+    pub others: Arc<OtherReplicas>,
     /// The builder of connections to leaders.
     pub channel: ChannelBuilder,
 }
@@ -73,6 +76,15 @@ struct LeaderFetcher {
     fetcher: Mutex<Fetcher>,
     /// Notified when partitions are added, to interrupt the pending fetch.
     changed: Notify,
+    /// The partitions whose log start offsets the leader may learn once they are stored.
+    unstored: Mutex<BTreeSet<TopicIdPartition>>,
+}
+
+/// How a follower's log is truncated.
+enum Cut {
+    At(Offset),
+    /// Entirely. It starts over at the end offset of this state.
+    Fully(Producers),
 }
 
 impl Fetchers {
@@ -98,8 +110,8 @@ impl Fetchers {
                 continue;
             }
             let task = tasks.entry(id).or_insert_with(|| {
-                let (fetcher, changed) = Default::default();
-                let state = Arc::new(LeaderFetcher { node: id.0, number: id.1, fetcher, changed });
+                let (fetcher, changed, unstored) = Default::default();
+                let state = Arc::new(LeaderFetcher { node: id.0, number: id.1, fetcher, changed, unstored });
                 let (weak, task_state) = (Arc::downgrade(local), state.clone());
                 let run = move |stop| fetcher_task::run(weak.clone(), task_state.clone(), stop);
                 FetcherTask { leader: state, worker: Worker::restarted("fetcher", run) }
@@ -168,8 +180,11 @@ impl LeaderFetcher {
             return false;
         };
         *handovers += 1;
+        self.unstored.lock().insert(key);
         let step = self.fetcher.lock().add(key, epoch, &*partition.log());
-        self.apply_step(local, partition, epoch, step);
+        if let FollowerStep::Truncate(offset) = step {
+            self.truncate(local, partition, epoch, Cut::At(offset));
+        }
         true
     }
 
@@ -180,16 +195,41 @@ impl LeaderFetcher {
         }
     }
 
-    /// If `step` asks for a truncation, truncates the partition's log and updates the fetch state. The log is left
-    /// unchanged if this broker is no longer a follower in `epoch`.
-    fn apply_step(&self, local: &LocalReplicas, partition: &Partition, epoch: LeaderEpoch, step: FollowerStep) {
-        let key = (partition.topic_id, partition.id.partition);
+    /// Changes the fetch state of a partition, unless it is in another epoch by now.
+    fn update<T>(
+        &self,
+        partition: &Partition,
+        epoch: LeaderEpoch,
+        change: impl FnOnce(&mut Follower) -> T,
+    ) -> Option<T> {
+        let log = partition.log();
+        let stored_start = log.stored_start_offset();
+        if stored_start < log.start_offset() {
+            self.unstored.lock().insert(partition.key());
+        }
+        self.fetcher.lock().update(partition.key(), epoch, stored_start, change)
+    }
+
+    /// Puts the log start offsets that are stored by now into the next request. DeleteRecords waits for those.
+    fn report_starts(&self, local: &LocalReplicas, fetcher: &mut Fetcher) {
+        self.unstored.lock().retain(|key| {
+            let Some(log) = local.partitions.get(key.0, key.1).map(|partition| partition.log()) else { return false };
+            let stored_start = log.stored_start_offset();
+            if let Some(epoch) = fetcher.follower(*key).map(Follower::leader_epoch) {
+                fetcher.update(*key, epoch, stored_start, |_| {});
+            }
+            stored_start < log.start_offset()
+        });
+    }
+
+    /// Truncates the partition's log and updates the fetch state. The log is left unchanged if this broker is no longer
+    /// a follower in `epoch`.
+    fn truncate(&self, local: &LocalReplicas, partition: &Partition, epoch: LeaderEpoch, cut: Cut) {
         let now = host::clock::now();
         let high_watermark = partition.log().high_watermark();
-        let (result, target) = match step {
-            FollowerStep::Truncate(offset) => (partition.truncate_to(epoch, offset, now), offset),
-            FollowerStep::StartAt(offset) => (partition.truncate_and_start_at(epoch, offset, now), offset),
-            FollowerStep::Append | FollowerStep::ListOffsets | FollowerStep::Wait | FollowerStep::Stop => return,
+        let (target, result) = match cut {
+            Cut::At(offset) => (offset, partition.truncate_to(epoch, offset, now)),
+            Cut::Fully(producers) => (producers.end_offset(), partition.truncate_and_start_at(epoch, producers, now)),
         };
         let log = partition.log();
         match result {
@@ -202,8 +242,7 @@ impl LeaderFetcher {
                 }
                 tracing::info!(partition = %partition.id, leader = %self.node, to = %target, "log truncated");
                 let (end, last_epoch) = (log.end_offset(), log.latest_epoch());
-                let start = log.start_offset();
-                self.fetcher.lock().update(key, epoch, start, |follower| follower.truncated(end, last_epoch));
+                self.update(partition, epoch, |follower| follower.truncated(end, last_epoch));
             }
             Err(error) => self.failed(local, partition, epoch, &error),
         }
@@ -219,18 +258,26 @@ impl LeaderFetcher {
             FollowerError::StaleEpoch => {
                 self.fetcher.lock().remove_in_epoch(key, epoch);
             }
+            FollowerError::Storage(StorageError::Corrupt(_))
+            | FollowerError::Append(AppendError::Storage(StorageError::Corrupt(_)))
+                if !partition.log().is_offline() =>
+            {
+                self.pause(local, partition, epoch, error);
+            }
             FollowerError::Storage(error) | FollowerError::Append(AppendError::Storage(error)) => {
                 local.partitions.storage_failed(&partition.id, error);
                 local.assignments.report(partition);
                 self.fetcher.lock().remove_in_epoch(key, epoch);
             }
-            FollowerError::Append(error) => {
-                tracing::error!(partition = %partition.id, leader = %self.node, %error, "fetched records cannot be appended");
-                let backoff = local.metadata.backoff();
-                self.fetcher
-                    .lock()
-                    .update(key, epoch, partition.log().start_offset(), |follower| follower.failed(backoff));
-            }
+            FollowerError::Append(_) => self.pause(local, partition, epoch, error),
+        }
+    }
+
+    /// Delays the next fetch of a partition that cannot go on. Says why once, until it has got on.
+    fn pause(&self, local: &LocalReplicas, partition: &Partition, epoch: LeaderEpoch, error: &dyn std::error::Error) {
+        let backoff = local.metadata.backoff();
+        if self.update(partition, epoch, |follower| follower.is_newly_stuck(backoff)) == Some(true) {
+            tracing::error!(partition = %partition.id, leader = %self.node, %error, "the follower cannot go on; retrying");
         }
     }
 }

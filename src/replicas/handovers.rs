@@ -23,7 +23,7 @@ const MAX_LAG_MS: i64 = 3_000;
 const CALM_CHECKS: u32 = 6;
 
 /// Watches one log directory.
-pub struct StallWatch {
+pub struct Handovers {
     dir: Arc<LogDir>,
     /// The replicas whose standing is not `Serving`.
     handed_over: Vec<(Arc<Partition>, Cause)>,
@@ -37,7 +37,7 @@ enum Cause {
     Damage,
 }
 
-impl StallWatch {
+impl Handovers {
     /// Starts with a disk that works.
     pub fn new(dir: Arc<LogDir>) -> Self {
         Self { dir, handed_over: Vec::new(), is_stalled: false, calm_checks: 0 }
@@ -98,7 +98,7 @@ impl StallWatch {
             Standing::Draining if (is_over && cause == Cause::Stall) || !can_hand_over(replicas, partition) => {
                 partition.set_standing(Standing::Serving);
             }
-            Standing::Draining if partition.is_drained() => {
+            Standing::Draining if partition.is_drained() || partition.is_blocked_by_damage() => {
                 partition.set_standing(Standing::Leaving);
                 report(DirectoryId::LOST_DIR);
             }
@@ -138,6 +138,11 @@ fn can_hand_over(replicas: &ReplicaManager, partition: &Arc<Partition>) -> bool 
         || replicas.assignments.assigned(partition) == AssignedDirectory::Unsupported
     {
         return false;
+    }
+    if partition.is_blocked_by_damage() {
+        // Its followers cannot catch up, and any successor is better.
+        let mut eligible = registered.isr.iter().chain(&registered.elr).filter(|id| **id != registered.leader);
+        return replicas.metadata.with_image(|image| eligible.any(|id| image.is_active(*id)));
     }
     let successors = if partition.is_suspended() {
         // The replica was elected during the stall, so that only the metadata knows its followers.

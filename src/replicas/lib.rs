@@ -1,5 +1,5 @@
 //! The replicas on one broker (`ReplicaManager`): their roles, appends and reads, replication from leaders, changes of
-//! the ISR, compaction, and moves between log directories.
+//! the ISR, compaction, repairs, and moves between log directories.
 //!
 //! [`ReplicaManager`] is the entry point. It knows the controller only as a [`ControllerLink`], and knows no request of
 //! a client. The `replication` crate makes the decisions, and `storage` keeps the logs.
@@ -10,20 +10,23 @@ mod brokers;
 mod cleaner;
 mod controller_link;
 mod fetchers;
+mod handovers;
+mod healing;
 mod isr;
 mod log_errands;
 mod manager;
 mod metadata_cache;
 mod metrics;
+mod other_replicas;
 mod partition;
 mod partitions;
 mod purgatory;
+pub mod read;
 pub mod remote;
-mod remote_reads;
 pub mod replica_selector;
 mod slots;
 pub mod special_timestamps;
-mod stalls;
+mod start_error;
 #[cfg(test)]
 mod tests;
 mod throttles;
@@ -33,11 +36,13 @@ mod unfit;
 
 pub use cleaner::Cleaner;
 pub use controller_link::ControllerLink;
-pub use manager::{ReplicaManager, append, batches, delayed_produce, delete_records, fetch, offsets};
+pub use handovers::Handovers;
+pub use healing::Healing;
+pub use manager::{ReplicaManager, append, delayed_produce, delete_records, fetch, offsets};
 pub use metadata_cache::{BrokerAddress, MetadataCache, Published};
 pub use metrics::ReplicaMetrics;
 pub use partition::{LeaderAppend, LeaderAppendError, Partition};
 pub use partitions::Partitions;
 pub use purgatory::{DelayedFetchLimit, FetchIsolation, Watchers};
-pub use stalls::StallWatch;
+pub use start_error::StartError;
 pub use unfit::UnfitLeaders;

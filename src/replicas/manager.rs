@@ -2,12 +2,10 @@
 
 pub mod append;
 mod apply;
-pub mod batches;
 pub mod delayed_produce;
 pub mod delete_records;
 pub mod fetch;
 pub mod offsets;
-mod read;
 mod roles;
 #[cfg(test)]
 mod tests;
@@ -25,13 +23,16 @@ use crate::assignments::Assignments;
 use crate::brokers::Brokers;
 use crate::controller_link::ControllerLink;
 use crate::fetchers::{Fetchers, LocalReplicas};
+use crate::healing::Healing;
 use crate::isr::IsrManager;
 use crate::log_errands::LogErrands;
 use crate::metadata_cache::MetadataCache;
 use crate::metrics::ReplicaMetrics;
+use crate::other_replicas::OtherReplicas;
 use crate::partitions::Partitions;
+use crate::read::Reads;
+use crate::read::remote::RemoteReads;
 use crate::remote::RemoteLogManager;
-use crate::remote_reads::RemoteReads;
 use crate::throttles::Throttles;
 
 /// All replicas on this broker.
@@ -54,6 +55,10 @@ pub struct ReplicaManager {
     pub assignments: Arc<Assignments>,
     /// The remote segments of tiered partitions (KIP-405).
     pub remote: Arc<RemoteLogManager>,
+    /// The reads of single partitions.
+    pub reads: Reads,
+    /// The search for damage, and its repair.
+    pub healing: Arc<Healing>,
     /// The replication throttles.
     pub throttles: Arc<Throttles>,
     /// The counters.
@@ -61,7 +66,7 @@ pub struct ReplicaManager {
     log_errands: Arc<LogErrands>,
     /// The replicas that were reported as lost while they waited for their logs, until the metadata shows it.
     given_up_unopened: Mutex<BTreeSet<(TopicId, PartitionIndex)>>,
-    remote_reads: Arc<RemoteReads>,
+    pub(crate) others: Arc<OtherReplicas>,
     brokers: Arc<Brokers>,
 }
 
@@ -78,6 +83,15 @@ impl ReplicaManager {
         let remote_reads = Arc::new(RemoteReads::new(metadata.clone(), partitions.clone(), remote.clone()));
         let assignments = Arc::new(Assignments::new(metadata.clone(), logs.clone(), controller.clone()));
         let (throttles, metrics) = (Arc::new(Throttles::new(&metadata.config())), Arc::<ReplicaMetrics>::default());
+        let others = Arc::new(OtherReplicas::new(metadata.clone(), channel.clone()));
+        let healing = Healing::new(
+            metadata.clone(),
+            logs.clone(),
+            partitions.clone(),
+            others.clone(),
+            remote.clone(),
+            metrics.clone(),
+        );
         let fetchers = Fetchers::new(LocalReplicas {
             metadata: metadata.clone(),
             partitions: partitions.clone(),
@@ -85,6 +99,7 @@ impl ReplicaManager {
             throttles: throttles.clone(),
             metrics: metrics.clone(),
             remote_reads: remote_reads.clone(),
+            others: others.clone(),
             channel,
         });
         let isr = Arc::new(IsrManager::new(metadata.clone(), partitions.clone(), controller.clone(), metrics.clone()));
@@ -99,6 +114,8 @@ impl ReplicaManager {
         Self {
             log_errands: Arc::new(LogErrands::new(logs.clone())),
             given_up_unopened: Mutex::default(),
+            reads: Reads { partitions: partitions.clone(), remote: remote_reads, throttles: throttles.clone() },
+            healing: Arc::new(healing),
             metadata,
             logs,
             partitions,
@@ -107,7 +124,7 @@ impl ReplicaManager {
             moves,
             assignments,
             remote,
-            remote_reads,
+            others,
             throttles,
             metrics,
             brokers: Arc::default(),

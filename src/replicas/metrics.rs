@@ -11,4 +11,10 @@ pub struct ReplicaMetrics {
     pub isr_shrinks: Counter,
     /// Number of ISR expansions.
     pub isr_expands: Counter,
+    /// Number of segments that were mended, and of stretches of records that were copied into holes.
+    pub repairs: Counter,
+    /// The size of those stretches.
+    pub repaired_bytes: Counter,
+    /// Bytes that the scrubber and `ottla partition verify` have read.
+    pub scrubbed_bytes: Counter,
 }

@@ -2,6 +2,8 @@
 
 mod following;
 mod future_replica;
+mod health;
+mod invariants;
 mod queries;
 mod role_lock;
 mod standing;
@@ -16,6 +18,7 @@ use arc_swap::{ArcSwap, ArcSwapOption};
 use host::sync::Mutex;
 use host::task::Turn;
 use model::{ErrorCode, LeaderEpoch, NodeId, Offset, Timestamp, TopicId, TopicPartition};
+use replication::follower::TopicIdPartition;
 use replication::leader::{
     FollowerFetch, IsrChange, IsrChangeResult, IsrConfig, Leader, LeaderEffects, PartitionLeadership,
 };
@@ -70,8 +73,9 @@ pub struct Partition {
     pub rules: ArcSwap<Rules>,
     /// True if no other replica has led the partition since this one did.
     pub was_last_leader: AtomicBool,
-    /// The base offset of the last segment that was too damaged for remote storage, or -1.
-    pub(crate) uncopied_segment: AtomicI64,
+    pub(crate) health: Mutex<health::Health>,
+    /// True while this replica is being added by a reassignment of the kind that the controller begins by itself.
+    pub(crate) is_being_added: AtomicBool,
     /// Held by a fetcher while it changes the log. Counts how often a fetcher has been given the partition.
     pub(crate) fetching: Mutex<u64>,
     /// Held while a request starts or cancels a move to another log directory.
@@ -144,7 +148,8 @@ impl Partition {
             metrics: Arc::default(),
             rules: ArcSwap::from_pointee(rules),
             was_last_leader: AtomicBool::new(false),
-            uncopied_segment: AtomicI64::new(-1),
+            health: Mutex::default(),
+            is_being_added: AtomicBool::new(false),
             fetching: Mutex::default(),
             altering: Mutex::default(),
             standing: AtomicUsize::new(Standing::Serving as usize),
@@ -156,6 +161,11 @@ impl Partition {
             leader_throttled: AtomicBool::new(false),
             follower_throttled: AtomicBool::new(false),
         }
+    }
+
+    /// Returns the topic id and the index.
+    pub fn key(&self) -> TopicIdPartition {
+        (self.topic_id, self.id.partition)
     }
 
     /// Returns the current log. Call this again after waiting: a move to another log directory replaces the log.
@@ -200,8 +210,9 @@ impl Partition {
             Role::Leader { leader, .. } => update(leader.get_mut(), leadership),
             Role::Follower { last_term } => {
                 let (end, high_watermark) = (self.log().end_offset(), self.log().high_watermark());
-                let (leader, effects) =
+                let (mut leader, effects) =
                     Leader::new(me, leadership, end, high_watermark, isr_config, now, &*self.brokers);
+                leader.require_start(self.log().start_offset());
                 // The log may have records that an earlier leader has acknowledged early.
                 let acknowledged_early = AtomicI64::new(end.0);
                 *role = Role::Leader { leader: Mutex::new(leader), leader_term: *last_term + 1, acknowledged_early };
@@ -213,6 +224,7 @@ impl Partition {
         // Update the high watermark before unlocking the role. Once the role is unlocked, a move to another log
         // directory may replace the log, and the new log would miss the update.
         self.apply_effects(&self.log(), &effects);
+        self.assert_role(&role);
         drop(role);
         // Wake DeleteRecords requests: they may be waiting for a replica that has just been removed from the partition.
         self.delayed_deletes.wake();
@@ -231,6 +243,7 @@ impl Partition {
         }
         self.leader_epoch.store(epoch.0, Ordering::Release);
         self.is_suspended.store(false, Ordering::Release);
+        self.assert_role(&role);
         drop(role);
         self.wake();
     }
@@ -293,6 +306,7 @@ impl Partition {
     /// NOT_ENOUGH_REPLICAS; and the errors of the log.
     pub fn append(
         &self,
+        _turn: &Turn,
         validated: &Validated,
         epoch: Option<LeaderEpoch>,
         acks_all: bool,

@@ -17,6 +17,8 @@ use crate::unfit::UnfitLeaders;
 pub struct Partitions {
     /// The leaders whose logs are damaged.
     pub unfit: Arc<UnfitLeaders>,
+    /// The replicas whose partitions had no leader when their roles were last applied.
+    pub(crate) leaderless: Mutex<BTreeSet<(TopicId, PartitionIndex)>>,
     metadata: Arc<MetadataCache>,
     logs: Arc<LogManager>,
     hosted: RwLock<BTreeMap<(TopicId, PartitionIndex), Arc<Partition>>>,
@@ -27,8 +29,8 @@ pub struct Partitions {
 
 impl Partitions {
     pub(crate) fn new(metadata: Arc<MetadataCache>, logs: Arc<LogManager>) -> Self {
-        let (unfit, hosted, postponed) = Default::default();
-        Self { unfit, metadata, logs, hosted, postponed, on_postponed: Notify::new() }
+        let (unfit, leaderless, hosted, postponed) = Default::default();
+        Self { unfit, leaderless, metadata, logs, hosted, postponed, on_postponed: Notify::new() }
     }
 
     /// Returns a partition that this broker leads.
@@ -131,6 +133,11 @@ impl Partitions {
         std::mem::take(&mut *self.postponed.lock())
     }
 
+    /// Returns true if the controller may wait for a report about a replica.
+    pub fn has_leaderless(&self) -> bool {
+        !self.leaderless.lock().is_empty()
+    }
+
     /// Returns true if any partition awaits a retry.
     pub fn has_postponed(&self) -> bool {
         !self.postponed.lock().is_empty()
@@ -138,6 +145,7 @@ impl Partitions {
 
     /// Removes a partition. Also makes its replica a follower, which wakes the requests that are waiting on it.
     pub(crate) fn remove(&self, topic: TopicId, partition: PartitionIndex) -> Option<Arc<Partition>> {
+        self.leaderless.lock().remove(&(topic, partition));
         let removed = self.hosted.write().remove(&(topic, partition));
         if let Some(partition) = &removed {
             partition.become_follower(partition.leader_epoch());

@@ -6,6 +6,7 @@
 mod copy;
 mod deleted_topics;
 mod deletion;
+mod error;
 mod expire;
 mod leader_task;
 mod leadership;
@@ -28,8 +29,8 @@ use tiering::{RemoteSegments, SegmentMetadata};
 use crate::metadata_cache::MetadataCache;
 use crate::partition::Partition;
 use crate::partitions::Partitions;
+pub use error::{LinkError, MetadataError};
 pub use link::ClusterLink;
-pub use metadata_partition::MetadataError;
 use status::Activity;
 pub use status::RemoteStatus;
 use tier::Tier;
@@ -86,7 +87,7 @@ impl RemoteLogManager {
     }
 
     /// Records the outcome of a read from the store, for [`RemoteLogManager::status`].
-    pub fn record_read(&self, partition: &Partition, result: Result<(), String>) {
+    pub fn record_read(&self, partition: &Partition, result: Result<(), &dyn std::error::Error>) {
         if let Some(tier) = self.tier.get() {
             tier.statuses.record(partition, Activity::Read, result);
         }

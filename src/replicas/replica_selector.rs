@@ -4,13 +4,13 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use anyhow::bail;
 use config::NodeConfig;
 use metadata::Image;
 use model::{NodeId, Offset};
 use replication::leader::closest_replica;
 
 use crate::partition::Partition;
+use crate::start_error::StartError;
 
 /// Selects a replica in the consumer's rack.
 const BY_RACK: &str = "org.apache.kafka.common.replica.RackAwareReplicaSelector";
@@ -21,10 +21,10 @@ const LEADER: &str = "org.apache.kafka.common.replica.LeaderSelector";
 ///
 /// # Errors
 /// `replica.selector.class` names an unsupported class.
-pub fn check(config: &NodeConfig) -> anyhow::Result<()> {
+pub fn check(config: &NodeConfig) -> Result<(), StartError> {
     match config.replication.selector_class.as_deref() {
         None | Some("" | BY_RACK | LEADER) => Ok(()),
-        Some(other) => bail!("replica.selector.class: {other} is not supported; use {BY_RACK} or leave it unset"),
+        Some(other) => Err(StartError::Selector(other.to_owned(), BY_RACK)),
     }
 }
 

@@ -2,6 +2,7 @@
 //! directories (`ReplicationQuotaManager`).
 
 use config::NodeConfig;
+use host::clock::Instant;
 use host::sync::Mutex;
 use model::{PartitionIndex, Timestamp};
 use replication::throttle::{Throttle, Throttled};
@@ -15,16 +16,32 @@ pub struct Throttles {
     pub follower: Rate,
     /// Limit for bytes copied between log directories: `replica.alter.log.dirs.io.max.bytes.per.second`.
     pub alter_log_dirs: Rate,
+    /// Limit for bytes that this broker fetches for replicas that the controller has added.
+    pub(crate) added_replicas: Rate,
+    pub(crate) read_checks: ReadChecks,
+}
+
+/// How much of what consumers read is checked for damage (`ottla.read.check.max.bytes.per.second`).
+pub enum ReadChecks {
+    All,
+    Within(Rate),
+    None,
 }
 
 impl Throttles {
-    /// Creates throttles without limits.
+    /// Creates the throttles, without the limits that are configured dynamically.
     pub fn new(config: &NodeConfig) -> Self {
         let quotas = &config.quotas;
         let new = |num, seconds| Rate(Mutex::new(Throttle::new(num, seconds)));
         let of_replication = || new(quotas.replication_window_num, quotas.replication_window_size_seconds);
         let alter_log_dirs = new(quotas.alter_log_dirs_window_num, quotas.alter_log_dirs_window_size_seconds);
-        Self { leader: of_replication(), follower: of_replication(), alter_log_dirs }
+        let added_replicas = Rate::fixed(config.healing.repair_max_bytes_per_second);
+        let read_checks = match config.healing.read_check_max_bytes_per_second {
+            ..0 => ReadChecks::All,
+            0 => ReadChecks::None,
+            limit => ReadChecks::Within(Rate::fixed(limit)),
+        };
+        Self { leader: of_replication(), follower: of_replication(), alter_log_dirs, added_replicas, read_checks }
     }
 
     /// Applies the dynamically configured limits. A value for this broker overrides the cluster-wide default.
@@ -44,6 +61,20 @@ impl Throttles {
 pub struct Rate(Mutex<Throttle>);
 
 impl Rate {
+    /// Returns a rate that allows bursts of about a second.
+    fn fixed(bytes_per_second: i64) -> Self {
+        let mut throttle = Throttle::new(2, 1);
+        throttle.set_bound(bytes_per_second);
+        Self(Mutex::new(throttle))
+    }
+
+    /// Counts the bytes and returns true, unless the rate exceeds its limit.
+    pub(crate) fn try_take(&self, bytes: usize) -> bool {
+        let is_free = !self.is_exceeded();
+        self.record(if is_free { bytes } else { 0 });
+        is_free
+    }
+
     /// Returns true if the rate exceeds its limit.
     pub fn is_exceeded(&self) -> bool {
         self.free_at().is_some()
@@ -76,5 +107,27 @@ impl ThrottledReplicas {
     /// Returns two flags for a partition: whether the leader throttle applies, and whether the follower throttle does.
     pub fn of(&self, partition: PartitionIndex) -> (bool, bool) {
         (self.leader.has(partition), self.follower.has(partition))
+    }
+}
+
+/// Spreads the I/O of background tasks evenly over time.
+pub struct Throttler {
+    bytes_per_ms: f64,
+    /// How far the I/O is ahead of the allowed rate, in milliseconds.
+    ahead_ms: f64,
+    at: Instant,
+}
+
+impl Throttler {
+    pub fn new(bytes_per_second: f64, now: Instant) -> Self {
+        Self { bytes_per_ms: bytes_per_second.max(1.0) / 1000.0, ahead_ms: 0.0, at: now }
+    }
+
+    /// Records bytes that were read or written, and returns the milliseconds to wait.
+    pub fn charge(&mut self, bytes: u64, now: Instant) -> u64 {
+        let passed = now.ms_since(self.at) as f64;
+        self.at = now;
+        self.ahead_ms = (self.ahead_ms - passed).max(0.0) + bytes as f64 / self.bytes_per_ms;
+        self.ahead_ms as u64
     }
 }

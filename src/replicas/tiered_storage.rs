@@ -1,10 +1,11 @@
 //! Refuses the logs of topics in tiered storage (KIP-405) while it is switched off. Loading such a log would raise its
 //! start offset to the first local segment, and all remote segments below it would later be deleted.
 
-use anyhow::bail;
 use config::NodeConfig;
 use metadata::{ConfigResource, Image};
 use tiering::METADATA_TOPIC;
+
+use crate::start_error::StartError;
 
 /// The prefix of the settings that name a plug-in which keeps track of remote segments without the metadata topic.
 const METADATA_PLUG_IN: &str = "remote.log.metadata.manager.class.";
@@ -15,7 +16,7 @@ const NAMED_TOPICS: usize = 10;
 ///
 /// # Errors
 /// This broker has a replica of a topic that may have remote segments, and tiered storage is off.
-pub fn refuse(config: &NodeConfig, image: &Image) -> anyhow::Result<()> {
+pub fn refuse(config: &NodeConfig, image: &Image) -> Result<(), StartError> {
     if config.logs.remote_storage_enable {
         return Ok(());
     }
@@ -32,12 +33,7 @@ pub fn refuse(config: &NodeConfig, image: &Image) -> anyhow::Result<()> {
     let tiered: Vec<&str> =
         here.map(|topic| topic.name.as_str()).filter(|name| is_tiered(name)).take(NAMED_TOPICS).collect();
     if !tiered.is_empty() {
-        bail!(
-            "remote.log.storage.system.enable is off, and this broker has replicas of topics with \
-             remote.storage.enable=true: {}. Their logs were not touched. Set remote.log.storage.system.enable=true \
-             and configure the store that has their segments",
-            tiered.join(", ")
-        );
+        return Err(StartError::TiersOff(tiered.into_iter().map(str::to_owned).collect()));
     }
     Ok(())
 }

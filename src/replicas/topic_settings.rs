@@ -6,7 +6,6 @@ use model::batch::{Compression, TimestampType};
 use replication::throttle::Throttled;
 use replication::validate::{AppendOrigin, Rules, TargetCompression};
 use storage::log::{LogConfig, TierConfig};
-use tiering::METADATA_TOPIC;
 
 use crate::throttles::ThrottledReplicas;
 
@@ -39,11 +38,13 @@ impl TopicSettings {
                 let is_tiered = node.logs.remote_storage_enable
                     && config.remote_storage_enable
                     && !(config.compact && overrides.contains_key("cleanup.policy"))
-                    && topic != METADATA_TOPIC
-                    && !model::TopicName::from(topic).is_internal();
+                    && model::InternalTopic::named(topic).is_none();
                 // A change of the broker's default policy must not end a tier: that would give up its remote segments.
                 config.compact &= !is_tiered;
-                Self::from_config(node, &config, is_tiered)
+                let mut settings = Self::from_config(node, &config, is_tiered);
+                let ends = image.topic(topic).into_iter().flat_map(|it| [it.partitions.first(), it.partitions.last()]);
+                settings.log.is_replicated = ends.flatten().any(|(_, partition)| partition.replicas.len() > 1);
+                settings
             }
             Err(_) => Self {
                 log: LogConfig::default(),
@@ -73,6 +74,7 @@ impl TopicSettings {
             max_compaction_lag_ms: topic.max_compaction_lag_ms,
             delete_retention_ms: topic.delete_retention_ms,
             preallocate: topic.preallocate,
+            is_replicated: false,
             producer_expiration_ms: i64::from(node.transactions.producer_id_expiration_ms),
             tier: is_tiered.then(|| TierConfig {
                 local_retention_bytes: topic.effective_local_retention_bytes(),

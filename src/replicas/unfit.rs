@@ -1,4 +1,4 @@
-//! Leaders that cannot do their work with their own copy of the log. `stalls.rs` hands their partitions over.
+//! Leaders that cannot do their work with their own copy of the log. `handovers.rs` hands their partitions over.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};

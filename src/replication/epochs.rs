@@ -100,6 +100,18 @@ impl EpochCache {
         }
     }
 
+    /// Makes `epoch` that of `offsets`, against the entries that say otherwise. Later epochs then begin after them.
+    pub fn correct(&mut self, epoch: LeaderEpoch, offsets: std::ops::Range<Offset>) {
+        let known = std::mem::take(&mut self.starts);
+        for (earlier, start) in known.range(..=epoch).filter(|(_, start)| **start <= offsets.start) {
+            self.assign(*earlier, *start);
+        }
+        self.assign(epoch, offsets.start);
+        for (later, start) in known.iter().filter(|(later, _)| **later > epoch) {
+            self.assign(*later, offsets.end.max(*start));
+        }
+    }
+
     /// Returns the epoch of the record at `offset`, or `None` if no known epoch starts at or before `offset`.
     pub fn epoch_for_offset(&self, offset: Offset) -> Option<LeaderEpoch> {
         self.starts.iter().take_while(|(_, start)| **start <= offset).last().map(|(epoch, _)| *epoch)

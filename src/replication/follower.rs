@@ -97,6 +97,8 @@ pub struct Follower {
     is_matched: bool,
     /// Consecutive errors.
     errors: u32,
+    /// The fetch offset of the last failure that was reported.
+    stuck_at: Option<Offset>,
     /// The offset at which the logs last diverged, and how many times in a row they have diverged there again.
     truncated_at: (Offset, u32),
     /// The earliest time of the first fetch after a truncation.
@@ -162,6 +164,7 @@ impl Follower {
             in_sync,
             is_matched,
             errors,
+            stuck_at: None,
             truncated_at,
             resume_at,
         };
@@ -276,6 +279,12 @@ impl Follower {
         self.wait(backoff.until(self.errors))
     }
 
+    /// As [`Follower::failed`], for a failure that is worth a report. Returns true for the first one at this offset.
+    pub fn is_newly_stuck(&mut self, backoff: Backoff) -> bool {
+        let _ = self.failed(backoff);
+        self.stuck_at.replace(self.fetch_offset) != Some(self.fetch_offset)
+    }
+
     /// Handles an out-of-range fetch offset, given the leader's log `start` and `end` offsets
     /// (`fetchOffsetAndTruncate`).
     ///
@@ -286,6 +295,9 @@ impl Follower {
             FollowerStep::Truncate(end)
         } else if start > log.end() {
             FollowerStep::StartAt(start)
+        } else if log.latest_epoch() > Some(self.leader_epoch) {
+            // No leader has had that epoch, so a batch or the epoch cache is damaged.
+            FollowerStep::Truncate(log.end_of_epoch(self.leader_epoch).1.max(log.start()))
         } else {
             self.truncated(log.end(), log.latest_epoch());
             FollowerStep::Wait

@@ -82,6 +82,8 @@ pub struct Leader {
     isr: Vec<NodeId>,
     pending: Option<PendingIsrChange>,
     followers: BTreeMap<NodeId, Progress>,
+    /// The log start offset that a follower must have stored before it may join the ISR.
+    required_start: Offset,
     end: Offset,
     high_watermark: Offset,
     min_insync: usize,
@@ -120,6 +122,7 @@ impl Leader {
             isr: Vec::new(),
             pending: None,
             followers: BTreeMap::new(),
+            required_start: Offset::NONE,
             end,
             high_watermark,
             min_insync: config.min_insync,
@@ -181,6 +184,11 @@ impl Leader {
         self.advance_high_watermark(now, brokers)
     }
 
+    /// Keeps followers out of the ISR until they have deleted the records below `start`, which they could bring back.
+    pub fn require_start(&mut self, start: Offset) {
+        self.required_start = self.required_start.max(start);
+    }
+
     /// Updates the log end offset after an append.
     pub fn on_appended(&mut self, end: Offset, now: Timestamp, brokers: &impl BrokerView) -> LeaderEffects {
         self.end = self.end.max(end);
@@ -235,9 +243,11 @@ impl Leader {
     }
 
     /// Returns the lowest log start offset of all live replicas, or -1 while one of them has not fetched yet
-    /// (`Partition.lowWatermarkIfLeader`). `start` is the log start offset of this replica.
+    /// (`Partition.lowWatermarkIfLeader`). `start` is the log start offset of this replica. A replica that is down
+    /// counts too while it could be elected without catching up.
     pub fn low_watermark(&self, start: Offset, brokers: &impl BrokerView) -> Offset {
-        let alive = self.followers.iter().filter(|(id, _)| brokers.is_alive(**id));
+        let may_lead = |id: &NodeId| self.isr.contains(id) || self.check_min_isr().is_err();
+        let alive = self.followers.iter().filter(|(id, _)| brokers.is_alive(**id) || may_lead(id));
         alive.map(|(_, progress)| progress.start()).fold(start, Offset::min)
     }
 

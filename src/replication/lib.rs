@@ -24,6 +24,7 @@ pub mod fetch_sessions;
 pub mod follower;
 pub mod leader;
 pub mod producers;
+pub mod repair;
 #[cfg(test)]
 mod tests;
 pub mod throttle;

@@ -2,6 +2,7 @@
 
 mod entry;
 mod listing;
+mod newcomers;
 mod snapshot;
 #[cfg(test)]
 mod tests;
@@ -38,6 +39,8 @@ pub struct Producers {
     /// Verifications of transactions that are not yet open on this partition. Only the leader has them; snapshots do
     /// not contain them.
     verifications: BTreeMap<ProducerId, Verification>,
+    /// Unknown producers that were asked to send a batch again. Only the leader has them.
+    newcomers: BTreeMap<ProducerId, newcomers::Newcomer>,
     /// The offset after the last batch in this state.
     end_offset: Offset,
 }
@@ -87,6 +90,12 @@ pub enum ProducerError {
         /// The producer id.
         id: ProducerId,
     },
+    /// The leader cannot tell yet whether the batch is the producer's next one.
+    #[error("producer {id} must send the batch again")]
+    NotYet {
+        /// The producer id.
+        id: ProducerId,
+    },
     /// A marker from a fenced transaction coordinator.
     #[error(
         "the marker of producer {id} has coordinator epoch {epoch}, which is older than the current epoch {current}"
@@ -108,6 +117,8 @@ impl ProducerError {
             Self::Epoch { .. } => ErrorCode::InvalidProducerEpoch,
             Self::Sequence { .. } => ErrorCode::OutOfOrderSequenceNumber,
             Self::OutsideTransaction { .. } | Self::NotOngoing { .. } => ErrorCode::InvalidTxnState,
+            // All clients retry after this error, and know that nothing was written.
+            Self::NotYet { .. } => ErrorCode::NotEnoughReplicas,
             Self::Coordinator { .. } => ErrorCode::TransactionCoordinatorFenced,
         }
     }
@@ -134,6 +145,28 @@ impl Producers {
     /// Returns the state of an empty log that starts at `start`.
     pub fn starting_at(start: Offset) -> Self {
         Self { end_offset: start, ..Self::default() }
+    }
+
+    /// Returns the state for a replica that lacks all batches below `offset`, and will copy the others. It has no open
+    /// transactions: those begin for the replica with the first batch that it gets.
+    pub fn below(&self, offset: Offset) -> Self {
+        let producers = self.producers.iter().filter_map(|(id, entry)| {
+            let batches = Vec::from_iter(entry.batches.iter().copied().filter(|batch| batch.last_offset < offset));
+            // An epoch is certain only if it is that of such a batch. A later marker may still be truncated.
+            let entry = ProducerStateEntry { transaction: None, coordinator_epoch: -1, batches, ..*entry };
+            (!entry.batches.is_empty()).then_some((*id, entry))
+        });
+        Self { producers: producers.collect(), ..Self::starting_at(offset) }
+    }
+
+    /// Takes over a state that was read from the log again, and keeps what only the leader knows.
+    pub fn replace(&mut self, replayed: Self) {
+        *self = Self { verifications: std::mem::take(&mut self.verifications), ..replayed };
+    }
+
+    /// Returns the last offsets of the batches whose retries are recognized.
+    pub fn last_offsets(&self) -> impl Iterator<Item = Offset> + '_ {
+        self.producers.values().flat_map(|entry| entry.batches.iter().map(|batch| batch.last_offset))
     }
 
     /// Checks that `batch` may be appended now. Call it under the lock of the log, before the write.
@@ -250,6 +283,7 @@ impl Producers {
     /// transaction. Returns the number removed.
     pub fn expire(&mut self, now: Timestamp, expiration_ms: i64) -> usize {
         self.verifications.retain(|_, verification| !verification.is_expired(now, expiration_ms));
+        self.newcomers.retain(|_, newcomer| now.ms_since(newcomer.since) < expiration_ms);
         let before = self.producers.len();
         self.producers.retain(|_, entry| !entry.is_expired(now, expiration_ms));
         before - self.producers.len()

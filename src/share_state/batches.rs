@@ -50,6 +50,11 @@ pub(crate) fn combine(batches: impl IntoIterator<Item = StateBatch>, start: Offs
             None => combined.push(StateBatch { first_offset, last_offset, delivery_state, delivery_count }),
         }
     }
+    debug_assert!(
+        combined.iter().all(|it| start <= it.first_offset && it.first_offset <= it.last_offset)
+            && combined.is_sorted_by(|one, next| one.last_offset < next.first_offset),
+        "each offset from the start offset on should have at most one state"
+    );
     combined
 }
 

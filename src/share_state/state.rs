@@ -60,6 +60,10 @@ impl State {
             }
         };
         new.highest_leader_epoch = old.map_or(new.leader_epoch, |old| old.highest_leader_epoch.max(new.leader_epoch));
+        debug_assert!(
+            old.is_none_or(|old| new.updates == 0 || new.snapshot_at == old.snapshot_at),
+            "only a snapshot should let the records before it be pruned"
+        );
         self.partitions.insert_mut(record.key.clone(), new);
     }
 }

@@ -14,7 +14,7 @@ pub use directory::{DirCheckpoints, Limit};
 pub const RECOVERY_POINT: &str = "recovery-point-offset-checkpoint";
 /// High watermarks.
 pub const HIGH_WATERMARK: &str = "replication-offset-checkpoint";
-/// Log start offsets. Lists only logs that start above the base offset of their first segment.
+/// Log start offsets. Lists only logs that start above 0, or are tiered.
 pub const LOG_START: &str = "log-start-offset-checkpoint";
 /// Cleaner checkpoints: the offset up to which each log is compacted.
 pub const CLEANED: &str = "cleaner-offset-checkpoint";

@@ -23,13 +23,17 @@ pub struct Disk {
     pub(crate) has_unflushed: Hint,
     /// The high watermarks may differ from their checkpoint.
     pub(crate) has_new_high_watermarks: Hint,
+    /// A log start offset may have risen since it was stored.
+    pub(crate) has_new_starts: Hint,
+    /// A log may have new damage.
+    pub(crate) has_damage: Hint,
 }
 
 impl Default for Disk {
     fn default() -> Self {
-        let (has_chores, has_unflushed, has_new_high_watermarks) = Default::default();
+        let (has_chores, has_unflushed, has_new_high_watermarks, has_new_starts, has_damage) = Default::default();
         let (writes, reads) = (Turns::new(Turns::per_disk()), Turns::new(Turns::per_disk()));
-        Self { writes, reads, has_chores, has_unflushed, has_new_high_watermarks }
+        Self { writes, reads, has_chores, has_unflushed, has_new_high_watermarks, has_new_starts, has_damage }
     }
 }
 
@@ -42,6 +46,11 @@ impl Disk {
     /// Returns true while a write has lasted for so long that clients are better served elsewhere.
     pub fn is_stalled(&self) -> bool {
         self.writes.longest_ms() >= STALL_MS
+    }
+
+    /// Returns true if a log may have found damage since the last call.
+    pub fn take_damage_hint(&self) -> bool {
+        self.has_damage.take()
     }
 
     /// Has the periodic tasks visit all logs. Call it after any change of a log's segments or state, and after a log

@@ -12,6 +12,7 @@ mod append;
 mod cleaner;
 mod config;
 mod copy;
+mod damage;
 mod divergence;
 mod error;
 mod files;
@@ -24,6 +25,7 @@ mod lifecycle;
 mod offset_index;
 mod open;
 mod open_files;
+mod output;
 mod producers;
 mod read;
 mod rebuild;
@@ -60,6 +62,9 @@ pub use append::LogAppendInfo;
 pub use cleaner::{CleanError, CleanStep, CleanableRange, CleanerConfig, CleanerStats, Cleaning};
 pub use config::{LogConfig, TierConfig};
 pub use copy::{CopyError, CopyStep};
+pub use damage::{
+    Check, CheckStep, CheckedBatch, Filling, Hole, Mended, Mending, MendingStep, Search, SetAside, Source,
+};
 pub use error::{AppendError, OpenError, ReadError, StorageError};
 pub use files::read_topic_id;
 pub use open::OpenOptions;
@@ -90,7 +95,11 @@ pub struct Log {
     /// Sorted by base offset, never empty. The last one is the active segment.
     segments: RwLock<Vec<Arc<Segment>>>,
     log_end: RwLock<LogEnd>,
+    /// A recent append's time and first offset, for [`Log::is_fresh`].
+    fresh: [AtomicI64; 2],
     start: AtomicI64,
+    /// The log start offset that a crash cannot undo.
+    stored_start: AtomicI64,
     /// The base offset of the oldest segment, raised before segments are removed. Above `start` only in a tiered log.
     first_base: AtomicI64,
     /// The last record that is known to be in remote storage: its leader epoch and offset.
@@ -126,7 +135,7 @@ pub struct Log {
     cleaning_generation: AtomicU64,
     /// True while a compaction is running.
     cleaning: AtomicBool,
-    /// True if a compaction failed on corrupt records; the cleaner skips this log until the broker restarts.
+    /// True if a compaction failed on corrupt records; the cleaner skips this log until a repair or a restart.
     uncleanable: AtomicBool,
     /// True while compaction is paused because the log is being copied to another log directory.
     cleaning_paused: AtomicBool,
@@ -134,6 +143,7 @@ pub struct Log {
     recently_read: Mutex<Vec<Arc<Segment>>>,
     /// True once corruption has been reported at error level.
     corruption_reported: AtomicBool,
+    damage: damage::Damage,
     failure: OnceLock<Failure>,
 }
 
@@ -225,7 +235,8 @@ impl Log {
         // Read the high watermark first. A transaction that begins after this read starts at or above that offset, so
         // it cannot lower the result.
         let high_watermark = self.high_watermark().0;
-        let unstable = self.first_unstable.load(Ordering::Acquire).max(self.start_offset().0);
+        let doubted = self.producers_doubted_from().map_or(i64::MAX, |from| from.0);
+        let unstable = self.first_unstable.load(Ordering::Acquire).min(doubted).max(self.start_offset().0);
         Offset(unstable.min(high_watermark))
     }
 

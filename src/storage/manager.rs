@@ -27,7 +27,7 @@ use std::sync::atomic::AtomicBool;
 use host::sync::{Mutex, RwLock};
 use model::{BrokerEpoch, ClusterId, DirectoryId, NodeId, Timestamp, TopicPartition};
 
-use crate::checkpoints::DirCheckpoints;
+use crate::checkpoints::{self, DirCheckpoints};
 use crate::dirs::{CleanShutdown, DirLock, LogDir};
 use crate::log::{Log, StorageError};
 
@@ -219,13 +219,19 @@ impl LogManager {
     }
 
     /// The broker epoch at the last clean shutdown (KIP-966). Returns -1 unless all directories have a clean shutdown
-    /// marker with the same epoch.
+    /// marker with the same epoch, and no log has vanished since. Blocks on the disk.
     pub fn previous_broker_epoch(&self) -> BrokerEpoch {
         let mut epochs = self.dirs.iter().map(|directory| directory.clean.and_then(|clean| clean.broker_epoch));
         match epochs.next().flatten() {
-            Some(epoch) if epochs.all(|other| other == Some(epoch)) => epoch,
+            Some(epoch) if epochs.all(|other| other == Some(epoch)) && !self.has_lost_a_log() => epoch,
             _ => BrokerEpoch(-1),
         }
+    }
+
+    fn has_lost_a_log(&self) -> bool {
+        let listed = self.dirs().flat_map(|dir| checkpoints::read(dir.path(), checkpoints::RECOVERY_POINT)).flatten();
+        let exists = |at: &TopicPartition| self.dirs().any(|dir| host::fs::exists(dir.path().join(at.to_string())));
+        listed.into_iter().any(|(at, end)| end.0 > 0 && !exists(&at))
     }
 
     /// Handles an error from a partition's log. After an I/O error, the log directory goes offline with all its logs.

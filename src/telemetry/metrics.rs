@@ -353,6 +353,11 @@ metrics! {
     Gauge BUILD_INFO "ottla_build_info" "Always 1. The label gives the version of this node.";
     Gauge INTERNAL_TOPIC_MISSING_REPLICAS "ottla_internal_topic_missing_replicas"
         "Replicas that an internal topic lacks to have three, or one on each broker of a smaller cluster.";
+    Gauge DAMAGED_REPLICAS "ottla_damaged_replicas" "Replicas with damage that is not repaired yet.";
+    Gauge LOST_OFFSETS "ottla_lost_offsets" "Offsets of this broker's replicas of which no good copy is left.";
+    Counter REPAIRS "ottla_repairs_total" "Damaged segments and missing stretches of records that were repaired.";
+    Counter REPAIRED_BYTES "ottla_repaired_bytes_total" "Bytes that repairs have copied from other replicas or from the tier.";
+    Counter SCRUBBED_BYTES "ottla_scrubbed_bytes_total" "Bytes that the scrubber and ottla partition verify have checked.";
     Gauge DIRECTORY_CAPACITY "ottla_log_directory_capacity_bytes" "Size of the file system of a log directory, in bytes.";
     Gauge DIRECTORY_AVAILABLE "ottla_log_directory_available_bytes"
         "Free space in the file system of a log directory, in bytes.";

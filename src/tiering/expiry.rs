@@ -3,6 +3,7 @@
 //! It takes two steps, so that no reader is sent to a segment that is gone: the leader first raises the log start
 //! offset to [`retained_start`], and then deletes what is [`deletable`] in the log as it is then.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use model::{LeaderEpoch, Offset, Timestamp};
@@ -66,6 +67,7 @@ pub fn retained_start(
         }
         start = segment.last_offset.plus(1);
     }
+    debug_assert!(start >= log.start, "retention should not lower the log start offset");
     start
 }
 
@@ -76,7 +78,15 @@ pub fn first_lost(segments: &RemoteSegments, log: &LeaderLog) -> Option<Offset> 
 
 /// Returns the segments that no replica needs.
 pub fn deletable(segments: &RemoteSegments, log: &LeaderLog) -> Vec<Arc<SegmentMetadata>> {
-    segments.all().filter(|segment| is_deletable(segment, segments, log)).cloned().collect()
+    let deletable = Vec::from_iter(segments.all().filter(|segment| is_deletable(segment, segments, log)).cloned());
+    debug_assert!(
+        deletable.is_empty() || {
+            let ids = BTreeSet::from_iter(deletable.iter().map(|segment| segment.id.id));
+            segments.live_from(&log.lineage, log.start).all(|live| !ids.contains(&live.metadata.id.id))
+        },
+        "no segment should be deleted that readers are served from"
+    );
+    deletable
 }
 
 fn is_deletable(segment: &SegmentMetadata, segments: &RemoteSegments, log: &LeaderLog) -> bool {

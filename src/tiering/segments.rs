@@ -56,6 +56,8 @@ impl RemoteSegments {
                 }
             }
         }
+        debug_assert_eq!(self.by_end.len(), self.ends.len(), "each segment should be found by its end and by its id");
+        debug_assert!(self.abandoned.len() <= self.ends.len(), "a deleted segment should be forgotten");
     }
 
     /// Returns true if an unfinished upload was given up less than `wait_ms` ago. The store may still carry out one of

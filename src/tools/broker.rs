@@ -152,7 +152,8 @@ pub async fn log_dirs(
 ) -> BTreeMap<i32, Result<DescribeLogDirsResponse, ClientError>> {
     let ids = brokers.iter().filter(|broker| !broker.is_fenced).map(|broker| broker.broker_id.0).collect();
     let request = DescribeLogDirsRequest::default().with_topics(None);
-    let request = request.with_unknown_tagged_fields(own_fields::request::<RemoteLog>());
+    let mut request = request.with_unknown_tagged_fields(own_fields::request::<RemoteLog>());
+    own_fields::insert(&mut request.unknown_tagged_fields, &own_fields::ReplicaQuery::default());
     cluster.call_each(ids, &request, |response| response.error_code).await.into_iter().collect()
 }
 

@@ -37,7 +37,7 @@ impl Changes {
     }
 
     /// Returns the output. `done` is the word printed for each successful change, such as `created`.
-    pub fn report(self, done: &str) -> Report {
+    pub fn report(&self, done: &str) -> Report {
         let (prefix, suffix) = if self.is_dry_run { ("would be ", " (dry run)") } else { ("", "") };
         let line = |change: &Change| match &change.error {
             None => format!("{}: {prefix}{done}{suffix}", change.name),
@@ -47,6 +47,6 @@ impl Changes {
             [] => "nothing to do\n".to_owned(),
             changes => lines(changes.iter().map(line)),
         };
-        Report::new(text, &self).failed_if(self.changes.iter().any(|change| change.error.is_some()))
+        Report::new(text, self).failed_if(self.changes.iter().any(|change| change.error.is_some()))
     }
 }

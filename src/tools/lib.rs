@@ -79,7 +79,7 @@ pub enum Tool {
     Cluster(WithOptions<cluster::Command>),
     /// Shows and changes the configurations of topics, brokers, groups and client metrics.
     Config(WithOptions<configs::Command>),
-    /// Lists partitions, reassigns their replicas, and elects leaders.
+    /// Lists partitions, reassigns and verifies their replicas, and elects leaders.
     Partition(WithOptions<partition::Command>),
     /// Lists brokers, and drains them of replicas.
     Broker(WithOptions<broker::Command>),

@@ -1,7 +1,8 @@
 //! `ottla partition`: leaders, replicas, and their reassignment (`ReassignPartitionsCommand`, `LeaderElectionCommand`).
 
 pub mod balance;
-mod elect;
+mod candidates;
+pub mod elect;
 mod execute;
 mod log_dirs;
 pub mod outcome;
@@ -9,8 +10,11 @@ mod plan;
 pub mod progress;
 mod reassign;
 mod reassignment_file;
+pub mod replicas;
+mod skip;
 pub mod state;
 mod throttle;
+pub mod verify;
 
 use client::cluster::Cluster;
 use client::protocol::joined;
@@ -33,8 +37,12 @@ pub enum Command {
     List(ListArgs),
     /// Moves replicas to other brokers or log directories, or changes the replication factor.
     Move(reassign::MoveArgs),
-    /// Elects preferred leaders. With --unclean, elects any available replica for partitions without a leader.
+    /// Elects preferred leaders. With --unclean, elects the most complete replica of partitions without a leader.
     Elect(elect::ElectArgs),
+    /// Checks all replicas for damage, waits for its repair, and compares them with each other.
+    Verify(Selection),
+    /// Gives up the records of which no good copy is left, so that consumers go on behind them.
+    Skip(skip::SkipArgs),
 }
 
 impl ClusterCommand for Command {
@@ -42,6 +50,8 @@ impl ClusterCommand for Command {
         match self {
             Self::List(args) => Some(TopicArguments::Names(&mut args.selection.topic)),
             Self::Move(args) => Some(TopicArguments::Names(&mut args.selection.topic)),
+            Self::Verify(selection) => Some(TopicArguments::Names(&mut selection.topic)),
+            Self::Skip(args) => Some(TopicArguments::Names(&mut args.selection.topic)),
             Self::Elect(args) => Some(TopicArguments::Names(&mut args.selection.topic)),
         }
     }
@@ -51,6 +61,8 @@ impl ClusterCommand for Command {
             Self::List(args) => list(cluster, &args).await,
             Self::Move(args) => reassign::run(cluster, &args).await,
             Self::Elect(args) => elect::elect(cluster, &args).await,
+            Self::Verify(selection) => verify::verify(cluster, &selection).await,
+            Self::Skip(args) => skip::skip(cluster, &args).await,
         }
     }
 }

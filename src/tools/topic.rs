@@ -111,7 +111,7 @@ pub struct ListedTopic {
 
 /// Returns true for a topic that brokers write for themselves. Metadata does not mark `__remote_log_metadata` as one.
 pub fn is_internal(name: &str) -> bool {
-    model::TopicName::from(name).is_internal() || name == "__remote_log_metadata"
+    model::InternalTopic::named(name).is_some()
 }
 
 /// Returns all topics that the client may see, sorted by name.

@@ -7,78 +7,28 @@ use std::collections::BTreeMap;
 
 use config::NodeConfig;
 use kafka_protocol::messages::CreateTopicsRequest;
-use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
-use model::{ErrorCode, TopicName};
-use requests::text::{text, topic_name};
+use kafka_protocol::messages::create_topics_request::CreatableTopic;
+use model::{ErrorCode, InternalTopic, TopicName};
+use requests::text::topic_name;
 use wire::Context;
 
+use crate::internal_topics;
 use crate::node::Node;
 
 /// The CreateTopics entry for `name`. An internal topic has its own partition count, replication factor and
 /// configuration. Other topics get this broker's `num.partitions` and `default.replication.factor`. If the broker does
 /// not set one of these two explicitly, the controller's value applies (KIP-1211).
 fn creatable_topic(config: &NodeConfig, name: &TopicName) -> CreatableTopic {
-    let (partitions, replication_factor, configs): (i32, i16, Vec<(&str, String)>) = match name.as_str() {
-        "__consumer_offsets" => (
-            config.groups.offsets_topic_num_partitions,
-            config.groups.offsets_topic_replication_factor,
-            vec![
-                ("cleanup.policy", "compact".to_owned()),
-                ("compression.type", "producer".to_owned()),
-                ("segment.bytes", config.groups.offsets_topic_segment_bytes.to_string()),
-            ],
-        ),
-        "__transaction_state" => (
-            config.transactions.state_log_num_partitions,
-            config.transactions.state_log_replication_factor,
-            vec![
-                ("cleanup.policy", "compact".to_owned()),
-                ("compression.type", "uncompressed".to_owned()),
-                ("min.insync.replicas", config.transactions.state_log_min_isr.to_string()),
-                ("segment.bytes", config.transactions.state_log_segment_bytes.to_string()),
-                ("unclean.leader.election.enable", "false".to_owned()),
-            ],
-        ),
-        "__share_group_state" => {
-            let (replication_factor, min_isr) = share_state_replication(config);
-            let configs = vec![
-                ("cleanup.policy", "delete".to_owned()),
-                ("compression.type", "producer".to_owned()),
-                ("min.insync.replicas", min_isr.to_string()),
-                ("retention.ms", "-1".to_owned()),
-                ("segment.bytes", config.share_groups.state_topic_segment_bytes.to_string()),
-            ];
-            (config.share_groups.state_topic_num_partitions, replication_factor, configs)
-        }
-        _ => {
-            // In CreateTopics, -1 stands for the controller's default.
-            let if_set = |key: &str, value: i32| if config.settings().contains_key(key) { value } else { -1 };
-            let factor = if_set("default.replication.factor", config.topics.default_replication_factor);
-            (if_set("num.partitions", config.topics.num_partitions), i16::try_from(factor).unwrap_or(1), vec![])
-        }
-    };
-    let configs = configs
-        .into_iter()
-        .map(|(key, value)| CreatableTopicConfig::default().with_name(text(key)).with_value(Some(text(value))));
+    if let Some(internal) = InternalTopic::named(name).filter(|topic| topic.has_coordinators()) {
+        return internal_topics::creatable(config, internal);
+    }
+    // In CreateTopics, -1 stands for the controller's default.
+    let if_set = |key: &str, value: i32| if config.settings().contains_key(key) { value } else { -1 };
+    let factor = if_set("default.replication.factor", config.topics.default_replication_factor);
     CreatableTopic::default()
         .with_name(topic_name(name))
-        .with_num_partitions(partitions)
-        .with_replication_factor(replication_factor)
-        .with_configs(configs.collect())
-}
-
-/// Returns the replication factor and `min.insync.replicas` of `__share_group_state`. Unless its replication factor is
-/// set, it is as replicated as `__consumer_offsets`. So share groups work wherever other groups do, also on one node,
-/// and survive the same failures.
-fn share_state_replication(config: &NodeConfig) -> (i16, i16) {
-    let is_set = |key: &str| config.settings().contains_key(key);
-    let share = &config.share_groups;
-    if is_set("share.coordinator.state.topic.replication.factor") {
-        return (share.state_topic_replication_factor, share.state_topic_min_isr);
-    }
-    let factor = config.groups.offsets_topic_replication_factor;
-    let keeps_default = factor > 2 || is_set("share.coordinator.state.topic.min.isr");
-    (factor, if keeps_default { share.state_topic_min_isr } else { 1 })
+        .with_num_partitions(if_set("num.partitions", config.topics.num_partitions))
+        .with_replication_factor(i16::try_from(factor).unwrap_or(1))
 }
 
 /// Creates topics in one request to the controller, so that the controller's limit on new partitions applies to their

@@ -1,13 +1,13 @@
 //! Finds internal topics with too few replicas for the cluster.
 //!
-//! These topics are created once, on first use. A cluster that began as one broker, or with the settings of one, keeps
+//! These topics are created once, on first use. A cluster that still has the settings of one broker keeps
 //! a single replica of them however it grows, and nothing shows it until that broker fails and its groups stand still.
 
 use host::clock::{Instant, monotonic};
 use metadata::Image;
+use model::InternalTopic;
 use tracing::{info, warn};
 
-const TOPICS: [&str; 3] = ["__consumer_offsets", "__transaction_state", "__share_group_state"];
 /// The replication factor that internal topics should have, given enough brokers. It is Kafka's default for them.
 const REPLICAS: usize = 3;
 /// The time after which a warning is repeated.
@@ -24,10 +24,10 @@ pub struct Replicas {
 
 impl Replicas {
     /// Returns the replicas of each internal topic. One that does not exist lacks none.
-    pub fn of_all(image: &Image) -> [Self; 3] {
+    pub fn of_all(image: &Image) -> [Self; InternalTopic::ALL.len()] {
         // Fenced brokers count, so that the failure of a broker does not end the warning.
         let expected = REPLICAS.min(image.brokers.size());
-        TOPICS.map(|topic| {
+        InternalTopic::ALL.map(InternalTopic::name).map(|topic| {
             let partitions = image.topic(topic).into_iter().flat_map(|it| it.partitions.values());
             let present = partitions.map(|it| it.replicas.len().saturating_sub(it.adding_replicas.len())).min();
             Self { topic, present: present.unwrap_or(expected), expected }
@@ -41,7 +41,7 @@ impl Replicas {
 
 /// Logs a lack of replicas when it begins or changes, every hour while it lasts, and when it ends.
 #[derive(Debug, Default)]
-pub struct Warnings([Option<(Replicas, Instant)>; 3]);
+pub struct Warnings([Option<(Replicas, Instant)>; InternalTopic::ALL.len()]);
 
 impl Warnings {
     pub fn update(&mut self, image: &Image) {
@@ -54,7 +54,7 @@ impl Warnings {
             } else if last.is_none_or(|(warned, time)| warned != now || time.elapsed_ms() >= REPEAT_MS) {
                 warn!(
                     "the internal topic {topic} has {present} of the {expected} replicas that this cluster should keep, \
-                     so the failure of a broker can stop consumer groups or transactions: run `ottla partition move \
+                     so the failure of a broker can stop consumer groups, transactions or tiers: run `ottla partition move \
                      --topic {topic} --replication-factor {expected}`"
                 );
                 *last = Some((now, monotonic()));

@@ -14,6 +14,7 @@ use replicas::{MetadataCache, Published};
 use requests::text::{text, text_or_null};
 use storage::manager::LogManager;
 use tracing::{info, warn};
+use wire::own_fields::{self, BrokerState};
 
 use super::checks;
 
@@ -56,6 +57,7 @@ pub fn registration_request(
         .with_rack(text_or_null(metadata.config().server.rack.clone()))
         .with_log_dirs(registration.log_dirs.into_iter().map(|dir| dir.0).collect())
         .with_previous_broker_epoch(registration.previous_epoch.0)
+        .with_unknown_tagged_fields(own_fields::request::<BrokerState>())
 }
 
 /// Registers this incarnation of the broker. On return the published metadata includes the registration, and

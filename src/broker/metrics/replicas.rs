@@ -42,13 +42,19 @@ pub fn write(page: &mut Page, replicas: &ReplicaManager) {
         let mut family = page.topic_family(metric, counter(&sums, index));
         topics.iter().for_each(|(topic, metrics)| family.add(&[("topic", topic)], counter(metrics, index)));
     }
-    let counters: [(&Metric, &Counter); 4] = [
+    let counters: [(&Metric, &Counter); 7] = [
         (&metrics::REPLICATION_BYTES_IN, &replicas.metrics.topics.replication_bytes_in),
         (&metrics::REPLICATION_BYTES_OUT, &replicas.metrics.topics.replication_bytes_out),
         (&metrics::ISR_SHRINKS, &replicas.metrics.isr_shrinks),
         (&metrics::ISR_EXPANDS, &replicas.metrics.isr_expands),
+        (&metrics::REPAIRS, &replicas.metrics.repairs),
+        (&metrics::REPAIRED_BYTES, &replicas.metrics.repaired_bytes),
+        (&metrics::SCRUBBED_BYTES, &replicas.metrics.scrubbed_bytes),
     ];
     counters.into_iter().for_each(|(metric, counter)| page.value(metric, counter.get() as f64));
+    let (damaged, lost) = replicas.healing.damaged_replicas_and_lost_offsets();
+    page.value(&metrics::DAMAGED_REPLICAS, damaged as f64);
+    page.value(&metrics::LOST_OFFSETS, lost as f64);
 
     let hosted = replicas.partitions.all();
     let published = replicas.metadata.published();

@@ -95,7 +95,8 @@ impl RunningBroker {
             lifecycle: lifecycle.clone(),
             metadata: metadata.clone(),
             controllers,
-            logs: logs.clone(),
+            logs,
+            healing: replicas.healing.clone(),
         };
         let heartbeats = sender.start(tasks);
         let (loader, newest) = (publisher.clone(), images.clone());
@@ -110,8 +111,9 @@ impl RunningBroker {
             lifecycle: lifecycle.clone(),
             limits,
         };
-        let housekeeping = housekeeping.start(tasks);
-        let cleaner = Cleaner::start(tasks, metadata, logs, |config| Pools::of(config).cleaner);
+        let mut housekeeping = housekeeping.start(tasks);
+        housekeeping.extend(replicas.healing.start());
+        let cleaner = Cleaner::start(tasks, replicas.clone(), |config| Pools::of(config).cleaner);
         let isr_changes = replicas.isr.start(tasks);
         // Refuse connections until now, so that a TCP probe does not take the broker for ready (KAFKA-14658).
         let listening = bound.listen()?;

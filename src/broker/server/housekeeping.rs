@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use host::task::{Essential, StopSignal, Worker};
 use net::SharedLimits;
-use replicas::{ReplicaManager, StallWatch};
+use replicas::{Handovers, ReplicaManager};
 use storage::dirs::LogDir;
 use storage::manager::LogManager;
 use tracing::warn;
@@ -37,7 +37,7 @@ impl Housekeeping {
     /// Starts the tasks. They stop once the work in progress is done.
     pub fn start(self, tasks: &Essential) -> Vec<Worker> {
         let logs = self.replicas.logs.clone();
-        let mut watches: Vec<_> = logs.dirs().cloned().map(StallWatch::new).collect();
+        let mut watches: Vec<_> = logs.dirs().cloned().map(Handovers::new).collect();
         let task = Worker::essential(tasks, "housekeeping", |stop| async move {
             // These wait for other nodes, so each has its own loop.
             let watching = async {

@@ -117,6 +117,10 @@ impl Publisher {
             if delta.client_quotas {
                 self.quotas.update(&image);
             }
+            if !delta.topics.is_empty() && self.replicas.partitions.has_leaderless() {
+                // An election may wait for this broker's report.
+                self.lifecycle.wake();
+            }
             if !delta.brokers.is_empty() {
                 // Another broker may be in controlled shutdown, waiting for this broker to see the new leaders.
                 // Heartbeats report the published offset, so send a heartbeat right away.

@@ -1,11 +1,16 @@
-//! A leader whose copy of a log is damaged leaves the work to a replica with a good one.
+//! A damaged replica is repaired from the others, and meanwhile harms none of them.
 
-use kafka_protocol::messages::ElectLeadersRequest;
+use kafka_protocol::messages::{AlterReplicaLogDirsRequest, BrokerId, ElectLeadersRequest};
 use model::batch::{Batch, HEADER_LENGTH};
+use model::{ErrorCode, Offset};
+use wire::own_fields::{self, PartitionId, ReplicaOrder, ReplicaOrders};
 
-use crate::lab::{DIRS, Lab, SECOND, offset_commit};
+use crate::lab::{DIRS, Lab, SECOND, batch, offset_commit};
 
 const OFFSETS: &str = "__consumer_offsets";
+const TIERS: &str = "remote.log.storage.system.enable=true\nottla.remote.storage.url=file:///store\n\
+    remote.log.manager.task.interval.ms=500\nlog.retention.check.interval.ms=500\n\
+    rlmm.config.remote.log.metadata.topic.num.partitions=1\n";
 
 fn first_segment(lab: &Lab, id: i32, topic: &str) -> Option<String> {
     let mut paths = DIRS.iter().map(|dir| format!("{dir}/{topic}-0/00000000000000000000.log"));
@@ -13,8 +18,13 @@ fn first_segment(lab: &Lab, id: i32, topic: &str) -> Option<String> {
 }
 
 fn damage_first_record(lab: &Lab, id: i32, topic: &str) {
+    damage_record(lab, id, topic, 0);
+}
+
+fn damage_record(lab: &Lab, id: i32, topic: &str, offset: usize) {
     let path = first_segment(lab, id, topic).unwrap();
-    lab.node(id).inspect(|| host::fs::File::open_rw(path)?.write_all_at(&[0xff], HEADER_LENGTH as u64 + 1)).unwrap();
+    let position = offset * batch(Default::default()).len() + HEADER_LENGTH + 1;
+    lab.node(id).inspect(|| host::fs::File::open_rw(path)?.write_all_at(&[0xff], position as u64)).unwrap();
 }
 
 fn commits(lab: &Lab, id: i32) -> bool {
@@ -56,10 +66,7 @@ fn the_leadership_moves_slowly_if_no_replica_can_load() {
 
 #[test]
 fn remote_storage_gets_a_good_copy_of_a_segment_that_is_damaged_on_the_leader() {
-    let settings = "remote.log.storage.system.enable=true\nottla.remote.storage.url=file:///store\n\
-        remote.log.manager.task.interval.ms=500\nlog.retention.check.interval.ms=500\n\
-        rlmm.config.remote.log.metadata.topic.num.partitions=1\n";
-    let lab = Lab::with(&[4], settings);
+    let lab = Lab::with(&[4], TIERS);
     lab.create("t", 1, &[1, 2, 3], &[("remote.storage.enable", "true"), ("local.retention.bytes", "0")]);
     assert_eq!(lab.write(1, "t", 0, -1), (0, 0));
     damage_first_record(&lab, 1, "t");
@@ -70,4 +77,125 @@ fn remote_storage_gets_a_good_copy_of_a_segment_that_is_damaged_on_the_leader() 
     lab.within(5 * SECOND, "the record can be read", || {
         Batch::first(&records()).is_ok_and(|it| it.check_crc().is_ok())
     });
+}
+
+/// Returns a cluster in which `t` has six committed batches.
+fn with_records(settings: &str, replicas: &[i32], configs: &[(&str, &str)]) -> Lab {
+    let lab = Lab::with(&[4], settings);
+    lab.create("t", 1, replicas, configs);
+    (0..6).for_each(|offset| assert_eq!(lab.write(1, "t", 0, -1), (0, offset)));
+    lab.world.run_for(6 * SECOND);
+    lab
+}
+
+/// Returns false for an error. A batch that is served must be intact.
+fn serves(lab: &Lab, id: i32, offset: i64) -> bool {
+    let records = lab.batch_at(id, "t", offset).records.unwrap_or_default();
+    Batch::first(&records).inspect(|it| assert_eq!((it.check_crc(), it.base_offset().0), (Ok(()), offset))).is_ok()
+}
+
+/// Returns the content of the files of `t` with this suffix.
+fn stored(lab: &Lab, id: i32, suffix: &str) -> Vec<u8> {
+    lab.node(id).inspect(|| {
+        let files = DIRS.iter().flat_map(|dir| host::fs::list_dir(format!("{dir}/t-0"))).flatten();
+        files.filter(|it| it.name.ends_with(suffix)).flat_map(|it| host::fs::read(it.path).unwrap()).collect()
+    })
+}
+
+#[test]
+fn overlapping_damage_on_all_replicas_is_repaired_when_consumers_meet_it() {
+    let lab = with_records("", &[1, 2, 3], &[]);
+    for (id, offset) in [(1, 1), (1, 2), (2, 2), (2, 3), (3, 1), (3, 3)] {
+        damage_record(&lab, id, "t", offset);
+    }
+    assert_eq!(lab.batch_at(1, "t", 1).error_code, ErrorCode::KafkaStorageError.code(), "clients should retry");
+    lab.within(20 * SECOND, "all replicas serve all", || (1..=3).all(|id| (0..6).all(|at| serves(&lab, id, at))));
+}
+
+#[test]
+fn the_scrubber_repairs_what_nobody_reads_and_the_bad_file_is_kept_for_a_while() {
+    let lab = with_records("ottla.scrub.interval.ms=20000\nottla.set.aside.retention.ms=60000", &[1, 2, 3], &[]);
+    damage_record(&lab, 2, "t", 4);
+    let damaged = stored(&lab, 2, ".log");
+    lab.within(45 * SECOND, "the replicas are equal", || stored(&lab, 2, ".log") == stored(&lab, 1, ".log"));
+    assert_eq!(stored(&lab, 2, ".aside"), damaged);
+    lab.within(130 * SECOND, "the bad file goes", || stored(&lab, 2, ".aside").is_empty());
+}
+
+#[test]
+fn the_scrubber_gets_through_although_its_broker_keeps_restarting() {
+    let lab = with_records("ottla.scrub.interval.ms=20000", &[1, 2, 3], &[]);
+    lab.create("before", 7, &[1, 2, 3], &[]);
+    lab.world.run_for(45 * SECOND);
+    let position = || lab.node(2).inspect(|| host::fs::read_to_string("/a/ottla-scrub-checkpoint")).unwrap();
+    let partition = || position().split_once(' ').unwrap().1.to_owned();
+    let mut seen = std::collections::BTreeSet::new();
+    for _ in 0..3 {
+        lab.node(2).kill();
+        lab.restart(2);
+        let before = position();
+        lab.within(45 * SECOND, "a segment is read", || position() != before);
+        assert!(seen.insert(partition()), "{seen:?}");
+    }
+}
+
+#[test]
+fn a_follower_with_a_hole_joins_the_isr_only_after_its_repair() {
+    let lab = with_records("", &[1, 2, 3], &[]);
+    let is_in_sync = || lab.topic(1, "t").partitions[0].isr_nodes.contains(&BrokerId(2));
+    lab.node(2).kill();
+    lab.within(15 * SECOND, "broker 2 leaves the ISR", || !is_in_sync());
+    damage_record(&lab, 2, "t", 2);
+    lab.restart(2);
+    lab.within(15 * SECOND, "broker 2 returns", is_in_sync);
+    assert_eq!(stored(&lab, 2, ".log"), stored(&lab, 1, ".log"));
+}
+
+#[test]
+fn offsets_are_skipped_only_when_no_replica_can_have_them() {
+    let lab = with_records("", &[1, 2], &[]);
+    let id = PartitionId::new(lab.topic(1, "t").topic_id.into(), 0.into());
+    let order = ReplicaOrder { id, from: Offset(2), upto: Offset(3), ..Default::default() };
+    let fields = own_fields::with(&ReplicaOrders { skip: vec![order], ..Default::default() });
+    let skip = || {
+        let response =
+            lab.call(1, 2, &AlterReplicaLogDirsRequest::default().with_unknown_tagged_fields(fields.clone()));
+        own_fields::get::<ReplicaOrders>(&response.unknown_tagged_fields).unwrap().skip[0].error_code
+    };
+    lab.node(2).kill();
+    (1..=2).for_each(|id| damage_record(&lab, id, "t", 2));
+    assert!(!serves(&lab, 1, 2));
+    lab.world.run_for(15 * SECOND);
+    assert_eq!(skip(), ErrorCode::OffsetNotAvailable.code());
+    lab.restart(2);
+    let is_lost = || lab.batch_at(1, "t", 2).error_code == ErrorCode::CorruptMessage.code();
+    lab.within(20 * SECOND, "the record is known to be lost", is_lost);
+    assert!(serves(&lab, 1, 1) && serves(&lab, 1, 3));
+    assert_eq!(skip(), 0);
+    lab.within(40 * SECOND, "both replicas lead readers on", || serves(&lab, 1, 2) && serves(&lab, 2, 2));
+}
+
+#[test]
+fn the_only_replica_is_repaired_from_remote_storage() {
+    let lab = with_records(TIERS, &[1], &[("remote.storage.enable", "true"), ("segment.ms", "1")]);
+    let mut later = model::batch::BatchBuilder::new(Default::default());
+    later.append(None, None, &[], model::Timestamp(1_800_000_001_000));
+    lab.call(1, 9, &crate::lab::produce("t", [0], 1, &later.build().unwrap()));
+    lab.world.run_for(40 * SECOND);
+    damage_record(&lab, 1, "t", 2);
+    assert!(!serves(&lab, 1, 2));
+    lab.within(5 * SECOND, "the record is back", || serves(&lab, 1, 2));
+}
+
+#[test]
+fn a_leader_whose_only_copy_of_an_uncommitted_record_is_damaged_hands_over() {
+    let lab = with_records("", &[1, 2, 3], &[]);
+    (2..=3).for_each(|id| lab.node(id).pause());
+    lab.world.run_for(SECOND);
+    assert_eq!(lab.write(1, "t", 0, 1), (0, 6));
+    damage_record(&lab, 1, "t", 6);
+    lab.world.run_for(2 * SECOND);
+    (2..=3).for_each(|id| lab.node(id).resume());
+    lab.within(10 * SECOND, "broker 2 takes writes", || lab.write(2, "t", 0, -1) == (0, 6));
+    lab.within(10 * SECOND, "broker 1 follows", || serves(&lab, 1, 6));
 }

@@ -15,6 +15,7 @@ use kafka_protocol::messages::create_topics_request::{
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::fetch_response::PartitionData;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
+use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
 use kafka_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use kafka_protocol::messages::{
@@ -27,6 +28,8 @@ use parking_lot::Mutex;
 pub const SECOND: Duration = Duration::from_secs(1);
 /// The first one also has the metadata log.
 pub const DIRS: [&str; 2] = ["/a", "/b"];
+
+const CLUSTER_ID: &str = "b3R0bGEtdGVzdC1vZi0zIA";
 
 pub struct Lab {
     pub world: World,
@@ -68,6 +71,14 @@ impl Lab {
     /// Starts a node that was killed.
     pub fn restart(&self, id: i32) {
         run(self.node(id), self.nodes[id as usize - 1].1.clone());
+    }
+
+    /// Kills a node, and gives it new disks.
+    pub fn wipe(&self, id: i32) {
+        self.node(id).wipe_disk();
+        self.node(id)
+            .inspect(|| broker::format(&self.nodes[id as usize - 1].1, CLUSTER_ID, Default::default()))
+            .unwrap();
     }
 
     /// Sends a request over a new connection.
@@ -131,9 +142,13 @@ impl Lab {
 
     /// Returns the leader of partition 0 according to a broker; `None` if it does not know the topic.
     pub fn leader(&self, id: i32, topic: &str) -> Option<i32> {
+        self.topic(id, topic).partitions.first().map(|partition| partition.leader_id.0)
+    }
+
+    pub fn topic(&self, id: i32, topic: &str) -> MetadataResponseTopic {
         let topic = MetadataRequestTopic::default().with_name(Some(topic_name(topic)));
         let request = MetadataRequest::default().with_topics(Some(vec![topic])).with_allow_auto_topic_creation(false);
-        self.call(id, 12, &request).topics[0].partitions.first().map(|partition| partition.leader_id.0)
+        self.call(id, 12, &request).topics.remove(0)
     }
 
     /// Writes a record, and returns the error code and the offset.
@@ -154,7 +169,12 @@ impl Lab {
     /// As [`Lab::fetch`], with the whole response for the partition.
     #[track_caller]
     pub fn first_batch(&self, id: i32, topic: &str) -> PartitionData {
-        let partition = FetchPartition::default().with_partition_max_bytes(1);
+        self.batch_at(id, topic, 0)
+    }
+
+    #[track_caller]
+    pub fn batch_at(&self, id: i32, topic: &str, offset: i64) -> PartitionData {
+        let partition = FetchPartition::default().with_fetch_offset(offset).with_partition_max_bytes(1);
         let topic = FetchTopic::default().with_topic(topic_name(topic)).with_partitions(vec![partition]);
         let response = self.call(id, 12, &FetchRequest::default().with_topics(vec![topic]));
         response.responses[0].partitions[0].clone()
@@ -191,7 +211,7 @@ fn start_node(world: &World, id: i32, controllers: &[i32], settings: &str) -> (M
     );
     let (node, config) = (world.add_machine(&format!("node{id}")), NodeConfig::from_text(&text, &[]).unwrap());
     node.add_disk(DIRS[1]);
-    node.inspect(|| broker::format(&config, "b3R0bGEtdGVzdC1vZi0zIA", Default::default())).unwrap();
+    node.inspect(|| broker::format(&config, CLUSTER_ID, Default::default())).unwrap();
     run(&node, config.clone());
     (node, config)
 }

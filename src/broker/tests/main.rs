@@ -6,6 +6,7 @@ mod cluster;
 mod damage;
 mod deposed;
 mod every_version;
+mod healing;
 mod lab;
 mod open_transactions;
 mod own_fields;

@@ -1,6 +1,10 @@
 //! Requests that change partitions: ISR, directories, leaders, replicas.
 
-use model::{BrokerEpoch, DirectoryId, LeaderEpoch, NodeId, PartitionEpoch, PartitionIndex, TopicId};
+use std::collections::BTreeMap;
+
+use model::{
+    BrokerEpoch, DirectoryId, InternalTopic, LeaderEpoch, LogSummary, NodeId, PartitionEpoch, PartitionIndex, TopicId,
+};
 
 /// An AlterPartition request: new ISRs for partitions that the broker leads.
 #[derive(Clone, Debug, PartialEq)]
@@ -55,7 +59,7 @@ pub struct ElectLeaders {
 pub enum ElectionKind {
     /// Elects the preferred replica (the first in the replica list) if it is in sync. Election type 0.
     Preferred,
-    /// Elects any live replica if the partition has no leader and no live replica is in sync. Election type 1.
+    /// Elects a live replica if the partition has no leader and no live replica is in sync. Election type 1.
     Unclean,
 }
 
@@ -75,4 +79,19 @@ pub struct ReassignedPartition {
     pub partition: PartitionIndex,
     /// The new replicas; `None` cancels the ongoing reassignment.
     pub replicas: Option<Vec<NodeId>>,
+}
+
+/// What the controller needs to know of a broker in order to heal the cluster.
+#[derive(Clone, Debug, PartialEq)]
+pub struct BrokerReport {
+    /// The broker.
+    pub broker: NodeId,
+    /// The broker epoch.
+    pub epoch: BrokerEpoch,
+    /// Its logs of partitions without a leader, each with the leader epoch in which the broker has seen that.
+    pub leaderless: BTreeMap<(TopicId, PartitionIndex), (LeaderEpoch, LogSummary)>,
+    /// The usable space of its emptiest log directory.
+    pub usable_bytes: Option<u64>,
+    /// The replication factors in its configuration.
+    pub wanted_replicas: BTreeMap<InternalTopic, usize>,
 }

@@ -2,6 +2,7 @@
 
 use std::io;
 use std::pin::pin;
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -11,12 +12,22 @@ use host::task::StopSignal;
 use kafka_protocol::messages::fetch_response::PartitionData;
 use kafka_protocol::messages::{FetchRequest, FetchResponse, ListOffsetsRequest};
 use model::{ErrorCode, LeaderEpoch, Offset, Timestamp};
-use replication::follower::{FollowerStep, PartitionResponse, SessionStatus, TopicIdPartition};
+use replication::follower::{Follower, FollowerStep, PartitionResponse, SessionStatus, TopicIdPartition};
 
 use super::tier::Restarts;
-use super::{LeaderFetcher, LocalReplicas, request};
+use super::{Cut, LeaderFetcher, LocalReplicas, request};
 use crate::partition::{FetchedRecords, Partition};
 use crate::special_timestamps::{EARLIEST, LATEST};
+use crate::throttles::Rate;
+
+/// Where a fetch offset is that is not on the leader's disk.
+#[derive(Clone, Copy)]
+enum OutOfRange {
+    InTier,
+    /// At or below this log start offset, as of this value of `Partition::fetching`.
+    Below(Offset, u64),
+    Unknown,
+}
 
 /// Fetches until the task is stopped or dropped.
 pub async fn run(local: Weak<LocalReplicas>, leader: Arc<LeaderFetcher>, stop: StopSignal) {
@@ -40,12 +51,15 @@ async fn fetch(local: Weak<LocalReplicas>, leader: Arc<LeaderFetcher>) {
         let now = host::clock::uptime();
         let (request, wake) = {
             let mut fetcher = leader.fetcher.lock();
-            if let Some(throttle_end) = local.throttles.follower.free_at() {
+            leader.report_starts(&local, &mut fetcher);
+            for rate in [&local.throttles.follower, &local.throttles.added_replicas] {
+                let Some(throttle_end) = rate.free_at() else { continue };
                 // Delay throttled partitions by no more than the maximum backoff, so that a raised quota is noticed
                 // soon.
                 let until = throttle_end.min(local.metadata.backoff().at_most());
                 let is_throttled = |(topic, index): TopicIdPartition| {
-                    local.partitions.get(topic, index).is_some_and(|it| it.is_follower_throttled())
+                    let throttle = local.partitions.get(topic, index).and_then(|it| throttle_of(&local, &it));
+                    throttle.is_some_and(|throttle| std::ptr::eq(throttle, rate))
                 };
                 fetcher.delay_throttled(now, until, is_throttled);
             }
@@ -81,10 +95,10 @@ async fn fetch(local: Weak<LocalReplicas>, leader: Arc<LeaderFetcher>) {
                 (is_logged, errors) = (false, 0);
                 let out_of_range = leader.handle_response(&local, response).await;
                 if let Some(connection) = &mut connection {
-                    for (key, epoch, error) in out_of_range {
-                        match error {
-                            ErrorCode::OffsetMovedToTieredStorage => restarts.begin(&local, &leader, key, epoch),
-                            _ => leader.fetch_leader_offsets(&local, connection, key, epoch).await,
+                    for (key, epoch, next) in out_of_range {
+                        match next {
+                            OutOfRange::InTier => restarts.begin(&local, &leader, key, epoch),
+                            next => leader.realign(&local, connection, key, epoch, next).await,
                         }
                     }
                 }
@@ -143,12 +157,12 @@ fn deadline(local: &LocalReplicas) -> Instant {
 
 impl LeaderFetcher {
     /// Handles a fetch response. Returns the partitions whose fetch offset is not on the leader's disk, with their
-    /// leader epochs and errors. The caller must find out where these partitions go on.
+    /// leader epochs. The caller must find out where these partitions go on.
     async fn handle_response(
         &self,
         local: &LocalReplicas,
         response: FetchResponse,
-    ) -> Vec<(TopicIdPartition, LeaderEpoch, ErrorCode)> {
+    ) -> Vec<(TopicIdPartition, LeaderEpoch, OutOfRange)> {
         let status = SessionStatus { error: request::error(response.error_code), session_id: response.session_id };
         if let Err(error) = self.fetcher.lock().on_response(status) {
             tracing::debug!(leader = %self.node, error = error.name(), "the leader rejected the fetch; a new fetch session starts");
@@ -159,7 +173,7 @@ impl LeaderFetcher {
             let Some(partition) = local.partitions.get(key.0, key.1) else { continue };
             let _turn = partition.log().disk().writes.take().await;
             let outside = self.handle_partition_guarded(local, key, &data);
-            out_of_range.extend(outside.map(|(key, epoch)| (key, epoch, request::error(data.error_code))));
+            out_of_range.extend(outside.map(|(epoch, next)| (key, epoch, next)));
         }
         out_of_range
     }
@@ -170,10 +184,10 @@ impl LeaderFetcher {
         local: &LocalReplicas,
         key: TopicIdPartition,
         data: &PartitionData,
-    ) -> Option<(TopicIdPartition, LeaderEpoch)> {
+    ) -> Option<(LeaderEpoch, OutOfRange)> {
         host::task::catch_panic(|| self.handle_partition(local, key, data)).unwrap_or_else(|panic| {
             tracing::error!(topic = %key.0, partition = %key.1, leader = %self.node, panic, "the processing of fetched records panicked");
-            let start = local.partitions.get(key.0, key.1)?.log().start_offset();
+            let start = local.partitions.get(key.0, key.1)?.log().stored_start_offset();
             let (backoff, mut fetcher) = (local.metadata.backoff(), self.fetcher.lock());
             let epoch = fetcher.follower(key)?.leader_epoch();
             fetcher.update(key, epoch, start, |follower| follower.failed(backoff));
@@ -186,22 +200,18 @@ impl LeaderFetcher {
         local: &LocalReplicas,
         key: TopicIdPartition,
         data: &PartitionData,
-    ) -> Option<(TopicIdPartition, LeaderEpoch)> {
+    ) -> Option<(LeaderEpoch, OutOfRange)> {
         let partition = local.partitions.get(key.0, key.1)?;
-        let _fetching = partition.fetching.lock();
+        let fetching = partition.fetching.lock();
         let response = request::partition_response(data);
         let backoff = local.metadata.backoff();
         let log = partition.log();
-        let (epoch, step) = {
-            let mut fetcher = self.fetcher.lock();
-            let epoch = fetcher.current_follower(key)?.leader_epoch();
-            let start = log.start_offset();
-            (epoch, fetcher.update(key, epoch, start, |follower| follower.on_response(response, &*log, backoff))?)
-        };
+        let epoch = self.fetcher.lock().current_follower(key)?.leader_epoch();
+        let step = self.update(&partition, epoch, |follower| follower.on_response(response, &*log, backoff))?;
         if let PartitionResponse::Failed(error) = response {
             tracing::debug!(partition = %partition.id, leader = %self.node, error = error.name(), "the fetch failed");
             if error == ErrorCode::OffsetMovedToTieredStorage {
-                return Some((key, epoch));
+                return Some((epoch, OutOfRange::InTier));
             }
         }
         match step {
@@ -214,83 +224,86 @@ impl LeaderFetcher {
                 match partition.append_as_follower(epoch, &fetched, host::clock::now()) {
                     Ok(()) => {
                         local.metrics.topics.replication_bytes_in.add(fetched.bytes.len() as u64);
-                        if partition.is_follower_throttled() {
-                            local.throttles.follower.record(fetched.bytes.len());
-                        }
-                        self.appended(key, &partition, epoch, fetched.high_watermark);
+                        throttle_of(local, &partition).inspect(|rate| rate.record(fetched.bytes.len()));
+                        let log = partition.log();
+                        let (end, last_epoch) = (log.end_offset(), log.latest_epoch());
+                        self.update(&partition, epoch, |it| it.appended(end, last_epoch, fetched.high_watermark));
                     }
                     Err(error) => self.failed(local, &partition, epoch, &error),
                 }
                 None
             }
-            FollowerStep::ListOffsets => Some((key, epoch)),
-            step => {
-                self.apply_step(local, &partition, epoch, step);
+            FollowerStep::ListOffsets => Some((epoch, OutOfRange::Unknown)),
+            FollowerStep::StartAt(offset) => Some((epoch, OutOfRange::Below(offset, *fetching))),
+            FollowerStep::Truncate(offset) => {
+                self.truncate(local, &partition, epoch, Cut::At(offset));
                 None
             }
+            FollowerStep::Wait | FollowerStep::Stop => None,
         }
     }
 
-    fn appended(&self, key: TopicIdPartition, partition: &Partition, epoch: LeaderEpoch, high_watermark: Offset) {
-        let log = partition.log();
-        let (end, last_epoch, start) = (log.end_offset(), log.latest_epoch(), log.start_offset());
-        self.fetcher.lock().update(key, epoch, start, |follower| follower.appended(end, last_epoch, high_watermark));
-    }
-
-    /// Fetches the start and end offset of the leader's log, and adjusts the follower's log. If the follower is ahead
-    /// of the leader's log end offset, it truncates to that offset. If it is behind the leader's log start offset, it
-    /// empties its log and restarts at that offset.
-    async fn fetch_leader_offsets(
+    /// Adjusts a follower's log that ends outside of the leader's. If it is ahead, it truncates to the leader's log end
+    /// offset. If it is behind, it starts over at the leader's log start offset, with the producers known there.
+    async fn realign(
         &self,
         local: &LocalReplicas,
         connection: &mut Connection,
         key: TopicIdPartition,
         epoch: LeaderEpoch,
+        known: OutOfRange,
     ) {
         let Some(partition) = local.partitions.get(key.0, key.1) else { return };
-        let backoff = local.metadata.backoff();
-        let handovers = *partition.fetching.lock();
-        let mut answer = self.leader_offsets(local, connection, &partition, epoch).await;
+        let handovers =
+            if let OutOfRange::Below(_, handovers) = known { handovers } else { *partition.fetching.lock() };
+        let answer = async {
+            let (start, end) = match known {
+                OutOfRange::Below(start, _) => (start, None),
+                _ => {
+                    let (_, start) = leader_offset(local, connection, &partition, epoch, EARLIEST).await?;
+                    (start, Some(leader_offset(local, connection, &partition, epoch, LATEST).await?.1))
+                }
+            };
+            io::Result::Ok((local.others.producers_below(self.node, key, start).await?, end))
+        };
+        let mut answer = answer.await;
         let _turn = partition.log().disk().writes.take().await;
         let fetching = partition.fetching.lock();
         if *fetching != handovers {
             // Another fetcher may have had the partition meanwhile, and appended past the end in the answer.
             answer = Err(io::Error::other("the partition has passed to another fetcher"));
         }
-        let leader_offsets = match answer {
-            Ok(leader_offsets) => leader_offsets,
+        let (producers, end) = match answer {
+            Ok(answer) => answer,
             Err(error) => {
-                tracing::warn!(partition = %partition.id, leader = %self.node, %error, "cannot fetch the leader's log start and end offsets");
-                self.fetcher
-                    .lock()
-                    .update(key, epoch, partition.log().start_offset(), |follower| follower.failed(backoff));
+                let backoff = local.metadata.backoff();
+                if self.update(&partition, epoch, |follower| follower.is_newly_stuck(backoff)) == Some(true) {
+                    tracing::warn!(partition = %partition.id, leader = %self.node, %error, "cannot fetch the leader's log start and end offsets");
+                }
                 return;
             }
         };
-        let (start, end) = leader_offsets;
-        tracing::warn!(
-            partition = %partition.id, leader = %self.node, leader_start = %start, leader_end = %end,
-            own_end = %partition.log().end_offset(), "the follower's log end offset is outside of the leader's log"
-        );
-        let log = partition.log();
-        let step =
-            self.fetcher.lock().update(key, epoch, log.start_offset(), |it| it.on_leader_offsets(start, end, &*log));
-        if let Some(step) = step {
-            self.apply_step(local, &partition, epoch, step);
+        let (log, start) = (partition.log(), producers.end_offset());
+        if let Some(end) = end {
+            tracing::warn!(
+                partition = %partition.id, leader = %self.node, leader_start = %start, leader_end = %end,
+                own_end = %log.end_offset(), "the follower's log end offset is outside of the leader's log"
+            );
+        }
+        let decide =
+            |it: &mut Follower| end.map_or(FollowerStep::StartAt(start), |end| it.on_leader_offsets(start, end, &*log));
+        match self.update(&partition, epoch, decide) {
+            Some(FollowerStep::Truncate(offset)) => self.truncate(local, &partition, epoch, Cut::At(offset)),
+            Some(FollowerStep::StartAt(_)) => self.truncate(local, &partition, epoch, Cut::Fully(producers)),
+            _ => {}
         }
     }
+}
 
-    async fn leader_offsets(
-        &self,
-        local: &LocalReplicas,
-        connection: &mut Connection,
-        partition: &Partition,
-        epoch: LeaderEpoch,
-    ) -> io::Result<(Offset, Offset)> {
-        let (_, start) = leader_offset(local, connection, partition, epoch, EARLIEST).await?;
-        let (_, end) = leader_offset(local, connection, partition, epoch, LATEST).await?;
-        Ok((start, end))
-    }
+/// Returns the limit for what is fetched for a replica. One that an operator has set comes first.
+fn throttle_of<'a>(local: &'a LocalReplicas, partition: &Partition) -> Option<&'a Rate> {
+    let own = || partition.is_being_added.load(Relaxed).then_some(&local.throttles.added_replicas);
+    partition.is_follower_throttled().then_some(&local.throttles.follower).or_else(own)
 }
 
 /// Asks the leader of `epoch` for the offset of a special timestamp. Also returns the leader epoch at that offset.
@@ -303,9 +316,5 @@ pub(super) async fn leader_offset(
 ) -> io::Result<(LeaderEpoch, Offset)> {
     let request = request::offsets(local.metadata.id(), &partition.id.topic, partition.id.partition, epoch, timestamp);
     let response = connection.call::<ListOffsetsRequest>(&request, deadline(local)).await?;
-    let found = response.topics.first().and_then(|topic| topic.partitions.first()).ok_or(io::ErrorKind::InvalidData)?;
-    match request::error(found.error_code) {
-        ErrorCode::None => Ok((LeaderEpoch(found.leader_epoch), Offset(found.offset))),
-        error => Err(io::Error::other(error.name())),
-    }
+    request::only_offset(&response)
 }

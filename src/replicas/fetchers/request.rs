@@ -1,10 +1,12 @@
 //! Builds the requests of a follower and reads the responses (Fetch v17, ListOffsets).
 
+use std::io;
+
 use indexmap::IndexMap;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ForgottenTopic, ReplicaState};
 use kafka_protocol::messages::fetch_response::PartitionData;
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
-use kafka_protocol::messages::{BrokerId, FetchRequest, FetchResponse, ListOffsetsRequest};
+use kafka_protocol::messages::{BrokerId, FetchRequest, FetchResponse, ListOffsetsRequest, ListOffsetsResponse};
 use kafka_protocol::protocol::StrBytes;
 use model::{ErrorCode, LeaderEpoch, NodeId, Offset, PartitionIndex, TopicId, TopicName};
 use replication::follower::{FetchRequestData, PartitionRequest, PartitionResponse, TopicIdPartition};
@@ -100,6 +102,15 @@ pub fn offsets(
         .with_name(StrBytes::from(topic.to_string()).into())
         .with_partitions(vec![partition]);
     ListOffsetsRequest::default().with_replica_id(BrokerId(node.0)).with_topics(vec![topic])
+}
+
+/// Returns the leader epoch and the offset in the response to [`offsets`].
+pub fn only_offset(response: &ListOffsetsResponse) -> io::Result<(LeaderEpoch, Offset)> {
+    let found = response.topics.first().and_then(|topic| topic.partitions.first()).ok_or(io::ErrorKind::InvalidData)?;
+    match error(found.error_code) {
+        ErrorCode::None => Ok((LeaderEpoch(found.leader_epoch), Offset(found.offset))),
+        error => Err(io::Error::other(error.name())),
+    }
 }
 
 /// Converts the error code of a response. A code that Ottla does not recognize becomes UNKNOWN_SERVER_ERROR.

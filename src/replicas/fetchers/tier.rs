@@ -7,7 +7,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::ensure;
 use host::task::JoinSet;
 use model::{LeaderEpoch, Offset};
 use replication::follower::TopicIdPartition;
@@ -17,13 +16,25 @@ use tokio::sync::Semaphore;
 use super::fetcher_task::{connect, leader_offset};
 use super::{LeaderFetcher, LocalReplicas};
 use crate::partition::Partition;
-use crate::remote_reads::LeaderTiers;
+use crate::read::remote::{LeaderTiers, RemoteReadError};
 use crate::special_timestamps::{EARLIEST, EARLIEST_LOCAL, LATEST_TIERED};
 
 /// The number of restarts of one fetcher that run at once.
 const AT_ONCE: usize = 8;
 /// The pause after a failed restart.
 const BACKOFF: Duration = Duration::from_secs(1);
+
+#[derive(Debug, thiserror::Error)]
+enum RestartError {
+    #[error("the topic is not tiered on this broker: see remote.log.storage.system.enable")]
+    NotTiered,
+    #[error("the leader does not know its remote segments yet")]
+    LeaderNotReady,
+    #[error(transparent)]
+    Leader(#[from] std::io::Error),
+    #[error(transparent)]
+    Remote(#[from] RemoteReadError),
+}
 
 /// The restarts of one fetcher. They end when it is dropped.
 pub struct Restarts {
@@ -85,11 +96,10 @@ impl LeaderFetcher {
         local: &LocalReplicas,
         partition: &Partition,
         epoch: LeaderEpoch,
-    ) -> anyhow::Result<Option<RemoteLogAuxState>> {
-        ensure!(
-            partition.log().is_tiered(),
-            "the topic is not tiered on this broker: see remote.log.storage.system.enable"
-        );
+    ) -> Result<Option<RemoteLogAuxState>, RestartError> {
+        if !partition.log().is_tiered() {
+            return Err(RestartError::NotTiered);
+        }
         let connection = &mut connect(local, self).await?;
         let (_, start) = leader_offset(local, connection, partition, epoch, EARLIEST).await?;
         let (_, local_start) = leader_offset(local, connection, partition, epoch, EARLIEST_LOCAL).await?;
@@ -97,7 +107,9 @@ impl LeaderFetcher {
             return Ok(None);
         }
         let last_tiered = leader_offset(local, connection, partition, epoch, LATEST_TIERED).await?;
-        ensure!(last_tiered.1 >= Offset(0), "the leader does not know its remote segments yet");
+        if last_tiered.1 < Offset(0) {
+            return Err(RestartError::LeaderNotReady);
+        }
         let from_last_tiered =
             local.metadata.config().remote.follower_fetch_last_tiered_offset && partition.log().size() == 0;
         let leader = LeaderTiers { start, local_start, last_tiered };
@@ -117,7 +129,7 @@ impl LeaderFetcher {
         }
         let start = partition.log().start_offset();
         tracing::info!(partition = %partition.id, leader = %self.node, %start, local_start = %end, "log restarted from remote storage");
-        self.fetcher.lock().update(key, epoch, start, |follower| follower.truncated(end, last_epoch));
+        self.update(partition, epoch, |follower| follower.truncated(end, last_epoch));
         self.changed.notify_one();
     }
 }

@@ -1,6 +1,7 @@
 //! Validates a producer's records and appends them to a leader's log (`ReplicaManager.appendRecords`).
 
 use bytes::Bytes;
+use host::task::Turn;
 use model::{ErrorCode, TransactionCheck};
 use replication::validate::{self, Rules, Validated, ValidationError};
 use storage::log::AppendError;
@@ -46,6 +47,7 @@ impl ReplicaManager {
     /// The records are invalid, this broker does not lead, the ISR is too small, or the disk has failed.
     pub fn append(
         &self,
+        turn: &Turn,
         partition: &Partition,
         records: &Bytes,
         params: AppendParams,
@@ -53,7 +55,7 @@ impl ReplicaManager {
         let metrics = &partition.metrics;
         metrics.produce_requests.increment();
         let append = self
-            .validate_and_append(partition, records, params)
+            .validate_and_append(turn, partition, records, params)
             .inspect_err(|failed| metrics.failed_produce_requests.add(u64::from(is_unexpected(failed.error))))?;
         metrics.bytes_in.add(records.len() as u64);
         metrics.messages_in.add(append.appended.record_count());
@@ -62,6 +64,7 @@ impl ReplicaManager {
 
     fn validate_and_append(
         &self,
+        turn: &Turn,
         partition: &Partition,
         records: &Bytes,
         params: AppendParams,
@@ -85,7 +88,7 @@ impl ReplicaManager {
             validate::validate(records, &Rules { zstd_allowed: false, ..Rules::clone(&rules) }, now)
         };
         let validated = Validated { transaction: params.transaction, ..validated.map_err(to_produce_error)? };
-        partition.append(&validated, None, params.acks_all, now).map_err(|error| match error {
+        partition.append(turn, &validated, None, params.acks_all, now).map_err(|error| match error {
             LeaderAppendError::Rejected(error @ ErrorCode::NotEnoughReplicas) => {
                 ProduceError { log_start_offset, ..error.into() }
             }

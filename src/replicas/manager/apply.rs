@@ -8,6 +8,7 @@ use model::{TopicId, TopicName, TopicPartition};
 
 use super::ReplicaManager;
 use crate::metadata_cache::Published;
+use crate::start_error::StartError;
 use crate::tiered_storage;
 use crate::topic_settings::TopicSettings;
 
@@ -17,7 +18,7 @@ impl ReplicaManager {
     ///
     /// # Errors
     /// The logs cannot be loaded. The message is meant for the operator.
-    pub fn load(&self) -> anyhow::Result<()> {
+    pub fn load(&self) -> Result<(), StartError> {
         let (published, config) = (self.metadata.published(), self.metadata.config());
         let image = &published.image;
         tiered_storage::refuse(&config, image)?;

@@ -1,14 +1,19 @@
-//! Deletes all records below an offset, and waits until all live replicas have done so (`ReplicaManager.deleteRecords`,
+//! Deletes all records below an offset, and waits until all live replicas have stored that (`ReplicaManager.deleteRecords`,
 //! `DelayedDeleteRecords`).
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use host::clock::monotonic;
 use model::{ErrorCode, Offset, PartitionIndex, TopicName};
 use tokio::sync::Notify;
 
 use super::ReplicaManager;
 use crate::partition::Partition;
+
+/// A request's timeout is for the other replicas. This one's disk gets at least so long.
+const MIN_STORE_WAIT: Duration = Duration::from_secs(1);
+const STORE_POLL: Duration = Duration::from_millis(100);
 
 /// A deletion that is complete on this leader, but not yet on all live replicas.
 pub struct DelayedDelete<P> {
@@ -59,10 +64,22 @@ impl ReplicaManager {
         timeout: Duration,
         mut done: impl FnMut(&P, Result<Offset, ErrorCode>),
     ) -> Vec<DelayedDelete<P>> {
-        let deadline = host::clock::monotonic().plus(timeout);
+        let deadline = monotonic().plus(timeout);
         let watcher = Arc::new(Notify::new());
         delayed.iter().for_each(|delayed| delayed.partition.delayed_deletes.park(&watcher));
-        let check = || {
+        for dir in self
+            .logs
+            .dirs()
+            .filter(|dir| delayed.iter().any(|it| Arc::ptr_eq(it.partition.log().disk(), dir.disk())))
+            .cloned()
+            .collect::<Vec<_>>()
+        {
+            let logs = self.logs.clone();
+            let _ =
+                host::task::timeout(timeout.max(MIN_STORE_WAIT), host::task::blocking(move || logs.store_starts(&dir)))
+                    .await;
+        }
+        let mut check = || {
             // Keep only the deletions that must still wait. `watcher` was registered before the first check, so no
             // wakeup is lost.
             delayed.retain(|DelayedDelete { at, partition, target_offset }| {
@@ -76,7 +93,12 @@ impl ReplicaManager {
             });
             delayed.is_empty().then_some(())
         };
-        host::task::wait_for_until(deadline, &watcher, check).await;
+        // Nothing announces that another task has stored the offsets of this broker.
+        while host::task::wait_for_until(deadline.min(monotonic().plus(STORE_POLL)), &watcher, &mut check)
+            .await
+            .is_none()
+            && monotonic() < deadline
+        {}
         delayed
     }
 }

@@ -1,11 +1,14 @@
-//! The parameters and the outcome of a read.
+//! The parameters and the outcome of a fetch.
+
+mod fold;
+mod wait;
 
 use std::sync::Arc;
 
-use model::{BrokerEpoch, ErrorCode, LeaderEpoch, NodeId, Offset, PartitionIndex, ProducerId, TopicId};
+use model::{BrokerEpoch, ErrorCode, LeaderEpoch, NodeId, Offset, PartitionIndex, TopicId};
 
-use super::batches::Batches;
 use crate::purgatory::FetchIsolation;
+use crate::read::{Pending, Purpose, ReadFailure, Records};
 use crate::replica_selector::ClientRack;
 
 /// The parameters of a fetch for one partition.
@@ -59,13 +62,25 @@ pub enum Reader {
     /// A follower and its broker epoch (-1 if unknown). It sees all records, and its fetch offset shows how far it has
     /// replicated.
     Follower(NodeId, BrokerEpoch),
+    /// A broker that repairs its replica. It sees all records of any replica.
+    Repairer,
+}
+
+impl Reader {
+    fn purpose(self) -> Purpose {
+        match self {
+            Self::Consumer { .. } => Purpose::Consumer,
+            Self::Follower(..) => Purpose::Follower,
+            Self::Repairer => Purpose::Repair,
+        }
+    }
 }
 
 impl FetchParams {
     /// Returns which records the reader may see.
     pub(super) fn isolation(&self) -> FetchIsolation {
         match self.reader {
-            Reader::Follower(..) => FetchIsolation::LogEnd,
+            Reader::Follower(..) | Reader::Repairer => FetchIsolation::LogEnd,
             Reader::Consumer { .. } if self.committed_only => FetchIsolation::TxnCommitted,
             Reader::Consumer { .. } => FetchIsolation::HighWatermark,
         }
@@ -91,46 +106,13 @@ pub enum Found {
     /// There are no new records that the reader may have.
     Nothing,
     /// At least one batch.
-    Batches {
-        /// The batches, starting with the one that contains the fetch offset.
-        batches: Batches,
-        /// The producer and first offset of each aborted transaction among them; empty unless only committed records
-        /// are read.
-        aborted: Vec<(ProducerId, Offset)>,
-        /// True if the batches end a segment, and the next segment has more.
-        ends_segment: bool,
-    },
+    Batches(Records),
+    /// There are records, but not yet.
+    Pending(Pending),
     /// The consumer should read from this replica, which is closer to it (KIP-392).
     CloserReplica(NodeId),
     /// The reader's log diverges from this one, in which this epoch ends at this offset (KIP-595).
     Diverging(LeaderEpoch, Offset),
-}
-
-/// The reason why a partition cannot be read.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ReadFailure {
-    /// The fetch offset is below this offset, the log start offset.
-    BelowLogStart(Offset),
-    /// The records are in remote storage, and could not be read.
-    Remote(ErrorCode),
-    /// Any other reason.
-    Error(ErrorCode),
-}
-
-impl ReadFailure {
-    /// Returns the error for the response.
-    pub fn code(self) -> ErrorCode {
-        match self {
-            Self::BelowLogStart(_) => ErrorCode::OffsetOutOfRange,
-            Self::Remote(error) | Self::Error(error) => error,
-        }
-    }
-}
-
-impl From<ErrorCode> for ReadFailure {
-    fn from(error: ErrorCode) -> Self {
-        Self::Error(error)
-    }
 }
 
 /// The outcome of a fetch.
@@ -143,12 +125,6 @@ pub struct FetchResult {
     pub(super) throttled: usize,
     /// True if the response must be sent at once, for example because a partition has an error.
     pub(super) urgent: bool,
-    /// True if a partition has records that were left out because its disk is busy.
-    pub(super) is_disk_busy: bool,
-    /// True if a partition has records that are still being read from remote storage.
-    pub(super) is_remote_pending: bool,
-    /// True if remote storage has failed the read of a partition.
-    pub(super) has_remote_failure: bool,
 }
 
 impl FetchResult {
@@ -159,13 +135,12 @@ impl FetchResult {
     }
 
     /// Returns true if the only records that the response could have are still being read from remote storage.
-    pub fn has_only_pending(&self) -> bool {
-        self.is_remote_pending && self.bytes == 0
+    fn has_only_pending(&self) -> bool {
+        self.bytes == 0 && self.waits_for(Pending::Remote)
     }
 
-    /// Returns true if records were left out because their disk is busy.
-    pub fn is_disk_busy(&self) -> bool {
-        self.is_disk_busy
+    fn waits_for(&self, pending: Pending) -> bool {
+        self.partitions.iter().flatten().any(|read| matches!(read.found, Found::Pending(it) if it == pending))
     }
 
     /// Returns the size of all batches in bytes.

@@ -72,7 +72,7 @@ impl ReplicaManager {
             // As in Kafka, only local segments count.
             MAX_TIMESTAMP => if_visible(log.max_timestamp_offset().map_err(storage_error)?)?,
             time if time >= 0 && log.is_tiered() => {
-                let (reads, partition) = (self.remote_reads.clone(), Arc::clone(&partition));
+                let (reads, partition) = (self.reads.remote.clone(), Arc::clone(&partition));
                 return Ok(OffsetLookup::Remote(Box::pin(async move {
                     let found = reads.offset_for_timestamp(&partition, Timestamp(time)).await;
                     check(&partition)?;

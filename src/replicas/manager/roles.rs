@@ -5,10 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
+use config::HealingConfig;
 use metadata::{Delta, Image, MetadataVersion, Partition as PartitionRegistration, Topic};
-use model::{BrokerEpoch, DirectoryId, PartitionIndex, TopicId, TopicPartition};
-use replication::leader::PartitionLeadership;
-use storage::log::Log;
+use model::InternalTopic;
+use model::{BrokerEpoch, DirectoryId, NodeId, PartitionIndex, TopicId, TopicPartition};
+use replication::leader::{BrokerView, PartitionLeadership};
+use storage::log::{Log, LogConfig};
 use storage::manager::{CreateError, LogSpec};
 use tracing::{debug, info, warn};
 
@@ -168,6 +170,7 @@ impl ReplicaManager {
     /// to its previous incarnation.
     fn apply_role(&self, partition: &Arc<Partition>, registered: &PartitionRegistration) -> Option<FollowerPartition> {
         let (me, leader, epoch) = (self.metadata.id(), registered.leader, registered.leader_epoch);
+        self.note_replicas(partition, registered);
         if leader == me && self.metadata.epoch() != BrokerEpoch(-1) {
             self.lead(partition, registered);
         } else {
@@ -179,9 +182,33 @@ impl ReplicaManager {
             return None;
         }
         partition.was_last_leader.store(leader == me || registered.last_known_elr == [me], Relaxed);
+        if !registered.isr.contains(&me) && leader != NodeId::NONE && partition.awaits_repair() {
+            // Its next fetch could put it into the ISR.
+            self.fetchers.remove_partition(partition.topic_id, partition.id.partition);
+            self.partitions.postpone(partition.topic_id, partition.id.partition);
+            return None;
+        }
         // A replica that has handed over must not fetch: it would rejoin the ISR, and hold up the next write.
         let has_handed_over = matches!(partition.standing(), Standing::Leaving | Standing::Away);
         (leader != me && !has_handed_over).then(|| FollowerPartition { partition: partition.clone(), leader, epoch })
+    }
+
+    /// Applies what healing needs to know of a partition's other replicas.
+    fn note_replicas(&self, partition: &Partition, registered: &PartitionRegistration) {
+        let (log, is_replicated) = (partition.log(), registered.replicas.len() > 1);
+        if log.config().is_replicated != is_replicated {
+            log.set_config(LogConfig { is_replicated, ..LogConfig::clone(&log.config()) });
+        }
+        match registered.leader == NodeId::NONE && is_replicated {
+            true => self.partitions.leaderless.lock().insert(partition.key()),
+            false => self.partitions.leaderless.lock().remove(&partition.key()),
+        };
+        let is_automatic = |healing: &HealingConfig| match registered.removing_replicas[..] {
+            [] => healing.add_internal_replicas && InternalTopic::named(&partition.id.topic).is_some(),
+            ref removed => healing.broker_replace_after_ms > 0 && removed.iter().all(|id| !self.brokers.is_alive(*id)),
+        };
+        let is_added = registered.adding_replicas.contains(&self.metadata.id());
+        partition.is_being_added.store(is_added && is_automatic(&self.metadata.config().healing), Relaxed);
     }
 
     fn lead(&self, partition: &Partition, registered: &PartitionRegistration) {

@@ -9,10 +9,10 @@ use model::batch::{BatchBuilder, BatchSettings};
 use model::{BrokerEpoch, ErrorCode, LeaderEpoch, NodeId, Offset, PartitionIndex, TransactionCheck};
 
 use super::append::AppendParams;
-use super::batches::Batches;
 use super::delayed_produce::{DelayedProduce, wait_for_isr};
-use super::fetch::{FetchParams, FetchPartition, FetchResult, Found, PartitionRead, ReadFailure, Reader};
+use super::fetch::{FetchParams, FetchPartition, FetchResult, Found, PartitionRead, Reader};
 use super::offsets::Requester;
+use crate::read::{Batches, ReadFailure, Records};
 use crate::tests::{LEADER_EPOCH, TestBroker};
 use crate::{FetchIsolation, LeaderAppend, Partition};
 
@@ -59,7 +59,7 @@ fn only(mut result: FetchResult) -> Result<Found, ReadFailure> {
 
 impl TestBroker {
     fn produce(&self, partition: &Partition, records: usize) -> LeaderAppend {
-        self.replicas.append(partition, &batch(records), ACKS_ALL).unwrap()
+        self.replicas.append(&partition.try_write_turn().unwrap(), partition, &batch(records), ACKS_ALL).unwrap()
     }
 
     fn read(&self, partition: &Partition, offset: i64, reader: Reader) -> Result<Found, ReadFailure> {
@@ -74,7 +74,7 @@ fn a_read_has_the_same_boundaries_in_a_file_and_in_memory() {
     for records in [1, 3, 2] {
         broker.produce(&partition, records);
     }
-    let Ok(Found::Batches { batches: Batches::File(slice), .. }) = broker.read(&partition, 2, CONSUMER) else {
+    let Ok(Found::Batches(Records { batches: Batches::File(slice), .. })) = broker.read(&partition, 2, CONSUMER) else {
         panic!("the read should find batches in a file")
     };
     let (first, second) = (batch(3).len(), batch(2).len());

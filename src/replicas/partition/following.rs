@@ -1,6 +1,7 @@
 //! Changes to the log of a follower: append, truncate, and start over at a new offset.
 
 use model::{LeaderEpoch, Offset, Timestamp};
+use replication::producers::Producers;
 use storage::log::{AppendError, ReadError, RemoteLogAuxState, StorageError};
 
 use super::{Partition, Role};
@@ -49,7 +50,7 @@ impl Partition {
                     Err(AppendError::OutOfOrder { offset, end })
                         if log.start_offset() == end || end <= fetched.log_start =>
                     {
-                        log.truncate_fully_and_start_at(offset, now)?;
+                        log.start_over(log.producers_below(offset), now)?;
                         log.append_as_follower(fetched.bytes, epoch, now)?
                     }
                     appended => appended?,
@@ -78,18 +79,18 @@ impl Partition {
         self.while_following(epoch, || Ok(self.log().truncate_to(offset, now).map(drop)?))
     }
 
-    /// Deletes all records and restarts the log at `offset` (`truncateFullyAndStartAt`). Used when the leader has no
-    /// records below `offset`.
+    /// Deletes all records and restarts the log at the end offset of `producers` (`truncateFullyAndStartAt`). Used when
+    /// the leader has no records below that offset.
     ///
     /// # Errors
     /// The leader epoch has changed, or the disk failed.
     pub fn truncate_and_start_at(
         &self,
         epoch: LeaderEpoch,
-        offset: Offset,
+        producers: Producers,
         now: Timestamp,
     ) -> Result<(), FollowerError> {
-        self.while_following(epoch, || Ok(self.log().truncate_fully_and_start_at(offset, now)?))
+        self.while_following(epoch, || Ok(self.log().start_over(producers, now)?))
     }
 
     /// Deletes all records and restarts the log behind the remote segments that `state` describes.

@@ -33,12 +33,14 @@ impl Partition {
     /// failed.
     pub fn delete_records(&self, before: Offset) -> Result<Result<(), ReadError>, ErrorCode> {
         match &*self.role.hold() {
-            Role::Leader { .. } if !self.is_suspended() => Ok(self.log().increment_log_start_offset(before)),
+            Role::Leader { leader, .. } if !self.is_suspended() => {
+                Ok(self.log().increment_log_start_offset(before).inspect(|()| leader.lock().require_start(before)))
+            }
             Role::Leader { .. } | Role::Follower { .. } => Err(ErrorCode::NotLeaderOrFollower),
         }
     }
 
-    /// Returns the lowest log start offset of all live replicas. This includes a future replica, which exists while
+    /// Returns the lowest stored log start offset of all live replicas. This includes a future replica, which exists while
     /// this broker moves the partition to another log directory.
     ///
     /// # Errors
@@ -46,8 +48,9 @@ impl Partition {
     pub fn low_watermark(&self) -> Result<Offset, ErrorCode> {
         match &*self.role.read() {
             Role::Leader { leader, .. } => {
-                let start = self.log().start_offset();
-                let start = self.future.load().as_ref().map_or(start, |future| start.min(future.log.start_offset()));
+                let start = self.log().stored_start_offset();
+                let start =
+                    self.future.load().as_ref().map_or(start, |future| start.min(future.log.stored_start_offset()));
                 Ok(leader.lock().low_watermark(start, &*self.brokers))
             }
             Role::Follower { .. } => Err(ErrorCode::NotLeaderOrFollower),

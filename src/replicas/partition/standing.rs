@@ -1,4 +1,4 @@
-//! How far a replica on a stalled disk has got in handing over its leadership. `stalls.rs` moves it along.
+//! How far a replica on a stalled disk has got in handing over its leadership. `handovers.rs` moves it along.
 //!
 //! ```text
 //! Serving <--> Draining --> Leaving --> Away --> Serving
@@ -28,6 +28,7 @@ impl Partition {
     }
 
     pub(crate) fn set_standing(&self, standing: Standing) {
+        self.assert_next_standing(standing);
         self.standing.store(standing as usize, SeqCst);
     }
 

@@ -78,7 +78,10 @@ impl Case {
     }
 
     fn append(&self) -> LeaderAppend {
-        self.partition.append(&record(), None, true, Timestamp(1)).ok().unwrap()
+        self.partition
+            .append(&self.partition.try_write_turn().unwrap(), &record(), None, true, Timestamp(1))
+            .ok()
+            .unwrap()
     }
 }
 

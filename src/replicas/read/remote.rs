@@ -22,10 +22,11 @@ use storage::log::{AbortedTxn, ReadError, RemoteLogAuxState, TimestampAndOffset}
 use crate::metadata_cache::MetadataCache;
 use crate::partition::Partition;
 use crate::partitions::Partitions;
-use crate::remote::RemoteLogManager;
+use crate::remote::{MetadataError, RemoteLogManager};
 use crate::slots::Slots;
 use outcomes::{Key, Outcomes};
 use search::Search;
+pub use search::copy_of;
 
 /// The most bytes of one read. Its first batch may be larger.
 const MAX_READ_BYTES: usize = 4 << 20;
@@ -86,8 +87,18 @@ pub struct LeaderTiers {
 /// Why remote storage gave no answer.
 #[derive(Debug, thiserror::Error)]
 pub enum RemoteReadError {
-    #[error("{0}")]
-    Unavailable(String),
+    #[error(transparent)]
+    Metadata(#[from] MetadataError),
+    #[error(transparent)]
+    Task(#[from] host::task::JoinError),
+    /// Local retention has overtaken the search.
+    #[error(transparent)]
+    Overtaken(ReadError),
+    #[error(
+        "no remote segment of the leader's log ends between the offsets {0} and {1}; the leader must copy its next \
+         segment first"
+    )]
+    NoSegmentEnd(Offset, Offset),
     #[error(transparent)]
     Store(#[from] remote_storage::StoreError),
     #[error("remote segment {0} is damaged: {1}")]
@@ -165,7 +176,7 @@ impl RemoteReads {
         // In a task of its own, so that even a panic ends the read.
         let read =
             host::task::spawn(async move { Search::new(&reads.remote, &read_partition).await?.records(fetch).await });
-        let read = read.await.unwrap_or_else(|error| Err(RemoteReadError::Unavailable(error.to_string())));
+        let read = read.await.unwrap_or_else(|error| Err(error.into()));
         // Retention may have deleted the segment during the read.
         if fetch.from < partition.log().start_offset() {
             return Err(ErrorCode::OffsetOutOfRange);
@@ -218,7 +229,7 @@ impl RemoteReads {
             Err(RemoteReadError::Local(error)) => return Err(self.partitions.read_failed(&partition.id, &error)),
             Err(error) => error,
         };
-        self.remote.record_read(partition, Err(error.to_string()));
+        self.remote.record_read(partition, Err(&error));
         let (now, mut next_warning) = (host::clock::uptime(), self.next_warning.lock());
         if now >= *next_warning {
             *next_warning = now.plus_ms(WARNING_INTERVAL_MS);

@@ -1,16 +1,16 @@
 //! Copies the leader's sealed segments to the store (`RLMCopyTask`).
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use host::clock::{monotonic, now, uptime};
 use model::Offset;
-use storage::log::{SegmentData, StorageError};
+use storage::log::SegmentData;
 use tiering::copy::CopyLag;
 use tiering::{Lineage, Record, RemoteSegments, SegmentId, SegmentMetadata, SegmentState};
 use tracing::{debug, info};
 
+use super::error::TierError;
 use super::leadership::Leadership;
 use super::tier::update_highest_offset;
 use super::{deletion, stored};
@@ -23,8 +23,6 @@ const QUOTA_CHECK: Duration = Duration::from_millis(100);
 #[derive(Default)]
 pub(super) struct Copier {
     unfinished: Option<Unfinished>,
-    /// The base offset of a segment that is not worth another upload, and why.
-    damaged: Option<(Offset, String)>,
 }
 
 enum Unfinished {
@@ -36,7 +34,7 @@ enum Unfinished {
 
 impl Copier {
     /// Copies segments for up to one task interval. Returns true if more may be due.
-    pub async fn copy_due(&mut self, leadership: &Leadership) -> Result<bool, String> {
+    pub async fn copy_due(&mut self, leadership: &Leadership) -> Result<bool, TierError> {
         let Leadership { tier, partition, .. } = leadership;
         let start = monotonic();
         self.finish(leadership).await?;
@@ -48,15 +46,11 @@ impl Copier {
             let first_missing = update_highest_offset(&log, &*leadership.known_segments().await?);
             let local = leadership.local_segments();
             let Some(next) = local.due(first_missing, lag, now()).first() else { break };
-            if let Some((_, why)) = self.damaged.as_ref().filter(|(base, _)| *base == next.base_offset) {
-                return Err(why.clone());
-            }
             if copied == Some(next.base_offset) {
-                return Err(format!("the copy of the segment at offset {} did not take effect", next.base_offset));
+                return Err(TierError::NoEffect(next.base_offset));
             }
             if tier.store.is_private() && tier.metadata.with_image(|image| image.brokers.size() > 1) {
-                let key = config::REMOTE_STORAGE_URL;
-                return Err(format!("the cluster has several brokers; set {key} to a store that all of them share"));
+                return Err(TierError::PrivateStore);
             }
             let Some(current) = segments.take() else {
                 // An earlier leader may have copied it.
@@ -84,17 +78,22 @@ impl Copier {
         if let Some(Unfinished::Uploading(segment)) = self.unfinished.take()
             && let Err(error) = deletion::abandon(tier, segment, &partition.metrics.remote).await
         {
-            debug!(partition = %partition.id, error, "an unfinished upload is left for later");
+            debug!(partition = %partition.id, %error, "an unfinished upload is left for later");
         }
     }
 
-    async fn copy(&mut self, leadership: &Leadership, base: Offset, segments: &RemoteSegments) -> Result<(), String> {
+    async fn copy(
+        &mut self,
+        leadership: &Leadership,
+        base: Offset,
+        segments: &RemoteSegments,
+    ) -> Result<(), TierError> {
         let Leadership { tier, partition, .. } = leadership;
         let log = partition.log();
-        let data = host::task::blocking(move || log.segment_data(base, now())).await.map_err(|it| it.to_string())?;
+        let data = host::task::blocking(move || log.segment_data(base, now())).await?;
         let data = data.map_err(|error| {
             tier.partitions.storage_failed(&partition.id, &error);
-            format!("the segment at offset {base} cannot be read from the disk: {error}")
+            TierError::Unreadable(base, error)
         })?;
         // A leader's log is never truncated, so the data is valid for as long as the leadership holds.
         let Some(data) = data.filter(|_| leadership.holds()) else { return Ok(()) };
@@ -107,7 +106,7 @@ impl Copier {
         }
         self.unfinished = Some(Unfinished::Uploading(segment.clone()));
         if segments.get(segment.id.id).is_none() {
-            tier.topic.write(&[Record::Segment(segment.clone())]).await.map_err(|error| error.to_string())?;
+            tier.topic.write(&[Record::Segment(segment.clone())]).await?;
         }
         let metrics = &partition.metrics.remote;
         metrics.copy_requests.add(1);
@@ -123,34 +122,25 @@ impl Copier {
 
     /// Checks an uploaded segment before the other replicas may delete theirs. After the upload its pages are cached,
     /// and the retries during an outage of the store read nothing.
-    async fn verify(&mut self, leadership: &Leadership, data: SegmentData) -> Result<(), String> {
+    async fn verify(&mut self, leadership: &Leadership, data: SegmentData) -> Result<(), TierError> {
         let (Leadership { tier, partition, .. }, base) = (leadership, data.segment.base);
-        let Err(error) = host::task::blocking(move || data.verify()).await.map_err(|it| it.to_string())? else {
-            return Ok(());
-        };
-        let why = format!("the segment at offset {base} is not copied: {error}");
+        let log = partition.log();
+        let checked = host::task::blocking(move || log.verify_copied(&data)).await?;
+        let Err(error) = checked else { return Ok(()) };
         // A follower may have truncated the segment.
-        if !leadership.holds() {
-            return Err(why);
-        }
-        tier.partitions.storage_failed(&partition.id, &error);
-        if matches!(error, StorageError::Corrupt(_)) {
-            self.damaged = Some((base, why.clone()));
+        if leadership.holds() {
+            tier.partitions.storage_failed(&partition.id, &error);
             self.give_up(leadership).await;
-            // Only once for a segment, because the successor's may be damaged too.
-            if partition.uncopied_segment.swap(base.0, Relaxed) != base.0 {
-                tier.partitions.unfit.ask_for_successor(partition, leadership.epoch);
-            }
         }
-        Err(why)
+        Err(TierError::Unreadable(base, error))
     }
 
     /// Records that the uploaded segment is finished, if there is one.
-    async fn finish(&mut self, leadership: &Leadership) -> Result<(), String> {
+    async fn finish(&mut self, leadership: &Leadership) -> Result<(), TierError> {
         let Leadership { tier, partition, .. } = leadership;
         let Some(Unfinished::Finishing(segment)) = &self.unfinished else { return Ok(()) };
         let record = Record::update(segment, SegmentState::CopyFinished, tier.metadata.id(), now());
-        let segments = tier.topic.write(&[record]).await.map_err(|error| error.to_string())?;
+        let segments = tier.topic.write(&[record]).await?;
         if segments.get(segment.id.id).is_some_and(|it| it.state == SegmentState::CopyFinished) {
             let (first, last, bytes) = (segment.start_offset, segment.end_offset, segment.size);
             info!(partition = %partition.id, %first, %last, bytes, id = %segment.id.id, "copied a segment to the store");
@@ -182,14 +172,14 @@ fn may_resume(earlier: &SegmentMetadata, segment: &SegmentMetadata, segments: &R
     content(earlier) == content(segment) && state.is_none_or(|state| state == SegmentState::CopyStarted)
 }
 
-fn describe(Leadership { tier, partition, .. }: &Leadership, data: &SegmentData) -> Result<SegmentMetadata, String> {
+fn describe(Leadership { tier, partition, .. }: &Leadership, data: &SegmentData) -> Result<SegmentMetadata, TierError> {
     let (start_offset, end_offset) = (data.segment.base, data.segment.next_base.plus(-1));
     let lineage = Lineage::new(&data.leader_epochs, data.segment.next_base);
     let leader_epochs = lineage.epochs_between(start_offset, end_offset);
     // Without its epochs the copy could never be found, and would be made again and again.
     let needed_from = start_offset.max(partition.log().start_offset());
     if leader_epochs.first().is_none_or(|(_, first)| *first > needed_from) {
-        return Err(format!("the segment at offset {start_offset} cannot be copied: its leader epochs are not known"));
+        return Err(TierError::UnknownEpochs(start_offset));
     }
     Ok(SegmentMetadata {
         id: SegmentId { partition: partition.id.clone(), topic_id: partition.topic_id, id: host::random::uuid() },
@@ -211,7 +201,7 @@ async fn upload(
     Leadership { tier, .. }: &Leadership,
     segment: &SegmentMetadata,
     data: SegmentData,
-) -> Result<Option<bytes::Bytes>, String> {
+) -> Result<Option<bytes::Bytes>, TierError> {
     let data = remote_storage::SegmentData {
         log: Arc::clone(&data.file),
         size: segment.size,
@@ -226,13 +216,15 @@ async fn upload(
         event_timestamp: segment.event_timestamp,
         leader_epochs: segment.leader_epochs.clone(),
     };
-    let failed = |why: String| format!("the segment at offset {} cannot be copied: {why}", segment.start_offset);
-    let custom = tier.store.copy(&stored(segment), data).await.map_err(|error| failed(error.to_string()))?;
+    let custom = tier
+        .store
+        .copy(&stored(segment), data)
+        .await
+        .map_err(|error| TierError::Upload(segment.start_offset, error))?;
     let (size, limit) =
         (custom.as_ref().map_or(0, |it| it.len()), tier.metadata.config().remote.custom_metadata_max_bytes);
     if size > limit.max(0) as usize {
-        let key = "remote.log.metadata.custom.metadata.max.bytes";
-        return Err(failed(format!("its custom metadata has {size} bytes, but {key} is {limit}")));
+        return Err(TierError::CustomMetadata(segment.start_offset, size, limit));
     }
     Ok(custom)
 }

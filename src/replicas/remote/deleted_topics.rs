@@ -11,6 +11,7 @@ use telemetry::RemoteMetrics;
 use tracing::warn;
 
 use super::deletion;
+use super::error::TierError;
 use super::tier::Tier;
 
 /// The rounds without progress after which any broker deletes.
@@ -33,14 +34,14 @@ pub(super) async fn run(tier: &Tier) {
                 && let Err(error) = delete_all(tier, topic, index).await
                 && (rounds == 0 || rounds.is_power_of_two())
             {
-                warn!(topic_id = %topic, partition = %index, error, "a deleted topic still has remote segments");
+                warn!(topic_id = %topic, partition = %index, %error, "a deleted topic still has remote segments");
             }
         }
     }
 }
 
-async fn delete_all(tier: &Tier, topic: TopicId, index: PartitionIndex) -> Result<(), String> {
-    let segments = tier.topic.current_segments(topic, index).await.map_err(|error| error.to_string())?;
+async fn delete_all(tier: &Tier, topic: TopicId, index: PartitionIndex) -> Result<(), TierError> {
+    let segments = tier.topic.current_segments(topic, index).await?;
     // The topic existed before its segments did. So if current metadata lacks it, it is deleted, and not just new.
     tier.link.catch_up().await?;
     if is_gone(tier, topic) {

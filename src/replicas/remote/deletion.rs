@@ -7,6 +7,7 @@ use telemetry::RemoteMetrics;
 use tiering::{Record, RemoteSegments, SegmentMetadata, SegmentState};
 use tracing::info;
 
+use super::error::TierError;
 use super::stored;
 use super::tier::Tier;
 
@@ -32,7 +33,7 @@ pub(super) async fn delete(
     tier: &Tier,
     segments: &[Arc<SegmentMetadata>],
     metrics: &RemoteMetrics,
-) -> Result<(), String> {
+) -> Result<(), TierError> {
     let fresh = segments.iter().filter(|it| it.state != SegmentState::DeleteStarted);
     write(tier, fresh.map(|it| update(tier, it, SegmentState::DeleteStarted)).collect()).await?;
     let _slot = tier.deleters.take(|| tier.metadata.config().remote.expiration_threads).await;
@@ -42,7 +43,7 @@ pub(super) async fn delete(
         let (partition, first, last) = (&segment.id.partition, segment.start_offset, segment.end_offset);
         if let Err(error) = tier.store.delete(&stored(segment)).await {
             metrics.delete_errors.add(1);
-            result = Err(format!("the remote segment at offset {first} cannot be deleted: {error}"));
+            result = Err(TierError::Delete(first, error));
             break;
         }
         if segment.state != SegmentState::CopyStarted {
@@ -54,7 +55,7 @@ pub(super) async fn delete(
 }
 
 /// Deletes an upload of this broker that was never recorded as finished.
-pub(super) async fn abandon(tier: &Tier, segment: SegmentMetadata, metrics: &RemoteMetrics) -> Result<(), String> {
+pub(super) async fn abandon(tier: &Tier, segment: SegmentMetadata, metrics: &RemoteMetrics) -> Result<(), TierError> {
     let known = tier.topic.current_segments(segment.id.topic_id, segment.id.partition.partition).await;
     if known.as_ref().is_ok_and(|known| known.get(segment.id.id).is_some()) {
         return delete(tier, &[Arc::new(segment)], metrics).await;
@@ -71,9 +72,9 @@ fn update(tier: &Tier, segment: &SegmentMetadata, state: SegmentState) -> Record
     Record::update(segment, state, tier.metadata.id(), now())
 }
 
-async fn write(tier: &Tier, records: Vec<Record>) -> Result<(), String> {
+async fn write(tier: &Tier, records: Vec<Record>) -> Result<(), TierError> {
     if records.is_empty() {
         return Ok(());
     }
-    tier.topic.write(&records).await.map(drop).map_err(|error| error.to_string())
+    tier.topic.write(&records).await.map(drop).map_err(TierError::from)
 }

@@ -4,12 +4,13 @@
 use std::sync::Arc;
 
 use metadata::ConfigResource;
-use model::Offset;
+use model::{ErrorCode, Offset};
 use tiering::expiry::{self, LeaderLog, Retention};
-use tiering::{Lineage, METADATA_TOPIC, RemoteSegments, SegmentMetadata};
+use tiering::{Lineage, RemoteSegments, SegmentMetadata};
 use tracing::info;
 
 use super::deletion;
+use super::error::TierError;
 use super::leadership::Leadership;
 
 /// What is to be done.
@@ -18,7 +19,7 @@ struct Plan {
     deletable: Vec<Arc<SegmentMetadata>>,
 }
 
-pub(super) async fn run(leadership: &Leadership) -> Result<(), String> {
+pub(super) async fn run(leadership: &Leadership) -> Result<(), TierError> {
     let Leadership { tier, partition, .. } = leadership;
     loop {
         // Most rounds find nothing, and so need no request.
@@ -56,13 +57,8 @@ pub(super) async fn run(leadership: &Leadership) -> Result<(), String> {
     }
 }
 
-fn check_complete(log: &LeaderLog, segments: &RemoteSegments) -> Result<(), String> {
-    expiry::first_lost(segments, log).map_or(Ok(()), |offset| {
-        Err(format!(
-            "offset {offset} is not on the disk, and {METADATA_TOPIC} lists no segment with it; `ottla topic trim` \
-             gives such records up"
-        ))
-    })
+fn check_complete(log: &LeaderLog, segments: &RemoteSegments) -> Result<(), TierError> {
+    expiry::first_lost(segments, log).map_or(Ok(()), |offset| Err(TierError::Lost(offset)))
 }
 
 fn plan(leadership: &Leadership, log: &LeaderLog, segments: &RemoteSegments) -> Plan {
@@ -105,17 +101,13 @@ fn is_deleted_on_disable(Leadership { tier, partition, .. }: &Leadership) -> boo
     })
 }
 
-async fn raise_start(Leadership { tier, partition, .. }: &Leadership, start: Offset) -> Result<(), String> {
-    let failed = |why: String| format!("the log start offset cannot be raised to {start}: {why}");
-    let raising = partition.clone();
-    let raised =
-        host::task::blocking(move || raising.delete_records(start)).await.map_err(|it| failed(it.to_string()))?;
-    raised.map_err(|error| failed(error.to_string()))?.map_err(|error| {
-        tier.partitions.read_failed(&partition.id, &error);
-        failed(error.to_string())
-    })?;
+async fn raise_start(Leadership { tier, partition, .. }: &Leadership, start: Offset) -> Result<(), TierError> {
+    let (failed, raising) = (|error| TierError::Start(start, error), partition.clone());
+    let raised = host::task::blocking(move || raising.delete_records(start)).await?.map_err(failed)?;
+    raised.map_err(|error| failed(tier.partitions.read_failed(&partition.id, &error)))?;
+    // A move between log directories has replaced the log.
     if partition.log().start_offset() < start {
-        return Err(failed("the log was replaced meanwhile".to_owned()));
+        return Err(failed(ErrorCode::ReplicaNotAvailable));
     }
     partition.consumer_fetches.wake();
     info!(partition = %partition.id, %start, "raised the log start offset past expired remote segments");

@@ -21,7 +21,7 @@ pub(super) async fn run(tier: Arc<Tier>, partition: Arc<Partition>) {
         if !leadership.holds() {
             break;
         }
-        let has_more = copied == Ok(true);
+        let has_more = matches!(copied, Ok(true));
         failures = if copied.is_ok() && expired.is_ok() { 0 } else { failures + 1 };
         tier.statuses.record(partition, Activity::Copy, copied.map(drop));
         tier.statuses.record(partition, Activity::Delete, expired);

@@ -8,6 +8,7 @@ use model::{LeaderEpoch, Offset};
 use tiering::RemoteSegments;
 use tiering::copy::{LocalSegments, SealedSegment};
 
+use super::error::TierError;
 use super::tier::Tier;
 use crate::partition::Partition;
 
@@ -41,13 +42,13 @@ impl Leadership {
     }
 
     /// Returns the partition's remote segments, with every change that was recorded before this call.
-    pub async fn current_segments(&self) -> Result<Arc<RemoteSegments>, String> {
+    pub async fn current_segments(&self) -> Result<Arc<RemoteSegments>, TierError> {
         let segments = self.tier.topic.current_segments(self.partition.topic_id, self.partition.id.partition);
-        segments.await.map_err(|error| error.to_string())
+        segments.await.map_err(TierError::from)
     }
 
     /// As [`Leadership::current_segments`], but without a request if the metadata has been read before.
-    pub async fn known_segments(&self) -> Result<Arc<RemoteSegments>, String> {
+    pub async fn known_segments(&self) -> Result<Arc<RemoteSegments>, TierError> {
         match self.tier.topic.segments(self.partition.topic_id, self.partition.id.partition) {
             Ok(segments) => Ok(segments),
             Err(_) => self.current_segments().await,

@@ -11,9 +11,11 @@ use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListO
 use kafka_protocol::messages::{BrokerId, FetchRequest, ListOffsetsRequest};
 use kafka_protocol::protocol::StrBytes;
 use model::{ErrorCode, LeaderEpoch, NodeId, Offset, PartitionIndex, TopicId};
+use storage::log::ReadError;
 use tiering::METADATA_TOPIC;
 use wire::client::ClientRequest;
 
+use super::error::{LinkError, PartitionError};
 use super::metadata_partition::Position;
 use crate::metadata_cache::MetadataCache;
 use crate::partition::Partition;
@@ -43,7 +45,7 @@ pub(super) enum Read {
     Batches(Bytes),
     /// The log no longer has the position, or has other records before it.
     Diverged,
-    Failed(String),
+    Failed(PartitionError),
 }
 
 pub(super) struct MetadataReader {
@@ -59,12 +61,12 @@ impl MetadataReader {
     }
 
     /// Returns an offset of the partition. The end is above every write that was acknowledged before (KIP-207).
-    pub async fn offset(&self, source: Source, bound: Bound) -> Result<Offset, String> {
+    pub async fn offset(&self, source: Source, bound: Bound) -> Result<Offset, PartitionError> {
         if source.leader == self.metadata.id() {
             let partition = self.led(source)?;
             return match bound {
                 Bound::Start => Ok(partition.log().start_offset()),
-                Bound::End if partition.is_high_watermark_behind() => Err(ErrorCode::OffsetNotAvailable.to_string()),
+                Bound::End if partition.is_high_watermark_behind() => Err(ErrorCode::OffsetNotAvailable.into()),
                 Bound::End => Ok(partition.log().high_watermark()),
             };
         }
@@ -77,11 +79,12 @@ impl MetadataReader {
             .with_replica_id(BrokerId(-1))
             .with_topics(vec![topic.with_partitions(vec![partition])]);
         let response = self.call(source.leader, &request).await?;
-        let found = response.topics.first().and_then(|topic| topic.partitions.first()).ok_or("an empty response")?;
+        let found =
+            response.topics.first().and_then(|topic| topic.partitions.first()).ok_or(PartitionError::EmptyResponse)?;
         match error(found.error_code) {
             ErrorCode::None if found.offset >= 0 => Ok(Offset(found.offset)),
-            ErrorCode::None => Err(ErrorCode::OffsetNotAvailable.to_string()),
-            error => Err(error.to_string()),
+            ErrorCode::None => Err(ErrorCode::OffsetNotAvailable.into()),
+            error => Err(error.into()),
         }
     }
 
@@ -107,17 +110,17 @@ impl MetadataReader {
         let request = FetchRequest::default().with_max_bytes(8 * READ_BYTES as i32).with_topics(vec![topic]);
         let response = self.call(first.leader, &request).await;
         let read = |(source, _): &(Source, Position)| match &response {
-            Err(error) => Read::Failed(error.clone()),
+            Err(error) => Read::Failed(error.clone().into()),
             Ok(response) => {
                 let mut all = response.responses.iter().flat_map(|topic| &topic.partitions);
                 let found = all.find(|data| data.partition_index == source.index.0);
-                found.map_or_else(|| Read::Failed(error(response.error_code).to_string()), fetched)
+                found.map_or_else(|| Read::Failed(error(response.error_code).into()), fetched)
             }
         };
         wanted.iter().map(read).collect()
     }
 
-    async fn read_locally(&self, source: Source, position: Position) -> Result<Read, String> {
+    async fn read_locally(&self, source: Source, position: Position) -> Result<Read, PartitionError> {
         let (log, from) = (self.led(source)?.log(), position.offset);
         let is_replaced = from > log.start_offset()
             && position.last_epoch.is_some_and(|epoch| log.epoch_at(from.plus(-1)) != Some(epoch));
@@ -129,21 +132,21 @@ impl MetadataReader {
             return Ok(Read::Batches(Bytes::new()));
         }
         let read = host::task::blocking(move || {
-            let slice = log.read(from, READ_BYTES, end, true).map_err(|error| error.to_string())?;
-            slice.read_all().map_err(|error| error.to_string())
+            let slice = log.read_checked(from..end, READ_BYTES)?;
+            Ok(slice.read_all().map_err(ReadError::from)?)
         });
-        read.await.map_err(|error| error.to_string())?.map(Read::Batches)
+        read.await?.map(Read::Batches)
     }
 
-    fn led(&self, source: Source) -> Result<Arc<Partition>, String> {
-        self.partitions.led(source.topic_id, source.index).map_err(|error| error.to_string())
+    fn led(&self, source: Source) -> Result<Arc<Partition>, PartitionError> {
+        self.partitions.led(source.topic_id, source.index).map_err(PartitionError::from)
     }
 
-    async fn call<R: ClientRequest>(&self, node: NodeId, request: &R) -> Result<R::Response, String> {
+    async fn call<R: ClientRequest>(&self, node: NodeId, request: &R) -> Result<R::Response, LinkError> {
         let address = self.metadata.address_of(node, &self.metadata.config().listeners.inter_broker);
-        let (host, port) = address.ok_or("it has no leader")?;
+        let (host, port) = address.ok_or(LinkError::NoLeader)?;
         let response = self.pool.call(&Address { node, host, port }, request, TIMEOUT).await;
-        response.map_err(|error| format!("broker {node} cannot be reached: {error}"))
+        response.map_err(|error| LinkError::Broker(node, error.into()))
     }
 }
 
@@ -152,7 +155,7 @@ fn fetched(data: &PartitionData) -> Read {
         ErrorCode::None if data.diverging_epoch.epoch >= 0 => Read::Diverged,
         ErrorCode::None => Read::Batches(data.records.clone().unwrap_or_default()),
         ErrorCode::OffsetOutOfRange => Read::Diverged,
-        error => Read::Failed(error.to_string()),
+        error => Read::Failed(error.into()),
     }
 }
 

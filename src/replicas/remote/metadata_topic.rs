@@ -13,8 +13,9 @@ use model::batch::{BatchBuilder, BatchSettings};
 use model::{NodeId, PartitionIndex, TopicId};
 use tiering::{METADATA_TOPIC, Record, RemoteSegments, partitioning_key};
 
+use super::error::{LinkError, MetadataError, PartitionError};
 use super::link::ClusterLink;
-use super::metadata_partition::{MetadataError, MetadataPartition, Position};
+use super::metadata_partition::{MetadataPartition, Position};
 use super::metadata_reader::{Bound, MetadataReader, Read, Source};
 use crate::metadata_cache::MetadataCache;
 use crate::partitions::Partitions;
@@ -25,7 +26,7 @@ pub(super) struct MetadataTopic {
     reader: MetadataReader,
     /// By the id of the metadata topic, which changes if it is deleted and created again.
     read: Mutex<BTreeMap<(TopicId, PartitionIndex), MetadataPartition>>,
-    creation_failure: Mutex<Option<String>>,
+    creation_failure: Mutex<Option<LinkError>>,
 }
 
 impl MetadataTopic {
@@ -81,14 +82,14 @@ impl MetadataTopic {
     pub async fn write(&self, records: &[Record]) -> Result<Arc<RemoteSegments>, MetadataError> {
         let Some(id) = records.first().map(Record::segment_id) else { return Err(MetadataError::NotReady) };
         let source = self.source_of(id.topic_id, id.partition.partition)?;
-        let failed = |error: String| MetadataError::Partition(source.index, error);
+        let failed = |error: PartitionError| MetadataError::Partition(source.index, error);
         let mut batch = BatchBuilder::new(BatchSettings::default());
         for record in records {
-            let value = record.encode().map_err(|error| failed(error.to_string()))?;
+            let value = record.encode().map_err(|error| failed(error.into()))?;
             batch.append(None, Some(&value), &[], host::clock::now());
         }
-        let batch = batch.build().map_err(|error| failed(error.to_string()))?;
-        self.link.produce(source.leader, source.index, batch).await.map_err(failed)?;
+        let batch = batch.build().map_err(|error| failed(error.into()))?;
+        self.link.produce(source.leader, source.index, batch).await.map_err(|error| failed(error.into()))?;
         self.current_segments(id.topic_id, id.partition.partition).await
     }
 
@@ -114,16 +115,16 @@ impl MetadataTopic {
                 && !is_ready
                 && let Err(error) = self.read_to_end(source).await
             {
-                tracing::debug!(partition = %source.index, error, "the metadata of remote segments cannot be read yet");
+                tracing::debug!(partition = %source.index, %error, "the metadata of remote segments cannot be read yet");
             }
         }
     }
 
-    async fn read_to_end(&self, source: Source) -> Result<(), String> {
+    async fn read_to_end(&self, source: Source) -> Result<(), PartitionError> {
         let end = self.reader.offset(source, Bound::End).await?;
         loop {
             let from = self.position(source);
-            let read = self.reader.read(&[(source, from)]).await.pop().ok_or("an empty response")?;
+            let read = self.reader.read(&[(source, from)]).await.pop().ok_or(PartitionError::EmptyResponse)?;
             self.replay(source, from, read).await?;
             let mut all = self.read.lock();
             let partition = all.entry((source.topic_id, source.index)).or_default();
@@ -132,12 +133,12 @@ impl MetadataTopic {
                 return Ok(());
             }
             if partition.position == from {
-                return Err(format!("nothing can be read at offset {}, although it ends at {end}", from.offset));
+                return Err(PartitionError::NoProgress(from.offset, end));
             }
         }
     }
 
-    async fn replay(&self, source: Source, from: Position, read: Read) -> Result<(), String> {
+    async fn replay(&self, source: Source, from: Position, read: Read) -> Result<(), PartitionError> {
         let key = (source.topic_id, source.index);
         match read {
             Read::Failed(error) => Err(error),
@@ -151,7 +152,7 @@ impl MetadataTopic {
                 let start = self.reader.offset(source, Bound::Start).await?;
                 // A former leader lacks what has been read from its successor.
                 if !self.source(source.index).is_ok_and(|current| current.leader_epoch == source.leader_epoch) {
-                    return Err("its leader has changed".to_owned());
+                    return Err(PartitionError::NewLeader);
                 }
                 let mut all = self.read.lock();
                 let partition = all.entry(key).or_default();
@@ -180,14 +181,15 @@ impl MetadataTopic {
     fn source(&self, index: PartitionIndex) -> Result<Source, MetadataError> {
         let (published, expected) = (self.metadata.published(), self.metadata.config().remote_metadata.num_partitions);
         let Some(topic) = published.image.topic(METADATA_TOPIC) else {
-            return Err(self.creation_failure.lock().clone().map_or(MetadataError::NotReady, MetadataError::Topic));
+            return Err(self.creation_failure.lock().clone().map_or(MetadataError::NotReady, MetadataError::Uncreated));
         };
         // With another number, the records of a partition would be looked for in the wrong place.
         let count = topic.partitions.size();
-        let partition = topic.partitions.get(&index).filter(|_| count == expected as usize).ok_or_else(|| {
-            let key = "rlmm.config.remote.log.metadata.topic.num.partitions";
-            MetadataError::Topic(format!("it has {count} partitions, but {key} is {expected}"))
-        })?;
+        let partition = topic
+            .partitions
+            .get(&index)
+            .filter(|_| count == expected as usize)
+            .ok_or(MetadataError::PartitionCount(count, expected))?;
         Ok(Source { topic_id: topic.id, index, leader: partition.leader, leader_epoch: partition.leader_epoch })
     }
 }

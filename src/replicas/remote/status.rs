@@ -9,7 +9,7 @@ use model::{PartitionIndex, TopicId};
 use tiering::{RemoteSegments, SegmentState};
 use tracing::{info, warn};
 
-use super::metadata_partition::MetadataError;
+use super::error::MetadataError;
 use crate::partition::Partition;
 
 /// A failure that goes on is logged again after this time.
@@ -58,12 +58,12 @@ pub(super) struct Statuses(Mutex<BTreeMap<(TopicId, PartitionIndex, Activity), F
 
 impl Statuses {
     /// Records an outcome. Logs when copies or deletions begin to fail and when they work again; readers log their own.
-    pub fn record(&self, partition: &Partition, activity: Activity, result: Result<(), String>) {
+    pub fn record(&self, partition: &Partition, activity: Activity, result: Result<(), impl std::error::Error>) {
         let (key, now) = ((partition.topic_id, partition.id.partition, activity), monotonic());
         let (partition, is_logged) = (&partition.id, activity != Activity::Read);
         let mut failures = self.0.lock();
         let before = failures.remove(&key);
-        let Err(message) = result else {
+        let Err(message) = result.map_err(|error| error.to_string()) else {
             if before.is_some() && is_logged {
                 info!(%partition, "tiered storage works again");
             }

@@ -11,7 +11,7 @@
 //! such as FENCED_LEADER_EPOCH mean that the leader's metadata is stale, so the change stays pending until newer
 //! metadata arrives. All other errors are retriable.
 
-use model::{BrokerEpoch, ErrorCode, LeaderEpoch, NodeId, PartitionEpoch, Timestamp};
+use model::{BrokerEpoch, ErrorCode, LeaderEpoch, NodeId, Offset, PartitionEpoch, Timestamp};
 
 use super::progress::Progress;
 use super::{BrokerView, Leader, LeaderEffects};
@@ -110,7 +110,8 @@ impl Leader {
         }
         let progress = self.followers.get(&follower)?;
         let is_in_sync = progress.end() >= self.high_watermark && progress.end() >= self.epoch_start;
-        if !is_in_sync || !self.is_eligible(follower, progress, brokers) {
+        let has_deleted_records = (Offset(0)..self.required_start).contains(&progress.start());
+        if !is_in_sync || has_deleted_records || !self.is_eligible(follower, progress, brokers) {
             return None;
         }
         let isr = self.isr.iter().copied().chain([follower]).collect();

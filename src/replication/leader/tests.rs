@@ -343,6 +343,8 @@ fn the_low_watermark_is_the_lowest_log_start_offset_of_live_replicas() {
     assert!(!report_log_start(&mut case, 2, 5));
     assert_eq!(low(&case, 6), 5);
     case.brokers.set(2, 2, false);
+    assert_eq!(low(&case, 8), 5, "broker 2 could be elected while it is in the ISR");
+    case.leader.isr = nodes(&[1, 3]);
     assert_eq!(low(&case, 8), 7, "fenced broker 2 should be ignored");
     assert_eq!(low(&case, 6), 6, "the leader's own log start offset should count too");
 }

@@ -2,15 +2,16 @@
 //! base offset and the leader epoch.
 
 use std::io::{self, IoSlice};
+use std::ops::RangeInclusive;
 use std::sync::atomic::Ordering;
 
 use model::batch::{Batch, BatchError, Batches, LEADER_EPOCH_AT};
 use model::{LeaderEpoch, Offset, Timestamp};
 use replication::AppendOrigin;
-use replication::producers::BatchCheck;
+use replication::producers::{BatchCheck, ProducerError};
 use replication::validate::{BatchInfo, Validated};
 
-use super::{AbortedTxn, AppendError, Log, LogEnd, StorageError, Writer};
+use super::{AppendError, Log, LogEnd, StorageError, Writer};
 
 /// Length of the batch prefix that a leader rewrites: the base offset, the batch length and the leader epoch. The magic
 /// byte comes next.
@@ -69,7 +70,16 @@ impl Log {
         let mut writer = self.writer.lock();
         self.check(&writer)?;
         for info in &validated.batches {
-            let check = self.producers.lock().check(info, validated.origin, validated.transaction)?;
+            if info.has_producer() && self.producers_doubted_from().is_some() {
+                return Err(ProducerError::NotYet { id: info.producer_id }.into());
+            }
+            let mut producers = self.producers.lock();
+            let check = producers.check(info, validated.origin, validated.transaction)?;
+            // In the first epoch, no other broker can have lost an earlier batch.
+            if validated.origin == AppendOrigin::Client && epoch.0 > 0 {
+                producers.admit(info, epoch, now)?;
+            }
+            drop(producers);
             if let BatchCheck::Duplicate(written) = check {
                 // The original may still be waiting for its sync.
                 self.flush_if_many(writer)?;
@@ -129,7 +139,8 @@ impl Log {
     ) -> Result<LogAppendInfo, AppendError> {
         let mut writer = self.writer.lock();
         self.check(&writer)?;
-        let placed = place_all_replicated(bytes, self.end_offset(), epoch)?;
+        let (end, last_epoch) = (self.end_offset(), self.epoch_at(self.end_offset().plus(-1)));
+        let placed = place_all_replicated(bytes, end, last_epoch.unwrap_or(LeaderEpoch::NONE)..=epoch)?;
         let at = placed.last().map_or(0, |last| last.info.at + last.info.len);
         let slices = [IoSlice::new(bytes.get(..at).unwrap_or_default())];
         let appended = self.write(&mut writer, &slices, &placed, None, Timestamp::NONE, now)?;
@@ -180,7 +191,7 @@ impl Log {
         }
         let active = self.active().ok_or(StorageError::Closed)?;
         let position = active.size();
-        let file = active.file().map_err(StorageError::Io)?;
+        let file = active.file().map_err(|error| StorageError::from(self.blame(&active, error)))?;
         if let Err(error) = file.write_vectored_at(slices, position) {
             // Remove any partly written bytes, so that later batches do not follow a torn batch.
             return Err(match file.set_len(position) {
@@ -191,6 +202,7 @@ impl Log {
         }
         self.index_batches(writer, placed, position).map_err(|error| self.fail(error))?;
         active.set_size(position + bytes);
+        self.note_fresh(first.base, now);
         let end = last.last().plus(1);
         // The first unstable offset is published by now. Otherwise a follower's fetch could advance the high watermark
         // first, which would move the last stable offset into an open transaction.
@@ -214,12 +226,7 @@ impl Log {
             if let Some(ended) = self.change_producers(|producers| producers.append(&batch.info, batch.base))
                 && ended.aborted
             {
-                active.add_aborted(AbortedTxn {
-                    producer_id: ended.producer_id,
-                    first_offset: ended.first_offset,
-                    last_offset: ended.last_offset,
-                    last_stable_offset: ended.last_stable_offset,
-                })?;
+                active.add_aborted(ended.into())?;
             }
         }
         Ok(())
@@ -232,11 +239,21 @@ impl Log {
 }
 
 /// Returns the batches at the start of `bytes` that a log which ends at `end` may append.
-fn place_all_replicated(bytes: &[u8], mut end: Offset, epoch: LeaderEpoch) -> Result<Vec<PlacedBatch>, AppendError> {
+fn place_all_replicated(
+    bytes: &[u8],
+    mut end: Offset,
+    epochs: RangeInclusive<LeaderEpoch>,
+) -> Result<Vec<PlacedBatch>, AppendError> {
+    let (mut last_epoch, epoch) = epochs.into_inner();
     let (mut placed, mut at, mut is_after_gap) = (Vec::new(), 0, false);
     for batch in Batches::new(bytes) {
         match batch.map_err(AppendError::from).and_then(|batch| place_replicated(&batch, at, end, epoch)) {
+            // Either of the two epochs may be the damaged one.
+            Ok(one) if one.info.leader_epoch < last_epoch && one.info.leader_epoch != LeaderEpoch::NONE => {
+                return Err(BatchError::Records("the leader epoch is below that of the batch before").into());
+            }
             Ok(one) => {
+                last_epoch = one.info.leader_epoch;
                 (is_after_gap, end, at) = (one.base > end, one.last().plus(1), at + one.info.len);
                 placed.push(one);
             }

@@ -2,17 +2,17 @@
 //!
 //! [`Log::cleanable`] returns the dirty range and whether a compaction is due. [`Log::begin_cleaning`] starts a
 //! [`Cleaning`], which works in small steps, so that the caller can throttle it. [`Cleaning::step`] is called until it
-//! returns [`CleanStep::Done`] or an error. A compaction has two stages:
+//! returns [`CleanStep::Done`] or an error. A compaction has three stages:
 //!
-//! 1. `Map` reads the dirty segments, and stores the last offset of each key in the offset map.
-//! 2. `Copy` rewrites all segments up to the last mapped offset, drops the superseded records, merges small
+//! 1. `Check` looks for damage in the dirty segments: a wrong offset or `.txnindex` would make good records go.
+//! 2. `Map` reads the dirty segments, and stores the last offset of each key in the offset map.
+//! 3. `Copy` rewrites all segments up to the last mapped offset, drops the superseded records, merges small
 //!    segments, and swaps the new segments in.
 //!
 //! Truncating, deleting or closing the log aborts the compaction, as does dropping the [`Cleaning`]. No data is lost.
 
 mod group;
 mod offset_map;
-mod output;
 mod range;
 mod record_filter;
 mod rewrite;
@@ -21,7 +21,7 @@ mod segment_reader;
 mod tests;
 mod transactions;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
 use std::ops::Range;
 use std::sync::Arc;
@@ -30,11 +30,11 @@ use std::sync::atomic::Ordering;
 use model::batch::{Batch, BatchError, Batches, for_each_record};
 use model::{Offset, ProducerId, Timestamp};
 
+use super::output::{self, Output};
 use super::segment::Segment;
-use super::{Log, StorageError};
+use super::{Check, CheckStep, Log, Source, StorageError};
 use group::{SegmentSize, groups};
 use offset_map::OffsetMap;
-use output::Output;
 pub use range::CleanableRange;
 use range::LogState;
 use record_filter::{LastRecord, RecordFilter};
@@ -131,6 +131,8 @@ pub struct Cleaning {
     /// The size at which a compacted segment is rolled. The limit is needed because recompression can make the output
     /// larger than the input.
     pub(super) max_segment_bytes: u64,
+    /// See [`Cleaning::set_compacted_elsewhere`].
+    compacted_elsewhere: Offset,
     map: OffsetMap,
     transactions: Transactions,
     buffer: Vec<u8>,
@@ -139,6 +141,8 @@ pub struct Cleaning {
 }
 
 enum Stage {
+    /// Checks the segments from this offset on.
+    Check { from: Offset, check: Option<Box<Check>> },
     /// Builds the offset map from these segments, each paired with its exclusive end offset.
     Map { left: VecDeque<(Arc<Segment>, Offset)>, reader: Option<SegmentReader> },
     /// Copies these groups of segments, each into one or more new segments.
@@ -155,6 +159,7 @@ struct SegmentGroup {
     bounds: Range<Offset>,
     output: Output,
     producers: BTreeMap<ProducerId, LastRecord>,
+    retried: BTreeSet<Offset>,
 }
 
 impl Log {
@@ -200,9 +205,10 @@ impl Log {
     }
 
     /// Returns whether the log must not be compacted now: a compaction is running, compaction is paused, or the log is
-    /// uncleanable.
+    /// uncleanable or damaged.
     pub fn is_cleaning_blocked(&self) -> bool {
         [&self.cleaning, &self.cleaning_paused, &self.uncleanable].into_iter().any(|it| it.load(Ordering::Acquire))
+            || self.has_damage()
     }
 
     /// Aborts a running compaction and prevents new ones until [`Log::resume_cleaning`]
@@ -217,7 +223,7 @@ impl Log {
         self.cleaning_paused.store(false, Ordering::Release);
     }
 
-    /// Marks the log as uncleanable: it is not compacted until the broker restarts.
+    /// Marks the log as uncleanable: it is not compacted until it is repaired, or the broker restarts.
     pub fn set_uncleanable(&self) {
         self.uncleanable.store(true, Ordering::Release);
     }
@@ -235,14 +241,15 @@ impl Log {
         }
         let generation = range.generation;
         // Give up if compaction was switched off, paused or aborted. If that happens later, `step` detects it.
-        if !self.config().compact || self.cleaning_paused.load(Ordering::Acquire) || self.is_aborted(generation) {
+        if !self.config().compact
+            || self.cleaning_paused.load(Ordering::Acquire)
+            || self.is_aborted(generation)
+            || self.has_damage()
+        {
             self.cleaning.store(false, Ordering::Release);
             return None;
         }
         let max_keys = u64::try_from(range.first_uncleanable.0 - range.first_dirty.0).unwrap_or(0);
-        let dirty: Vec<_> = self.segments_within(range.first_dirty, range.first_uncleanable);
-        let ends = dirty.iter().skip(1).map(|next| next.base).chain([range.first_uncleanable]);
-        let left = dirty.iter().cloned().zip(ends).collect();
         let secret = host::random::bytes();
         Some(Cleaning {
             log: self.clone(),
@@ -251,10 +258,11 @@ impl Log {
             range,
             now,
             max_segment_bytes: output::MAX_POSITION,
+            compacted_elsewhere: Offset(i64::MAX),
             map: OffsetMap::new(cleaner_config.map_bytes, cleaner_config.load_factor, max_keys, secret),
             transactions: Transactions::default(),
             buffer: Vec::new(),
-            stage: Stage::Map { left, reader: None },
+            stage: Stage::Check { from: range.first_dirty, check: None },
             stats: CleanerStats::default(),
         })
     }
@@ -273,7 +281,17 @@ impl Cleaning {
             false => self.proceed(),
         };
         // After an abort, files may vanish mid-step: report an interruption, not a disk failure.
-        step.map_err(|error| if self.log.is_aborted(self.generation) { CleanError::Interrupted } else { error })
+        step.map_err(|error| match error {
+            CleanError::Uncleanable(_) if self.log.has_damage() => error,
+            _ if self.log.is_aborted(self.generation) => CleanError::Interrupted,
+            error => error,
+        })
+    }
+
+    /// Sets the offset up to which all other replicas are compacted. A tombstone or a marker stays until they have
+    /// removed the records that it is for: those may still be served, or copied in a repair.
+    pub fn set_compacted_elsewhere(&mut self, offset: Offset) {
+        self.compacted_elsewhere = offset;
     }
 
     /// The statistics so far.
@@ -297,9 +315,36 @@ impl Cleaning {
 
     fn proceed(&mut self) -> Result<CleanStep, CleanError> {
         match &mut self.stage {
+            Stage::Check { .. } => self.check_segments(),
             Stage::Map { .. } => self.build_offset_map(),
             Stage::Copy { .. } => self.clean_segments(),
         }
+    }
+
+    fn check_segments(&mut self) -> Result<CleanStep, CleanError> {
+        let (Stage::Check { from, check }, range) = (&mut self.stage, self.range) else {
+            return Ok(CleanStep::More(0));
+        };
+        if *from >= range.first_uncleanable {
+            let dirty = self.log.segments_within(range.first_dirty, range.first_uncleanable);
+            let ends = dirty.iter().skip(1).map(|next| next.base).chain([range.first_uncleanable]);
+            self.stage = Stage::Map { left: dirty.iter().cloned().zip(ends).collect(), reader: None };
+            return Ok(CleanStep::More(0));
+        }
+        let running = match check {
+            Some(running) => running,
+            None => check.insert(Box::new(self.log.begin_check(*from, Source::PageCache)?)),
+        };
+        match running.step(|_| {})? {
+            // The next stage reads the same bytes, and counts them.
+            CheckStep::More(_) => {}
+            CheckStep::Sound => (*from, *check) = (running.offsets().end, None),
+            CheckStep::Changed => return Err(CleanError::Interrupted),
+            CheckStep::Damaged => {
+                return Err(CleanError::Uncleanable(format!("the segment with offset {from} is corrupt")));
+            }
+        }
+        Ok(CleanStep::More(0))
     }
 
     /// Adds the keys of the next chunk to the offset map. The stage ends when the map is full or the dirty range has
@@ -383,7 +428,11 @@ impl Cleaning {
             current.swap(&self.log, self.generation, self.now)?;
             return Ok(CleanStep::More(0));
         }
-        let bytes = self.clean_batches(&mut current)?;
+        let bytes = self.clean_batches(&mut current).inspect_err(|error| {
+            if matches!(error, CleanError::Uncleanable(_)) && !self.is_aborted() {
+                self.log.suspect(&current.segments[current.at]);
+            }
+        })?;
         if let Stage::Copy { group, .. } = &mut self.stage {
             *group = Some(current);
         }
@@ -408,6 +457,9 @@ impl Cleaning {
             high_watermark: log.high_watermark(),
             now: self.now,
             delete_retention_ms: log.config().delete_retention_ms,
+            first_dirty: self.range.first_dirty,
+            compacted_elsewhere: self.compacted_elsewhere,
+            retried: &group.retried,
         };
         let bytes = reading.next(&mut self.buffer, self.cleaner_config.buffer_bytes)?;
         for batch in Batches::new(bytes) {
@@ -417,6 +469,13 @@ impl Cleaning {
                 let (offset, bounds) = (batch.base_offset(), &group.bounds);
                 return Err(CleanError::Uncleanable(format!(
                     "the batch at offset {offset} is not in the range {bounds:?}"
+                )));
+            }
+            let epoch = batch.leader_epoch();
+            if epoch.0 != -1 && log.epoch_at(batch.base_offset()).is_some_and(|cached| cached != epoch) {
+                return Err(CleanError::Uncleanable(format!(
+                    "the batch at offset {} has a wrong epoch",
+                    batch.base_offset()
                 )));
             }
             group.bounds.start = batch.next_offset();
@@ -469,7 +528,8 @@ impl SegmentGroup {
             (producer.producer_id, LastRecord { data, epoch: producer.producer_epoch })
         });
         let (reader, bounds, producers) = (None, base..base, producers.collect());
-        Ok(Self { at: 0, reader, bounds, output, producers, segments })
+        let retried = log.producers.lock().last_offsets().filter(|_| log.config().is_replicated).collect();
+        Ok(Self { at: 0, reader, bounds, output, producers, retried, segments })
     }
 
     /// Replaces the segments of the group by the compacted ones.
@@ -477,13 +537,18 @@ impl SegmentGroup {
         let modified = self.segments.last().map_or(Ok(now), |last| last.modified())?;
         let new = self.output.finish(modified)?;
         log.secure_sealed()?;
-        let swapped = log.replace_segments(self.segments, &new, generation, now);
-        if matches!(swapped, Ok(false)) {
-            return Err(CleanError::Interrupted);
+        let mut empty = Vec::new();
+        for (segment, next) in new.iter().zip(new.iter().skip(1).map(|next| next.base).chain([self.bounds.end])) {
+            empty.push(segment.scan_tail()?.next_offset..next);
+            segment.close_file();
         }
-        // Keep the new segments' files even if the swap failed midway: recovery needs them at the next startup.
-        self.output.keep();
-        Ok(swapped.map(drop)?)
+        let bases = log.segments.read().iter().chain(&new).map(|segment| segment.base).collect();
+        log.change_gaps(|gaps| {
+            empty.into_iter().for_each(|offsets| gaps.add_empty(offsets));
+            gaps.keep_only(&bases);
+            gaps.cleaned_below = gaps.cleaned_below.max(Some(self.bounds.end));
+        })?;
+        self.output.swap_in(log, self.segments, &new, generation)
     }
 }
 

@@ -41,6 +41,8 @@ pub struct LogConfig {
     pub preallocate: bool,
     /// `producer.id.expiration.ms`, a broker configuration: expire producers that have been idle for this long.
     pub producer_expiration_ms: i64,
+    /// True if the partition has other replicas, from which this one can be repaired.
+    pub is_replicated: bool,
     /// Set if the log is tiered (`UnifiedLog.remoteLogEnabled`).
     pub tier: Option<TierConfig>,
 }
@@ -81,6 +83,7 @@ impl Default for LogConfig {
             delete_retention_ms: 86_400_000,
             preallocate: false,
             producer_expiration_ms: 86_400_000,
+            is_replicated: false,
             tier: None,
         }
     }

@@ -4,7 +4,6 @@
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use model::batch::{Batch, Batches};
 use model::{LeaderEpoch, Offset, Timestamp};
 use replication::alter_log_dirs::{self, FutureLogStep};
 use replication::follower::LogView;
@@ -83,7 +82,7 @@ impl Log {
                 return Ok(CopyStep::Copied(0));
             }
             FutureLogStep::StartAt(offset) => {
-                self.truncate_fully_and_start_at(offset, now).map_err(CopyError::Future)?;
+                self.start_over(current.producers_below(offset), now).map_err(CopyError::Future)?;
                 CopyStep::Copied(0)
             }
             FutureLogStep::Copy(from) => {
@@ -104,6 +103,9 @@ impl Log {
     }
 
     fn next_copy_step(&self, current: &Self) -> Result<FutureLogStep, CopyError> {
+        if self.has_suspects() || !self.holes().is_empty() {
+            return Ok(FutureLogStep::StartAt(current.start_offset()));
+        }
         let step = alter_log_dirs::next_step(current, self);
         let (FutureLogStep::Copy(from), Some(epoch)) = (step, self.latest_epoch()) else { return Ok(step) };
         match current.unproven_tail(epoch, from) {
@@ -134,26 +136,14 @@ impl Log {
     /// read.
     ///
     /// # Errors
-    /// The read failed, or a batch's leader epoch disagrees with the epoch cache ([`StorageError::Corrupt`]). The
-    /// batch's checksum cannot detect a corrupt epoch, because it does not cover that field. Without this check, the
-    /// future log would record the wrong epoch and appear to diverge from the current log on every attempt.
+    /// The read failed, or the first batch is damaged ([`StorageError::Corrupt`]).
     fn read_untruncated(&self, from: Offset, max_bytes: usize) -> Result<Bytes, StorageError> {
         let before = self.truncations();
-        let read = match self.read(from, max_bytes, self.end_offset(), true) {
+        let read = match self.read_checked(from..self.end_offset(), max_bytes) {
             Ok(slice) => slice.read_all().map_err(StorageError::from),
             Err(ReadError::OutOfRange { .. }) => Ok(Bytes::new()),
             Err(ReadError::Storage(error)) => Err(error),
         };
-        let read = read.and_then(|bytes| {
-            let batches = Batches::new(&bytes).map_while(Result::ok);
-            let has_wrong_epoch = |batch: &Batch<'_>| {
-                self.epoch_at(batch.base_offset()).is_some_and(|epoch| epoch != batch.leader_epoch())
-            };
-            match batches.into_iter().find(has_wrong_epoch) {
-                Some(batch) => Err(StorageError::Corrupt(format!("wrong epoch of batch at {}", batch.base_offset()))),
-                None => Ok(bytes.clone()),
-            }
-        });
         // Discard a read that raced with a truncation: the read may mix old and new batches.
         if self.truncations() == before { read } else { Ok(Bytes::new()) }
     }
@@ -166,7 +156,7 @@ impl Log {
             Err(AppendError::OutOfOrder { offset, end })
                 if (self.start_offset() == end || end <= current_start) && offset < end =>
             {
-                self.truncate_fully_and_start_at(offset, now).map_err(CopyError::Future)?;
+                self.start_over(self.producers_below(offset), now).map_err(CopyError::Future)?;
                 self.append_as_follower(bytes, any_epoch, now)
             }
             appended => appended,

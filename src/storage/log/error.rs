@@ -50,6 +50,19 @@ pub(super) fn is_corruption(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::InvalidData | io::ErrorKind::UnexpectedEof)
 }
 
+/// Returns an error for which [`is_corruption`] is true.
+pub(super) fn corrupt(what: impl ToString) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, what.to_string())
+}
+
+/// Returns `None` for corrupt bytes, and an error only if the disk has failed.
+pub(super) fn unless_corrupt<T>(read: io::Result<T>) -> io::Result<Option<T>> {
+    match read {
+        Err(error) if is_corruption(&error) => Ok(None),
+        read => read.map(Some),
+    }
+}
+
 /// Why a log cannot be opened. Only [`OpenError::Io`] affects the other logs of the directory.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {

@@ -73,6 +73,18 @@ impl<E: Entry> Index<E> {
         }
     }
 
+    /// Returns all entries. Readers and the writer do not wait for the disk meanwhile.
+    pub(super) fn entries(index: &RwLock<Self>, file: &File) -> io::Result<Vec<E>> {
+        let (base, stored, in_memory) = {
+            let index = index.read();
+            (index.base, index.in_memory_from, index.in_memory.clone())
+        };
+        let mut bytes = vec![0; stored * E::LEN];
+        file.read_exact_at(&mut bytes, 0)?;
+        let stored = bytes.chunks_exact(E::LEN).map(|bytes| E::read(bytes, base));
+        stored.chain(in_memory.into_iter().map(Some)).collect::<Option<_>>().ok_or(io::ErrorKind::InvalidData.into())
+    }
+
     pub(super) fn push(&mut self, entry: E) {
         self.in_memory.push(entry);
         self.last = Some(entry);

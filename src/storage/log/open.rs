@@ -150,6 +150,8 @@ impl Log {
             segments: RwLock::new(loaded.segments),
             log_end: RwLock::new(LogEnd { end: loaded.end, base, size }),
             start: AtomicI64::new(loaded.start.0),
+            stored_start: AtomicI64::new(if options.clean { loaded.start } else { options.log_start }.0),
+            fresh: Default::default(),
             first_base: AtomicI64::new(first_base.0),
             highest_remote: Mutex::new(None),
             high_watermark: AtomicI64::new(high_watermark.0),
@@ -182,6 +184,7 @@ impl Log {
             truncations: AtomicU64::new(0),
             recently_read: Mutex::new(Vec::new()),
             corruption_reported: AtomicBool::new(false),
+            damage: loaded.damage,
             failure: OnceLock::new(),
             config: ArcSwap::from_pointee(options.config),
         };
@@ -191,6 +194,10 @@ impl Log {
             log.limit_checkpoints(Limit { recovery_point: log.recovery_checkpoint(), end: Offset(i64::MAX) });
             writer.has_pending_limit = true;
         }
+        if log.producers_doubted_from().is_some() || !log.segments.read().iter().all(|segment| segment.is_sound()) {
+            log.announce_damage();
+        }
+        log.disk.has_new_starts.set();
         log.assert_invariants(&writer);
         drop(writer);
         log

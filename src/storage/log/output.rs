@@ -1,6 +1,7 @@
-//! The new segments that a compaction writes. Their files end with `.cleaned` until they are swapped in.
+//! The new segments that a compaction or a repair writes. Their files end with `.cleaned` until they are swapped in.
 
 use std::io;
+use std::ops::Range;
 use std::sync::Arc;
 
 use model::batch::{Batch, BatchError};
@@ -8,7 +9,7 @@ use model::{Offset, Timestamp};
 
 use crate::log::files::{CLEANED, LOG, PartitionDir};
 use crate::log::segment::Segment;
-use crate::log::{AbortedTxn, files};
+use crate::log::{AbortedTxn, CleanError, Log, files};
 
 /// The largest file position that an index can store, and also the largest relative offset.
 pub(super) const MAX_POSITION: u64 = i32::MAX as u64;
@@ -89,8 +90,15 @@ impl Output {
         self.current.size() + self.waiting.len() as u64
     }
 
+    /// Ends the current segment with a hole, and begins the next one after it.
+    pub(super) fn leave_hole(&mut self, missing: Range<Offset>) -> io::Result<()> {
+        self.current.set_missing_from(Some(missing.start));
+        self.next_segment(missing.end)
+    }
+
     fn next_segment(&mut self, base: Offset) -> io::Result<()> {
         self.write()?;
+        self.current.close_file();
         let next = Arc::new(Segment::create_named(&self.partition_dir, base, self.now, CLEANED)?);
         self.full.push(std::mem::replace(&mut self.current, next));
         self.bytes_since_index = 0;
@@ -111,8 +119,25 @@ impl Output {
         Ok(all)
     }
 
+    /// Replaces segments of `log` by `new`, the result of [`Output::finish`].
+    pub(super) fn swap_in(
+        &mut self,
+        log: &Log,
+        old: Vec<Arc<Segment>>,
+        new: &[Arc<Segment>],
+        generation: u64,
+    ) -> Result<(), CleanError> {
+        let swapped = log.replace_segments(old, new, generation, self.now);
+        if matches!(swapped, Ok(false)) {
+            return Err(CleanError::Interrupted);
+        }
+        // Keep the files even if the swap failed midway: recovery needs them at the next startup.
+        self.keep();
+        Ok(swapped.map(drop)?)
+    }
+
     /// Keeps the files: the log uses the segments now.
-    pub(super) fn keep(mut self) {
+    pub(super) fn keep(&mut self) {
         self.swapped = true;
     }
 }

@@ -1,7 +1,7 @@
 //! Lists and expires a log's producers, and checks their transactions.
 
 use model::{Offset, ProducerIdAndEpoch, Sequence, Timestamp, TransactionCheck, VerificationGuard};
-use replication::producers::{ActiveProducer, ProducerError};
+use replication::producers::{ActiveProducer, ProducerError, Producers};
 
 use super::{Log, Writer};
 
@@ -9,6 +9,11 @@ impl Log {
     /// Returns all active producers, for DescribeProducers (KIP-664).
     pub fn active_producers(&self) -> Vec<ActiveProducer> {
         self.producers.lock().active().collect()
+    }
+
+    /// Returns what a replica that begins at `offset` should know of the producers.
+    pub fn producers_below(&self, offset: Offset) -> Producers {
+        self.producers.lock().below(offset)
     }
 
     /// Starts the verification of a producer's transaction (KIP-890), unless the transaction is already open in this

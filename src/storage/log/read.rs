@@ -1,14 +1,17 @@
-//! Finds the byte range of a segment file that a read returns. Uses only the indexes and a few batch headers, and reads
-//! no records.
+//! Finds the byte range of a segment file that a read returns. Uses only the indexes and a few batch headers, unless
+//! the batches are to be checked.
 
+use std::cell::{Cell, OnceCell};
 use std::io;
 use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 
 use bytes::Bytes;
 use host::fs::File;
-use model::{Offset, ProducerId};
+use model::{Offset, ProducerId, Timestamp};
 
+use super::damage::Condition;
 use super::error::is_corruption;
 use super::scan::{BatchHeader, BatchHeaders};
 use super::segment::Segment;
@@ -16,6 +19,8 @@ use super::{AbortedTxn, Log, ReadError, StorageError};
 
 /// The number of sealed (no longer active) segments per log whose files stay open for readers.
 const KEPT_OPEN: usize = 2;
+/// For how many milliseconds appended batches count as too new to be damaged.
+const FRESH_MS: i64 = 1_000;
 
 /// A range of complete batches in a segment file. The file stays readable after the log has deleted it.
 #[derive(Clone, Debug)]
@@ -109,12 +114,49 @@ impl Log {
     ///
     /// # Errors
     /// [`ReadError::OutOfRange`] if `from` is below the local log start offset or above the log end offset;
-    /// [`StorageError::Corrupt`] if the position of `from` cannot be found, or its batch has a wrong base offset.
+    /// [`StorageError::Corrupt`] if the position of `from` cannot be found, its batch has a wrong base offset, or it
+    /// lies in a hole.
     pub fn read(&self, from: Offset, max_bytes: usize, upto: Offset, min_one_batch: bool) -> Result<Slice, ReadError> {
+        self.read_with(from..upto, max_bytes, min_one_batch, |_| false)
+    }
+
+    /// Returns at least one batch as [`Log::read`] does, and ends before the first damaged one.
+    pub fn read_checked(&self, offsets: Range<Offset>, max_bytes: usize) -> Result<Slice, ReadError> {
+        self.read_with(offsets, max_bytes, true, |_| true)
+    }
+
+    /// As [`Log::read`]. If the segment is suspect, or if `should_check` says so, reads the batches to check them.
+    pub fn read_with(
+        &self,
+        offsets: Range<Offset>,
+        max_bytes: usize,
+        min_one_batch: bool,
+        should_check: impl Fn(&Slice) -> bool,
+    ) -> Result<Slice, ReadError> {
         self.check_online()?;
-        let slice = self.retry_if_corrupt(|| self.plan(from, max_bytes, upto, min_one_batch))?;
-        self.check_retained(from)?;
-        Ok(slice)
+        let (culprit, is_checked) = (Cell::new(None), OnceCell::new());
+        let should_check = |slice: &Slice| *is_checked.get_or_init(|| should_check(slice));
+        let slice =
+            self.retry_if_corrupt(|| self.plan(offsets.clone(), max_bytes, min_one_batch, should_check, &culprit));
+        self.check_retained(offsets.start)?;
+        if let (Err(ReadError::Storage(StorageError::Corrupt(_))), Some(base)) = (&slice, culprit.get()) {
+            self.segment_with(base).inspect(|(segment, _)| self.suspect(segment));
+        }
+        slice
+    }
+
+    /// Returns true if the active segment has got all records from `offset` on within the last second.
+    pub fn is_fresh(&self, offset: Offset, now: Timestamp) -> bool {
+        let [at, from] = self.fresh.each_ref().map(|it| it.load(Relaxed));
+        (0..FRESH_MS).contains(&now.ms_since(Timestamp(at))) && offset.0 >= from.max(self.log_end.read().base.0)
+    }
+
+    pub(super) fn note_fresh(&self, offset: Offset, now: Timestamp) {
+        let [at, from] = &self.fresh;
+        if !(0..FRESH_MS).contains(&now.ms_since(Timestamp(at.load(Relaxed)))) {
+            from.store(offset.0, Relaxed);
+            at.store(now.0, Relaxed);
+        }
     }
 
     /// Returns an error if `offset` is below the local log start offset. Called after a read, because a read silently
@@ -129,8 +171,8 @@ impl Log {
     pub(super) fn retry_if_corrupt<T>(&self, read: impl Fn() -> Result<T, ReadError>) -> Result<T, ReadError> {
         match read() {
             Err(ReadError::Storage(StorageError::Corrupt(_))) => {
-                let _writer = self.writer.lock();
-                read()
+                let writer = self.writer.lock();
+                read().map_err(|error| if writer.closed { StorageError::Closed.into() } else { error })
             }
             Err(error) if error.would_block() => Err(error),
             // A read of a deleted log fails because its files are gone. Do not report that as a disk failure.
@@ -141,7 +183,15 @@ impl Log {
         }
     }
 
-    fn plan(&self, from: Offset, max_bytes: usize, upto: Offset, min_one_batch: bool) -> Result<Slice, ReadError> {
+    /// Leaves in `culprit` the base offset of the segment that an error is about, unless its damage is known.
+    fn plan(
+        &self,
+        Range { start: from, end: upto }: Range<Offset>,
+        max_bytes: usize,
+        min_one_batch: bool,
+        should_check: impl Fn(&Slice) -> bool,
+        culprit: &Cell<Option<Offset>>,
+    ) -> Result<Slice, ReadError> {
         let log_end = *self.log_end.read();
         let start = self.local_start_offset();
         if from < start || from > log_end.end {
@@ -156,6 +206,16 @@ impl Log {
             if segment.base >= upto {
                 break;
             }
+            let condition = *segment.condition.lock();
+            if let Some((first, next)) =
+                condition.missing_from.filter(|first| from.max(segment.base) >= *first).zip(next_base)
+            {
+                culprit.set(None);
+                return Err(
+                    StorageError::Corrupt(format!("the offsets {first} to {} are missing", next.plus(-1))).into()
+                );
+            }
+            culprit.set(Some(segment.base));
             // For the active segment, use the size in `log_end`: a concurrent append may have grown the file.
             let size = if segment.base == log_end.base { log_end.size } else { segment.size() };
             let file = self.file_of(&segment, log_end.base)?;
@@ -164,23 +224,40 @@ impl Log {
                 segment.check_gap(&file, from, size)?;
             }
             let Some(first) = first else {
+                if condition != Condition::default()
+                    || !self.may_lack(from.max(segment.base)..next_base.unwrap_or(from))
+                {
+                    return Err(StorageError::Corrupt(format!("no batch has offset {from}")).into());
+                }
                 // This segment has no record at or after `from`: continue with the next segment.
                 here = next_base.and_then(|base| self.segment_with(base));
                 continue;
             };
-            if first.last_offset >= next_base.unwrap_or(log_end.end).min(log_end.end) {
+            let segment_end = next_base.unwrap_or(log_end.end).min(log_end.end);
+            if first.last_offset >= segment_end {
                 let message = format!("the batch at offset {} ends after its segment", first.base_offset);
                 return Err(StorageError::Corrupt(message).into());
             }
             let is_sealed_below_upto = segment.base != log_end.base && next_base.is_some_and(|base| base <= upto);
+            let slice_upto = |end: u64, next_offset: Offset| Slice {
+                file: Some(file.clone()),
+                position: first.position,
+                len: u32::try_from(end - first.position).unwrap_or(u32::MAX),
+                first_batch_larger_than_max: false,
+                ends_at_roll: is_sealed_below_upto && end == size && next_offset < upto,
+                from,
+                next_offset,
+            };
             let (limit, limit_offset) = if is_sealed_below_upto {
-                (size, next_base.unwrap_or(upto))
+                (size, condition.missing_from.or(next_base).unwrap_or(upto))
             } else if segment.base == log_end.base && upto == log_end.end {
                 (size, upto)
             } else {
-                (position_of(&segment, &file, upto, size)?, upto)
+                (position_of(&segment, &file, upto, size)?, condition.missing_from.map_or(upto, |it| it.min(upto)))
             };
             if first.end() > limit {
+                // A damaged header can make the batch seem to reach beyond `upto`.
+                self.good_part(&segment, size, segment_end, slice_upto(first.end(), first.last_offset.plus(1)))?;
                 break;
             }
             let max = (max_bytes as u64).min(i32::MAX as u64);
@@ -199,16 +276,9 @@ impl Log {
                 // forever.
                 return Err(StorageError::Corrupt(format!("no batch follows offset {from}")).into());
             }
-            let len = u32::try_from(end - first.position).unwrap_or(u32::MAX);
-            return Ok(Slice {
-                file: Some(file),
-                position: first.position,
-                len,
-                first_batch_larger_than_max: false,
-                ends_at_roll: is_sealed_below_upto && end == size && next_offset < upto,
-                from,
-                next_offset,
-            });
+            let slice = slice_upto(end, next_offset);
+            let is_checked = condition.is_suspect || should_check(&slice);
+            return Ok(if is_checked { self.good_part(&segment, size, segment_end, slice)? } else { slice });
         }
         Ok(Slice::empty(from))
     }
@@ -219,7 +289,12 @@ impl Log {
     /// # Errors
     /// [`ReadError::OutOfRange`] if the start of the slice has been deleted since it was read.
     pub fn aborted_in(&self, slice: &Slice) -> Result<Vec<AbortedTxn>, ReadError> {
-        let aborted = self.aborted_txns(slice.from, slice.next_offset)?;
+        let has_no_transaction =
+            || slice.boundaries(slice.next_offset).map(|all| all.iter().all(|batch| batch.transaction_of.is_none()));
+        let aborted = match self.aborted_txns(slice.from, slice.next_offset) {
+            Err(ReadError::Storage(StorageError::Corrupt(_))) if has_no_transaction()? => Vec::new(),
+            aborted => aborted?,
+        };
         self.check_retained(slice.from)?;
         Ok(aborted)
     }
@@ -227,14 +302,27 @@ impl Log {
     /// Returns the aborted transactions that overlap the offset range `from..upto`
     /// (`UnifiedLog.collectAbortedTransactions`).
     pub fn aborted_txns(&self, from: Offset, upto: Offset) -> Result<Vec<AbortedTxn>, ReadError> {
-        self.retry_if_corrupt(|| self.find_aborted(from, upto))
+        let culprit = Cell::new(None);
+        self.retry_if_corrupt(|| self.find_aborted(from, upto, &culprit)).inspect_err(|error| {
+            let culprit = culprit.take().filter(|_| matches!(error, ReadError::Storage(StorageError::Corrupt(_))));
+            culprit.inspect(|segment| self.suspect(segment));
+        })
     }
 
-    fn find_aborted(&self, from: Offset, upto: Offset) -> Result<Vec<AbortedTxn>, ReadError> {
+    fn find_aborted(
+        &self,
+        from: Offset,
+        upto: Offset,
+        culprit: &Cell<Option<Arc<Segment>>>,
+    ) -> Result<Vec<AbortedTxn>, ReadError> {
         let segments = self.segments_from(from);
         let mut found = Vec::new();
         for segment in segments {
-            for txn in segment.aborted()? {
+            if !segment.is_sound() || self.producers_doubted_from().is_some() {
+                let message = format!("an abort marker may be missing after offset {}", segment.base);
+                return Err(StorageError::Corrupt(message).into());
+            }
+            for txn in segment.aborted().inspect_err(|_| culprit.set(Some(segment.clone())))? {
                 if txn.last_offset >= from && txn.first_offset < upto {
                     found.push(txn);
                 }

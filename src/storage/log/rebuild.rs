@@ -11,11 +11,11 @@ use replication::epochs::EpochCache;
 use replication::producers::Producers;
 use replication::validate::BatchInfo;
 
-use super::error::is_corruption;
+use super::error::unless_corrupt;
 use super::files::LOG;
 use super::recovery::{LogLoader, Unsound};
 use super::segment::Segment;
-use super::{AbortedTxn, OpenError, scan};
+use super::{OpenError, scan};
 
 impl LogLoader<'_> {
     /// Recovers a whole segment, starting at its first byte. Returns true if invalid bytes follow the last valid batch.
@@ -26,13 +26,13 @@ impl LogLoader<'_> {
         before: &[Arc<Segment>],
     ) -> Result<bool, OpenError> {
         let base = segment.base;
-        let start = self.options.log_start;
+        let start = before.first().map_or(base, |first| first.base);
         let mut producers = match self.producers.take() {
             Some(producers) if producers.end_offset() == base => producers,
             _ => {
-                self.snapshots.remove(self.partition_dir, |offset| offset > base || offset <= start)?;
+                self.snapshots.remove(self.partition_dir, |offset| offset > base || offset < start)?;
                 let mut producers = self.load_producers(start, base)?;
-                advance(&mut producers, before, base, |_| Ok(()))?;
+                self.doubt_producers(advance(&mut producers, before, base, |_| Ok(()))?)?;
                 producers
             }
         };
@@ -53,7 +53,7 @@ impl LogLoader<'_> {
         if unsound != Unsound::All {
             return self.reindex(segment, None);
         }
-        let stored = self.load_producers(self.options.log_start, segment.base)?;
+        let stored = self.load_producers(self.log_start, segment.base)?;
         let replayed = self.replayed.take().filter(|replayed| replayed.end_offset() > stored.end_offset());
         let mut producers = replayed.unwrap_or(stored);
         advance(&mut producers, before, segment.base, |_| Ok(()))?;
@@ -183,12 +183,15 @@ impl LogLoader<'_> {
 /// Updates the producer state by replaying the batches from `producers.end_offset()` to `upto`. Calls `at_base` before
 /// each segment that is replayed from its base offset. Corruption must not prevent the log from opening, so corrupt
 /// batches are skipped. If a batch cannot be parsed at all, the rest of its segment is skipped too.
+///
+/// Returns the base offset of the first segment with a hole or with skipped batches; the latter becomes suspect.
 pub(super) fn advance(
     producers: &mut Producers,
     segments: &[Arc<Segment>],
     upto: Offset,
     mut at_base: impl FnMut(&Producers) -> io::Result<()>,
-) -> io::Result<()> {
+) -> io::Result<Option<Offset>> {
+    let mut incomplete = None;
     for (at, segment) in segments.iter().enumerate() {
         let is_replayed = segments.get(at + 1).is_some_and(|next| next.base <= producers.end_offset());
         if is_replayed || segment.base >= upto || producers.end_offset() >= upto {
@@ -196,44 +199,42 @@ pub(super) fn advance(
         }
         let from = producers.end_offset().max(segment.base);
         producers.set_end_offset(from);
-        if from == segment.base {
+        if from == segment.base && incomplete.is_none() {
             at_base(producers)?;
         }
-        let (was_open, file) = (segment.is_open(), segment.file()?);
-        let position = match segment.find(&file, from, segment.size()) {
-            Err(error) if is_corruption(&error) => {
-                tracing::warn!(
-                    path = %segment.path(LOG).display(), %error,
-                    "skipping a corrupt segment while rebuilding the producer state"
-                );
-                segment.size()
-            }
-            found => found?.map_or(segment.size(), |header| header.position),
-        };
-        scan::batches(&file, position, segment.size(), |_, batch| {
-            if batch.base_offset() >= upto {
-                return Ok(ControlFlow::Break(()));
-            }
-            let is_in_range = (producers.end_offset()..upto).contains(&batch.last_offset());
-            if is_in_range
-                && batch.check_crc().is_ok()
-                && let Ok(info) = BatchInfo::of(&batch, 0)
-            {
-                producers.append(&info, batch.base_offset());
-            }
-            Ok(ControlFlow::Continue(()))
-        })?;
-        if !was_open {
-            segment.close_file();
+        let is_whole = unless_corrupt(replay(producers, segment, upto))? == Some(true);
+        segment.condition.lock().is_suspect |= !is_whole;
+        if !is_whole || segment.missing_from().is_some_and(|from| from < upto) {
+            incomplete.get_or_insert(segment.base);
         }
     }
     producers.set_end_offset(upto.max(producers.end_offset()));
-    Ok(())
+    Ok(incomplete)
+}
+
+/// Adds the batches of one segment to the producer state; returns false if it has skipped any.
+fn replay(producers: &mut Producers, segment: &Segment, upto: Offset) -> io::Result<bool> {
+    let (file, size, mut is_whole) = (segment.file_uncached()?, segment.size(), true);
+    let position = match producers.end_offset() {
+        from if from == segment.base => 0,
+        from => segment.find(&file, from, size)?.map_or(size, |header| header.position),
+    };
+    let (_, unreadable) = scan::batches(&file, position, size, |_, batch| {
+        let is_in_range = (segment.base..upto).contains(&batch.base_offset())
+            && (producers.end_offset()..upto).contains(&batch.last_offset());
+        if !is_in_range || batch.check_crc().is_err() {
+            is_whole = false;
+        } else if let Ok(info) = BatchInfo::of(&batch, 0) {
+            producers.append(&info, batch.base_offset());
+        }
+        Ok(ControlFlow::Continue(()))
+    })?;
+    Ok(is_whole && unreadable.is_none())
 }
 
 /// Returns true if a segment starts with a message of the old formats whose checksum is right.
-fn starts_with_old_message(segment: &Segment) -> io::Result<bool> {
-    let (file, mut head) = (segment.file()?, [0; 16]);
+pub(super) fn starts_with_old_message(segment: &Segment) -> io::Result<bool> {
+    let (file, mut head) = (segment.file_uncached()?, [0; 16]);
     file.read_exact_at(&mut head, 0)?;
     let [.., a, b, c, d, crc_a, crc_b, crc_c, crc_d] = head;
     let (mut at, end) = (head.len() as u64, LOG_OVERHEAD as u64 + u64::from(u32::from_be_bytes([a, b, c, d])));
@@ -250,12 +251,7 @@ fn starts_with_old_message(segment: &Segment) -> io::Result<bool> {
 /// Adds a batch to the producer state. For an abort marker, also adds the transaction to the `.txnindex`.
 fn update_producers(producers: &mut Producers, segment: &Segment, batch: &Batch<'_>) -> io::Result<()> {
     match producers.append(&info(batch)?, batch.base_offset()) {
-        Some(ended) if ended.aborted => segment.add_aborted(AbortedTxn {
-            producer_id: ended.producer_id,
-            first_offset: ended.first_offset,
-            last_offset: ended.last_offset,
-            last_stable_offset: ended.last_stable_offset,
-        }),
+        Some(ended) if ended.aborted => segment.add_aborted(ended.into()),
         _ => Ok(()),
     }
 }

@@ -10,6 +10,7 @@ use model::{Offset, Timestamp};
 use replication::epochs::EpochCache;
 use replication::producers::Producers;
 
+use super::damage::Damage;
 use super::error::is_corruption;
 use super::files::{self, DeletedFiles, INDEX, LOG, PartitionDir, SNAPSHOT, TIME_INDEX};
 use super::index::{Entry, Index};
@@ -33,6 +34,7 @@ pub(super) struct LoadedLog {
     pub(super) start: Offset,
     pub(super) end: Offset,
     pub(super) recovery_point: Offset,
+    pub(super) damage: Damage,
 }
 
 impl LoadedLog {
@@ -52,12 +54,16 @@ impl LoadedLog {
             start,
             end: start,
             recovery_point: options.recovery_point.min(start),
+            damage: Damage::default(),
         })
     }
 }
 
+/// A segment that was found on the disk.
+pub(super) type Candidate = (Arc<Segment>, Unsound);
+
 /// The index files of a segment that must be rebuilt.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Unsound {
     Nothing,
     OffsetsAndTimes,
@@ -69,14 +75,19 @@ pub(super) enum Unsound {
 pub(super) struct LogLoader<'a> {
     pub(super) options: &'a OpenOptions,
     pub(super) partition_dir: &'a Arc<PartitionDir>,
-    now: Timestamp,
+    pub(super) now: Timestamp,
+    /// The stored log start offset, as far as it can be trusted.
+    pub(super) log_start: Offset,
+    pub(super) damage: Damage,
+    /// True if gaps between segments count as compaction's, because nothing says otherwise.
+    pub(super) trusts_gaps: bool,
     pub(super) snapshots: Snapshots,
     pub(super) epochs: EpochCache,
     /// The producer state at the end of the most recently recovered segment.
     pub(super) producers: Option<Producers>,
     /// The producer state at the end of the most recent flushed segment whose `.txnindex` was rebuilt.
     pub(super) replayed: Option<Producers>,
-    deleted_files: DeletedFiles,
+    pub(super) deleted_files: DeletedFiles,
     /// The end offset of the most recently recovered segment; `None` if that segment has offset gaps.
     pub(super) dense_end: Option<Offset>,
     /// All records below this offset are flushed, with their indexes.
@@ -96,6 +107,9 @@ impl<'a> LogLoader<'a> {
             options,
             partition_dir,
             now,
+            log_start: options.log_start,
+            damage: Damage::default(),
+            trusts_gaps: false,
             snapshots: Snapshots::default(),
             epochs: EpochCache::default(),
             producers: None,
@@ -117,16 +131,25 @@ impl<'a> LogLoader<'a> {
         };
         self.snapshots = Snapshots::new(offsets_of(SNAPSHOT));
         let stored_epochs = self.read_epochs()?;
-        let candidates = self.segments(&found)?;
+        self.damage = Damage::load(self.partition_dir, &found)?;
+        // The epochs are stored first. A checkpoint that damage has raised would delete records on all replicas.
+        if let Some((_, first)) = stored_epochs.earliest().filter(|_| self.options.config.is_replicated) {
+            self.log_start = self.log_start.min(first);
+        }
+        let mut candidates = self.segments(&found)?;
         self.check_remote_epochs(candidates.first().map(|(segment, _)| segment.base))?;
         let flushed = self.recovery_point;
+        self.isolate_damage(&mut candidates)?;
         let mut segments = self.recover(candidates)?;
         let end = self.end(&mut segments)?;
+        self.damage.was_cut = end < self.options.high_watermark;
+        let unflushed = segments.windows(2).filter(|pair| pair[1].base > flushed);
+        self.mark_holes(&Vec::from_iter(unflushed.map(|pair| (pair[0].clone(), pair[1].base))))?;
         let first = segments.first().map_or(end, |segment| segment.base);
         self.epochs.truncate_from_end(end);
         // The epochs of a tiered log begin at its start offset. The checkpoint may be older, or from before it was tiered.
         let remote_start = self.options.config.tier.and(self.epochs.earliest()).map(|(_, offset)| offset);
-        let start = self.options.log_start.max(remote_start.map_or(first, |offset| offset.min(first)));
+        let start = self.log_start.max(remote_start.map_or(first, |offset| offset.min(first)));
         self.restore_first_epochs(&segments, start, end)?;
         self.epochs.truncate_from_start(start);
         let mut epochs_changed = self.epochs != stored_epochs;
@@ -137,12 +160,12 @@ impl<'a> LogLoader<'a> {
         if self.recovery_point < flushed {
             self.restore_recovery_point(&segments, flushed, end)?;
         }
-        let producers = self.producers_at(&segments, start, end)?;
+        let producers = self.producers_at(&segments, first, end)?;
         for segment in &segments {
             segment.close_file();
         }
         let recovery_point = self.recovery_point.min(end);
-        let Self { snapshots, epochs, deleted_files, .. } = self;
+        let Self { snapshots, epochs, deleted_files, damage, .. } = self;
         Ok(LoadedLog {
             segments,
             snapshots,
@@ -153,6 +176,7 @@ impl<'a> LogLoader<'a> {
             start,
             end,
             recovery_point,
+            damage,
         })
     }
 
@@ -250,16 +274,24 @@ impl<'a> LogLoader<'a> {
         Ok((Arc::new(Segment::existing(self.partition_dir, base, size, offsets, times, self.now)), unsound))
     }
 
-    /// Recovers the segment that contains the recovery point and all later ones, and repairs invalid indexes.
-    /// If an unflushed segment is truncated, all later segments are deleted.
-    fn recover(&mut self, candidates: Vec<(Arc<Segment>, Unsound)>) -> Result<Vec<Arc<Segment>>, OpenError> {
+    fn first_unflushed(&self, candidates: &[Candidate]) -> usize {
         let point = if self.options.clean { Offset(i64::MAX) } else { self.options.recovery_point };
-        let first_unflushed = candidates.partition_point(|(segment, _)| segment.base <= point).saturating_sub(1);
-        let recover_from = match (self.trust_flushed, self.options.clean) {
+        candidates.partition_point(|(segment, _)| segment.base <= point).saturating_sub(1)
+    }
+
+    /// Returns the index from which recovery reads all segments.
+    pub(super) fn first_to_recover(&self, candidates: &[Candidate]) -> usize {
+        match (self.trust_flushed, self.options.clean) {
             (false, _) => 0,
             (true, true) => usize::MAX,
-            (true, false) => first_unflushed,
-        };
+            (true, false) => self.first_unflushed(candidates),
+        }
+    }
+
+    /// Recovers the segment that contains the recovery point and all later ones, and repairs invalid indexes.
+    /// If an unflushed segment is truncated, all later segments are deleted.
+    fn recover(&mut self, candidates: Vec<Candidate>) -> Result<Vec<Arc<Segment>>, OpenError> {
+        let (first_unflushed, recover_from) = (self.first_unflushed(&candidates), self.first_to_recover(&candidates));
         let count = candidates.len();
         let mut segments = Vec::with_capacity(count);
         let (mut truncated, mut lost) = (false, Vec::new());
@@ -288,7 +320,7 @@ impl<'a> LogLoader<'a> {
                 }
                 truncated = was_truncated && index >= recover_from;
                 if was_truncated && !truncated {
-                    segment.truncate_file()?;
+                    self.drop_tail(&segment)?;
                 }
             }
             segments.push(segment);
@@ -296,10 +328,10 @@ impl<'a> LogLoader<'a> {
         // Delete segments newest first, and only then truncate, so that a crash in between leaves no gap in the log.
         // The loop consumes `lost`, so each segment's files are closed as soon as it is deleted.
         for segment in lost.into_iter().rev() {
-            self.delete_segment(&segment)?;
+            self.drop_segment(&segment)?;
         }
         if let Some(last) = segments.last().filter(|_| truncated) {
-            last.truncate_file()?;
+            self.drop_tail(last)?;
         }
         Ok(segments)
     }
@@ -329,14 +361,17 @@ impl<'a> LogLoader<'a> {
     /// Compaction leaves gaps too, but compacted segments are synced before they are swapped in. So a gap below the
     /// recovery point or the cleaner checkpoint is not data loss. Nor is a gap below the log start offset.
     fn is_after_lost_records(&self, base: Offset) -> bool {
-        let OpenOptions { recovery_point, log_start, cleaner_checkpoint, .. } = self.options;
-        let safe = (*recovery_point).max(*log_start).max(cleaner_checkpoint.unwrap_or(Offset(0)));
-        base > safe && self.dense_end.is_some_and(|end| base > end) && !self.options.is_compacted_without_checkpoint()
+        let OpenOptions { recovery_point, cleaner_checkpoint, .. } = self.options;
+        let safe = (*recovery_point).max(self.log_start).max(cleaner_checkpoint.unwrap_or(Offset(0)));
+        base > safe
+            && !self.damage.may_have_hole_before(base)
+            && self.dense_end.is_some_and(|end| base > end)
+            && !self.options.is_compacted_without_checkpoint()
     }
 
     /// Returns the log end offset. Creates the first segment if there is none.
     fn end(&mut self, segments: &mut Vec<Arc<Segment>>) -> Result<Offset, OpenError> {
-        let log_start = self.options.log_start;
+        let log_start = self.log_start;
         if let Some(last) = segments.last().cloned() {
             let tail = last.scan_tail();
             let end = match tail {
@@ -346,7 +381,7 @@ impl<'a> LogLoader<'a> {
                 _ => {
                     let before = segments.split_last().map_or(&[][..], |(_, before)| before);
                     if self.recover_segment(&last, before)? {
-                        last.truncate_file()?;
+                        self.drop_tail(&last)?;
                     }
                     last.scan_tail()?.next_offset
                 }
@@ -376,7 +411,7 @@ impl<'a> LogLoader<'a> {
         let newest: BTreeSet<Offset> = bases.iter().rev().take(2).copied().collect();
         self.snapshots.remove_strays(self.partition_dir, &bases)?;
         let had_no_snapshots = self.snapshots.is_empty();
-        self.snapshots.remove(self.partition_dir, |offset| offset > end || offset <= start)?;
+        self.snapshots.remove(self.partition_dir, |offset| offset > end || offset < start)?;
         let mut producers = match self.producers.take() {
             Some(producers) if producers.end_offset() == end => producers,
             _ if had_no_snapshots && self.options.clean && self.trust_flushed && !self.has_repaired => {
@@ -392,10 +427,11 @@ impl<'a> LogLoader<'a> {
             _ => {
                 let mut producers = self.load_producers(start, end)?;
                 let (partition_dir, snapshots) = (self.partition_dir, &mut self.snapshots);
-                advance(&mut producers, segments, end, |producers| {
+                let incomplete = advance(&mut producers, segments, end, |producers| {
                     let is_wanted = newest.contains(&producers.end_offset());
                     if is_wanted { snapshots.take(partition_dir, producers) } else { Ok(()) }
                 })?;
+                self.doubt_producers(incomplete)?;
                 producers
             }
         };
@@ -408,6 +444,28 @@ impl<'a> LogLoader<'a> {
     pub(super) fn load_producers(&mut self, start: Offset, max_offset: Offset) -> io::Result<Producers> {
         let expiration = self.options.config.producer_expiration_ms;
         self.snapshots.load(self.partition_dir, start, max_offset, self.now, expiration)
+    }
+
+    /// Notes that the producer state lacks batches of the segment at `base`.
+    pub(super) fn doubt_producers(&self, base: Option<Offset>) -> io::Result<()> {
+        let base = base.filter(|_| self.options.checkpoints.is_some());
+        base.map_or(Ok(()), |base| self.damage.doubt_producers(self.partition_dir, base))
+    }
+
+    /// Cuts the invalid bytes off a segment, and sets them aside if they were committed.
+    fn drop_tail(&self, segment: &Segment) -> io::Result<()> {
+        if segment.scan_tail()?.next_offset < self.options.high_watermark {
+            self.damage.copy_aside(self.partition_dir, segment, segment.size()..u64::MAX, self.now)?;
+        }
+        segment.truncate_file()
+    }
+
+    /// Deletes a segment that follows lost records, and sets it aside if it was committed.
+    pub(super) fn drop_segment(&mut self, segment: &Segment) -> io::Result<()> {
+        if segment.base < self.options.high_watermark {
+            self.damage.set_aside(self.partition_dir, segment, self.now)?;
+        }
+        self.delete_segment(segment)
     }
 
     /// Removes a segment from the log. Its files are deleted later.

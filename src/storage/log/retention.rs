@@ -7,6 +7,7 @@ use std::sync::atomic::Ordering;
 
 use model::{Offset, Timestamp};
 
+use super::flush::Unsynced;
 use super::segment::Segment;
 use super::{Log, ReadError, StorageError, Writer};
 
@@ -50,7 +51,13 @@ impl Log {
         }
         if retention_ms >= 0 {
             deleted += self.delete_while(&mut writer, now, scope, |segment, _| {
-                Ok(now.ms_since(segment.retention_timestamp()?) > retention_ms)
+                let is_old = |it: &Segment| Ok::<_, io::Error>(now.ms_since(it.retention_timestamp()?) > retention_ms);
+                if segment.is_sound() {
+                    return Ok(is_old(segment)? && self.confirms_age(segment)?);
+                }
+                // The age of damaged records is unknown, but they are older than the next good ones.
+                let sound = self.segments_from(segment.base).into_iter().find(|it| it.is_sound());
+                sound.map_or(Ok(false), |sound| Ok(is_old(&sound)? && self.confirms_age(&sound)?))
             })?;
         }
         Ok(deleted)
@@ -86,6 +93,34 @@ impl Log {
         Ok(())
     }
 
+    /// The log start offset that a crash cannot undo. `LogManager::store_starts` raises it.
+    pub fn stored_start_offset(&self) -> Offset {
+        Offset(self.stored_start.load(Ordering::Acquire)).min(self.start_offset())
+    }
+
+    /// Syncs the leader epochs, which must confirm a stored log start offset. Returns that offset, and the number of
+    /// truncations so far.
+    pub(crate) fn prepare_start(&self) -> Result<(Offset, u64), StorageError> {
+        let mut writer = self.writer.lock();
+        self.check(&writer)?;
+        self.write_epochs_if_changed(&mut writer).map_err(|error| self.fail(error))?;
+        let prepared = (self.start_offset(), self.truncations());
+        drop(writer);
+        let synced = self.sync(&Unsynced { name: false, files: true, epochs: true }, &[], Offset::NONE, &[]);
+        self.check(&self.writer.lock())?;
+        synced.map(|()| prepared).map_err(|error| self.fail(error))
+    }
+
+    /// Takes the result of [`Log::prepare_start`], once the checkpoint is written.
+    pub(crate) fn set_stored_start(&self, (start, truncations): (Offset, u64)) {
+        let _writer = self.writer.lock();
+        if self.truncations() == truncations {
+            self.stored_start.fetch_max(start.0, Ordering::AcqRel);
+        } else {
+            self.disk.has_new_starts.set();
+        }
+    }
+
     pub(super) fn move_start(&self, writer: &mut Writer, offset: Offset) -> io::Result<()> {
         if offset <= self.start_offset() {
             return Ok(());
@@ -98,6 +133,7 @@ impl Log {
     fn on_log_start(&self, writer: &mut Writer, offset: Offset) -> io::Result<()> {
         self.change_producers(|producers| producers.on_log_start(offset));
         self.disk.has_new_high_watermarks.set();
+        self.disk.has_new_starts.set();
         if self.epochs.write().truncate_from_start(offset) {
             self.write_epochs(writer)?;
         }

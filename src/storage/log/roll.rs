@@ -82,6 +82,9 @@ impl Log {
         {
             checkpoints.set_recovery_point(partition, || self.recovery_checkpoint())?;
         }
+        if config.compact && self.segment_count() == 1 {
+            self.change_gaps(|_| {})?;
+        }
         old.complete_indexes()?;
         old.trim()?;
         let allocate = config.preallocate.then_some(config.segment_bytes);

@@ -1,17 +1,15 @@
 //! Sealed (no longer active) segments, and their parts for a copy to remote storage (`LogSegmentData`).
 
-use std::ops::ControlFlow;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
 use host::fs::File;
-use model::batch::Batch;
 use model::{Offset, Timestamp};
 use replication::epochs::EpochCache;
 
 use super::files::{INDEX, TIME_INDEX, TXN_INDEX};
 use super::segment::Segment;
-use super::{Log, StorageError, scan};
+use super::{CheckStep, Log, Source, StorageError};
 
 /// A segment that gets no more appends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -44,39 +42,7 @@ pub struct SegmentData {
     pub producer_snapshot: Bytes,
     /// The leader epochs from the log start offset to the end of the segment.
     pub leader_epochs: EpochCache,
-}
-
-impl SegmentData {
-    /// Reads all batches, and checks their checksums and what those do not cover. Blocks on the disk.
-    ///
-    /// # Errors
-    /// [`StorageError::Corrupt`] names the first damaged batch.
-    pub fn verify(&self) -> Result<(), StorageError> {
-        let (mut next, mut damage) = (self.segment.base, None);
-        let (position, unreadable) = scan::batches(&self.file, 0, self.segment.size, |_, batch| {
-            damage = self.damage_in(&batch, next);
-            if damage.is_some() {
-                return Ok(ControlFlow::Break(()));
-            }
-            next = batch.next_offset();
-            Ok(ControlFlow::Continue(()))
-        })?;
-        let Some(damage) = damage.or(unreadable.map(|error| error.to_string())) else { return Ok(()) };
-        Err(StorageError::Corrupt(format!("position {position} of {:020}.log: {damage}", self.segment.base.0)))
-    }
-
-    /// Describes what is wrong with a batch, if the one before it ends at `next`.
-    fn damage_in(&self, batch: &Batch<'_>, next: Offset) -> Option<String> {
-        let (first, epoch, end) = (batch.base_offset(), batch.leader_epoch(), self.segment.next_base);
-        if let Err(error) = batch.check_crc() {
-            return Some(error.to_string());
-        }
-        if !(next..end).contains(&first) || batch.last_offset() >= end {
-            return Some(format!("the batch at offset {first} does not lie between {next} and {end}"));
-        }
-        let known = self.leader_epochs.epoch_for_offset(first)?;
-        (epoch != known).then(|| format!("the batch at offset {first} has leader epoch {epoch} instead of {known}"))
-    }
+    source: Weak<Segment>,
 }
 
 impl Log {
@@ -84,6 +50,24 @@ impl Log {
     pub fn sealed_segments(&self, from: Offset) -> Vec<SealedSegment> {
         let segments = self.segments_from(from);
         segments.iter().zip(segments.iter().skip(1)).map(|(segment, next)| segment.sealed(next.base)).collect()
+    }
+
+    /// Checks the segment that `data` is from, with its indexes. Blocks on the disk.
+    ///
+    /// # Errors
+    /// [`StorageError::Corrupt`] if it is damaged; [`StorageError::Closed`] if the log no longer has it.
+    pub fn verify_copied(self: &Arc<Self>, data: &SegmentData) -> Result<(), StorageError> {
+        let mut check = self.begin_check(data.segment.base, Source::PageCache)?;
+        let is_same = |(segment, _): (Arc<Segment>, _)| Arc::as_ptr(&segment) == data.source.as_ptr();
+        while self.segment_with(data.segment.base).is_some_and(is_same) {
+            match check.step(|_| {})? {
+                CheckStep::More(_) => {}
+                CheckStep::Sound => return Ok(()),
+                CheckStep::Damaged => return Err(StorageError::Corrupt("the segment is damaged".to_owned())),
+                CheckStep::Changed => break,
+            }
+        }
+        Err(StorageError::Closed)
     }
 
     /// Returns the parts of the sealed segment with this base offset; `None` if there is none. Blocks on the disk.
@@ -97,6 +81,9 @@ impl Log {
         let Some((segment, Some(next_base))) = found.filter(|(segment, _)| segment.base == base) else {
             return Ok(None);
         };
+        if !segment.is_sound() {
+            return Err(StorageError::Corrupt(format!("the segment at offset {base} waits for its repair")));
+        }
         leader_epochs.truncate_from_end(next_base);
         let read = || -> Result<_, StorageError> {
             let Some(producer_snapshot) = self.producer_snapshot_at(next_base, now)? else { return Ok(None) };
@@ -109,12 +96,20 @@ impl Log {
                 txn_index: txn_index.filter(|index| !index.is_empty()),
                 producer_snapshot,
                 leader_epochs,
+                source: Arc::downgrade(&segment),
             }))
         };
         let data = read();
         // An error that comes from a truncation or a deletion meanwhile is no failure of the disk.
         self.check(&self.writer.lock())?;
-        if self.truncations() == truncations { data } else { Ok(None) }
+        if self.truncations() != truncations {
+            return Ok(None);
+        }
+        data.inspect_err(|error| {
+            if matches!(error, StorageError::Corrupt(_)) {
+                self.suspect(&segment);
+            }
+        })
     }
 }
 

@@ -9,7 +9,8 @@ use host::fs::File;
 use host::sync::{Mutex, RwLock};
 use model::{Offset, Timestamp};
 
-use super::error::is_corruption;
+use super::damage::Condition;
+use super::error::{is_corruption, unless_corrupt};
 use super::files::{self, INDEX, LOG, PartitionDir, TIME_INDEX, TXN_INDEX};
 use super::index::{Entry, Index};
 use super::offset_index::OffsetEntry;
@@ -42,6 +43,7 @@ pub(super) struct Segment {
     pub(super) created: Timestamp,
     /// The largest timestamp of the first batch, read on first use; `UNKNOWN` until then.
     first_timestamp: AtomicI64,
+    pub(super) condition: Mutex<Condition>,
 }
 
 const UNKNOWN: i64 = i64::MIN;
@@ -136,6 +138,7 @@ impl Segment {
             files,
             created: now,
             first_timestamp: AtomicI64::new(UNKNOWN),
+            condition: Mutex::default(),
         }
     }
 
@@ -178,7 +181,14 @@ impl Segment {
         self.file.get().map_or_else(|| self.files.open(LOG, File::open_read), Ok)
     }
 
-    fn open(&self, suffix: &str) -> io::Result<Arc<File>> {
+    /// Lets a `file` from [`Segment::open`] read past the page cache, unless a deleted segment shares it with readers.
+    pub(super) fn bypass_cache(file: &Arc<File>) {
+        if Arc::strong_count(file) == 1 {
+            file.bypass_cache();
+        }
+    }
+
+    pub(super) fn open(&self, suffix: &str) -> io::Result<Arc<File>> {
         self.files.open(suffix, File::open_read)
     }
 
@@ -264,6 +274,14 @@ impl Segment {
         Ok(())
     }
 
+    /// Reads the offset index and the time index.
+    pub(super) fn index_entries(&self) -> io::Result<(Vec<OffsetEntry>, Vec<TimeEntry>)> {
+        Ok((
+            Index::entries(&self.offsets, &*self.open(INDEX)?)?,
+            Index::entries(&self.times, &*self.open(TIME_INDEX)?)?,
+        ))
+    }
+
     /// The sizes of the offset index and the time index, in bytes.
     pub(super) fn index_bytes(&self) -> (u64, u64) {
         (
@@ -313,9 +331,9 @@ impl Segment {
     /// Syncs the records and aborted transactions. Skips the offset and time indexes, which recovery rebuilds for the
     /// active segment.
     pub(super) fn sync_records(&self) -> io::Result<()> {
-        self.file_uncached()?.sync_data()?;
+        sync_unless_missing(self.file_uncached())?;
         if self.has_txns.load(Ordering::Acquire) {
-            self.open(TXN_INDEX)?.sync_data()?;
+            sync_unless_missing(self.open(TXN_INDEX))?;
         }
         Ok(())
     }
@@ -328,7 +346,7 @@ impl Segment {
         let changes = self.changes.load(Ordering::Acquire);
         self.sync_records()?;
         for suffix in [INDEX, TIME_INDEX] {
-            self.open(suffix)?.sync_data()?;
+            sync_unless_missing(self.open(suffix))?;
         }
         self.synced_changes.fetch_max(changes, Ordering::AcqRel);
         Ok(())
@@ -438,10 +456,20 @@ impl Segment {
         Ok(())
     }
 
+    /// Gives the `.txnindex` new content, and syncs it.
+    pub(super) fn replace_aborted(&self, aborted: &[AbortedTxn]) -> io::Result<()> {
+        if self.has_aborted() || !aborted.is_empty() {
+            txn_index::replace(&self.path(TXN_INDEX), aborted)?;
+            self.has_txns.store(true, Ordering::Release);
+        }
+        Ok(())
+    }
+
     /// Removes unused preallocated space. Checks the file's length instead of the `preallocate` config, because the
     /// config may have changed since the segment was created.
     pub(super) fn trim(&self) -> io::Result<()> {
-        if self.file_uncached()?.len()? > self.size() { self.truncate_file() } else { Ok(()) }
+        let Some(file) = unless_corrupt(self.file_uncached())? else { return Ok(()) };
+        if file.len()? > self.size() { self.truncate_file() } else { Ok(()) }
     }
 
     /// Truncates the `.log` file after the last complete batch.
@@ -487,6 +515,11 @@ impl Segment {
         }
         Ok(tail)
     }
+}
+
+/// A missing file must not fail the flush that precedes its repair.
+fn sync_unless_missing(file: io::Result<Arc<File>>) -> io::Result<()> {
+    unless_corrupt(file)?.map_or(Ok(()), |file| file.sync_data())
 }
 
 /// The end of a segment's last complete batch.

@@ -11,6 +11,7 @@ use host::fs::File;
 use host::sync::RwLock;
 use model::{Offset, Timestamp};
 
+use super::error::corrupt;
 use super::files::{self, DELETED, LOG, OF_SEGMENT, PartitionDir};
 
 /// The files of one segment.
@@ -53,6 +54,13 @@ impl SegmentFiles {
         extension: &str,
         open: impl FnOnce(PathBuf) -> io::Result<File>,
     ) -> io::Result<Arc<File>> {
+        // A file that is gone from its directory is damage to one log, not a failure of the disk.
+        let open = |path: PathBuf| match open(path.clone()) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound && path.parent().is_some_and(host::fs::exists) => {
+                Err(corrupt(format!("{} is missing", path.display())))
+            }
+            opened => opened,
+        };
         match &*self.state.read() {
             State::Live(temp_suffix) => self
                 .partition_dir
@@ -60,7 +68,7 @@ impl SegmentFiles {
                 .map(Arc::new),
             State::Deleted(kept) => {
                 let kept = kept.iter().find(|(kept_extension, _)| *kept_extension == extension);
-                kept.map(|(_, file)| file.clone()).ok_or_else(|| io::ErrorKind::NotFound.into())
+                kept.map(|(_, file)| file.clone()).ok_or_else(|| corrupt("a file of a deleted segment is missing"))
             }
         }
     }

@@ -108,7 +108,11 @@ impl Snapshots {
     ) -> io::Result<Producers> {
         while let Some(offset) = self.0.range(..=upto).next_back().copied() {
             let path = partition_dir.file(offset, SNAPSHOT);
-            match Producers::from_snapshot(&host::fs::read(&path)?, offset, now, expiration_ms) {
+            let bytes = match host::fs::read(&path) {
+                Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
+                read => read?,
+            };
+            match Producers::from_snapshot(&bytes, offset, now, expiration_ms) {
                 Ok(producers) => return Ok(producers),
                 Err(error) => {
                     tracing::warn!(path = %path.display(), %error, "removing an invalid producer snapshot");

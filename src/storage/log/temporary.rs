@@ -7,6 +7,7 @@ use std::path::Path;
 use host::fs::{DirEntryInfo, File};
 use model::Offset;
 
+use super::damage::GAP_FILE;
 use super::error::is_corruption;
 use super::files::{self, CLEANED, DELETED, LOG, SNAPSHOT, SWAP};
 use super::scan::BatchHeaders;
@@ -32,7 +33,7 @@ pub(super) fn tidy(dir: &Path) -> io::Result<Vec<DirEntryInfo>> {
     }
     for entry in &found {
         let name = entry.name.as_str();
-        let is_deleted = name.ends_with(DELETED) && !name.ends_with(KEPT);
+        let is_deleted = name.ends_with(DELETED) && !name.ends_with(KEPT) && name != GAP_FILE;
         if is_unfinished(entry) {
             changed = true;
         } else if is_deleted || name.ends_with(CLEANED) {
@@ -59,7 +60,8 @@ fn files_in(dir: &Path) -> io::Result<Vec<DirEntryInfo>> {
 fn finish_swaps(dir: &Path, replaced: &Range<Offset>) -> io::Result<()> {
     for entry in files_in(dir)? {
         let Some((offset, suffix)) = files::parse(&entry.name) else { continue };
-        let belongs_to_segment = files::OF_SEGMENT.contains(&suffix) || suffix == SNAPSHOT;
+        let belongs_to_segment =
+            files::OF_SEGMENT.contains(&suffix) || (suffix == SNAPSHOT && offset != replaced.start);
         if belongs_to_segment && replaced.contains(&offset) {
             files::remove_if_there(&entry.path)?;
         }

@@ -12,6 +12,7 @@ mod model;
 mod power;
 mod reading;
 mod recovering;
+mod repairing;
 mod retaining;
 mod slow_syncs;
 mod tiered;

@@ -113,7 +113,7 @@ impl Log {
     pub fn restart_from_tier(&self, state: RemoteLogAuxState, now: Timestamp) -> Result<(), StorageError> {
         let mut writer = self.writer.lock();
         self.check(&writer)?;
-        self.truncate_fully(&mut writer, state.start, now).map_err(|error| self.fail(error))?;
+        self.truncate_fully(&mut writer, Producers::starting_at(state.start), now).map_err(|error| self.fail(error))?;
         self.skip_remote_offsets(&mut writer, state, now).map_err(|error| self.fail(error))?;
         self.assert_invariants(&writer);
         Ok(())
@@ -168,7 +168,10 @@ impl Log {
             return Ok(Some(host::fs::read(self.partition_dir.file(base, SNAPSHOT))?.into()));
         }
         drop(writer);
-        super::rebuild::advance(&mut producers, &segments, base, |_| Ok(()))?;
+        if let Some(damaged) = super::rebuild::advance(&mut producers, &segments, base, |_| Ok(()))? {
+            self.announce_damage();
+            return Err(StorageError::Corrupt(format!("the segment at offset {damaged} lacks batches")));
+        }
         let snapshot = producers.to_snapshot();
         // Keep it, so that the next segment's snapshot is not rebuilt from the start too.
         let mut writer = self.writer.lock();

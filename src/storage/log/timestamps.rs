@@ -6,6 +6,7 @@ use host::fs::File;
 use model::batch::{Batch, BatchError, payload};
 use model::{LeaderEpoch, Offset, Timestamp};
 
+use super::error::corrupt;
 use super::scan::BatchHeader;
 use super::{Log, ReadError, scan};
 
@@ -19,7 +20,13 @@ impl Log {
     /// Finds the first record with a timestamp of at least `timestamp`; `None` if there is none. Skips batches with
     /// older timestamps without decompressing them.
     pub fn offset_for_timestamp(&self, timestamp: Timestamp) -> Result<TimestampAndOffset, ReadError> {
-        self.retry_if_corrupt(|| self.find_timestamp(timestamp))
+        let found = self.retry_if_corrupt(|| self.find_timestamp(timestamp))?;
+        // The record before this one is missing, and may have been the answer.
+        let offset = found.map_or(self.end_offset(), |(_, offset, _)| offset);
+        match self.holes().iter().find(|hole| hole.offsets.end == offset) {
+            Some(hole) => Err(corrupt(format!("the offsets from {} on are missing", hole.offsets.start)).into()),
+            None => Ok(found),
+        }
     }
 
     fn find_timestamp(&self, timestamp: Timestamp) -> Result<TimestampAndOffset, ReadError> {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use model::{Offset, Timestamp};
+use replication::producers::Producers;
 
 use super::rebuild::advance;
 use super::segment::Segment;
@@ -17,6 +18,9 @@ impl Log {
     ///
     /// The log then ends after its last remaining batch, which may be below `offset`. A follower must fetch the offsets
     /// in between: only its leader knows whether they have records.
+    ///
+    /// # Errors
+    /// [`StorageError::Corrupt`] while the log stays online: the segment must be mended first.
     pub fn truncate_to(&self, offset: Offset, now: Timestamp) -> Result<bool, StorageError> {
         let mut writer = self.writer.lock();
         self.check(&writer)?;
@@ -29,10 +33,12 @@ impl Log {
             return Ok(false);
         }
         let first_base = self.segments.read().first().map_or(Offset(0), |segment| segment.base);
+        self.prepare_cut(&mut writer, offset.max(first_base), now)?;
         let result = if first_base > offset {
             // A tiered log keeps its start offset, so that it never disowns remote segments. Its leader has the rest.
             let restart_at = if self.is_tiered() { offset.min(self.start_offset()) } else { offset };
-            self.truncate_fully(&mut writer, restart_at, now)
+            let producers = self.producers.lock().below(restart_at);
+            self.truncate_fully(&mut writer, producers, now)
         } else {
             self.truncate_tail(&mut writer, offset, now)
         };
@@ -44,10 +50,37 @@ impl Log {
     /// Removes all records and restarts the log at `offset` (`UnifiedLog.truncateFullyAndStartAt`). Called by a
     /// follower whose log ends below the leader's log start offset.
     pub fn truncate_fully_and_start_at(&self, offset: Offset, now: Timestamp) -> Result<(), StorageError> {
+        self.start_over(Producers::starting_at(offset), now)
+    }
+
+    /// As [`Log::truncate_fully_and_start_at`], at the end offset of `producers`, which the log then remembers.
+    pub fn start_over(&self, producers: Producers, now: Timestamp) -> Result<(), StorageError> {
         let mut writer = self.writer.lock();
         self.check(&writer)?;
-        self.truncate_fully(&mut writer, offset, now).map_err(|error| self.fail(error))?;
+        self.truncate_fully(&mut writer, producers, now).map_err(|error| self.fail(error))?;
         self.assert_invariants(&writer);
+        Ok(())
+    }
+
+    /// Makes sure that a truncation at `offset` removes no more than it should, and sets committed records aside.
+    fn prepare_cut(&self, writer: &mut Writer, offset: Offset, now: Timestamp) -> io::Result<()> {
+        let Some((segment, next_base)) = self.segment_with(offset) else { return Ok(()) };
+        if self.checkpoints.read().is_none() {
+            return Ok(());
+        }
+        self.check_cut(&segment, next_base.unwrap_or(self.end_offset()), offset)
+            .map_err(|it| self.blame(&segment, it))?;
+        if offset.max(self.start_offset()) < self.high_watermark() {
+            let from = segment.find(&*segment.file()?, offset, segment.size())?.map_or(u64::MAX, |it| it.position);
+            self.damage.copy_aside(&self.partition_dir, &segment, from..segment.size(), now)?;
+            for later in self.segments_from(offset).iter().skip(1) {
+                self.damage.set_aside(&self.partition_dir, later, now)?;
+            }
+        }
+        // The log must not end before its hole: it may be elected, and the others would then drop what it lacks.
+        if segment.missing_from().is_some_and(|from| from < offset) {
+            self.split_hole(writer, offset, now)?;
+        }
         Ok(())
     }
 
@@ -74,6 +107,7 @@ impl Log {
         // Lower the high watermark before removing records, so that consumers stop at the new end.
         self.high_watermark.fetch_min(end.0, Ordering::AcqRel);
         active.truncate(end)?;
+        active.set_missing_from(None);
         *self.log_end.write() = LogEnd { end, base: active.base, size: active.size() };
         // Lower the high watermark again: a concurrent `set_high_watermark` may have raised it up to the old log end
         // offset.
@@ -88,7 +122,8 @@ impl Log {
         if was_compacted && end > active.base { self.begin_segment(writer, &active, end, now) } else { Ok(()) }
     }
 
-    pub(super) fn truncate_fully(&self, writer: &mut Writer, offset: Offset, now: Timestamp) -> io::Result<()> {
+    pub(super) fn truncate_fully(&self, writer: &mut Writer, producers: Producers, now: Timestamp) -> io::Result<()> {
+        let offset = producers.end_offset();
         self.truncations.fetch_add(1, Ordering::AcqRel);
         self.abort_cleaning();
         self.truncate_checkpoints(offset.min(self.end_offset()))?;
@@ -107,14 +142,18 @@ impl Log {
         for segment in removed.into_iter().rev() {
             self.delete_segment(writer, segment, now)?;
         }
+        writer.snapshots.remove(&self.partition_dir, |_| true)?;
+        if !producers.is_empty() {
+            writer.snapshots.restore(&self.partition_dir, offset, &producers.to_snapshot())?;
+        }
         start_at(offset);
         let segment = Arc::new(Segment::create(&self.partition_dir, offset, now, None)?);
         self.segments.write().push(segment);
         writer.bytes_since_index = 0;
         self.epochs.write().clear();
         self.write_epochs(writer)?;
-        writer.snapshots.remove(&self.partition_dir, |_| true)?;
-        self.change_producers(|state| *state = replication::producers::Producers::starting_at(offset));
+        self.change_producers(|state| *state = producers);
+        self.disk.has_new_starts.set();
         self.disk.note_change();
         Ok(())
     }
@@ -124,6 +163,7 @@ impl Log {
     /// after a power cut.
     fn truncate_checkpoints(&self, end: Offset) -> io::Result<()> {
         self.recovery_point.fetch_min(end.0, Ordering::AcqRel);
+        self.stored_start.fetch_min(end.0, Ordering::AcqRel);
         // Truncating a segment does not fsync its indexes, so recovery must rebuild them after a crash. Recovery starts
         // in the segment that contains the recovery point. Keep that point inside the truncated segment: if the log
         // rolls before the crash, `end` may be the base offset of the next segment.
@@ -146,15 +186,18 @@ impl Log {
 
     /// Restores the producer state at `end`, from the newest snapshot at or below `end` and the batches after it.
     fn reload_producers(&self, writer: &mut Writer, end: Offset, now: Timestamp) -> io::Result<()> {
-        // Begin with the segment of the log start offset. A transaction below that offset may be open, and a crash can
-        // bring its records back.
-        let start = self.start_offset();
-        let start = self.segment_with(start).map_or(start, |(segment, _)| segment.base.min(start));
+        // Begin with the first segment. A transaction below the log start offset may be open, and a crash can bring
+        // its records back.
+        let start = self.first_segment_base().min(self.start_offset());
         let expiration = self.config.load().producer_expiration_ms;
         writer.snapshots.remove(&self.partition_dir, |offset| offset > end || offset < start)?;
         let mut producers = writer.snapshots.load(&self.partition_dir, start, end, now, expiration)?;
         let segments = self.segments.read().clone();
-        advance(&mut producers, &segments, end, |_| Ok(()))?;
+        let incomplete = advance(&mut producers, &segments, end, |_| Ok(()))?;
+        if let Some(base) = incomplete.filter(|_| self.checkpoints.read().is_some()) {
+            self.damage.doubt_producers(&self.partition_dir, base)?;
+            self.announce_damage();
+        }
         producers.on_high_watermark(self.high_watermark());
         writer.snapshots.take(&self.partition_dir, &producers)?;
         self.change_producers(|state| *state = producers);

@@ -7,6 +7,7 @@ use std::path::Path;
 use bytes::{Buf, BufMut};
 use host::fs::File;
 use model::{Offset, ProducerId};
+use replication::producers::CompletedTxn;
 
 /// An aborted transaction. Its index entry is 34 bytes long and starts with a version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,6 +25,12 @@ pub struct AbortedTxn {
 const VERSION: i16 = 0;
 /// Size of an entry, in bytes.
 pub(super) const ENTRY: usize = 34;
+
+impl From<CompletedTxn> for AbortedTxn {
+    fn from(CompletedTxn { producer_id, first_offset, last_offset, last_stable_offset, .. }: CompletedTxn) -> Self {
+        Self { producer_id, first_offset, last_offset, last_stable_offset }
+    }
+}
 
 impl AbortedTxn {
     fn encode(self) -> [u8; ENTRY] {
@@ -70,6 +77,11 @@ pub(super) fn append(path: &Path, txn: AbortedTxn) -> io::Result<()> {
     let file = File::open_append_rw(path)?;
     let position = file.len()? / ENTRY as u64 * ENTRY as u64;
     file.write_all_at(&txn.encode(), position)
+}
+
+/// Replaces the file.
+pub(super) fn replace(path: &Path, aborted: &[AbortedTxn]) -> io::Result<()> {
+    host::fs::write_whole(path, &Vec::from_iter(aborted.iter().flat_map(|txn| txn.encode())))
 }
 
 /// Removes the transactions with markers at or after `end`.

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use host::clock::Instant;
-use model::{Timestamp, TopicPartition};
+use model::{Offset, Timestamp, TopicPartition};
 
 use super::{Hosted, LogManager};
 use crate::checkpoints;
@@ -28,6 +28,11 @@ impl CleaningJob {
     /// The log being compacted.
     pub fn log(&self) -> &Arc<Log> {
         self.cleaning.log()
+    }
+
+    /// See [`Cleaning::set_compacted_elsewhere`].
+    pub fn set_compacted_elsewhere(&mut self, offset: Offset) {
+        self.cleaning.set_compacted_elsewhere(offset);
     }
 
     /// Returns true if the compaction has failed, for example on a full disk. The caller should back off, since the
@@ -100,7 +105,7 @@ impl LogManager {
             }
             CleanError::NoSpace(_) => tracing::warn!(partition = %at, %error, "compaction failed"),
             CleanError::Uncleanable(_) => {
-                tracing::error!(partition = %at, %error, "log marked as uncleanable until the broker restarts");
+                tracing::error!(partition = %at, %error, "log marked as uncleanable until it is repaired or the broker restarts");
                 job.cleaning.log().set_uncleanable();
             }
             CleanError::Storage(error) => {

@@ -81,6 +81,7 @@ impl LogManager {
                 () => log.enforce_retention(now).map(drop),
             });
         }
+        self.store_starts(dir);
         if due(&mut schedule.flush, config.flush_check_ms) {
             self.for_each_log(dir, |log, _| log.flush_if_due(now).map(drop));
         }
@@ -105,6 +106,25 @@ impl LogManager {
             self.remove_deleted_segments(dir, now);
         }
         self.remove_deleted_logs(directory, now);
+    }
+
+    /// Makes the log start offsets of a directory survive a crash, if any has risen. Blocks on the disk.
+    pub fn store_starts(&self, dir: &Arc<LogDir>) {
+        if !dir.disk().has_new_starts.take() {
+            return;
+        }
+        let mut risen = Vec::new();
+        for (at, hosted, _) in self.logs_in(dir) {
+            if hosted.log.stored_start_offset() < hosted.log.start_offset() {
+                match hosted.log.prepare_start() {
+                    Ok(prepared) => risen.push((hosted.log, prepared)),
+                    Err(error) => self.handle_error(&at, &hosted, &error),
+                }
+            }
+        }
+        if !risen.is_empty() && self.write_checkpoint(dir, checkpoints::LOG_START).is_ok() {
+            risen.into_iter().for_each(|(log, prepared)| log.set_stored_start(prepared));
+        }
     }
 
     /// Returns true if [`LogManager::flush_sealed_in`] may have something to do. Does not block.

@@ -130,12 +130,12 @@ impl LogManager {
 }
 
 /// Returns the offset to write for `log` in the checkpoint file `name`, or `None` if the log gets no entry there. The
-/// log start offset is written only if the first segment's base offset does not imply it.
+/// log start offset is written even if the first segment implies it, because a power cut can bring earlier ones back.
 fn point(log: &Log, name: &str) -> Option<Offset> {
     match name {
         checkpoints::RECOVERY_POINT => Some(log.recovery_checkpoint()),
         checkpoints::HIGH_WATERMARK => Some(log.high_watermark()),
         checkpoints::CLEANED => log.cleaner_checkpoint(),
-        _ => Some(log.start_offset()).filter(|start| log.is_tiered() || *start > log.first_segment_base()),
+        _ => Some(log.start_offset()).filter(|start| log.is_tiered() || start.0 > 0),
     }
 }

@@ -1,6 +1,7 @@
 //! `ottla cluster health`.
 
 mod brokers;
+mod damage;
 mod problem;
 mod remote_storage;
 mod topics;
@@ -40,6 +41,9 @@ pub struct Health {
     pub partitions: usize,
     /// The problems, the worst first. Among equally bad ones, causes come before their effects.
     pub problems: Vec<Problem>,
+    /// The brokers that have repaired damage since they started.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub repairs: Vec<damage::Repairs>,
     /// The registered brokers, sorted by their ids.
     #[serde(skip)]
     pub listed_brokers: Vec<ListedBroker>,
@@ -55,7 +59,7 @@ pub async fn health(cluster: &mut Cluster, args: &HealthArgs) -> Result<Report, 
         [] => format!("healthy: {} brokers, {} partitions\n", health.brokers, health.partitions),
         problems => lines(problems.iter().filter(|problem| !problem.is_summed_up())),
     };
-    Ok(Report::new(text, &health).failed_if(!health.is_healthy))
+    Ok(Report::new(text + &lines(&health.repairs), &health).failed_if(!health.is_healthy))
 }
 
 /// Finds the problems of a cluster, including disks that are more than `max_disk_usage` percent full.
@@ -86,7 +90,7 @@ pub async fn check(cluster: &mut Cluster, max_disk_usage: u8) -> Result<Health, 
     let down: Vec<i32> = registered.iter().filter(|it| it.is_fenced).map(|it| it.broker_id.0).collect();
     let topic_problems = topic_problems(cluster, &partitions, registered.len(), &down).await?;
 
-    let (mut listed_brokers, mut reachable) = (Vec::new(), Vec::new());
+    let (mut listed_brokers, mut reachable, mut repairs) = (Vec::new(), Vec::new(), Vec::new());
     for broker in &registered {
         let id = broker.broker_id.0;
         let dirs = dirs.get(&id).filter(|_| !broker.is_fenced);
@@ -99,6 +103,9 @@ pub async fn check(cluster: &mut Cluster, max_disk_usage: u8) -> Result<Health, 
             Some(Ok(dirs)) => {
                 problems.extend(brokers::log_dirs(id, dirs, max_disk_usage));
                 problems.extend(remote_storage::failing(id, dirs));
+                let (damaged, repaired) = damage::of(id, dirs, &|arguments| command_line(cluster, arguments));
+                problems.extend(damaged);
+                repairs.extend(repaired);
                 reachable.push(id);
             }
             Some(Err(error)) => {
@@ -114,7 +121,7 @@ pub async fn check(cluster: &mut Cluster, max_disk_usage: u8) -> Result<Health, 
     problems.sort_by_key(|it| (it.severity, it.subject.starts_with("topic ") && !it.message.ends_with("no leader")));
 
     let (is_healthy, brokers) = (problems.is_empty(), registered.len());
-    Ok(Health { is_healthy, brokers, partitions: partitions.len(), problems, listed_brokers })
+    Ok(Health { is_healthy, brokers, partitions: partitions.len(), problems, repairs, listed_brokers })
 }
 
 async fn topic_problems(

@@ -7,8 +7,12 @@ use client::protocol::topic_name;
 use kafka_protocol::messages::elect_leaders_request::TopicPartitions;
 use kafka_protocol::messages::{ElectLeadersRequest, ElectLeadersResponse};
 use model::ErrorCode;
+use schemars::JsonSchema;
+use serde::Serialize;
 
 use super::Selection;
+use super::candidates::{self, Candidate};
+use super::replicas::Reports;
 use super::state::PartitionState;
 use crate::changes::Changes;
 use crate::error::{self, ToolError};
@@ -20,12 +24,22 @@ use crate::rights;
 pub struct ElectArgs {
     #[command(flatten)]
     pub(super) selection: Selection,
-    /// For partitions without a leader, elects any available replica, even one outside the ISR. This may lose records.
+    /// For partitions without a leader, elects the most complete replica that runs. This may lose records.
     #[arg(long, requires = "topic")]
     unclean: bool,
-    /// Only shows which partitions would get another leader.
+    /// Only shows which partitions would get another leader; with --unclean, also what each replica would lose.
     #[arg(long)]
     dry_run: bool,
+}
+
+/// The output of `ottla partition elect`.
+#[derive(Debug, Serialize, JsonSchema)]
+pub struct Elections {
+    #[serde(flatten)]
+    changes: Changes,
+    /// With `--unclean --dry-run`: the replicas of the partitions without a leader.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    candidates: Vec<Candidate>,
 }
 
 pub async fn elect(cluster: &mut Cluster, args: &ElectArgs) -> Result<Report, ToolError> {
@@ -74,7 +88,16 @@ async fn preview(cluster: &mut Cluster, partitions: &[PartitionState], is_unclea
             changes.add(partition.name(), result);
         }
     }
-    Ok(changes.report(if is_unclean { "given a leader that may lack records" } else { "given its preferred leader" }))
+    let report =
+        changes.report(if is_unclean { "given a leader that may lack records" } else { "given its preferred leader" });
+    let leaderless = Vec::from_iter(partitions.iter().filter(|partition| is_unclean && partition.leader.is_none()));
+    if leaderless.is_empty() {
+        return Ok(report);
+    }
+    let reports = Reports::read(cluster, &leaderless).await?;
+    let candidates = Vec::from_iter(leaderless.iter().flat_map(|partition| candidates::of(partition, &reports)));
+    let text = format!("{}\n{}", report.text(), candidates::table(&candidates));
+    Ok(Report::new(text, &Elections { changes, candidates }).failed_if(report.has_failures()))
 }
 
 /// Returns the result that an election would have; `None` if none is needed.

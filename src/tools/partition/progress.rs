@@ -32,7 +32,7 @@ impl<'a> Progress<'a> {
     pub async fn show(&self, cluster: &mut Cluster, left: usize) {
         if self.is_shown {
             let (copied, total) = copied(self.plan, &sizes(cluster, self.plan).await);
-            let bar = if total > 0 { bar(copied * 100 / total) } else { String::new() };
+            let bar = if total > 0 { format!("{} copied, ", bar(copied * 100 / total)) } else { String::new() };
             report::progress(&format!("{bar}{left} partitions left"));
         }
     }
@@ -45,8 +45,8 @@ impl<'a> Progress<'a> {
     }
 }
 
-fn bar(percent: i64) -> String {
-    format!("[{:-<25}] {percent} % copied, ", "#".repeat(usize::try_from(percent / 4).unwrap_or_default()))
+pub(super) fn bar(percent: i64) -> String {
+    format!("[{:-<25}] {percent} %", "#".repeat(usize::try_from(percent / 4).unwrap_or_default()))
 }
 
 /// Returns the percentage of each partition's data that has been copied to its new replicas. An entry is `None` if

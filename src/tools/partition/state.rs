@@ -16,6 +16,9 @@ use crate::error::{self, ToolError};
 pub struct PartitionState {
     /// The topic.
     pub topic: String,
+    /// The id of the topic.
+    #[serde(skip)]
+    pub topic_id: model::TopicId,
     /// The partition number.
     pub partition: i32,
     /// The leader; missing if the partition is offline.
@@ -124,6 +127,7 @@ pub async fn read_metadata(cluster: &mut Cluster, topics: Option<&[String]>) -> 
             isr.sort_unstable();
             partitions.push(PartitionState {
                 topic: name.clone(),
+                topic_id: topic.topic_id.into(),
                 partition: partition.partition_index,
                 leader: Some(partition.leader_id.0).filter(|id| *id >= 0),
                 replicas: node_ids(&partition.replica_nodes),

@@ -8,6 +8,7 @@ use kafka_protocol::messages::{AlterReplicaLogDirsRequest, AlterReplicaLogDirsRe
 use model::acl::AclOperation;
 use model::{ErrorCode, TopicPartition};
 use requests::FileSlice;
+use wire::own_fields::{self, ReplicaOrders, TaggedFields};
 use wire::{Context, Handle, HandlerResponse};
 
 use crate::node::Node;
@@ -27,6 +28,15 @@ impl Handle<AlterReplicaLogDirsRequest> for Node {
             }
         }
         let is_authorized = self.authorization(context).cluster(AclOperation::Alter);
+        let fields = match own_fields::get::<ReplicaOrders>(&request.unknown_tagged_fields) {
+            Some(orders) if is_authorized => own_fields::with(&Box::pin(self.replicas.healing.obey(orders)).await),
+            Some(mut orders) => {
+                let all = orders.verify.iter_mut().chain(&mut orders.skip);
+                all.for_each(|order| order.error_code = ErrorCode::ClusterAuthorizationFailed.code());
+                own_fields::with(&orders)
+            }
+            None => TaggedFields::new(),
+        };
         let Some(node) = self.me() else { return HandlerResponse::Close };
         let alter = move || {
             let results = target_dirs.into_iter().map(|(topic, partitions)| {
@@ -44,7 +54,7 @@ impl Handle<AlterReplicaLogDirsRequest> for Node {
             AlterReplicaLogDirsResponse::default().with_results(results.collect())
         };
         match host::task::blocking(alter).await {
-            Ok(response) => response.into(),
+            Ok(response) => response.with_unknown_tagged_fields(fields).into(),
             Err(_) => HandlerResponse::Close,
         }
     }

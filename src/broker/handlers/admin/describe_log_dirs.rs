@@ -6,12 +6,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use kafka_protocol::messages::DescribeLogDirsResponse;
 use kafka_protocol::messages::describe_log_dirs_response::{DescribeLogDirsPartition, DescribeLogDirsTopic};
 use model::acl::AclOperation;
-use model::{ErrorCode, TopicName, TopicPartition};
+use model::{ErrorCode, Offset, TopicName, TopicPartition};
 use replicas::ReplicaManager;
 use requests::FileSlice;
 use requests::text::{text, topic_name};
 use wire::log_dirs::{DescribeLogDirs, Dir, Response};
-use wire::own_fields::{self, RemoteLog, TaggedFields};
+use wire::own_fields::{self, RemoteLog, ReplicaQuery, TaggedFields};
 use wire::{Context, Handle, HandlerResponse};
 
 use crate::node::Node;
@@ -21,10 +21,20 @@ const MAX_FAILURE_CHARS: usize = 400;
 
 impl Handle<DescribeLogDirs> for Node {
     async fn handle(&self, context: &Context, request: DescribeLogDirs) -> HandlerResponse<Response, FileSlice> {
-        if !self.authorization(context).cluster(AclOperation::Describe) {
+        let (rights, query) =
+            (self.authorization(context), own_fields::get::<ReplicaQuery>(&request.0.unknown_tagged_fields));
+        let is_only_query = query.is_some() && request.0.topics.as_ref().is_some_and(Vec::is_empty);
+        let is_from_broker = is_only_query && self.security.may_replicate(context);
+        if !is_from_broker && !rights.cluster(AclOperation::Describe) {
             let error = ErrorCode::ClusterAuthorizationFailed.code();
             let body = DescribeLogDirsResponse::default().with_error_code(error);
             return Response { body, cordoned: Vec::new() }.into();
+        }
+        let query = query.map(|it| if is_from_broker { it } else { ReplicaQuery { producers_below: Offset(0), ..it } });
+        let fields = query.map(|query| own_fields::with(&self.replicas.healing.reports(&query)));
+        let body = DescribeLogDirsResponse::default().with_unknown_tagged_fields(fields.unwrap_or_default());
+        if is_only_query {
+            return Response::from(body).into();
         }
         let mut requested: BTreeMap<&str, BTreeSet<i32>> = BTreeMap::new();
         for topic in request.0.topics.iter().flatten() {
@@ -69,7 +79,7 @@ impl Handle<DescribeLogDirs> for Node {
             let described = described.with_topics(topics.collect());
             results.push(described.with_total_bytes(dir.total_bytes).with_usable_bytes(dir.usable_bytes));
         }
-        Response { body: DescribeLogDirsResponse::default().with_results(results), cordoned }.into()
+        Response { body: body.with_results(results), cordoned }.into()
     }
 }
 

@@ -8,13 +8,14 @@ use std::time::Duration;
 use kafka_protocol::messages::{FetchRequest, FetchResponse};
 use model::acl::AclOperation;
 use model::{BrokerEpoch, ErrorCode, LeaderEpoch, NodeId, Offset, PartitionIndex, TopicId, TopicName};
-use replicas::batches::Batches;
-use replicas::fetch::{FetchParams, FetchPartition, FetchResult, Found, PartitionRead, ReadFailure, Reader};
+use replicas::fetch::{FetchParams, FetchPartition, FetchResult, Found, PartitionRead, Reader};
+use replicas::read::{Batches, ReadFailure, Records};
 use replicas::replica_selector::ClientRack;
 use replication::fetch_sessions::{self, INITIAL_EPOCH, PartitionKey, PartitionStatus, SessionResponse, TopicKey};
 use requests::FileSlice;
 use requests::admission::LONG_REQUEST_ENTRIES;
 use wire::fetch::{self, Endpoint};
+use wire::own_fields::{self, RepairFetch};
 use wire::{Chunk, Context, Handle, HandlerResponse};
 
 use crate::node::Node;
@@ -103,7 +104,7 @@ impl Node {
             };
         let mut partitions: Vec<FetchPartition> =
             session.partitions().iter().map(|(key, requested)| self.fetch_partition(key, requested)).collect();
-        self.authorize_fetch(context, &session, &mut partitions, replica_id >= 0);
+        self.authorize_fetch(context, &session, &mut partitions, !matches!(params.reader, Reader::Consumer { .. }));
         self.resolve_topic_names(session.session_id());
         if replaces_session {
             let hosted_partitions = partitions
@@ -142,12 +143,14 @@ impl Node {
 
     fn params(&self, context: &Context, request: &FetchRequest) -> FetchParams {
         let replica_id = replica_of(request);
-        let quota = if replica_id < 0 { self.quotas.max_fetch_bytes(context) } else { i32::MAX };
+        let is_repair = own_fields::is_requested::<RepairFetch>(&request.unknown_tagged_fields);
+        let quota = if replica_id < 0 && !is_repair { self.quotas.max_fetch_bytes(context) } else { i32::MAX };
         let max_bytes = request.max_bytes.min(self.config().fetch.max_bytes).min(quota).max(0);
         FetchParams {
             committed_only: request.isolation_level == 1,
             reader: match replica_id {
                 0.. => Reader::Follower(NodeId(replica_id), BrokerEpoch(request.replica_state.replica_epoch)),
+                _ if is_repair => Reader::Repairer,
                 _ => Reader::Consumer { from_followers: context.reads_from_followers() },
             },
             client_rack: match replica_id < 0 && context.reads_from_followers() {
@@ -221,7 +224,7 @@ impl Node {
         params: &FetchParams,
         fetched: FetchResult,
     ) -> HandlerResponse<FetchResponse, FileSlice> {
-        let to_follower = matches!(params.reader, Reader::Follower(..));
+        let to_follower = !matches!(params.reader, Reader::Consumer { .. });
         let (bytes, throttled) = (fetched.bytes(), fetched.throttled());
         let partitions = requested.iter().zip(fetched.partitions);
         let partitions: Vec<_> =
@@ -310,10 +313,10 @@ impl Node {
             records: None,
         };
         match found {
-            Found::Nothing => empty,
+            Found::Nothing | Found::Pending(_) => empty,
             Found::CloserReplica(closer) => fetch::Partition { preferred_read_replica: closer, aborted: None, ..empty },
             Found::Diverging(epoch, end) => fetch::Partition { diverging: Some((epoch, end)), ..empty },
-            Found::Batches { batches, aborted, .. } => {
+            Found::Batches(Records { batches, aborted, .. }) => {
                 let records = match batches {
                     Batches::File(slice) => Chunk::Slice(FileSlice(slice)),
                     Batches::Memory(bytes) => Chunk::Bytes(bytes),

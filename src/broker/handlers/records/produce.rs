@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use host::task::Turn;
 use indexmap::IndexMap;
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use kafka_protocol::messages::produce_response::{
@@ -87,14 +88,15 @@ impl Handle<ProduceRequest> for Node {
                         let key = (&topic.name, topic.topic_id, index);
                         let topic_id = resolved.as_ref().map(|(_, id)| *id).map_err(|error| *error);
                         let led = topic_id.and_then(|id| self.replicas.partitions.led(id, PartitionIndex(index)));
-                        let _turn = match &led {
+                        let turn = match &led {
                             Ok(led) => led.write_turn().await,
                             Err(_) => None,
                         };
                         in_sequence(context, key, range, || {
                             topic_id?;
                             let transaction = verified.take(at)?;
-                            self.append(context, led?, acks, partition, transaction)
+                            let led = (led?, turn.ok_or(ErrorCode::NotLeaderOrFollower)?);
+                            self.append(context, led, acks, partition, transaction)
                         })
                     }
                 };
@@ -210,7 +212,7 @@ impl Node {
     fn append(
         &self,
         context: &Context,
-        partition: Arc<Partition>,
+        (partition, turn): (Arc<Partition>, Turn),
         acks: i16,
         data: PartitionProduceData,
         transaction: TransactionCheck,
@@ -220,7 +222,7 @@ impl Node {
             return Err(ErrorCode::InvalidTopicException.into());
         }
         let params = AppendParams { acks_all: acks == -1, allows_zstd: context.knows_zstd(), transaction };
-        let append_result = self.replicas.append(&partition, &data.records.unwrap_or_default(), params)?;
+        let append_result = self.replicas.append(&turn, &partition, &data.records.unwrap_or_default(), params)?;
         Ok((partition, append_result))
     }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use host::clock::Instant;
 use model::{ApiError, ErrorCode};
-use replicas::batches::Batches;
+use replicas::read::Batches;
 use requests::FileSlice;
 use share::{Acknowledgement, Demand, FINAL_EPOCH, INITIAL_EPOCH, SessionPartition};
 use wire::messages::share_fetch::{

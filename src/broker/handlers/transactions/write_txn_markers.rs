@@ -90,10 +90,7 @@ impl Node {
                         ErrorCode::None
                     }
                     (Ok(_), Err(_)) => ErrorCode::UnknownServerError,
-                    (Ok(partition), Ok(batch)) => {
-                        let _turn = partition.write_turn().await;
-                        self.append_marker(at, partition, batch, now, pending)
-                    }
+                    (Ok(partition), Ok(batch)) => self.append_marker(at, partition, batch, now, pending).await,
                 };
                 partitions.push(result(*index, error));
             }
@@ -102,7 +99,7 @@ impl Node {
         WritableTxnMarkerResult { producer_id: marker.producer_id, topics, ..Default::default() }
     }
 
-    fn append_marker(
+    async fn append_marker(
         &self,
         at: At,
         partition: Arc<Partition>,
@@ -110,7 +107,8 @@ impl Node {
         now: Timestamp,
         pending: &mut PendingMarkers,
     ) -> ErrorCode {
-        match partition.append(batch, None, true, now) {
+        let Some(turn) = partition.write_turn().await else { return ErrorCode::NotLeaderOrFollower };
+        match partition.append(&turn, batch, None, true, now) {
             Ok(append) => match append.acknowledged {
                 Some(outcome) => outcome.err().unwrap_or(ErrorCode::None),
                 None => {

@@ -13,8 +13,7 @@ use metadata::{ConfigResource, Image};
 use model::{ErrorCode, NodeId, PartitionIndex};
 use parking_lot::Mutex;
 use replicas::ReplicaManager;
-use replicas::batches::Batches;
-use replicas::fetch::ReadFailure;
+use replicas::read::{Batches, ReadFailure};
 use requests::text::text;
 use share::dead_letters::{self, DeadLetter, Envelope, Originals};
 use tokio::sync::Semaphore;
@@ -191,11 +190,10 @@ impl DeadLetterQueues {
                 // The high watermark of a new leader may still be below these records.
                 Ok(Search::Nothing) if led.replica.is_high_watermark_behind() => return Err(Failure::Temporary),
                 Ok(Search::Nothing)
-                | Err(ReadFailure::Remote(ErrorCode::OffsetOutOfRange))
                 | Err(ReadFailure::Error(ErrorCode::OffsetOutOfRange | ErrorCode::CorruptMessage)) => {
                     (None, Originals::NONE.end)
                 }
-                Ok(Search::Busy) | Err(ReadFailure::Error(_) | ReadFailure::Remote(_)) => {
+                Ok(Search::Busy) | Err(ReadFailure::Error(_) | ReadFailure::Unavailable) => {
                     return Err(Failure::Temporary);
                 }
             },

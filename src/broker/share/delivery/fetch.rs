@@ -7,8 +7,7 @@ use std::time::Duration;
 use host::clock::{Instant, monotonic};
 use model::{ErrorCode, Offset};
 use replicas::FetchIsolation;
-use replicas::batches::Batches;
-use replicas::fetch::ReadFailure;
+use replicas::read::{Batches, ReadFailure};
 use share::{AcquiredRecords, Demand, SessionPartition};
 use share_state::SharePartitionKey;
 use tokio::sync::Notify;
@@ -214,7 +213,7 @@ impl ShareFetch {
                 Ok(Search::Found(located)) => located,
                 Ok(Search::Nothing) => return Some(Ok(None)),
                 Ok(Search::Busy) => return self.postpone(DISK_RETRY),
-                Err(ReadFailure::Error(error) | ReadFailure::Remote(error)) => return Some(Err(error)),
+                Err(failure @ (ReadFailure::Error(_) | ReadFailure::Unavailable)) => return Some(Err(failure.code())),
                 Err(ReadFailure::BelowLogStart(start)) => {
                     led.with_records(|records| records.move_log_start(start));
                     led.changed.notify_one();

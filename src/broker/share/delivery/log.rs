@@ -1,18 +1,15 @@
 //! The reads of a share partition's log.
 
-use std::io::ErrorKind;
 use std::ops::Range;
 use std::sync::Arc;
 
 use config::OffsetReset;
 use model::{ErrorCode, Offset};
-use replicas::batches::Batches;
-use replicas::fetch::{FetchParams, FetchPartition, Found, ReadFailure, Reader};
 use replicas::offsets::{OffsetLookup, Requester};
+use replicas::read::{Batches, Purpose, Read, ReadFailure, Records, Wanted};
 use replicas::special_timestamps::{EARLIEST, LATEST};
 use replicas::{FetchIsolation, Partition, ReplicaManager};
 use share::{LogBatch, LogRead};
-use storage::log::StorageError;
 
 /// The result of [`locate`].
 pub enum Search {
@@ -50,54 +47,30 @@ impl Located {
 /// Finds the batches that hold `offsets`, up to `max_bytes` but at least one.
 pub fn locate(
     replicas: &ReplicaManager,
-    replica: &Partition,
+    replica: &Arc<Partition>,
     offsets: Range<Offset>,
     max_bytes: usize,
     committed_only: bool,
 ) -> Result<Search, ReadFailure> {
-    let partition = FetchPartition {
-        topic: replica.topic_id,
-        denial: None,
-        index: replica.id.partition,
-        fetch_offset: offsets.start,
-        max_bytes: i32::MAX,
-        leader_epoch: -1,
-        last_fetched_epoch: -1,
-        log_start: Offset::NONE,
+    replicas.partitions.led(replica.topic_id, replica.id.partition)?;
+    let end = if committed_only { replica.log().last_stable_offset() } else { replica.log().high_watermark() };
+    let (with_aborted, purpose) = (committed_only, Purpose::Consumer);
+    let wanted = Wanted { offsets: offsets.start..end, max_bytes, min_one_batch: true, with_aborted, purpose };
+    replica.metrics.fetch_requests.increment();
+    let Records { batches, aborted, next_offset } = match replicas.reads.read(replica, &wanted) {
+        Read::Batches(records) => records,
+        Read::AtEnd => return Ok(Search::Nothing),
+        Read::Pending(_) => return Ok(Search::Busy),
+        Read::Failed(failure) => return Err(failure),
     };
-    let reader = Reader::Consumer { from_followers: false };
-    let params = FetchParams {
-        committed_only,
-        by_id: false,
-        max_bytes,
-        reader,
-        client_rack: None,
-        min_bytes: 0,
-        max_wait_ms: 0,
-    };
-    let mut result = replicas.read_now(&[partition], &params);
-    if result.is_disk_busy() || result.has_only_pending() {
-        return Ok(Search::Busy);
-    }
-    let found = result.partitions.pop().transpose()?.map(|read| read.found);
-    let Some(Found::Batches { batches, aborted, ends_segment }) = found else { return Ok(Search::Nothing) };
-    let turn = replica.log().disk().reads.try_take();
-    let boundaries = match turn {
-        Some(_turn) => batches.boundaries(offsets.end),
-        None => host::fs::only_cached(|| batches.boundaries(offsets.end)),
-    };
-    let boundaries = match boundaries {
-        Ok(boundaries) => boundaries,
-        Err(error) if error.kind() == ErrorKind::WouldBlock => return Ok(Search::Busy),
-        Err(error) => return Err(replicas.partitions.storage_failed(&replica.id, &StorageError::from(error)).into()),
-    };
+    let Some(boundaries) = replicas.reads.boundaries(replica, &batches, offsets.end)? else { return Ok(Search::Busy) };
     let split = boundaries.into_iter().map(|it| {
         let offsets = *it.offsets.start()..it.offsets.end().plus(1);
         (LogBatch { offsets, transaction_of: it.transaction_of, is_control: it.is_control }, it.bytes)
     });
     let (headers, places) = split.unzip();
     let read = LogRead { from: offsets.start, batches: headers, aborted };
-    Ok(Search::Found(Located { read, ends_segment, batches, places }))
+    Ok(Search::Found(Located { read, ends_segment: next_offset.is_none(), batches, places }))
 }
 
 /// Returns the offset at which a group starts in a partition that is new to it.

@@ -47,6 +47,8 @@ config unset --topic orders retention.ms
 partition list
 partition move --topic orders --replication-factor 1
 partition elect --topic orders
+partition verify
+partition skip --topic orders
 broker list
 cluster balance
 cluster id

@@ -1,11 +1,12 @@
 //! BrokerHeartbeat v0 to v2: renews a broker's session, and handles its requests to be fenced, unfenced or shut down
 //! (KIP-631, KIP-858, KIP-1066).
 
-use controller::{BrokerHeartbeat, Event, Reply};
-use model::ErrorCode;
+use controller::{BrokerHeartbeat, BrokerReport, Event, Reply};
 use model::acl::AclOperation;
+use model::{ErrorCode, InternalTopic};
 use requests::FileSlice;
 use wire::broker_heartbeat::{BrokerHeartbeatRequest, BrokerHeartbeatResponse};
+use wire::own_fields::{self, BrokerState};
 use wire::{Context, Handle, HandlerResponse};
 
 use crate::server::ControllerNode;
@@ -19,6 +20,7 @@ impl Handle<BrokerHeartbeatRequest> for ControllerNode {
         if let Err(error) = self.authorization(context).check_cluster(AclOperation::ClusterAction) {
             return BrokerHeartbeatResponse { error_code: error.code.code(), ..Default::default() }.into();
         }
+        let report = report(&request);
         let heartbeat = BrokerHeartbeat {
             broker: request.broker_id,
             epoch: request.broker_epoch,
@@ -29,7 +31,16 @@ impl Handle<BrokerHeartbeatRequest> for ControllerNode {
             cordoned_log_dirs: request.cordoned_log_dirs,
         };
         let response = BrokerHeartbeatResponse::default();
-        match self.submit(Event::BrokerHeartbeat(heartbeat)).await {
+        let reply = self.submit(Event::BrokerHeartbeat(heartbeat)).await;
+        if let Some((report, node)) = report.zip(self.me.upgrade()).filter(|_| reply.is_ok()) {
+            // The heartbeat does not wait for the elections.
+            host::task::spawn(async move {
+                if let Ok(Reply::Healed(notices)) = node.submit(Event::BrokerReport(report)).await {
+                    notices.iter().for_each(|notice| tracing::info!("{notice}"));
+                }
+            });
+        }
+        match reply {
             Ok(Reply::BrokerHeartbeat(Ok(status))) => BrokerHeartbeatResponse {
                 is_caught_up: status.caught_up,
                 is_fenced: status.fenced,
@@ -43,4 +54,19 @@ impl Handle<BrokerHeartbeatRequest> for ControllerNode {
         }
         .into()
     }
+}
+
+fn report(request: &BrokerHeartbeatRequest) -> Option<BrokerReport> {
+    let fields = request.unknown_tags.iter().map(|(tag, bytes)| (*tag as i32, bytes.clone())).collect();
+    let state: BrokerState = own_fields::get(&fields)?;
+    let wanted = state.internal_topics.iter();
+    Some(BrokerReport {
+        broker: request.broker_id,
+        epoch: request.broker_epoch,
+        leaderless: state.leaderless.iter().map(|log| (log.id.key(), (log.leader_epoch, log.summary()))).collect(),
+        usable_bytes: state.usable_bytes.try_into().ok(),
+        wanted_replicas: wanted
+            .filter_map(|it| InternalTopic::named(&it.name).zip(it.replicas.try_into().ok()))
+            .collect(),
+    })
 }

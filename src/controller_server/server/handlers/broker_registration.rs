@@ -1,13 +1,14 @@
 //! BrokerRegistration v0 to v4: registers a broker's new incarnation, and returns its broker epoch (KIP-631, KIP-858,
 //! KIP-966).
 
-use controller::{Event, RegisterBroker, Reply};
+use controller::{Event, REPORTS_FEATURE, RegisterBroker, Reply};
 use kafka_protocol::messages::{BrokerRegistrationRequest, BrokerRegistrationResponse};
 use metadata::records::{BrokerEndpoint, BrokerFeature};
 use model::acl::AclOperation;
 use model::{BrokerEpoch, ClusterId, ErrorCode, NodeId, Uuid};
 use requests::FileSlice;
 use requests::text::owned_or_none;
+use wire::own_fields::{self, BrokerState};
 use wire::{Context, Handle, HandlerResponse};
 
 use super::submit_error;
@@ -41,12 +42,15 @@ impl Handle<BrokerRegistrationRequest> for ControllerNode {
             max_supported_version: feature.max_supported_version,
             ..BrokerFeature::default()
         });
+        // Added here, so that a controller of Apache Kafka never meets the feature in a request.
+        let reports = own_fields::is_requested::<BrokerState>(&request.unknown_tagged_fields)
+            .then(|| BrokerFeature { name: REPORTS_FEATURE.to_owned(), ..BrokerFeature::default() });
         let registration = RegisterBroker {
             broker: NodeId(request.broker_id.0),
             cluster_id: ClusterId(request.cluster_id.to_string()),
             incarnation: Uuid::from(request.incarnation_id),
             endpoints: endpoints.collect(),
-            features: features.collect(),
+            features: features.chain(reports).collect(),
             rack: owned_or_none(request.rack),
             log_dirs: request.log_dirs.into_iter().map(Uuid::from).collect(),
             previous_epoch: BrokerEpoch(request.previous_broker_epoch),

@@ -1,16 +1,23 @@
 //! ElectLeaders v0 to v2: runs preferred or unclean leader elections (KIP-183, KIP-460).
 
+use std::time::Duration;
+
 use controller::{ApiError, ElectLeaders, ElectionKind, Event, Reply};
 use kafka_protocol::messages::elect_leaders_response::{PartitionResult, ReplicaElectionResult};
 use kafka_protocol::messages::{ElectLeadersRequest, ElectLeadersResponse};
 use model::acl::AclOperation;
 use model::{ErrorCode, PartitionIndex};
+use quorum::SubmitError;
 use requests::FileSlice;
 use requests::text::{text, text_or_null};
 use wire::{Context, Handle, HandlerResponse};
 
 use super::submit_error;
 use crate::server::ControllerNode;
+
+/// Together, these cover more than the default `broker.heartbeat.interval.ms`.
+const REPORT_ATTEMPTS: u32 = 15;
+const REPORT_PAUSE: Duration = Duration::from_millis(200);
 
 impl Handle<ElectLeadersRequest> for ControllerNode {
     async fn handle(
@@ -35,7 +42,7 @@ impl Handle<ElectLeadersRequest> for ControllerNode {
             let indexes = |indexes: Vec<i32>| indexes.into_iter().map(PartitionIndex).collect();
             topics.into_iter().map(|topic| (topic.topic.to_string(), indexes(topic.partitions))).collect()
         });
-        let results = match self.submit(Event::ElectLeaders(ElectLeaders { kind, partitions })).await {
+        let results = match self.elect(ElectLeaders { kind, partitions }).await {
             Ok(Reply::ElectLeaders(results)) => results,
             other => return reject(context, request, &submit_error(context, &other)).into(),
         };
@@ -54,6 +61,37 @@ impl Handle<ElectLeadersRequest> for ControllerNode {
                 .with_partition_result(partitions.collect())
         });
         ElectLeadersResponse::default().with_replica_election_results(results.collect()).into()
+    }
+}
+
+impl ControllerNode {
+    /// Runs the elections, and repeats those for a while that lack the report of a replica.
+    async fn elect(&self, request: ElectLeaders) -> Result<Reply, SubmitError> {
+        let kind = request.kind;
+        let mut reply = self.submit(Event::ElectLeaders(request)).await?;
+        let Reply::ElectLeaders(results) = &mut reply else { return Ok(reply) };
+        for _ in 0..REPORT_ATTEMPTS {
+            let (mut partitions, mut outcomes) = (Vec::new(), Vec::new());
+            for topic in results.iter_mut() {
+                for (index, outcome) in &mut topic.partitions {
+                    if outcome.as_ref().is_err_and(|error| error.code == ErrorCode::LeaderNotAvailable) {
+                        partitions.push((topic.topic.clone(), vec![*index]));
+                        outcomes.push(outcome);
+                    }
+                }
+            }
+            if outcomes.is_empty() {
+                break;
+            }
+            host::task::sleep(REPORT_PAUSE).await;
+            let again = self.submit(Event::ElectLeaders(ElectLeaders { kind, partitions: Some(partitions) })).await;
+            let Ok(Reply::ElectLeaders(again)) = again else { break };
+            outcomes
+                .into_iter()
+                .zip(again.into_iter().flat_map(|it| it.partitions))
+                .for_each(|(old, new)| *old = new.1);
+        }
+        Ok(reply)
     }
 }
 

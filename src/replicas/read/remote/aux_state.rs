@@ -33,12 +33,7 @@ pub async fn download(
             && it.epoch_at(it.end_offset).is_some_and(|epoch| epochs.epoch_for_offset(it.end_offset) == Some(epoch))
     });
     let chosen = if from_last_tiered { usable.next_back() } else { usable.next() };
-    let chosen = chosen.ok_or_else(|| {
-        RemoteReadError::Unavailable(format!(
-            "no remote segment of the leader's log ends between the offsets {local_start} and {last_offset}; the leader \
-             must copy its next segment first"
-        ))
-    })?;
+    let chosen = chosen.ok_or(RemoteReadError::NoSegmentEnd(local_start, last_offset))?;
     let chosen_reader = SegmentReader::new(&store, chosen);
     let snapshot = chosen_reader.index(IndexKind::ProducerSnapshot).await?;
     RemoteLogAuxState::parse(start, chosen.end_offset.plus(1), &checkpoint, snapshot, host::clock::now())

@@ -1,5 +1,6 @@
 //! Searches a tiered log: first the remote segments of its own lineage, then its local ones.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -12,7 +13,7 @@ use tiering::{Lineage, LiveSegment, RemoteSegments};
 use super::segment::SegmentReader;
 use super::{RemoteFetch, RemoteReadError, RemoteRecords};
 use crate::partition::Partition;
-use crate::remote::RemoteLogManager;
+use crate::remote::{MetadataError, RemoteLogManager};
 
 /// A reader that is this close to the end of a segment has the beginning of the next one downloaded.
 const PREFETCH_WITHIN_BYTES: u64 = 8 << 20;
@@ -29,8 +30,7 @@ pub struct Search<'a> {
 }
 
 pub fn store_of(remote: &RemoteLogManager) -> Result<RemoteStore, RemoteReadError> {
-    let is_off = || RemoteReadError::Unavailable("remote.log.storage.system.enable is off on this broker".into());
-    remote.store().cloned().ok_or_else(is_off)
+    Ok(remote.store().cloned().ok_or(MetadataError::Off)?)
 }
 
 /// Returns a partition's remote segments, with all that were recorded before the call.
@@ -39,7 +39,7 @@ pub async fn current_segments(
     partition: &Partition,
 ) -> Result<Arc<RemoteSegments>, RemoteReadError> {
     let segments = remote.current_segments(partition.topic_id, partition.id.partition).await;
-    segments.map_err(|error| RemoteReadError::Unavailable(error.to_string()))
+    Ok(segments?)
 }
 
 impl<'a> Search<'a> {
@@ -70,7 +70,7 @@ impl<'a> Search<'a> {
             let _turn = turn;
             read(&log)
         });
-        Ok(found.await.map_err(|error| RemoteReadError::Unavailable(error.to_string()))??)
+        Ok(found.await??)
     }
 
     pub async fn records(self, fetch: RemoteFetch) -> Result<RemoteRecords, RemoteReadError> {
@@ -107,13 +107,11 @@ impl<'a> Search<'a> {
             return Ok((Bytes::new(), upto));
         }
         let read = self.local(move |log| {
-            let slice = log.read(from, max_bytes, upto, true)?;
+            let slice = log.read_checked(from..upto, max_bytes)?;
             Ok((slice.read_all()?, slice.next_offset))
         });
         read.await.map_err(|error| match error {
-            RemoteReadError::Local(error @ ReadError::OutOfRange { .. }) => {
-                RemoteReadError::Unavailable(error.to_string())
-            }
+            RemoteReadError::Local(error @ ReadError::OutOfRange { .. }) => RemoteReadError::Overtaken(error),
             error => error,
         })
     }
@@ -170,4 +168,19 @@ impl<'a> Search<'a> {
             self = Self::new(self.remote, self.partition).await?;
         }
     }
+}
+
+/// Returns batches from `offsets.start` on, even if the disk should have them too; none if no copy has that offset.
+pub async fn copy_of(
+    remote: &RemoteLogManager,
+    partition: &Partition,
+    offsets: Range<Offset>,
+    max_bytes: usize,
+) -> Result<Bytes, RemoteReadError> {
+    let (store, segments, log) = (store_of(remote)?, current_segments(remote, partition).await?, partition.log());
+    let lineage = Lineage::new(&log.leader_epochs(), log.end_offset());
+    let Some(live) = segments.find(&lineage, offsets.start) else { return Ok(Bytes::new()) };
+    let upto = offsets.end.min(live.last_offset.plus(1));
+    let found = SegmentReader::new(&store, &live.metadata).batches(offsets.start, upto, max_bytes).await?;
+    Ok(found.map(|(bytes, ..)| bytes).unwrap_or_default())
 }

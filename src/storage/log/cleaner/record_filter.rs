@@ -1,6 +1,6 @@
 //! Decides which batches and records compaction retains (`Cleaner.cleanInto`, `Cleaner.shouldRetainRecord`).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use model::batch::{Batch, BatchError, Record};
 use model::{Offset, ProducerEpoch, ProducerId, Timestamp};
@@ -27,6 +27,12 @@ pub(super) struct RecordFilter<'a> {
     pub(super) now: Timestamp,
     /// `delete.retention.ms`.
     pub(super) delete_retention_ms: i64,
+    /// The offset up to which this replica was compacted before.
+    pub(super) first_dirty: Offset,
+    /// The same for the other replica that is furthest behind.
+    pub(super) compacted_elsewhere: Offset,
+    /// The last offsets of the batches that their producers may send again. A follower learns of them from the headers.
+    pub(super) retried: &'a BTreeSet<Offset>,
 }
 
 /// What compaction decides for a batch as a whole, before it looks at the record keys (`BatchRetention`).
@@ -59,9 +65,13 @@ impl RecordFilter<'_> {
         // Keep an obsolete marker until its delete horizon, like a tombstone: a consumer that has already read some of
         // the transaction's records still needs the marker.
         let is_past_horizon = batch.delete_horizon().is_some_and(|horizon| horizon <= self.now);
+        // It may have become obsolete through any record up to `first_dirty`.
+        let is_obsolete_elsewhere = batch.next_offset().max(self.first_dirty) <= self.compacted_elsewhere;
         Ok(BatchRetention {
-            drop_records: obsolete && (!batch.is_control() || is_past_horizon),
-            keep_empty: self.is_last_of_producer(batch) || batch.next_offset() == self.high_watermark,
+            drop_records: obsolete && (!batch.is_control() || (is_past_horizon && is_obsolete_elsewhere)),
+            keep_empty: self.is_last_of_producer(batch)
+                || self.retried.contains(&batch.last_offset())
+                || batch.next_offset() == self.high_watermark,
             is_obsolete_marker: obsolete && batch.is_control(),
             aborted,
         })
@@ -89,8 +99,9 @@ impl RecordFilter<'_> {
         // Drop records without a key (written before compaction was enabled): nothing could ever supersede them.
         let Some(key) = record.key else { return false };
         let is_latest = self.map.get(key).is_none_or(|latest| offset >= latest);
-        let is_expired_tombstone =
-            record.value.is_none() && batch.delete_horizon().is_some_and(|horizon| self.now >= horizon);
+        let is_expired_tombstone = record.value.is_none()
+            && offset < self.compacted_elsewhere
+            && batch.delete_horizon().is_some_and(|horizon| self.now >= horizon);
         is_latest && !is_expired_tombstone
     }
 

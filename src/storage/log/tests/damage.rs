@@ -1,10 +1,10 @@
-//! A flipped bit leaves no hole in a copy of the log, and does not reach remote storage.
+//! A flipped bit leaves no hole in a copy of the log.
 
 use host::fs::File;
 use model::Offset;
 
 use super::kit::*;
-use crate::log::{Log, StorageError};
+use crate::log::Log;
 
 const BATCHES: u64 = 8;
 
@@ -86,16 +86,4 @@ fn a_follower_whose_last_batch_has_moved_fetches_it_again_after_its_truncation()
         follow(&follower, &leader.log, 1000);
         assert_eq!(records(&follower, Offset(0), 1000), records(&leader.log, Offset(0), 1000));
     }
-}
-
-#[test]
-fn every_flipped_bit_of_a_sealed_segment_is_found() {
-    let original = Original::with_second_segment(&["a", "b"]);
-    let data = original.log.segment_data(Offset(0), NOW).unwrap().unwrap();
-    for (byte, bit) in (0..data.segment.size * 8).map(|bit| (bit / 8, bit % 8)) {
-        original.flip(0, byte, bit);
-        assert!(matches!(data.verify(), Err(StorageError::Corrupt(_))), "byte {byte}, bit {bit}");
-        original.flip(0, byte, bit);
-    }
-    data.verify().unwrap();
 }

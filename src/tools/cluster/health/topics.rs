@@ -37,7 +37,12 @@ pub fn problems(partitions: &[PartitionState], configs: &Configs, context: &Cont
         if !affected.is_empty() {
             let ids = joined(affected.iter().map(|partition| partition.partition));
             let noun = if affected.len() == 1 { "partition" } else { "partitions" };
-            let advice = format!("start brokers {}{more_advice}", joined(&absent));
+            let advice = if affected[0].leader.is_none() && !absent.iter().any(|id| context.down.contains(id)) {
+                let preview = (context.command)(&format!("partition elect --unclean --dry-run --topic {topic}"));
+                format!("its brokers run, but no replica is known to be complete: see `{preview}`")
+            } else {
+                format!("start brokers {}{more_advice}", joined(&absent))
+            };
             let found = problem(severity, &subject, format!("{noun} {ids}: {message}"), advice);
             let caused_by: Vec<i32> = absent.iter().copied().filter(|id| context.down.contains(id)).collect();
             // A replica that lags on a running broker is a problem of its own, which no summary may hide.

@@ -1,0 +1,99 @@
+//! The partitions, replicas and configuration of each internal topic.
+
+mod warnings;
+
+use config::NodeConfig;
+use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
+use model::InternalTopic;
+use requests::text::text;
+pub use warnings::{Replicas, Warnings};
+use wire::own_fields::WantedReplicas;
+
+/// Returns the number of partitions, the replication factor and the topic configuration.
+fn definition(config: &NodeConfig, topic: InternalTopic) -> (i32, i16, Vec<(&'static str, String)>) {
+    match topic {
+        InternalTopic::Offsets => (
+            config.groups.offsets_topic_num_partitions,
+            config.groups.offsets_topic_replication_factor,
+            vec![
+                ("cleanup.policy", "compact".to_owned()),
+                ("compression.type", "producer".to_owned()),
+                ("segment.bytes", config.groups.offsets_topic_segment_bytes.to_string()),
+            ],
+        ),
+        InternalTopic::Transactions => (
+            config.transactions.state_log_num_partitions,
+            config.transactions.state_log_replication_factor,
+            vec![
+                ("cleanup.policy", "compact".to_owned()),
+                ("compression.type", "uncompressed".to_owned()),
+                ("min.insync.replicas", config.transactions.state_log_min_isr.to_string()),
+                ("segment.bytes", config.transactions.state_log_segment_bytes.to_string()),
+                ("unclean.leader.election.enable", "false".to_owned()),
+            ],
+        ),
+        InternalTopic::ShareState => {
+            let (replication_factor, min_isr) = share_state_replication(config);
+            let configs = vec![
+                ("cleanup.policy", "delete".to_owned()),
+                ("compression.type", "producer".to_owned()),
+                ("min.insync.replicas", min_isr.to_string()),
+                ("retention.ms", "-1".to_owned()),
+                ("segment.bytes", config.share_groups.state_topic_segment_bytes.to_string()),
+            ];
+            (config.share_groups.state_topic_num_partitions, replication_factor, configs)
+        }
+        InternalTopic::RemoteLogMetadata => {
+            let config = &config.remote_metadata;
+            let configs = vec![
+                ("cleanup.policy", "delete".to_owned()),
+                ("min.insync.replicas", config.min_isr.to_string()),
+                ("remote.storage.enable", "false".to_owned()),
+                ("retention.ms", config.retention_ms.to_string()),
+                // Whatever the broker's defaults are: a lost record is a lost segment.
+                ("retention.bytes", "-1".to_owned()),
+                ("flush.messages", "1".to_owned()),
+                ("unclean.leader.election.enable", "false".to_owned()),
+            ];
+            (config.num_partitions, config.replication_factor, configs)
+        }
+    }
+}
+
+/// Returns the replication factor and `min.insync.replicas` of `__share_group_state`. Unless its replication factor is
+/// set, it is as replicated as `__consumer_offsets`. So share groups work wherever other groups do, also on one node,
+/// and survive the same failures.
+fn share_state_replication(config: &NodeConfig) -> (i16, i16) {
+    let is_set = |key: &str| config.settings().contains_key(key);
+    let share = &config.share_groups;
+    if is_set("share.coordinator.state.topic.replication.factor") {
+        return (share.state_topic_replication_factor, share.state_topic_min_isr);
+    }
+    let factor = config.groups.offsets_topic_replication_factor;
+    let keeps_default = factor > 2 || is_set("share.coordinator.state.topic.min.isr");
+    (factor, if keeps_default { share.state_topic_min_isr } else { 1 })
+}
+
+/// Returns the topic's entry for CreateTopics.
+pub fn creatable(config: &NodeConfig, topic: InternalTopic) -> CreatableTopic {
+    let (partitions, replication_factor, configs) = definition(config, topic);
+    let configs = configs
+        .into_iter()
+        .map(|(key, value)| CreatableTopicConfig::default().with_name(text(key)).with_value(Some(text(value))));
+    CreatableTopic::default()
+        .with_name(text(topic.name()).into())
+        .with_num_partitions(partitions)
+        .with_replication_factor(replication_factor)
+        .with_configs(configs.collect())
+}
+
+/// Returns the replication factors up to which the controller may add replicas.
+pub fn wanted_replicas(config: &NodeConfig) -> Vec<WantedReplicas> {
+    let topics = InternalTopic::ALL.into_iter().filter(|_| config.healing.add_internal_replicas);
+    let wanted = |topic: InternalTopic| WantedReplicas {
+        name: topic.name().to_owned(),
+        replicas: definition(config, topic).1,
+        ..Default::default()
+    };
+    topics.map(wanted).collect()
+}

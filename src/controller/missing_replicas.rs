@@ -1,0 +1,145 @@
+//! Begins reassignments that nobody has to ask for: more replicas for internal topics, and new ones in place of those
+//! on a broker that stays down. Brokers throttle the replicas that are added in these two ways.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use metadata::records::PartitionChangeRecord;
+use metadata::{Image, Partition, Topic};
+use model::{BrokerEpoch, InternalTopic, NodeId};
+
+use crate::placement::has_uncordoned_dir;
+use crate::sessions::Elapsed;
+use crate::{Controller, ReassignedPartition};
+
+const CHECK_MS: i64 = 2_000;
+/// No reassignment begins while a broker copies this many replicas, so that its free space is known for the next ones.
+const MAX_ADDING: usize = 10;
+/// A broker with less usable space gets no replica.
+const MIN_USABLE_BYTES: u64 = 1 << 30;
+
+#[derive(Default)]
+pub(crate) struct MissingReplicas {
+    next_check: Elapsed,
+    /// Since when this controller has seen each incarnation fenced.
+    down_since: BTreeMap<(NodeId, BrokerEpoch), Elapsed>,
+}
+
+/// A broker that can take replicas.
+struct Target {
+    id: NodeId,
+    /// `None` if it does not report that.
+    usable_bytes: Option<u64>,
+    adding: usize,
+}
+
+impl Controller {
+    /// Returns the changes that are due, each with a line for the log.
+    pub(crate) fn add_missing_replicas(&mut self, image: &Image, now: Elapsed) -> Vec<(PartitionChangeRecord, String)> {
+        if now < self.missing_replicas.next_check {
+            return Vec::new();
+        }
+        self.missing_replicas.next_check = now + CHECK_MS;
+        let (dead, mut targets, mut changes) = (self.dead_brokers(image, now), None, Vec::new());
+        let internal = InternalTopic::ALL.into_iter().filter_map(|topic| image.topic(topic.name()));
+        let others =
+            image.topics().take_while(|_| !dead.is_empty()).filter(|it| InternalTopic::named(&it.name).is_none());
+        for topic in internal.chain(others) {
+            let wanted = self.wanted_replicas(image, topic);
+            for (index, partition) in topic.partitions.iter().filter(|(_, it)| it.leader != NodeId::NONE) {
+                // A reassignment is left alone, unless it waits for a dead broker.
+                let waits_for_dead = partition.adding_replicas.iter().any(|id| dead.contains(id));
+                let is_lacking =
+                    partition.replicas.len() < wanted || partition.replicas.iter().any(|id| dead.contains(id));
+                if !is_lacking || (partition.is_reassigning() && !waits_for_dead) {
+                    continue;
+                }
+                let targets = targets.get_or_insert_with(|| self.targets(image));
+                let (replicas, what) = match plan(image, partition, wanted, &dead, targets) {
+                    _ if waits_for_dead => (None, "cancelling the move to a broker that stays down".to_owned()),
+                    Some(replicas) if replicas.starts_with(&partition.replicas) => {
+                        (Some(replicas), format!("adding replicas, up to the configured {wanted}"))
+                    }
+                    Some(replicas) => (Some(replicas), "replacing the replica of a broker that stays down".to_owned()),
+                    None => continue,
+                };
+                let to = replicas.iter().flatten().map(NodeId::to_string).reduce(|all, id| format!("{all},{id}"));
+                let notice =
+                    format!("{}-{index}: {what}{}", topic.name, to.map_or(String::new(), |to| format!(": {to}")));
+                let record =
+                    self.reassign(image, &topic.name, &ReassignedPartition { partition: *index, replicas }, true);
+                changes.extend(record.ok().flatten().map(|record| (record, notice)));
+            }
+        }
+        changes
+    }
+
+    /// Returns the replication factor that all running brokers are configured with at least; 0 if one has not said.
+    fn wanted_replicas(&self, image: &Image, topic: &Topic) -> usize {
+        let Some(topic) = InternalTopic::named(&topic.name).filter(|_| self.config.node.healing.add_internal_replicas)
+        else {
+            return 0;
+        };
+        let active = image.brokers.keys().filter(|id| image.is_active(**id));
+        active.map(|id| self.reports.of(image, *id)?.wanted_replicas.get(&topic).copied()).min().flatten().unwrap_or(0)
+    }
+
+    /// Returns the brokers to replace; none while so many are down that the cause is likely not in them.
+    fn dead_brokers(&mut self, image: &Image, now: Elapsed) -> BTreeSet<NodeId> {
+        let after_ms = self.config.node.healing.broker_replace_after_ms;
+        let fenced = image.brokers.values().filter(|broker| broker.fenced && after_ms > 0);
+        let before = std::mem::take(&mut self.missing_replicas.down_since);
+        let since =
+            fenced.map(|it| (it.broker_id, it.broker_epoch)).map(|key| (key, *before.get(&key).unwrap_or(&now)));
+        self.missing_replicas.down_since = since.collect();
+        // One that has been replaced already counts neither as down nor as a broker.
+        let has_replicas = |id: &NodeId| partitions(image).any(|partition| partition.replicas.contains(id));
+        let down = Vec::from_iter(self.missing_replicas.down_since.iter().filter(|((id, _), _)| has_replicas(id)));
+        let racks = BTreeSet::from_iter(down.iter().map(|((id, _), _)| rack(image, *id)));
+        let brokers = down.len() + image.brokers.values().filter(|broker| !broker.fenced).count();
+        let is_local = racks.len() <= 1 && down.len() * 3 <= brokers;
+        down.iter().filter(|(_, since)| is_local && now - **since >= after_ms).map(|((id, _), _)| *id).collect()
+    }
+
+    fn targets(&self, image: &Image) -> Vec<Target> {
+        let open = image.brokers.iter().filter(|(id, broker)| image.is_active(**id) && has_uncordoned_dir(broker));
+        let adding = Vec::from_iter(partitions(image).flat_map(|partition| &partition.adding_replicas));
+        let targets = open.map(|(id, _)| Target {
+            id: *id,
+            usable_bytes: self.reports.of(image, *id).and_then(|report| report.usable_bytes),
+            adding: adding.iter().filter(|it| **it == id).count(),
+        });
+        targets.filter(|target| target.usable_bytes.is_none_or(|bytes| bytes >= MIN_USABLE_BYTES)).collect()
+    }
+}
+
+/// Returns the replicas without those on `dead` brokers, and with new ones; `None` if too few brokers can take one now.
+fn plan(
+    image: &Image,
+    partition: &Partition,
+    wanted: usize,
+    dead: &BTreeSet<NodeId>,
+    targets: &mut [Target],
+) -> Option<Vec<NodeId>> {
+    let mut replicas = Vec::from_iter(partition.replicas.iter().copied().filter(|id| !dead.contains(id)));
+    let kept = replicas.len();
+    let count = if kept < partition.replicas.len() { partition.replicas.len() } else { wanted };
+    while replicas.len() < count {
+        let free = targets.iter().filter(|target| !replicas.contains(&target.id));
+        let best = free.min_by_key(|target| {
+            let in_rack = replicas.iter().filter(|id| rack(image, **id) == rack(image, target.id)).count();
+            (in_rack, Reverse(target.usable_bytes.map(|bytes| bytes / (target.adding as u64 + 1))), target.adding)
+        });
+        replicas.push(best.filter(|target| target.adding < MAX_ADDING)?.id);
+    }
+    targets.iter_mut().filter(|target| replicas[kept..].contains(&target.id)).for_each(|target| target.adding += 1);
+    Some(replicas)
+}
+
+fn partitions(image: &Image) -> impl Iterator<Item = &Partition> {
+    image.topics().flat_map(|topic| topic.partitions.values())
+}
+
+fn rack(image: &Image, broker: NodeId) -> Option<&str> {
+    image.brokers.get(&broker)?.rack.as_deref()
+}

@@ -1,0 +1,43 @@
+//! The replacement of brokers that stay down.
+
+use model::NodeId;
+
+use super::kit::*;
+use crate::{BrokerReport, Event, RegisterBroker};
+
+/// Returns the replicas that are being added to `t-0`, which is on the first three brokers. Each broker has a rack, and
+/// as many GiB free as its id says.
+fn added_without(racks: &str, down: &[i32]) -> Vec<i32> {
+    let script = &mut cluster_with(0, "ottla.broker.replace.after.ms=20000");
+    for (id, rack) in (1..).zip(racks.chars()) {
+        send(script, "", Event::RegisterBroker(RegisterBroker { rack: Some(rack.into()), ..registration(id) }));
+        send_heartbeat(script, id);
+    }
+    send(script, "", create(vec![assigned("t", 1, &[(0, &[1, 2, 3])])]));
+    let alive = Vec::from_iter((1..=racks.len() as i32).filter(|id| !down.contains(id)));
+    for _ in 0..20 {
+        pass_seconds(script, 2, &alive);
+        for id in &alive {
+            let (broker, epoch, usable_bytes) = (NodeId(*id), heartbeat(script, *id).epoch, Some((*id as u64) << 30));
+            let (leaderless, wanted_replicas) = Default::default();
+            send(
+                script,
+                "",
+                Event::BrokerReport(BrokerReport { broker, epoch, leaderless, usable_bytes, wanted_replicas }),
+            );
+        }
+    }
+    partition(script.shard.latest(), "t", 0).adding_replicas.iter().map(|id| id.0).collect()
+}
+
+#[test]
+fn the_replacement_is_in_the_missing_rack_and_has_the_most_space() {
+    assert_eq!(added_without("abcaabc", &[1]), [5]);
+    assert_eq!(added_without("aabbcc", &[1, 2]), [5, 6]);
+}
+
+#[test]
+fn nothing_moves_while_two_racks_or_more_than_a_third_of_the_brokers_are_down() {
+    assert_eq!(added_without("abcabcabc", &[1, 2]), [0; 0]);
+    assert_eq!(added_without("aabbc", &[1, 2]), [0; 0]);
+}

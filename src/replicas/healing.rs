@@ -1,0 +1,120 @@
+//! Finds damage in the replicas of this broker, and repairs it. `storage::log` knows what is damaged, and
+//! `replication::repair` decides which batches may take its place. Each log directory has its own tasks.
+
+mod aside;
+mod holes;
+mod repairs;
+mod reports;
+mod scrubber;
+mod sources;
+mod verification;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use host::clock::monotonic;
+use host::sync::Mutex;
+use host::task::{StopSignal, Worker};
+use model::DirectoryId;
+use storage::dirs::LogDir;
+use storage::log::CleanError;
+use storage::manager::LogManager;
+
+use crate::metadata_cache::MetadataCache;
+use crate::metrics::ReplicaMetrics;
+use crate::other_replicas::OtherReplicas;
+use crate::partition::Partition;
+use crate::partitions::Partitions;
+use crate::remote::RemoteLogManager;
+use crate::throttles::Throttler;
+
+/// How far background work may be ahead of its limit.
+const SLACK_MS: u64 = 50;
+
+/// The scrubber, the checks that operators order, and the repairs.
+pub struct Healing {
+    metadata: Arc<MetadataCache>,
+    logs: Arc<LogManager>,
+    partitions: Arc<Partitions>,
+    others: Arc<OtherReplicas>,
+    remote: Arc<RemoteLogManager>,
+    metrics: Arc<ReplicaMetrics>,
+    repair_pace: Pace,
+    verifications: verification::Queue,
+    /// The usable space of each log directory, when it was last measured.
+    usable_bytes: Mutex<BTreeMap<DirectoryId, u64>>,
+}
+
+impl Healing {
+    pub(crate) fn new(
+        metadata: Arc<MetadataCache>,
+        logs: Arc<LogManager>,
+        partitions: Arc<Partitions>,
+        others: Arc<OtherReplicas>,
+        remote: Arc<RemoteLogManager>,
+        metrics: Arc<ReplicaMetrics>,
+    ) -> Self {
+        let repair_pace = Pace::new(metadata.config().healing.repair_max_bytes_per_second);
+        let (verifications, usable_bytes) = Default::default();
+        Self { metadata, logs, partitions, others, remote, metrics, repair_pace, verifications, usable_bytes }
+    }
+
+    /// Starts the tasks. The logs must be loaded.
+    pub fn start(self: &Arc<Self>) -> Vec<Worker> {
+        let this = self.clone();
+        let mut workers =
+            vec![Worker::restarted("verification", move |stop| until(stop, this.clone().verify_queued()))];
+        let this = self.clone();
+        workers.push(Worker::restarted("search for lost segments", move |stop| {
+            until(stop, this.clone().check_tiered_heads())
+        }));
+        for dir in self.logs.dirs() {
+            let (this, own) = (self.clone(), dir.clone());
+            workers.push(Worker::restarted("repairs", move |stop| until(stop, this.clone().repair_all(own.clone()))));
+            let (this, own) = (self.clone(), dir.clone());
+            workers.push(Worker::restarted("scrubber", move |stop| until(stop, this.clone().scrub(own.clone()))));
+        }
+        workers
+    }
+
+    /// Returns the replicas in a log directory whose logs are online.
+    fn replicas_in(&self, dir: &LogDir) -> Vec<Arc<Partition>> {
+        let mut all = self.partitions.all();
+        all.retain(|partition| Arc::ptr_eq(partition.log().disk(), dir.disk()) && !partition.log().is_offline());
+        all
+    }
+}
+
+async fn until(stop: StopSignal, work: impl Future<Output = ()>) {
+    tokio::select! {
+        biased;
+        () = stop.wait() => {}
+        () = work => stop.wait().await,
+    }
+}
+
+/// Runs a call that blocks on the disk.
+async fn on_disk<T: Send + 'static>(
+    call: impl FnOnce() -> Result<T, CleanError> + Send + 'static,
+) -> Result<T, CleanError> {
+    host::task::blocking(call).await.unwrap_or_else(|panic| Err(CleanError::Uncleanable(panic.to_string())))
+}
+
+/// A limit of bytes per second.
+struct Pace(Mutex<Throttler>);
+
+impl Pace {
+    fn new(bytes_per_second: i64) -> Self {
+        Self(Mutex::new(Throttler::new(bytes_per_second as f64, monotonic())))
+    }
+
+    /// Counts bytes that were read or written, and waits until the next ones are due.
+    async fn after(&self, bytes: u64) {
+        let wait_ms = self.0.lock().charge(bytes, monotonic());
+        // Short waits are left to add up, so that the time of the work itself counts towards them.
+        if wait_ms > SLACK_MS {
+            host::task::sleep(Duration::from_millis(wait_ms - SLACK_MS)).await;
+        }
+    }
+}

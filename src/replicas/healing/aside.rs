@@ -1,0 +1,43 @@
+//! Removes the files that were set aside when they are too old, too many, or in the way.
+
+use std::sync::Arc;
+
+use host::clock::now;
+use storage::dirs::LogDir;
+use tracing::{debug, info};
+
+use super::{Healing, on_disk};
+
+/// The files go while less than this part of the disk is free.
+const MIN_FREE_SHARE: u64 = 20;
+
+impl Healing {
+    /// Also measures the free space.
+    pub(super) async fn tidy(self: &Arc<Self>, dir: &Arc<LogDir>) {
+        let (this, dir) = (self.clone(), dir.clone());
+        let tidied = on_disk(move || {
+            let (config, (total, mut usable)) = (this.metadata.config(), host::fs::total_and_usable_space(dir.path())?);
+            this.usable_bytes.lock().insert(dir.id(), usable);
+            let mut files = Vec::new();
+            for log in this.replicas_in(&dir).iter().map(|partition| partition.log()) {
+                files.extend(log.files_set_aside().into_iter().map(|file| (log.has_damage(), file, log.clone())));
+            }
+            // A file of a log that is still damaged may be all that is left of its records.
+            files.sort_by_key(|(is_needed, file, _)| (*is_needed, file.since));
+            let mut size: u64 = files.iter().map(|(_, file, _)| file.size).sum();
+            for (is_needed, file, log) in files {
+                let is_old = now().ms_since(file.since) > config.healing.set_aside_retention_ms;
+                let is_surplus = size > config.healing.set_aside_retention_bytes.unsigned_abs();
+                if is_surplus || (!is_needed && (is_old || usable < total / MIN_FREE_SHARE)) {
+                    log.remove_set_aside(&file)?;
+                    info!(path = %log.dir().join(&file.name).display(), "removed a file that was set aside");
+                    (size, usable) = (size - file.size, usable.saturating_add(file.size));
+                }
+            }
+            Ok(())
+        });
+        if let Err(error) = tidied.await {
+            debug!(%error, "the files that were set aside stay until the next round");
+        }
+    }
+}

@@ -1,0 +1,246 @@
+//! Closes a hole with batches from whichever source has them, stretch by stretch.
+
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use host::clock::now;
+use model::batch::Batch;
+use model::{ErrorCode, Offset};
+use replication::repair::Wanted;
+use storage::log::{CleanError, Hole, Log, ReadError, Search};
+use tiering::Lineage;
+use tracing::{error, info, warn};
+
+use super::sources::{Answer, Source};
+use super::{Healing, on_disk};
+use crate::partition::Partition;
+
+/// The pause before tiered logs are looked at again whose remote segments or other replicas were not known.
+const HEAD_RETRY: Duration = Duration::from_secs(5);
+
+/// The search for the records of one hole.
+struct Quest<'a> {
+    healing: &'a Healing,
+    partition: &'a Partition,
+    log: &'a Arc<Log>,
+    truncations: u64,
+    /// The one that has helped last comes first.
+    sources: Vec<Source>,
+    wanted: Wanted,
+}
+
+/// Batches, and the offsets that they account for.
+type Found = (Bytes, Range<Offset>);
+
+/// What is known when no source has given the first wanted offset.
+struct Miss {
+    /// The next offset that some source may have.
+    resume: Offset,
+    /// True if a source has deleted the offset on purpose.
+    is_deleted: bool,
+    /// The sources that may have it, and why they did not say.
+    silent: Vec<(Source, String)>,
+}
+
+impl Healing {
+    pub(super) async fn close_hole(&self, partition: &Partition, log: &Arc<Log>, hole: Hole) -> Result<(), CleanError> {
+        let others = self.others.of(partition.key()).ok_or(CleanError::Interrupted)?;
+        let sources = others.into_iter().map(Source::Broker).chain(log.is_tiered().then_some(Source::Tier)).collect();
+        let truncations = log.truncations();
+        let wanted = Wanted {
+            may_begin_earlier: hole.offsets.start == log.local_start_offset(),
+            offsets: hole.offsets.clone(),
+            allows_gaps: log.config().compact,
+            trusted_below: Offset::NONE,
+            epochs: log.leader_epochs(),
+        };
+        let mut quest = Quest { healing: self, partition, log, truncations, sources, wanted };
+        let mut missed: Vec<(Range<Offset>, Miss)> = Vec::new();
+        while !quest.wanted.offsets.is_empty() {
+            let from = quest.wanted.offsets.start;
+            let miss = match quest.find().await {
+                Ok(found) => {
+                    quest.fill(found).await?;
+                    continue;
+                }
+                Err(miss) => miss,
+            };
+            (quest.wanted.offsets.start, quest.wanted.may_begin_earlier) = (miss.resume, true);
+            match missed.last_mut() {
+                _ if miss.is_deleted && from == log.start_offset() => quest.drop_head(miss.resume).await?,
+                Some((offsets, earlier)) if offsets.end == from => {
+                    offsets.end = miss.resume;
+                    earlier.silent.extend(miss.silent);
+                }
+                _ => missed.push((from..miss.resume, miss)),
+            }
+        }
+        missed.into_iter().for_each(|(offsets, miss)| quest.conclude(&hole, offsets, &miss));
+        Ok(())
+    }
+
+    /// Gives up a hole that no replica can fill.
+    pub(super) async fn skip(&self, partition: &Partition, offsets: Range<Offset>) -> Result<(), ErrorCode> {
+        let (log, first, last) = (partition.log(), offsets.start, offsets.end.plus(-1));
+        // A replica may have returned since the last search.
+        let hole = Hole { offsets: offsets.clone(), search: Search::Lost };
+        let skip = async {
+            if log.holes().contains(&hole) {
+                self.close_hole(partition, &log, hole.clone()).await?;
+            }
+            let (own, is_lost) = (log.clone(), log.holes().contains(&hole));
+            on_disk(move || is_lost.then(|| own.skip_hole(offsets, now())).transpose()).await
+        };
+        match skip.await {
+            Ok(Some(())) => {
+                warn!(partition = %partition.id, %first, %last, "skipped lost offsets, as an operator has ordered")
+            }
+            // It was filled, perhaps from a replica that has skipped it.
+            Ok(None) if log.holes().iter().all(|it| it.offsets.end <= first || last < it.offsets.start) => {}
+            Ok(None) | Err(CleanError::Interrupted) => return Err(ErrorCode::OffsetNotAvailable),
+            Err(error) => {
+                warn!(partition = %partition.id, %error, "lost offsets cannot be skipped");
+                return Err(ErrorCode::KafkaStorageError);
+            }
+        }
+        partition.wake();
+        Ok(())
+    }
+
+    /// Finds tiered logs that have lost their first segments before those were copied.
+    pub(super) async fn check_tiered_heads(self: Arc<Self>) {
+        let mut unchecked =
+            Vec::from_iter(self.partitions.all().iter().filter(|it| it.log().is_tiered()).map(|it| it.key()));
+        while !unchecked.is_empty() {
+            host::task::sleep(HEAD_RETRY).await;
+            for (topic, index) in std::mem::take(&mut unchecked) {
+                if let Some(partition) = self.partitions.get(topic, index)
+                    && self.check_tiered_head(&partition).await.is_none()
+                {
+                    unchecked.push((topic, index));
+                }
+            }
+        }
+    }
+
+    /// Returns `None` if that cannot be told yet.
+    async fn check_tiered_head(&self, partition: &Partition) -> Option<()> {
+        let (log, key) = (partition.log(), partition.key());
+        let (start, local_start) = (log.start_offset(), log.local_start_offset());
+        if start >= local_start {
+            return Some(());
+        }
+        let segments = self.remote.current_segments(key.0, key.1).await.ok()?;
+        let lineage = Lineage::new(&log.leader_epochs(), log.end_offset());
+        let below = segments.live_from(&lineage, start).take_while(|it| it.first_offset < local_start);
+        let uncopied = below.last().map_or(start, |it| it.last_offset.plus(1));
+        let mut from = local_start;
+        for node in self.others.of(key)?.into_iter().filter(|_| uncopied < local_start) {
+            from = self.others.report(node, key).await.ok()?.map_or(from, |it| from.min(it.local_start.max(uncopied)));
+        }
+        if from < local_start {
+            on_disk(move || Ok(log.report_missing_head(from, now())?)).await.ok()?;
+        }
+        Some(())
+    }
+}
+
+impl Quest<'_> {
+    async fn find(&mut self) -> Result<Found, Miss> {
+        let mut miss = Miss { resume: self.wanted.offsets.end, is_deleted: false, silent: Vec::new() };
+        let cut = |wanted: &Wanted, bytes: &Bytes| wanted.usable(bytes).map(|it| (bytes.slice(..it.bytes), it.offsets));
+        let mut second_best = None;
+        for (at, source) in self.sources.clone().into_iter().enumerate() {
+            let resume = match self.healing.ask(source, self.partition, &self.wanted).await {
+                Ok(Answer::Batches(bytes, high_watermark)) => {
+                    if let Some(found) = cut(&self.wanted, &bytes) {
+                        self.sources[..=at].rotate_right(1);
+                        return Ok(found);
+                    }
+                    let trusted_below = high_watermark.min(self.log.high_watermark());
+                    let lenient = Wanted { allows_gaps: true, trusted_below, ..self.wanted.clone() };
+                    second_best = second_best.or_else(|| cut(&lenient, &bytes));
+                    self.wanted.next_in(&bytes).unwrap_or(miss.resume)
+                }
+                Ok(Answer::MissingUpto(offset)) => offset,
+                Ok(Answer::DeletedUpto(offset)) => {
+                    miss.is_deleted = true;
+                    offset
+                }
+                Err(error) => {
+                    miss.silent.push((source, error.to_string()));
+                    continue;
+                }
+            };
+            miss.resume = miss.resume.min(resume);
+        }
+        // The topic may once have been compacted. But no gap may pass over what another source has.
+        let skips_nothing =
+            |(bytes, offsets): &Found| Batch::first(bytes).map_or(offsets.end, |it| it.base_offset()) <= miss.resume;
+        second_best.filter(|found| miss.silent.is_empty() && skips_nothing(found)).ok_or(miss)
+    }
+
+    /// Writes one segment: up to the end of the hole, the next offset that no source has, or `segment.bytes`.
+    async fn fill(&mut self, first: Found) -> Result<(), CleanError> {
+        let (log, truncations, from, end) =
+            (self.log.clone(), self.truncations, first.1.start, self.wanted.offsets.end);
+        let mut filling = on_disk(move || log.begin_filling(from..end, truncations, now())).await?;
+        let (mut next, mut size) = (Some(first), 0);
+        while let Some((bytes, offsets)) = next.take() {
+            let len = bytes.len() as u64;
+            filling = on_disk(move || filling.append(&bytes).map(|()| filling)).await?;
+            self.healing.repair_pace.after(len).await;
+            (self.wanted.offsets.start, self.wanted.may_begin_earlier, size) = (offsets.end, false, size + len);
+            if offsets.end < end && size < self.log.config().segment_bytes {
+                next = self.find().await.ok();
+            }
+        }
+        let (is_complete, last) = (self.wanted.offsets.is_empty(), self.wanted.offsets.start.plus(-1));
+        on_disk(move || filling.finish(is_complete)).await?;
+        let (partition, source) = (&self.partition.id, self.sources[0]);
+        warn!(%partition, first = %from, %last, bytes = size, %source, "repaired missing records from another copy");
+        self.healing.count_repair(self.partition, size);
+        Ok(())
+    }
+
+    async fn drop_head(&self, start: Offset) -> Result<(), CleanError> {
+        let log = self.log.clone();
+        info!(partition = %self.partition.id, %start, "the missing records are deleted elsewhere; raising the log start offset");
+        on_disk(move || {
+            // A replica deletes only what is committed, and this one has no other record there.
+            log.set_high_watermark(start);
+            log.increment_log_start_offset(start).map_err(|error| match error {
+                ReadError::Storage(error) => error.into(),
+                ReadError::OutOfRange { .. } => CleanError::Interrupted,
+            })
+        })
+        .await
+    }
+
+    /// Records how the search for `offsets` has ended, and says so unless it has ended that way before.
+    fn conclude(&self, before: &Hole, offsets: Range<Offset>, miss: &Miss) {
+        let (id, first, last) = (&self.partition.id, offsets.start, offsets.end.plus(-1));
+        let leader =
+            self.healing.metadata.leader_of(self.partition.topic_id, id.partition).map(|it| Source::Broker(it.0));
+        let search = match &miss.silent[..] {
+            [] if !miss.is_deleted => Search::Lost,
+            silent if silent.iter().any(|(source, _)| Some(*source) == leader) => Search::New,
+            _ => Search::Waiting,
+        };
+        self.log.set_search(first, search);
+        match (search, miss.silent.first()) {
+            _ if *before == (Hole { offsets, search }) => {}
+            (Search::Lost, _) => error!(
+                "no replica of {id} has a good copy of the offsets {first} to {last}, and readers stop there: restore \
+                 a backup, or run `ottla partition skip --topic {} --partition {}`",
+                id.topic, id.partition
+            ),
+            (_, Some((source, reason))) => {
+                warn!(partition = %id, %first, %last, %source, reason, "the repair waits for a copy")
+            }
+            (_, None) => {}
+        }
+    }
+}

@@ -1,0 +1,141 @@
+//! The task that repairs the replicas of one log directory, one after the other.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use host::clock::{Instant, monotonic, now};
+use replication::follower::TopicIdPartition;
+use replication::producers::Producers;
+use storage::dirs::LogDir;
+use storage::log::{CleanError, Log, Mended, MendingStep, Search};
+use tracing::{info, warn};
+
+use super::{Healing, on_disk};
+use crate::partition::Partition;
+
+const TICK: Duration = Duration::from_millis(500);
+/// The time between two looks at all logs, at the free space and at the files that were set aside.
+const ROUND_MS: u64 = 60_000;
+/// The longest pause between two attempts while another replica is awaited.
+const MAX_PAUSE_MS: u64 = 4_000;
+/// The same after the disk has been read in vain, or when no replica has the records.
+const MAX_HOPELESS_PAUSE_MS: u64 = 30_000;
+
+/// A replica that is still damaged after an attempt.
+struct Retry {
+    due: Instant,
+    pause_ms: u64,
+    /// The last failure, which is logged once.
+    failure: Option<String>,
+}
+
+impl Healing {
+    pub(super) async fn repair_all(self: Arc<Self>, dir: Arc<LogDir>) {
+        let (mut retries, mut next_round) = (BTreeMap::<TopicIdPartition, Retry>::new(), monotonic());
+        while dir.is_online() {
+            let is_round = monotonic() >= next_round;
+            if is_round {
+                next_round = monotonic().plus_ms(ROUND_MS);
+                self.tidy(&dir).await;
+            }
+            if dir.disk().take_damage_hint() || is_round || !retries.is_empty() || self.partitions.has_postponed() {
+                let mut earlier = std::mem::take(&mut retries);
+                for partition in self.replicas_in(&dir).into_iter().filter(|it| it.log().has_damage()) {
+                    let retry = self.attempt(&partition, earlier.remove(&partition.key())).await;
+                    retries.extend(retry.map(|retry| (partition.key(), retry)));
+                }
+            }
+            host::task::sleep(TICK).await;
+        }
+    }
+
+    async fn attempt(&self, partition: &Arc<Partition>, earlier: Option<Retry>) -> Option<Retry> {
+        let log = partition.log();
+        let has_news =
+            |retry: &Retry| retry.failure.is_none() && (log.has_suspects() || log.producers_doubted_from().is_some());
+        if earlier.as_ref().is_some_and(|retry| monotonic() < retry.due && !has_news(retry)) {
+            return earlier;
+        }
+        let failure = match self.repair(partition, &log).await {
+            Ok(()) | Err(CleanError::Interrupted) => None,
+            Err(CleanError::Storage(error)) => {
+                if Arc::ptr_eq(&log, &partition.log()) {
+                    self.partitions.storage_failed(&partition.id, &error);
+                }
+                None
+            }
+            Err(CleanError::NoSpace(error)) => Some(error.to_string()),
+            Err(CleanError::Uncleanable(reason)) => Some(reason),
+        };
+        partition.wake();
+        if let Some(failure) = failure.as_ref().filter(|_| earlier.as_ref().is_none_or(|it| it.failure != failure)) {
+            warn!(partition = %partition.id, failure, "the repair has failed, and will be tried again");
+        }
+        if partition.is_blocked_by_damage() && partition.is_leader() {
+            self.partitions.unfit.ask_for_successor(partition, partition.leader_epoch());
+        }
+        let is_hopeless = failure.is_some() || log.holes().iter().all(|hole| hole.search == Search::Lost);
+        let pause_ms = earlier.map_or(250, |it| it.pause_ms * 2);
+        let pause_ms = pause_ms.min(if is_hopeless { MAX_HOPELESS_PAUSE_MS } else { MAX_PAUSE_MS });
+        log.has_damage().then(|| Retry { due: monotonic().plus_ms(pause_ms), pause_ms, failure })
+    }
+
+    async fn repair(&self, partition: &Partition, log: &Arc<Log>) -> Result<(), CleanError> {
+        self.mend_suspects(partition, log).await?;
+        for hole in log.holes() {
+            self.close_hole(partition, log, hole).await?;
+            self.mend_suspects(partition, log).await?;
+        }
+        self.restore_producers(partition, log).await
+    }
+
+    async fn mend_suspects(&self, partition: &Partition, log: &Arc<Log>) -> Result<(), CleanError> {
+        // Readers may keep suspecting a segment in which nothing is found.
+        for _ in 0..log.suspect_count() {
+            let own = log.clone();
+            let Some(mut mending) = on_disk(move || own.begin_mending(now())).await? else { break };
+            let mended = loop {
+                let step;
+                (step, mending) = on_disk(move || Ok((mending.step()?, mending))).await?;
+                match step {
+                    MendingStep::More(bytes) => self.repair_pace.after(bytes).await,
+                    MendingStep::Done(mended) => break mended,
+                }
+            };
+            let Some(Mended { segment, part, has_holes }) = mended else { continue };
+            if has_holes {
+                warn!(partition = %partition.id, %segment, "a segment has damaged batches; looking for good copies");
+            } else {
+                warn!(partition = %partition.id, %segment, part, "repaired a damaged segment from its own batches");
+                self.count_repair(partition, 0);
+            }
+        }
+        Ok(())
+    }
+
+    async fn restore_producers(&self, partition: &Partition, log: &Arc<Log>) -> Result<(), CleanError> {
+        let Some(from) = log.producers_doubted_from() else { return Ok(()) };
+        if log.holes().iter().any(|hole| hole.offsets.end > from && hole.search != Search::Lost) {
+            return Ok(());
+        }
+        let (mut elsewhere, start) = (Producers::default(), log.start_offset());
+        for node in self.others.of(partition.key()).into_iter().flatten().filter(|_| from < start) {
+            if let Ok(producers) = self.others.producers_below(node, partition.key(), start).await {
+                elsewhere = producers;
+                break;
+            }
+        }
+        let own = log.clone();
+        on_disk(move || Ok(own.restore_producers(&elsewhere, now())?)).await?;
+        info!(partition = %partition.id, %from, "restored the producer state after a repair");
+        Ok(())
+    }
+
+    pub(super) fn count_repair(&self, partition: &Partition, bytes: u64) {
+        self.metrics.repairs.increment();
+        self.metrics.repaired_bytes.add(bytes);
+        let mut health = partition.health.lock();
+        (health.repairs, health.last_repair) = (health.repairs.saturating_add(1), now());
+    }
+}

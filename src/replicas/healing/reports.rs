@@ -1,0 +1,104 @@
+//! What other brokers, the controller and the tools learn of the replicas here.
+
+use std::collections::BTreeSet;
+use std::sync::atomic::Ordering::Relaxed;
+
+use model::{NodeId, Offset};
+use storage::log::Search;
+use wire::own_fields::{
+    EpochStart, LogExtent, MissingOffsets, PartitionId, ReplicaQuery, ReplicaReport, ReplicaReports,
+};
+
+use super::Healing;
+use crate::partition::Partition;
+
+/// The number of leader epochs in a report.
+const MAX_EPOCHS: usize = 16;
+/// The number of holes in a report.
+const MAX_HOLES: usize = 1_000;
+
+impl Healing {
+    /// Answers a query, without waiting for a disk.
+    pub fn reports(&self, query: &ReplicaQuery) -> ReplicaReports {
+        let asked = BTreeSet::from_iter(query.partitions.iter().map(PartitionId::key));
+        let mut partitions =
+            Vec::from_iter(asked.iter().filter_map(|(topic, index)| self.partitions.get(*topic, *index)));
+        if asked.is_empty() {
+            partitions = self.partitions.all();
+            partitions.retain(|partition| partition.log().has_damage() || partition.health.lock().repairs > 0);
+        }
+        partitions.retain(|partition| !partition.log().is_offline());
+        let (first, below) = (partitions.first().map(|partition| partition.log()), query.producers_below);
+        let sure = first.filter(|log| below.0 > 0 && log.producers_doubted_from().is_none_or(|from| from >= below));
+        let producers = sure.map(|log| log.producers_below(below).to_snapshot()).unwrap_or_default();
+        ReplicaReports { replicas: partitions.iter().map(|it| report(it)).collect(), producers, ..Default::default() }
+    }
+
+    /// Counts the replicas with damage, and the offsets of which no good copy is left.
+    pub fn damaged_replicas_and_lost_offsets(&self) -> (usize, i64) {
+        let damaged = Vec::from_iter(self.partitions.all().iter().map(|it| it.log()).filter(|log| log.has_damage()));
+        let lost = damaged.iter().flat_map(|log| log.holes()).filter(|hole| hole.search == Search::Lost);
+        (damaged.len(), lost.map(|hole| hole.offsets.end.0 - hole.offsets.start.0).sum())
+    }
+
+    /// Returns the logs of the partitions without a leader. They stay as they are until there is one.
+    pub fn leaderless(&self) -> Vec<LogExtent> {
+        let (published, keys) = (self.metadata.published(), self.partitions.leaderless.lock().clone());
+        let extents = keys.into_iter().filter_map(|(topic, index)| {
+            let registered = published.image.topic_by_id(topic)?.partitions.get(&index)?;
+            let partition = self.partitions.replica(topic, index).ok()?;
+            let is_still = !partition.is_suspended() && partition.leader_epoch() == registered.leader_epoch;
+            (registered.leader == NodeId::NONE && is_still).then(|| extent(&partition))
+        });
+        extents.collect()
+    }
+
+    /// Returns the usable space of the emptiest log directory that takes new replicas, as of a minute ago.
+    pub fn usable_bytes(&self) -> Option<u64> {
+        let open = self.logs.dirs().filter(|dir| dir.is_online() && !dir.is_cordoned());
+        open.filter_map(|dir| self.usable_bytes.lock().get(&dir.id()).copied()).max()
+    }
+}
+
+fn extent(partition: &Partition) -> LogExtent {
+    let (log, leader_epoch) = (partition.log(), partition.leader_epoch());
+    let (end, known) = (log.end_offset(), log.leader_epochs());
+    // An epoch that no leader has had yet is a damaged one.
+    let real = known.entries().filter(|(epoch, start)| *start < end && *epoch <= leader_epoch);
+    let mut epochs = Vec::from_iter(real.map(|(epoch, start)| EpochStart { epoch, start, ..Default::default() }));
+    LogExtent {
+        id: PartitionId::new(partition.topic_id, partition.id.partition),
+        leader_epoch,
+        start: log.start_offset(),
+        high_watermark: log.high_watermark(),
+        end,
+        epochs: epochs.split_off(epochs.len().saturating_sub(MAX_EPOCHS)),
+        was_cut: log.was_cut(),
+        ..Default::default()
+    }
+}
+
+fn report(partition: &Partition) -> ReplicaReport {
+    // In the order in which damage moves on, so that none slips through between them.
+    let (log, verification) = (partition.log(), partition.health.lock().verification.clone());
+    let is_suspect = log.has_suspects();
+    let holes = log.holes().into_iter().take(MAX_HOLES).map(|hole| {
+        let (from, upto) = (hole.offsets.start, hole.offsets.end);
+        MissingOffsets { from, upto, is_lost: hole.search == Search::Lost, ..Default::default() }
+    });
+    let health = partition.health.lock();
+    ReplicaReport {
+        name: partition.id.topic.to_string(),
+        log: extent(partition),
+        local_start: log.local_start_offset(),
+        compacted_upto: log.cleaner_checkpoint().unwrap_or(Offset::NONE),
+        is_compacted: log.config().compact,
+        is_suspect,
+        was_last_leader: partition.was_last_leader.load(Relaxed),
+        holes: holes.collect(),
+        repairs: health.repairs,
+        last_repair: health.last_repair,
+        verification,
+        ..Default::default()
+    }
+}

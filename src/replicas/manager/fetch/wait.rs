@@ -1,0 +1,75 @@
+//! Waits for `fetch.min.bytes` (`ReplicaManager.fetchMessages`, `DelayedFetch`).
+
+use std::time::Duration;
+
+use host::clock::{Instant, monotonic};
+
+use super::{FetchParams, FetchPartition, FetchResult, Reader};
+use crate::manager::ReplicaManager;
+use crate::purgatory::DelayedFetch;
+use crate::read::{Pending, ReadFailure};
+
+/// Time after which a read is tried again that found its disk busy.
+const DISK_RETRY: Duration = Duration::from_millis(10);
+/// The longest wait of a fetch with unavailable records. A failure of remote storage is forgotten after a second.
+const UNAVAILABLE_WAIT_MS: u64 = 500;
+
+impl ReplicaManager {
+    /// Reads the partitions, waiting up to `max_wait_ms` for `min_bytes`. `is_replaced` returns true if the fetch is
+    /// from a follower that has since opened a new fetch session. Such a follower will ignore this response, so the
+    /// wait ends with an empty result.
+    pub async fn read_when_ready(
+        &self,
+        requested: &[FetchPartition],
+        params: &FetchParams,
+        is_replaced: impl Fn() -> bool + Sync,
+    ) -> FetchResult {
+        let started = monotonic();
+        let mut deadline = started.plus_ms(params.max_wait_ms);
+        let delayed = DelayedFetch::new(params.isolation(), requested.len());
+        for (at, requested) in requested.iter().enumerate() {
+            let Some(partition) = self.partitions.get(requested.topic, requested.index) else { continue };
+            match params.reader {
+                Reader::Consumer { .. } => partition.consumer_fetches.park(&delayed, at),
+                Reader::Follower(..) | Reader::Repairer => partition.follower_fetches.park(&delayed, at),
+            }
+        }
+        loop {
+            let read = || {
+                // The fetch must already be parked on its partitions, so that appends wake it. Otherwise it could miss
+                // an append that happens during this read.
+                delayed.begin();
+                let result = self.read_all(requested, params, Some(&delayed));
+                let is_sooner = || self.deadline_after(&result, started, deadline) < deadline;
+                if result.is_enough(params) || result.waits_for(Pending::Disk) || is_sooner() {
+                    return Some(result);
+                }
+                delayed.set_missing(params.min_bytes.saturating_sub(result.bytes));
+                is_replaced().then(FetchResult::default)
+            };
+            let result = delayed.wait_for(deadline, read).await.unwrap_or_else(|| self.read_now(requested, params));
+            if result.is_enough(params) {
+                return result;
+            }
+            deadline = self.deadline_after(&result, started, deadline);
+            if monotonic() >= deadline {
+                return result;
+            }
+            drop(result);
+            host::task::sleep(DISK_RETRY).await;
+        }
+    }
+
+    /// Returns the deadline of a fetch that has got `result`, which is not enough.
+    fn deadline_after(&self, result: &FetchResult, started: Instant, deadline: Instant) -> Instant {
+        let now = monotonic();
+        if now >= deadline && result.has_only_pending() {
+            // `remote.fetch.max.wait.ms` applies even if the fetch has asked for less.
+            started.plus_ms(self.metadata.config().remote.remote_fetch_max_wait_ms.unsigned_abs().into())
+        } else if result.partitions.iter().any(|read| matches!(read, Err(ReadFailure::Unavailable))) {
+            deadline.min(now.plus_ms(UNAVAILABLE_WAIT_MS))
+        } else {
+            deadline
+        }
+    }
+}

@@ -1,0 +1,110 @@
+//! Asks the other replicas of a partition what they have. They may run Apache Kafka, or an older release.
+
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use client::{Address, ChannelBuilder, Pool};
+use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
+use kafka_protocol::messages::fetch_response::PartitionData;
+use kafka_protocol::messages::{DescribeLogDirsRequest, FetchRequest};
+use model::{NodeId, Offset, TopicPartition};
+use replication::follower::TopicIdPartition;
+use replication::producers::Producers;
+use wire::client::ClientRequest;
+use wire::own_fields::{self, PartitionId, RepairFetch, ReplicaQuery, ReplicaReport, ReplicaReports};
+
+use crate::metadata_cache::MetadataCache;
+
+/// The longest wait for an answer. Another replica may have one sooner.
+const TIMEOUT_MS: u32 = 5_000;
+/// The size of a read for a repair.
+pub const READ_BYTES: usize = 1 << 20;
+
+pub struct OtherReplicas {
+    metadata: Arc<MetadataCache>,
+    pool: Pool,
+}
+
+impl OtherReplicas {
+    pub fn new(metadata: Arc<MetadataCache>, channel: ChannelBuilder) -> Self {
+        Self { pool: Pool::new(format!("broker-{}-repair", metadata.id()), channel), metadata }
+    }
+
+    /// Returns the brokers with another replica: the leader, then those in sync. `None` if the partition is unknown.
+    pub fn of(&self, (topic, index): TopicIdPartition) -> Option<Vec<NodeId>> {
+        let published = self.metadata.published();
+        let registered = published.image.topic_by_id(topic)?.partitions.get(&index)?;
+        let mut others = Vec::from_iter(registered.replicas.iter().copied().filter(|id| *id != self.metadata.id()));
+        others.sort_by_key(|id| (*id != registered.leader, !registered.isr.contains(id)));
+        Some(others)
+    }
+
+    pub async fn call<R: ClientRequest>(&self, node: NodeId, request: &R) -> io::Result<R::Response> {
+        let config = self.metadata.config();
+        let is_alive = self.metadata.with_image(|image| image.brokers.get(&node).is_some_and(|broker| !broker.fenced));
+        let address = self.metadata.address_of(node, &config.listeners.inter_broker).filter(|_| is_alive);
+        let (host, port) = address.ok_or_else(|| io::Error::other("the broker is down"))?;
+        let timeout = Duration::from_millis(TIMEOUT_MS.min(config.replication.socket_timeout_ms.unsigned_abs()).into());
+        self.pool.call(&Address { node, host, port }, request, timeout).await
+    }
+
+    async fn query(
+        &self,
+        node: NodeId,
+        key: TopicIdPartition,
+        producers_below: Offset,
+    ) -> io::Result<Option<ReplicaReports>> {
+        let query =
+            ReplicaQuery { partitions: vec![PartitionId::new(key.0, key.1)], producers_below, ..Default::default() };
+        let request = DescribeLogDirsRequest::default().with_unknown_tagged_fields(own_fields::with(&query));
+        Ok(own_fields::get(&self.call(node, &request.with_topics(Some(Vec::new()))).await?.unknown_tagged_fields))
+    }
+
+    /// Returns the state of a replica; `None` if its broker makes no such reports.
+    pub async fn report(&self, node: NodeId, key: TopicIdPartition) -> io::Result<Option<ReplicaReport>> {
+        let reports = self.query(node, key, Offset(0)).await?;
+        reports.map(|mut it| it.replicas.pop().ok_or_else(|| io::Error::other("the replica is offline"))).transpose()
+    }
+
+    /// Returns what a replica knows of the batches below `offset`; nothing if its broker makes no such reports.
+    pub async fn producers_below(&self, node: NodeId, key: TopicIdPartition, offset: Offset) -> io::Result<Producers> {
+        match self.query(node, key, offset).await?.filter(|_| offset.0 > 0) {
+            Some(it) => {
+                Producers::from_snapshot(&it.producers, offset, host::clock::now(), i64::MAX).map_err(io::Error::other)
+            }
+            None => Ok(Producers::starting_at(offset)),
+        }
+    }
+
+    /// Reads a replica from `offset` on, as a consumer does.
+    pub async fn fetch(&self, node: NodeId, key: TopicIdPartition, offset: Offset) -> io::Result<PartitionData> {
+        let wanted = FetchPartition::default().with_partition(key.1.0).with_fetch_offset(offset.0);
+        let topic = FetchTopic::default()
+            .with_topic_id(key.0.0)
+            .with_partitions(vec![wanted.with_partition_max_bytes(READ_BYTES as i32)]);
+        let request = FetchRequest::default().with_unknown_tagged_fields(own_fields::request::<RepairFetch>());
+        let mut response = self.call(node, &request.with_topics(vec![topic])).await?;
+        response.responses.pop().and_then(|mut topic| topic.partitions.pop()).ok_or(io::ErrorKind::InvalidData.into())
+    }
+
+    /// Returns the offset up to which all other replicas are known to be compacted. One that cannot tell counts as
+    /// compacted while it is in sync: it has the tombstones and markers then.
+    pub async fn compacted_upto(&self, id: &TopicPartition) -> Offset {
+        let key = self.metadata.topic_id(&id.topic).map(|topic| (topic, id.partition));
+        let Some((key, others)) = key.and_then(|key| Some((key, self.of(key)?))) else { return Offset::NONE };
+        let is_in_sync = |node| {
+            self.metadata
+                .with_image(|image| image.partition(&id.topic, id.partition).is_some_and(|it| it.isr.contains(&node)))
+        };
+        let mut lowest = Offset(i64::MAX);
+        for node in others {
+            match self.report(node, key).await {
+                Ok(Some(it)) if !it.is_suspect && it.holes.is_empty() => lowest = lowest.min(it.compacted_upto),
+                Ok(None) if is_in_sync(node) => {}
+                _ => return Offset::NONE,
+            }
+        }
+        lowest
+    }
+}

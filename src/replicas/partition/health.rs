@@ -1,0 +1,30 @@
+//! What damage means for a replica's role.
+
+use model::Timestamp;
+use storage::log::Search;
+use wire::own_fields::Verification;
+
+use super::Partition;
+
+/// The checks and repairs of a replica since the broker started.
+#[derive(Default)]
+pub struct Health {
+    pub repairs: i32,
+    pub last_repair: Timestamp,
+    pub verification: Verification,
+}
+
+impl Partition {
+    /// Returns true if the replica may lack records that its leader has, and so must not join the ISR.
+    pub(crate) fn awaits_repair(&self) -> bool {
+        let log = self.log();
+        log.has_suspects() || log.holes().iter().any(|hole| hole.search == Search::New)
+    }
+
+    /// Returns true if, as the leader, the replica could commit nothing more or take no idempotent write.
+    pub(crate) fn is_blocked_by_damage(&self) -> bool {
+        let log = self.log();
+        let needed_from = log.producers_doubted_from().map_or(log.high_watermark(), |it| it.min(log.high_watermark()));
+        log.holes().iter().any(|hole| hole.search != Search::New && hole.offsets.end > needed_from)
+    }
+}

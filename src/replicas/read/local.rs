@@ -1,0 +1,50 @@
+//! Reads from the disk. Only this file decides about turns, cached reads and checks on the way out.
+
+use model::Offset;
+use storage::log::{Boundary, Log, ReadError, Slice};
+
+use super::{Batches, Purpose, Records, Wanted};
+use crate::throttles::ReadChecks;
+
+/// Calls `read` in a turn at the log's disk. If none is free, it gets only what is in the page cache, so readers of the
+/// newest records never wait for readers of old ones.
+pub fn in_turn<T>(log: &Log, read: impl FnOnce() -> T) -> T {
+    match log.disk().reads.try_take() {
+        Some(_turn) => read(),
+        None => host::fs::only_cached(read),
+    }
+}
+
+pub(super) fn read(log: &Log, wanted: &Wanted, checks: &ReadChecks) -> Result<Option<Records>, ReadError> {
+    let should_check = |slice: &Slice| match (checks, wanted.purpose) {
+        (ReadChecks::All, _) | (_, Purpose::Repair) => true,
+        _ if log.is_fresh(slice.from, host::clock::now()) => false,
+        (_, Purpose::Follower) => true,
+        (ReadChecks::Within(rate), Purpose::Consumer) => rate.try_take(slice.len as usize),
+        (ReadChecks::None, Purpose::Consumer) => false,
+    };
+    let read = || {
+        let slice = log.read_with(wanted.offsets.clone(), wanted.max_bytes, wanted.min_one_batch, should_check)?;
+        if slice.len == 0 {
+            return Ok(None);
+        }
+        let aborted = if wanted.with_aborted { log.aborted_in(&slice)? } else { Vec::new() };
+        let next_offset = (!slice.ends_at_roll).then_some(slice.next_offset);
+        // A response holds its files until it is sent, and may have more partitions than the process may open. If the
+        // copy fails, as after a truncation, the response fails when it is sent.
+        let copy = storage::log::are_files_scarce().then(|| slice.read_all().ok()).flatten();
+        Ok(Some(Records::new(copy.map_or(Batches::File(slice), Batches::Memory), aborted, next_offset)))
+    };
+    if wanted.offsets.is_empty() { read() } else { in_turn(log, read) }
+}
+
+pub(super) fn boundaries(log: &Log, batches: &Batches, upto: Offset) -> Result<Vec<Boundary>, ReadError> {
+    batches.boundaries(upto).or_else(|error| {
+        // Have the log find the damaged batch, so that it is repaired.
+        if let Batches::File(slice) = batches {
+            let good = log.read_checked(slice.from..slice.next_offset, slice.len as usize)?;
+            log.read_checked(good.next_offset..slice.next_offset, 0)?;
+        }
+        Err(error.into())
+    })
+}

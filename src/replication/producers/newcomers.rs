@@ -1,0 +1,36 @@
+//! Producers that a partition first meets in the middle of their sequence (KAFKA-15591).
+//!
+//! Either their state has expired, or their topic was created anew, and they must be let in; or an earlier batch is
+//! still on its way, and could never be written after this one. A retry tells which: it begins with the oldest batch
+//! that was not acknowledged.
+
+use model::{LeaderEpoch, ProducerEpoch, Sequence, Timestamp};
+
+use super::{ProducerError, Producers};
+use crate::validate::BatchInfo;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Newcomer {
+    epochs: (LeaderEpoch, ProducerEpoch),
+    /// The lowest sequence number that was refused.
+    sequence: Sequence,
+    pub(super) since: Timestamp,
+}
+
+impl Producers {
+    /// Refuses the batches of an unknown producer until it sends sequence number 0, or its oldest batch a second time.
+    pub fn admit(&mut self, batch: &BatchInfo, leader_epoch: LeaderEpoch, now: Timestamp) -> Result<(), ProducerError> {
+        let (id, sequence) = (batch.producer_id, batch.base_sequence);
+        if !batch.has_producer() || self.producers.contains_key(&id) {
+            return Ok(());
+        }
+        let epochs = (leader_epoch, batch.producer_epoch);
+        let refused = self.newcomers.remove(&id).filter(|it| it.epochs == epochs).map(|it| it.sequence);
+        if sequence.0 == 0 || refused == Some(sequence) {
+            return Ok(());
+        }
+        let sequence = refused.filter(|refused| refused.0 < sequence.0).unwrap_or(sequence);
+        self.newcomers.insert(id, Newcomer { epochs, sequence, since: now });
+        Err(ProducerError::NotYet { id })
+    }
+}

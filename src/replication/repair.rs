@@ -1,0 +1,117 @@
+//! Decides which batches of another replica may fill a hole in this one.
+//!
+//! Two replicas have the same record at an offset if they have the same leader epoch there. The other replica may be
+//! damaged too, and Apache Kafka sends its bytes unchecked.
+
+use std::ops::Range;
+
+use model::batch::{Batch, Batches};
+use model::{LeaderEpoch, Offset};
+
+use crate::epochs::EpochCache;
+
+/// What is still missing of a hole.
+#[derive(Clone, Debug)]
+pub struct Wanted {
+    /// The offsets.
+    pub offsets: Range<Offset>,
+    /// True if the first batch may begin below them, as the one at the log start offset can.
+    pub may_begin_earlier: bool,
+    /// True if the other replica may lack offsets.
+    pub allows_gaps: bool,
+    /// Both replicas have committed the records below this offset, and `epochs` may not know all their epochs.
+    pub trusted_below: Offset,
+    /// The leader epochs of the replica with the hole.
+    pub epochs: EpochCache,
+}
+
+/// The beginning of a response that fits.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Usable {
+    /// Its size.
+    pub bytes: usize,
+    /// The offsets that it accounts for.
+    pub offsets: Range<Offset>,
+}
+
+impl Wanted {
+    /// Takes batches that were read from the first wanted offset on. Returns `None` if they are of no use.
+    pub fn usable(&self, bytes: &[u8]) -> Option<Usable> {
+        let Range { start, end } = self.offsets;
+        let mut usable = Usable { bytes: 0, offsets: start..start };
+        let mut batches = Batches::new(bytes).map_while(Result::ok).peekable();
+        while let Some(batch) = batches.next().filter(|batch| usable.offsets.end < end && is_intact(batch)) {
+            let (base, next) = (batch.base_offset(), batch.next_offset());
+            let is_first = usable.bytes == 0;
+            // A batch that has moved overlaps the next one. The last one of several is asked for again.
+            let is_confirmed = batches.peek().map_or(is_first, |after| after.base_offset() >= next);
+            let is_placed = match base.cmp(&usable.offsets.end) {
+                std::cmp::Ordering::Equal => true,
+                std::cmp::Ordering::Less => is_first && self.may_begin_earlier && next > start,
+                std::cmp::Ordering::Greater => self.allows_gaps && is_confirmed,
+            };
+            if is_placed && base >= end {
+                usable.offsets.end = end;
+            } else if is_placed && next <= end && self.has_epoch(&batch) {
+                usable = Usable { bytes: usable.bytes + batch.len(), offsets: usable.offsets.start.min(base)..next };
+            } else {
+                break;
+            }
+        }
+        (usable.offsets.end > start).then_some(usable)
+    }
+
+    /// Returns the first wanted offset after the start at which `bytes` have a batch that may be usable.
+    pub fn next_in(&self, bytes: &[u8]) -> Option<Offset> {
+        let batches = Batches::new(bytes).map_while(Result::ok).filter(|it| is_intact(it) && self.has_epoch(it));
+        batches.map(|it| it.base_offset()).filter(|it| self.offsets.start < *it && *it < self.offsets.end).min()
+    }
+
+    fn has_epoch(&self, batch: &Batch<'_>) -> bool {
+        let (epoch, at) = (batch.leader_epoch(), |offset| self.epochs.epoch_for_offset(offset));
+        let around =
+            at(self.offsets.start.plus(-1)).unwrap_or(LeaderEpoch::NONE)..=at(self.offsets.end).unwrap_or(epoch);
+        at(batch.last_offset()) == Some(epoch) || (batch.last_offset() < self.trusted_below && around.contains(&epoch))
+    }
+}
+
+fn is_intact(batch: &Batch<'_>) -> bool {
+    (0..i64::MAX / 2).contains(&batch.base_offset().0) && batch.last_offset_delta() >= 0 && batch.check_crc().is_ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use model::Timestamp;
+    use model::batch::{BatchBuilder, BatchSettings};
+
+    use super::*;
+
+    /// Returns the offsets that batches of two records, at these offsets and epochs, cover of the hole `10..16`.
+    fn covered(allows_gaps: bool, batches: &[(i64, i32)]) -> Option<Range<i64>> {
+        let bytes = batches.iter().flat_map(|(base, epoch)| {
+            let (base_offset, leader_epoch) = (Offset(*base), LeaderEpoch(*epoch));
+            let mut batch = BatchBuilder::new(BatchSettings { base_offset, leader_epoch, ..BatchSettings::default() });
+            (0..2).for_each(|_| batch.append(None, None, &[], Timestamp(1)));
+            batch.build().unwrap()
+        });
+        let (offsets, epochs) = (Offset(10)..Offset(16), EpochCache::from_checkpoint("0\n1\n3 0\n").unwrap());
+        let wanted = Wanted { offsets, may_begin_earlier: false, allows_gaps, trusted_below: Offset(0), epochs };
+        wanted.usable(&Vec::from_iter(bytes)).map(|usable| usable.offsets.start.0..usable.offsets.end.0)
+    }
+
+    #[test]
+    fn only_batches_of_the_same_history_fill_a_hole() {
+        assert_eq!(covered(false, &[(10, 3), (12, 3), (14, 3), (16, 3)]), Some(10..16));
+        assert_eq!(covered(false, &[(10, 3), (12, 4), (14, 4)]), Some(10..12));
+        assert_eq!(covered(true, &[(9, 3), (11, 3)]), None);
+        assert_eq!(covered(true, &[(15, 3), (17, 3)]), None);
+    }
+
+    #[test]
+    fn a_gap_counts_only_if_it_is_allowed_and_no_batch_has_moved() {
+        assert_eq!(covered(false, &[(20, 3), (22, 3)]), None);
+        assert_eq!(covered(true, &[(20, 3), (22, 3)]), Some(10..16));
+        assert_eq!(covered(true, &[(4106, 3), (12, 3)]), None);
+        assert_eq!(covered(true, &[(10, 3), (4108, 3)]), Some(10..12));
+    }
+}

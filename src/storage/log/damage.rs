@@ -1,0 +1,220 @@
+//! What a log knows of its own damage.
+//!
+//! ```text
+//! sound --a read or a check fails--> suspect --Mending--> sound, or with holes --Filling--> sound
+//! ```
+//!
+//! A [`Mending`] needs no other replica. It rewrites a suspect segment without its damaged bytes, and begins a new one
+//! after each stretch that it leaves out. So a [`Hole`] is always the gap between a segment's last batch and the next
+//! segment, and the next startup finds it again. No read passes over a hole. A [`Filling`] closes it.
+
+mod aborted;
+mod aside;
+mod at_load;
+mod check;
+mod filling;
+mod gap_file;
+mod mending;
+mod on_read;
+mod replay;
+mod survey;
+mod walk;
+
+use std::io;
+use std::ops::Range;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering::SeqCst};
+
+use host::sync::Mutex;
+use model::{Offset, Timestamp};
+
+pub use aside::SetAside;
+pub use check::{Check, CheckStep, CheckedBatch, Source};
+pub use filling::Filling;
+pub(super) use gap_file::GAP_FILE;
+use gap_file::GapFile;
+pub use mending::{Mended, Mending, MendingStep};
+
+use super::segment::Segment;
+use super::{Log, StorageError, Writer};
+
+/// Offsets whose records this replica has lost.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Hole {
+    /// The offsets.
+    pub offsets: Range<Offset>,
+    /// How far the search for another copy has got.
+    pub search: Search,
+}
+
+/// The state of the search for the records of a hole.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Search {
+    /// The leader has not answered yet.
+    #[default]
+    New,
+    /// The leader lacks them too, and some other replica has not answered.
+    Waiting,
+    /// No replica has them.
+    Lost,
+}
+
+/// What is wrong with one segment.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Condition {
+    /// The start of the hole that ends at the next segment.
+    pub(super) missing_from: Option<Offset>,
+    pub(super) search: Search,
+    pub(super) is_suspect: bool,
+    /// True if the disk has returned wrong bytes, which the page cache may still hide.
+    pub(super) must_be_rewritten: bool,
+}
+
+/// The part of a log's state that concerns damage, besides the [`Condition`] of each segment.
+#[derive(Debug)]
+pub(super) struct Damage {
+    /// False until a segment is suspect or has a hole, so that sound logs are not searched.
+    may_exist: AtomicBool,
+    gaps: Mutex<GapFile>,
+    /// Held while `gaps` are written.
+    storing_gaps: Mutex<()>,
+    /// [`GapFile::replay_from`] without a lock; `i64::MAX` for `None`.
+    replay_from: AtomicI64,
+    set_aside: Mutex<Vec<SetAside>>,
+    /// True if the log has been opened without records that it had taken for committed.
+    pub(super) was_cut: bool,
+}
+
+impl Default for Damage {
+    fn default() -> Self {
+        let (may_exist, gaps, storing_gaps, set_aside) = Default::default();
+        Self { may_exist, gaps, storing_gaps, replay_from: i64::MAX.into(), set_aside, was_cut: false }
+    }
+}
+
+impl Segment {
+    pub(super) fn is_sound(&self) -> bool {
+        *self.condition.lock() == Condition::default()
+    }
+
+    pub(super) fn missing_from(&self) -> Option<Offset> {
+        self.condition.lock().missing_from
+    }
+
+    pub(super) fn set_missing_from(&self, missing_from: Option<Offset>) {
+        let mut condition = self.condition.lock();
+        if condition.missing_from != missing_from {
+            *condition = Condition { missing_from, search: Search::New, ..*condition };
+        }
+    }
+}
+
+impl Log {
+    /// Returns true if a segment is suspect, the log has a hole, or its producer state must be restored.
+    pub fn has_damage(&self) -> bool {
+        self.has_suspects() || !self.holes().is_empty() || self.producers_doubted_from().is_some()
+    }
+
+    /// Returns true if a segment waits for [`Log::begin_mending`].
+    pub fn has_suspects(&self) -> bool {
+        self.first_suspect().is_some()
+    }
+
+    /// Returns the number of such segments.
+    pub fn suspect_count(&self) -> usize {
+        self.segments.read().iter().filter(|segment| segment.condition.lock().is_suspect).count()
+    }
+
+    fn first_suspect(&self) -> Option<Arc<Segment>> {
+        self.damage.may_exist.load(SeqCst).then_some(())?;
+        self.segments.read().iter().find(|segment| segment.condition.lock().is_suspect).cloned()
+    }
+
+    /// Returns the holes above the log start offset, in order.
+    pub fn holes(&self) -> Vec<Hole> {
+        if !self.damage.may_exist.load(SeqCst) {
+            return Vec::new();
+        }
+        let (start, segments) = (self.start_offset(), self.segments.read());
+        let holes = segments.iter().zip(segments.iter().skip(1)).filter_map(|(segment, next)| {
+            let condition = *segment.condition.lock();
+            Some(Hole { offsets: condition.missing_from?.max(start)..next.base, search: condition.search })
+        });
+        holes.filter(|hole| !hole.offsets.is_empty()).collect()
+    }
+
+    /// Records the state of the search for the hole that includes `offset`.
+    pub fn set_search(&self, offset: Offset, search: Search) {
+        if let Some((segment, _)) = self.segment_with(offset) {
+            let mut condition = segment.condition.lock();
+            condition.search = condition.missing_from.map_or(Search::New, |_| search);
+        }
+    }
+
+    /// Returns true if the log has been opened without records that it had taken for committed.
+    pub fn was_cut(&self) -> bool {
+        self.damage.was_cut
+    }
+
+    /// Takes the offsets from `from` to the first segment for a hole. A tiered log cannot tell by itself that they are
+    /// not in remote storage.
+    pub fn report_missing_head(&self, from: Offset, now: Timestamp) -> Result<(), StorageError> {
+        let mut writer = self.writer.lock();
+        self.check(&writer)?;
+        if (self.start_offset()..self.first_segment_base()).contains(&from) {
+            self.split_hole(&mut writer, from, now)?;
+        }
+        Ok(())
+    }
+
+    /// Has a segment examined, and stops the cleaner meanwhile.
+    pub(super) fn suspect(&self, segment: &Segment) {
+        if !std::mem::replace(&mut segment.condition.lock().is_suspect, true) {
+            self.abort_cleaning();
+        }
+        self.announce_damage();
+    }
+
+    /// Suspects the segment if `error` says that it is corrupt.
+    pub(super) fn blame(&self, segment: &Segment, error: io::Error) -> io::Error {
+        if super::error::is_corruption(&error) {
+            self.suspect(segment);
+        }
+        error
+    }
+
+    /// Makes the conditions of the segments count, after a change of one.
+    pub(super) fn announce_damage(&self) {
+        self.damage.may_exist.store(true, SeqCst);
+        self.disk.has_damage.set();
+    }
+
+    /// Lets the cleaner and the error log start afresh, after a repair.
+    fn note_repair(&self) {
+        self.uncleanable.store(false, SeqCst);
+        self.corruption_reported.store(false, SeqCst);
+    }
+
+    /// Returns the empty segment at `offset`, which lies in a hole or below the first segment, and creates it if needed.
+    pub(super) fn split_hole(&self, writer: &mut Writer, offset: Offset, now: Timestamp) -> io::Result<Arc<Segment>> {
+        let before = self.segment_with(offset).map(|(segment, _)| segment).filter(|segment| segment.base <= offset);
+        if let Some(empty) = before.as_ref().filter(|segment| segment.base == offset) {
+            return Ok(empty.clone());
+        }
+        self.change_gaps(|gaps| gaps.hole_ends.extend([offset]))?;
+        let empty = Arc::new(Segment::create(&self.partition_dir, offset, now, None)?);
+        empty.sync()?;
+        empty.close_file();
+        empty.set_missing_from(Some(offset));
+        writer.unsynced.files = true;
+        let mut segments = self.segments.write();
+        let at = segments.partition_point(|segment| segment.base < offset);
+        segments.insert(at, empty.clone());
+        self.first_base.fetch_min(offset.0, SeqCst);
+        if let Some(before) = before.filter(|segment| segment.missing_from() == Some(offset)) {
+            before.set_missing_from(None);
+        }
+        self.announce_damage();
+        Ok(empty)
+    }
+}

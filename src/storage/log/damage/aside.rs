@@ -1,0 +1,106 @@
+//! Keeps the bytes that a repair or a truncation takes out of a log, in files named `BASE.log.TIME.aside`.
+
+use std::io;
+use std::ops::Range;
+
+use host::fs::{DirEntryInfo, File};
+use model::Timestamp;
+
+use super::Damage;
+use super::survey::STEP_BYTES;
+use crate::log::error::unless_corrupt;
+use crate::log::files::{self, LOG, PartitionDir};
+use crate::log::segment::Segment;
+use crate::log::{Log, StorageError};
+
+const SUFFIX: &str = ".aside";
+
+/// A file in a partition's directory that is no part of its log.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct SetAside {
+    /// When it was set aside.
+    pub since: Timestamp,
+    /// The file name.
+    pub name: String,
+    /// The size in bytes.
+    pub size: u64,
+}
+
+impl SetAside {
+    pub(super) fn of(entry: &DirEntryInfo) -> Option<Self> {
+        let since = files::parse(&entry.name)?.1.strip_prefix("log.")?.strip_suffix(SUFFIX)?.parse().ok()?;
+        Some(Self { since: Timestamp(since), name: entry.name.clone(), size: entry.len })
+    }
+
+    fn new(dir: &PartitionDir, segment: &Segment, size: u64, mut since: Timestamp) -> Self {
+        loop {
+            let name = format!("{}.{}{SUFFIX}", files::name(segment.base, LOG), since.0);
+            if !host::fs::exists(dir.path(&name)) {
+                return Self { since, name, size };
+            }
+            since = since.plus_ms(1);
+        }
+    }
+}
+
+impl Damage {
+    /// Keeps the `.log` file of a segment that is about to be deleted.
+    pub(in crate::log) fn set_aside(&self, dir: &PartitionDir, segment: &Segment, now: Timestamp) -> io::Result<()> {
+        let aside = SetAside::new(dir, segment, segment.size(), now);
+        if aside.size == 0 || host::fs::hard_link(segment.path(LOG), dir.path(&aside.name)).is_err() {
+            return self.copy_aside(dir, segment, 0..aside.size, now);
+        }
+        self.note(dir, aside)
+    }
+
+    /// Keeps bytes of a segment that is about to be truncated, unless the disk has no room for them.
+    pub(in crate::log) fn copy_aside(
+        &self,
+        dir: &PartitionDir,
+        segment: &Segment,
+        bytes: Range<u64>,
+        now: Timestamp,
+    ) -> io::Result<()> {
+        let Some(from) = unless_corrupt(segment.file_uncached())? else { return Ok(()) };
+        let aside = SetAside::new(dir, segment, bytes.end.min(from.len()?).saturating_sub(bytes.start), now);
+        if aside.size == 0 {
+            return Ok(());
+        }
+        let copy = || {
+            let to = File::create_new(dir.path(&aside.name))?;
+            for at in (0..aside.size).step_by(STEP_BYTES as usize) {
+                let mut piece = vec![0; STEP_BYTES.min(aside.size - at) as usize];
+                from.read_exact_at(&mut piece, bytes.start + at)?;
+                to.write_all_at(&piece, at)?;
+            }
+            to.sync_data()
+        };
+        match copy() {
+            Err(error) if matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded) => {
+                tracing::warn!(path = %segment.path(LOG).display(), %error, "the removed bytes cannot be set aside");
+                files::remove_if_there(&dir.path(&aside.name)).map(drop)
+            }
+            copied => copied.and_then(|()| self.note(dir, aside)),
+        }
+    }
+
+    fn note(&self, dir: &PartitionDir, aside: SetAside) -> io::Result<()> {
+        tracing::info!(path = %dir.path(&aside.name).display(), bytes = aside.size, "set a part of the log aside");
+        self.set_aside.lock().push(aside);
+        dir.open("", host::fs::sync_dir)
+    }
+}
+
+impl Log {
+    /// Returns the files that were set aside.
+    pub fn files_set_aside(&self) -> Vec<SetAside> {
+        self.damage.set_aside.lock().clone()
+    }
+
+    /// Removes one of [`Log::files_set_aside`]. Blocks on the disk.
+    pub fn remove_set_aside(&self, file: &SetAside) -> Result<(), StorageError> {
+        self.partition_dir.open(&file.name, |path| files::remove_if_there(&path))?;
+        self.damage.set_aside.lock().retain(|kept| kept != file);
+        Ok(())
+    }
+}

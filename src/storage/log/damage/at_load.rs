@@ -1,0 +1,245 @@
+//! Finds damage while a log is opened, before recovery would take it for a torn end and cut off all that follows.
+
+use std::io;
+use std::ops::Range;
+use std::sync::Arc;
+
+use host::fs::DirEntryInfo;
+use model::Offset;
+
+use super::gap_file::{GAP_FILE, GapFile};
+use super::mending::Rewrite;
+use super::survey::{Part, Survey};
+use super::walk::{Expected, Window};
+use super::{Damage, SetAside};
+use crate::log::OpenOptions;
+use crate::log::error::unless_corrupt;
+use crate::log::files::{PartitionDir, SWAP};
+use crate::log::rebuild::starts_with_old_message;
+use crate::log::recovery::{Candidate, LogLoader, Unsound};
+use crate::log::segment::Segment;
+
+/// A power cut leaves zeros up to a multiple of this many bytes.
+const SECTOR: u64 = 512;
+
+impl Damage {
+    pub(in crate::log) fn load(dir: &PartitionDir, found: &[DirEntryInfo]) -> io::Result<Self> {
+        let gaps = if found.iter().any(|it| it.name == GAP_FILE) { GapFile::read(dir)? } else { GapFile::default() };
+        let damage = Self { replay_from: gaps.replay_from.map_or(i64::MAX, |from| from.0).into(), ..Self::default() };
+        *damage.gaps.lock() = gaps;
+        *damage.set_aside.lock() = found.iter().filter_map(SetAside::of).collect();
+        Ok(damage)
+    }
+
+    pub(in crate::log) fn may_have_hole_before(&self, base: Offset) -> bool {
+        self.gaps.lock().hole_ends.contains(&base)
+    }
+}
+
+impl LogLoader<'_> {
+    /// Turns missing segments into holes, and so also the damage in those that recovery will read.
+    pub(in crate::log) fn isolate_damage(&mut self, candidates: &mut Vec<Candidate>) -> io::Result<()> {
+        let is_repairable = self.options.checkpoints.is_some();
+        self.trusts_gaps = !is_repairable || (!self.damage.gaps.lock().is_stored && self.was_compacted());
+        if self.trusts_gaps && self.was_compacted() {
+            self.damage.gaps.lock().cleaned_below = candidates.last().map(|(active, _)| active.base);
+        }
+        if is_repairable {
+            self.keep_end(candidates)?;
+            self.keep_start(candidates)?;
+        }
+        let is_flushed = |next: Offset| self.options.clean || next <= self.options.recovery_point;
+        let sealed = candidates.windows(2).map(|pair| (pair[0].0.clone(), pair[1].0.base));
+        let sealed =
+            Vec::from_iter(sealed.filter(|(_, next)| is_flushed(*next) || self.damage.may_have_hole_before(*next)));
+        self.mark_holes(&sealed)?;
+        let first_read = candidates.get(self.first_to_recover(candidates)).map(|(segment, _)| segment.base);
+        let mut at = 0;
+        while let Some((segment, unsound)) = candidates.get(at).filter(|_| is_repairable) {
+            let is_read = *unsound != Unsound::Nothing || first_read.is_some_and(|first| segment.base >= first);
+            if is_read && segment.base < self.kept_below() && !self.isolate(candidates, at)? {
+                break;
+            }
+            at += 1;
+        }
+        Ok(())
+    }
+
+    fn was_compacted(&self) -> bool {
+        let OpenOptions { config, cleaner_checkpoint, .. } = self.options;
+        config.compact || cleaner_checkpoint.is_some() || self.damage.gaps.lock().shows_removals()
+    }
+
+    /// Damage below this offset is not a torn write: the records were synced, or another replica has them.
+    fn kept_below(&self) -> Offset {
+        let OpenOptions { config, recovery_point, high_watermark, .. } = self.options;
+        if config.is_replicated { *recovery_point.max(high_watermark) } else { *recovery_point }
+    }
+
+    /// After a clean shutdown this replica may be elected, so it must not forget where its log has ended.
+    fn keep_end(&mut self, candidates: &mut Vec<Candidate>) -> io::Result<()> {
+        let end = self.options.recovery_point;
+        if !self.options.clean || self.snapshots.latest() != Some(end) {
+            return Ok(());
+        }
+        if let Some((last, unsound)) = candidates.last_mut() {
+            if unless_corrupt(last.scan_tail())?.is_some_and(|tail| tail.next_offset == end) {
+                return Ok(());
+            }
+            *unsound = Unsound::OffsetsAndTimes.max(*unsound);
+            let reaches_end = |survey: Option<Survey>| survey.is_none_or(|survey| survey.walk.next >= end);
+            if reaches_end(self.survey(last, None)?) && reaches_end(self.survey(last, Some(end))?) {
+                return Ok(());
+            }
+        }
+        candidates.push(self.empty_segment(end, end)?);
+        Ok(())
+    }
+
+    /// As a leader, a replica that has lost its first segments would make the others delete theirs.
+    fn keep_start(&mut self, candidates: &mut Vec<Candidate>) -> io::Result<()> {
+        let config = &self.options.config;
+        if let Some((_, from)) = self.epochs.earliest().filter(|_| config.is_replicated && config.tier.is_none())
+            && let start = from.max(self.log_start)
+            && let Some(first) = candidates.first().map(|(first, _)| first.base).filter(|first| start < *first)
+        {
+            candidates.insert(0, self.empty_segment(start, first)?);
+        }
+        Ok(())
+    }
+
+    fn empty_segment(&self, base: Offset, hole_end: Offset) -> io::Result<Candidate> {
+        self.damage.gaps.lock().hole_ends.insert(hole_end);
+        let segment = Segment::create(self.partition_dir, base, self.now, None)?;
+        segment.sync()?;
+        Ok((Arc::new(segment), Unsound::Nothing))
+    }
+
+    /// Compares the end of each segment with the base offset of the next one, which comes with it.
+    pub(in crate::log) fn mark_holes(&mut self, sealed: &[(Arc<Segment>, Offset)]) -> io::Result<()> {
+        let (mut gaps, mut unexplained) = (self.damage.gaps.lock().clone(), Vec::new());
+        for (segment, next) in sealed {
+            let tail = unless_corrupt(segment.scan_tail())?.filter(|tail| tail.next_offset <= *next);
+            segment.close_file();
+            segment.set_missing_from(None);
+            match tail.map(|tail| tail.next_offset..*next) {
+                None => segment.condition.lock().is_suspect = true,
+                Some(gap) if !gaps.explains(&gap) => unexplained.push((segment, gap)),
+                Some(_) => {}
+            }
+        }
+        for (segment, _) in unexplained.iter().filter(|_| !gaps.is_stored) {
+            self.trusts_gaps = self.trusts_gaps || self.shows_compaction(segment)?;
+        }
+        let has_news = !unexplained.is_empty() || (self.trusts_gaps && !sealed.is_empty());
+        for (segment, gap) in unexplained {
+            if self.trusts_gaps && !gaps.hole_ends.contains(&gap.end) {
+                gaps.add_empty(gap);
+            } else {
+                gaps.hole_ends.insert(gap.end);
+                segment.set_missing_from(Some(gap.start));
+                segment.condition.lock().is_suspect = true;
+            }
+        }
+        if has_news && self.options.checkpoints.is_some() {
+            self.damage.gaps.lock().is_stored = false;
+            gaps.is_stored = true;
+            return self.damage.store_gaps(self.partition_dir, |stored| *stored = gaps);
+        }
+        *self.damage.gaps.lock() = gaps;
+        Ok(())
+    }
+
+    /// Returns true if an undamaged segment lacks offsets before its end, as in a topic that used to be compacted.
+    fn shows_compaction(&self, segment: &Arc<Segment>) -> io::Result<bool> {
+        let (mut survey, mut records) = (self.begin_survey(segment, None)?, 0);
+        survey.walk.expected.is_dense = false;
+        while survey.step(|batch| records += i64::from(batch.count()))? > 0 {}
+        Ok(!survey.has_damaged_bytes() && segment.base.plus(records) < survey.walk.next)
+    }
+
+    fn begin_survey(&self, segment: &Arc<Segment>, end: Option<Offset>) -> io::Result<Survey> {
+        let (epochs, stale_epochs_from) = (self.epochs.clone(), self.options.recovery_point);
+        let boundary =
+            end.unwrap_or(if self.options.config.is_replicated { self.options.high_watermark } else { Offset::NONE });
+        let expected = Expected { end, epochs, stale_epochs_from, boundary, is_dense: !self.was_compacted() };
+        Survey::new(segment.clone(), Window::new(Some(segment.file_uncached()?), segment.size()), expected, None)
+    }
+
+    /// Returns `None` for a segment in an old record format.
+    fn survey(&self, segment: &Arc<Segment>, end: Option<Offset>) -> io::Result<Option<Survey>> {
+        let mut survey = self.begin_survey(segment, end)?;
+        while survey.step(|_| {})? > 0 {}
+        let is_old = survey.has_damaged_bytes() && unless_corrupt(starts_with_old_message(segment))? == Some(true);
+        Ok((!is_old).then_some(survey))
+    }
+
+    /// Replaces a damaged segment by its good parts. Returns false if the log ends in it.
+    fn isolate(&mut self, candidates: &mut Vec<Candidate>, at: usize) -> io::Result<bool> {
+        let ((old, unsound), end) = (candidates[at].clone(), candidates.get(at + 1).map(|(next, _)| next.base));
+        let Some(mut survey) = self.survey(&old, end)? else { return Ok(false) };
+        let torn = self.cut_torn_end(&mut survey)?;
+        // Recovery would keep a last batch whose base offset has jumped.
+        let window = &mut survey.walk.window;
+        let is_last_batch = |bytes: &Range<u64>| window.end_of_batch(bytes.start).is_ok_and(|it| it == Some(bytes.end));
+        if !torn.as_ref().filter(|_| end.is_none()).is_some_and(is_last_batch) && !survey.has_damaged_bytes() {
+            return Ok(torn.is_none());
+        }
+        let end = end.filter(|_| torn.is_none());
+        if end.is_none() {
+            candidates.drain(at + 1..).rev().try_for_each(|(later, _)| self.drop_segment(&later))?;
+        }
+        tracing::error!(dir = %self.options.dir.display(), base = %old.base, "a segment is damaged; keeping its good batches");
+        let mut rewrite = Rewrite::new(&survey, self.partition_dir, &self.options.config, self.now)?;
+        while rewrite.step(&mut survey)? > 0 {}
+        let gap = end.map(|end| survey.walk.next..end).filter(|gap| !self.damage.gaps.lock().explains(gap));
+        // Above the recovery point, an intact end may still lack its last batches after a power cut.
+        let is_hole = |gap: &Range<Offset>| gap.start < self.options.recovery_point || old.missing_from().is_some();
+        let gap = gap.filter(|gap| is_hole(gap) || matches!(survey.parts.last(), Some(Part::Garbage(..))));
+        let pieces = rewrite.finish(&survey, gap.as_ref().map(|gap| gap.start), self.now)?;
+        let ends = pieces.iter().skip(1).map(|piece| piece.base).chain(gap.map(|gap| gap.end));
+        self.damage.store_gaps(self.partition_dir, |gaps| gaps.hole_ends.extend(ends))?;
+        self.damage.set_aside(self.partition_dir, &old, self.now)?;
+        rewrite.output.keep();
+        pieces.iter().rev().try_for_each(|piece| piece.rename(SWAP))?;
+        self.deleted_files.renamed(old.mark_deleted()?, self.now);
+        pieces.iter().try_for_each(|piece| piece.rename(""))?;
+        host::fs::sync_dir(&self.options.dir)?;
+        candidates.splice(at..=at, pieces.into_iter().map(|piece| (piece, unsound)));
+        Ok(end.is_some())
+    }
+
+    /// Removes the parts from the first damage on that a crash may have caused. Returns the positions of that damage.
+    fn cut_torn_end(&self, survey: &mut Survey) -> io::Result<Option<Range<u64>>> {
+        for (at, part) in survey.parts.iter().enumerate() {
+            let window = &mut survey.walk.window;
+            let (bytes, offset) = match part {
+                Part::Intact(_) => continue,
+                Part::Mendable(bytes, base, _) => (bytes.clone(), *base),
+                Part::Garbage(bytes, missing) => (bytes.clone(), missing.start),
+            };
+            let has_no_offsets = matches!(part, Part::Garbage(_, missing) if missing.is_empty());
+            let is_synced = offset < self.options.recovery_point;
+            if (has_no_offsets && bytes.end == window.size && survey.walk.expected.end.is_none())
+                || offset >= self.kept_below()
+                || (!is_synced && may_be_unwritten(window, bytes.clone())?)
+            {
+                survey.parts.truncate(at);
+                return Ok(Some(bytes));
+            }
+        }
+        Ok(None)
+    }
+}
+
+/// Returns true if `bytes` have zeros before the end of a sector, or end in an incomplete batch.
+fn may_be_unwritten(window: &mut Window, bytes: Range<u64>) -> io::Result<bool> {
+    let ends = ((bytes.start + 1).next_multiple_of(SECTOR)..bytes.end).step_by(SECTOR as usize);
+    for end in ends.chain([bytes.end]) {
+        let start = ((end - 1) / SECTOR * SECTOR).max(bytes.start);
+        if window.bytes(start..end)?.iter().all(|byte| *byte == 0) {
+            return Ok(true);
+        }
+    }
+    Ok(bytes.end == window.size && window.end_of_batch(bytes.start)?.is_none())
+}

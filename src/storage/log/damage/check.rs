@@ -1,0 +1,191 @@
+//! Checks one segment of an open log, with its indexes and its producer snapshot.
+
+use std::io;
+use std::ops::Range;
+use std::sync::Arc;
+
+use model::{LeaderEpoch, Offset, Timestamp};
+use replication::producers::Producers;
+
+use super::survey::Survey;
+use super::walk::{Expected, Window};
+use crate::log::error::unless_corrupt;
+use crate::log::files::{self, LOG, SNAPSHOT};
+use crate::log::rebuild::{advance, starts_with_old_message};
+use crate::log::segment::Segment;
+use crate::log::{Log, StorageError};
+
+/// Where a check reads.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Source {
+    /// Where readers do.
+    PageCache,
+    /// Past the page cache, which keeps its content.
+    Disk,
+}
+
+/// What identifies a good batch.
+#[derive(Clone, Copy, Debug)]
+pub struct CheckedBatch {
+    /// The base offset.
+    pub base: Offset,
+    /// The leader epoch.
+    pub epoch: LeaderEpoch,
+    /// The checksum.
+    pub crc: u32,
+}
+
+/// The result of [`Check::step`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CheckStep {
+    /// This many bytes were read; call again.
+    More(u64),
+    /// Nothing is wrong.
+    Sound,
+    /// The segment is suspect now, or has a hole.
+    Damaged,
+    /// The segment was truncated, replaced or deleted meanwhile.
+    Changed,
+}
+
+/// A running check.
+pub struct Check {
+    pub(super) log: Arc<Log>,
+    pub(super) survey: Survey,
+    pub(super) offsets: Range<Offset>,
+    pub(super) is_sealed: bool,
+    /// True if the `.log` file has no name any more. It may still be open.
+    is_unlinked: bool,
+    /// True for the record formats before Kafka 0.11, which cannot be judged.
+    is_foreign: bool,
+    pub(super) has_wrong_snapshot: bool,
+    source: Source,
+    truncations: u64,
+}
+
+impl Log {
+    /// Begins to check the segment that may contain `offset`, or else the first one. Blocks on the disk.
+    pub fn begin_check(self: &Arc<Self>, offset: Offset, source: Source) -> Result<Check, StorageError> {
+        let writer = self.writer.lock();
+        self.check(&writer)?;
+        let (segment, next_base) = self.segment_with(offset).ok_or(StorageError::Closed)?;
+        let (offsets, size) = (segment.base..next_base.unwrap_or(self.end_offset()), segment.size());
+        let snapshot = writer.snapshots.between(Offset::NONE, segment.base).last();
+        let (truncations, expected) = (self.truncations(), self.expected_upto(offsets.end));
+        drop(writer);
+        let begin = || -> io::Result<Check> {
+            let own = unless_corrupt(segment.open(LOG))?;
+            own.iter().filter(|_| source == Source::Disk).for_each(Segment::bypass_cache);
+            let is_unlinked = own.is_none();
+            let file = if is_unlinked { unless_corrupt(segment.file_uncached())? } else { own };
+            let mut window = Window::new(file, size);
+            let is_foreign = matches!(window.bytes(16..17)?, [0 | 1])
+                && unless_corrupt(starts_with_old_message(&segment))? == Some(true);
+            let producers = self.producers_before(segment.base, snapshot)?;
+            let is_compacted =
+                Some(segment.base) < self.cleaner_checkpoint().max(self.damage.gaps.lock().cleaned_below);
+            Ok(Check {
+                log: self.clone(),
+                has_wrong_snapshot: snapshot == Some(segment.base) && self.read_snapshot(segment.base)?.is_none(),
+                survey: Survey::new(segment, window, expected, producers.filter(|_| !is_compacted))?,
+                offsets,
+                is_sealed: next_base.is_some(),
+                is_unlinked,
+                is_foreign,
+                source,
+                truncations,
+            })
+        };
+        // The files of a deleted log may be gone.
+        begin().map_err(|error| self.check(&self.writer.lock()).err().unwrap_or(error.into()))
+    }
+
+    pub(super) fn expected_upto(&self, end: Offset) -> Expected {
+        let has_gaps = || self.damage.gaps.lock().shows_removals();
+        let is_dense = !self.config.load().compact && self.cleaner_checkpoint().is_none() && !has_gaps();
+        Expected {
+            end: Some(end),
+            epochs: self.leader_epochs(),
+            stale_epochs_from: Offset(i64::MAX),
+            boundary: end,
+            is_dense,
+        }
+    }
+
+    pub(super) fn read_snapshot(&self, offset: Offset) -> io::Result<Option<Producers>> {
+        match self.partition_dir.open(&files::name(offset, SNAPSHOT), host::fs::read) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+            bytes => Ok(Producers::from_snapshot(&bytes?, offset, Timestamp(0), i64::MAX).ok()),
+        }
+    }
+
+    /// Returns the producer state at a segment's base offset, if at most one full segment leads there from `snapshot`.
+    fn producers_before(&self, base: Offset, snapshot: Option<Offset>) -> io::Result<Option<Producers>> {
+        let from = snapshot.unwrap_or(Offset(0));
+        let between = Vec::from_iter(self.segments_from(from).into_iter().take_while(|segment| segment.base < base));
+        let is_far = between.iter().map(|segment| segment.size()).sum::<u64>() > self.config.load().segment_bytes;
+        if is_far || from < self.first_segment_base() || self.producers_doubted_from().is_some_and(|it| it < base) {
+            return Ok(None);
+        }
+        let stored = snapshot.map_or(Ok(Some(Producers::default())), |offset| self.read_snapshot(offset))?;
+        let Some(mut producers) = stored else { return Ok(None) };
+        let skipped = advance(&mut producers, &between, base, |_| Ok(()))?;
+        skipped.inspect(|_| self.announce_damage());
+        Ok(skipped.is_none().then_some(producers))
+    }
+}
+
+impl Check {
+    /// The offsets from the segment's base offset to the next segment, or to the log end offset.
+    pub fn offsets(&self) -> Range<Offset> {
+        self.offsets.clone()
+    }
+
+    /// Reads about a megabyte, and shows its good batches to `visit`. Blocks on the disk.
+    pub fn step(&mut self, mut visit: impl FnMut(CheckedBatch)) -> Result<CheckStep, StorageError> {
+        let step =
+            self.read(|it| visit(CheckedBatch { base: it.base_offset(), epoch: it.leader_epoch(), crc: it.crc() }))?;
+        if let Some(step) = step {
+            return Ok(step);
+        }
+        let segment = &self.survey.segment;
+        let has_wrong_state = self.has_wrong_snapshot || !self.survey.other_epochs.is_empty();
+        if self.needs_rewrite() || has_wrong_state || self.missing_from() != segment.missing_from() {
+            segment.condition.lock().must_be_rewritten |=
+                self.source == Source::Disk && self.survey.has_damaged_bytes();
+            self.log.suspect(segment);
+        }
+        Ok(if segment.is_sound() { CheckStep::Sound } else { CheckStep::Damaged })
+    }
+
+    /// Reads on; returns `None` once the findings are complete.
+    pub(super) fn read(
+        &mut self,
+        visit: impl FnMut(&model::batch::Batch<'_>),
+    ) -> Result<Option<CheckStep>, StorageError> {
+        let read = if self.is_foreign { Ok(0) } else { self.survey.step(visit) };
+        self.log.check_online()?;
+        if self.has_changed() {
+            return Ok(Some(CheckStep::Changed));
+        }
+        Ok(Some(read?).filter(|bytes| *bytes > 0).map(CheckStep::More))
+    }
+
+    pub(super) fn has_changed(&self) -> bool {
+        let Some((current, next_base)) = self.log.segment_with(self.offsets.start) else { return true };
+        self.log.truncations() != self.truncations
+            || !Arc::ptr_eq(&current, &self.survey.segment)
+            || (self.is_sealed && next_base != Some(self.offsets.end))
+    }
+
+    pub(super) fn needs_rewrite(&self) -> bool {
+        let survey = &self.survey;
+        !self.is_foreign && (self.is_unlinked || survey.has_damaged_bytes() || survey.has_wrong_index(self.is_sealed))
+    }
+
+    /// Returns the start of the hole after the last good batch, if there is one.
+    pub(super) fn missing_from(&self) -> Option<Offset> {
+        let gap = self.survey.walk.next..self.offsets.end;
+        (!self.is_foreign && self.is_sealed && !self.log.may_lack(gap.clone())).then_some(gap.start)
+    }
+}

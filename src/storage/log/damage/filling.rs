@@ -1,0 +1,140 @@
+//! Closes a hole, or a part of it, with batches from elsewhere. They go in as a new segment, by compaction's swap.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use model::batch::{Batch, BatchBuilder, BatchSettings, Batches, empty_batch_header};
+use model::{LeaderEpoch, Offset, Timestamp};
+use replication::producers::Producers;
+use replication::validate::BatchInfo;
+
+use super::aborted::AbortedCheck;
+use super::mending::NoCleaning;
+use crate::log::output::{MAX_POSITION, Output};
+use crate::log::rebuild::advance;
+use crate::log::segment::Segment;
+use crate::log::{CleanError, Log};
+
+/// A segment in the making. Dropping it leaves the hole as it is.
+pub struct Filling {
+    log: Arc<Log>,
+    /// The empty segment that the new one replaces.
+    empty: Arc<Segment>,
+    /// From the end of the last batch to the end of the hole.
+    missing: Range<Offset>,
+    aborted: AbortedCheck,
+    other_epochs: Vec<(LeaderEpoch, Range<Offset>)>,
+    output: Output,
+    no_cleaning: NoCleaning,
+    now: Timestamp,
+}
+
+impl Log {
+    /// Begins to fill the hole that ends at `offsets.end`. Only the first batch of the log may begin below its hole.
+    ///
+    /// # Errors
+    /// [`CleanError::Interrupted`] if there is no such hole, or the log has had more than `truncations`.
+    pub fn begin_filling(
+        self: &Arc<Self>,
+        offsets: Range<Offset>,
+        truncations: u64,
+        now: Timestamp,
+    ) -> Result<Filling, CleanError> {
+        let no_cleaning = NoCleaning::take(self)?;
+        let mut writer = self.writer.lock();
+        self.check(&writer)?;
+        let from = offsets.start.max(self.first_segment_base());
+        let is_hole = self.segment_with(from).is_some_and(|(segment, next_base)| {
+            let is_suspect = segment.condition.lock().is_suspect;
+            !is_suspect && next_base == Some(offsets.end) && segment.missing_from().is_some_and(|it| it <= from)
+        });
+        if !is_hole || self.truncations() != truncations {
+            return Err(CleanError::Interrupted);
+        }
+        let empty = self.split_hole(&mut writer, from, now)?;
+        let snapshot = writer.snapshots.between(Offset::NONE, from).last();
+        let interval = self.config().index_interval_bytes;
+        let output = Output::begin(&self.partition_dir, offsets.start, interval, MAX_POSITION, now)?;
+        drop(writer);
+        let aborted = AbortedCheck::new(self.transactions_before(from, snapshot)?, true, &[]);
+        let (log, other_epochs) = (self.clone(), Vec::new());
+        Ok(Filling { log, empty, missing: offsets, aborted, other_epochs, output, no_cleaning, now })
+    }
+
+    /// Returns the producer state at `base` at any cost, and without the batches of earlier holes.
+    fn transactions_before(&self, base: Offset, snapshot: Option<Offset>) -> Result<Producers, CleanError> {
+        let stored = snapshot.map(|offset| self.read_snapshot(offset)).transpose()?.flatten();
+        let (mut producers, segments) = (stored.unwrap_or_default(), self.segments.read().clone());
+        advance(&mut producers, &segments, base, |_| Ok(()))?;
+        Ok(producers)
+    }
+
+    /// Gives up the records of a hole, so that readers pass over it. An empty batch takes them to its end.
+    pub fn skip_hole(self: &Arc<Self>, offsets: Range<Offset>, now: Timestamp) -> Result<(), CleanError> {
+        let base_offset = offsets.end.plus(-1);
+        let mut filling = self.begin_filling(offsets, self.truncations(), now)?;
+        let leader_epoch = self.epoch_at(base_offset).unwrap_or(LeaderEpoch::NONE);
+        let mut batch = BatchBuilder::new(BatchSettings { base_offset, leader_epoch, ..BatchSettings::default() });
+        // An old timestamp, so that the batch holds up no retention.
+        batch.append(None, None, &[], Timestamp(0));
+        filling.append(&empty_batch_header(&Batch::first(&batch.build()?)?))?;
+        filling.finish(true)
+    }
+}
+
+impl Filling {
+    /// Adds batches that `replication::repair` has accepted. Blocks on the disk.
+    pub fn append(&mut self, batches: &[u8]) -> Result<(), CleanError> {
+        self.unless_interrupted(|this| {
+            for batch in Batches::new(batches) {
+                let batch = batch?;
+                let (offsets, epoch) = (batch.base_offset()..batch.next_offset(), batch.leader_epoch());
+                if offsets.start < this.missing.start || offsets.end > this.missing.end {
+                    return Err(CleanError::Uncleanable(format!("the batch at {} is not in the hole", offsets.start)));
+                }
+                this.missing.start = offsets.end;
+                if this.log.epoch_at(offsets.start).is_some_and(|cached| cached != epoch) {
+                    this.other_epochs.push((epoch, offsets));
+                }
+                this.output.append(batch.bytes(), this.aborted.entry_for(&BatchInfo::of(&batch, 0)?))?;
+            }
+            Ok(this.output.write().map(drop)?)
+        })
+    }
+
+    /// Makes the batches part of the log. If `is_complete`, the rest of the hole never had records, or compaction has
+    /// removed them. Blocks on the disk.
+    pub fn finish(mut self, is_complete: bool) -> Result<(), CleanError> {
+        self.unless_interrupted(|this| {
+            let (log, rest, new) = (&this.log, this.missing.clone(), this.output.finish(this.now)?);
+            match new.last().filter(|_| !rest.is_empty()) {
+                Some(_) if is_complete => log.change_gaps(|gaps| gaps.add_empty(rest.clone()))?,
+                Some(last) => last.set_missing_from(Some(rest.start)),
+                None => {}
+            }
+            log.secure_sealed()?;
+            let mut writer = log.writer.lock();
+            if !this.other_epochs.is_empty() && !log.is_aborted(this.no_cleaning.generation) {
+                this.other_epochs.drain(..).for_each(|(epoch, offsets)| log.epochs.write().correct(epoch, offsets));
+                log.write_epochs(&mut writer)?;
+            }
+            drop(writer);
+            // The other replica may have compacted less.
+            log.lower_cleaner_checkpoint(this.empty.base);
+            // The aborted transactions of the next segment may have been worked out without these batches.
+            let next = log.segment_with(rest.end).filter(|_| this.aborted.has_open_transactions());
+            next.inspect(|(segment, _)| segment.condition.lock().is_suspect = true);
+            this.output.swap_in(log, vec![this.empty.clone()], &new, this.no_cleaning.generation)?;
+            log.note_repair();
+            Ok(())
+        })
+    }
+
+    /// The files of a log that has moved or was deleted may be gone, which is no failure of the disk.
+    fn unless_interrupted(&mut self, work: impl FnOnce(&mut Self) -> Result<(), CleanError>) -> Result<(), CleanError> {
+        let result = work(self);
+        result.map_err(
+            |error| if self.log.is_aborted(self.no_cleaning.generation) { CleanError::Interrupted } else { error },
+        )
+    }
+}

@@ -1,0 +1,128 @@
+//! The file that tells the gaps which compaction has left between segments from those that damage has.
+//!
+//! Its name ends with `.deleted`, so Apache Kafka and older releases remove it when they start. They would not keep it
+//! up to date. Without it, all gaps of a log that has been compacted count as compaction's.
+
+use std::collections::BTreeSet;
+use std::fmt::Write;
+use std::io;
+use std::ops::Range;
+use std::sync::atomic::Ordering::SeqCst;
+
+use model::Offset;
+use model::batch::crc32c;
+
+use super::Damage;
+use crate::log::Log;
+use crate::log::files::PartitionDir;
+
+pub(in crate::log) const GAP_FILE: &str = "ottla-gaps.deleted";
+/// A gap of this size is from a roll before an offset that the indexes of the earlier segment could not hold.
+const OVERFLOW: i64 = 1 << 30;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(in crate::log) struct GapFile {
+    /// True if the file exists.
+    pub(super) is_stored: bool,
+    /// The end and the start of each range that has no records on purpose.
+    empty: BTreeSet<(Offset, Offset)>,
+    /// The base offsets of the segments that may follow a hole. Recovery must not take those gaps for a torn end.
+    pub(in crate::log) hole_ends: BTreeSet<Offset>,
+    /// The offset from which the producer state, its snapshots and the aborted transactions lack a hole's batches.
+    pub(super) replay_from: Option<Offset>,
+    /// The offset up to which the cleaner may have rewritten segments. Its checkpoint follows only after a whole run.
+    pub(in crate::log) cleaned_below: Option<Offset>,
+}
+
+impl GapFile {
+    /// Reads the file; one that is damaged counts as missing.
+    pub(super) fn read(dir: &PartitionDir) -> io::Result<Self> {
+        let bytes = host::fs::read(dir.path(GAP_FILE))?;
+        Ok(str::from_utf8(&bytes).ok().and_then(Self::parse).unwrap_or_default())
+    }
+
+    fn parse(text: &str) -> Option<Self> {
+        let (checksum, lines) = text.split_once('\n')?;
+        (checksum.parse() == Ok(crc32c(lines.as_bytes()))).then_some(())?;
+        let mut file = Self { is_stored: true, ..Self::default() };
+        let offset = |word: &str| word.parse().ok().map(Offset);
+        for line in lines.lines() {
+            match line.split(' ').collect::<Vec<_>>()[..] {
+                ["empty", from, upto] => file.add_empty(offset(from)?..offset(upto)?),
+                ["hole-before", base] => file.hole_ends.extend([offset(base)?]),
+                ["replay-from", from] => file.replay_from = Some(offset(from)?),
+                ["cleaned-below", end] => file.cleaned_below = Some(offset(end)?),
+                _ => return None,
+            }
+        }
+        Some(file)
+    }
+
+    fn text(&self) -> String {
+        let mut lines = String::new();
+        let _ = self.empty.iter().try_for_each(|(upto, from)| writeln!(lines, "empty {from} {upto}"));
+        let _ = self.hole_ends.iter().try_for_each(|base| writeln!(lines, "hole-before {base}"));
+        let _ = self.replay_from.iter().try_for_each(|from| writeln!(lines, "replay-from {from}"));
+        let _ = self.cleaned_below.iter().try_for_each(|end| writeln!(lines, "cleaned-below {end}"));
+        format!("{}\n{lines}", crc32c(lines.as_bytes()))
+    }
+
+    pub(in crate::log) fn add_empty(&mut self, offsets: Range<Offset>) {
+        if !offsets.is_empty() {
+            self.empty.insert((offsets.end, offsets.start));
+        }
+    }
+
+    /// Forgets what only concerns segments other than those at `bases`.
+    pub(in crate::log) fn keep_only(&mut self, bases: &BTreeSet<Offset>) {
+        let is_within = |from: Offset, upto: Offset| bases.range(from.plus(1)..=upto).next().is_some();
+        self.empty.retain(|(upto, from)| is_within(*from, *upto));
+        // Of the ranges with one end, the first includes the others.
+        let mut last_end = None;
+        self.empty.retain(|(upto, _)| last_end.replace(*upto) != Some(*upto));
+        self.hole_ends.retain(|base| bases.contains(base));
+    }
+
+    /// Returns true if no record is expected at `offsets`.
+    pub(super) fn explains(&self, offsets: &Range<Offset>) -> bool {
+        offsets.is_empty()
+            || offsets.end.0 - offsets.start.0 > OVERFLOW
+            || self.empty.range((offsets.end, Offset::NONE)..).any(|(_, from)| *from <= offsets.start)
+    }
+
+    pub(super) fn shows_removals(&self) -> bool {
+        !self.empty.is_empty() || self.cleaned_below.is_some()
+    }
+}
+
+impl Damage {
+    /// Changes the gaps, and syncs their file if that differs or is missing.
+    pub(super) fn store_gaps(&self, dir: &PartitionDir, change: impl FnOnce(&mut GapFile)) -> io::Result<()> {
+        let _storing = self.storing_gaps.lock();
+        let stored = self.gaps.lock().clone();
+        let mut gaps = GapFile { is_stored: true, ..stored.clone() };
+        change(&mut gaps);
+        if gaps != stored {
+            dir.open(GAP_FILE, |path| host::fs::write_atomically(path, gaps.text().as_bytes()))?;
+        }
+        self.replay_from.store(gaps.replay_from.map_or(i64::MAX, |from| from.0), SeqCst);
+        *self.gaps.lock() = gaps;
+        Ok(())
+    }
+}
+
+impl Log {
+    /// Returns true if a segment may end before `offsets` without having lost records. Does not wait for the disk.
+    pub(in crate::log) fn may_lack(&self, offsets: Range<Offset>) -> bool {
+        self.damage.gaps.lock().explains(&offsets)
+    }
+
+    /// Records gaps before the segments get them. A log without checkpoints trusts all gaps when it is opened.
+    pub(in crate::log) fn change_gaps(&self, change: impl FnOnce(&mut GapFile)) -> io::Result<()> {
+        if self.checkpoints.read().is_none() {
+            change(&mut self.damage.gaps.lock());
+            return Ok(());
+        }
+        self.damage.store_gaps(&self.partition_dir, change)
+    }
+}

@@ -1,0 +1,84 @@
+//! Checks the part of a segment that a read, a truncation or retention relies on.
+
+use std::io;
+use std::ops::Range;
+use std::sync::Arc;
+
+use host::fs::File;
+use model::Offset;
+
+use super::walk::{Walk, Window};
+use crate::log::error::{corrupt, unless_corrupt};
+use crate::log::segment::Segment;
+use crate::log::{Log, Slice};
+
+impl Log {
+    /// Cuts a slice of `segment` off before its first damaged batch. The segment has `size` bytes, up to offset `end`.
+    ///
+    /// # Errors
+    /// `InvalidData` if nothing is left.
+    pub(in crate::log) fn good_part(
+        &self,
+        segment: &Segment,
+        size: u64,
+        end: Offset,
+        slice: Slice,
+    ) -> io::Result<Slice> {
+        let Some(file) = &slice.file else { return Ok(slice) };
+        let bytes = slice.position..slice.position + u64::from(slice.len);
+        let (position, next_offset) = self.walk_intact(segment, file, (size, end), bytes.clone())?;
+        match position {
+            _ if position == bytes.end => Ok(slice),
+            _ if position == bytes.start => Err(corrupt(format!("the batch with offset {} is damaged", slice.from))),
+            _ => Ok(Slice { len: (position - bytes.start) as u32, next_offset, ends_at_roll: true, ..slice }),
+        }
+    }
+
+    /// Returns the position and the offset up to which the batches at `bytes` are intact.
+    fn walk_intact(
+        &self,
+        segment: &Segment,
+        file: &Arc<File>,
+        (size, end): (u64, Offset),
+        bytes: Range<u64>,
+    ) -> io::Result<(u64, Offset)> {
+        let mut walk =
+            Walk::new(Window::new(Some(file.clone()), size), self.expected_upto(end), bytes.start, segment.base);
+        walk.window.wanted_end = bytes.end;
+        let mut before = segment.headers(file, segment.boundary_before(bytes.start.saturating_sub(1))?, bytes.start);
+        while let Some(header) = before.next()? {
+            (walk.next, walk.epoch) = (header.last_offset.plus(1), header.leader_epoch);
+        }
+        let mut good = (walk.position, walk.next);
+        while good.0 < bytes.end && walk.next_intact()?.is_some_and(|batch| batch.end <= bytes.end) {
+            good = (walk.position, walk.next);
+        }
+        Ok(good)
+    }
+
+    /// Checks the batches around `offset`, where the log is about to be cut. The caller holds the writer lock.
+    pub(in crate::log) fn check_cut(&self, segment: &Segment, end: Offset, offset: Offset) -> io::Result<()> {
+        let (file, size) = (segment.file()?, segment.size());
+        segment.aborted()?;
+        let bytes =
+            segment.position_before(offset.plus(-1))?..segment.find(&file, offset, size)?.map_or(size, |it| it.end());
+        match self.walk_intact(segment, &file, (size, end), bytes.clone())? {
+            (position, _) if position == bytes.end => Ok(()),
+            (_, next) => Err(corrupt(format!("the batch at offset {next} is damaged"))),
+        }
+    }
+
+    /// Returns true if a batch confirms the largest timestamp of the time index, by which retention deletes.
+    pub(in crate::log) fn confirms_age(&self, segment: &Segment) -> io::Result<bool> {
+        let newest = segment.max_timestamp_so_far();
+        if newest.timestamp.0 < 0 {
+            return Ok(true);
+        }
+        let found = segment.file_uncached().and_then(|file| segment.find(&file, newest.offset, segment.size()));
+        let is_confirmed = unless_corrupt(found)?.flatten().is_some_and(|it| it.max_timestamp == newest.timestamp);
+        if !is_confirmed {
+            self.suspect(segment);
+        }
+        Ok(is_confirmed)
+    }
+}

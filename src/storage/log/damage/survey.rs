@@ -1,0 +1,164 @@
+//! Reads one segment and its indexes in steps, and lists what is wrong with them.
+
+use std::collections::VecDeque;
+use std::io;
+use std::ops::Range;
+use std::sync::Arc;
+
+use model::batch::Batch;
+use model::{LeaderEpoch, Offset, Timestamp};
+use replication::producers::Producers;
+use replication::validate::BatchInfo;
+
+use super::aborted::AbortedCheck;
+use super::walk::{Expected, Found, Walk, Window, mended};
+use crate::log::AbortedTxn;
+use crate::log::error::{corrupt, unless_corrupt};
+use crate::log::offset_index::OffsetEntry;
+use crate::log::segment::Segment;
+use crate::log::time_index::TimeEntry;
+
+/// The number of bytes after which a step ends.
+pub(super) const STEP_BYTES: u64 = 1 << 20;
+
+/// A stretch of a segment.
+#[derive(Clone, Debug)]
+pub(super) enum Part {
+    Intact(Range<u64>),
+    Mendable(Range<u64>, Offset, LeaderEpoch),
+    /// Damaged bytes, and the offsets between the good batches around them.
+    Garbage(Range<u64>, Range<Offset>),
+}
+
+pub(super) struct Survey {
+    pub(super) segment: Arc<Segment>,
+    pub(super) walk: Walk,
+    pub(super) parts: Vec<Part>,
+    /// What the `.txnindex` should have.
+    pub(super) aborted: Vec<AbortedTxn>,
+    /// The offsets whose batches have outvoted the leader epoch cache.
+    pub(super) other_epochs: Vec<(LeaderEpoch, Range<Offset>)>,
+    stored_aborted: Vec<AbortedTxn>,
+    aborted_check: AbortedCheck,
+    indexes: IndexCheck,
+    starts: Vec<u64>,
+}
+
+/// The index entries that no batch has confirmed yet.
+struct IndexCheck {
+    offsets: VecDeque<OffsetEntry>,
+    times: VecDeque<TimeEntry>,
+    newest: Timestamp,
+    is_wrong: bool,
+}
+
+impl Survey {
+    /// `producers` is the exact state at the base offset, if that is known.
+    pub(super) fn new(
+        segment: Arc<Segment>,
+        window: Window,
+        expected: Expected,
+        producers: Option<Producers>,
+    ) -> io::Result<Self> {
+        let (entries, aborted) = (unless_corrupt(segment.index_entries())?, unless_corrupt(segment.aborted())?);
+        let is_unreadable = entries.is_none() || aborted.is_none();
+        let ((offsets, times), stored_aborted) = (entries.unwrap_or_default(), aborted.unwrap_or_default());
+        let is_wrong = is_unreadable || !offsets.is_sorted_by_key(|entry| entry.last_offset);
+        let mut starts = Vec::from_iter(offsets.iter().map(|entry| entry.position));
+        starts.sort_unstable();
+        let is_exact = producers.is_some();
+        Ok(Self {
+            walk: Walk::new(window, expected, 0, segment.base),
+            segment,
+            parts: Vec::new(),
+            aborted: Vec::new(),
+            other_epochs: Vec::new(),
+            aborted_check: AbortedCheck::new(producers.unwrap_or_default(), is_exact, &stored_aborted),
+            stored_aborted,
+            indexes: IndexCheck { offsets: offsets.into(), times: times.into(), newest: Timestamp::NONE, is_wrong },
+            starts,
+        })
+    }
+
+    /// Reads on, and shows each good batch to `visit`. Returns the number of bytes, which is 0 at the end.
+    pub(super) fn step(&mut self, mut visit: impl FnMut(&Batch<'_>)) -> io::Result<u64> {
+        let from = self.walk.position;
+        while self.walk.position - from < STEP_BYTES {
+            let next = self.walk.next;
+            let part = match self.walk.advance(&self.starts)? {
+                None => break,
+                Some(Found::Batch(bytes)) => Part::Intact(bytes),
+                Some(Found::Mendable(bytes, base, epoch)) => Part::Mendable(bytes, base, epoch),
+                Some(Found::Garbage(bytes)) => Part::Garbage(bytes, next..self.walk.expected.end.unwrap_or(next)),
+            };
+            self.inspect(&part, &mut visit)?;
+            match (self.parts.last_mut(), part) {
+                (Some(Part::Intact(last)), Part::Intact(bytes))
+                | (Some(Part::Garbage(last, _)), Part::Garbage(bytes, _)) => {
+                    last.end = bytes.end;
+                }
+                (_, part) => self.parts.push(part),
+            }
+        }
+        Ok(self.walk.position - from)
+    }
+
+    fn inspect(&mut self, part: &Part, visit: &mut impl FnMut(&Batch<'_>)) -> io::Result<()> {
+        let copy;
+        let (position, bytes) = match part {
+            Part::Intact(bytes) => (bytes.start, self.walk.window.bytes(bytes.clone())?),
+            Part::Mendable(bytes, base, epoch) => {
+                copy = mended(self.walk.window.bytes(bytes.clone())?, *base, *epoch);
+                (bytes.start, &*copy)
+            }
+            Part::Garbage(..) => {
+                self.aborted_check.is_exact = false;
+                return Ok(());
+            }
+        };
+        let batch = Batch::first(bytes).map_err(corrupt)?;
+        let (offsets, epoch) = (batch.base_offset()..batch.next_offset(), batch.leader_epoch());
+        if let Some(Part::Garbage(_, missing)) = self.parts.last_mut() {
+            missing.end = offsets.start;
+        }
+        if epoch.0 >= 0 && self.walk.expected.epochs.epoch_for_offset(offsets.start).is_some_and(|it| it != epoch) {
+            match self.other_epochs.last_mut() {
+                Some((last, range)) if *last == epoch => range.end = offsets.end,
+                _ => self.other_epochs.push((epoch, offsets)),
+            }
+        }
+        self.indexes.confirm(&batch, position);
+        self.aborted.extend(BatchInfo::of(&batch, 0).ok().and_then(|info| self.aborted_check.entry_for(&info)));
+        visit(&batch);
+        Ok(())
+    }
+
+    pub(super) fn has_damaged_bytes(&self) -> bool {
+        self.parts.iter().any(|part| !matches!(part, Part::Intact(_)))
+    }
+
+    /// Returns true if an index contradicts the batches. Those of the active segment may have grown meanwhile.
+    pub(super) fn has_wrong_index(&self, is_sealed: bool) -> bool {
+        let IndexCheck { offsets, times, newest, is_wrong } = &self.indexes;
+        let stored = self.stored_aborted.iter().take_while(|txn| is_sealed || txn.last_offset < self.walk.next);
+        let has_surplus = !offsets.is_empty() || !times.is_empty();
+        *is_wrong
+            || !stored.eq(&self.aborted)
+            || (is_sealed && (has_surplus || self.segment.max_timestamp_so_far().timestamp != *newest))
+    }
+}
+
+impl IndexCheck {
+    /// Apache Kafka has indexed the first and the last offsets of batches, and of several batches together.
+    fn confirm(&mut self, batch: &Batch<'_>, position: u64) {
+        self.newest = self.newest.max(batch.max_timestamp());
+        while let Some(entry) = self.offsets.front().filter(|entry| entry.position <= position) {
+            self.is_wrong |= entry.position != position || entry.last_offset < batch.base_offset();
+            self.offsets.pop_front();
+        }
+        while let Some(entry) = self.times.front().filter(|entry| entry.offset <= batch.last_offset()) {
+            self.is_wrong |= entry.timestamp != self.newest;
+            self.times.pop_front();
+        }
+    }
+}

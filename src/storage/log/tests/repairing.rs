@@ -1,0 +1,237 @@
+//! Whatever happens to one file of a log, a check finds it, and a repair gives the same batches back.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use host::fs;
+use host::simulation::{Crash, Machine, World};
+use model::batch::{BatchSettings, EndTransactionMarker};
+use model::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, TopicPartition};
+use replication::producers::Producers;
+use replication::repair::Wanted;
+
+use super::kit::*;
+use crate::checkpoints::DirCheckpoints;
+use crate::log::{CheckStep, CleanError, Log, LogConfig, MendingStep, OpenOptions, Source};
+
+/// Three segments of four batches. In each, a transaction is aborted that has begun in the segment before.
+const END: Offset = Offset(21);
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Restart {
+    None,
+    Clean,
+    Killed,
+}
+
+fn open(dir: &str, restart: Restart) -> Arc<Log> {
+    try_open(dir, restart).unwrap()
+}
+
+fn try_open(dir: &str, restart: Restart) -> Option<Arc<Log>> {
+    let config = LogConfig { index_interval_bytes: 100, is_replicated: true, ..LogConfig::default() };
+    let options = OpenOptions {
+        checkpoints: Some((Arc::new(DirCheckpoints::new("/".into())), TopicPartition::new(dir, 0))),
+        clean: restart == Restart::Clean,
+        recovery_point: if restart == Restart::Clean { END } else { Offset(14) },
+        high_watermark: END,
+        ..OpenOptions::new(dir, config)
+    };
+    Log::open(options, NOW).ok().map(Arc::new)
+}
+
+fn filled(dir: &str) -> Arc<Log> {
+    let _ = fs::remove_dir_all(dir);
+    let log = open(dir, Restart::None);
+    for round in 0..3 {
+        log.roll(NOW).unwrap();
+        let (epoch, time) = (LeaderEpoch(round * 2), NOW.plus_ms(i64::from(round) * 100));
+        let add = |bytes: &[u8]| {
+            let mut bytes = bytes.to_vec();
+            model::batch::patch_base_offset_and_epoch(&mut bytes, log.end_offset(), epoch);
+            log.append_as_follower(&bytes, epoch, NOW).unwrap();
+        };
+        add(&batch(&["a", "b"], time, BatchSettings::default()));
+        add(&abort_marker(time));
+        add(&batch(
+            &["c", "d"],
+            time.plus_ms(10),
+            BatchSettings { is_transactional: true, ..idempotent(&[], 7, 0, round * 2) },
+        ));
+        add(&batch(&["e", "f"], time.plus_ms(20), BatchSettings::default()));
+    }
+    log.set_high_watermark(END);
+    log.flush(END).unwrap();
+    log
+}
+
+fn abort_marker(timestamp: model::Timestamp) -> bytes::Bytes {
+    EndTransactionMarker { commit: false, coordinator_epoch: 0, timestamp }
+        .batch(ProducerId(7), ProducerEpoch(0))
+        .unwrap()
+}
+
+fn file(base: i64, suffix: &str) -> PathBuf {
+    format!("/bad/{base:020}.{suffix}").into()
+}
+
+fn flip(path: &PathBuf, bit: u64) {
+    let byte = fs::read(path).unwrap()[bit as usize / 8] ^ 1 << (bit % 8);
+    let file = fs::File::open_rw(path).unwrap();
+    file.write_all_at(&[byte], bit / 8).and_then(|()| file.sync_data()).unwrap();
+}
+
+/// Does what the scrubber, the repairs and the fetcher of a broker do.
+fn heal(log: &Arc<Log>, good: &Log) -> Result<(), CleanError> {
+    let read = |from| good.read(from, 1 << 20, END, true).unwrap().read_all().unwrap();
+    for offset in 0..END.0 {
+        let mut check = log.begin_check(Offset(offset), Source::Disk)?;
+        while check.offsets().start.0 == offset && matches!(check.step(|_| {})?, CheckStep::More(_)) {}
+    }
+    loop {
+        while let Some(mut mending) = log.begin_mending(NOW)? {
+            while let MendingStep::More(_) = mending.step()? {}
+        }
+        let Some(offsets) = log.holes().first().map(|hole| hole.offsets.clone()) else { break };
+        let (bytes, epochs) = (read(offsets.start), log.leader_epochs());
+        let mut filling = log.begin_filling(offsets.clone(), log.truncations(), NOW)?;
+        let wanted = Wanted { offsets, may_begin_earlier: false, allows_gaps: false, trusted_below: Offset(0), epochs };
+        filling.append(&bytes[..wanted.usable(&bytes).unwrap().bytes])?;
+        filling.finish(false)?;
+    }
+    log.restore_producers(&Producers::default(), NOW)?;
+    if log.end_offset() < END {
+        log.append_as_follower(&read(log.end_offset()), LeaderEpoch(9), NOW).unwrap();
+    }
+    Ok(())
+}
+
+/// Returns all that readers can find out.
+fn content(log: &Log) -> impl PartialEq + std::fmt::Debug + use<> {
+    let batches = (0..END.0).map(|from| log.read(Offset(from), 1, END, true).ok().map(|it| it.read_all().unwrap()));
+    let aborted = (0..END.0).map(|from| {
+        let found = log.aborted_txns(Offset(from), Offset(from + 1)).unwrap();
+        Vec::from_iter(found.iter().map(|txn| (txn.producer_id, txn.first_offset, txn.last_offset)))
+    });
+    let times = (0..23).map(|time| log.offset_for_timestamp(NOW.plus_ms(time * 10)).unwrap());
+    (
+        Vec::from_iter(batches),
+        Vec::from_iter(aborted),
+        Vec::from_iter(times),
+        log.leader_epochs(),
+        log.active_producers(),
+    )
+}
+
+fn machine() -> (World, Machine) {
+    let world = World::new(seed::get());
+    let machine = world.add_machine("node");
+    (world, machine)
+}
+
+fn in_memory<T>(work: impl FnOnce() -> T) -> T {
+    let (_world, machine) = machine();
+    machine.inspect(work)
+}
+
+fn assert_heals(restart: Restart, what: &str, harm: impl FnOnce()) {
+    in_memory(|| {
+        let (good, mut log) = (filled("/good"), filled("/bad"));
+        if restart == Restart::Clean {
+            log.close().unwrap();
+        }
+        harm();
+        if restart != Restart::None {
+            log = open("/bad", restart);
+        }
+        assert!(log.end_offset() >= END.plus(if restart == Restart::Killed { -2 } else { 0 }), "{what}, {restart:?}");
+        heal(&log, &good).unwrap();
+        assert_eq!(content(&log), content(&good), "{what}, {restart:?}");
+        assert_eq!(content(&open("/bad", Restart::Killed)), content(&good), "{what}, {restart:?}, opened again");
+    });
+}
+
+fn assert_heals_each_byte(restart: Restart, base: i64, suffix: &str) {
+    let path = file(base, suffix);
+    let size = in_memory(|| (filled("/bad"), fs::metadata_len(&path).unwrap()).1);
+    let mut dice = seed::Dice::new(seed::get());
+    for bit in (0..size).map(|byte| byte * 8 + dice.next_u64() % 8) {
+        assert_heals(restart, &format!("bit {bit} of {path:?}"), || flip(&path, bit));
+    }
+}
+
+#[test]
+fn a_flipped_bit_in_a_sealed_segment_is_repaired() {
+    [Restart::None, Restart::Killed].into_iter().for_each(|restart| assert_heals_each_byte(restart, 7, "log"));
+}
+
+#[test]
+fn a_flipped_bit_in_the_active_segment_is_repaired() {
+    [Restart::None, Restart::Clean].into_iter().for_each(|restart| assert_heals_each_byte(restart, 14, "log"));
+    assert_heals(Restart::Killed, "the marker", || flip(&file(14, "log"), 140 * 8));
+}
+
+#[test]
+fn a_flipped_bit_in_an_index_is_repaired() {
+    for suffix in ["index", "timeindex", "txnindex"] {
+        [Restart::None, Restart::Clean].into_iter().for_each(|restart| assert_heals_each_byte(restart, 7, suffix));
+    }
+}
+
+#[test]
+fn a_missing_or_short_file_is_repaired() {
+    for (restart, base) in [Restart::None, Restart::Clean].into_iter().flat_map(|it| [(it, 0), (it, 7), (it, 14)]) {
+        for suffix in ["log", "index", "timeindex", "txnindex", "snapshot"] {
+            assert_heals(restart, &format!("no {base}.{suffix}"), || drop(fs::remove_file(file(base, suffix))));
+        }
+        for size in [0, 77, 100] {
+            let cut = || fs::File::open_rw(file(base, "log")).unwrap().set_len(size).unwrap();
+            assert_heals(restart, &format!("{size} bytes of {base}.log"), cut);
+        }
+    }
+}
+
+#[test]
+fn a_wrong_leader_epoch_file_is_repaired() {
+    for text in ["0\n3\n0 0\n3 7\n4 14\n", "0\n3\n0 0\n2 3\n4 14\n", "0\n3\n0 0\n2 7\n4 18\n", "0\n3\n0 0\n2 7\n6 14\n"]
+    {
+        assert_heals(Restart::Clean, text, || fs::replace("/bad/leader-epoch-checkpoint", text.as_bytes()).unwrap());
+    }
+}
+
+#[test]
+fn a_repair_survives_a_power_cut_at_each_of_its_writes() {
+    for changes in 0..1_000 {
+        let (world, machine) = machine();
+        machine.inspect(|| (filled("/good"), filled("/bad"), flip(&file(7, "log"), 140 * 8)));
+        machine.start(async {
+            let opened = try_open("/bad", Restart::Killed).zip(try_open("/good", Restart::Killed));
+            drop(opened.map(|(log, good)| heal(&log, &good)));
+            std::future::pending().await
+        });
+        machine.crash_in(changes, Crash::PowerOff);
+        world.run_for(std::time::Duration::from_secs(60));
+        if machine.awaits_crash() {
+            return assert!(changes > 30);
+        }
+        machine.power_on();
+        machine.inspect(|| {
+            let (log, good) = (open("/bad", Restart::Killed), open("/good", Restart::Killed));
+            heal(&log, &good).unwrap();
+            assert_eq!(content(&log), content(&good), "after {changes} changes");
+            assert!(!log.files_set_aside().is_empty());
+        });
+    }
+    panic!("the repair should come to an end");
+}
+
+#[test]
+fn retention_does_not_believe_a_time_index_that_no_batch_confirms() {
+    in_memory(|| {
+        filled("/bad").close().unwrap();
+        let entry = [&1i64.to_be_bytes()[..], &6i32.to_be_bytes()].concat();
+        fs::replace(file(0, "timeindex"), &entry).unwrap();
+        let log = open("/bad", Restart::Clean);
+        assert_eq!(log.enforce_retention(NOW).unwrap(), 0);
+    });
+}

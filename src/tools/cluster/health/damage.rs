@@ -1,0 +1,73 @@
+//! Damaged replicas, and those that have been repaired.
+
+use std::fmt;
+
+use client::protocol::joined;
+use kafka_protocol::messages::DescribeLogDirsResponse;
+use schemars::JsonSchema;
+use serde::Serialize;
+use wire::own_fields::{self, ReplicaReports};
+
+use super::problem::{Problem, Severity, problem};
+use crate::partition::replicas::Offsets;
+use crate::time::format_datetime;
+
+/// The number of ranges of offsets that a problem names.
+const NAMED: usize = 10;
+
+/// The repairs on a broker since it started. They are no problem, but many point to a failing disk.
+#[derive(Debug, Serialize, JsonSchema)]
+pub struct Repairs {
+    broker: i32,
+    /// The number of repairs.
+    count: i64,
+    /// The partition of the last one.
+    last_partition: String,
+    /// Its time, in milliseconds since 1970.
+    last_timestamp: i64,
+}
+
+impl fmt::Display for Repairs {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (Self { broker, count, last_partition, .. }, time) = (self, format_datetime(self.last_timestamp));
+        write!(f, "broker {broker}: repairs of damage since its start: {count}, the last in {last_partition} at {time}")
+    }
+}
+
+/// Returns the problems and the repairs of a broker. `command` returns the command line for some arguments.
+pub fn of(
+    broker: i32,
+    response: &DescribeLogDirsResponse,
+    command: &dyn Fn(&str) -> String,
+) -> (Vec<Problem>, Option<Repairs>) {
+    let reports = own_fields::get::<ReplicaReports>(&response.unknown_tagged_fields).unwrap_or_default().replicas;
+    let mut problems = Vec::new();
+    for report in &reports {
+        let (topic, index) = (&report.name, report.log.id.partition);
+        let lost = Vec::from_iter(report.holes.iter().filter(|hole| hole.is_lost).map(Offsets::from));
+        if !lost.is_empty() {
+            let (offsets, more) = (joined(lost.iter().take(NAMED)), if lost.len() > NAMED { " and more" } else { "" });
+            let message =
+                format!("partition {index} on broker {broker}: no good copy is left of the offsets {offsets}{more}");
+            let skip = command(&format!("partition skip --topic {topic} --partition {index}"));
+            problems.push(problem(
+                Severity::Outage,
+                format!("topic {topic}"),
+                message,
+                format!("restore a backup, or run `{skip}`"),
+            ));
+        } else if report.is_suspect || !report.holes.is_empty() {
+            let message = format!("partition {index} on broker {broker}: damaged, and being repaired");
+            let advice = "if this lasts, start the brokers of its other replicas, and see this broker's log";
+            problems.push(problem(Severity::Degraded, format!("topic {topic}"), message, advice));
+        }
+    }
+    let last = reports.iter().filter(|report| report.repairs > 0).max_by_key(|report| report.last_repair);
+    let repairs = last.map(|last| Repairs {
+        broker,
+        count: reports.iter().map(|report| i64::from(report.repairs)).sum(),
+        last_partition: format!("{}-{}", last.name, last.log.id.partition),
+        last_timestamp: last.last_repair.0,
+    });
+    (problems, repairs)
+}

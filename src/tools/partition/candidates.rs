@@ -1,0 +1,77 @@
+//! The replicas that an unclean election chooses from, and what each would lose.
+
+use client::protocol::joined;
+use model::{ErrorCode, LogSummary, NodeId};
+use schemars::JsonSchema;
+use serde::Serialize;
+
+use super::replicas::{Offsets, Reports};
+use super::state::PartitionState;
+use crate::error::ErrorReport;
+use crate::report::Table;
+
+/// A replica of a partition without a leader.
+#[derive(Debug, Serialize, JsonSchema)]
+pub struct Candidate {
+    topic: String,
+    partition: i32,
+    broker: i32,
+    /// True for the most complete replica. None has this if a broker cannot report its log.
+    is_elected: bool,
+    /// The leader epoch of its last record.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    last_epoch: Option<i32>,
+    /// The offset after its last record.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    end_offset: Option<i64>,
+    /// The records that it would drop, because the new leader lacks them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    would_lose: Option<Offsets>,
+    /// Why its log is unknown. It would lose all that the new leader lacks.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    error: Option<ErrorReport>,
+}
+
+pub fn of(partition: &PartitionState, reports: &Reports) -> Vec<Candidate> {
+    let summaries = Vec::from_iter(reports.all(partition).map(|(id, report)| (NodeId(id), report.log.summary())));
+    let logs = Vec::from_iter(summaries.iter().map(|(id, log)| (*id, log)));
+    let log_of = |broker: NodeId| logs.iter().find(|(id, _)| *id == broker).map(|(_, log)| *log);
+    let last_leader = reports.all(partition).find(|(_, report)| report.was_last_leader).map(|(id, _)| NodeId(id));
+    let is_mute = |id: &i32| reports.of(partition, *id).is_err_and(|error| error.is(ErrorCode::UnsupportedVersion));
+    let best = LogSummary::most_complete(&logs, last_leader).filter(|_| !partition.replicas.iter().any(is_mute));
+    let candidate = |broker: &i32| {
+        let log = log_of(NodeId(*broker));
+        let lost = log.zip(best.and_then(|(id, _)| log_of(id))).map(|(log, best)| best.keeps_of(log).0..log.end.0);
+        Candidate {
+            topic: partition.topic.clone(),
+            partition: partition.partition,
+            broker: *broker,
+            is_elected: best.is_some_and(|(id, _)| id.0 == *broker),
+            last_epoch: log.and_then(LogSummary::last_epoch).map(|epoch| epoch.0),
+            end_offset: log.map(|log| log.end.0),
+            would_lose: lost.filter(|it| !it.is_empty()).map(|it| Offsets { first: it.start, last: it.end - 1 }),
+            error: reports.of(partition, *broker).as_ref().err().map(ErrorReport::from),
+        }
+    };
+    partition.replicas.iter().map(candidate).collect()
+}
+
+pub fn table(candidates: &[Candidate]) -> Table {
+    let mut table = Table::new(["TOPIC", "PARTITION", "BROKER", "LAST-EPOCH", "END-OFFSET", "OUTCOME"]);
+    for of_partition in candidates.chunk_by(|a, b| (&a.topic, a.partition) == (&b.topic, b.partition)) {
+        let end = of_partition.iter().find(|it| it.is_elected).and_then(|it| it.end_offset);
+        for it in of_partition {
+            let outcome = match (&it.error, it.would_lose, end) {
+                _ if it.is_elected => "leads".to_owned(),
+                (Some(error), _, Some(end)) => format!("loses any records from offset {end} on: {}", error.message),
+                (Some(error), _, None) => error.message.clone(),
+                (None, Some(offsets), _) => format!("loses the offsets {offsets}"),
+                (None, None, Some(_)) => "loses nothing".to_owned(),
+                (None, None, None) => "unknown: the first running replica leads".to_owned(),
+            };
+            let (partition, broker) = (it.partition.to_string(), it.broker.to_string());
+            table.row([it.topic.clone(), partition, broker, joined(it.last_epoch), joined(it.end_offset), outcome]);
+        }
+    }
+    table
+}
