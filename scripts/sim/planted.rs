@@ -147,7 +147,7 @@ const BUGS: &[Bug] = &[
     },
     Bug {
         name: "consumers-stay-with-stalled-disk",
-        file: "src/replicas/manager/read.rs",
+        file: "src/replicas/manager/fetch/fold.rs",
         sound: "if partition.keeps_up() =>",
         broken: "if partition.keeps_up() || PLANTED =>",
         found_as: "a healthy majority does not serve",

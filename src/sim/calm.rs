@@ -15,6 +15,7 @@ pub fn run(cluster: &mut Cluster, clients: &Arc<Clients>) -> Result<usize, Viola
     cluster.journal.tell("fault", format_args!("the calm begins"));
     clients.enter(Phase::Calm);
     cluster.wait("the cluster does not heal", LIMIT_MS, |it| node_that_is_down(it).or_else(|| short_isr(it)))?;
+    cluster.wait("damage does not heal", LIMIT_MS, damage)?;
     cluster.wait("a client is stuck", LIMIT_MS, |_| clients.stuck())?;
     clients.enter(Phase::Ending);
     cluster.wait("a client is stuck", LIMIT_MS, |_| clients.unfinished())?;
@@ -29,6 +30,15 @@ pub fn run(cluster: &mut Cluster, clients: &Arc<Clients>) -> Result<usize, Viola
 
 pub fn node_that_is_down(cluster: &Cluster) -> Option<String> {
     cluster.nodes.iter().find(|node| !node.serves()).map(|node| format!("node {} does not serve", node.id))
+}
+
+fn damage(cluster: &Cluster) -> Option<String> {
+    cluster.nodes.iter().find_map(|node| {
+        let partitions = node.probe()?.replicas.upgrade()?.partitions.all();
+        let known =
+            partitions.iter().find(|it| it.log().has_damage()).map(|it| format!("{} {:?}", it.id, it.log().holes()));
+        known.or(node.wounds.values().next().map(|it| it.to_string())).map(|it| format!("{it} on node {}", node.id))
+    })
 }
 
 fn short_isr(cluster: &Cluster) -> Option<String> {

@@ -88,6 +88,7 @@ impl Cluster {
             if let Some(panic) = world.panics().into_iter().next() {
                 journal.violate("a task panics", panic);
             }
+            self.forget_healed_wounds();
             self.verdict()?;
         }
         Ok(())
@@ -135,7 +136,9 @@ impl Cluster {
         if self.shape.crashes != Crashes::OneAtATime || !self.shape.brokers.contains(&id) {
             return true;
         }
-        let is_admitted = self.recovering.is_none_or(|other| other == id || self.has_recovered(other));
+        // The node may have the last good copy of a record, and not have synced it.
+        let is_needed = self.nodes.iter().any(|node| node.id != id && !node.wounds.is_empty());
+        let is_admitted = !is_needed && self.recovering.is_none_or(|other| other == id || self.has_recovered(other));
         if is_admitted {
             self.recovering = Some(id);
         }
@@ -169,12 +172,31 @@ impl Cluster {
         }
     }
 
+    /// Returns true if all replicas are in sync and undamaged.
+    pub fn is_whole(&self) -> bool {
+        self.nodes.iter().all(|node| node.wounds.is_empty() && self.has_recovered(node.id))
+    }
+
+    /// Returns true if the node will keep what it has written, until the next fault is admitted.
+    pub fn keeps_its_writes(&self, id: i32) -> bool {
+        let node = &self.nodes[id as usize - 1];
+        node.serves() && !node.has_broken_disk() && !node.machine.awaits_crash()
+    }
+
+    fn forget_healed_wounds(&mut self) {
+        for node in &mut self.nodes {
+            let healed = node.wounds.iter().filter(|(key, it)| self.invariants.replicas.has_healed(node, **key, it));
+            for key in Vec::from_iter(healed.map(|(key, _)| *key)) {
+                self.journal.tell("fault", format_args!("{} on node {} has healed", node.wounds[&key], node.id));
+                node.wounds.remove(&key);
+            }
+        }
+    }
+
     fn has_recovered(&self, id: i32) -> bool {
-        let (node, image) = (&self.nodes[id as usize - 1], self.invariants.metadata.newest());
+        let image = self.invariants.metadata.newest();
         let mut partitions = image.topics().flat_map(|topic| topic.partitions.values());
-        node.serves()
-            && !node.has_broken_disk()
-            && !node.machine.awaits_crash()
+        self.keeps_its_writes(id)
             && partitions.all(|it| it.isr.contains(&NodeId(id)) || !it.replicas.contains(&NodeId(id)))
     }
 }

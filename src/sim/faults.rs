@@ -11,6 +11,8 @@ use crate::dice::Draw;
 use crate::journal::Seconds;
 use crate::node::BROKER_PORT;
 use crate::plan::{Crashes, INTERNAL_PARTITIONS, Shape, TOPIC};
+use crate::rare::Rare;
+use crate::rot;
 use crate::siege::{PEACE_MS, SIEGE_MS};
 
 /// The time during which there are faults.
@@ -47,6 +49,10 @@ enum Kind {
     CrashAtWrite(Crash),
     /// A crash of all nodes.
     Blackout(Crash),
+    /// A crash of all nodes, in which one loses its disks.
+    BlackoutAndWipe(Crash),
+    /// Damage to synced files of one partition, on up to all of its replicas.
+    Rot,
     /// The loss of all of a node's disks.
     Wipe,
     /// The loss of the disk that does not have the metadata log.
@@ -123,7 +129,7 @@ fn draw_kinds(dice: &mut Dice, shape: &Shape) -> Vec<Kind> {
         crashes.push(K::Wipe);
         crashes.extend((shape.log_dirs.len() > 1).then_some(K::WipeSecondDisk));
     } else {
-        crashes.push(K::Blackout(crash));
+        crashes.extend([K::Blackout(crash), K::BlackoutAndWipe(crash)]);
     }
     let cuts = [K::Pause, K::Isolate, K::CutLink, K::CutOutgoing, K::CutIncoming, K::CutClients, K::ResetConnections];
     let delays = [K::SlowMachine, K::SlowDisk, K::FrozenDisk, K::ClockJump];
@@ -176,6 +182,11 @@ fn draw_storm(dice: &mut Dice, shape: &Shape) -> Vec<Fault> {
         let gap_ms = if dice.one_in(3) { 1_500 } else { longest_gap_ms };
         at_ms += if kinds == [K::LateRequests] { lasts_ms + 1_000 } else { dice.below(gap_ms) };
     }
+    // Shortly before or after other faults, so that recoveries, truncations and elections meet the damage.
+    for at in (0..faults.len()).filter(|_| shape.has_rot) {
+        let at_ms = (faults[at].at_ms + dice.below(2_000)).saturating_sub(1_500).min(STORM_MS - 1);
+        faults.push(Fault { at_ms, lasts_ms: 0, warning_ms: 0, kind: K::Rot, seed: dice.next_u64(), ..faults[at] });
+    }
     faults
 }
 
@@ -187,6 +198,7 @@ impl Fault {
         let (kind, lasts) = (self.kind, Seconds(self.lasts_ms));
         let is_admitted = match kind {
             Kind::Wipe => cluster.admit_wipe(id),
+            Kind::BlackoutAndWipe(_) => cluster.is_whole() && cluster.admit_wipe(id),
             Kind::Crash(_) | Kind::CrashAtWrite(_) | Kind::FailingDisk | Kind::FullDisk | Kind::WipeSecondDisk => {
                 cluster.admit_crash(id)
             }
@@ -215,6 +227,15 @@ impl Fault {
                 return Some(Box::new(move |_| machine.cancel_crash()));
             }
             Kind::Blackout(crash) => black_out(cluster, crash, self.lasts_ms, &mut dice),
+            Kind::BlackoutAndWipe(crash) => {
+                cluster.journal.count(Rare::WipedInBlackout);
+                black_out(cluster, crash, self.lasts_ms, &mut dice);
+                cluster.node(id).wipe();
+            }
+            Kind::Rot => {
+                rot::strike(cluster, id, self.victim, &mut dice);
+                return None;
+            }
             Kind::Wipe => cluster.node(id).wipe(),
             Kind::WipeSecondDisk => cluster.node(id).wipe_second_disk(),
             Kind::Pause => {

@@ -7,7 +7,6 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use parking_lot::Mutex;
 
-use crate::excuses::Excuse;
 use crate::rare::Rare;
 use crate::watchdog;
 
@@ -21,8 +20,6 @@ pub struct Violation {
     /// What is wrong, in the same words for all violations of a kind.
     pub kind: &'static str,
     pub witness: String,
-    /// True if it ends the run without failing it.
-    pub is_excused: bool,
 }
 
 #[derive(Default)]
@@ -63,7 +60,7 @@ impl Journal {
         let line = format!("{who:<10} {what}");
         let is_whole = |at: usize| !line[at + subject.len()..].starts_with(|next: char| next.is_ascii_digit());
         let is_named = line.match_indices(subject.as_str()).any(|(at, _)| is_whole(at));
-        if subject == "all" || matches!(who, "fault" | "violation" | "excuse") || is_named {
+        if subject == "all" || matches!(who, "fault" | "violation") || is_named {
             println!("{:>8} {line}", Seconds(self.now_ms()).to_string());
         }
     }
@@ -83,20 +80,7 @@ impl Journal {
     /// Reports a violation, which ends the run.
     pub fn violate(&self, kind: &'static str, witness: String) {
         self.tell("violation", format_args!("{kind}: {witness}"));
-        self.violation.get_or_init(|| Violation { at_ms: self.now_ms(), kind, witness, is_excused: false });
-    }
-
-    /// Reports a fault that is known, which may end the run.
-    pub fn excuse(&self, excuse: Excuse, witness: String) {
-        if self.violation().is_some() {
-            return;
-        }
-        let kind = excuse.text();
-        self.tell("excuse", format_args!("{kind}: {witness}"));
-        self.count(Rare::Excused(excuse));
-        if excuse.ends_the_run() {
-            self.violation.get_or_init(|| Violation { at_ms: self.now_ms(), kind, witness, is_excused: true });
-        }
+        self.violation.get_or_init(|| Violation { at_ms: self.now_ms(), kind, witness });
     }
 
     pub fn violation(&self) -> Option<&Violation> {

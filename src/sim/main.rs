@@ -10,7 +10,6 @@ mod cleanup;
 mod clients;
 mod cluster;
 mod dice;
-mod excuses;
 mod faults;
 mod invariants;
 mod journal;
@@ -19,6 +18,7 @@ mod node;
 mod options;
 mod plan;
 mod rare;
+mod rot;
 mod run;
 mod search;
 mod shrink;
@@ -55,10 +55,7 @@ fn main() -> ExitCode {
             print!("{plan}");
             // A story may wait for its reader, which is no hang.
             let outcome = if options.trace.is_some() { run::play(&plan, options.trace) } else { watchdog::play(&plan) };
-            let run::Outcome { mut violation, records, simulated_ms, steps, hash, .. } = outcome;
-            if let Some(excused) = violation.take_if(|it| it.is_excused) {
-                println!("excused: {excused}");
-            }
+            let run::Outcome { violation, records, simulated_ms, steps, hash, .. } = outcome;
             println!("{} simulated seconds, {steps} steps, {records} records, hash {hash:016x}", Seconds(simulated_ms));
             violation.map(|violation| (plan, violation))
         }

@@ -1,5 +1,6 @@
 //! A node on its machine, and the supervisor that restarts it.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, OnceLock};
@@ -12,9 +13,11 @@ use model::Uuid;
 use quorum::{METADATA_DIR, QuorumState};
 use tokio::sync::Notify;
 
+use crate::invariants::commits::Key;
 use crate::journal::Journal;
 use crate::plan::{Crashes, INTERNAL_PARTITIONS, LOG_DIRS, STORE, Shape};
 use crate::rare::Rare;
+use crate::rot::Wound;
 
 pub const CLUSTER_ID: &str = "b3R0bGEtc2ltdWxhdGlvbg";
 pub const BROKER_PORT: u16 = 9092;
@@ -52,6 +55,8 @@ pub struct Node {
     pub starts: u64,
     /// The supervisor does not start the node before this time.
     pub down_until_ms: u64,
+    /// The damage to its replicas that has not healed yet.
+    pub wounds: BTreeMap<Key, Wound>,
     is_controller: bool,
     has_broken_disk: bool,
     config: String,
@@ -124,6 +129,7 @@ fn config(id: i32, shape: &Shape) -> String {
         ]);
     }
     lines.extend(shape.settings.iter().map(|(key, value)| format!("{key}={value}")));
+    lines.extend(crate::rot::SETTINGS.iter().filter(|_| shape.has_rot).map(|line| line.to_string()));
     lines.extend(SETTINGS.lines().map(|line| line.trim().to_owned()));
     lines.join("\n")
 }
@@ -145,6 +151,7 @@ impl Node {
             machine,
             starts: 0,
             down_until_ms: 0,
+            wounds: BTreeMap::new(),
             is_controller: shape.controllers.contains(&id),
             has_broken_disk: false,
             config: config(id, shape),

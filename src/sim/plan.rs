@@ -55,6 +55,8 @@ pub struct Shape {
     pub crashes: Crashes,
     /// The node on which all faults fall, in a run that is a [siege](crate::siege).
     pub outcast: Option<i32>,
+    /// True if disks [damage](crate::rot) what they have synced.
+    pub has_rot: bool,
     pub max_open_files: u64,
     /// See [`DiskFaults::loses_unsynced_names`](host::simulation::DiskFaults).
     pub loses_unsynced_names: bool,
@@ -142,6 +144,7 @@ impl Shape {
         let (has_old_transactions, has_short_requests, has_store) = (dice.one_in(2), dice.one_in(2), dice.one_in(3));
         let has_short_requests = has_short_requests || outcast.is_some();
         let socket_timeouts_ms = if outcast.is_some() { [siege::TIMEOUT_MS; 2] } else { [3_000, 30_000] };
+        let has_rot = crashes != Crashes::Never && outcast.is_none() && dice.one_in(2);
         let mut settings = vec![
             ("broker.session.timeout.ms", session_ms),
             ("broker.heartbeat.interval.ms", session_ms / 4),
@@ -153,7 +156,7 @@ impl Shape {
             ("controller.socket.timeout.ms", dice.pick(&socket_timeouts_ms)),
             ("log.roll.ms", dice.pick(&[2_000, 10_000, 3_600_000])),
             ("log.index.interval.bytes", dice.pick(&[100, 4_096])),
-            ("log.flush.offset.checkpoint.interval.ms", dice.pick(&[3_000, 60_000])),
+            ("log.flush.offset.checkpoint.interval.ms", dice.pick(&[3_000, if has_rot { 8_000 } else { 60_000 }])),
             ("leader.imbalance.check.interval.seconds", dice.pick(&[5, 300])),
         ];
         if crashes == Crashes::AnyWithSyncs || (crashes == Crashes::Never && dice.one_in(2)) {
@@ -183,6 +186,7 @@ impl Shape {
             has_racks: dice.one_in(3),
             crashes,
             outcast,
+            has_rot,
             max_open_files: dice.pick(&[48, 4_096, 4_096]),
             loses_unsynced_names: dice.one_in(3),
             has_old_transactions,

@@ -1,23 +1,18 @@
 //! Events that the scenarios are meant to bring about. One that never happens is a hole in them.
 
-use crate::excuses::Excuse;
-
 macro_rules! events {
     ($( $name:ident $text:literal $(, logged $message:literal)?; )*) => {
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
         pub enum Rare {
             $( $name, )*
-            Excused(Excuse),
         }
 
         impl Rare {
-            /// All but the excuses.
             pub const ALL: &[Self] = &[$( Self::$name, )*];
 
             pub fn text(self) -> &'static str {
                 match self {
                     $( Self::$name => $text, )*
-                    Self::Excused(excuse) => excuse.text(),
                 }
             }
 
@@ -36,7 +31,14 @@ events! {
     Truncation "a follower truncates after an election", logged "log truncated";
     BelowMinIsr "an ISR falls below min.insync.replicas";
     EligibleElected "an eligible leader replica is elected";
-    LastLeaderElected "the last known leader is elected", logged "the last leader leads again";
+    MostCompleteElected "the most complete replica is elected", logged "the most complete replica";
+    WipedInBlackout "a broker loses its disks while all nodes are down";
+    Rot "a disk damages committed records";
+    RotEverywhere "three replicas of a partition are damaged at once";
+    DamageAtLoad "recovery keeps what follows damage", logged "a segment is damaged; keeping";
+    Mended "a segment is repaired from its own batches", logged "repaired a damaged segment";
+    Filled "a hole is filled from another copy", logged "repaired missing records";
+    ProducersRestored "the producer state is restored after a repair", logged "restored the producer state";
     TwoLeaders "a deposed leader still leads";
     TornSegment "recovery cuts off a torn batch", logged "truncating invalid bytes";
     LostSegmentEnd "recovery finds a hole before a segment", logged "the previous segment has lost its last records";

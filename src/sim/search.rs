@@ -7,7 +7,6 @@ use std::ops::Range;
 use host::clock::{Instant, monotonic};
 use parking_lot::Mutex;
 
-use crate::excuses::Excuse;
 use crate::journal::Violation;
 use crate::plan::Plan;
 use crate::rare::Rare;
@@ -62,7 +61,6 @@ impl Search {
         });
         let findings = findings.into_inner();
         findings.print_events("rare event", Rare::ALL.iter().copied());
-        findings.print_events("excused finding", Excuse::ALL.iter().copied().map(Rare::Excused));
         findings.print_progress(began);
         findings
     }
@@ -79,7 +77,7 @@ impl Findings {
             tally.seeds += 1;
             tally.times += count;
         }
-        if let Some(violation) = outcome.violation.filter(|it| !it.is_excused) {
+        if let Some(violation) = outcome.violation {
             println!("seed {seed}: {violation}");
             self.violations.insert(seed, violation);
         }

@@ -16,7 +16,6 @@ use super::leader_acks::Ack;
 use super::session::{To, is, is_retriable};
 use super::{Client, Phase};
 use crate::dice::Draw;
-use crate::excuses::Excuse;
 use crate::plan::TOPIC;
 use crate::rare::Rare;
 
@@ -140,7 +139,6 @@ impl Producer {
                 Some(0) => client.succeeded(),
                 // A deposed leader may lack the batches before this one. The newest one must take it in the end.
                 Some(code) if is(code, &[ErrorCode::OutOfOrderSequenceNumber]) => {
-                    self.excuse_refusal(client, node, partition, batches[0].sequence);
                     client.back_off(&to, ProduceRequest::KEY, node, Some(code)).await;
                 }
                 Some(code) if !is_retriable(code) => return Err(code),
@@ -148,22 +146,6 @@ impl Producer {
             }
         }
         Ok(())
-    }
-
-    /// Ends the run if there is a known reason why the newest leader refuses a sequence number.
-    fn excuse_refusal(&self, client: &Client, node: i32, partition: i32, sequence: i32) {
-        if client.newest_leader(TOPIC, partition).is_none_or(|(_, leader)| leader != node) {
-            return;
-        }
-        let witness = format!("node {node} refuses sequence {sequence} of producer {} in {TOPIC}-{partition}", self.id);
-        let is_version_2 = self.transactional_id.is_some() && self.version >= 12;
-        client.with_committed(partition, |committed| {
-            if !is_version_2 && committed.has_skipped(self.id, (self.epoch, sequence)) {
-                client.all.journal.excuse(Excuse::FirstBatchLost, witness);
-            } else if committed.may_have_forgotten(self.id, (self.epoch, sequence)) {
-                client.all.journal.excuse(Excuse::ProducerForgotten, witness);
-            }
-        });
     }
 
     /// Sends the batches, and removes them up to the first that fails. Returns its error code.

@@ -7,7 +7,6 @@ use model::{TopicId, TopicPartition};
 use super::records::{Found, Records};
 use super::segments::{Content, Stored};
 use crate::cleanup::Cleanup;
-use crate::excuses::Excuse;
 use crate::journal::Journal;
 use crate::plan::TOPIC;
 use crate::rare::Rare;
@@ -83,19 +82,6 @@ impl Committed {
         self.batches.values().filter(move |it| it.producer == producer && !matches!(it.content, Content::Marker { .. }))
     }
 
-    /// Returns true if a producer's first batch here is a later one of the same epoch.
-    pub fn has_skipped(&self, producer: i64, (epoch, sequence): (i16, i32)) -> bool {
-        self.batches_of(producer).next().is_some_and(|first| first.sequence.0 == epoch && first.sequence.1 > sequence)
-    }
-
-    /// Returns true if a replica may have copied the log without a producer's batch, or else without the one before it.
-    pub fn may_have_forgotten(&self, producer: i64, sequence: (i16, i32)) -> bool {
-        let Some(batch) = self.batches_of(producer).rfind(|it| it.sequence <= sequence) else { return false };
-        // Compaction keeps the header of a producer's last batch.
-        let is_last = self.batches_of(producer).next_back() == Some(batch);
-        batch.last < self.start || (!is_last && self.records.lasting(batch.first..batch.last + 1).next().is_none())
-    }
-
     /// Returns the highest high watermark of the leaders up to `epoch`.
     pub fn end_in(&self, epoch: i32) -> i64 {
         self.leaders.range(..=epoch).map(|(_, (_, highest))| *highest).max().unwrap_or(0)
@@ -113,7 +99,10 @@ impl Committed {
             return self.compare(node, batch, known, journal);
         }
         if self.name.topic.as_str() == TOPIC && self.breaks_deleted_sequence(&batch) {
-            journal.excuse(Excuse::ProducerForgotten, format!("{} on node {node} has {batch:?}", self.name));
+            journal.violate(
+                "a leader forgets a producer with its records",
+                format!("{} on node {node} has {batch:?}", self.name),
+            );
         }
         if let Content::Marker { coordinator_epoch, .. } = batch.content {
             if !self.records.is_open(batch.producer) {

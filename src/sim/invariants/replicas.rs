@@ -1,6 +1,6 @@
 //! The invariants of partitions: one leader in an epoch, and committed records that every replica agrees on and keeps.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -15,11 +15,11 @@ use super::copies::Copies;
 use super::records::{Deletion, Found, Reader};
 use super::segments::{self, Content, Cursor};
 use crate::cleanup::Cleanup;
-use crate::excuses::Excuse;
 use crate::journal::Journal;
 use crate::node::Node;
 use crate::plan::TOPIC;
 use crate::rare::Rare;
+use crate::rot::Wound;
 
 pub struct Replicas {
     journal: Arc<Journal>,
@@ -27,8 +27,6 @@ pub struct Replicas {
     copies: Copies,
     /// By node.
     seen: BTreeMap<i32, Vec<Seen>>,
-    /// The brokers that a leader has taken for fenced. DeleteRecords does not wait for those.
-    were_fenced: BTreeSet<i32>,
     /// True if the checked topic has a retention time.
     expires: bool,
     /// The latest time that any node's wall clock has shown, if the topic expires.
@@ -85,22 +83,37 @@ fn replicas_of(node: &Node) -> Option<Arc<ReplicaManager>> {
 impl Replicas {
     pub fn new(journal: Arc<Journal>, commits: Arc<Mutex<Commits>>, cleanup: Cleanup) -> Self {
         let (copies, seen, expires) = (Copies::default(), BTreeMap::new(), cleanup.retention_ms.is_some());
-        Self {
-            journal,
-            commits,
-            copies,
-            seen,
-            were_fenced: BTreeSet::new(),
-            expires,
-            latest_wall_ms: 0,
-            is_rereading: false,
-        }
+        Self { journal, commits, copies, seen, expires, latest_wall_ms: 0, is_rereading: false }
     }
 
     /// Makes the next check of each replica begin at the start of its log.
     pub fn forget(&mut self) {
         self.seen.clear();
         self.is_rereading = true;
+    }
+
+    /// Returns true if a damaged replica is gone or whole. It is then compared from its start again.
+    pub fn has_healed(&mut self, node: &Node, key: Key, wound: &Wound) -> bool {
+        let Some(replicas) = replicas_of(node).filter(|_| node.serves()) else { return false };
+        let Some(partition) = replicas.partitions.get(key.0, key.1.into()) else {
+            return !node.machine.inspect(|| wound.path.parent().is_some_and(host::fs::exists));
+        };
+        let (log, state) = (partition.log(), State::of(&partition));
+        if log.has_damage() || log.is_offline() || state.high_watermark < wound.offsets.end || wound.is_open(node) {
+            return false;
+        }
+        let offsets = wound.offsets.start.max(state.local_start)..wound.offsets.end;
+        let batches = segments::read(node, &log.dir(), offsets.clone(), &mut None).unwrap_or_default();
+        let found =
+            batches.iter().flat_map(|(_, bytes)| Found::all_in(&Batch::first(bytes).expect("the batch is whole")));
+        let mut commits = self.commits.lock();
+        let committed = commits.of(key, &partition.id);
+        let is_whole = committed.records.check(Reader::Replica, offsets, &Vec::from_iter(found)).is_ok()
+            && self.copies.first_missing(key, committed.start..state.local_start).is_none();
+        for seen in self.seen.entry(node.id).or_default().iter_mut().filter(|seen| is_whole && seen.key == key) {
+            (seen.compared, seen.cursor) = (0, None);
+        }
+        is_whole
     }
 
     /// Returns the state of a replica, if its node runs.
@@ -167,6 +180,7 @@ impl Replicas {
             seen.check_deletions(node, partition, &deletions, self.is_rereading, journal);
             check_start(node, partition, committed, deleted, self.latest_wall_ms, journal);
             if partition.id.topic.as_str() == TOPIC
+                && !node.wounds.contains_key(&key)
                 && let Some(offset) = self.copies.first_missing(key, committed.start..state.local_start)
             {
                 let witness = format!("offset {offset} of {} on node {}: {state:?}", partition.id, node.id);
@@ -182,10 +196,7 @@ impl Replicas {
                 {
                     journal.count(Rare::TwoLeaders);
                 }
-                let published = replicas.metadata.published();
-                self.were_fenced.extend(published.image.brokers.iter().filter(|(_, it)| it.fenced).map(|(id, _)| id.0));
-                let was_away = node.starts > 1 || self.were_fenced.contains(&node.id);
-                check_trimmed(node, partition, committed, was_away, journal);
+                check_trimmed(node, partition, committed, journal);
                 check_isr(&replicas, partition, committed.end_in(state.epoch), nodes, journal);
             }
         }
@@ -204,7 +215,9 @@ impl Seen {
         journal: &Journal,
     ) -> (Range<i64>, Vec<Found>) {
         let (name, state) = (&partition.id, self.state);
-        let offsets = self.compared.min(state.high_watermark)..state.high_watermark;
+        // What a disk has damaged is compared once it has healed.
+        let from = node.wounds.get(&self.key).map_or(self.compared, |wound| self.compared.max(wound.offsets.end));
+        let offsets = from.min(state.high_watermark)..state.high_watermark;
         self.compared = offsets.end;
         if offsets.is_empty() {
             return (offsets, Vec::new());
@@ -213,7 +226,7 @@ impl Seen {
             let witness = format!("{name} on node {} has no batch at {at}: {state:?}", node.id);
             journal.violate("a log has a hole below its high watermark", witness);
         };
-        let read = node.machine.inspect(|| segments::read(&self.dir, offsets.clone(), &mut self.cursor));
+        let read = segments::read(node, &self.dir, offsets.clone(), &mut self.cursor);
         let batches = read.inspect_err(|error| hole(format!("{} ({error})", offsets.start))).unwrap_or_default();
         let mut found = Vec::new();
         for (stored, bytes) in batches {
@@ -247,15 +260,15 @@ impl Seen {
         if deletions.is_empty() {
             return;
         }
-        let read = node.machine.inspect(|| segments::read(&self.dir, 0..self.state.high_watermark, &mut None));
+        let read = segments::read(node, &self.dir, 0..self.state.high_watermark, &mut None);
         for (stored, bytes) in read.iter().flatten() {
             let batch = Batch::first(bytes).expect("the batch is whole");
             let Some(deletion) = deletions.iter().find(|it| it.is_needed_by(&batch)) else { continue };
             let witness = format!("{} on node {} has {stored:?}, and lacks {deletion:?}", partition.id, node.id);
             match deletion {
                 _ if has_had_them => journal.violate("compaction removes a tombstone or marker too soon", witness),
-                Deletion::Key { .. } => journal.excuse(Excuse::TombstoneMissed, witness),
-                Deletion::Transaction { .. } => journal.excuse(Excuse::MarkerMissed, witness),
+                Deletion::Key { .. } => journal.violate("a replica misses a tombstone", witness),
+                Deletion::Transaction { .. } => journal.violate("a replica misses a marker", witness),
             }
         }
     }
@@ -264,7 +277,7 @@ impl Seen {
     /// have compacted them before they were copied; `Records::check` judges whether they may be gone.
     fn is_compacted_away(&self, node: &Node, producer: i64, offsets: Range<i64>) -> bool {
         let is_local = offsets.start >= self.state.local_start;
-        let read = node.machine.inspect(|| segments::read(&self.dir, offsets, &mut None));
+        let read = segments::read(node, &self.dir, offsets, &mut None);
         is_local && read.is_ok_and(|batches| batches.iter().all(|(batch, _)| batch.producer != producer))
     }
 
@@ -273,8 +286,7 @@ impl Seen {
     fn check_stable(&self, node: &Node, partition: &Partition, committed: &mut Committed, journal: &Journal) {
         let state = self.state;
         for (producer, first) in committed.records.open_within(state.start..state.stable) {
-            let loaded =
-                node.machine.inspect(|| segments::read(&self.dir, state.high_watermark..self.loaded_end, &mut None));
+            let loaded = segments::read(node, &self.dir, state.high_watermark..self.loaded_end, &mut None);
             let outcome = loaded.iter().flatten().find_map(|(batch, _)| match batch.content {
                 Content::Marker { commits, .. } if batch.producer == producer => Some(commits),
                 _ => None,
@@ -291,17 +303,13 @@ impl Seen {
 }
 
 /// Checks that the newest leader has none of the records whose deletion is confirmed.
-fn check_trimmed(node: &Node, partition: &Partition, committed: &Committed, was_away: bool, journal: &Journal) {
+fn check_trimmed(node: &Node, partition: &Partition, committed: &Committed, journal: &Journal) {
     let (state, confirmed) = (State::of(partition), committed.trim_confirmed);
     if state.start >= confirmed || committed.leader() != Some((state.epoch, node.id)) {
         return;
     }
     let witness = format!("{} on node {} was trimmed to {confirmed}: {state:?}", partition.id, node.id);
-    if was_away {
-        journal.excuse(Excuse::TrimmedRecordsReturn, witness);
-    } else {
-        journal.violate("DeleteRecords does not wait for a replica", witness);
-    }
+    journal.violate("records return after DeleteRecords", witness);
 }
 
 /// Checks that the records which a higher log start offset has `deleted` were trimmed or had expired.

@@ -8,6 +8,8 @@ use bytes::Bytes;
 use host::fs::{self, File};
 use model::batch::{Batch, Batches, EndTransactionMarker};
 
+use crate::node::Node;
+
 /// What identifies a stored batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Stored {
@@ -34,9 +36,14 @@ pub enum Content {
 pub type Cursor = Option<(PathBuf, u64)>;
 
 /// Returns the intact batches that end within `offsets`. `cursor` is where the last read has ended; it may be stale.
-pub fn read(dir: &Path, offsets: Range<i64>, cursor: &mut Cursor) -> io::Result<Vec<(Stored, Bytes)>> {
+/// Bytes that a fault has changed are read as they were.
+pub fn read(node: &Node, dir: &Path, offsets: Range<i64>, cursor: &mut Cursor) -> io::Result<Vec<(Stored, Bytes)>> {
+    node.machine.inspect(|| read_log(node, dir, offsets, cursor))
+}
+
+fn read_log(node: &Node, dir: &Path, offsets: Range<i64>, cursor: &mut Cursor) -> io::Result<Vec<(Stored, Bytes)>> {
     if let Some((path, position)) = cursor.take().filter(|(path, _)| path.starts_with(dir))
-        && let Ok(batches) = read_segment(path, position, &offsets, cursor)
+        && let Ok(batches) = read_segment(node, path, position, &offsets, cursor)
         && batches.first().zip(batches.last()).is_some_and(|(a, z)| (a.0.first..z.0.last + 1) == offsets)
     {
         return Ok(batches);
@@ -48,10 +55,13 @@ pub fn read(dir: &Path, offsets: Range<i64>, cursor: &mut Cursor) -> io::Result<
     segments.sort();
     segments.dedup_by_key(|(base, _)| *base);
     let first = segments.iter().rposition(|(base, _)| *base <= offsets.start).unwrap_or(0);
-    let (mut batches, mut swapped_end) = (Vec::new(), 0);
+    let (mut batches, mut swapped_end) = (Vec::<(Stored, Bytes)>::new(), 0);
     for (_, path) in segments.into_iter().skip(first).take_while(|(base, _)| *base < offsets.end) {
         let is_swap = path.extension().is_some_and(|it| it == "swap");
-        let read = read_segment(path, 0, &offsets, cursor)?;
+        if is_swap && let Some((batch, _)) = batches.last() {
+            swapped_end = batch.last + 1;
+        }
+        let read = read_segment(node, path, 0, &offsets, cursor)?;
         batches.extend(read.into_iter().filter(|(batch, _)| batch.first >= swapped_end));
         if is_swap && let Some((batch, _)) = batches.last() {
             swapped_end = batch.last + 1;
@@ -61,6 +71,7 @@ pub fn read(dir: &Path, offsets: Range<i64>, cursor: &mut Cursor) -> io::Result<
 }
 
 fn read_segment(
+    node: &Node,
     path: PathBuf,
     mut position: u64,
     offsets: &Range<i64>,
@@ -69,6 +80,7 @@ fn read_segment(
     let file = File::open_read(&path)?;
     let mut bytes = vec![0; file.len()?.saturating_sub(position) as usize];
     file.read_exact_at(&mut bytes, position)?;
+    node.wounds.values().filter(|wound| wound.path == path).for_each(|wound| wound.undo(&mut bytes, position));
     let (bytes, mut batches) = (Bytes::from(bytes), Vec::new());
     for batch in Batches::new(&bytes).map_while(Result::ok).take_while(|batch| batch.last_offset().0 < offsets.end) {
         position += batch.len() as u64;
