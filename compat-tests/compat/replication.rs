@@ -24,7 +24,7 @@ use crate::crash::node_failures::replicas;
 use crate::crash::node_failures::state::{self, Partitions};
 use crate::crash::node_failures::test_run::TestRun;
 use crate::crash::node_failures::timeline::{RequestKind, Timeline};
-use crate::crash::node_failures::{balance, mixed, voters};
+use crate::crash::node_failures::{balance, mixed, rot, voters};
 use crate::kit::Stopwatch;
 use crate::kit::broker::Kind;
 use crate::kit::jars::Release;
@@ -64,6 +64,8 @@ pub fn entries() -> Vec<Entry> {
             balance::add_a_broker(&harness.folder(name)?, &mut Dice::seeded())
         })
         .needs(&[]),
+        Entry::isolated("cluster repairs", repairs).tier(Tier::All),
+        Entry::isolated("cluster repairs from kafka", repairs).tier(Tier::All),
         Entry::isolated("cluster mixed under ottla", mixed).tier(Tier::Ci),
         Entry::isolated("cluster mixed under kafka", mixed).tier(Tier::Ci),
         Entry::isolated(format!("cluster mixed under ottla, {SECURE}"), mixed),
@@ -85,6 +87,11 @@ pub fn entries() -> Vec<Entry> {
         })
         .tier(Tier::All),
     ]
+}
+
+fn repairs(harness: &Harness, name: &str) -> Result<String> {
+    let third = if name.ends_with("kafka") { Kind::Kafka } else { Kind::Ottla };
+    rot::flip_and_verify(third, &harness.tools, &harness.folder(name)?, &mut Dice::seeded())
 }
 
 /// Runs two Ottla brokers and one Apache Kafka broker in one cluster, and kills each once.

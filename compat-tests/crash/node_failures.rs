@@ -17,6 +17,7 @@ pub mod nodes;
 mod power;
 mod producer;
 pub mod replicas;
+pub mod rot;
 pub mod state;
 pub mod test_run;
 pub mod timeline;

@@ -244,6 +244,11 @@ impl Nodes {
         servers.for_each(|server| server.node.set_program(program.map(Path::to_owned)));
     }
 
+    /// Makes a node run this kind of broker from its next start on.
+    pub fn set_kind(&mut self, id: i32, kind: Kind) {
+        self.servers.iter_mut().filter(|server| server.id == id).for_each(|server| server.kind = kind);
+    }
+
     /// Makes the nodes found a dynamic quorum (KIP-853) instead of a static one. They must not have been started.
     ///
     /// # Errors
