@@ -65,6 +65,13 @@ groups:
           description: >
             The failure of a broker can stop consumer groups or transactions. `ottla cluster health` prints the command
             that adds the replicas.
+      - alert: DamagedReplica
+        expr: ottla_damaged_replicas > 0
+        for: 10m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} cannot repair {{ $value }} replicas"
+          description: Consumers may be stuck. `ottla cluster health` names the partitions and the remedy.
       - alert: HangingTransaction
         expr: kafka_server_replicamanager_partitionswithlatetransactionscount > 0
         for: 5m
