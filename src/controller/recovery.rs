@@ -75,8 +75,19 @@ impl Reports {
         let is_all_empty = logs.iter().all(|(_, log)| log.end == Offset(0) && !log.was_cut);
         let has_last_leader =
             logs.iter().any(|(id, _)| Some(*id) == last_leader && (is_all_empty || witnesses.contains(id)));
+        let is_new = |id: &&NodeId| has_heard_all && !witnesses.contains(id);
+        let absent =
+            partition.replicas.len() - witnesses.len() - partition.adding_replicas.iter().filter(is_new).count();
         // Each committed record has been on the last leader, and on at least `min_isr` replicas.
-        let has_witness = has_last_leader || partition.replicas.len() - witnesses.len() < min_isr;
+        let has_witness = has_last_leader || absent < min_isr;
+        // So logs that differ only beyond the end of the last leader's have the same committed records.
+        let log_of = |id: NodeId| logs.iter().find(|it| it.0 == id && witnesses.contains(&id)).map(|it| it.1);
+        let has_all = has_all
+            || last_leader.and_then(log_of).zip(log_of(leader)).is_some_and(|(last, best)| {
+                !last.was_cut
+                    && best.keeps_of(last) == last.end
+                    && logs.iter().all(|it| it.1.high_watermark <= last.end)
+            });
         Some(Choice { leader, is_safe: has_all && has_witness, is_empty: is_all_empty, has_heard_all })
     }
 }

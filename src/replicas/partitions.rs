@@ -90,10 +90,14 @@ impl Partitions {
     }
 
     /// Handles a failed log read, and returns the error code for the client.
-    pub fn read_failed(&self, partition: &TopicPartition, error: &ReadError) -> ErrorCode {
+    pub fn read_failed(&self, partition: &Partition, error: &ReadError) -> ErrorCode {
         match error {
             ReadError::OutOfRange { .. } => ErrorCode::OffsetOutOfRange,
-            ReadError::Storage(error) => self.storage_failed(partition, error),
+            ReadError::Storage(error) => match self.storage_failed(&partition.id, error) {
+                // Clients retry after a storage error by themselves, and give CORRUPT_MESSAGE to the application.
+                ErrorCode::CorruptMessage if partition.expects_repair() => ErrorCode::KafkaStorageError,
+                code => code,
+            },
         }
     }
 

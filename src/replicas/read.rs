@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::task::Poll;
 
 use model::{ErrorCode, Offset, ProducerId};
-use storage::log::{AbortedTxn, Boundary, Log, ReadError, Search, StorageError};
+use storage::log::{AbortedTxn, Boundary, ReadError, StorageError};
 
 pub use self::batches::Batches;
 use self::remote::{RemoteFetch, RemoteReads};
@@ -145,12 +145,14 @@ impl Reads {
     }
 
     pub(crate) fn failure(&self, partition: &Partition, error: &ReadError) -> ReadFailure {
-        let (log, code) = (partition.log(), self.partitions.read_failed(&partition.id, error));
+        let (log, code) = (partition.log(), self.partitions.read_failed(partition, error));
         match error {
             ReadError::OutOfRange { offset, start, .. } if offset < start => {
                 ReadFailure::BelowLogStart(log.start_offset())
             }
-            ReadError::Storage(StorageError::Corrupt(_)) if expects_repair(&log) => ReadFailure::Unavailable,
+            ReadError::Storage(StorageError::Corrupt(_)) if code != ErrorCode::CorruptMessage => {
+                ReadFailure::Unavailable
+            }
             _ => code.into(),
         }
     }
@@ -182,11 +184,4 @@ impl Records {
         let aborted = aborted.into_iter().map(|txn| (txn.producer_id, txn.first_offset)).collect();
         Self { batches, aborted, next_offset }
     }
-}
-
-/// Clients retry after a storage error by themselves, and give CORRUPT_MESSAGE to the application.
-fn expects_repair(log: &Log) -> bool {
-    let holes = log.holes();
-    let is_hopeless = !log.has_suspects() && !holes.is_empty() && holes.iter().all(|hole| hole.search == Search::Lost);
-    (log.config().is_replicated || log.is_tiered()) && !is_hopeless
 }

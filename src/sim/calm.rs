@@ -37,7 +37,10 @@ fn damage(cluster: &Cluster) -> Option<String> {
         let partitions = node.probe()?.replicas.upgrade()?.partitions.all();
         let known =
             partitions.iter().find(|it| it.log().has_damage()).map(|it| format!("{} {:?}", it.id, it.log().holes()));
-        known.or(node.wounds.values().next().map(|it| it.to_string())).map(|it| format!("{it} on node {}", node.id))
+        // No leader epoch is known below the log start offset, where nobody reads.
+        let wound =
+            node.wounds.iter().find(|(key, it)| Replicas::state(node, **key).is_none_or(|log| log.start < it.end));
+        known.or(wound.map(|(_, it)| it.to_string())).map(|it| format!("{it} on node {}", node.id))
     })
 }
 

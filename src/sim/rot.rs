@@ -31,6 +31,8 @@ pub struct Wound {
     pub path: PathBuf,
     /// The offsets of the damaged batches and their neighbours.
     pub offsets: Range<i64>,
+    /// The offset after the damaged batches.
+    pub end: i64,
     harm: Harm,
 }
 
@@ -141,10 +143,12 @@ fn draw(dir: &Path, id: &TopicPartition, dice: &mut Dice) -> io::Result<Option<W
     if let Some(end) = next_base.filter(|end| *end <= synced && dice.one_in(3)) {
         let cut = Harm::CutAt(bytes.start + dice.pick(&[0, 5, HEADER_LENGTH - 1]));
         let (offsets, harm) = if dice.one_in(2) { (base..end, Harm::Deleted) } else { (from..end, cut) };
-        return Ok(Some(Wound { path, offsets, harm }));
+        return Ok(Some(Wound { path, offsets, end, harm }));
     }
     let (mut bad, last) = (good.clone(), (at + dice.below(3) as usize).min(batches.len() - 1));
-    let how = if batches[last].1.end <= synced && dice.one_in(2) {
+    let is_stretch = batches[last].1.end <= synced && dice.one_in(2);
+    let damaged_end = if is_stretch { batches[last].1.end } else { offsets.end };
+    let how = if is_stretch {
         let start = bytes.start + dice.pick(&[0, LEADER_EPOCH_AT + 4, 30]);
         let stretch = start..dice.within(start as u64 + 25..=batches[last].0.end as u64) as usize;
         let (source, is_lost) = (dice.below((good.len() - stretch.len()) as u64 + 1) as usize, dice.one_in(2));
@@ -169,7 +173,7 @@ fn draw(dir: &Path, id: &TopicPartition, dice: &mut Dice) -> io::Result<Option<W
     let changed = bytes.start..batches[last].0.end;
     let harm =
         Harm::Overwritten { at: bytes.start, good: good[changed.clone()].to_vec(), bad: bad[changed].to_vec(), how };
-    Ok((bad != good).then_some(Wound { path, offsets: from..end, harm }))
+    Ok((bad != good).then_some(Wound { path, offsets: from..end, end: damaged_end, harm }))
 }
 
 impl Wound {

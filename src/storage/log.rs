@@ -336,7 +336,7 @@ impl Log {
     }
 
     /// Takes the log offline after a change failed midway: neither reads nor appends are possible any more.
-    fn fail(&self, error: std::io::Error) -> StorageError {
+    pub(crate) fn fail(&self, error: std::io::Error) -> StorageError {
         let failure = Failure { reason: error.to_string(), is_corruption: error::is_corruption(&error) };
         if self.failure.set(failure).is_ok() {
             self.disk.note_change();

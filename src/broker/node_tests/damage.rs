@@ -50,7 +50,7 @@ impl Pair {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn fetches_of_damaged_records_fail_and_everything_else_works() {
+async fn a_fetch_of_damaged_records_fails_until_they_are_repaired_and_everything_else_works() {
     let pair = Pair::start("1").await;
     until("the follower leaves the ISR", || pair.isr() == [1]).await;
     for index in [0, 1] {
@@ -64,9 +64,7 @@ async fn fetches_of_damaged_records_fail_and_everything_else_works() {
     let file = std::fs::File::options().write(true).open(path).unwrap();
     file.write_all_at(&[0xff], log.size() / 5 * 2 + 16).unwrap();
 
-    for _ in 0..3 {
-        assert_eq!(pair.consume(0, 3).await, (ErrorCode::CorruptMessage, 0));
-    }
+    assert_eq!(pair.consume(0, 3).await, (ErrorCode::KafkaStorageError, 0));
     assert_eq!(
         pair.offset_at(0, 1 << 40).await.0,
         ErrorCode::None,
@@ -79,7 +77,6 @@ async fn fetches_of_damaged_records_fail_and_everything_else_works() {
     assert_eq!(pair.produce_to(1, b"value", 1, 10_000).await, (ErrorCode::None, 5));
     assert!(!node(&pair.leader).replicas.logs.has_offline());
 
-    // Let the follower fetch. It should copy partition 0 up to the damage, and all of partition 1.
     pair.send_heartbeat().await;
     pair.publish_to_follower().await;
     let end = |index| {
@@ -90,7 +87,8 @@ async fn fetches_of_damaged_records_fail_and_everything_else_works() {
             .map_or(0, |it| it.log().end_offset().0)
     };
     until("the undamaged partition is copied completely", || end(1) == 6).await;
-    until("the damaged partition is copied up to the damage", || end(0) == 2).await;
+    until("the damaged partition is repaired and copied", || end(0) == 6).await;
+    assert_eq!(pair.consume(0, 3).await.0, ErrorCode::None);
     assert!(!node(&pair.follower).replicas.logs.has_offline());
     pair.stop().await;
 }

@@ -69,7 +69,7 @@ impl Healing {
             };
             (quest.wanted.offsets.start, quest.wanted.may_begin_earlier) = (miss.resume, true);
             match missed.last_mut() {
-                _ if miss.is_deleted && from == log.start_offset() => quest.drop_head(miss.resume).await?,
+                _ if miss.is_deleted => quest.drop_head(miss.resume).await?,
                 Some((offsets, earlier)) if offsets.end == from => {
                     offsets.end = miss.resume;
                     earlier.silent.extend(miss.silent);
@@ -169,6 +169,10 @@ impl Quest<'_> {
                     miss.is_deleted = true;
                     offset
                 }
+                Ok(Answer::StartsAt(offset)) => {
+                    miss.is_deleted |= self.wanted.offsets.start == self.log.start_offset();
+                    offset
+                }
                 Err(error) => {
                     miss.silent.push((source, error.to_string()));
                     continue;
@@ -209,7 +213,7 @@ impl Quest<'_> {
         let log = self.log.clone();
         info!(partition = %self.partition.id, %start, "the missing records are deleted elsewhere; raising the log start offset");
         on_disk(move || {
-            // A replica deletes only what is committed, and this one has no other record there.
+            // A replica deletes only what is committed, and the records below go with it.
             log.set_high_watermark(start);
             log.increment_log_start_offset(start).map_err(|error| match error {
                 ReadError::Storage(error) => error.into(),
@@ -225,7 +229,7 @@ impl Quest<'_> {
         let leader =
             self.healing.metadata.leader_of(self.partition.topic_id, id.partition).map(|it| Source::Broker(it.0));
         let search = match &miss.silent[..] {
-            [] if !miss.is_deleted => Search::Lost,
+            [] => Search::Lost,
             silent if silent.iter().any(|(source, _)| Some(*source) == leader) => Search::New,
             _ => Search::Waiting,
         };

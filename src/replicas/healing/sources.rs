@@ -28,8 +28,10 @@ pub(super) enum Answer {
     Batches(Bytes, Offset),
     /// Nothing below this offset.
     MissingUpto(Offset),
-    /// Its log starts at this offset.
+    /// It has deleted the records below this offset on purpose.
     DeletedUpto(Offset),
+    /// Its log starts at this offset. Apache Kafka's also does if it has lost its first segments.
+    StartsAt(Offset),
 }
 
 impl fmt::Display for Source {
@@ -73,7 +75,7 @@ impl Healing {
             }
             (None, ErrorCode::OffsetOutOfRange) => {
                 let start = self.start_of(node, partition).await?;
-                Ok(if start > from { Answer::DeletedUpto(start) } else { Answer::MissingUpto(end) })
+                Ok(if start > from { Answer::StartsAt(start) } else { Answer::MissingUpto(end) })
             }
             (None, ErrorCode::CorruptMessage) => Ok(Answer::MissingUpto(end)),
             (None, _) => Err(unsure()),

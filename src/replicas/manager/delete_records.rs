@@ -51,7 +51,7 @@ impl ReplicaManager {
             return Err(ErrorCode::OffsetOutOfRange);
         }
         let _turn = partition.write_turn().await.ok_or(ErrorCode::NotLeaderOrFollower)?;
-        partition.delete_records(delete_offset)?.map_err(|error| self.partitions.read_failed(&partition.id, &error))?;
+        partition.delete_records(delete_offset)?.map_err(|error| self.partitions.read_failed(&partition, &error))?;
         partition.consumer_fetches.wake();
         Ok((partition, delete_offset))
     }

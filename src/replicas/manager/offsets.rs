@@ -53,7 +53,7 @@ impl ReplicaManager {
         check(&partition)?;
         let log = partition.log();
         let end = isolation.end_offset(&log);
-        let storage_error = |error| self.partitions.read_failed(&partition.id, &error);
+        let storage_error = |error| self.partitions.read_failed(&partition, &error);
         // A new leader's high watermark may lag behind the previous leader's. Until the high watermark catches up,
         // return OFFSET_NOT_AVAILABLE instead of an answer that might miss committed records (KIP-207).
         let may_lag = isolation != FetchIsolation::LogEnd && partition.is_high_watermark_behind();

@@ -189,6 +189,7 @@ fn a_follower_outside_the_isr_counts_only_once_it_has_dropped_what_the_leader_ha
     let partition = broker.create("t", &[1, 2], &[1]);
     broker.produce(&partition, 2);
     partition.delete_records(Offset(2)).unwrap().unwrap();
+    broker.replicas.logs.dirs().for_each(|dir| broker.replicas.logs.store_starts(dir));
     let known_start = [0, 2].map(|log_start| {
         let mut requested = at(&partition, 2);
         requested[0].log_start = Offset(log_start);

@@ -21,6 +21,14 @@ impl Partition {
         log.has_suspects() || log.holes().iter().any(|hole| hole.search == Search::New)
     }
 
+    /// Returns true if another copy may have what a read has found damaged.
+    pub(crate) fn expects_repair(&self) -> bool {
+        let log = self.log();
+        let holes = log.holes();
+        let is_hopeless = !log.has_suspects() && !holes.is_empty() && holes.iter().all(|it| it.search == Search::Lost);
+        (log.config().is_replicated || log.is_tiered()) && !is_hopeless
+    }
+
     /// Returns true if, as the leader, the replica could commit nothing more or take no idempotent write.
     pub(crate) fn is_blocked_by_damage(&self) -> bool {
         let log = self.log();

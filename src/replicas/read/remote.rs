@@ -226,7 +226,7 @@ impl RemoteReads {
                 self.remote.record_read(partition, Ok(()));
                 return Ok(found);
             }
-            Err(RemoteReadError::Local(error)) => return Err(self.partitions.read_failed(&partition.id, &error)),
+            Err(RemoteReadError::Local(error)) => return Err(self.partitions.read_failed(partition, &error)),
             Err(error) => error,
         };
         self.remote.record_read(partition, Err(&error));

@@ -104,7 +104,7 @@ fn is_deleted_on_disable(Leadership { tier, partition, .. }: &Leadership) -> boo
 async fn raise_start(Leadership { tier, partition, .. }: &Leadership, start: Offset) -> Result<(), TierError> {
     let (failed, raising) = (|error| TierError::Start(start, error), partition.clone());
     let raised = host::task::blocking(move || raising.delete_records(start)).await?.map_err(failed)?;
-    raised.map_err(|error| failed(tier.partitions.read_failed(&partition.id, &error)))?;
+    raised.map_err(|error| failed(tier.partitions.read_failed(partition, &error)))?;
     // A move between log directories has replaced the log.
     if partition.log().start_offset() < start {
         return Err(failed(ErrorCode::ReplicaNotAvailable));

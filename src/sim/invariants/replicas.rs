@@ -102,6 +102,11 @@ impl Replicas {
         if log.has_damage() || log.is_offline() || state.high_watermark < wound.offsets.end || wound.is_open(node) {
             return false;
         }
+        // Records that a file has lost unnoticed would pass for compacted ones.
+        let files = node.machine.inspect(|| host::fs::list_dir(log.dir())).unwrap_or_default();
+        if files.iter().filter(|it| it.name.ends_with(".log")).map(|it| it.len).sum::<u64>() != log.size() {
+            return false;
+        }
         let offsets = wound.offsets.start.max(state.local_start)..wound.offsets.end;
         let batches = segments::read(node, &log.dir(), offsets.clone(), &mut None).unwrap_or_default();
         let found =
@@ -217,6 +222,9 @@ impl Seen {
         let (name, state) = (&partition.id, self.state);
         // What a disk has damaged is compared once it has healed.
         let from = node.wounds.get(&self.key).map_or(self.compared, |wound| self.compared.max(wound.offsets.end));
+        // A crash can take the log start offset back. The replica then knows that it lacks the deleted records.
+        let holes = partition.log().holes().into_iter().map(|hole| hole.offsets.end.0);
+        let from = holes.filter(|end| *end <= committed.start).fold(from, i64::max);
         let offsets = from.min(state.high_watermark)..state.high_watermark;
         self.compared = offsets.end;
         if offsets.is_empty() {

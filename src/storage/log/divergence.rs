@@ -26,12 +26,19 @@ impl Log {
             0 => self.retry_if_corrupt(|| self.end_of_batches_below(epoch_end)),
             _ => Ok(end),
         });
-        match proven {
+        match proven.and_then(|proven| if proven < end { self.confirm_gap(proven, epoch_end) } else { Ok(end) }) {
             Ok(proven) => Ok((proven < end).then_some(proven)),
             // Neither is a gap. The read of the records reports them, if they concern it.
             Err(ReadError::OutOfRange { .. } | ReadError::Storage(StorageError::Corrupt(_))) => Ok(None),
             Err(error) => Err(error),
         }
+    }
+
+    /// Returns `from` if intact batches enclose a gap from there, and otherwise `upto`. Damage can look like a gap.
+    fn confirm_gap(&self, from: Offset, upto: Offset) -> Result<Offset, ReadError> {
+        self.read_checked(from.plus(-1).max(self.local_start_offset())..self.end_offset(), 0)?;
+        let after = self.read_checked(from..self.end_offset(), 0)?;
+        Ok(if after.len == 0 || after.next_offset > upto { from } else { upto })
     }
 
     /// Returns the offset after the last batch that begins below `limit`, and at least the local log start offset.

@@ -16,6 +16,8 @@ use super::{Log, ReadError, StorageError, Writer};
 enum Scope {
     /// Its records leave the log.
     Whole,
+    /// Its records leave the log, and [`Log::delete_before_start`] takes its files.
+    Records,
     /// Only the local copy of its records, which must be in remote storage.
     Local,
 }
@@ -32,13 +34,14 @@ impl Log {
             // The leader epochs and the producer snapshots must be on disk before the segments that they come from go.
             self.flush_sealed()?;
         }
+        let mut deleted = self.delete_before_start(now)?;
         let mut writer = self.writer.lock();
         self.check(&writer)?;
         let config = self.config.load();
-        let mut deleted = self.delete_below_log_start(&mut writer, now)?;
+        let whole = if config.is_replicated { Scope::Records } else { Scope::Whole };
         let (retention_bytes, retention_ms, scope) = match config.tier.filter(|tier| !tier.is_copy_disabled) {
             Some(tier) => (tier.local_retention_bytes, tier.local_retention_ms, Scope::Local),
-            None if config.delete => (config.retention_bytes, config.retention_ms, Scope::Whole),
+            None if config.delete => (config.retention_bytes, config.retention_ms, whole),
             None => return Ok(deleted),
         };
         if let Ok(max_bytes) = u64::try_from(retention_bytes) {
@@ -50,7 +53,10 @@ impl Log {
             })?;
         }
         if retention_ms >= 0 {
-            deleted += self.delete_while(&mut writer, now, scope, |segment, _| {
+            deleted += self.delete_while(&mut writer, now, scope, |segment, next| {
+                if next.is_some_and(|next| next.base <= self.start_offset()) {
+                    return Ok(true);
+                }
                 let is_old = |it: &Segment| Ok::<_, io::Error>(now.ms_since(it.retention_timestamp()?) > retention_ms);
                 if segment.is_sound() {
                     return Ok(is_old(segment)? && self.confirms_age(segment)?);
@@ -60,19 +66,22 @@ impl Log {
                 sound.map_or(Ok(false), |sound| Ok(is_old(&sound)? && self.confirms_age(&sound)?))
             })?;
         }
-        Ok(deleted)
+        drop(writer);
+        Ok(deleted + self.delete_before_start(now)?)
     }
 
     /// Deletes the segments below the log start offset; returns their number.
     pub fn delete_before_start(&self, now: Timestamp) -> Result<usize, StorageError> {
+        let start = self.start_offset();
+        let has_any = self.segments.read().get(1).is_some_and(|second| second.base <= start);
+        // Otherwise the next startup could take the segments for lost.
+        if has_any && self.config.load().is_replicated && self.stored_start_offset() < start {
+            self.prepare_start()?;
+        }
         let mut writer = self.writer.lock();
         self.check(&writer)?;
-        self.delete_below_log_start(&mut writer, now)
-    }
-
-    fn delete_below_log_start(&self, writer: &mut Writer, now: Timestamp) -> Result<usize, StorageError> {
-        let start = self.start_offset();
-        self.delete_while(writer, now, Scope::Whole, |_, next| Ok(next.is_some_and(|next| next.base <= start)))
+        let start = start.min(self.start_offset());
+        self.delete_while(&mut writer, now, Scope::Whole, |_, next| Ok(next.is_some_and(|next| next.base <= start)))
     }
 
     /// Raises the log start offset to `offset` (KIP-107, `maybeIncrementLogStartOffset`). The next
@@ -181,6 +190,9 @@ impl Log {
         // The next segment's name may be all that tells where the log ends. Without it, offsets would begin again at 0.
         if start >= self.recovery_point() && self.has_unflushed_segments() {
             self.partition_dir.open("", host::fs::sync_dir).map_err(|error| self.fail(error))?;
+        }
+        if scope == Scope::Records {
+            return self.move_start(writer, start).map(|()| 0).map_err(|error| self.fail(error));
         }
         // Raise the log start offset before removing the segments. Otherwise a concurrent read would silently skip the
         // deleted records instead of failing as out of range.

@@ -162,7 +162,8 @@ impl LogLoader<'_> {
         let (epochs, stale_epochs_from) = (self.epochs.clone(), self.options.recovery_point);
         let boundary =
             end.unwrap_or(if self.options.config.is_replicated { self.options.high_watermark } else { Offset::NONE });
-        let expected = Expected { end, epochs, stale_epochs_from, boundary, is_dense: !self.was_compacted() };
+        let (is_dense, is_replicated) = (!self.was_compacted(), self.options.config.is_replicated);
+        let expected = Expected { end, epochs, stale_epochs_from, boundary, is_dense, is_replicated };
         Survey::new(segment.clone(), Window::new(Some(segment.file_uncached()?), segment.size()), expected, None)
     }
 

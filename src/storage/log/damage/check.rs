@@ -109,6 +109,7 @@ impl Log {
             stale_epochs_from: Offset(i64::MAX),
             boundary: end,
             is_dense,
+            is_replicated: self.config.load().is_replicated,
         }
     }
 

@@ -31,6 +31,8 @@ pub(super) struct Expected {
     pub(super) boundary: Offset,
     /// True while there is no sign of compaction.
     pub(super) is_dense: bool,
+    /// True if a doubtful batch can be fetched again.
+    pub(super) is_replicated: bool,
 }
 
 /// The next stretch of a segment.
@@ -61,11 +63,21 @@ pub(super) struct Walk {
     /// The leader epoch of the last good batch.
     pub(super) epoch: LeaderEpoch,
     is_after_garbage: bool,
+    /// True if that garbage was no batch with a right checksum, so the damage may reach into the next header.
+    is_after_noise: bool,
 }
 
 impl Walk {
     pub(super) fn new(window: Window, expected: Expected, position: u64, next: Offset) -> Self {
-        Self { window, expected, position, next, epoch: LeaderEpoch::NONE, is_after_garbage: false }
+        Self {
+            window,
+            expected,
+            position,
+            next,
+            epoch: LeaderEpoch::NONE,
+            is_after_garbage: false,
+            is_after_noise: false,
+        }
     }
 
     /// Returns the next batch if it is intact, and otherwise `None`.
@@ -85,7 +97,10 @@ impl Walk {
             return self.judge(batch).map(Some);
         }
         let end = self.resume_after(position, starts)?;
-        let Some(batch) = self.with_length(position..end)? else { return Ok(Some(self.garbage(end))) };
+        let Some(batch) = self.with_length(position..end)? else {
+            self.is_after_noise = true;
+            return Ok(Some(self.garbage(end)));
+        };
         Ok(Some(match self.judge(batch)? {
             Found::Batch(bytes) => Found::Mendable(bytes, batch.base, batch.epoch),
             found => found,
@@ -115,16 +130,21 @@ impl Walk {
         let (after, is_last) = (self.intact_at(batch.end_position)?, batch.end_position == self.window.size);
         let after_base = if is_last { self.expected.end } else { after.map(|after| after.base) };
         let (is_dense, end_without_gap) = (self.expected.is_dense, self.next.plus(batch.width));
-        if is_dense && after_base == Some(end_without_gap) && self.next <= last_base {
-            return Ok(Ok(self.next));
+        let is_doubtful = std::mem::take(&mut self.is_after_noise) && self.expected.is_replicated;
+        // Any other difference may come from a write of another batch to the wrong place.
+        let has_flipped = (batch.base.0 ^ self.next.0).count_ones() == 1 || !(0..=last_base.0).contains(&batch.base.0);
+        if is_dense && after_base == Some(end_without_gap) && self.next <= last_base && !self.is_after_garbage {
+            return Ok(if has_flipped { Ok(self.next) } else { Err(batch.end_position) });
         }
-        if !(self.next..=last_base).contains(&batch.base) {
+        // Garbage has had at least one offset.
+        if !(self.next.plus(self.is_after_garbage.into())..=last_base).contains(&batch.base) {
             return Ok(Err(batch.end_position));
         }
         let end = batch.base.plus(batch.width);
         Ok(match after {
             // Either of two batches that overlap may have moved.
             Some(after) if (end_without_gap..end).contains(&after.base) => Err(after.end_position),
+            _ if is_doubtful && after_base.is_some_and(|base| base != end) => Err(batch.end_position),
             Some(after) if is_dense && self.is_after_garbage && after.base != end => Err(batch.end_position),
             None if is_dense && !self.is_after_garbage && after_base != Some(end) => Err(batch.end_position),
             None if is_last && (end_without_gap..end).contains(&self.expected.boundary) && !self.is_after_garbage => {
@@ -136,7 +156,9 @@ impl Walk {
 
     /// The cache outvotes one batch, and two neighbours outvote the cache.
     fn epoch_of(&mut self, batch: Intact) -> io::Result<LeaderEpoch> {
-        let cached = self.expected.epochs.epoch_for_offset(batch.base).unwrap_or(batch.epoch);
+        // The cache begins at the log start offset, which may lie within the batch.
+        let at = |offset| self.expected.epochs.epoch_for_offset(offset);
+        let cached = at(batch.base).or_else(|| at(batch.base.plus(batch.width - 1))).unwrap_or(batch.epoch);
         if cached == batch.epoch || batch.epoch == LeaderEpoch::NONE {
             return Ok(batch.epoch);
         }

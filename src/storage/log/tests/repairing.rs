@@ -235,3 +235,28 @@ fn retention_does_not_believe_a_time_index_that_no_batch_confirms() {
         assert_eq!(log.enforce_retention(NOW).unwrap(), 0);
     });
 }
+
+#[test]
+fn damage_does_not_look_like_a_gap_to_a_follower() {
+    for bit in [0, 77, 155, 232].into_iter().flat_map(|batch| (batch + 7) * 8..(batch + 8) * 8) {
+        in_memory(|| {
+            let log = filled("/bad");
+            let mut later = batch(&["x"; 300], NOW, BatchSettings::default()).to_vec();
+            model::batch::patch_base_offset_and_epoch(&mut later, END, LeaderEpoch(6));
+            log.append_as_follower(&later, LeaderEpoch(6), NOW).unwrap();
+            flip(&file(14, "log"), bit);
+            assert_eq!(log.unproven_tail(LeaderEpoch(4), END).unwrap(), None, "bit {bit}");
+        });
+    }
+}
+
+#[test]
+fn a_batch_does_not_take_the_offsets_of_a_damaged_one() {
+    in_memory(|| {
+        let (good, log) = (filled("/good"), filled("/bad"));
+        log.set_config(LogConfig { compact: true, ..LogConfig::clone(&log.config()) });
+        fs::File::open_rw(file(0, "log")).unwrap().write_all_at(&[0; 55], 30).unwrap();
+        heal(&log, &good).unwrap();
+        assert_eq!(content(&log), content(&good));
+    });
+}

@@ -387,7 +387,8 @@ fn a_corrupt_log_that_cannot_be_flushed_makes_the_shutdown_unclean() {
     let logs = open(root.path(), 1);
     let (log, file, starts) = ten(&logs);
     file.write_all_at(&[0xff], starts[5] + 16).unwrap();
-    assert!(log.truncate_to(Offset(7), now()).is_err() && log.is_corrupt());
+    assert!(log.truncate_to(Offset(7), now()).is_err() && log.has_suspects() && !log.is_corrupt());
+    log.fail(std::io::ErrorKind::InvalidData.into());
     logs.shutdown(BrokerEpoch(1));
     assert!(!host::fs::exists(root.path().join("0").join(CLEAN_SHUTDOWN_FILE)));
 }

@@ -37,7 +37,7 @@ pub fn problems(partitions: &[PartitionState], configs: &Configs, context: &Cont
         if !affected.is_empty() {
             let ids = joined(affected.iter().map(|partition| partition.partition));
             let noun = if affected.len() == 1 { "partition" } else { "partitions" };
-            let advice = if affected[0].leader.is_none() && !absent.iter().any(|id| context.down.contains(id)) {
+            let advice = if affected[0].isr.is_empty() && !absent.iter().any(|id| context.down.contains(id)) {
                 let preview = (context.command)(&format!("partition elect --unclean --dry-run --topic {topic}"));
                 format!("its brokers run, but no replica is known to be complete: see `{preview}`")
             } else {
