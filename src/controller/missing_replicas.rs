@@ -89,8 +89,10 @@ impl Controller {
         let after_ms = self.config.node.healing.broker_replace_after_ms;
         let fenced = image.brokers.values().filter(|broker| broker.fenced && after_ms > 0);
         let before = std::mem::take(&mut self.missing_replicas.down_since);
-        let since =
-            fenced.map(|it| (it.broker_id, it.broker_epoch)).map(|key| (key, *before.get(&key).unwrap_or(&now)));
+        let replicas = partitions(image).take_while(|_| after_ms > 0).flat_map(|partition| &partition.replicas);
+        let unregistered = replicas.filter(|id| !image.brokers.contains_key(id)).map(|id| (*id, BrokerEpoch(-1)));
+        let down = fenced.map(|it| (it.broker_id, it.broker_epoch)).chain(unregistered);
+        let since = down.map(|key| (key, *before.get(&key).unwrap_or(&now)));
         self.missing_replicas.down_since = since.collect();
         // One that has been replaced already counts neither as down nor as a broker.
         let has_replicas = |id: &NodeId| partitions(image).any(|partition| partition.replicas.contains(id));

@@ -73,8 +73,9 @@ impl Reports {
         let is_witness = |log: &LogSummary| is_unwritten || (log.end > Offset(0) && (has_heard_all || !log.was_cut));
         let witnesses = Vec::from_iter(logs.iter().filter(|(_, log)| is_witness(log)).map(|(id, _)| *id));
         let is_all_empty = logs.iter().all(|(_, log)| log.end == Offset(0) && !log.was_cut);
-        let has_last_leader =
-            logs.iter().any(|(id, _)| Some(*id) == last_leader && (is_all_empty || witnesses.contains(id)));
+        // An empty last leader may have lost only this log, unless another replica is empty too.
+        let is_believed = |id: &NodeId| witnesses.contains(id) || (is_all_empty && logs.len() > 1);
+        let has_last_leader = logs.iter().any(|(id, _)| Some(*id) == last_leader && is_believed(id));
         let is_new = |id: &&NodeId| has_heard_all && !witnesses.contains(id);
         let absent =
             partition.replicas.len() - witnesses.len() - partition.adding_replicas.iter().filter(is_new).count();
@@ -136,7 +137,7 @@ impl Controller {
         let (min_isr, allows_unclean) = self.effective_config.election_defaults(image).for_topic(image, topic);
         let key = (topic.id, index);
         let choice = self.reports.choose(image, key, partition, min_isr).filter(|_| compares_logs(image, partition))?;
-        // An eligible replica that is down has had a clean shutdown, or still runs.
+        // An eligible replica that is down may have records that the others had not synced.
         (allows_unclean || (choice.is_safe && partition.isr.is_empty() && partition.elr.is_empty())).then_some(())?;
         // A broker with a new disk has nothing to recover, so it tends to be the first one back.
         if !choice.has_heard_all && (!allows_unclean || choice.is_empty) {

@@ -88,20 +88,14 @@ impl OtherReplicas {
         response.responses.pop().and_then(|mut topic| topic.partitions.pop()).ok_or(io::ErrorKind::InvalidData.into())
     }
 
-    /// Returns the offset up to which all other replicas are known to be compacted. One that cannot tell counts as
-    /// compacted while it is in sync: it has the tombstones and markers then.
+    /// Returns the offset up to which all other replicas are known to be compacted. Apache Kafka does not tell.
     pub async fn compacted_upto(&self, id: &TopicPartition) -> Offset {
         let key = self.metadata.topic_id(&id.topic).map(|topic| (topic, id.partition));
         let Some((key, others)) = key.and_then(|key| Some((key, self.of(key)?))) else { return Offset::NONE };
-        let is_in_sync = |node| {
-            self.metadata
-                .with_image(|image| image.partition(&id.topic, id.partition).is_some_and(|it| it.isr.contains(&node)))
-        };
         let mut lowest = Offset(i64::MAX);
         for node in others {
             match self.report(node, key).await {
                 Ok(Some(it)) if !it.is_suspect && it.holes.is_empty() => lowest = lowest.min(it.compacted_upto),
-                Ok(None) if is_in_sync(node) => {}
                 _ => return Offset::NONE,
             }
         }

@@ -177,6 +177,15 @@ impl Cluster {
         self.nodes.iter().all(|node| node.wounds.is_empty() && self.has_recovered(node.id))
     }
 
+    /// Returns true if some partition's first records are on their way. An empty replica looks like a second lost disk.
+    pub fn has_first_records_in_flight(&self) -> bool {
+        let image = self.invariants.metadata.newest();
+        image.topics().flat_map(|topic| topic.partitions.keys().map(|index| (topic.id, index.0))).any(|key| {
+            let states = || self.nodes.iter().filter_map(|node| crate::invariants::Replicas::state(node, key));
+            states().any(|it| it.end > 0) && states().all(|it| it.high_watermark == 0)
+        })
+    }
+
     /// Returns true if the node will keep what it has written, until the next fault is admitted.
     pub fn keeps_its_writes(&self, id: i32) -> bool {
         let node = &self.nodes[id as usize - 1];

@@ -198,7 +198,9 @@ impl Fault {
         let (kind, lasts) = (self.kind, Seconds(self.lasts_ms));
         let is_admitted = match kind {
             Kind::Wipe => cluster.admit_wipe(id),
-            Kind::BlackoutAndWipe(_) => cluster.is_whole() && cluster.admit_wipe(id),
+            Kind::BlackoutAndWipe(_) => {
+                cluster.is_whole() && !cluster.has_first_records_in_flight() && cluster.admit_wipe(id)
+            }
             Kind::Crash(_) | Kind::CrashAtWrite(_) | Kind::FailingDisk | Kind::FullDisk | Kind::WipeSecondDisk => {
                 cluster.admit_crash(id)
             }

@@ -6,7 +6,7 @@ use kafka_protocol::messages::{DeleteRecordsRequest, ElectLeadersRequest};
 use model::batch::BatchSettings;
 use model::{ErrorCode, ProducerEpoch, ProducerId, Sequence};
 
-use crate::lab::{Lab, SECOND, batch, produce};
+use crate::lab::{DIRS, Lab, SECOND, batch, produce};
 
 fn replicas(lab: &Lab, topic: &str) -> Vec<i32> {
     lab.topic(3, topic).partitions[0].replica_nodes.iter().map(|id| id.0).collect()
@@ -42,6 +42,16 @@ fn a_replica_that_stays_down_is_awaited_only_if_it_may_be_needed() {
     let lab = after_outage(&[1], &[1, 2], &[]);
     lab.world.run_for(30 * SECOND);
     assert_eq!(lab.leader(2, "t"), Some(-1));
+}
+
+#[test]
+fn a_last_leader_that_returns_alone_without_its_log_is_not_elected() {
+    let lab = after_outage(&[], &[2], &[]);
+    lab.node(2).kill();
+    assert!(lab.node(1).inspect(|| DIRS.iter().any(|dir| host::fs::remove_dir_all(format!("{dir}/t-0")).is_ok())));
+    lab.restart(1);
+    lab.world.run_for(40 * SECOND);
+    assert_eq!(lab.leader(1, "t"), Some(-1));
 }
 
 #[test]

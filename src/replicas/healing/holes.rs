@@ -151,7 +151,7 @@ impl Quest<'_> {
     async fn find(&mut self) -> Result<Found, Miss> {
         let mut miss = Miss { resume: self.wanted.offsets.end, is_deleted: false, silent: Vec::new() };
         let cut = |wanted: &Wanted, bytes: &Bytes| wanted.usable(bytes).map(|it| (bytes.slice(..it.bytes), it.offsets));
-        let mut second_best = None;
+        let (mut second_best, mut starts_later) = (None, false);
         for (at, source) in self.sources.clone().into_iter().enumerate() {
             let resume = match self.healing.ask(source, self.partition, &self.wanted).await {
                 Ok(Answer::Batches(bytes, high_watermark)) => {
@@ -170,7 +170,7 @@ impl Quest<'_> {
                     offset
                 }
                 Ok(Answer::StartsAt(offset)) => {
-                    miss.is_deleted |= self.wanted.offsets.start == self.log.start_offset();
+                    starts_later = self.wanted.offsets.start == self.log.start_offset();
                     offset
                 }
                 Err(error) => {
@@ -180,6 +180,7 @@ impl Quest<'_> {
             };
             miss.resume = miss.resume.min(resume);
         }
+        miss.is_deleted |= starts_later && miss.silent.is_empty();
         // The topic may once have been compacted. But no gap may pass over what another source has.
         let skips_nothing =
             |(bytes, offsets): &Found| Batch::first(bytes).map_or(offsets.end, |it| it.base_offset()) <= miss.resume;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use host::clock::{Instant, monotonic, now};
+use model::Offset;
 use replication::follower::TopicIdPartition;
 use replication::producers::Producers;
 use storage::dirs::LogDir;
@@ -53,7 +54,7 @@ impl Healing {
     async fn attempt(&self, partition: &Arc<Partition>, earlier: Option<Retry>) -> Option<Retry> {
         let log = partition.log();
         let has_news =
-            |retry: &Retry| retry.failure.is_none() && (log.has_suspects() || log.producers_doubted_from().is_some());
+            |retry: &Retry| retry.failure.is_none() && (log.has_suspects() || restorable_from(&log).is_some());
         if earlier.as_ref().is_some_and(|retry| monotonic() < retry.due && !has_news(retry)) {
             return earlier;
         }
@@ -115,10 +116,7 @@ impl Healing {
     }
 
     async fn restore_producers(&self, partition: &Partition, log: &Arc<Log>) -> Result<(), CleanError> {
-        let Some(from) = log.producers_doubted_from() else { return Ok(()) };
-        if log.holes().iter().any(|hole| hole.offsets.end > from && hole.search != Search::Lost) {
-            return Ok(());
-        }
+        let Some(from) = restorable_from(log) else { return Ok(()) };
         let (mut elsewhere, start) = (Producers::default(), log.start_offset());
         for node in self.others.of(partition.key()).into_iter().flatten().filter(|_| from < start) {
             if let Ok(producers) = self.others.producers_below(node, partition.key(), start).await {
@@ -138,4 +136,10 @@ impl Healing {
         let mut health = partition.health.lock();
         (health.repairs, health.last_repair) = (health.repairs.saturating_add(1), now());
     }
+}
+
+/// Returns the offset from which the producer state is in doubt, unless records above it are still awaited.
+fn restorable_from(log: &Log) -> Option<Offset> {
+    let from = log.producers_doubted_from()?;
+    log.holes().iter().all(|hole| hole.offsets.end <= from || hole.search == Search::Lost).then_some(from)
 }

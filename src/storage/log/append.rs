@@ -141,6 +141,11 @@ impl Log {
         self.check(&writer)?;
         let (end, last_epoch) = (self.end_offset(), self.epoch_at(self.end_offset().plus(-1)));
         let placed = place_all_replicated(bytes, end, last_epoch.unwrap_or(LeaderEpoch::NONE)..=epoch)?;
+        let ends = std::iter::once(end).chain(placed.iter().map(|batch| batch.last().plus(1)));
+        let gap = ends.zip(&placed).map(|(end, next)| end..next.base).find(|gap| !gap.is_empty());
+        if let Some(gap) = gap.filter(|_| self.is_dense()) {
+            self.change_gaps(|gaps| gaps.add_empty(gap)).map_err(|error| self.fail(error))?;
+        }
         let at = placed.last().map_or(0, |last| last.info.at + last.info.len);
         let slices = [IoSlice::new(bytes.get(..at).unwrap_or_default())];
         let appended = self.write(&mut writer, &slices, &placed, None, Timestamp::NONE, now)?;

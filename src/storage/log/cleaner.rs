@@ -336,8 +336,7 @@ impl Cleaning {
             None => check.insert(Box::new(self.log.begin_check(*from, Source::PageCache)?)),
         };
         match running.step(|_| {})? {
-            // The next stage reads the same bytes, and counts them.
-            CheckStep::More(_) => {}
+            CheckStep::More(bytes) => return Ok(CleanStep::More(bytes)),
             CheckStep::Sound => (*from, *check) = (running.offsets().end, None),
             CheckStep::Changed => return Err(CleanError::Interrupted),
             CheckStep::Damaged => {

@@ -11,6 +11,9 @@ use super::flush::Unsynced;
 use super::segment::Segment;
 use super::{Log, ReadError, StorageError, Writer};
 
+/// The number of segments whose files tell the age of a damaged one before them. A repair makes some of them new.
+const AGE_WITNESSES: usize = 8;
+
 /// What the deletion of a segment takes away.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Scope {
@@ -61,9 +64,10 @@ impl Log {
                 if segment.is_sound() {
                     return Ok(is_old(segment)? && self.confirms_age(segment)?);
                 }
-                // The age of damaged records is unknown, but they are older than the next good ones.
-                let sound = self.segments_from(segment.base).into_iter().find(|it| it.is_sound());
-                sound.map_or(Ok(false), |sound| Ok(is_old(&sound)? && self.confirms_age(&sound)?))
+                // The age of damaged records is unknown, but they were written before any later segment was.
+                let later = self.segments_from(segment.base).into_iter().skip(1).take(AGE_WITNESSES);
+                let written = later.filter_map(|it| it.modified().ok()).min().unwrap_or(now);
+                Ok(now.ms_since(written.max(segment.max_timestamp_so_far().timestamp)) > retention_ms)
             })?;
         }
         drop(writer);

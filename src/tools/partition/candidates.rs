@@ -66,6 +66,9 @@ pub fn table(candidates: &[Candidate]) -> Table {
                 (Some(error), _, Some(end)) => format!("loses any records from offset {end} on: {}", error.message),
                 (Some(error), _, None) => error.message.clone(),
                 (None, Some(offsets), _) => format!("loses the offsets {offsets}"),
+                (None, None, Some(end)) if it.end_offset == Some(0) => {
+                    format!("is empty: any records that it had from offset {end} on are lost")
+                }
                 (None, None, Some(_)) => "loses nothing".to_owned(),
                 (None, None, None) => "unknown: the first running replica leads".to_owned(),
             };

@@ -28,8 +28,15 @@ pub async fn skip(cluster: &mut Cluster, args: &SkipArgs) -> Result<Report, Tool
     let reports = Reports::read(cluster, &Vec::from_iter(&partitions)).await?;
     let mut changes = Changes::new(args.dry_run);
     for (partition, broker) in partitions.iter().flat_map(|it| it.replicas.iter().map(move |broker| (it, *broker))) {
+        let has_reported = |id: &i32| reports.of(partition, *id).is_ok();
         let replica = format!("{} on broker {broker}", partition.name());
-        let holes = reports.of(partition, broker).map_err(|error| changes.add(&replica, Err(error)));
+        let holes = match reports.of(partition, broker) {
+            // Such a broker keeps no holes.
+            Err(error) if error.is(ErrorCode::UnsupportedVersion) && partition.replicas.iter().any(has_reported) => {
+                continue;
+            }
+            report => report.map_err(|error| changes.add(&replica, Err(error))),
+        };
         for hole in holes.iter().flat_map(|report| &report.holes) {
             let order =
                 ReplicaOrder { id: replicas::id_of(partition), from: hole.from, upto: hole.upto, ..Default::default() };

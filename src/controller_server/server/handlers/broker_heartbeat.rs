@@ -36,7 +36,7 @@ impl Handle<BrokerHeartbeatRequest> for ControllerNode {
             // The heartbeat does not wait for the elections.
             host::task::spawn(async move {
                 if let Ok(Reply::Healed(notices)) = node.submit(Event::BrokerReport(report)).await {
-                    notices.iter().for_each(|notice| tracing::info!("{notice}"));
+                    notices.iter().for_each(|notice| tracing::warn!("{notice}"));
                 }
             });
         }

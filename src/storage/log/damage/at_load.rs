@@ -128,7 +128,8 @@ impl LogLoader<'_> {
                 Some(_) => {}
             }
         }
-        for (segment, _) in unexplained.iter().filter(|_| !gaps.is_stored) {
+        let is_at_gap = |base| unexplained.iter().any(|(before, gap)| [before.base, gap.end].contains(&base));
+        for (segment, _) in sealed.iter().filter(|(segment, _)| !gaps.is_stored && is_at_gap(segment.base)) {
             self.trusts_gaps = self.trusts_gaps || self.shows_compaction(segment)?;
         }
         let has_news = !unexplained.is_empty() || (self.trusts_gaps && !sealed.is_empty());

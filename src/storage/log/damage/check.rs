@@ -100,15 +100,18 @@ impl Log {
         begin().map_err(|error| self.check(&self.writer.lock()).err().unwrap_or(error.into()))
     }
 
+    /// Returns true while there is no sign that offsets may have no record.
+    pub(in crate::log) fn is_dense(&self) -> bool {
+        !self.config.load().compact && self.cleaner_checkpoint().is_none() && !self.damage.gaps.lock().shows_removals()
+    }
+
     pub(super) fn expected_upto(&self, end: Offset) -> Expected {
-        let has_gaps = || self.damage.gaps.lock().shows_removals();
-        let is_dense = !self.config.load().compact && self.cleaner_checkpoint().is_none() && !has_gaps();
         Expected {
             end: Some(end),
             epochs: self.leader_epochs(),
             stale_epochs_from: Offset(i64::MAX),
             boundary: end,
-            is_dense,
+            is_dense: self.is_dense(),
             is_replicated: self.config.load().is_replicated,
         }
     }

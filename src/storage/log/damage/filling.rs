@@ -124,6 +124,10 @@ impl Filling {
             // The aborted transactions of the next segment may have been worked out without these batches.
             let next = log.segment_with(rest.end).filter(|_| this.aborted.has_open_transactions());
             next.inspect(|(segment, _)| segment.condition.lock().is_suspect = true);
+            // The cleaner may have removed these transactions from the indexes, together with their records.
+            if this.aborted.has_open_transactions() && !log.is_dense() {
+                log.damage.doubt_producers(&log.partition_dir, this.empty.base)?;
+            }
             this.output.swap_in(log, vec![this.empty.clone()], &new, this.no_cleaning.generation)?;
             log.note_repair();
             Ok(())

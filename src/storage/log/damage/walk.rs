@@ -146,6 +146,9 @@ impl Walk {
             Some(after) if (end_without_gap..end).contains(&after.base) => Err(after.end_position),
             _ if is_doubtful && after_base.is_some_and(|base| base != end) => Err(batch.end_position),
             Some(after) if is_dense && self.is_after_garbage && after.base != end => Err(batch.end_position),
+            None if is_last && [self.expected.boundary, self.expected.stale_epochs_from].contains(&end) => {
+                Ok(batch.base)
+            }
             None if is_dense && !self.is_after_garbage && after_base != Some(end) => Err(batch.end_position),
             None if is_last && (end_without_gap..end).contains(&self.expected.boundary) && !self.is_after_garbage => {
                 Err(batch.end_position)

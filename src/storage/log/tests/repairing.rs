@@ -260,3 +260,42 @@ fn a_batch_does_not_take_the_offsets_of_a_damaged_one() {
         assert_eq!(content(&log), content(&good));
     });
 }
+
+#[test]
+fn an_aborted_batch_that_a_repair_brings_back_stays_aborted() {
+    in_memory(|| {
+        let (good, log) = (filled("/good"), filled("/bad"));
+        log.set_config(LogConfig { compact: true, segment_bytes: 400, ..LogConfig::clone(&log.config()) });
+        assert!(super::keyed::compact(&log, NOW));
+        // What is left once the producer's batches are gone altogether.
+        log.segment_with(Offset(7)).unwrap().0.replace_aborted(&[]).unwrap();
+        fs::File::open_rw(file(0, "log")).unwrap().set_len(0).unwrap();
+        heal(&log, &good).unwrap();
+        assert_eq!(log.aborted_txns(Offset(3), Offset(5)).unwrap().len(), 1);
+    });
+}
+
+#[test]
+fn a_late_event_does_not_expire_a_damaged_segment_before_it() {
+    in_memory(|| {
+        let (log, now) = (open("/bad", Restart::None), host::clock::now());
+        for time in [now, model::Timestamp(1)] {
+            log.append_as_leader(&check(batch(&["a"], time, BatchSettings::default())), EPOCH, now).unwrap();
+            log.roll(now).unwrap();
+        }
+        log.set_high_watermark(Offset(2));
+        log.suspect(&log.segment_with(Offset(0)).unwrap().0);
+        assert_eq!(log.enforce_retention(now).unwrap(), 0);
+        assert_eq!(log.enforce_retention(now.plus_ms(2 * log.config().retention_ms)).unwrap(), 2);
+    });
+}
+
+#[test]
+fn a_last_batch_that_was_copied_after_a_gap_survives_a_kill() {
+    in_memory(|| {
+        let mut later = batch(&["x"], NOW, BatchSettings::default()).to_vec();
+        model::batch::patch_base_offset_and_epoch(&mut later, END.plus(3), LeaderEpoch(4));
+        filled("/bad").append_as_follower(&later, LeaderEpoch(4), NOW).unwrap();
+        assert_eq!(open("/bad", Restart::Killed).end_offset(), END.plus(4));
+    });
+}

@@ -37,14 +37,16 @@ pub fn problems(partitions: &[PartitionState], configs: &Configs, context: &Cont
         if !affected.is_empty() {
             let ids = joined(affected.iter().map(|partition| partition.partition));
             let noun = if affected.len() == 1 { "partition" } else { "partitions" };
-            let advice = if affected[0].isr.is_empty() && !absent.iter().any(|id| context.down.contains(id)) {
-                let preview = (context.command)(&format!("partition elect --unclean --dry-run --topic {topic}"));
-                format!("its brokers run, but no replica is known to be complete: see `{preview}`")
-            } else {
+            let caused_by: Vec<i32> = absent.iter().copied().filter(|id| context.down.contains(id)).collect();
+            let preview = || (context.command)(&format!("partition elect --unclean --dry-run --topic {topic}"));
+            let advice = if !affected[0].isr.is_empty() || caused_by.len() == absent.len() {
                 format!("start brokers {}{more_advice}", joined(&absent))
+            } else if caused_by.is_empty() {
+                format!("its brokers run, but no replica is known to be complete: see `{}`", preview())
+            } else {
+                format!("start brokers {}, or see `{}`", joined(&caused_by), preview())
             };
             let found = problem(severity, &subject, format!("{noun} {ids}: {message}"), advice);
-            let caused_by: Vec<i32> = absent.iter().copied().filter(|id| context.down.contains(id)).collect();
             // A replica that lags on a running broker is a problem of its own, which no summary may hide.
             let is_explained = severity == Outage || caused_by == absent;
             problems.push(if is_explained { Problem { caused_by, ..found } } else { found });
