@@ -280,7 +280,9 @@ fn a_late_event_does_not_expire_a_damaged_segment_before_it() {
     in_memory(|| {
         let (log, now) = (open("/bad", Restart::None), host::clock::now());
         for time in [now, model::Timestamp(1)] {
-            log.append_as_leader(&check(batch(&["a"], time, BatchSettings::default())), EPOCH, now).unwrap();
+            let mut bytes = batch(&["a"], time, BatchSettings::default()).to_vec();
+            model::batch::patch_base_offset_and_epoch(&mut bytes, log.end_offset(), EPOCH);
+            log.append_as_follower(&bytes, EPOCH, now).unwrap();
             log.roll(now).unwrap();
         }
         log.set_high_watermark(Offset(2));
