@@ -172,7 +172,12 @@ fn load_and_kill(
 
 fn has_file(folders: &[PathBuf], suffix: &str) -> bool {
     let entries = folders.iter().filter_map(|folder| std::fs::read_dir(folder).ok()).flatten().flatten();
-    entries.into_iter().any(|file| file.file_name().to_string_lossy().ends_with(suffix))
+    entries.into_iter().any(|file| is_of_segment(&file.file_name().to_string_lossy(), suffix))
+}
+
+/// `ottla-gaps.deleted` belongs to no segment, and stays.
+fn is_of_segment(name: &str, suffix: &str) -> bool {
+    name.ends_with(suffix) && name != "ottla-gaps.deleted"
 }
 
 /// Returns the files with an [`UNFINISHED`] suffix. Includes their inode numbers, because a later compaction may reuse
@@ -184,7 +189,7 @@ fn unfinished(folders: &[PathBuf]) -> Result<Vec<(PathBuf, u64)>> {
             let file = file?;
             let name = file.file_name().to_string_lossy().into_owned();
             // Skip a file whose metadata cannot be read: the broker may have deleted it meanwhile.
-            if UNFINISHED.iter().any(|suffix| name.ends_with(suffix))
+            if UNFINISHED.iter().any(|suffix| is_of_segment(&name, suffix))
                 && let Ok(metadata) = file.metadata()
             {
                 found.push((file.path(), metadata.ino()));

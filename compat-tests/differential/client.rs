@@ -221,6 +221,11 @@ impl Client {
         Ok((broker.stop()?, self.normalizer))
     }
 
+    /// Forgets the last response, before its request is retried.
+    pub fn discard_last_step(&mut self) {
+        self.steps.pop();
+    }
+
     /// Removes and returns the steps recorded so far.
     pub fn take_steps(&mut self) -> Vec<Step> {
         std::mem::take(&mut self.steps)

@@ -9,6 +9,8 @@ use super::requests::{fetch, fetch_partition, list_offsets, produce, set, topic,
 use super::{descriptions, fetches, offsets};
 use crate::kit::Broker;
 
+const NOT_ENOUGH_REPLICAS: i16 = 19;
+
 pub fn run(broker: Broker) -> Result<Vec<Step>> {
     let mut client = Client::new(broker)?;
     let client = &mut client;
@@ -42,7 +44,14 @@ pub fn run(broker: Broker) -> Result<Vec<Step>> {
         offsets::epochs(client)?;
         descriptions::producers(client, "o", &[0, 1])?;
         let duplicate = draft(&[1, 2]).producer(3, 0, 4 + round * 6).bytes()?;
-        client.send(&format!("{round} a duplicate from before the restart"), 9, &produce("o", 1, duplicate))?;
+        let (label, duplicate) = (format!("{round} a duplicate from before the restart"), produce("o", 1, duplicate));
+        let first = client.send(&label, 9, &duplicate)?;
+        // The producer has expired, so Ottla has it retry once: see docs/limits.md.
+        let mut partitions = first.iter().flat_map(|it| &it.responses).flat_map(|it| &it.partition_responses);
+        if partitions.any(|it| it.error_code == NOT_ENOUGH_REPLICAS) {
+            client.discard_last_step();
+            client.send(&label, 9, &duplicate)?;
+        }
         client.send(&format!("{round} a stale epoch"), 9, &produce("o", 1, draft(&[1]).producer(3, -1, 0).bytes()?))?;
         client.send(&format!("{round} a gap"), 9, &produce("o", 1, draft(&[1]).producer(3, 0, 90).bytes()?))?;
         for epoch in 0..4 {
