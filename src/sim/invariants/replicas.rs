@@ -224,7 +224,9 @@ impl Seen {
         let from = node.wounds.get(&self.key).map_or(self.compared, |wound| self.compared.max(wound.offsets.end));
         // A crash can take the log start offset back. The replica then knows that it lacks the deleted records.
         let holes = partition.log().holes().into_iter().map(|hole| hole.offsets.end.0);
-        let from = holes.filter(|end| *end <= committed.start).fold(from, i64::max);
+        // The hole of a wound may include a doubtful neighbour.
+        let from =
+            holes.filter(|end| *end <= committed.start || node.wounds.contains_key(&self.key)).fold(from, i64::max);
         let offsets = from.min(state.high_watermark)..state.high_watermark;
         self.compared = offsets.end;
         if offsets.is_empty() {

@@ -12,7 +12,7 @@ pub(super) struct AbortedCheck {
     producers: Producers,
     /// False if `producers` may lack batches that were there when the index was written. A stored entry then counts
     /// unless the segment contradicts it.
-    pub(super) is_exact: bool,
+    is_exact: bool,
     /// The entries that no marker has claimed yet, by the offset of their marker.
     stored: BTreeMap<Offset, AbortedTxn>,
     /// The first offset that each open transaction has in this segment.
@@ -25,6 +25,12 @@ impl AbortedCheck {
     pub(super) fn new(producers: Producers, is_exact: bool, stored: &[AbortedTxn]) -> Self {
         let stored = stored.iter().map(|txn| (txn.last_offset, *txn)).collect();
         Self { producers, is_exact, stored, open: BTreeMap::new(), last_markers: BTreeMap::new() }
+    }
+
+    /// Forgets the open transactions, because the damaged bytes may have committed them.
+    pub(super) fn pass_damage(&mut self) {
+        (self.producers, self.is_exact) = (Producers::default(), false);
+        self.open.clear();
     }
 
     pub(super) fn has_open_transactions(&self) -> bool {

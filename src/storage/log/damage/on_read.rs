@@ -60,6 +60,7 @@ impl Log {
     pub(in crate::log) fn check_cut(&self, segment: &Segment, end: Offset, offset: Offset) -> io::Result<()> {
         let (file, size) = (segment.file()?, segment.size());
         segment.aborted()?;
+        segment.index_entries()?;
         let bytes =
             segment.position_before(offset.plus(-1))?..segment.find(&file, offset, size)?.map_or(size, |it| it.end());
         match self.walk_intact(segment, &file, (size, end), bytes.clone())? {

@@ -112,7 +112,7 @@ impl Survey {
                 (bytes.start, &*copy)
             }
             Part::Garbage(..) => {
-                self.aborted_check.is_exact = false;
+                self.aborted_check.pass_damage();
                 return Ok(());
             }
         };

@@ -301,3 +301,24 @@ fn a_last_batch_that_was_copied_after_a_gap_survives_a_kill() {
         assert_eq!(open("/bad", Restart::Killed).end_offset(), END.plus(4));
     });
 }
+
+#[test]
+fn a_transaction_whose_commit_marker_is_damaged_does_not_join_the_next_abort() {
+    in_memory(|| {
+        let log = filled("/bad");
+        let position = fs::metadata_len(file(14, "log")).unwrap();
+        let commit = EndTransactionMarker { commit: true, coordinator_epoch: 0, timestamp: NOW };
+        for marker in [commit.batch(ProducerId(7), ProducerEpoch(0)).unwrap(), abort_marker(NOW)] {
+            let mut bytes = marker.to_vec();
+            model::batch::patch_base_offset_and_epoch(&mut bytes, log.end_offset(), LeaderEpoch(4));
+            log.append_as_follower(&bytes, LeaderEpoch(4), NOW).unwrap();
+        }
+        flip(&file(14, "log"), (position + 65) * 8);
+        log.suspect(&log.segment_with(END).unwrap().0);
+        let mut mending = log.begin_mending(NOW).unwrap().unwrap();
+        while let MendingStep::More(_) = mending.step().unwrap() {}
+        let (after, _) = log.segment_with(END.plus(1)).unwrap();
+        assert_eq!(after.base, END.plus(1));
+        assert!(after.aborted().unwrap().iter().all(|txn| txn.first_offset > END));
+    });
+}
