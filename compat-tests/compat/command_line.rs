@@ -21,8 +21,8 @@ use crate::raw::{Connection, admin};
 const TIMEOUT: Duration = Duration::from_secs(120);
 /// The names of groups and transactional ids. Their hashes are consecutive, so each has a coordinator of its own.
 const NAMES: [&str; 3] = ["id-a", "id-b", "id-c"];
-/// The commands without `--dry-run` that do not read a cluster.
-const NOT_READING: [&str; 4] = ["produce", "check-config", "log dump", "log verify"];
+/// The commands without `--dry-run` that do not just read a cluster.
+const NOT_READING: [&str; 5] = ["produce", "partition verify", "check-config", "log dump", "log verify"];
 
 /// What a command must say about its result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -128,7 +128,7 @@ impl Load {
 
     fn produce(&mut self, address: &str, mut rng: Dice, stop: &AtomicBool) -> Result<()> {
         let mut connection = Connection::open(address)?;
-        let mut in_flight = 0;
+        let (mut in_flight, mut is_first_response) = (0, true);
         loop {
             while in_flight < IN_FLIGHT {
                 if in_flight == self.pending.len() && stop.load(Ordering::Relaxed) {
@@ -144,6 +144,13 @@ impl Load {
             }
             let (_, parts) = frames::decode_produce(connection.receive()?)?;
             let (_, code, offset) = parts.first().copied().context("the response has no partition")?;
+            // NOT_ENOUGH_REPLICAS: a producer that has expired during a restart must retry once.
+            if std::mem::take(&mut is_first_response) && code == 19 {
+                for _ in 1..std::mem::take(&mut in_flight) {
+                    connection.receive()?;
+                }
+                continue;
+            }
             if code != 0 {
                 self.fault = Some(format!("producer {} got error {code}", self.number));
                 return Ok(());
