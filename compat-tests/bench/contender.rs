@@ -25,10 +25,17 @@ pub enum Contender {
     Metrics,
     /// Another build of Ottla, for example from before a change. `$OTTLA_BASELINE` holds the path of its executable.
     Baseline,
+    /// Ottla whose scrubber reads at its highest default rate.
+    Scrubbing,
+    /// Ottla that checks all that consumers read.
+    Checking,
 }
 
 impl Contender {
-    const ALL: [Self; 5] = [Self::Ottla, Self::Kafka, Self::Floor, Self::Metrics, Self::Baseline];
+    const ALL: [Self; 7] =
+        [Self::Ottla, Self::Kafka, Self::Floor, Self::Metrics, Self::Baseline, Self::Scrubbing, Self::Checking];
+    /// The contenders that have a column only if they have run.
+    pub const VARIANTS: [Self; 4] = [Self::Metrics, Self::Baseline, Self::Scrubbing, Self::Checking];
 
     pub fn text(self) -> &'static str {
         match self {
@@ -37,6 +44,8 @@ impl Contender {
             Self::Floor => "floor",
             Self::Metrics => "metrics",
             Self::Baseline => "baseline",
+            Self::Scrubbing => "scrubbing",
+            Self::Checking => "checking",
         }
     }
 
@@ -97,9 +106,9 @@ impl Site {
     /// The directory cannot be formatted.
     pub fn on(name: Contender, node: Node) -> Result<Self> {
         match name {
-            Contender::Ottla | Contender::Metrics | Contender::Baseline => node.format(Kind::Ottla)?,
             Contender::Kafka => node.format(Kind::Kafka)?,
             Contender::Floor => (),
+            _ => node.format(Kind::Ottla)?,
         }
         Ok(Self { name, node })
     }
@@ -171,6 +180,10 @@ impl Site {
         let mut command = match self.name {
             Contender::Ottla => ottla(&paths::ottla()?, &self.node, &[]),
             Contender::Metrics => ottla(&paths::ottla()?, &self.node, &["--metrics=0"]),
+            Contender::Scrubbing => ottla(&paths::ottla()?, &self.node, &["--override=ottla.scrub.interval.ms=100"]),
+            Contender::Checking => {
+                ottla(&paths::ottla()?, &self.node, &["--override=ottla.read.check.max.bytes.per.second=-1"])
+            }
             Contender::Baseline => {
                 let program = std::env::var_os("OTTLA_BASELINE").context("OTTLA_BASELINE is not set")?;
                 ottla(Path::new(&program), &self.node, &[])

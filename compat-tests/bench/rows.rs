@@ -30,6 +30,8 @@ const THRICE: Aim = Aim::AtLeast(3.0);
 const MANY: usize = 32;
 /// Number of transactional producers in the measurement of concurrent transactions.
 const TRANSACTIONAL: i32 = 8;
+/// The size of the topic that [`Contender::Scrubbing`] reads during its turn.
+const SCRUBBED_BYTES: u64 = 256 << 20;
 pub const GIB: f64 = (1u64 << 30) as f64;
 
 /// Sizes and durations of the workloads.
@@ -230,10 +232,19 @@ fn under_load(dir: &Path, plan: &Plan, rows: &[Row], contenders: &[Contender], s
         for row in rows {
             sheet.begin(row.name());
             for it in &running {
+                // The scrubber has work only in its own turn, so that it disturbs no other contender.
+                let scrubbed = (it.site.name == Contender::Scrubbing).then(|| format!("cold-{}-{round}", row.name()));
+                if let Some(topic) = &scrubbed {
+                    admin::create(&mut Connection::open(&it.address())?, topic, 1)?;
+                    throughput::produce(&it.address(), topic, 1, SCRUBBED_BYTES)?;
+                }
                 // Flush now, so that the writeback of earlier rows does not disturb the next one.
                 rustix::fs::sync();
                 one(it, *row, plan, &round.to_string(), sheet)
                     .with_context(|| format!("{}: {}", it.site.name.text(), row.name()))?;
+                if let Some(topic) = &scrubbed {
+                    admin::delete(&mut Connection::open(&it.address())?, topic)?;
+                }
             }
         }
         // Let another contender go first in the next round, so that the order favours none of them.

@@ -94,7 +94,7 @@ impl Sheet {
     pub fn markdown(&self) -> String {
         let mut others = vec![Contender::Kafka, Contender::Floor];
         let has_run = |contender: &Contender| self.lines.iter().any(|line| line.samples.contains_key(contender));
-        others.extend([Contender::Metrics, Contender::Baseline].into_iter().filter(has_run));
+        others.extend(Contender::VARIANTS.into_iter().filter(has_run));
         let cells =
             |cell: &dyn Fn(Contender) -> String| others.iter().copied().map(cell).collect::<Vec<_>>().join(" | ");
         let mut text = format!(

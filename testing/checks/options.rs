@@ -116,7 +116,8 @@ pub struct Bench {
     #[arg(long, value_name = "A,B", value_delimiter = ',')]
     pub only: Vec<String>,
     /// The servers to compare: `floor` is the minimal server, `metrics` is Ottla with its metrics scraped every 5
-    /// seconds, and `baseline` is another build of Ottla, named in $OTTLA_BASELINE
+    /// seconds, `scrubbing` has a busy scrubber, `checking` checks all that consumers read, and
+    /// `baseline` is another build of Ottla, named in $OTTLA_BASELINE
     #[arg(long, value_name = "A,B", value_delimiter = ',', default_value = "ottla,kafka,floor")]
     pub against: Vec<String>,
     /// Takes the median of N rounds [default: 3; 1 with --quick]
