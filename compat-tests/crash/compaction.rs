@@ -87,13 +87,15 @@ pub fn run_rounds(contender: Contender, dir: &Path, rounds: u64, rng: &mut Dice,
             "round {round}: {acknowledged} acknowledged, {records} in the log; stage at the kill: {killed_at}"
         ));
         if round % 10 == 0 {
+            // The records are so old that their producers expire at the next start, after which a retry is a new batch.
+            run_calm_round(&running, &mut loads, &folders)?;
             running.stop()?;
             say(&dump::all(&log_dir, &[(TOPIC, PARTITIONS)], with_java)?);
             running = site.start()?;
             admin::wait_served(&mut Connection::open(&site.address())?, TOPIC, PARTITIONS)?;
         }
     }
-    run_last_round(&running, &mut loads, &folders)?;
+    run_calm_round(&running, &mut loads, &folders)?;
     no_panic(&site)?;
     running.stop()?;
     say(&dump::all(&log_dir, &[(TOPIC, PARTITIONS)], with_java)?);
@@ -101,9 +103,9 @@ pub fn run_rounds(contender: Contender, dir: &Path, rounds: u64, rng: &mut Dice,
     Ok(())
 }
 
-/// Runs a last round without a kill, in which the producers resend their unacknowledged batches. Afterwards each key
+/// Runs a round without a kill, in which the producers resend their unacknowledged batches. Afterwards each key
 /// must have its last value, and no temporary compaction files may remain.
-fn run_last_round(running: &Running, loads: &mut [Load], folders: &[PathBuf]) -> Result<()> {
+fn run_calm_round(running: &Running, loads: &mut [Load], folders: &[PathBuf]) -> Result<()> {
     let stop = AtomicBool::new(false);
     run_loads(loads, &running.address(), &[1; PRODUCERS], &stop, |stop| {
         pause::until(Stopwatch::start(), Duration::from_millis(500));
