@@ -49,7 +49,7 @@ pub struct RemoteStoreConfig {
     pub cache_bytes: u64,
     /// How far downloads run ahead of a reader.
     pub read_ahead_bytes: u64,
-    /// The time for one attempt of a small request.
+    /// The time for which a request may make no progress.
     pub timeout: Duration,
     /// The time after which a request is not repeated.
     pub retry_timeout: Duration,
@@ -164,7 +164,7 @@ impl RemoteStoreConfig {
             cache_bytes,
             read_ahead_bytes: read_ahead.unwrap_or(8 * MIB),
             timeout,
-            retry_timeout: call_ms.map_or(timeout.saturating_mul(2), Duration::from_millis),
+            retry_timeout: call_ms.map_or(Duration::MAX, Duration::from_millis),
         }))
     }
 }

@@ -66,6 +66,11 @@ pub(crate) fn send_file(socket: &TcpStream, file: &File, offset: u64, len: usize
     either!(send_file(socket, file, offset, len))
 }
 
+/// Limits the bytes that a socket accepts before it can send them, if the system can.
+pub(crate) fn limit_unsent(socket: &TcpStream, bytes: u32) {
+    either!(limit_unsent(socket, bytes))
+}
+
 /// Waits until the peer has closed its sending half, even if unread bytes remain.
 pub(crate) async fn closed_by_peer(socket: &TcpStream) {
     either!(closed_by_peer(socket).await)

@@ -2,6 +2,7 @@
 
 mod builder;
 mod connector;
+mod progress;
 mod s3;
 mod transport;
 
@@ -56,14 +57,18 @@ impl BucketStore {
             causes.any(|it| it.downcast_ref().is_some_and(|it: &HttpError| it.kind() == HttpErrorKind::Timeout));
         // Errors of bulk deletions, and the status 416, have no variant of their own.
         let text = error.source().map_or_else(|| error.to_string(), ToString::to_string);
-        let says = |words: &[&str]| words.iter().any(|word| text.contains(word));
+        // The text has the key too. Each phrase has a space, which no topic's name can have.
+        let says = |phrase: &str| text.contains(phrase);
+        let has_code = |code: &str| says(&format!("404 Not Found: {code}")) || says(&format!("(code: {code})"));
         let kind = match error {
             _ if is_late => ErrorKind::Timeout,
-            _ if says(&["NoSuchBucket", "ContainerNotFound", "NoSuchUpload"]) => ErrorKind::Unavailable,
+            _ if ["NoSuchBucket", "ContainerNotFound", "NoSuchUpload"].into_iter().any(has_code) => {
+                ErrorKind::Unavailable
+            }
             Error::NotFound { .. } => ErrorKind::Missing,
             Error::PermissionDenied { .. } | Error::Unauthenticated { .. } => ErrorKind::Denied,
-            _ if says(&["403 Forbidden", "AccessDenied"]) => ErrorKind::Denied,
-            _ if says(&["416 Range Not Satisfiable"]) => ErrorKind::Corrupt,
+            _ if says("403 Forbidden") || has_code("AccessDenied") => ErrorKind::Denied,
+            _ if says("416 Range Not Satisfiable") => ErrorKind::Corrupt,
             _ => ErrorKind::Unavailable,
         };
         StoreError::new(kind, without_secrets(text, &self.secrets))

@@ -1,5 +1,8 @@
 //! Why a store cannot be opened, and why a call to it failed.
 
+/// What is kept of each end of a long message. The start has the object, and the end has the cause.
+const KEPT_BYTES: usize = 2 << 10;
+
 /// The configuration names a store that cannot be used.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("remote storage: {0}")]
@@ -17,7 +20,13 @@ pub struct StoreError {
 
 impl StoreError {
     pub(crate) fn new(kind: ErrorKind, message: impl ToString) -> Self {
-        Self { kind, message: message.to_string() }
+        let mut message = message.to_string();
+        if message.len() > 2 * KEPT_BYTES {
+            let middle =
+                message.floor_char_boundary(KEPT_BYTES)..message.ceil_char_boundary(message.len() - KEPT_BYTES);
+            message.replace_range(middle, " ... ");
+        }
+        Self { kind, message }
     }
 
     pub(crate) fn corrupt(key: &str, why: impl std::fmt::Display) -> Self {
@@ -34,7 +43,7 @@ impl From<host::task::JoinError> for StoreError {
 /// The kinds of [`StoreError`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ErrorKind {
-    /// No complete response came in time.
+    /// A request made no progress for too long.
     #[error("the remote store timed out")]
     Timeout,
     /// There is no connection, no bucket, or an error such as 503.

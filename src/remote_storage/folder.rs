@@ -1,6 +1,8 @@
 //! Objects as files in a folder. Unlike the folder of `object_store`, it goes through `host` and syncs what it writes:
 //! the local segment is deleted on its word.
 
+mod stride;
+
 use std::io::{self, ErrorKind as Io};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -9,11 +11,13 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use host::clock::monotonic;
 use host::fs::{self, File};
 use tokio::sync::Semaphore;
 
 use crate::backend::{Backend, Parts, time_for};
 use crate::{ErrorKind, StoreError};
+use stride::Stride;
 
 /// The most threads that a file system which hangs can hold.
 const MAX_CALLS: usize = 32;
@@ -23,6 +27,8 @@ pub(crate) struct Folder {
     root: PathBuf,
     timeout: Duration,
     calls: Arc<Semaphore>,
+    writes: Arc<Stride>,
+    reads: Arc<Stride>,
 }
 
 /// A file that is not complete yet. It is removed if its upload is abandoned.
@@ -49,7 +55,8 @@ fn or_gone(result: io::Result<()>) -> io::Result<()> {
 
 impl Folder {
     pub(crate) fn new(root: PathBuf, timeout: Duration) -> Self {
-        Self { root, timeout, calls: Arc::new(Semaphore::new(MAX_CALLS)) }
+        let (writes, reads) = (Arc::new(Stride::new()), Arc::new(Stride::new()));
+        Self { root, timeout, calls: Arc::new(Semaphore::new(MAX_CALLS)), writes, reads }
     }
 
     /// Makes a call that moves about `bytes`. After a timeout, it may still have its effect.
@@ -79,6 +86,35 @@ impl Folder {
         host::task::timeout(time, in_turn).await.map_err(late)?
     }
 
+    /// Reads a range of a file, cut at its end.
+    async fn read(&self, path: PathBuf, range: Range<u64>) -> Result<Vec<u8>, StoreError> {
+        let (start, wanted) = (monotonic(), range.end - range.start);
+        let read = move |_: &Self| {
+            let file = File::open_read(&path)?;
+            let mut bytes = vec![0; range.end.min(file.len()?).saturating_sub(range.start) as usize];
+            file.read_exact_at(&mut bytes, range.start)?;
+            Ok(bytes)
+        };
+        let read = self.run(wanted, read).await;
+        let moved = read.as_ref().map_or(0, Vec::len) as u64;
+        self.reads.note(moved, monotonic().duration_since(start), self.timeout);
+        read
+    }
+
+    /// Appends and syncs, so that no call takes as long as the whole object does.
+    async fn append(&self, mut unfinished: Unfinished, piece: Bytes) -> Result<Unfinished, StoreError> {
+        let (start, bytes) = (monotonic(), piece.len() as u64);
+        let append = move |_: &Self| {
+            unfinished.file.write_all_at(&piece, unfinished.len)?;
+            unfinished.len += bytes;
+            unfinished.file.sync_data()?;
+            Ok(unfinished)
+        };
+        let appended = self.run(bytes, append).await;
+        self.writes.note(bytes, monotonic().duration_since(start), self.timeout);
+        appended
+    }
+
     /// Returns the directories that hold a file, from its parent to the root.
     fn parents<'a>(&'a self, path: &'a Path) -> impl Iterator<Item = &'a Path> {
         path.ancestors().skip(1).take_while(|dir| dir.starts_with(&self.root))
@@ -98,32 +134,31 @@ impl Folder {
 #[async_trait]
 impl Backend for Folder {
     async fn get(&self, key: &str, range: Option<Range<u64>>) -> Result<Bytes, StoreError> {
-        let path = self.root.join(key);
-        self.run(range.as_ref().map_or(0, |it| it.end - it.start), move |_| {
-            let file = File::open_read(&path)?;
-            let len = file.len()?;
-            let range = range.unwrap_or(0..len);
-            let mut bytes = vec![0; range.end.min(len).saturating_sub(range.start) as usize];
-            file.read_exact_at(&mut bytes, range.start)?;
-            Ok(bytes.into())
-        })
-        .await
+        let (range, mut bytes) = (range.unwrap_or(0..u64::MAX), Vec::new());
+        loop {
+            let from = range.start + bytes.len() as u64;
+            let upto = range.end.min(from + self.reads.bytes());
+            let piece = self.read(self.root.join(key), from..upto).await?;
+            let is_last = upto == range.end || (piece.len() as u64) < upto - from;
+            match bytes.is_empty() {
+                true => bytes = piece,
+                false => bytes.extend(piece),
+            }
+            if is_last {
+                return Ok(bytes.into());
+            }
+        }
     }
 
     async fn put(&self, key: &str, parts: &mut dyn Parts) -> Result<(), StoreError> {
         let (name, path) = (unfinished_name(key), self.root.join(key));
         let mut unfinished = self.run(0, move |folder| folder.create(&name)).await?;
         loop {
-            let (part, is_last) = parts.next().await?;
-            let bytes = part.len() as u64;
-            let append = move |_: &Self| {
-                unfinished.file.write_all_at(&part, unfinished.len)?;
-                unfinished.len += bytes;
-                // Each part is synced, so that no call takes as long as the whole object does.
-                unfinished.file.sync_data()?;
-                Ok(unfinished)
-            };
-            unfinished = self.run(bytes, append).await?;
+            let (mut part, is_last) = parts.next().await?;
+            while !part.is_empty() {
+                let piece = part.split_to(part.len().min(self.writes.bytes() as usize));
+                unfinished = self.append(unfinished, piece).await?;
+            }
             if is_last {
                 break;
             }

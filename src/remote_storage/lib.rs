@@ -10,6 +10,8 @@
 //! - `.log`: the segment's bytes, or chunks of them that are each compressed with zstd;
 //! - `.indexes`: its indexes, producer snapshot and leader epochs, end to end;
 //! - `.rsm-manifest`: where the chunks and the indexes lie.
+//!
+//! One more object, `PREFIX ottla-store-ID`, marks the store as a cluster's. The plug-in ignores it.
 
 mod backend;
 mod bucket;
@@ -18,6 +20,7 @@ mod error;
 mod folder;
 mod keys;
 mod manifest;
+mod presence;
 mod read;
 mod segment;
 mod store;

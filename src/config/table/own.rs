@@ -18,7 +18,7 @@ keys! {
     "ottla.remote.storage.cache.bytes" Long "134217728" at_least(16_777_216), Low ReadOnly,
         "Memory for the batches and indexes that are read from remote storage.";
     "ottla.remote.storage.timeout.ms" Int "10000" at_least(1), Low ReadOnly,
-        "Time for one attempt of a request to remote storage. A request gets a tenth more for each MiB that it transfers.";
+        "Time for which a request to remote storage may make no progress. An upload gets more, and its completion 30 times as much.";
     "ottla.scrub.interval.ms" Long "604800000" at_least(0), Medium ReadOnly,
         "Time over which the scrubber reads all segments of a log directory, to find damage. 0 turns it off.";
     "ottla.scrub.max.bytes.per.second" Long "16777216" at_least(65_536), Low ReadOnly,

@@ -74,6 +74,12 @@ impl Stream {
         real_or!(Whole, &self.inner, socket => Ok(socket.local)).local_addr().map(canonical)
     }
 
+    /// Makes writes wait while about `bytes` are not sent yet, so that they show the progress of a slow link. Unlike a
+    /// small send buffer, this does not limit the rate.
+    pub fn limit_unsent(&self, bytes: u32) {
+        os::limit_unsent(real_or!(Whole, &self.inner, _ => {}), bytes);
+    }
+
     /// Returns true if bytes have arrived that were not read yet. Does not wait.
     pub fn has_unread_bytes(&self) -> bool {
         let socket = real_or!(Whole, &self.inner, socket => socket.has_unread_bytes());

@@ -32,6 +32,10 @@ pub(super) fn read_cached_at(file: &File, buffer: &mut [u8], position: u64) -> i
     }
 }
 
+pub(super) fn limit_unsent(socket: &TcpStream, bytes: u32) {
+    let _ = socket2::SockRef::from(socket).set_tcp_notsent_lowat(bytes);
+}
+
 pub(super) fn bypass_cache(file: &File) {
     use rustix::fs::{OFlags, fcntl_setfl};
     // Some file systems take the flag, and then refuse reads of this alignment.

@@ -31,6 +31,8 @@ pub(super) fn read_cached_at(file: &File, buffer: &mut [u8], position: u64) -> i
     Ok(Some(crate::task::may_block(|| retry_on_intr(|| rustix::io::pread(file, &mut *buffer, position)))?))
 }
 
+pub(super) fn limit_unsent(_: &TcpStream, _: u32) {}
+
 pub(super) fn bypass_cache(_: &File) {}
 
 /// A write to a closed connection raises SIGPIPE, because there is no `MSG_NOSIGNAL`. Rust's runtime ignores that

@@ -17,6 +17,8 @@ use tokio::sync::OnceCell;
 
 /// The time after which the next address of a host is tried.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+/// The bytes of an upload that may wait in the socket, where their progress cannot be seen.
+const MAX_UNSENT: u32 = 256 << 10;
 
 #[derive(Clone)]
 pub(super) struct Executor;
@@ -86,6 +88,7 @@ impl Connector {
         let is_plain = url.scheme_str() == Some("http");
         let host = url.host().unwrap_or_default().trim_matches(['[', ']']);
         let stream = open(host, url.port_u16().unwrap_or(if is_plain { 80 } else { 443 })).await?;
+        stream.limit_unsent(MAX_UNSENT);
         if is_plain {
             return Ok(Link(TokioIo::new(Box::new(stream.into_io()))));
         }

@@ -1,4 +1,5 @@
-//! The HTTP client under `object_store`. It limits each response in time and size, and shortens error responses.
+//! The HTTP client under `object_store`. It gives up requests that make no progress, limits the size of responses, and
+//! shortens error responses.
 
 use std::error::Error;
 use std::time::Duration;
@@ -7,24 +8,28 @@ use async_trait::async_trait;
 use http_body_util::BodyExt as _;
 use hyper::body::Body as _;
 use hyper::header::{HeaderValue, RANGE, USER_AGENT};
+use hyper::{Method, StatusCode};
 use hyper_util::client::legacy::Client;
 use hyper_util::rt::TokioTimer;
 use object_store::ClientOptions;
 use object_store::client::{
-    HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpRequestBody, HttpResponse, HttpService,
+    HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpService,
 };
 
 use super::connector::{Connector, Executor};
+use super::progress::{Progress, WatchedBody};
 use crate::backend::time_for;
 
 /// The limit for a response that is not a range of an object.
 const MAX_DOCUMENT: u64 = 16 << 20;
 /// Amazon closes a connection after about 20 idle seconds.
 const IDLE: Duration = Duration::from_secs(15);
+/// For how many timeouts a store may be silent while it joins the parts of an upload. Amazon says that it takes minutes.
+const COMPLETION_TIMEOUTS: u32 = 30;
 
 #[derive(Clone, Debug)]
 pub(super) struct Transport {
-    client: Client<Connector, HttpRequestBody>,
+    client: Client<Connector, WatchedBody>,
     timeout: Duration,
 }
 
@@ -35,11 +40,22 @@ impl Transport {
         Self { client: builder.build(Connector::default()), timeout }
     }
 
-    async fn exchange(&self, request: HttpRequest, limit: u64) -> Result<HttpResponse, HttpError> {
-        let response = self.client.request(request).await.map_err(|error| failure(HttpErrorKind::Request, &error))?;
-        let (head, mut body) = response.into_parts();
+    async fn exchange(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
+        let limit = requested_bytes(&request).unwrap_or(0).max(MAX_DOCUMENT);
+        let completes_upload = is_call(&request, &Method::POST, "uploadId=");
+        let may_hold_errors = completes_upload || is_call(&request, &Method::POST, "delete");
+        let patience = match completes_upload || is_call(&request, &Method::PUT, "comp=blocklist") {
+            true => self.timeout.saturating_mul(COMPLETION_TIMEOUTS),
+            false => time_for(self.timeout, request.body().content_length() as u64),
+        };
+        let stalled = || HttpError::new_boxed(HttpErrorKind::Timeout, format!("no response for {patience:?}").into());
+
+        let progress = Progress::new();
+        let response = self.client.request(request.map(|body| progress.watch(body)));
+        let response = progress.unless_stalled(patience, response).await.ok_or_else(stalled)?;
+        let (mut head, mut body) = response.map_err(|error| failure(HttpErrorKind::Request, &error))?.into_parts();
         let mut bytes = Vec::with_capacity(body.size_hint().lower().min(limit) as usize);
-        while let Some(frame) = body.frame().await {
+        while let Some(frame) = host::task::timeout(patience, body.frame()).await.map_err(|_| stalled())? {
             let frame = frame.map_err(|error| failure(HttpErrorKind::Interrupted, &error))?;
             bytes.extend_from_slice(&frame.into_data().unwrap_or_default());
             if bytes.len() as u64 > limit {
@@ -47,11 +63,39 @@ impl Transport {
                 return Err(HttpError::new_boxed(HttpErrorKind::Decode, why.into()));
             }
         }
+        if may_hold_errors && head.status.is_success() {
+            let document = String::from_utf8_lossy(&bytes);
+            match is_error(&document) {
+                true => head.status = StatusCode::INTERNAL_SERVER_ERROR,
+                false => bytes = escape_error_words(&document).into(),
+            }
+        }
         if !head.status.is_success() {
             bytes = reason(&String::from_utf8_lossy(&bytes)).into();
         }
         Ok(HttpResponse::from_parts(head, bytes.into()))
     }
+}
+
+fn is_call(request: &HttpRequest, method: &Method, parameter: &str) -> bool {
+    let mut parameters = request.uri().query().unwrap_or_default().split('&');
+    request.method() == method && parameters.any(|it| it.starts_with(parameter))
+}
+
+/// Returns true if the root element is an error. S3 sends status 200 before it knows the outcome of a long call.
+fn is_error(xml: &str) -> bool {
+    let root = xml.split('<').skip(1).find(|tag| !tag.starts_with('?')).unwrap_or_default();
+    root.split(['>', ' ']).next() == Some("Error")
+}
+
+/// Returns the same document with two words escaped, except as an error's code. `object_store` takes a response for an
+/// error if it has one of them anywhere, and responses repeat the keys.
+fn escape_error_words(xml: &str) -> String {
+    let mut xml = xml.to_owned();
+    for (word, escaped) in [("InternalError", "&#73;nternalError"), ("SlowDown", "&#83;lowDown")] {
+        xml = xml.replace(word, escaped).replace(&format!("<Code>{escaped}"), &format!("<Code>{word}"));
+    }
+    xml
 }
 
 /// Returns an error with the text of all causes, which hyper's own messages leave out.
@@ -87,10 +131,7 @@ impl HttpService for Transport {
     async fn call(&self, mut request: HttpRequest) -> Result<HttpResponse, HttpError> {
         let agent = HeaderValue::from_static(concat!("ottla/", env!("CARGO_PKG_VERSION")));
         request.headers_mut().entry(USER_AGENT).or_insert(agent);
-        let requested = requested_bytes(&request).unwrap_or(0);
-        let timeout = time_for(self.timeout, requested + request.body().content_length() as u64);
-        let late = || HttpError::new_boxed(HttpErrorKind::Timeout, format!("no response in {timeout:?}").into());
-        host::task::timeout(timeout, self.exchange(request, requested.max(MAX_DOCUMENT))).await.map_err(|_| late())?
+        self.exchange(request).await
     }
 }
 

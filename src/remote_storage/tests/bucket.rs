@@ -1,4 +1,5 @@
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use host::net::{Listener, SocketOptions};
 use host::sync::Mutex;
@@ -19,6 +20,10 @@ struct S3 {
     upload: Option<(String, Vec<Bytes>)>,
     /// The status and the code of every response. Status 0 sends none.
     failure: Option<(u16, &'static str)>,
+    /// The body of the responses to deletions and completions, which have status 200.
+    outcome: Option<String>,
+    /// How long the completion of an upload takes.
+    completion: Duration,
 }
 
 impl S3 {
@@ -49,13 +54,14 @@ impl S3 {
                 self.upload = Some((key, Vec::new()));
                 (200, "<R><UploadId>1</UploadId></R>".into())
             }
+            (_, "POST") if let Some(outcome) = &self.outcome => (200, outcome.clone().into()),
             (_, "POST") if query.starts_with("delete") => {
                 self.objects.retain(|key, _| !str::from_utf8(body).unwrap().contains(key.as_str()));
-                (200, "<R><Deleted><Key>k</Key></Deleted></R>".into())
+                (200, str::from_utf8(body).unwrap().replace("Object>", "Deleted>").into())
             }
             (_, "POST") => {
-                self.objects.insert(key, self.upload.take().unwrap().1.concat());
-                (200, "<R><ETag>e</ETag></R>".into())
+                self.objects.insert(key.clone(), self.upload.take().unwrap().1.concat());
+                (200, format!("<R><Key>{key}</Key><ETag>e</ETag></R>").into())
             }
             (_, method) => {
                 match (method, query.is_empty()) {
@@ -80,6 +86,12 @@ fn start() -> (Arc<Mutex<S3>>, String) {
         async move {
             let (head, body) = request.into_parts();
             let request = Request::from_parts(head, body.collect().await?.to_bytes());
+            if request.method() == "POST" && request.uri().query().unwrap_or_default().starts_with("uploadId") {
+                let completion = s3.lock().completion;
+                tokio::time::pause();
+                tokio::time::advance(completion).await;
+                tokio::time::resume();
+            }
             let Some(response) = s3.lock().answer(&request) else { return std::future::pending().await };
             Ok::<_, hyper::Error>(response)
         }
@@ -129,7 +141,7 @@ async fn failures_have_their_kind_and_show_no_credentials() {
         let timeout = if status == 0 { 20 } else { 60_000 };
         let mut node =
             node(&format!("{settings} ottla.remote.storage.timeout.ms={timeout} rsm.config.key.prefix.mask=true"));
-        node.remote_store.as_mut().unwrap().retry_timeout = std::time::Duration::ZERO;
+        node.remote_store.as_mut().unwrap().retry_timeout = Duration::ZERO;
         let store = RemoteStore::open(&node).unwrap().unwrap();
         let copied = store.copy(&segment, data(dir.path(), 9).0).await.map(drop);
         for result in [copied, store.read(&segment, 0..1).await.map(drop), store.delete(&segment).await] {
@@ -148,4 +160,36 @@ async fn an_option_without_effect_is_refused_by_name() {
         let error = RemoteStore::check(&node(&format!("{settings} {option}=http://127.0.0.1:1"))).unwrap_err();
         assert!(error.to_string().contains(option), "{error}");
     }
+}
+
+#[tokio::test]
+async fn the_name_of_a_topic_is_not_taken_for_an_error() {
+    let (dir, (s3, settings)) = (tempfile::tempdir().unwrap(), start());
+    let partition = TopicPartition::new("InternalError.SlowDown.NoSuchBucket.AccessDenied", 0);
+    let (mut node, segment) = (node(&settings), RemoteSegment { partition, ..segment(1) });
+    node.remote_store.as_mut().unwrap().retry_timeout = Duration::ZERO;
+    let store = RemoteStore::open(&node).unwrap().unwrap();
+    store.copy(&segment, data(dir.path(), 8 * MIB + 9).0).await.unwrap();
+    assert_eq!(store.has(&segment).await, Ok(true));
+    store.delete(&segment).await.unwrap();
+    assert_eq!(store.has(&segment).await, Ok(false));
+
+    let key = store.key(&segment, keys::LOG).unwrap();
+    let of_object = |code| format!("<R><Error><Key>{key}</Key><Code>{code}</Code><Message>why</Message></Error></R>");
+    for (outcome, kind) in [
+        (of_object("AccessDenied"), ErrorKind::Denied),
+        (of_object("InternalError"), ErrorKind::Unavailable),
+        ("<?xml version='1.0'?> <Error><Code>Busy</Code><Message>why</Message></Error>".into(), ErrorKind::Unavailable),
+    ] {
+        s3.lock().outcome = Some(outcome);
+        let error = store.delete(&segment).await.unwrap_err();
+        assert!(error.kind == kind && error.message.contains("why"), "{error}");
+    }
+}
+
+#[tokio::test]
+async fn the_completion_of_an_upload_may_take_minutes() {
+    let (dir, (s3, settings)) = (tempfile::tempdir().unwrap(), start());
+    s3.lock().completion = Duration::from_secs(180);
+    open(&settings).copy(&segment(1), data(dir.path(), 8 * MIB + 9).0).await.unwrap();
 }

@@ -84,3 +84,13 @@ fn the_folder_must_be_outside_the_log_directories() {
     let error = RemoteStore::check(&node("log.dirs=/data ottla.remote.storage.url=file:///data/tier")).unwrap_err();
     assert!(error.to_string().contains("outside the log directory /data"), "{error}");
 }
+
+#[tokio::test]
+async fn a_segment_that_compaction_has_emptied_is_copied() {
+    for settings in ["", COMPRESSED] {
+        let dir = tempfile::tempdir().unwrap();
+        let store = open_in(dir.path(), settings);
+        store.copy(&segment(1), data(dir.path(), 0).0).await.unwrap();
+        assert_eq!(store.index(&segment(1), IndexKind::LeaderEpoch).await, Ok("epochs".into()));
+    }
+}

@@ -1,0 +1,66 @@
+//! Asks the store itself, past the cache, whether it has a segment or a cluster's mark.
+
+use bytes::Bytes;
+
+use crate::keys::MANIFEST;
+use crate::{ErrorKind, RemoteSegment, RemoteStore, StoreError};
+
+const MARK: &str = "ottla-store-";
+/// For whoever finds the object. Only its name counts.
+const MARK_TEXT: &str = "Ottla's brokers know their store by this object. Keep it with the segments.\n";
+
+impl RemoteStore {
+    /// Returns true if the store has the object that an upload writes last.
+    ///
+    /// # Errors
+    /// The store failed.
+    pub async fn has(&self, segment: &RemoteSegment) -> Result<bool, StoreError> {
+        self.has_key(&self.key(segment, MANIFEST)?).await
+    }
+
+    /// Returns true if the store has the mark with this id.
+    ///
+    /// # Errors
+    /// The store failed.
+    pub async fn has_mark(&self, id: &str) -> Result<bool, StoreError> {
+        self.has_key(&self.mark_key(id)).await
+    }
+
+    /// Writes the mark with this id.
+    ///
+    /// # Errors
+    /// The store failed.
+    pub async fn mark(&self, id: &str) -> Result<(), StoreError> {
+        self.0.backend.put(&self.mark_key(id), &mut Bytes::from(MARK_TEXT)).await.map_err(|error| self.masked(error))
+    }
+
+    /// Removes the mark with this id.
+    ///
+    /// # Errors
+    /// The store failed.
+    pub async fn unmark(&self, id: &str) -> Result<(), StoreError> {
+        self.0.backend.delete(vec![self.mark_key(id)]).await.map_err(|error| self.masked(error))
+    }
+
+    /// Returns the path or the URL of the mark with this id, for messages.
+    pub fn mark_location(&self, id: &str) -> String {
+        let between = match (self.0.config.prefix.is_empty(), self.0.config.masks_prefix) {
+            (true, _) => "/",
+            (false, true) => "/<prefix>/",
+            (false, false) => "",
+        };
+        format!("{}{between}{MARK}{id}", self.location())
+    }
+
+    fn mark_key(&self, id: &str) -> String {
+        format!("{}{MARK}{id}", self.0.config.prefix)
+    }
+
+    async fn has_key(&self, key: &str) -> Result<bool, StoreError> {
+        match self.0.backend.get(key, None).await {
+            Ok(_) => Ok(true),
+            Err(error) if error.kind == ErrorKind::Missing => Ok(false),
+            Err(error) => Err(self.masked(error)),
+        }
+    }
+}
