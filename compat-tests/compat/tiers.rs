@@ -3,6 +3,7 @@
 mod accounts;
 mod cluster;
 mod exchange;
+mod health;
 mod history;
 mod one_node;
 mod outage;
@@ -31,6 +32,7 @@ pub fn entries() -> Vec<Entry> {
         Entry::isolated("tiers from kafka and back, compressed", exchange::run).tier(Tier::All),
         Entry::isolated("tiers in a mixed cluster", cluster::mixed).tier(Tier::All).needs(&[Need::Java]),
         Entry::isolated("tiers for a replaced broker", cluster::replaced).needs(&[]),
+        Entry::isolated("tiers in cluster health", health::run).tier(Tier::All).needs(&[]),
     ]
 }
 

@@ -107,7 +107,8 @@ pub const RECORDS: &[Records] = &[
     Records {
         path: "src/tiering/records.rs",
         doc: "The values of `__remote_log_metadata`.",
-        names: "RemoteLogSegmentMetadataRecord RemoteLogSegmentMetadataUpdateRecord",
+        names: "RemoteLogSegmentMetadataRecord RemoteLogSegmentMetadataUpdateRecord \
+                RemotePartitionDeleteMetadataRecord",
     },
 ];
 

@@ -21,6 +21,7 @@ mod new_partitions;
 mod pipelining;
 mod producer_ids;
 mod reassignments;
+mod remote_copies;
 mod remote_reads;
 pub(crate) mod share_fetches;
 mod startup;

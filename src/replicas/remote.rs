@@ -1,13 +1,16 @@
 //! Tiered storage on one broker (KIP-405, `RemoteLogManager`).
 //!
-//! Every broker replays `__remote_log_metadata`, and tells its logs how far they are copied. A task for each led
-//! partition copies and expires segments, and one more deletes those of deleted topics. The `tiering` crate decides.
+//! Every broker replays `__remote_log_metadata`, looks for the copies in its own store, and tells its logs how far they
+//! are copied. A task for each led partition copies and expires segments, and one more deletes those of deleted topics.
+//! The `tiering` crate decides.
 
 mod copy;
 mod deleted_topics;
 mod deletion;
 mod error;
 mod expire;
+mod identity;
+mod lag;
 mod leader_task;
 mod leadership;
 mod link;
@@ -17,14 +20,15 @@ mod metadata_topic;
 mod status;
 mod tasks;
 mod tier;
+mod trim;
 
 use std::sync::{Arc, OnceLock};
 
 use client::ChannelBuilder;
 use host::task::Worker;
-use model::{PartitionIndex, TopicId};
+use model::{Offset, PartitionIndex, TopicId};
 use remote_storage::{RemoteSegment, RemoteStore};
-use tiering::{RemoteSegments, SegmentMetadata};
+use tiering::{RemoteSegments, SegmentId, SegmentMetadata, Sighting};
 
 use crate::metadata_cache::MetadataCache;
 use crate::partition::Partition;
@@ -33,7 +37,7 @@ pub use error::{LinkError, MetadataError};
 pub use link::ClusterLink;
 use status::Activity;
 pub use status::RemoteStatus;
-use tier::Tier;
+use tier::{Tier, highest_offset};
 
 /// The remote segments of all partitions, and the store that has them.
 pub struct RemoteLogManager {
@@ -84,6 +88,22 @@ impl RemoteLogManager {
         index: PartitionIndex,
     ) -> Result<Arc<RemoteSegments>, MetadataError> {
         self.tier.get().ok_or(MetadataError::Off)?.topic.current_segments(topic, index).await
+    }
+
+    /// Returns the last offset of a log whose copy is recorded; -1 if there is none, or if that is not known yet.
+    pub fn highest_offset(&self, partition: &Partition) -> Offset {
+        let log = partition.log();
+        match self.segments(partition.topic_id, partition.id.partition) {
+            Ok(segments) if log.is_tiered() => highest_offset(&log, &segments),
+            _ => Offset::NONE,
+        }
+    }
+
+    /// Notes that a read has missed a segment in the store, so that the next one prefers another copy.
+    pub fn record_absence(&self, segment: &SegmentId) {
+        if let Some(tier) = self.tier.get() {
+            tier.topic.set_sighting(segment, Sighting::Absent(host::clock::uptime()));
+        }
     }
 
     /// Records the outcome of a read from the store, for [`RemoteLogManager::status`].

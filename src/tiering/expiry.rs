@@ -2,6 +2,9 @@
 //!
 //! It takes two steps, so that no reader is sent to a segment that is gone: the leader first raises the log start
 //! offset to [`retained_start`], and then deletes what is [`deletable`] in the log as it is then.
+//!
+//! The segments of a [`lost_history`] may be the only copy of acknowledged records, so they too stay until retention is
+//! due for them.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -37,6 +40,14 @@ pub struct Retention {
     pub bytes: i64,
 }
 
+impl Retention {
+    /// Returns true if a segment is too old, or if the `newer_bytes` that would remain are enough.
+    fn is_due(self, segment: &SegmentMetadata, newer_bytes: u64, now: Timestamp) -> bool {
+        let by_time = self.ms >= 0 && now.ms_since(segment.max_timestamp) > self.ms;
+        by_time || u64::try_from(self.bytes).is_ok_and(|limit| newer_bytes >= limit)
+    }
+}
+
 /// Returns the log start offset after retention. It also passes segments that an earlier leader deleted without this
 /// replica learning of it. `only_local_size` is the size of the segments that were not copied.
 pub fn retained_start(
@@ -60,9 +71,7 @@ pub fn retained_start(
             break;
         }
         remaining -= used_size(segment);
-        let by_time = retention.ms >= 0 && now.ms_since(segment.metadata.max_timestamp) > retention.ms;
-        let by_size = u64::try_from(retention.bytes).is_ok_and(|limit| remaining >= limit);
-        if !by_time && !by_size {
+        if !retention.is_due(&segment.metadata, remaining, now) {
             break;
         }
         start = segment.last_offset.plus(1);
@@ -76,9 +85,42 @@ pub fn first_lost(segments: &RemoteSegments, log: &LeaderLog) -> Option<Offset> 
     Some(segments.first_missing(&log.lineage, log.start)).filter(|offset| *offset < log.local_start)
 }
 
-/// Returns the segments that no replica needs.
-pub fn deletable(segments: &RemoteSegments, log: &LeaderLog) -> Vec<Arc<SegmentMetadata>> {
-    let deletable = Vec::from_iter(segments.all().filter(|segment| is_deletable(segment, segments, log)).cloned());
+/// Returns the finished segments of earlier leaders of which the log has no record, by their end offsets. An unclean
+/// election or the loss of the only disk leaves them behind.
+pub fn lost_history<'a>(
+    segments: &'a RemoteSegments,
+    log: &LeaderLog,
+) -> impl DoubleEndedIterator<Item = &'a Arc<SegmentMetadata>> {
+    segments.all().filter(|segment| {
+        segment.state == SegmentState::CopyFinished
+            && segment.end_offset >= log.start
+            && newest_epoch(segment) < Some(log.leader_epoch)
+            && log.lineage.last_shared(segment) < Some(log.start)
+            && !is_of_unknown_lineage(segment, log)
+    })
+}
+
+/// Returns the segments that no replica needs, and that retention does not keep.
+pub fn deletable(
+    segments: &RemoteSegments,
+    log: &LeaderLog,
+    retention: Retention,
+    only_local_size: u64,
+    now: Timestamp,
+) -> Vec<Arc<SegmentMetadata>> {
+    let mut deletable = Vec::from_iter(segments.all().filter(|segment| is_deletable(segment, segments, log)).cloned());
+    let mut lost = lost_history(segments, log).rev().peekable();
+    if log.is_fully_replicated && lost.peek().is_some() {
+        // A lost history counts as older than the log, so it never costs the log a record.
+        let live = segments.live_from(&log.lineage, log.start);
+        let mut newer_bytes = only_local_size + live.map(|segment| used_size(&segment)).sum::<u64>();
+        for segment in lost {
+            if retention.is_due(segment, newer_bytes, now) {
+                deletable.push(segment.clone());
+            }
+            newer_bytes += segment.size;
+        }
+    }
     debug_assert!(
         deletable.is_empty() || {
             let ids = BTreeSet::from_iter(deletable.iter().map(|segment| segment.id.id));
@@ -89,8 +131,12 @@ pub fn deletable(segments: &RemoteSegments, log: &LeaderLog) -> Vec<Arc<SegmentM
     deletable
 }
 
+fn newest_epoch(segment: &SegmentMetadata) -> Option<LeaderEpoch> {
+    segment.leader_epochs.last().map(|(epoch, _)| *epoch)
+}
+
 fn is_deletable(segment: &SegmentMetadata, segments: &RemoteSegments, log: &LeaderLog) -> bool {
-    let newest_epoch = segment.leader_epochs.last().map(|(epoch, _)| *epoch);
+    let newest_epoch = newest_epoch(segment);
     if segment.state == SegmentState::DeleteStarted {
         return true;
     }
@@ -101,30 +147,26 @@ fn is_deletable(segment: &SegmentMetadata, segments: &RemoteSegments, log: &Lead
     if segment.end_offset < log.start {
         return true;
     }
-    if is_of_unknown_lineage(segment, log) {
+    if segment.state == SegmentState::CopyFinished || is_of_unknown_lineage(segment, log) {
         return false;
     }
-    let shared = log.lineage.shared_with(segment);
-    let has_other_records = shared.is_none_or(|(_, last)| last < segment.end_offset);
+    let last_shared = log.lineage.last_shared(segment);
+    let has_other_records = last_shared < Some(segment.end_offset);
     if has_other_records && !(log.is_fully_replicated && newest_epoch < Some(log.leader_epoch)) {
         return false;
     }
-    match shared.filter(|(_, last)| *last >= log.start) {
-        None => true,
-        // Its uploader may finish it at any moment, and replicas would rely on it until they read of its deletion. So
-        // it stays until other segments have its records.
-        Some((first, last)) => {
-            segment.state == SegmentState::CopyStarted
-                && segments.first_missing(&log.lineage, first.max(log.start)) > last
-        }
-    }
+    // Its uploader may finish it at any moment, and replicas would rely on it until they read of its deletion. So it
+    // stays until other segments have its records.
+    last_shared.is_none_or(|last| segments.covers(&log.lineage, segment.start_offset.max(log.start), last))
 }
 
 /// Returns true if the segment has offsets of the log whose epochs the log does not know, as after the loss of its
 /// `leader-epoch-checkpoint`.
 fn is_of_unknown_lineage(segment: &SegmentMetadata, log: &LeaderLog) -> bool {
     let first = segment.start_offset.max(log.start);
-    first <= segment.end_offset && log.lineage.start().is_none_or(|known| first < known)
+    first <= segment.end_offset
+        && log.lineage.start().is_none_or(|known| first < known)
+        && log.lineage.last_shared(segment).is_none()
 }
 
 /// Estimates the bytes between the first and the last offset, so that records in two segments count once.

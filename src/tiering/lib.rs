@@ -4,8 +4,10 @@
 //! one partition gives its [`RemoteSegments`]. Which of them belong to a replica's log depends on that log's leader
 //! epochs, its [`Lineage`]. The leader asks [`copy`] what to upload, and [`expiry`] what to delete.
 
+mod claim;
 pub mod copy;
 pub mod expiry;
+mod finished;
 mod lineage;
 mod record;
 mod records;
@@ -14,7 +16,8 @@ mod segments;
 #[cfg(test)]
 mod tests;
 
+pub use claim::StoreClaim;
 pub use lineage::{Lineage, LiveSegment};
 pub use record::{METADATA_TOPIC, Record, RecordError, SegmentUpdate, partitioning_key};
 pub use segment::{SegmentId, SegmentMetadata, SegmentState};
-pub use segments::RemoteSegments;
+pub use segments::{RemoteSegments, Sighting};

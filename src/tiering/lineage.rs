@@ -2,6 +2,9 @@
 //!
 //! One leader wrote all records of an epoch, so an epoch and an offset name one record in the whole cluster. After an
 //! unclean election the store may hold other records at the same offsets, under other epochs.
+//!
+//! Two logs that have the same record have the same history before it. They may still disagree on where its epochs
+//! begin: a replica that copied a compacted log knows each epoch only from the first record that compaction left.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -43,25 +46,24 @@ impl Lineage {
         self.ranges.values().next().map(|(first, _)| *first)
     }
 
+    /// Returns the log end offset; 0 if no epoch is known.
+    pub(crate) fn end(&self) -> Offset {
+        self.ranges.values().next_back().map_or(Offset(0), |(_, last)| last.plus(1))
+    }
+
     /// Returns the epochs of the offsets `first..=last`, each with its first offset among them.
     pub fn epochs_between(&self, first: Offset, last: Offset) -> Vec<(LeaderEpoch, Offset)> {
         let within = self.ranges.iter().filter(|(_, (from, to))| first.max(*from) <= last.min(*to));
         within.map(|(epoch, (from, _))| (*epoch, first.max(*from))).collect()
     }
 
-    /// Returns the first and the last offset at which the log and the segment have the same records.
-    pub(crate) fn shared_with(&self, segment: &SegmentMetadata) -> Option<(Offset, Offset)> {
-        let mut shared = segment.epoch_ranges().filter_map(|(epoch, first, last)| {
-            let (from, to) = self.ranges.get(&epoch)?;
-            Some((first.max(*from), last.min(*to))).filter(|(first, last)| first <= last)
+    /// Returns the last offset of the segment that is in the log's history. So are all its offsets before that one.
+    pub(crate) fn last_shared(&self, segment: &SegmentMetadata) -> Option<Offset> {
+        let later = segment.later_epoch.map(|epoch| (epoch, segment.end_offset, segment.end_offset));
+        let shared = segment.epoch_ranges().chain(later).filter_map(|(epoch, first, last)| {
+            let (_, last_in_log) = *self.ranges.get(&epoch)?;
+            (first <= last_in_log).then_some(last.min(last_in_log))
         });
-        let (first, mut last) = shared.next()?;
-        for (from, to) in shared {
-            if from != last.plus(1) {
-                break;
-            }
-            last = to;
-        }
-        Some((first, last))
+        shared.max()
     }
 }

@@ -1,7 +1,7 @@
 //! Records of `__remote_log_metadata` and their encoding (`RemoteLogMetadataSerde`). They have no keys.
 
-use bytes::{Bytes, BytesMut};
-use model::{NodeId, PartitionIndex, Timestamp, TopicId, TopicName, TopicPartition};
+use bytes::{Buf, Bytes, BytesMut};
+use model::{LeaderEpoch, NodeId, PartitionIndex, Timestamp, TopicId, TopicName, TopicPartition};
 use wire::schema::{DecodeError, EncodeError, Message, read_varint, write_varint};
 
 use crate::records::{
@@ -13,11 +13,13 @@ use crate::segment::{SegmentId, SegmentMetadata, SegmentState};
 /// The topic that holds the records.
 pub const METADATA_TOPIC: &str = "__remote_log_metadata";
 
-const FRAME_VERSION: u32 = 1;
+pub(crate) const FRAME_VERSION: u32 = 1;
 const SEGMENT: u32 = <RemoteLogSegmentMetadataRecord as Message>::LAYOUT.key as u32;
 const UPDATE: u32 = <RemoteLogSegmentMetadataUpdateRecord as Message>::LAYOUT.key as u32;
-/// Kafka defines a record for the deletion of a partition, but no broker writes it.
-const PARTITION_DELETE: u32 = 2;
+/// Kafka defines a record for the deletion of a partition, but never writes it. See [`crate::StoreClaim`].
+pub(crate) const PARTITION_DELETE: u32 = 2;
+/// The tag of [`SegmentMetadata::later_epoch`]. Kafka's own tags count up from 0, and it ignores others.
+const LATER_EPOCH_TAG: u32 = 0x4f79;
 
 /// A change of a remote segment.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -157,6 +159,7 @@ fn decode_state(code: i8) -> Result<SegmentState, RecordError> {
 
 fn encode_segment(segment: &SegmentMetadata) -> RemoteLogSegmentMetadataRecord {
     let epochs = segment.leader_epochs.iter();
+    let later_epoch = segment.later_epoch.map(|epoch| (LATER_EPOCH_TAG, Bytes::from_iter(epoch.0.to_be_bytes())));
     RemoteLogSegmentMetadataRecord {
         remote_log_segment_id: encode_id(&segment.id),
         start_offset: segment.start_offset,
@@ -172,7 +175,7 @@ fn encode_segment(segment: &SegmentMetadata) -> RemoteLogSegmentMetadataRecord {
         custom_metadata: segment.custom_metadata.clone(),
         remote_log_segment_state: segment.state as i8,
         txn_index_empty: segment.txn_index_empty,
-        ..Default::default()
+        unknown_tags: later_epoch.into_iter().collect(),
     }
 }
 
@@ -186,6 +189,7 @@ fn decode_segment(record: RemoteLogSegmentMetadataRecord) -> Result<SegmentMetad
     if leader_epochs.is_empty() || leader_epochs.iter().any(|(_, offset)| offset.0 < 0) {
         return Err(RecordError::Invalid("list of leader epochs"));
     }
+    let later_epoch = record.unknown_tags.get(&LATER_EPOCH_TAG).and_then(|value| value.clone().try_get_i32().ok());
     Ok(SegmentMetadata {
         id: decode_id(record.remote_log_segment_id)?,
         start_offset: record.start_offset,
@@ -194,6 +198,7 @@ fn decode_segment(record: RemoteLogSegmentMetadataRecord) -> Result<SegmentMetad
         broker: NodeId(record.broker_id),
         event_timestamp: record.event_timestamp_ms,
         leader_epochs,
+        later_epoch: later_epoch.map(LeaderEpoch),
         size: u64::try_from(record.segment_size_in_bytes).map_err(|_| RecordError::Invalid("size"))?,
         custom_metadata: record.custom_metadata,
         state: decode_state(record.remote_log_segment_state)?,

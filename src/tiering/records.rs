@@ -40,4 +40,11 @@ schema! {
         custom_metadata: Option<Bytes>, 0+;
         remote_log_segment_state: i8, 0+;
     }
+
+    message RemotePartitionDeleteMetadataRecord key 2, versions 0-0, flexible 0+ {
+        topic_id_partition: TopicIdPartitionEntry, 0+;
+        broker_id: i32, 0+;
+        event_timestamp_ms: Timestamp, 0+;
+        remote_partition_delete_state: i8, 0+;
+    }
 }

@@ -71,6 +71,9 @@ pub struct SegmentMetadata {
     pub event_timestamp: Timestamp,
     /// Its leader epochs in rising order, each with its first offset in this segment.
     pub leader_epochs: Vec<(LeaderEpoch, Offset)>,
+    /// The epoch of the last committed record of the uploader's log, if that is later than the segment's own. A log that
+    /// has this epoch has the whole segment in its history. Apache Kafka does not write it.
+    pub later_epoch: Option<LeaderEpoch>,
     /// The size of its `.log` file in bytes, before any compression by the store.
     pub size: u64,
     /// What the store returned for the upload.

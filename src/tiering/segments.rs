@@ -1,13 +1,24 @@
 //! The remote segments of one partition (`RemoteLogMetadataCache`).
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use model::{LeaderEpoch, Offset, Timestamp, Uuid};
 
+use crate::finished::Finished;
 use crate::lineage::{Lineage, LiveSegment};
 use crate::record::Record;
 use crate::segment::{SegmentMetadata, SegmentState};
+
+/// What a broker found when it looked for a segment in its own store. The uploader may have had another one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Sighting {
+    /// The store has the segment.
+    Present,
+    /// The store lacked it at this time.
+    Absent(Timestamp),
+}
 
 /// All segments of a partition that may have objects in the store. They can overlap, because each replica rolls its
 /// segments at its own offsets.
@@ -15,8 +26,9 @@ use crate::segment::{SegmentMetadata, SegmentState};
 pub struct RemoteSegments {
     by_end: BTreeMap<(Offset, Uuid), Arc<SegmentMetadata>>,
     ends: BTreeMap<Uuid, Offset>,
-    /// No segment has more offsets than this, which bounds a search.
-    longest: i64,
+    pub(crate) finished: Finished,
+    /// Known only to this broker, and not recorded.
+    sightings: BTreeMap<Uuid, Sighting>,
     /// The offset after the highest finished segment whose deletion has begun.
     deleted_end: Offset,
     /// The segments whose deletion has begun although their upload never finished.
@@ -29,7 +41,6 @@ impl RemoteSegments {
         match record {
             Record::Segment(segment) => {
                 if segment.state == SegmentState::CopyStarted && !self.ends.contains_key(&segment.id.id) {
-                    self.longest = self.longest.max(segment.end_offset.0 - segment.start_offset.0 + 1);
                     self.ends.insert(segment.id.id, segment.end_offset);
                     self.by_end.insert((segment.end_offset, segment.id.id), Arc::new(segment));
                 }
@@ -39,7 +50,11 @@ impl RemoteSegments {
                 let Some(segment) = self.by_end.get_mut(&key).filter(|it| it.state.may_become(update.state)) else {
                     return;
                 };
+                if update.state == SegmentState::CopyFinished {
+                    self.finished.insert(segment);
+                }
                 if (segment.state, update.state) == (SegmentState::CopyFinished, SegmentState::DeleteStarted) {
+                    self.finished.remove(segment);
                     self.deleted_end = self.deleted_end.max(segment.end_offset.plus(1));
                 }
                 if (segment.state, update.state) == (SegmentState::CopyStarted, SegmentState::DeleteStarted) {
@@ -47,6 +62,7 @@ impl RemoteSegments {
                 }
                 if update.state == SegmentState::DeleteFinished {
                     self.abandoned.remove(&update.id.id);
+                    self.sightings.remove(&update.id.id);
                     self.by_end.remove(&key);
                     self.ends.remove(&update.id.id);
                 } else {
@@ -58,6 +74,30 @@ impl RemoteSegments {
         }
         debug_assert_eq!(self.by_end.len(), self.ends.len(), "each segment should be found by its end and by its id");
         debug_assert!(self.abandoned.len() <= self.ends.len(), "a deleted segment should be forgotten");
+    }
+
+    /// Notes whether this broker's store has a segment.
+    pub fn set_sighting(&mut self, id: Uuid, sighting: Sighting) {
+        if self.ends.contains_key(&id) {
+            self.sightings.insert(id, sighting);
+        }
+    }
+
+    /// Forgets what was found in the store.
+    pub fn forget_sightings(&mut self) {
+        self.sightings.clear();
+    }
+
+    /// Returns when this broker last missed the segment in its store, unless it has found it since.
+    pub fn absent_at(&self, segment: &SegmentMetadata) -> Option<Timestamp> {
+        match self.sightings.get(&segment.id.id)? {
+            Sighting::Present => None,
+            Sighting::Absent(time) => Some(*time),
+        }
+    }
+
+    fn is_seen(&self, segment: &SegmentMetadata) -> bool {
+        self.sightings.get(&segment.id.id) == Some(&Sighting::Present)
     }
 
     /// Returns true if an unfinished upload was given up less than `wait_ms` ago. The store may still carry out one of
@@ -91,16 +131,16 @@ impl RemoteSegments {
         self.all().filter(|it| it.state != SegmentState::CopyStarted).map(|it| it.size).sum()
     }
 
-    /// Returns the finished segments that have the record of `epoch` at `offset`, by their end offsets. This serves a
-    /// follower that has no lineage yet. The records after `offset` may be of another lineage.
+    /// Returns the finished segments that have the record of `epoch` at `offset`. This serves a follower that has no
+    /// lineage yet. The records after `offset` may be of another lineage.
     pub fn holding(&self, epoch: LeaderEpoch, offset: Offset) -> impl Iterator<Item = &Arc<SegmentMetadata>> {
         self.finished_around(offset).filter(move |it| it.epoch_at(offset) == Some(epoch))
     }
 
     /// Returns the segment from which to read the log's record at `offset`. Of several, it is the one that reaches
-    /// furthest.
+    /// furthest. One that was missed in the store comes last.
     pub fn find(&self, lineage: &Lineage, offset: Offset) -> Option<LiveSegment> {
-        self.live_around(lineage, offset).max_by_key(|it| it.last_offset)
+        self.live_around(lineage, offset).max_by_key(|it| (Reverse(self.absent_at(&it.metadata)), it.last_offset))
     }
 
     /// Returns the segments in which a reader finds the log from `offset` on, in order. The `first_offset` of each is
@@ -109,34 +149,56 @@ impl RemoteSegments {
     pub fn live_from<'a>(&'a self, lineage: &'a Lineage, offset: Offset) -> impl Iterator<Item = LiveSegment> + 'a {
         let mut next = offset;
         std::iter::from_fn(move || {
-            let found = self.find(lineage, next).or_else(|| self.find(lineage, self.first_above(lineage, next)?))?;
+            let after_gap = || self.find(lineage, self.next_start(lineage, next)?);
+            let found = self.find(lineage, next).or_else(after_gap)?;
             let first_offset = found.first_offset.max(next);
             next = found.last_offset.plus(1);
             Some(LiveSegment { first_offset, ..found })
         })
     }
 
-    /// Returns the offset up to which local segments may be deleted (`highestOffsetInRemoteStorage`): the store has
+    /// Returns the offset up to which the log needs no more copies (`highestOffsetInRemoteStorage`): the store has
     /// every record from `local_start` to there. If it lacks the first, this is the last copied offset below it.
     /// `local_start` must not be below the log start offset.
     ///
     /// Only segments that end in the log count. A follower can start only behind such a segment, so a replica must keep
     /// the records after the last one in case it becomes the leader.
     pub fn highest_offset(&self, lineage: &Lineage, local_start: Offset) -> Option<Offset> {
-        let whole_end = |offset| {
-            let whole = self.live_around(lineage, offset).filter(|it| it.last_offset == it.metadata.end_offset);
-            whole.map(|it| it.last_offset.plus(1)).max()
-        };
-        let mut first_missing = local_start;
-        while let Some(end) = whole_end(first_missing) {
-            first_missing = end;
-        }
+        let first_missing = self.whole_end(lineage, local_start, |segment| self.absent_at(segment).is_none());
         if first_missing > local_start || self.find(lineage, local_start.plus(-1)).is_some() {
             return Some(first_missing.plus(-1));
         }
         // The epochs below the log start offset are forgotten.
         let below = self.by_end.range(..(local_start, Uuid::ZERO)).rev();
         below.map(|(_, it)| it).find(|it| it.state == SegmentState::CopyFinished).map(|it| it.end_offset)
+    }
+
+    /// Returns the offset below which local segments may be deleted. It is as [`Self::highest_offset`], but counts only
+    /// the segments that this broker has seen in its own store.
+    pub fn seen_end(&self, lineage: &Lineage, local_start: Offset) -> Offset {
+        self.whole_end(lineage, local_start, |segment| self.is_seen(segment))
+    }
+
+    /// Returns the segments with records of the log from `offset` on that this broker has not seen in its store.
+    pub fn unseen(&self, lineage: &Lineage, offset: Offset) -> impl Iterator<Item = Arc<SegmentMetadata>> {
+        let live = self.live_around(lineage, offset).chain(self.live_above(lineage, offset));
+        live.filter(is_whole).map(|it| it.metadata).filter(|segment| !self.is_seen(segment))
+    }
+
+    /// Returns the start of the first segment that has records of the log, but only above `offset`.
+    pub fn next_start(&self, lineage: &Lineage, offset: Offset) -> Option<Offset> {
+        Some(self.live_above(lineage, offset).next()?.first_offset)
+    }
+
+    /// Returns true if finished segments that were not missed in the store have all these offsets of the log.
+    pub(crate) fn covers(&self, lineage: &Lineage, mut first: Offset, last: Offset) -> bool {
+        while first <= last {
+            match self.find(lineage, first) {
+                Some(found) if self.absent_at(&found.metadata).is_none() => first = found.last_offset.plus(1),
+                _ => return false,
+            }
+        }
+        true
     }
 
     /// Returns the first offset of the log, from `offset` on, that no finished segment has.
@@ -147,10 +209,18 @@ impl RemoteSegments {
         offset
     }
 
-    /// Returns the first offset of the log above `offset` that a finished segment has.
-    fn first_above(&self, lineage: &Lineage, offset: Offset) -> Option<Offset> {
-        let live = self.finished_from(offset).filter_map(|segment| live(lineage, segment));
-        live.map(|it| it.first_offset).filter(|first| *first > offset).min()
+    /// Returns the end of the unbroken run from `offset` on of segments that end in the log and that count.
+    fn whole_end(&self, lineage: &Lineage, mut offset: Offset, counts: impl Fn(&SegmentMetadata) -> bool) -> Offset {
+        loop {
+            let whole = self.live_around(lineage, offset).filter(|it| is_whole(it) && counts(&it.metadata));
+            let Some(last) = whole.map(|it| it.last_offset).max() else { return offset };
+            offset = last.plus(1);
+        }
+    }
+
+    /// Returns the finished segments of the log that start above `offset`, in order.
+    fn live_above(&self, lineage: &Lineage, offset: Offset) -> impl Iterator<Item = LiveSegment> {
+        self.finished.between(offset, lineage.end()).filter_map(move |id| live(lineage, self.get(id)?))
     }
 
     /// Returns the finished segments that have the log's record at `offset`.
@@ -159,18 +229,16 @@ impl RemoteSegments {
         live.filter(move |it| (it.first_offset..=it.last_offset).contains(&offset))
     }
 
-    fn finished_from(&self, offset: Offset) -> impl Iterator<Item = &Arc<SegmentMetadata>> {
-        let segments = self.by_end.range((offset, Uuid::ZERO)..).map(|(_, segment)| segment);
-        segments.filter(|segment| segment.state == SegmentState::CopyFinished)
-    }
-
     fn finished_around(&self, offset: Offset) -> impl Iterator<Item = &Arc<SegmentMetadata>> {
-        let limit = offset.0.saturating_add(self.longest);
-        self.finished_from(offset).take_while(move |it| it.end_offset.0 <= limit)
+        self.finished.around(offset).filter_map(|id| self.get(id))
     }
 }
 
 fn live(lineage: &Lineage, segment: &Arc<SegmentMetadata>) -> Option<LiveSegment> {
-    let (first_offset, last_offset) = lineage.shared_with(segment)?;
-    Some(LiveSegment { metadata: segment.clone(), first_offset, last_offset })
+    let last_offset = lineage.last_shared(segment)?;
+    Some(LiveSegment { metadata: segment.clone(), first_offset: segment.start_offset, last_offset })
+}
+
+fn is_whole(segment: &LiveSegment) -> bool {
+    segment.last_offset == segment.metadata.end_offset
 }

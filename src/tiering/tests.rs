@@ -21,6 +21,7 @@ fn segment(id: u64, first: i64, last: i64, epochs: &[(i32, i64)]) -> SegmentMeta
         broker: NodeId(1),
         event_timestamp: Timestamp(0),
         leader_epochs: epochs.iter().map(|(epoch, offset)| (LeaderEpoch(*epoch), Offset(*offset))).collect(),
+        later_epoch: None,
         size: 10 * (last - first + 1) as u64,
         custom_metadata: None,
         state: SegmentState::CopyStarted,

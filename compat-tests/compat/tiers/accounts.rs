@@ -33,8 +33,8 @@ pub struct Segment {
     state: u8,
 }
 
-/// Waits until the store holds the three objects of each finished segment and nothing else, and `holds` accepts these
-/// segments. Returns them.
+/// Waits until the store holds the three objects of each finished segment and nothing else but its mark, and `holds`
+/// accepts these segments. Returns them.
 pub fn settled(
     address: &str,
     store: &dyn Store,
@@ -45,7 +45,7 @@ pub fn settled(
         let mut segments: Vec<Segment> = read(address)?.into_values().filter(|it| it.state == COPY_FINISHED).collect();
         segments.sort_by_key(|it| (it.topic.clone(), it.start));
         let objects = store.objects()?;
-        let mut left_over: BTreeSet<&String> = objects.keys().collect();
+        let mut left_over: BTreeSet<&String> = objects.keys().filter(|key| !is_mark(key)).collect();
         for segment in &mut segments {
             for suffix in SUFFIXES {
                 let name = format!("{}.{suffix}", segment.stem);
@@ -62,6 +62,11 @@ pub fn settled(
         ensure!(holds(&segments), "the segments are {ranges:?}");
         Ok(segments)
     })
+}
+
+/// Returns true for `ottla-store-` with an id.
+fn is_mark(key: &str) -> bool {
+    key.rsplit_once("ottla-store-").is_some_and(|(_, id)| id.len() == 22)
 }
 
 /// Returns all segments that were ever recorded, by their ids.

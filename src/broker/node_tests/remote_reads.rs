@@ -18,33 +18,41 @@ const TIERED: &str = "tiered";
 /// The offsets below this one are only in the folder, in segments of three.
 const LOCAL_START: i64 = 9;
 
-struct Tiered {
-    pair: Pair,
-    topic: TopicId,
+pub(super) struct Tiered {
+    pub pair: Pair,
+    pub topic: TopicId,
     /// The timestamp of offset 0. Each offset is 10 ms later than the one before.
     first_timestamp: Timestamp,
-    store: tempfile::TempDir,
+    pub store: tempfile::TempDir,
 }
 
 impl Tiered {
-    /// Writes ten batches of one record. A transaction begins at offset 1 and is aborted at 7; another begins at 4 and is
-    /// aborted at 9, on the disk. The follower has not heard of the topic.
-    async fn start() -> Self {
+    /// Starts without records. The follower has not heard of the topic, and may have a store of its own.
+    pub async fn empty(of_follower: Option<&Path>) -> Self {
         let store = tempfile::tempdir().unwrap();
-        let url = format!("file://{}", store.path().display());
-        let settings = [
-            ("remote.log.storage.system.enable", "true"),
-            ("ottla.remote.storage.url", url.as_str()),
-            ("remote.log.manager.task.interval.ms", "20"),
-            ("remote.fetch.max.wait.ms", "20000"),
-            ("rlmm.config.remote.log.metadata.topic.num.partitions", "1"),
-        ];
-        let pair = Pair::with(&[], [&settings, &settings]).await;
+        let urls = [store.path(), of_follower.unwrap_or(store.path())].map(|path| format!("file://{}", path.display()));
+        let [leader, follower] = urls.each_ref().map(|url| {
+            [
+                ("ottla.remote.storage.timeout.ms", "600000"),
+                ("remote.log.storage.system.enable", "true"),
+                ("ottla.remote.storage.url", url.as_str()),
+                ("remote.log.manager.task.interval.ms", "20"),
+                ("remote.fetch.max.wait.ms", "20000"),
+                ("rlmm.config.remote.log.metadata.topic.num.partitions", "1"),
+            ]
+        });
+        let pair = Pair::with(&[], [&leader, &follower]).await;
         // The follower gets no metadata for a while, so it must not lead the topic that the leader writes to.
         create(&pair, "__remote_log_metadata", &[1], &[]).await;
         let configs = [("remote.storage.enable", "true"), ("local.retention.bytes", "1")];
         let topic = create(&pair, TIERED, &[1, 2], &configs).await;
-        let tiered = Self { pair, topic, first_timestamp: host::clock::now(), store };
+        Self { pair, topic, first_timestamp: host::clock::now(), store }
+    }
+
+    /// Writes ten batches of one record. A transaction begins at offset 1 and is aborted at 7; another begins at 4 and is
+    /// aborted at 9, on the disk.
+    pub async fn start() -> Self {
+        let tiered = Self::empty(None).await;
         let log = tiered.replica(&tiered.pair.leader).log();
         for offset in 0..10 {
             tiered.append(offset);
@@ -58,11 +66,11 @@ impl Tiered {
         tiered
     }
 
-    fn replica(&self, running: &Running) -> Arc<Partition> {
+    pub fn replica(&self, running: &Running) -> Arc<Partition> {
         node(running).replicas.partitions.get(self.topic, PartitionIndex(0)).unwrap()
     }
 
-    fn append(&self, offset: i64) {
+    pub fn append(&self, offset: i64) {
         let timestamp = self.first_timestamp.plus_ms(offset * 10);
         let abort = EndTransactionMarker { commit: false, coordinator_epoch: 0, timestamp };
         let in_transaction = BatchSettings {
@@ -134,7 +142,7 @@ fn content(data: &PartitionData) -> (Vec<i64>, Vec<i64>) {
     (batches.map(|batch| batch.unwrap().base_offset().0).collect(), aborted.collect())
 }
 
-fn files_in(dir: &Path) -> Vec<PathBuf> {
+pub(super) fn files_in(dir: &Path) -> Vec<PathBuf> {
     let paths = std::fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
     paths.flat_map(|path| if path.is_dir() { files_in(&path) } else { vec![path] }).collect()
 }

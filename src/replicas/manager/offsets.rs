@@ -67,8 +67,8 @@ impl ReplicaManager {
             LATEST => Some((Timestamp::NONE, end, partition.leader_epoch())),
             EARLIEST => at(log.start_offset()),
             EARLIEST_LOCAL => at(log.local_start_offset()),
-            LATEST_TIERED => at(log.highest_remote_offset()),
-            EARLIEST_PENDING_UPLOAD => at(earliest_pending_upload(&log)),
+            LATEST_TIERED => at(self.remote.highest_offset(&partition)),
+            EARLIEST_PENDING_UPLOAD => at(earliest_pending_upload(&log, self.remote.highest_offset(&partition))),
             // As in Kafka, only local segments count.
             MAX_TIMESTAMP => if_visible(log.max_timestamp_offset().map_err(storage_error)?)?,
             time if time >= 0 && log.is_tiered() => {
@@ -87,9 +87,9 @@ impl ReplicaManager {
 
 /// Returns the first offset that is not in remote storage yet (KIP-1023); -1 if the log is not tiered, or if its remote
 /// segments are not known yet.
-fn earliest_pending_upload(log: &Log) -> Offset {
+fn earliest_pending_upload(log: &Log, highest_copied: Offset) -> Offset {
     let start = log.start_offset();
-    match log.highest_remote_offset() {
+    match highest_copied {
         Offset::NONE if log.is_tiered() && log.local_start_offset() == start => start,
         Offset::NONE => Offset::NONE,
         highest => highest.plus(1).max(start),

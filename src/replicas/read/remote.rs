@@ -99,8 +99,8 @@ pub enum RemoteReadError {
          segment first"
     )]
     NoSegmentEnd(Offset, Offset),
-    #[error(transparent)]
-    Store(#[from] remote_storage::StoreError),
+    #[error("{1}")]
+    Store(tiering::SegmentId, remote_storage::StoreError),
     #[error("remote segment {0} is damaged: {1}")]
     Damaged(tiering::SegmentId, String),
     #[error("no remote segment has offset {0}")]
@@ -216,7 +216,18 @@ impl RemoteReads {
         let metrics = &partition.metrics.remote;
         metrics.build_aux_state_requests.increment();
         let state = aux_state::download(&self.remote, partition, leader, from_last_tiered).await;
-        state.inspect_err(|_| metrics.build_aux_state_errors.increment())
+        state.inspect_err(|error| {
+            metrics.build_aux_state_errors.increment();
+            self.note_absence(error);
+        })
+    }
+
+    fn note_absence(&self, error: &RemoteReadError) {
+        if let RemoteReadError::Store(segment, error) = error
+            && error.kind == remote_storage::ErrorKind::Missing
+        {
+            self.remote.record_absence(segment);
+        }
     }
 
     /// Tells the log and the broker's health about an outcome, and turns a failure into the error for the client.
@@ -229,6 +240,7 @@ impl RemoteReads {
             Err(RemoteReadError::Local(error)) => return Err(self.partitions.read_failed(partition, &error)),
             Err(error) => error,
         };
+        self.note_absence(&error);
         self.remote.record_read(partition, Err(&error));
         let (now, mut next_warning) = (host::clock::uptime(), self.next_warning.lock());
         if now >= *next_warning {

@@ -6,14 +6,13 @@ use std::time::Duration;
 use host::clock::{monotonic, now, uptime};
 use model::Offset;
 use storage::log::SegmentData;
-use tiering::copy::CopyLag;
-use tiering::{Lineage, Record, RemoteSegments, SegmentId, SegmentMetadata, SegmentState};
+use tiering::{Lineage, Record, RemoteSegments, SegmentId, SegmentMetadata, SegmentState, Sighting};
 use tracing::{debug, info};
 
 use super::error::TierError;
 use super::leadership::Leadership;
-use super::tier::update_highest_offset;
-use super::{deletion, stored};
+use super::tier::first_uncopied;
+use super::{deletion, identity, stored, trim};
 
 /// How often a copy that waits for the quota checks it.
 const QUOTA_CHECK: Duration = Duration::from_millis(100);
@@ -41,9 +40,8 @@ impl Copier {
         let (mut segments, mut copied) = (None, None);
         while leadership.holds() {
             let log = partition.log();
-            let Some(config) = log.config().tier.filter(|tier| !tier.is_copy_disabled) else { break };
-            let lag = CopyLag { ms: config.copy_lag_ms, bytes: config.copy_lag_bytes };
-            let first_missing = update_highest_offset(&log, &*leadership.known_segments().await?);
+            let Some(lag) = leadership.copy_lag() else { break };
+            let first_missing = first_uncopied(&log, &*leadership.known_segments().await?);
             let local = leadership.local_segments();
             let Some(next) = local.due(first_missing, lag, now()).first() else { break };
             if copied == Some(next.base_offset) {
@@ -89,15 +87,24 @@ impl Copier {
         segments: &RemoteSegments,
     ) -> Result<(), TierError> {
         let Leadership { tier, partition, .. } = leadership;
-        let log = partition.log();
+        let (log, metrics) = (partition.log(), &partition.metrics.remote);
+        if let Err(error) = identity::check(tier).await {
+            metrics.copy_requests.add(1);
+            metrics.copy_errors.add(1);
+            return Err(error);
+        }
         let data = host::task::blocking(move || log.segment_data(base, now())).await?;
         let data = data.map_err(|error| {
             tier.partitions.storage_failed(&partition.id, &error);
             TierError::Unreadable(base, error)
         })?;
         // A leader's log is never truncated, so the data is valid for as long as the leadership holds.
-        let Some(data) = data.filter(|_| leadership.holds()) else { return Ok(()) };
-        let mut segment = describe(leadership, &data)?;
+        let Some(data) = data else { return Ok(()) };
+        let described = describe(leadership, &data);
+        if !leadership.holds() {
+            return Ok(());
+        }
+        let mut segment = described?;
         match &self.unfinished {
             Some(Unfinished::Uploading(earlier)) if may_resume(earlier, &segment, segments) => {
                 segment = earlier.clone()
@@ -108,12 +115,14 @@ impl Copier {
         if segments.get(segment.id.id).is_none() {
             tier.topic.write(&[Record::Segment(segment.clone())]).await?;
         }
-        let metrics = &partition.metrics.remote;
         metrics.copy_requests.add(1);
         segment.custom_metadata =
             upload(leadership, &segment, data.clone()).await.inspect_err(|_| metrics.copy_errors.add(1))?;
         self.verify(leadership, data).await.inspect_err(|_| metrics.copy_errors.add(1))?;
+        // A share may have been unmounted meanwhile.
+        identity::check(tier).await.inspect_err(|_| metrics.copy_errors.add(1))?;
         if leadership.holds() {
+            tier.topic.set_sighting(&segment.id, Sighting::Present);
             metrics.copy_bytes.add(segment.size);
             self.unfinished = Some(Unfinished::Finishing(segment));
         }
@@ -144,7 +153,7 @@ impl Copier {
         if segments.get(segment.id.id).is_some_and(|it| it.state == SegmentState::CopyFinished) {
             let (first, last, bytes) = (segment.start_offset, segment.end_offset, segment.size);
             info!(partition = %partition.id, %first, %last, bytes, id = %segment.id.id, "copied a segment to the store");
-            update_highest_offset(&partition.log(), &segments);
+            trim::advance(partition, &segments);
             self.unfinished = None;
         } else {
             // Another broker has begun to delete it, perhaps before the last object was written.
@@ -177,10 +186,13 @@ fn describe(Leadership { tier, partition, .. }: &Leadership, data: &SegmentData)
     let lineage = Lineage::new(&data.leader_epochs, data.segment.next_base);
     let leader_epochs = lineage.epochs_between(start_offset, end_offset);
     // Without its epochs the copy could never be found, and would be made again and again.
-    let needed_from = start_offset.max(partition.log().start_offset());
+    let log = partition.log();
+    let needed_from = start_offset.max(log.start_offset());
     if leader_epochs.first().is_none_or(|(_, first)| *first > needed_from) {
         return Err(TierError::UnknownEpochs(start_offset));
     }
+    let last_epoch = leader_epochs.last().map(|(epoch, _)| *epoch);
+    let later_epoch = log.epoch_at(log.high_watermark().plus(-1)).filter(|epoch| Some(*epoch) > last_epoch);
     Ok(SegmentMetadata {
         id: SegmentId { partition: partition.id.clone(), topic_id: partition.topic_id, id: host::random::uuid() },
         start_offset,
@@ -189,6 +201,7 @@ fn describe(Leadership { tier, partition, .. }: &Leadership, data: &SegmentData)
         broker: tier.metadata.id(),
         event_timestamp: now(),
         leader_epochs,
+        later_epoch,
         size: data.segment.size,
         custom_metadata: None,
         state: SegmentState::CopyStarted,

@@ -3,9 +3,16 @@
 //! The metadata says which they are, so nothing is left over if the partition's leader was down at the time. The leader
 //! of the metadata partition goes first. It may be an Apache Kafka broker, which does not do this, so the other brokers
 //! step in when they see no progress. It does no harm if several delete the same segment.
+//!
+//! A topic is also missing from metadata that was restored from an older copy. So a broker that has not seen the topic
+//! go only warns at first.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
+use host::clock::{Instant, monotonic};
+use host::sync::Mutex;
+use host::troubles::Trouble;
 use model::{PartitionIndex, TopicId};
 use telemetry::RemoteMetrics;
 use tracing::warn;
@@ -16,25 +23,62 @@ use super::tier::Tier;
 
 /// The rounds without progress after which any broker deletes.
 const PATIENCE: u32 = 3;
+/// For how long a broker keeps the segments of a topic that it has never known.
+const UNKNOWN_KEPT: Duration = Duration::from_secs(24 * 3_600);
 
-pub(super) async fn run(tier: &Tier) {
+/// From when on each topic's segments may be deleted, should it be gone.
+#[derive(Default)]
+pub(super) struct Deadlines(Mutex<BTreeMap<TopicId, Instant>>);
+
+impl Deadlines {
+    /// Notes the topics that exist.
+    pub fn witness(&self, topics: impl Iterator<Item = TopicId>) {
+        let now = monotonic();
+        self.0.lock().extend(topics.map(|topic| (topic, now)));
+    }
+
+    fn has_passed(&self, topic: TopicId, name: &str) -> bool {
+        let unknown = || {
+            warn!(topic = name, topic_id = %topic, "the store has segments of an unknown topic; deleting them in a day");
+            monotonic().plus(UNKNOWN_KEPT)
+        };
+        *self.0.lock().entry(topic).or_insert_with(unknown) <= monotonic()
+    }
+
+    fn forget_old(&self) {
+        self.0.lock().retain(|_, deadline| monotonic() < deadline.plus(UNKNOWN_KEPT));
+    }
+}
+
+pub(super) async fn run(tier: &Tier, deadlines: &Deadlines) {
     // For each partition, the segments that were left in the last round, and for how many rounds that has been so.
     let mut seen: BTreeMap<(TopicId, PartitionIndex), (usize, u32)> = BTreeMap::new();
     loop {
         host::task::sleep(tier.interval()).await;
+        deadlines.forget_old();
         let before = std::mem::take(&mut seen);
         for (topic, index, metadata_leader) in tier.topic.all() {
             let Some(segments) = tier.topic.segments(topic, index).ok().filter(|_| is_gone(tier, topic)) else {
                 continue;
             };
+            let Some(first) = segments.all().next() else { continue };
+            if !deadlines.has_passed(topic, first.id.partition.topic.as_str()) {
+                continue;
+            }
             let left = segments.all().len();
             let rounds = before.get(&(topic, index)).filter(|it| it.0 == left).map_or(0, |it| it.1.saturating_add(1));
             seen.insert((topic, index), (left, rounds));
             if (metadata_leader == tier.metadata.id() || rounds >= PATIENCE)
                 && let Err(error) = delete_all(tier, topic, index).await
-                && (rounds == 0 || rounds.is_power_of_two())
             {
-                warn!(topic_id = %topic, partition = %index, %error, "a deleted topic still has remote segments");
+                Trouble::Cleanup.recurs(
+                    format_args!("the remote segments of {}", first.id.partition),
+                    &error,
+                    tier.interval(),
+                );
+                if rounds == 0 || rounds.is_power_of_two() {
+                    warn!(topic_id = %topic, partition = %index, %error, "a deleted topic still has remote segments");
+                }
             }
         }
     }
@@ -47,6 +91,7 @@ async fn delete_all(tier: &Tier, topic: TopicId, index: PartitionIndex) -> Resul
     if is_gone(tier, topic) {
         let all = deletion::due(tier, &segments, segments.all().cloned());
         for batch in all.chunks(deletion::BATCH) {
+            let _slot = deletion::slot(tier).await;
             deletion::delete(tier, batch, &RemoteMetrics::default()).await?;
         }
     }
@@ -55,4 +100,19 @@ async fn delete_all(tier: &Tier, topic: TopicId, index: PartitionIndex) -> Resul
 
 fn is_gone(tier: &Tier, topic: TopicId) -> bool {
     tier.metadata.with_image(|image| image.topic_by_id(topic).is_none())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn the_segments_of_a_topic_that_was_never_known_stay_for_a_day() {
+        let (deadlines, topics) = (Deadlines::default(), [1, 2].map(|byte| TopicId::from_bytes([byte; 16])));
+        deadlines.witness(topics.into_iter().take(1));
+        assert_eq!(topics.map(|topic| deadlines.has_passed(topic, "t")), [true, false]);
+        host::task::sleep(UNKNOWN_KEPT).await;
+        deadlines.forget_old();
+        assert!(deadlines.has_passed(topics[1], "t"));
+    }
 }

@@ -8,8 +8,9 @@ use tiering::{Record, RemoteSegments, SegmentMetadata, SegmentState};
 use tracing::info;
 
 use super::error::TierError;
-use super::stored;
 use super::tier::Tier;
+use super::{identity, stored};
+use crate::slots::Slot;
 
 /// The most segments whose deletion is recorded in one batch.
 pub(super) const BATCH: usize = 100;
@@ -27,6 +28,11 @@ pub(super) fn due(
     wanted.into_iter().filter(|it| !segments.is_settling(it, wait_ms, now)).collect()
 }
 
+/// Waits for the turn of a batch. An abandoned upload needs none, or the next copy would wait for other deletions.
+pub(super) async fn slot(tier: &Tier) -> Slot<'_> {
+    tier.deleters.take(|| tier.metadata.config().remote.expiration_threads).await
+}
+
 /// Deletes up to [`BATCH`] segments of one partition. An unfinished upload stays in the metadata, so that it is deleted
 /// once more when it is [`due`].
 pub(super) async fn delete(
@@ -36,7 +42,8 @@ pub(super) async fn delete(
 ) -> Result<(), TierError> {
     let fresh = segments.iter().filter(|it| it.state != SegmentState::DeleteStarted);
     write(tier, fresh.map(|it| update(tier, it, SegmentState::DeleteStarted)).collect()).await?;
-    let _slot = tier.deleters.take(|| tier.metadata.config().remote.expiration_threads).await;
+    // Any other store would confirm the deletions too, and the objects would stay for ever.
+    identity::check(tier).await?;
     let (mut finished, mut result) = (Vec::new(), Ok(()));
     for segment in segments {
         metrics.delete_requests.add(1);

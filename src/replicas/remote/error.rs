@@ -89,7 +89,7 @@ impl From<ErrorCode> for PartitionError {
     }
 }
 
-/// Why a leader's copies or deletions have failed. A single offset is that of a segment.
+/// Why copies or deletions have failed, or why local segments must stay. A single offset is that of a segment.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum TierError {
     #[error(transparent)]
@@ -100,6 +100,16 @@ pub(super) enum TierError {
     Unconfirmed(#[from] LinkError),
     #[error("the cluster has several brokers; set {} to a store that all of them share", config::REMOTE_STORAGE_URL)]
     PrivateStore,
+    #[error(transparent)]
+    Store(#[from] StoreError),
+    #[error("this is not the cluster's store: {0} is missing")]
+    OtherStore(String),
+    #[error("this is not the cluster's store: it has {found} of {sampled} sampled segments, and {mark} is missing")]
+    Unadopted { found: usize, sampled: usize, mark: String },
+    #[error("broker {1} has recorded a copy of the segment at offset {0}, but it is not in {2}")]
+    Absent(Offset, NodeId, String),
+    #[error("the copies go on at offset {1}, but none matches this replica at offset {0}")]
+    Gap(Offset, Offset),
     #[error("the segment at offset {0} cannot be read from the disk: {1}")]
     Unreadable(Offset, StorageError),
     #[error("the segment at offset {0} cannot be copied: its leader epochs are not known")]

@@ -7,7 +7,7 @@ use metadata::ConfigResource;
 use model::{ErrorCode, Offset};
 use tiering::expiry::{self, LeaderLog, Retention};
 use tiering::{Lineage, RemoteSegments, SegmentMetadata};
-use tracing::info;
+use tracing::{info, warn};
 
 use super::deletion;
 use super::error::TierError;
@@ -19,41 +19,68 @@ struct Plan {
     deletable: Vec<Arc<SegmentMetadata>>,
 }
 
-pub(super) async fn run(leadership: &Leadership) -> Result<(), TierError> {
-    let Leadership { tier, partition, .. } = leadership;
-    loop {
-        // Most rounds find nothing, and so need no request.
+/// Expires the segments of one leadership.
+#[derive(Default)]
+pub(super) struct Expirer {
+    has_begun: bool,
+}
+
+impl Expirer {
+    pub async fn expire_due(&mut self, leadership: &Leadership) -> Result<(), TierError> {
+        let Leadership { tier, partition, .. } = leadership;
+        'plan: while self.has_work(leadership).await? {
+            // This finds the current leader of the metadata.
+            tier.link.catch_up().await?;
+            let (config, log) = (partition.log().config(), leader_log(leadership));
+            let Plan { new_start, deletable } = plan(leadership, &log, &*leadership.current_segments().await?);
+            // Once it has caught up again, this shows that the broker still led when it made the plan.
+            let is_valid = || leadership.holds() && partition.log().config() == config;
+            if let Some(start) = new_start {
+                tier.link.catch_up().await?;
+                if is_valid() {
+                    raise_start(leadership, start).await?;
+                }
+                continue;
+            }
+            // A plan looks at all segments, so one serves all batches.
+            for batch in deletable.chunks(deletion::BATCH) {
+                let _slot = deletion::slot(tier).await;
+                tier.link.catch_up().await?;
+                if !is_valid() {
+                    continue 'plan;
+                }
+                deletion::delete(tier, batch, &partition.metrics.remote).await?;
+            }
+            break;
+        }
+        Ok(())
+    }
+
+    /// Needs no request, because most rounds find nothing.
+    async fn has_work(&mut self, leadership: &Leadership) -> Result<bool, TierError> {
         let log = leader_log(leadership);
         let known = leadership.known_segments().await?;
         let guess = plan(leadership, &log, &known);
         if !leadership.holds() {
-            return Ok(());
+            return Ok(false);
         }
-        if guess.new_start.is_none() && guess.deletable.is_empty() {
-            return check_complete(&log, &known);
+        if !std::mem::replace(&mut self.has_begun, true) {
+            warn_of_lost_history(leadership, &log, &known);
         }
-        // The first call finds the current leader of the metadata. The second shows that this broker still led when it
-        // made the plan.
-        tier.link.catch_up().await?;
-        let (config, log) = (partition.log().config(), leader_log(leadership));
-        let Plan { new_start, mut deletable } = plan(leadership, &log, &*leadership.current_segments().await?);
-        tier.link.catch_up().await?;
-        if !leadership.holds() {
-            return Ok(());
+        if guess.new_start.is_some() || !guess.deletable.is_empty() {
+            return Ok(true);
         }
-        if partition.log().config() != config {
-            continue;
-        }
-        if let Some(start) = new_start {
-            raise_start(leadership, start).await?;
-            continue;
-        }
-        let is_last = deletable.len() <= deletion::BATCH;
-        deletable.truncate(deletion::BATCH);
-        deletion::delete(tier, &deletable, &partition.metrics.remote).await?;
-        if is_last {
-            return Ok(());
-        }
+        check_complete(&log, &known).map(|()| false)
+    }
+}
+
+fn warn_of_lost_history(Leadership { partition, .. }: &Leadership, log: &LeaderLog, segments: &RemoteSegments) {
+    let lost = Vec::from_iter(expiry::lost_history(segments, log));
+    if let (Some(first), Some(last)) = (lost.first(), lost.last()) {
+        warn!(
+            partition = %partition.id, segments = lost.len(), first = %first.start_offset, last = %last.end_offset,
+            "the store has records that this leader's log lacks; they are not served, and stay until retention is due"
+        );
     }
 }
 
@@ -73,10 +100,12 @@ fn plan(leadership: &Leadership, log: &LeaderLog, segments: &RemoteSegments) -> 
     };
     let first_missing = segments.first_missing(&log.lineage, log.local_start);
     let only_local_size = leadership.local_segments().only_local_size(first_missing);
-    let start = expiry::retained_start(segments, log, retention, only_local_size, host::clock::now());
+    let now = host::clock::now();
+    let start = expiry::retained_start(segments, log, retention, only_local_size, now);
     // A new leader's high watermark may still be below segments that its predecessor copied.
     let start = start.min(leadership.partition.log().high_watermark());
-    let deletable = deletion::due(&leadership.tier, segments, expiry::deletable(segments, log));
+    let deletable = expiry::deletable(segments, log, retention, only_local_size, now);
+    let deletable = deletion::due(&leadership.tier, segments, deletable);
     Plan { new_start: Some(start).filter(|start| *start > log.start), deletable }
 }
 

@@ -1,10 +1,12 @@
-//! The task of one tiered partition during one leader epoch. It copies and expires in turn, so the two never race.
+//! The task of one tiered partition during one leader epoch. Copies and expiry run side by side, so that neither waits
+//! for the other. To expiry, an upload of this leader is like one of any other.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use super::copy::Copier;
-use super::expire;
+use super::expire::Expirer;
+use super::lag;
 use super::leadership::Leadership;
 use super::status::Activity;
 use super::tier::Tier;
@@ -12,34 +14,49 @@ use crate::partition::Partition;
 
 /// Runs until the leadership ends, or the partition is no longer tiered.
 pub(super) async fn run(tier: Arc<Tier>, partition: Arc<Partition>) {
-    let leadership = Leadership { epoch: partition.leader_epoch(), tier, partition };
-    let Leadership { tier, partition, .. } = &leadership;
+    let leadership = &Leadership { epoch: partition.leader_epoch(), tier, partition };
+    let is_over = &AtomicBool::new(false);
+    let work = async { tokio::join!(keep_copying(leadership, is_over), keep_expiring(leadership, is_over)) };
+    tokio::select! {
+        biased;
+        _ = work => {}
+        () = lag::watch(leadership) => {}
+    }
+}
+
+async fn keep_copying(leadership: &Leadership, is_over: &AtomicBool) {
+    let Leadership { tier, partition, .. } = leadership;
     let (mut copier, mut failures) = (Copier::default(), 0);
-    while leadership.holds() {
-        let copied = copier.copy_due(&leadership).await;
-        let expired = expire::run(&leadership).await;
+    while leadership.holds() && !is_over.load(Relaxed) {
+        let copied = copier.copy_due(leadership).await;
         if !leadership.holds() {
             break;
         }
         let has_more = matches!(copied, Ok(true));
-        failures = if copied.is_ok() && expired.is_ok() { 0 } else { failures + 1 };
+        failures = if copied.is_ok() { 0 } else { failures + 1 };
         tier.statuses.record(partition, Activity::Copy, copied.map(drop));
-        tier.statuses.record(partition, Activity::Delete, expired);
         if !has_more {
-            leadership.sleep(if failures == 0 { tier.interval() } else { backoff(tier, failures) }).await;
+            leadership.sleep(tier.pause(failures)).await;
         }
-        if failures == 0 && !partition.log().is_tiered() {
+    }
+    copier.give_up(leadership).await;
+}
+
+async fn keep_expiring(leadership: &Leadership, is_over: &AtomicBool) {
+    let Leadership { tier, partition, .. } = leadership;
+    let (mut expirer, mut failures) = (Expirer::default(), 0);
+    while leadership.holds() {
+        let expired = expirer.expire_due(leadership).await;
+        if !leadership.holds() {
+            break;
+        }
+        failures = if expired.is_ok() { 0 } else { failures + 1 };
+        tier.statuses.record(partition, Activity::Delete, expired);
+        let is_done = failures == 0 && !partition.log().is_tiered();
+        is_over.store(is_done, Relaxed);
+        leadership.sleep(tier.pause(failures)).await;
+        if is_done {
             break;
         }
     }
-    copier.give_up(&leadership).await;
-}
-
-/// Returns the pause after a number of failed rounds: `remote.log.manager.task.retry.*`.
-fn backoff(tier: &Tier, failures: u32) -> Duration {
-    let config = &tier.metadata.config().remote;
-    let doubled = config.task_retry_backoff_ms.saturating_mul(1 << (failures - 1).min(20));
-    let jitter = 1.0 + config.task_retry_jitter * (host::random::below(2_001) as f64 / 1_000.0 - 1.0);
-    let ms = doubled.min(config.task_retry_backoff_max_ms) as f64 * jitter;
-    Duration::from_millis((ms as u64).max(1)).min(tier.interval())
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use host::clock::monotonic;
 use model::{LeaderEpoch, Offset};
 use tiering::RemoteSegments;
-use tiering::copy::{LocalSegments, SealedSegment};
+use tiering::copy::{CopyLag, LocalSegments, SealedSegment};
 
 use super::error::TierError;
 use super::tier::Tier;
@@ -53,6 +53,12 @@ impl Leadership {
             Ok(segments) => Ok(segments),
             Err(_) => self.current_segments().await,
         }
+    }
+
+    /// Returns how long copies are put off; `None` if none are made.
+    pub fn copy_lag(&self) -> Option<CopyLag> {
+        let config = self.partition.log().config().tier.filter(|tier| !tier.is_copy_disabled)?;
+        Some(CopyLag { ms: config.copy_lag_ms, bytes: config.copy_lag_bytes })
     }
 
     /// Returns the segments on the disk.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use model::batch::{Batch, Batches, payload};
 use model::{LeaderEpoch, Offset, PartitionIndex, TopicId};
-use tiering::{METADATA_TOPIC, Record, RecordError, RemoteSegments};
+use tiering::{METADATA_TOPIC, Record, RecordError, RemoteSegments, StoreClaim};
 use tracing::warn;
 
 use super::error::PartitionError;
@@ -28,6 +28,8 @@ pub(super) struct MetadataPartition {
     pub is_ready: bool,
     /// A partition stays when its last segment is gone, because it says how far segments were deleted.
     pub segments: BTreeMap<(TopicId, PartitionIndex), Arc<RemoteSegments>>,
+    /// The first claim.
+    pub claim: Option<StoreClaim>,
 }
 
 impl MetadataPartition {
@@ -40,7 +42,9 @@ impl MetadataPartition {
             if batch.last_offset() < self.position.offset {
                 continue;
             }
-            let records = decode(&batch).map_err(|error| PartitionError::At(batch.base_offset(), error.into()))?;
+            let (records, claim) =
+                decode(&batch).map_err(|error| PartitionError::At(batch.base_offset(), error.into()))?;
+            self.claim = self.claim.or(claim);
             records.into_iter().for_each(|record| self.apply(record));
             self.position = Position { offset: batch.last_offset().plus(1), last_epoch: Some(batch.leader_epoch()) };
         }
@@ -53,17 +57,19 @@ impl MetadataPartition {
     }
 }
 
-fn decode(batch: &Batch<'_>) -> Result<Vec<Record>, PartitionError> {
+fn decode(batch: &Batch<'_>) -> Result<(Vec<Record>, Option<StoreClaim>), PartitionError> {
     batch.check_crc()?;
-    let mut records = Vec::new();
+    let (mut records, mut claim) = (Vec::new(), None);
     if batch.is_control() {
-        return Ok(records);
+        return Ok((records, claim));
     }
     let payload = payload(batch, MAX_DECOMPRESSED_BYTES)?;
     for record in payload.records() {
         let record = record?;
-        match Record::decode(record.value.unwrap_or_default()) {
-            Ok(decoded) => records.extend(decoded),
+        let value = record.value.unwrap_or_default();
+        match Record::decode(value) {
+            Ok(Some(decoded)) => records.push(decoded),
+            Ok(None) => claim = claim.or(StoreClaim::decode(value)),
             Err(error @ RecordError::Unknown { .. }) => return Err(error.into()),
             Err(error) => {
                 let offset = batch.base_offset().plus(record.offset_delta.into());
@@ -71,5 +77,5 @@ fn decode(batch: &Batch<'_>) -> Result<Vec<Record>, PartitionError> {
             }
         }
     }
-    Ok(records)
+    Ok((records, claim))
 }

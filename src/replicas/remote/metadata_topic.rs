@@ -4,14 +4,20 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
+use bytes::Bytes;
 use client::ChannelBuilder;
 use client::producer::partition_for_key;
 use host::sync::Mutex;
 use host::task::BoxFuture;
+use host::troubles::Trouble;
 use model::batch::{BatchBuilder, BatchSettings};
 use model::{NodeId, PartitionIndex, TopicId};
-use tiering::{METADATA_TOPIC, Record, RemoteSegments, partitioning_key};
+use tiering::{
+    METADATA_TOPIC, Record, RemoteSegments, SegmentId, SegmentState, Sighting, StoreClaim, partitioning_key,
+};
+use wire::schema::EncodeError;
 
 use super::error::{LinkError, MetadataError, PartitionError};
 use super::link::ClusterLink;
@@ -19,6 +25,9 @@ use super::metadata_partition::{MetadataPartition, Position};
 use super::metadata_reader::{Bound, MetadataReader, Read, Source};
 use crate::metadata_cache::MetadataCache;
 use crate::partitions::Partitions;
+
+/// A poll that has failed is repeated within about this time.
+const POLL_RETRY: Duration = Duration::from_secs(5);
 
 pub(super) struct MetadataTopic {
     metadata: Arc<MetadataCache>,
@@ -46,6 +55,9 @@ impl MetadataTopic {
         self.read.lock().retain(|(topic, _), _| Some(*topic) == id);
         let failure = if id.is_none() { self.link.create_topic().await.err() } else { None };
         *self.creation_failure.lock() = failure;
+        if let Err(error @ MetadataError::PartitionCount(..)) = self.source(PartitionIndex(0)) {
+            Trouble::TierMetadata.recurs(METADATA_TOPIC, error, POLL_RETRY);
+        }
     }
 
     pub fn segments(&self, topic: TopicId, index: PartitionIndex) -> Result<Arc<RemoteSegments>, MetadataError> {
@@ -77,20 +89,77 @@ impl MetadataTopic {
         keys.into_iter().filter_map(with_leader).collect()
     }
 
+    /// Returns the segments of each partition that has finished ones.
+    pub fn histories(&self) -> Vec<Arc<RemoteSegments>> {
+        let read = self.read.lock();
+        let all = read.values().flat_map(|partition| partition.segments.values());
+        all.filter(|segments| segments.all().any(|it| it.state == SegmentState::CopyFinished)).cloned().collect()
+    }
+
+    /// Reads the partitions that have never been read to their ends.
+    pub async fn read_all(&self) -> Result<(), MetadataError> {
+        for index in (0..self.metadata.config().remote_metadata.num_partitions).map(PartitionIndex) {
+            self.make_ready(self.source(index)?).await.map_err(|error| MetadataError::Partition(index, error))?;
+        }
+        Ok(())
+    }
+
+    /// Notes whether this broker's store has a segment.
+    pub fn set_sighting(&self, id: &SegmentId, sighting: Sighting) {
+        if let Ok(source) = self.source_of(id.topic_id, id.partition.partition)
+            && let Some(partition) = self.read.lock().get_mut(&(source.topic_id, source.index))
+            && let Some(segments) = partition.segments.get_mut(&(id.topic_id, id.partition.partition))
+        {
+            Arc::make_mut(segments).set_sighting(id.id, sighting);
+        }
+    }
+
+    /// Forgets what was found in the store, for all partitions.
+    pub fn forget_sightings(&self) {
+        for segments in self.read.lock().values_mut().flat_map(|partition| partition.segments.values_mut()) {
+            Arc::make_mut(segments).forget_sightings();
+        }
+    }
+
+    /// Returns the claim that counts, if this broker has read it.
+    pub fn claim(&self) -> Option<StoreClaim> {
+        let source = self.source(StoreClaim::PARTITION).ok()?;
+        self.read.lock().get(&(source.topic_id, source.index))?.claim
+    }
+
+    /// Returns the claim that counts, if one was recorded before this call.
+    pub async fn current_claim(&self) -> Result<Option<StoreClaim>, MetadataError> {
+        if self.claim().is_none() {
+            let source = self.source(StoreClaim::PARTITION)?;
+            self.read_to_end(source).await.map_err(|error| MetadataError::Partition(source.index, error))?;
+        }
+        Ok(self.claim())
+    }
+
+    /// Records a claim. After an error, it may still be recorded later.
+    pub async fn write_claim(&self, claim: StoreClaim) -> Result<(), MetadataError> {
+        let value = claim.encode(self.metadata.id(), host::clock::now());
+        self.append(self.source(StoreClaim::PARTITION)?, vec![value]).await
+    }
+
     /// Records changes of one partition's segments, and returns its segments after them. After an error, the changes
     /// may still be recorded later.
     pub async fn write(&self, records: &[Record]) -> Result<Arc<RemoteSegments>, MetadataError> {
         let Some(id) = records.first().map(Record::segment_id) else { return Err(MetadataError::NotReady) };
         let source = self.source_of(id.topic_id, id.partition.partition)?;
+        self.append(source, records.iter().map(Record::encode).collect()).await?;
+        self.current_segments(id.topic_id, id.partition.partition).await
+    }
+
+    async fn append(&self, source: Source, values: Vec<Result<Bytes, EncodeError>>) -> Result<(), MetadataError> {
         let failed = |error: PartitionError| MetadataError::Partition(source.index, error);
         let mut batch = BatchBuilder::new(BatchSettings::default());
-        for record in records {
-            let value = record.encode().map_err(|error| failed(error.into()))?;
+        for value in values {
+            let value = value.map_err(|error| failed(error.into()))?;
             batch.append(None, Some(&value), &[], host::clock::now());
         }
         let batch = batch.build().map_err(|error| failed(error.into()))?;
-        self.link.produce(source.leader, source.index, batch).await.map_err(|error| failed(error.into()))?;
-        self.current_segments(id.topic_id, id.partition.partition).await
+        self.link.produce(source.leader, source.index, batch).await.map_err(|error| failed(error.into()))
     }
 
     /// Returns the topic's partitions by their leaders.
@@ -104,20 +173,29 @@ impl MetadataTopic {
         sources
     }
 
-    /// Reads what is new in partitions with the same leader. Errors show when somebody needs the current segments.
+    /// Reads what is new in partitions with the same leader.
     pub async fn poll(&self, sources: &[Source]) {
         let wanted: Vec<_> = sources.iter().map(|source| (*source, self.position(*source))).collect();
         let reads = self.reader.read(&wanted).await;
         for ((source, from), read) in wanted.into_iter().zip(reads) {
-            let is_available = self.replay(source, from, read).await.is_ok();
-            let is_ready = self.read.lock().get(&(source.topic_id, source.index)).is_some_and(|it| it.is_ready);
-            if is_available
-                && !is_ready
-                && let Err(error) = self.read_to_end(source).await
-            {
-                tracing::debug!(partition = %source.index, %error, "the metadata of remote segments cannot be read yet");
+            let polled = match self.replay(source, from, read).await {
+                Ok(()) => self.make_ready(source).await,
+                failed => failed,
+            };
+            let partition = format!("{METADATA_TOPIC}-{}", source.index);
+            match polled {
+                Ok(()) => Trouble::TierMetadata.end(partition),
+                Err(error) => {
+                    tracing::debug!(partition, %error, "the metadata of remote segments cannot be read");
+                    Trouble::TierMetadata.recurs(partition, error, POLL_RETRY);
+                }
             }
         }
+    }
+
+    async fn make_ready(&self, source: Source) -> Result<(), PartitionError> {
+        let is_ready = self.read.lock().get(&(source.topic_id, source.index)).is_some_and(|it| it.is_ready);
+        if is_ready { Ok(()) } else { self.read_to_end(source).await }
     }
 
     async fn read_to_end(&self, source: Source) -> Result<(), PartitionError> {

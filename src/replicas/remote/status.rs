@@ -2,20 +2,25 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use host::clock::{Instant, monotonic};
 use host::sync::Mutex;
+use host::troubles::{Held, Trouble};
 use model::{PartitionIndex, TopicId};
 use tiering::{RemoteSegments, SegmentState};
 use tracing::{info, warn};
 
 use super::error::MetadataError;
+use super::tier::first_uncopied;
 use crate::partition::Partition;
 
 /// A failure that goes on is logged again after this time.
 const REPEAT_MS: u64 = 60_000;
 /// A failed read is forgotten after this time, because its consumer may never come back.
 const READ_FAILURE_MS: u64 = 60_000;
+/// A consumer that still waits repeats a failed read within this time.
+const READ_RETRY: Duration = Duration::from_secs(20);
 
 /// The state of a partition's tier, as its leader sees it.
 #[derive(Clone, Debug, Default)]
@@ -50,6 +55,7 @@ struct Failure {
     since: Instant,
     last: Instant,
     logged: Instant,
+    trouble: Option<Held>,
 }
 
 /// The failures that no success has followed yet.
@@ -60,11 +66,14 @@ impl Statuses {
     /// Records an outcome. Logs when copies or deletions begin to fail and when they work again; readers log their own.
     pub fn record(&self, partition: &Partition, activity: Activity, result: Result<(), impl std::error::Error>) {
         let (key, now) = ((partition.topic_id, partition.id.partition, activity), monotonic());
+        let kind = if partition.is_leader() { Trouble::Tier } else { Trouble::TierRead };
         let (partition, is_logged) = (&partition.id, activity != Activity::Read);
         let mut failures = self.0.lock();
         let before = failures.remove(&key);
         let Err(message) = result.map_err(|error| error.to_string()) else {
-            if before.is_some() && is_logged {
+            if activity == Activity::Read {
+                kind.end(partition);
+            } else if before.is_some() {
                 info!(%partition, "tiered storage works again");
             }
             return;
@@ -73,8 +82,16 @@ impl Statuses {
         if logged.is_none() && is_logged {
             warn!(%partition, error = message, "tiered storage has failed and will try again; local data is kept");
         }
-        let since = before.map_or(now, |it| it.since);
-        failures.insert(key, Failure { message, since, last: now, logged: logged.unwrap_or(now) });
+        let (since, mut trouble) = before.map_or((now, None), |it| (it.since, it.trouble));
+        match activity {
+            Activity::Read => kind.recurs(partition, &message, READ_RETRY),
+            Activity::Copy | Activity::Delete => Trouble::Tier.keep(&mut trouble, partition, &message),
+        }
+        failures.insert(key, Failure { message, since, last: now, logged: logged.unwrap_or(now), trouble });
+    }
+
+    pub fn copies_fail(&self, partition: &Partition) -> bool {
+        self.0.lock().contains_key(&(partition.topic_id, partition.id.partition, Activity::Copy))
     }
 
     /// Forgets old failures of reads, and all of partitions for which `is_led` is false.
@@ -87,10 +104,9 @@ impl Statuses {
     pub fn of(&self, partition: &Partition, segments: Result<Arc<RemoteSegments>, MetadataError>) -> RemoteStatus {
         let (log, key) = (partition.log(), |activity| (partition.topic_id, partition.id.partition, activity));
         let is_copied = log.config().tier.is_some_and(|tier| !tier.is_copy_disabled);
-        let first_missing = log.highest_remote_offset().plus(1).max(log.local_start_offset());
-        let uncopied = if is_copied { log.sealed_segments(first_missing) } else { Vec::new() };
         let is_ready = segments.is_ok();
         let (segments, start) = (segments.unwrap_or_default(), log.start_offset());
+        let uncopied = if is_copied { log.sealed_segments(first_uncopied(&log, &segments)) } else { Vec::new() };
         let due = || segments.all().filter(|it| it.state == SegmentState::DeleteStarted || it.end_offset < start);
         let failures = self.0.lock();
         let failure = failures.range(key(Activity::Copy)..=key(Activity::Read)).next();

@@ -5,21 +5,25 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use host::task::{JoinSet, StopSignal, restart_on_panic, sleep};
+use replication::follower::TopicIdPartition;
 
-use super::tier::{Tier, update_highest_offset};
-use super::{deleted_topics, leader_task};
+use super::deleted_topics::Deadlines;
+use super::tier::Tier;
+use super::{deleted_topics, identity, leader_task, trim};
 
 /// How often new metadata is read and new leaderships are noticed, unless the task interval is shorter.
 const TICK: Duration = Duration::from_secs(1);
 
 /// Runs until `stop`. An upload or deletion that is cut off is recorded as started, so a later leader cleans up.
 pub(super) async fn run(tier: Arc<Tier>, stop: StopSignal) {
+    let deadlines = Deadlines::default();
     tokio::select! {
         biased;
         () = stop.wait() => {}
         () = follow_metadata(&tier) => {}
-        () = follow_partitions(&tier) => {}
-        () = deleted_topics::run(&tier) => {}
+        () = follow_partitions(&tier, &deadlines) => {}
+        () = deleted_topics::run(&tier, &deadlines) => {}
+        () = identity::watch(&tier) => {}
     }
 }
 
@@ -47,31 +51,58 @@ async fn follow_metadata(tier: &Arc<Tier>) {
     }
 }
 
-/// Updates each log's highest remote offset (`RLMFollowerTask`), and keeps one task for each led partition.
-async fn follow_partitions(tier: &Arc<Tier>) {
-    let (mut tasks, mut running) = (JoinSet::new(), BTreeSet::new());
+/// Keeps one task for each led partition, and one for each replica that has copies to look for.
+async fn follow_partitions(tier: &Arc<Tier>, deadlines: &Deadlines) {
+    let (mut leading, mut trimming) = (PartitionTasks::new(), PartitionTasks::new());
     loop {
-        while let Some(Ok(key)) = tasks.try_join_next() {
-            running.remove(&key);
-        }
+        tier.metadata.with_image(|image| deadlines.witness(image.topics().map(|topic| topic.id)));
+        leading.forget_ended();
+        trimming.forget_ended();
         for partition in tier.partitions.all() {
             let (key, log) = ((partition.topic_id, partition.id.partition), partition.log());
             let segments = tier.topic.segments(key.0, key.1).ok();
-            if let Some(segments) = segments.as_ref().filter(|_| log.is_tiered()) {
-                update_highest_offset(&log, segments);
+            if segments.as_ref().is_some_and(|segments| trim::advance(&partition, segments).is_some()) {
+                let tier = tier.clone();
+                trimming.ensure(key, move || trim::run(tier.clone(), key));
             }
             let has_tier = log.is_tiered() || segments.is_some_and(|it| !it.is_empty());
-            if has_tier && partition.is_leader() && running.insert(key) {
+            if has_tier && partition.is_leader() {
                 let tier = tier.clone();
-                tasks.spawn(async move {
-                    let lead = move || leader_task::run(tier.clone(), partition.clone());
-                    restart_on_panic("tiered partition", lead).await;
-                    key
-                });
+                leading.ensure(key, move || leader_task::run(tier.clone(), partition.clone()));
             }
             host::task::consume_budget().await;
         }
-        tier.statuses.prune(|topic, index| running.contains(&(topic, index)));
+        tier.statuses.prune(|topic, index| leading.running.contains(&(topic, index)));
         sleep(TICK.min(tier.interval())).await;
+    }
+}
+
+/// At most one task for each partition.
+struct PartitionTasks {
+    tasks: JoinSet<TopicIdPartition>,
+    running: BTreeSet<TopicIdPartition>,
+}
+
+impl PartitionTasks {
+    fn new() -> Self {
+        Self { tasks: JoinSet::new(), running: BTreeSet::new() }
+    }
+
+    fn forget_ended(&mut self) {
+        while let Some(Ok(key)) = self.tasks.try_join_next() {
+            self.running.remove(&key);
+        }
+    }
+
+    fn ensure<F>(&mut self, key: TopicIdPartition, task: impl Fn() -> F + Send + Sync + 'static)
+    where
+        F: Future<Output = ()> + Send + 'static,
+    {
+        if self.running.insert(key) {
+            self.tasks.spawn(async move {
+                restart_on_panic("tiered partition", task).await;
+                key
+            });
+        }
     }
 }

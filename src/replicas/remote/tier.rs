@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use client::ChannelBuilder;
 use host::sync::Mutex;
-use model::{LeaderEpoch, Offset};
+use model::{Offset, Uuid};
 use remote_storage::RemoteStore;
 use replication::throttle::Throttle;
 use storage::log::Log;
@@ -31,6 +31,10 @@ pub(super) struct Tier {
     pub copiers: Slots,
     /// Limits the deletions in progress.
     pub deleters: Slots,
+    /// Limits the partitions whose copies are being looked for.
+    pub lookups: Slots,
+    /// The id with which this broker has tried to claim its store. The lock lets one task claim at a time.
+    pub candidate: tokio::sync::Mutex<Option<Uuid>>,
 }
 
 impl Tier {
@@ -49,6 +53,8 @@ impl Tier {
             copy_quota: Mutex::new(Throttle::new(remote.copy_quota_window_num, remote.copy_quota_window_size_seconds)),
             copiers: Slots::default(),
             deleters: Slots::default(),
+            lookups: Slots::default(),
+            candidate: tokio::sync::Mutex::default(),
             metadata,
             partitions,
             store,
@@ -60,13 +66,25 @@ impl Tier {
     pub fn interval(&self) -> Duration {
         Duration::from_millis(self.metadata.config().remote.task_interval_ms.max(1).unsigned_abs())
     }
+
+    /// Returns the pause after a round: the interval, or `remote.log.manager.task.retry.*` after failed ones.
+    pub fn pause(&self, failures: u32) -> Duration {
+        let Some(doublings) = failures.checked_sub(1) else { return self.interval() };
+        let config = &self.metadata.config().remote;
+        let doubled = config.task_retry_backoff_ms.saturating_mul(1 << doublings.min(20));
+        let jitter = 1.0 + config.task_retry_jitter * (host::random::below(2_001) as f64 / 1_000.0 - 1.0);
+        let ms = doubled.min(config.task_retry_backoff_max_ms) as f64 * jitter;
+        Duration::from_millis((ms as u64).max(1)).min(self.interval())
+    }
 }
 
-/// Tells a log how far local retention may go, and returns the first local offset that the store lacks.
-pub(super) fn update_highest_offset(log: &Log, segments: &RemoteSegments) -> Offset {
-    let (epochs, local_start) = (log.leader_epochs(), log.local_start_offset());
-    let highest = segments.highest_offset(&Lineage::new(&epochs, log.end_offset()), local_start);
-    let highest = highest.unwrap_or(Offset::NONE);
-    log.set_highest_remote_offset(epochs.epoch_for_offset(highest).unwrap_or(LeaderEpoch::NONE), highest);
-    highest.plus(1).max(local_start)
+/// Returns the last offset up to which a log needs no more copies; -1 if there is none.
+pub(super) fn highest_offset(log: &Log, segments: &RemoteSegments) -> Offset {
+    let lineage = Lineage::new(&log.leader_epochs(), log.end_offset());
+    segments.highest_offset(&lineage, log.local_start_offset()).unwrap_or(Offset::NONE)
+}
+
+/// Returns the first local offset that the store lacks.
+pub(super) fn first_uncopied(log: &Log, segments: &RemoteSegments) -> Offset {
+    highest_offset(log, segments).plus(1).max(log.local_start_offset())
 }

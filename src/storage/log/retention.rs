@@ -34,6 +34,7 @@ impl Log {
     /// remote storage, and keeps its log start offset.
     pub fn enforce_retention(&self, now: Timestamp) -> Result<usize, StorageError> {
         if self.is_tiered() {
+            self.extend_first_epoch()?;
             // The leader epochs and the producer snapshots must be on disk before the segments that they come from go.
             self.flush_sealed()?;
         }

@@ -72,6 +72,7 @@ impl Log {
 
     /// Returns the parts of the sealed segment with this base offset; `None` if there is none. Blocks on the disk.
     pub fn segment_data(&self, base: Offset, now: Timestamp) -> Result<Option<SegmentData>, StorageError> {
+        self.extend_first_epoch()?;
         // With the lock, no truncation is half done when they are counted.
         let (truncations, found, mut leader_epochs) = {
             let writer = self.writer.lock();

@@ -5,6 +5,7 @@
 //! local log start offset. The epochs of those offsets cannot be rebuilt from local files, so a tiered log syncs them.
 
 use std::io;
+use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -15,7 +16,7 @@ use replication::producers::Producers;
 
 use super::files::SNAPSHOT;
 use super::segment::Segment;
-use super::{Log, LogEnd, StorageError, Writer, snapshots};
+use super::{Log, LogEnd, StorageError, Writer, scan, snapshots};
 
 /// What a replica must know of the records that it leaves in remote storage (`TierStateMachine`).
 #[derive(Debug)]
@@ -95,6 +96,34 @@ impl Log {
         if self.is_tiered() {
             *self.highest_remote.lock() = Some((epoch, offset));
         }
+    }
+
+    /// Lets the first leader epoch begin at the log start offset, if the disk shows that no record lies between them, as
+    /// in a replica that copied a compacted log. A copy needs an epoch for each offset, and once the first segment has
+    /// left the disk, only the epochs tell where the log starts.
+    pub(super) fn extend_first_epoch(&self) -> Result<(), StorageError> {
+        let mut writer = self.writer.lock();
+        self.check(&writer)?;
+        let (start, earliest) = (self.start_offset(), self.epochs.read().earliest());
+        let Some((epoch, known)) = earliest else { return Ok(()) };
+        if known <= start || self.local_start_offset() > start {
+            return Ok(());
+        }
+        for segment in self.segments_from(start).iter().take_while(|segment| segment.base < known) {
+            let mut has_record = false;
+            let (_, damage) = scan::batches(&*segment.file_uncached()?, 0, segment.size(), |_, batch| {
+                if batch.last_offset() < start {
+                    return Ok(ControlFlow::Continue(()));
+                }
+                has_record = batch.base_offset() < known;
+                Ok(ControlFlow::Break(()))
+            })?;
+            if has_record || damage.is_some() || !segment.is_sound() {
+                return Ok(());
+            }
+        }
+        self.epochs.write().correct(epoch, start..known);
+        self.write_epochs(&mut writer).map_err(|error| self.fail(error))
     }
 
     /// Gives up the offsets that are only in remote storage, after tiering was turned off (KIP-950).

@@ -43,7 +43,9 @@ impl World {
             let last = (missing + dice.below(8) as i64).min(self.end() - 1);
             self.next_id += 1;
             let leader_epochs = self.log().lineage.epochs_between(Offset(first), Offset(last));
-            let upload = SegmentMetadata { leader_epochs, ..segment(self.next_id, first, last, &[]) };
+            // Apache Kafka writes none.
+            let later_epoch = self.records.last().copied().map(LeaderEpoch).filter(|_| dice.below(2) == 0);
+            let upload = SegmentMetadata { leader_epochs, later_epoch, ..segment(self.next_id, first, last, &[]) };
             self.segments.apply(Record::Segment(upload.clone()));
             self.uploads.push(upload);
         }
@@ -57,7 +59,7 @@ impl World {
         let start = retained_start(&self.segments, &self.log(), Retention { ms: -1, bytes }, 0, Timestamp(0)).0;
         assert!(start == self.start || bytes >= 0, "the start moved without retention");
         (self.start, self.local_start) = (start, self.local_start.max(start));
-        for segment in deletable(&self.segments, &self.log()) {
+        for segment in deletable(&self.segments, &self.log(), Retention { ms: -1, bytes }, 0, Timestamp(0)) {
             if dice.below(2) == 0 {
                 // The uploader gets there first, and a replica relies on it.
                 set_state(&mut self.segments, &segment, SegmentState::CopyFinished);
@@ -114,7 +116,8 @@ fn no_record_is_lost_and_no_upload_is_left_over() {
         world.assert_readable();
         for segment in world.segments.all() {
             assert_eq!(segment.state, SegmentState::CopyFinished, "seed {seed}");
-            assert!(world.log().lineage.shared_with(segment).is_some(), "seed {seed}");
         }
+        world.expire(0, dice);
+        assert!(world.segments.is_empty(), "seed {seed}: retention should take lost histories too");
     }
 }

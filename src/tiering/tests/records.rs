@@ -1,9 +1,9 @@
 //! The bytes are those that Apache Kafka 4.3.1 wrote for a topic `t`.
 
-use model::{Offset, PartitionIndex, TopicPartition};
+use model::{LeaderEpoch, NodeId, Offset, PartitionIndex, Timestamp, TopicPartition, Uuid};
 
 use super::segment;
-use crate::{Record, RecordError, SegmentState};
+use crate::{Record, RecordError, SegmentMetadata, SegmentState, StoreClaim};
 
 const STARTED: &str = "0100000274e235d5a831ce4b3096065ae00dad2a830000000000c570702cc6c1426ba92202f8376d22c3000000000000\
     000000000000000000252800000001000001a2b450c93b000001a2b450ca940200000000000000000000000000000ff75f000001000101";
@@ -39,4 +39,14 @@ fn a_name_that_would_leave_the_store_is_refused() {
     segment.id.partition = TopicPartition::new("../t", 0);
     let value = Record::Segment(segment).encode().unwrap();
     assert_eq!(Record::decode(&value), Err(RecordError::Invalid("topic name")));
+}
+
+#[test]
+fn what_ottla_adds_is_read_back_and_a_claim_changes_no_segment() {
+    let record = Record::Segment(SegmentMetadata { later_epoch: Some(LeaderEpoch(4)), ..segment(1, 0, 9, &[(0, 0)]) });
+    let value = record.encode().unwrap();
+    assert_eq!((StoreClaim::decode(&value), Record::decode(&value)), (None, Ok(Some(record))));
+    let claim = StoreClaim(Uuid::from_bytes([3; 16]));
+    let value = claim.encode(NodeId(1), Timestamp(5)).unwrap();
+    assert_eq!((StoreClaim::decode(&value), Record::decode(&value)), (Some(claim), Ok(None)));
 }

@@ -20,19 +20,23 @@ pub async fn download(
 ) -> Result<RemoteLogAuxState, RemoteReadError> {
     let (store, segments) = (store_of(remote)?, current_segments(remote, partition).await?);
     // Any segment with the leader's last tiered record has the leader's epochs up to that record.
-    let last = segments.holding(last_epoch, last_offset).next().ok_or(RemoteReadError::NoSegment(last_offset))?;
+    let last = segments.holding(last_epoch, last_offset).min_by_key(|it| segments.absent_at(it));
+    let last = last.ok_or(RemoteReadError::NoSegment(last_offset))?;
     let reader = SegmentReader::new(&store, last);
     let checkpoint = reader.index(IndexKind::LeaderEpoch).await?;
     let epochs = EpochCache::from_checkpoint(&String::from_utf8_lossy(&checkpoint));
     let epochs = epochs.map_err(|error| reader.damaged(error))?;
     // A snapshot describes the end of its segment, so that end must be in the leader's log, and the leader must have
     // what follows it. After an unclean election, the store also has segments of another history.
-    let mut usable = segments.all().filter(|it| {
+    let usable = segments.all().filter(|it| {
         it.state == SegmentState::CopyFinished
             && (local_start.plus(-1)..=last_offset).contains(&it.end_offset)
             && it.epoch_at(it.end_offset).is_some_and(|epoch| epochs.epoch_for_offset(it.end_offset) == Some(epoch))
     });
-    let chosen = if from_last_tiered { usable.next_back() } else { usable.next() };
+    let chosen = match from_last_tiered {
+        true => usable.rev().min_by_key(|it| segments.absent_at(it)),
+        false => usable.min_by_key(|it| segments.absent_at(it)),
+    };
     let chosen = chosen.ok_or(RemoteReadError::NoSegmentEnd(local_start, last_offset))?;
     let chosen_reader = SegmentReader::new(&store, chosen);
     let snapshot = chosen_reader.index(IndexKind::ProducerSnapshot).await?;

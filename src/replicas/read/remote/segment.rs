@@ -5,7 +5,7 @@ use std::fmt::Display;
 use bytes::{Buf, Bytes};
 use model::batch::{Batch, BatchError, Batches, HEADER_LENGTH, LOG_OVERHEAD};
 use model::{Offset, Timestamp};
-use remote_storage::{IndexKind, RemoteSegment, RemoteStore};
+use remote_storage::{IndexKind, RemoteSegment, RemoteStore, StoreError};
 use storage::log::{AbortedTxn, TimestampAndOffset, remote_index};
 use tiering::SegmentMetadata;
 
@@ -43,8 +43,12 @@ impl<'a> SegmentReader<'a> {
         RemoteReadError::Damaged(self.metadata.id.clone(), what.to_string())
     }
 
+    fn failed(&self, error: StoreError) -> RemoteReadError {
+        RemoteReadError::Store(self.metadata.id.clone(), error)
+    }
+
     pub async fn index(&self, kind: IndexKind) -> Result<Bytes, RemoteReadError> {
-        Ok(self.store.index(&self.name, kind).await?)
+        self.store.index(&self.name, kind).await.map_err(|error| self.failed(error))
     }
 
     pub async fn aborted(&self) -> Result<Vec<AbortedTxn>, RemoteReadError> {
@@ -146,7 +150,7 @@ impl<'a> SegmentReader<'a> {
     /// Returns `len` bytes, or those up to the end of the segment.
     async fn bytes(&self, position: u64, len: u64) -> Result<Bytes, RemoteReadError> {
         let end = self.metadata.size.min(position + len);
-        let bytes = self.store.read(&self.name, position..end).await?;
+        let bytes = self.store.read(&self.name, position..end).await.map_err(|error| self.failed(error))?;
         if bytes.len() as u64 != end - position {
             return Err(self.damaged(format!("it is shorter than {end} bytes")));
         }

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use model::batch::BatchSettings;
 use model::{LeaderEpoch, Offset, TopicPartition};
 
 use super::kit::*;
@@ -157,4 +158,20 @@ fn a_future_log_copies_only_the_local_part() {
     assert_eq!((offsets(&future), future.highest_remote_offset()), ([0, 6, 9], Offset(5)));
     assert_eq!(future.leader_epochs(), current.leader_epochs());
     assert_eq!(records(&future, Offset(6), 1000), records(&current, Offset(6), 1000));
+}
+
+#[test]
+fn a_replica_of_a_compacted_log_has_an_epoch_for_each_offset_and_keeps_its_start() {
+    let dir = tempfile::tempdir().unwrap();
+    let log = unclean(&dir, tiered());
+    let settings = BatchSettings { base_offset: Offset(7), leader_epoch: LeaderEpoch(2), ..Default::default() };
+    log.append_as_follower(&batch(&["x"], NOW, settings), LeaderEpoch(2), NOW).unwrap();
+    log.roll(NOW).unwrap();
+    log.set_high_watermark(log.end_offset());
+    let data = log.segment_data(Offset(0), NOW).unwrap().unwrap();
+    assert_eq!(data.leader_epochs.earliest(), Some((LeaderEpoch(2), Offset(0))));
+    log.set_highest_remote_offset(LeaderEpoch(2), Offset(7));
+    log.enforce_retention(NOW).unwrap();
+    drop(log);
+    assert_eq!(offsets(&unclean(&dir, tiered())), [0, 8, 8]);
 }

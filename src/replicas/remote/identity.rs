@@ -1,0 +1,120 @@
+//! Makes sure that the store which this broker sees is the cluster's, and not a mount point or a wrong bucket.
+//!
+//! Before the first copy, a broker puts a mark with a random id into its store, and records a [`StoreClaim`]. The first
+//! claim counts. If the cluster has copies already, only a store that has most of a sample of them can be claimed.
+
+use host::troubles::Trouble;
+use remote_storage::{ErrorKind, StoreError};
+use tiering::{SegmentState, StoreClaim};
+use tracing::{debug, info, warn};
+
+use super::error::{MetadataError, TierError};
+use super::stored;
+use super::tier::Tier;
+
+/// About so many segments are looked for in a store without the mark.
+const SAMPLE: usize = 9;
+
+/// Succeeds if the store has the cluster's mark at this moment. Claims the store if the cluster has none.
+pub(super) async fn check(tier: &Tier) -> Result<(), TierError> {
+    let StoreClaim(id) = match tier.topic.claim() {
+        Some(claim) => claim,
+        None => Box::pin(claim(tier)).await?,
+    };
+    let id = id.to_string();
+    if tier.store.has_mark(&id).await? { Ok(()) } else { Err(TierError::OtherStore(tier.store.mark_location(&id))) }
+}
+
+/// Checks the store once it is in use, so that a wrong one shows before the next copy is due.
+pub(super) async fn watch(tier: &Tier) {
+    let (mut failures, mut trouble) = (0_u32, None);
+    loop {
+        if tier.topic.claim().is_none() && tier.topic.histories().is_empty() {
+            trouble = None;
+            host::task::sleep(tier.pause(1)).await;
+            continue;
+        }
+        match check_or_restore(tier).await {
+            Ok(()) => (failures, trouble) = (0, None),
+            Err(error) => {
+                failures += 1;
+                if failures.is_power_of_two() {
+                    warn!(%error, "the remote store cannot be identified; nothing is copied, and local data is kept");
+                }
+                Trouble::TierStore.keep(&mut trouble, tier.store.location(), error);
+            }
+        }
+        host::task::sleep(tier.pause(failures)).await;
+    }
+}
+
+/// Writes the mark again if the store has the whole sample. A bucket's lifecycle rule may have removed it.
+async fn check_or_restore(tier: &Tier) -> Result<(), TierError> {
+    let checked = check(tier).await;
+    // S3 denies access to a missing object unless the broker may list the bucket.
+    let Err(TierError::OtherStore(_) | TierError::Store(StoreError { kind: ErrorKind::Denied, .. })) = checked else {
+        return checked;
+    };
+    // The copies may be gone with the mark, and then the segments on the disks are the last ones.
+    tier.topic.forget_sightings();
+    if let Some(StoreClaim(id)) = tier.topic.claim()
+        && let Ok((found @ 1.., sampled)) = sample(tier).await
+        && found == sampled
+    {
+        tier.store.mark(&id.to_string()).await?;
+        warn!(%id, "the remote store has the cluster's segments but lacked its mark; marked it again");
+        return check(tier).await;
+    }
+    checked
+}
+
+async fn claim(tier: &Tier) -> Result<StoreClaim, TierError> {
+    let mut candidate = tier.candidate.lock().await;
+    if tier.topic.current_claim().await?.is_none() {
+        check_adoptable(tier).await?;
+        let id = *candidate.get_or_insert_with(host::random::uuid);
+        tier.store.mark(&id.to_string()).await?;
+        tier.topic.write_claim(StoreClaim(id)).await?;
+    }
+    let claim = tier.topic.current_claim().await?.ok_or(MetadataError::NotReady)?;
+    let Some(id) = candidate.take() else { return Ok(claim) };
+    if id == claim.0 {
+        info!(mark = tier.store.mark_location(&id.to_string()), "marked the remote store as the cluster's");
+    } else if let Err(error) = tier.store.unmark(&id.to_string()).await {
+        debug!(%error, "the mark of a claim that came second stays in the store");
+    }
+    Ok(claim)
+}
+
+/// An operator vouches for a store that has lost its segments by a mark with the cluster's id.
+async fn check_adoptable(tier: &Tier) -> Result<(), TierError> {
+    let cluster = tier.metadata.cluster_id();
+    match sample(tier).await {
+        Ok((found, sampled)) if sampled == 0 || 2 * found > sampled => Ok(()),
+        _ if tier.store.has_mark(cluster).await? => Ok(()),
+        Ok((found, sampled)) => Err(TierError::Unadopted { found, sampled, mark: tier.store.mark_location(cluster) }),
+        Err(error) => Err(error),
+    }
+}
+
+/// Looks for segments from all over the cluster's history. Returns how many the store has, and of how many.
+async fn sample(tier: &Tier) -> Result<(usize, usize), TierError> {
+    tier.topic.read_all().await?;
+    let (histories, mut sample) = (tier.topic.histories(), Vec::new());
+    let of_each = SAMPLE.div_ceil(histories.len().max(1));
+    for segments in spread(histories, SAMPLE) {
+        let finished = segments.all().rev().filter(|segment| segment.state == SegmentState::CopyFinished);
+        sample.extend(spread(finished.collect(), of_each).map(|segment| stored(segment)));
+    }
+    let mut found = 0;
+    for segment in &sample {
+        found += usize::from(tier.store.has(segment).await?);
+    }
+    Ok((found, sample.len()))
+}
+
+/// Returns up to `count` items at equal distances.
+fn spread<T>(items: Vec<T>, count: usize) -> impl Iterator<Item = T> {
+    let step = items.len().div_ceil(count).max(1);
+    items.into_iter().step_by(step)
+}

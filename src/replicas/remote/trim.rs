@@ -1,0 +1,95 @@
+//! Lets local retention delete the segments whose copies this broker has seen in the cluster's store (`RLMFollowerTask`).
+//!
+//! The record of a copy is not enough: Apache Kafka and earlier releases record one whichever store they write to.
+
+use std::sync::Arc;
+
+use host::troubles::Trouble;
+use model::{LeaderEpoch, Offset};
+use replication::follower::TopicIdPartition;
+use tiering::{Lineage, RemoteSegments, SegmentMetadata, Sighting};
+use tracing::warn;
+
+use super::error::TierError;
+use super::tier::Tier;
+use super::{identity, stored};
+use crate::partition::Partition;
+
+/// The number of partitions whose copies are looked for at once.
+const AT_ONCE: i32 = 8;
+/// Fewer failures in a row are not logged: a follower learns of a deletion a little after the store.
+const QUIET_FAILURES: u32 = 4;
+
+/// What keeps copied segments on the disk.
+pub(super) enum Obstacle {
+    /// This broker has not seen these copies.
+    Unseen(Vec<Arc<SegmentMetadata>>),
+    /// No copy has the first offset, and the leader has gone on at the second.
+    Gap(Offset, Offset),
+}
+
+/// Tells a log how far local retention may go. Returns what keeps it from going as far as the copies do.
+pub(super) fn advance(partition: &Partition, segments: &RemoteSegments) -> Option<Obstacle> {
+    let log = partition.log();
+    if !log.is_tiered() {
+        return None;
+    }
+    let epochs = log.leader_epochs();
+    let lineage = Lineage::new(&epochs, log.end_offset());
+    let end = segments.seen_end(&lineage, log.local_start_offset());
+    let highest = end.plus(-1);
+    log.set_highest_remote_offset(epochs.epoch_for_offset(highest).unwrap_or(LeaderEpoch::NONE), highest);
+    let unseen = Vec::from_iter(segments.unseen(&lineage, end));
+    if !unseen.is_empty() {
+        return Some(Obstacle::Unseen(unseen));
+    }
+    // A leader fills its gaps. For a follower, a gap shows only once a whole copy follows it.
+    let next = segments.next_start(&lineage, end).filter(|_| !partition.is_leader())?;
+    (segments.seen_end(&lineage, next) > next).then_some(Obstacle::Gap(end, next))
+}
+
+/// Runs until a replica has no obstacle, or is gone.
+pub(super) async fn run(tier: Arc<Tier>, (topic, index): TopicIdPartition) {
+    let (mut failures, mut trouble) = (0_u32, None);
+    while let Some(partition) = tier.partitions.get(topic, index) {
+        let Err(error) = clear(&tier, &partition).await else { return };
+        failures += 1;
+        if failures >= QUIET_FAILURES && failures.is_power_of_two() {
+            warn!(partition = %partition.id, %error, "tiered segments must stay on the disk");
+        }
+        match error {
+            // These are reported once for the whole broker.
+            TierError::OtherStore(_) | TierError::Unadopted { .. } | TierError::Metadata(_) => trouble = None,
+            error => Trouble::TierTrim.keep(&mut trouble, &partition.id, error),
+        }
+        drop(partition);
+        host::task::sleep(tier.pause(failures)).await;
+    }
+}
+
+async fn clear(tier: &Tier, partition: &Partition) -> Result<(), TierError> {
+    let known = || tier.topic.segments(partition.topic_id, partition.id.partition);
+    let _slot = tier.lookups.take(|| AT_ONCE).await;
+    let obstacle = advance(partition, &*known()?);
+    let unseen = match obstacle {
+        None => return Ok(()),
+        Some(Obstacle::Gap(end, next)) => return Err(TierError::Gap(end, next)),
+        Some(Obstacle::Unseen(unseen)) => unseen,
+    };
+    identity::check(tier).await?;
+    let mut first_absent = None;
+    for segment in unseen {
+        // While one copy stays absent, it is not worth asking for the other absent ones again.
+        if first_absent.is_some() && known()?.absent_at(&segment).is_some() {
+            continue;
+        }
+        if tier.store.has(&stored(&segment)).await? {
+            tier.topic.set_sighting(&segment.id, Sighting::Present);
+        } else {
+            tier.topic.set_sighting(&segment.id, Sighting::Absent(host::clock::uptime()));
+            first_absent.get_or_insert(segment);
+        }
+    }
+    let (Some(_), Some(absent)) = (advance(partition, &*known()?), first_absent) else { return Ok(()) };
+    Err(TierError::Absent(absent.start_offset, absent.broker, tier.store.location().to_owned()))
+}

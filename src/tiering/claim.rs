@@ -1,0 +1,46 @@
+//! The record that says which store is the cluster's.
+//!
+//! Apache Kafka stops reading at a record type that it does not know, but skips the records of partitions that it does
+//! not host. So a claim is a `RemotePartitionDeleteMetadataRecord` for a topic that does not exist.
+
+use bytes::{Bytes, BytesMut};
+use model::{NodeId, PartitionIndex, Timestamp, Uuid};
+use wire::schema::{EncodeError, Message};
+
+use crate::record::{FRAME_VERSION, PARTITION_DELETE};
+use crate::records::{RemotePartitionDeleteMetadataRecord, TopicIdPartitionEntry};
+
+const FRAME: [u8; 3] = [FRAME_VERSION as u8, PARTITION_DELETE as u8, 0];
+const NAME: &str = "__ottla_store";
+
+/// Says that the cluster's store is the one with the mark of this id. The first claim counts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct StoreClaim(pub Uuid);
+
+impl StoreClaim {
+    /// The partition of `__remote_log_metadata` that has the claims.
+    pub const PARTITION: PartitionIndex = PartitionIndex(0);
+
+    /// Encodes the record's value.
+    ///
+    /// # Errors
+    /// A field is too long.
+    pub fn encode(self, broker: NodeId, now: Timestamp) -> Result<Bytes, EncodeError> {
+        let record = RemotePartitionDeleteMetadataRecord {
+            topic_id_partition: TopicIdPartitionEntry { name: NAME.to_owned(), id: self.0, ..Default::default() },
+            broker_id: broker.0,
+            event_timestamp_ms: now,
+            ..Default::default()
+        };
+        let mut out = BytesMut::from(&FRAME[..]);
+        record.encode_body(&mut out, 0)?;
+        Ok(out.freeze())
+    }
+
+    /// Decodes a record's value; `None` if it is no claim.
+    pub fn decode(value: &[u8]) -> Option<Self> {
+        let mut body = Bytes::copy_from_slice(value.strip_prefix(&FRAME)?);
+        let named = RemotePartitionDeleteMetadataRecord::decode_body(&mut body, 0).ok()?.topic_id_partition;
+        (named.name == NAME).then_some(Self(named.id))
+    }
+}
