@@ -4,12 +4,13 @@
 use std::collections::BTreeSet;
 
 use x509_cert::attr::AttributeTypeAndValue;
-use x509_cert::der::asn1::ObjectIdentifier;
+use x509_cert::der::asn1::{AnyRef, ObjectIdentifier};
 use x509_cert::der::{Decode, Encode, Tag, Tagged};
 use x509_cert::ext::pkix::SubjectAltName;
 use x509_cert::ext::pkix::name::GeneralName;
 
 use crate::path_rules::Certificate;
+use crate::x509::Fields;
 
 const COMMON_NAME: ObjectIdentifier = ObjectIdentifier::new_unwrap("2.5.4.3");
 
@@ -28,13 +29,18 @@ const NAMES: &[(&str, &str)] = &[
 
 /// Returns the subject of a DER-encoded certificate; `None` if it is malformed.
 pub fn distinguished_name(certificate: &[u8]) -> Option<String> {
-    let certificate = Certificate::from_der(certificate).ok()?;
-    let subject = certificate.tbs_certificate().subject();
-    let part = |attributes: Vec<Option<String>>| Some(attributes.into_iter().collect::<Option<Vec<_>>>()?.join("+"));
-    let parts = subject.iter_rdn().map(|attributes| part(attributes.iter().map(attribute).collect()));
-    let mut parts = parts.collect::<Option<Vec<_>>>()?;
-    parts.reverse();
+    let mut parts = Vec::new();
+    for attributes in subject(certificate)? {
+        parts.push(attributes.iter().map(attribute).collect::<Option<Vec<_>>>()?.join("+"));
+    }
     Some(parts.join(","))
+}
+
+/// Returns the parts of the subject, the most specific one first. The attributes of a part keep their order, as in
+/// Java; `x509_cert` would sort them.
+fn subject(certificate: &[u8]) -> Option<Vec<Vec<AttributeTypeAndValue>>> {
+    let sets: Vec<AnyRef<'_>> = Fields::parse(certificate).ok()?.subject.decode_as().ok()?;
+    sets.iter().rev().map(|set| AnyRef::new(Tag::Sequence, set.value()).ok()?.decode_as().ok()).collect()
 }
 
 /// Returns the subject alternative names of a DER certificate, each DER-encoded.
@@ -49,18 +55,17 @@ pub fn subject_alternative_names(certificate: &[u8]) -> BTreeSet<Vec<u8>> {
 /// Returns the most specific common name (CN) of a DER certificate, for host name verification. Returns `None` if the
 /// certificate has a DNS subject alternative name, which takes precedence over the CN.
 pub(crate) fn fallback_host_name(certificate: &[u8]) -> Option<String> {
-    let certificate = Certificate::from_der(certificate).ok()?;
-    let names = certificate.tbs_certificate().get_extension::<SubjectAltName>().ok()?;
+    let parsed = Certificate::from_der(certificate).ok()?;
+    let names = parsed.tbs_certificate().get_extension::<SubjectAltName>().ok()?;
     if names.is_some_and(|(_, names)| names.0.iter().any(|name| matches!(name, GeneralName::DnsName(_)))) {
         return None;
     }
-    common_name(&certificate)
+    common_name(certificate)
 }
 
-/// Returns the most specific common name (CN) of a certificate.
-pub(crate) fn common_name(certificate: &Certificate) -> Option<String> {
-    let subject = certificate.tbs_certificate().subject();
-    subject.iter().filter(|attribute| attribute.oid == COMMON_NAME).last().and_then(text)
+/// Returns the first common name (CN) of the most specific part that has one (`X500Name.findMostSpecificAttribute`).
+pub(crate) fn common_name(certificate: &[u8]) -> Option<String> {
+    text(subject(certificate)?.iter().flatten().find(|attribute| attribute.oid == COMMON_NAME)?)
 }
 
 fn attribute(attribute: &AttributeTypeAndValue) -> Option<String> {
@@ -81,8 +86,8 @@ fn text(attribute: &AttributeTypeAndValue) -> Option<String> {
     let bytes = attribute.value.value();
     match attribute.value.tag() {
         Tag::Utf8String | Tag::PrintableString | Tag::Ia5String => String::from_utf8(bytes.to_vec()).ok(),
-        Tag::TeletexString => Some(bytes.iter().copied().map(char::from).collect()),
-        Tag::BmpString => {
+        Tag::TeletexString | Tag::GeneralString => Some(bytes.iter().copied().map(char::from).collect()),
+        Tag::BmpString if bytes.len().is_multiple_of(2) => {
             let units: Vec<u16> = bytes.chunks_exact(2).map(|pair| u16::from_be_bytes([pair[0], pair[1]])).collect();
             String::from_utf16(&units).ok()
         }
@@ -102,5 +107,47 @@ fn escape(text: &str) -> String {
         }
         escaped.push(c);
     }
-    escaped
+    escaped.replace('\0', "\\00")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn encoded(tag: Tag, content: &[u8]) -> Vec<u8> {
+        AnyRef::new(tag, content).unwrap().to_der().unwrap()
+    }
+
+    /// Returns a certificate that has only a subject, whose parts consist of common names.
+    fn certificate(tag: Tag, parts: &[&[&str]]) -> Vec<u8> {
+        let name =
+            |it: &&str| encoded(Tag::Sequence, &[COMMON_NAME.to_der().unwrap(), encoded(tag, it.as_bytes())].concat());
+        let part = |names: &&[&str]| encoded(Tag::Set, &Vec::from_iter(names.iter().flat_map(name)));
+        let subject = encoded(Tag::Sequence, &Vec::from_iter(parts.iter().flat_map(part)));
+        let null = encoded(Tag::Null, &[]);
+        let signed = encoded(Tag::Sequence, &[null.repeat(4), subject, null.clone()].concat());
+        encoded(Tag::Sequence, &[signed, null.repeat(2)].concat())
+    }
+
+    #[test]
+    fn several_common_names_keep_their_order_and_the_first_of_the_last_part_counts() {
+        for [first, second] in [["a", "b"], ["b", "a"]] {
+            let certificate = certificate(Tag::Utf8String, &[&["top"], &[first, second]]);
+            assert_eq!(distinguished_name(&certificate).unwrap(), format!("CN={first}+CN={second},CN=top"));
+            assert_eq!(common_name(&certificate).unwrap(), first);
+        }
+    }
+
+    #[test]
+    fn no_byte_of_a_name_is_lost() {
+        for (tag, value, expected) in [
+            (Tag::BmpString, "\0a", "CN=a"),
+            (Tag::BmpString, "\0ab", "CN=#1e03006162"),
+            (Tag::GeneralString, "a", "CN=a"),
+            (Tag::Utf8String, "a\0", "CN=a\\00"),
+            (Tag::Utf8String, " a\u{a0}", "CN=\\ a\u{a0}"),
+        ] {
+            assert_eq!(distinguished_name(&certificate(tag, &[&[value]])).unwrap(), expected);
+        }
+    }
 }

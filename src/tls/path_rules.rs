@@ -98,7 +98,7 @@ pub(crate) fn check_anchor(anchor: &[u8]) -> Result<(), &'static str> {
 }
 
 /// Checks that a certificate that the peer sent may be in the path of `leaf`.
-pub(crate) fn check_intermediate(intermediate: &[u8], leaf: &Certificate, role: Role) -> Result<(), &'static str> {
+pub(crate) fn check_intermediate(intermediate: &[u8], leaf: &[u8], role: Role) -> Result<(), &'static str> {
     let intermediate = parse_for(intermediate, role)?;
     check_ca(&intermediate)?;
     let fields = intermediate.tbs_certificate();
@@ -195,7 +195,8 @@ fn allows(certificate: &Certificate, id: ObjectIdentifier, bit: u8) -> bool {
 
 /// Applies name constraints to the parts of the subject that stand in for missing alternative names
 /// (`NameConstraintsExtension.verify`). The subject matters most: it becomes a client's principal.
-fn permits_subject(constraints: &NameConstraints, leaf: &Certificate) -> Result<bool, &'static str> {
+fn permits_subject(constraints: &NameConstraints, leaf: &[u8]) -> Result<bool, &'static str> {
+    let (common_name, leaf) = (common_name(leaf), parse(leaf)?);
     let names = leaf.tbs_certificate().get_extension::<SubjectAltName>().map_err(|_| MALFORMED)?;
     let names = names.map(|(_, names)| names.0).unwrap_or_default();
     let [permitted, excluded] = [&constraints.permitted_subtrees, &constraints.excluded_subtrees]
@@ -211,7 +212,7 @@ fn permits_subject(constraints: &NameConstraints, leaf: &Certificate) -> Result<
     if names.is_empty() && has_email && constrains_email {
         return Ok(false);
     }
-    let Some(name) = common_name(leaf) else { return Ok(true) };
+    let Some(name) = common_name else { return Ok(true) };
     Ok(match name.parse::<IpAddr>() {
         Ok(address) => {
             names.iter().any(|name| matches!(name, GeneralName::IpAddress(_)))
@@ -240,9 +241,10 @@ fn is_host_name(name: &str) -> bool {
 
 /// A domain with a leading dot contains only its subdomains, and an empty one contains all names.
 fn is_in_domain(name: &str, domain: &str) -> bool {
-    name.to_ascii_lowercase()
-        .strip_suffix(&domain.to_ascii_lowercase())
-        .is_some_and(|rest| rest.is_empty() || rest.ends_with('.') || domain.is_empty() || domain.starts_with('.'))
+    let Some(start) = name.len().checked_sub(domain.len()) else { return false };
+    let (rest, end) = name.as_bytes().split_at(start);
+    end.eq_ignore_ascii_case(domain.as_bytes())
+        && (rest.is_empty() || rest.ends_with(b".") || domain.is_empty() || domain.starts_with('.'))
 }
 
 /// `subnet` is an address followed by its mask.

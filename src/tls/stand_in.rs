@@ -6,7 +6,13 @@
 //!
 //! The key of a stand-in is the whole key info of its original, and its signature is its position in the chain. So
 //! when rustls asks [`StandIns`] to verify a signature, that of the original is verified with the issuer's real key.
+//!
+//! rustls tries every order of the issuers whose names fit, before it looks at a signature. So it gets only those for
+//! which a trusted key vouches, and only if they can be put in few orders.
 
+use std::collections::BTreeMap;
+
+use parking_lot::Mutex;
 use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
 use rustls::pki_types::{
     AlgorithmIdentifier, CertificateDer, InvalidSignature, ServerName, SignatureVerificationAlgorithm, UnixTime,
@@ -14,7 +20,7 @@ use rustls::pki_types::{
 use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, Error, RootCertStore};
 use x509_cert::der::asn1::{AnyRef, BitStringRef};
-use x509_cert::der::{self, Decode, Encode, Tag, TagNumber};
+use x509_cert::der::{self, Decode, Encode, SliceReader, Tag, TagNumber};
 
 use crate::path_rules::{self, Position};
 use crate::x509::{self, Fields};
@@ -22,6 +28,8 @@ use crate::x509::{self, Fields};
 /// The algorithm of all keys and signatures of stand-ins: the object identifier 2.999, which is reserved for examples.
 const PLACEHOLDER: &[u8] = &[6, 2, 0x88, 0x37];
 const VERSION_3: &[u8] = &[0xa0, 3, 2, 1, 2];
+/// The most partial paths that a search may try. Five issuers that all have the same name make 325.
+const MAX_PARTIAL_PATHS: usize = 400;
 
 /// The stand-ins of a peer's certificate and of its possible issuers, in this order.
 #[derive(Debug)]
@@ -29,6 +37,8 @@ pub(crate) struct StandIns<'a> {
     certificates: Vec<CertificateDer<'static>>,
     /// The signed part of each stand-in, with the original.
     originals: Vec<(Vec<u8>, Fields<'a>)>,
+    /// The result of each verification, by the certificate's position and the issuer's key info.
+    verified: Mutex<BTreeMap<(usize, Vec<u8>), bool>>,
 }
 
 /// Adds the stand-in of a trusted CA.
@@ -44,7 +54,7 @@ pub(crate) fn add_anchor(anchors: &mut RootCertStore, certificate: &CertificateD
 
 impl<'a> StandIns<'a> {
     pub(crate) fn new(leaf: &'a [u8], issuers: impl Iterator<Item = &'a [u8]>) -> Result<Self, Error> {
-        let mut all = Self { certificates: Vec::new(), originals: Vec::new() };
+        let mut all = Self { certificates: Vec::new(), originals: Vec::new(), verified: Mutex::default() };
         all.push(leaf, Position::Leaf).ok_or(CertificateError::BadEncoding)?;
         for issuer in issuers {
             all.push(issuer, Position::Issuer).ok_or(CertificateError::BadEncoding)?;
@@ -65,8 +75,71 @@ impl<'a> StandIns<'a> {
 
     /// Searches for a path from the peer's certificate to one of `anchors`, which [`add_anchor`] has filled.
     pub(crate) fn find_path(&self, anchors: &RootCertStore, now: UnixTime) -> Result<(), Error> {
+        let issuers = self.vouched_issuers(anchors);
+        if self.partial_paths(&mut vec![0], &issuers) > MAX_PARTIAL_PATHS {
+            return Err(Error::General("too many issuers of the peer's certificate have the same name".to_owned()));
+        }
+        let has_forged_issuer = self.verified.lock().keys().any(|(at, _)| !issuers.contains(at));
+        let issuers = Vec::from_iter(issuers.iter().map(|issuer| self.certificates[*issuer].clone()));
         // Stand-ins have no extended key usage, so the search for servers serves for clients too.
-        verify_server_cert_signed_by_trust_anchor(&self.leaf()?, anchors, &self.certificates[1..], now, &[self])
+        match verify_server_cert_signed_by_trust_anchor(&self.leaf()?, anchors, &issuers, now, &[self]) {
+            Err(Error::InvalidCertificate(CertificateError::UnknownIssuer)) if has_forged_issuer => {
+                Err(CertificateError::BadSignature.into())
+            }
+            result => result,
+        }
+    }
+
+    /// Returns the positions of the issuers to which signatures lead from one of `anchors`. No key of the peer's own
+    /// making is ever used.
+    fn vouched_issuers(&self, anchors: &RootCertStore) -> Vec<usize> {
+        let mut vouched = Vec::new();
+        let mut add_issued_by = |name: &[u8], key_info: &[u8], new: &mut Vec<usize>| {
+            for at in 1..self.originals.len() {
+                if self.original(at).issuer.value() == name && !vouched.contains(&at) && self.is_signed(at, key_info) {
+                    vouched.push(at);
+                    new.push(at);
+                }
+            }
+        };
+        let mut new = Vec::new();
+        for anchor in &anchors.roots {
+            let Ok(key_info) = original_key_info(&anchor.subject_public_key_info) else { continue };
+            add_issued_by(&anchor.subject, key_info, &mut new);
+        }
+        while let Some(at) = new.pop() {
+            let Ok(key_info) = self.original(at).key_info.to_der() else { continue };
+            add_issued_by(self.original(at).subject.value(), &key_info, &mut new);
+        }
+        vouched.sort_unstable();
+        vouched
+    }
+
+    /// Counts the ways in which rustls could continue `path`. Stops soon after [`MAX_PARTIAL_PATHS`].
+    fn partial_paths(&self, path: &mut Vec<usize>, issuers: &[usize]) -> usize {
+        let identity = |at: usize| (self.original(at).subject, self.original(at).key_info);
+        let wanted = self.original(path[path.len() - 1]).issuer;
+        let mut count = 0;
+        for &issuer in issuers {
+            let is_loop = path.iter().any(|at| identity(*at) == identity(issuer));
+            if self.original(issuer).subject == wanted && !is_loop && count <= MAX_PARTIAL_PATHS {
+                path.push(issuer);
+                count += 1 + self.partial_paths(path, issuers);
+                path.pop();
+            }
+        }
+        count
+    }
+
+    fn original(&self, at: usize) -> &Fields<'a> {
+        &self.originals[at].1
+    }
+
+    fn is_signed(&self, at: usize, key_info: &[u8]) -> bool {
+        *self.verified.lock().entry((at, key_info.to_vec())).or_insert_with(|| {
+            let Ok(key_info) = AnyRef::from_der(key_info) else { return false };
+            x509::public_key(key_info).is_ok_and(|key| self.original(at).is_signed_by(&key))
+        })
     }
 
     /// Checks that the alternative names of the peer's certificate include a host.
@@ -82,9 +155,8 @@ impl<'a> StandIns<'a> {
 impl SignatureVerificationAlgorithm for StandIns<'_> {
     fn verify_signature(&self, key_info: &[u8], message: &[u8], signature: &[u8]) -> Result<(), InvalidSignature> {
         let [index] = *signature else { return Err(InvalidSignature) };
-        let (signed, original) = self.originals.get(usize::from(index)).ok_or(InvalidSignature)?;
-        let key = AnyRef::from_der(key_info).ok().and_then(|key_info| x509::public_key(key_info).ok());
-        match signed == message && key.is_some_and(|key| original.is_signed_by(&key)) {
+        let (signed, _) = self.originals.get(usize::from(index)).ok_or(InvalidSignature)?;
+        match signed == message && self.is_signed(usize::from(index), key_info) {
             true => Ok(()),
             false => Err(InvalidSignature),
         }
@@ -119,6 +191,13 @@ fn signed_part(original: &Fields<'_>, extensions: &[u8]) -> der::Result<Vec<u8>>
 /// Returns the content of a stand-in's `SubjectPublicKeyInfo`.
 fn key_info(original: &Fields<'_>) -> der::Result<Vec<u8>> {
     Ok([sequence(PLACEHOLDER)?, BitStringRef::from_bytes(&original.key_info.to_der()?)?.to_der()?].concat())
+}
+
+/// Reverses [`key_info`].
+fn original_key_info(stand_in: &[u8]) -> der::Result<&[u8]> {
+    let mut reader = SliceReader::new(stand_in)?;
+    AnyRef::decode(&mut reader)?;
+    Ok(BitStringRef::decode(&mut reader)?.raw_bytes())
 }
 
 fn sequence(content: &[u8]) -> der::Result<Vec<u8>> {

@@ -10,7 +10,7 @@ use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, Server
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, RootCertStore, SignatureScheme};
-use x509_cert::der::{Decode, Encode};
+use x509_cert::der::Decode;
 use x509_cert::ext::pkix::NameConstraints;
 
 use crate::distinguished_name::{distinguished_name, fallback_host_name};
@@ -114,20 +114,20 @@ impl Trust {
         }
         path_rules::check_leaf(certificate, role).map_err(rejected)?;
         let issuers = intermediates.iter().map(|issuer| &issuer[..]);
-        let permitted = issuers.filter(|issuer| path_rules::check_intermediate(issuer, &leaf, role).is_ok());
+        let permitted = issuers.filter(|issuer| path_rules::check_intermediate(issuer, certificate, role).is_ok());
         StandIns::new(certificate, permitted)?.find_path(&self.anchors, now).map_err(|error| match error {
             Error::InvalidCertificate(CertificateError::UnknownIssuer) => {
-                self.unfit_issuer(&leaf, intermediates, role).unwrap_or(error)
+                self.unfit_issuer(certificate, intermediates, role).unwrap_or(error)
             }
             error => error,
         })
     }
 
     /// Explains a missing path, if the peer's chain names an issuer that [`path_rules`] does not permit.
-    fn unfit_issuer(&self, leaf: &Certificate, intermediates: &[CertificateDer<'_>], role: Role) -> Option<Error> {
+    fn unfit_issuer(&self, leaf: &[u8], intermediates: &[CertificateDer<'_>], role: Role) -> Option<Error> {
         let explain = |issuer: &[u8], reason: &str| {
             Some(Error::General(format!(
-                "{} may not issue the peer's certificate: {reason}",
+                "{:.500} may not issue the peer's certificate: {reason}",
                 distinguished_name(issuer)?
             )))
         };
@@ -135,11 +135,9 @@ impl Trust {
         // A root that the peer has sent counts only if it is in the trust store, whatever its form.
         let is_root = |it: &CertificateDer<'_>| Fields::parse(it).is_ok_and(|fields| fields.issuer == fields.subject);
         intermediates.iter().filter(|it| !is_root(it)).find_map(unfit).or_else(|| {
-            let top = intermediates.last().and_then(|it| path_rules::parse(it).ok());
-            let name = top.as_ref().unwrap_or(leaf).tbs_certificate().issuer().to_der().ok()?;
-            let is_named = |it: &&CertificateDer<'_>| {
-                Fields::parse(it).is_ok_and(|fields| fields.subject.to_der().is_ok_and(|subject| subject == name))
-            };
+            let top = intermediates.last().and_then(|it| Fields::parse(it).ok());
+            let name = top.or(Fields::parse(leaf).ok())?.issuer;
+            let is_named = |it: &&CertificateDer<'_>| Fields::parse(it).is_ok_and(|fields| fields.subject == name);
             let anchor = self.certificates.iter().find(is_named)?;
             explain(anchor, path_rules::check_anchor(anchor).err()?)
         })

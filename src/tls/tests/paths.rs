@@ -249,3 +249,26 @@ async fn a_peer_needs_a_name_and_a_chain_of_at_most_ten() {
     peer.chain.push_str(&root.chain);
     assert_eq!(accepted(&root, &peer).await, [false; 2]);
 }
+
+#[tokio::test]
+async fn issuers_for_which_no_trusted_key_vouches_are_not_searched() {
+    let root = ca("root", None, |_| {});
+    let issuer = ca("loop", Some(&root), |_| {});
+    let strangers: String = (0..8).map(|_| ca("loop", None, |_| {}).chain).collect();
+    let mut peer = leaf("peer", &issuer);
+    peer.chain = peer.certificate.pem() + &strangers;
+    assert_eq!(accepted(&root, &peer).await, [false; 2]);
+    // A search through the orders of the strangers would give up before it came to the real issuer.
+    peer.chain += &issuer.certificate.pem();
+    assert_eq!(accepted(&root, &peer).await, [true; 2]);
+}
+
+#[tokio::test]
+async fn only_five_issuers_may_share_a_name() {
+    let root = ca("root", None, |_| {});
+    let mut issuer = ca("loop", Some(&root), |_| {});
+    for count in 2..=6 {
+        issuer = ca("loop", Some(&issuer), |_| {});
+        assert_eq!(accepted(&root, &leaf("peer", &issuer)).await, [count <= 5; 2], "{count}");
+    }
+}
