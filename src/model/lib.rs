@@ -30,6 +30,6 @@ pub use numbers::{
 };
 pub use security::{KafkaPrincipal, SecurityProtocol};
 pub use subnet::{InvalidSubnet, Subnet};
-pub use text::cut;
+pub use text::{cut, java_trim};
 pub use topic::{CLUSTER_METADATA, InvalidTopicName, TopicName, TopicPartition, collision_key};
 pub use transaction_check::{TransactionCheck, VerificationGuard};

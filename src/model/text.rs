@@ -5,6 +5,12 @@ pub fn cut(text: &str, max: usize) -> &str {
     text.get(..text.floor_char_boundary(max)).unwrap_or(text)
 }
 
+/// Removes leading and trailing characters up to U+0020, as Java's `String.trim` does. `str::trim` also removes
+/// Unicode's spaces, and so would turn one user's name into another's.
+pub fn java_trim(text: &str) -> &str {
+    text.trim_matches(|c: char| c <= ' ')
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -22,13 +22,16 @@ use wire::messages::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
 use wire::{ApiKey, ApiRequestHandler, Context, Handle, HandlerResponse, Header, ServeResult, Session, Work};
 
 use crate::connection::{close_after, to_net_outcome};
-use crate::credentials::{ClientVerifier, Exchange};
+use crate::credentials::{ClientVerifier, Exchange, MAX_LOGGED_BYTES};
 use crate::text::{text, text_or_null};
 use crate::{CredentialStore, FileSlice};
 
 /// Minimum time between two re-authentications, in milliseconds (`KafkaChannel`). The first re-authentication may come
 /// at any time: the client may have connected with a credential that was about to expire.
 const MIN_REAUTHENTICATION_INTERVAL_MS: u64 = 1_000;
+
+/// The largest frame of a login that is handled on a thread that serves other clients, in bytes.
+const MAX_INLINE_BYTES: usize = 16 << 10;
 
 /// Authenticates the client of one connection.
 pub(crate) struct Authenticator {
@@ -126,8 +129,10 @@ impl Authenticator {
         let received = self.state.lock().classify(api);
         match received {
             Received::OtherRequest => None,
-            Received::RawToken => Some(self.handle_raw_token(frame, session).await),
-            Received::Authentication | Received::LateApiVersions => Some(self.handle_request(frame, session).await),
+            Received::RawToken => Some(in_turn(frame, self.handle_raw_token(frame, session)).await),
+            Received::Authentication | Received::LateApiVersions => {
+                Some(in_turn(frame, self.handle_request(frame, session)).await)
+            }
             Received::Unexpected => {
                 debug!(peer = %session.peer, ?api, "closing a connection: not authenticated, or the session expired");
                 Some(RequestOutcome::Close)
@@ -201,6 +206,13 @@ impl Authenticator {
             HandlerResponse::Now(response)
         }))
     }
+}
+
+/// Runs a step of a login without holding up other clients. Anybody may send tokens, many at once or large ones, and
+/// each may cost the verification of a signature with every known key.
+async fn in_turn<T>(frame: &[u8], step: impl Future<Output = T>) -> T {
+    host::task::yield_now().await;
+    if frame.len() > MAX_INLINE_BYTES { Box::pin(host::task::cpu_bound(step)).await } else { step.await }
 }
 
 impl State {
@@ -292,7 +304,7 @@ impl Handle<SaslHandshakeRequest> for Authenticator {
             }
             None => {
                 state.step = Step::Failed;
-                let (peer, mechanism) = (context.session().peer, &*request.mechanism);
+                let (peer, mechanism) = (context.session().peer, model::cut(&request.mechanism, MAX_LOGGED_BYTES));
                 info!(%peer, mechanism, "authentication failed: the SASL mechanism is not enabled, or has changed");
                 self.delayed(response.with_error_code(ErrorCode::UnsupportedSaslMechanism.code()))
             }

@@ -12,6 +12,9 @@ use tracing::info;
 
 use crate::DelegationTokens;
 
+/// How much of a text is logged, if a client without a login has chosen it.
+pub(crate) const MAX_LOGGED_BYTES: usize = 500;
+
 /// Access to the credentials against which a node authenticates its clients.
 pub trait CredentialStore: Send + Sync {
     /// Returns the metadata, which contains the SCRAM credentials and the delegation tokens.
@@ -128,6 +131,8 @@ impl Credentials for ClientVerifier {
             None => Err(TokenRejection::new("OAUTHBEARER is not enabled")),
         };
         // Log the reason here: it is not sent to the client.
-        result.inspect_err(|rejection| info!(reason = rejection.reason, "rejected an OAUTHBEARER token"))
+        result.inspect_err(|rejection| {
+            info!(reason = model::cut(&rejection.reason, MAX_LOGGED_BYTES), "rejected an OAUTHBEARER token")
+        })
     }
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use bytes::Bytes;
+use model::java_trim;
 
 use crate::scram::{MAX_ITERATIONS, MIN_ITERATIONS, SaltedPassword, ScramCredential, ScramMechanism};
 
@@ -24,7 +25,7 @@ pub struct NewUser {
 /// # Errors
 /// The argument is invalid; the message says why.
 pub fn parse(argument: &str, random_salt: Bytes) -> Result<NewUser, String> {
-    let argument = argument.trim();
+    let argument = java_trim(argument);
     let (mechanism, settings) =
         argument.split_once('=').ok_or_else(|| format!("Failed to find equals sign in SCRAM argument '{argument}'"))?;
     let mechanism = ScramMechanism::ALL

@@ -5,7 +5,7 @@ use std::fmt;
 
 use metadata::Acls;
 use model::acl::{Acl, AclOperation, AclPermissionType, PatternType, ResourceType, WILDCARD};
-use model::{KafkaPrincipal, Subnet};
+use model::{KafkaPrincipal, Subnet, java_trim};
 
 /// The configuration of the authorizer. The ACLs are passed to each call.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -117,14 +117,14 @@ impl Authorizer {
     /// # Errors
     /// A super user has no principal type. The error message is the same as Kafka's.
     pub fn new(super_users: Option<&str>, allow_everyone: Option<&str>) -> Result<Self, String> {
-        let names = super_users.unwrap_or_default().split(';').map(str::trim).filter(|name| !name.is_empty());
+        let names = super_users.unwrap_or_default().split(';').map(java_trim).filter(|name| !name.is_empty());
         let super_users = names.map(|name| match name.contains(':') {
             true => Ok(name.to_owned()),
             false => Err(format!("expected a string in format principalType:principalName but got {name}")),
         });
         Ok(Self {
             super_users: super_users.collect::<Result<_, _>>()?,
-            allow_everyone_if_no_acl_found: allow_everyone.is_some_and(|it| it.trim().eq_ignore_ascii_case("true")),
+            allow_everyone_if_no_acl_found: allow_everyone.is_some_and(|it| java_trim(it).eq_ignore_ascii_case("true")),
         })
     }
 

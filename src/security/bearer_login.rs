@@ -5,7 +5,7 @@ use std::fmt;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
-use model::Timestamp;
+use model::{Timestamp, java_trim};
 use serde_json::{Value, json};
 
 use crate::bearer_token::{Claims, decode};
@@ -33,7 +33,7 @@ impl BearerToken {
     /// # Errors
     /// The token is malformed, or has no expiry time.
     pub fn new(value: &str) -> Result<Self, String> {
-        let value = value.trim();
+        let value = java_trim(value);
         let claims = match value.split('.').collect::<Vec<_>>()[..] {
             [_, claims, _] => decode(claims),
             _ => None,
@@ -101,8 +101,8 @@ impl UnsecuredTokens {
                     lifetime_seconds = number()?.trunc();
                     continue;
                 }
-                None if option == "PrincipalClaimName" && !value.trim().is_empty() => {
-                    principal_claim = value.trim();
+                None if option == "PrincipalClaimName" && !java_trim(value).is_empty() => {
+                    principal_claim = java_trim(value);
                     continue;
                 }
                 _ => continue,
@@ -112,7 +112,7 @@ impl UnsecuredTokens {
             }
             claims.insert(claim.to_owned(), value);
         }
-        match claims.get(principal_claim).and_then(Value::as_str).is_some_and(|user| !user.trim().is_empty()) {
+        match claims.get(principal_claim).and_then(Value::as_str).is_some_and(|user| !java_trim(user).is_empty()) {
             true => Ok(Self { claims, lifetime_seconds }),
             false => Err(format!("unsecuredLoginStringClaim_{principal_claim} must be set to this node's user name")),
         }
@@ -156,8 +156,8 @@ impl fmt::Debug for TokenRequest {
 impl TokenRequest {
     /// Builds the request. Like Apache Kafka's brokers, it does not URL-encode the id, secret or scope.
     pub fn new(id: &str, secret: &str, scope: Option<&str>) -> Self {
-        let authorization = format!("Basic {}", STANDARD.encode(format!("{}:{}", id.trim(), secret.trim())));
-        let scope = scope.map(str::trim).filter(|scope| !scope.is_empty()).map(|scope| format!("&scope={scope}"));
+        let authorization = format!("Basic {}", STANDARD.encode(format!("{}:{}", java_trim(id), java_trim(secret))));
+        let scope = scope.map(java_trim).filter(|scope| !scope.is_empty()).map(|scope| format!("&scope={scope}"));
         Self { authorization, body: format!("grant_type=client_credentials{}", scope.unwrap_or_default()) }
     }
 
@@ -168,7 +168,7 @@ impl TokenRequest {
     pub fn token(response: &str) -> Result<String, String> {
         let response: Value = serde_json::from_str(response).map_err(|error| error.to_string())?;
         let tokens = ["access_token", "id_token"].into_iter().filter_map(|name| response.get(name)?.as_str());
-        let mut tokens = tokens.map(str::trim).filter(|token| !token.is_empty());
+        let mut tokens = tokens.map(java_trim).filter(|token| !token.is_empty());
         tokens.next().map(str::to_owned).ok_or_else(|| "the response has no access_token".to_owned())
     }
 }

@@ -6,7 +6,7 @@ use std::fmt;
 use base64::Engine as _;
 use base64::alphabet::URL_SAFE;
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
-use model::Timestamp;
+use model::{Timestamp, java_trim};
 use serde_json::Value;
 
 use crate::AuthenticatedUser;
@@ -64,7 +64,7 @@ impl UnsecuredTokenRules {
     /// A value is invalid.
     pub fn new(options: &BTreeMap<String, String>) -> Result<Self, String> {
         let option = |name: &str| {
-            let value = options.get(&format!("unsecuredValidator{name}")).map(|value| value.trim());
+            let value = options.get(&format!("unsecuredValidator{name}")).map(|value| java_trim(value));
             value.filter(|value| !value.is_empty())
         };
         let clock_skew_ms = match option("AllowableClockSkewMs").map(str::parse::<u32>) {
@@ -75,7 +75,11 @@ impl UnsecuredTokenRules {
         Ok(Self {
             principal_claim: option("PrincipalClaimName").unwrap_or("sub").to_owned(),
             scope_claim: option("ScopeClaimName").unwrap_or("scope").to_owned(),
-            required_scope: option("RequiredScope").unwrap_or_default().split_whitespace().map(str::to_owned).collect(),
+            required_scope: option("RequiredScope")
+                .unwrap_or_default()
+                .split_ascii_whitespace()
+                .map(str::to_owned)
+                .collect(),
             clock_skew_ms: clock_skew_ms.into(),
         })
     }
@@ -99,7 +103,7 @@ impl UnsecuredTokenRules {
             Some(value) => value.as_f64().map(Some).ok_or_else(|| invalid(format!("{name} is not a number"))),
         };
         let (expires, issued) = (time("exp")?.ok_or_else(|| invalid("exp is missing"))?, time("iat")?);
-        let user = claims.get(&self.principal_claim).and_then(Value::as_str).filter(|name| !name.trim().is_empty());
+        let user = claims.get(&self.principal_claim).and_then(Value::as_str).filter(|name| !java_trim(name).is_empty());
         let user = user.ok_or_else(|| invalid(format!("the {} claim holds no user name", self.principal_claim)))?;
         let scope = self.scope(&claims)?;
 
@@ -128,7 +132,7 @@ impl UnsecuredTokenRules {
             Some(Value::String(scope)) => vec![scope.as_str()],
             Some(_) => return Err(TokenRejection::new(format!("{} is neither a string nor a list", self.scope_claim))),
         };
-        Ok(scopes.into_iter().map(str::trim).filter(|scope| !scope.is_empty()).collect())
+        Ok(scopes.into_iter().map(java_trim).filter(|scope| !scope.is_empty()).collect())
     }
 }
 
@@ -181,7 +185,7 @@ impl SignedTokenRules {
         }
         let expires = self.check_times(claims, now.0.div_euclid(1_000))?;
         self.check_scope(claims)?;
-        let user = claim(claims, &self.principal_claim).and_then(Value::as_str).map(str::trim);
+        let user = claim(claims, &self.principal_claim).and_then(Value::as_str).map(java_trim);
         let user = user.filter(|name| !name.is_empty());
         let user = user.ok_or_else(|| invalid(format!("the {} claim holds no user name", self.principal_claim)))?;
         let expires_at_ms = Some(expires.saturating_mul(1_000));
@@ -239,7 +243,7 @@ impl SignedTokenRules {
         };
         let mut known = BTreeSet::new();
         let mut is_new = |scope: &str| !scope.is_empty() && known.insert(scope.to_owned());
-        match scopes.iter().all(|scope| scope.as_str().is_some_and(|scope| is_new(scope.trim()))) {
+        match scopes.iter().all(|scope| scope.as_str().is_some_and(|scope| is_new(java_trim(scope)))) {
             true => Ok(()),
             false => Err(TokenRejection::new(format!("{} is invalid", self.scope_claim))),
         }
@@ -307,6 +311,11 @@ mod tests {
         let validate = |claims: &Value| rules.validate(claims.as_object().unwrap(), NOW).map(|user| user.name);
         let valid = json!({"sub": " alice ", "exp": 991, "iat": 900, "iss": "idp", "aud": ["x", "kafka"], "nbf": 900});
         assert_eq!(validate(&valid), Ok("alice".to_owned()));
+        for name in ["alice\u{a0}", "\u{3000}alice", "alice\u{85}"] {
+            let mut claims = valid.clone();
+            claims["sub"] = json!(name);
+            assert_eq!(validate(&claims).as_deref(), Ok(name));
+        }
         for (key, value) in [
             ("exp", json!(990)),
             ("exp", Value::Null),

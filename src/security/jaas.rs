@@ -153,11 +153,12 @@ impl Iterator for Tokens<'_> {
     type Item = Token;
 
     fn next(&mut self) -> Option<Token> {
-        let is_word_char = |c: &char| c.is_alphanumeric() || ['.', '-', '_', '$', '*'].contains(c);
+        let is_word_char =
+            |c: &char| c.is_ascii_alphanumeric() || *c >= '\u{a0}' || ['.', '-', '_', '$', '*'].contains(c);
         loop {
             let first = self.0.next()?;
             match first {
-                c if c.is_whitespace() || c.is_control() => {}
+                c if c <= ' ' => {}
                 '/' => self.skip_comment(),
                 '"' | '\'' => return Some(Token::Word(self.quoted(first))),
                 c if is_word_char(&c) => {
@@ -271,5 +272,11 @@ mod tests {
         ] {
             assert_eq!(parse(text), Err(error), "{text}");
         }
+    }
+
+    #[test]
+    fn a_no_break_space_is_part_of_a_word() {
+        let module = parse("A required user_admin\u{a0}=a€;").unwrap();
+        assert_eq!(module.options, BTreeMap::from([("user_admin\u{a0}".to_owned(), "a€".to_owned())]));
     }
 }

@@ -70,8 +70,9 @@ impl SystemProperties {
         // A leading `=` tells Java to read no other JAAS files. The location may be a URL.
         let location = self.expand(location.strip_prefix('=').unwrap_or(location)).context(JAAS_FILE)?;
         let path = location.strip_prefix("file:").map_or(&*location, |path| path.strip_prefix("//").unwrap_or(path));
-        let text = host::fs::read_to_string(path).with_context(|| format!("KAFKA_OPTS: {path}"))?;
-        Ok(Some((path.to_owned(), text)))
+        let bytes = host::fs::read(path).with_context(|| format!("KAFKA_OPTS: {path}"))?;
+        // Java replaces what is not UTF-8.
+        Ok(Some((path.to_owned(), String::from_utf8_lossy(&bytes).into_owned())))
     }
 
     /// Rejects properties that would restrict the peers of this node in Apache Kafka.
@@ -106,5 +107,14 @@ mod tests {
         ] {
             assert_eq!(properties.expand(text).ok().as_deref(), expected, "{text}");
         }
+    }
+
+    #[test]
+    fn a_jaas_file_may_have_bytes_that_are_not_utf_8() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, b"// M\xfcller\nA { B required user=\"\xc3\xa4\"; };").unwrap();
+        let properties = SystemProperties::parse(&format!("-D{JAAS_FILE}={}", file.path().display()));
+        let (_, text) = properties.jaas_file().unwrap().unwrap();
+        assert_eq!(text, "// M\u{fffd}ller\nA { B required user=\"ä\"; };");
     }
 }

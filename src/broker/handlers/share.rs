@@ -23,7 +23,7 @@ impl Node {
             Err(ErrorCode::UnsupportedVersion)
         } else if !rights.group(operation, group) {
             Err(ErrorCode::GroupAuthorizationFailed)
-        } else if group.trim().is_empty() {
+        } else if model::java_trim(group).is_empty() {
             Err(ErrorCode::InvalidGroupId)
         } else {
             Ok(())

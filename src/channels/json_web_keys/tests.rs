@@ -129,3 +129,18 @@ async fn keys_are_fetched_at_the_start_and_outlive_their_server() {
     };
     host::task::timeout(Duration::from_secs(60), is_accepted).await.unwrap();
 }
+
+#[tokio::test]
+async fn only_a_registered_algorithm_restricts_a_key() {
+    for (sample, name, is_accepted) in [
+        ("RS256", "RSA", true),
+        ("RS256", "", true),
+        ("ES256", "EC", true),
+        ("EdDSA", "Ed25519", true),
+        ("RS256", "RSA-OAEP", false),
+    ] {
+        let (mut key, token) = samples().remove(sample).unwrap();
+        key["alg"] = name.into();
+        assert_eq!(verify(&key, &token).await.is_ok(), is_accepted, "{name}");
+    }
+}

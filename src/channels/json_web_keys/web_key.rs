@@ -78,7 +78,9 @@ impl WebKey {
             (Some("oct"), _) => Material::Secret(bytes("k")?),
             _ => return Err("its type or its curve is not supported"),
         };
-        Ok(Some(Self { id: text("kid").map(str::to_owned), algorithm: text("alg").map(str::to_owned), material }))
+        // Some servers give a name of their own, such as `RSA`. It restricts nothing.
+        let algorithm = text("alg").filter(|name| is_registered(name)).map(str::to_owned);
+        Ok(Some(Self { id: text("kid").map(str::to_owned), algorithm, material }))
     }
 
     /// Returns true if the token's header fits this key.
@@ -99,6 +101,14 @@ impl WebKey {
                 .is_some_and(|algorithm| key.has_signed(algorithm, message, signature)),
         }
     }
+}
+
+/// Returns true for the algorithms of RFC 7518, for signatures and for encryption.
+fn is_registered(name: &str) -> bool {
+    const ENCRYPTION: [&str; 8] = ["RSA1_5", "RSA-OAEP", "ECDH-ES", "A128", "A192", "A256", "PBES2", "dir"];
+    mac_algorithm(name).is_some()
+        || public_algorithm(name).is_some()
+        || ENCRYPTION.iter().any(|family| name.starts_with(family))
 }
 
 fn mac_algorithm(name: &str) -> Option<hmac::Algorithm> {

@@ -95,3 +95,11 @@ fn a_subnet_allows_and_denies_the_addresses_in_it() {
         assert_eq!(authorizer.authorize_any(&image.acls, &client, AclOperation::Write, Topic), expected, "{host}");
     }
 }
+
+#[test]
+fn a_no_break_space_is_part_of_a_super_users_name() {
+    let authorizer = Authorizer::new(Some(" User:root\u{a0} ;"), None).unwrap();
+    let may =
+        |user| authorizer.authorize(&image(&[]).acls, &client(user), AclOperation::Write, (Topic, "a")).is_allowed();
+    assert_eq!(["root", "root\u{a0}"].map(may), [false, true]);
+}

@@ -96,7 +96,7 @@ impl Node {
             return Err(ApiError::new(ErrorCode::UnknownServerError, ErrorCode::UnknownServerError.message()));
         }
         // No state is stored under a blank group id, which FindCoordinator rejects.
-        if !id.trim().is_empty() {
+        if !model::java_trim(&id).is_empty() {
             self.fill_share_offsets(&id, &mut topics).await;
         }
         Ok(topics)
