@@ -1,12 +1,12 @@
 //! Client quotas of this broker (`QuotaFactory`, `ClientQuotaManager`, `ClientRequestQuotaManager`; KIP-219). They
 //! limit the byte rates of producers and consumers, and the time spent on requests.
 //!
-//! If no client has a quota, a request costs one atomic read here.
+//! If no client has a quota, a request costs a few atomic reads here.
 //!
 //! As in Kafka, `request_percentage` is a percentage of one thread's time. Ottla has no request threads, so it measures
 //! the time spent polling a request's futures. This covers decoding, handling and encoding. It excludes sending the
-//! response, and waiting for records, replicas or the controller. A request's time is recorded when the request
-//! completes, so it counts only towards the throttle time of later responses.
+//! response, and waiting for records, replicas or the controller. A request's time is recorded once it has been
+//! handled, and that of a delayed response when it completes.
 
 mod request_time;
 
@@ -109,8 +109,8 @@ impl QuotaManagers {
         self.version.load(Acquire)
     }
 
-    /// Returns a function that computes the client's throttle time. For a produce request, the function first charges
-    /// `size` bytes to the quota. Returns `None` if no client has a quota of the relevant type, or the request is
+    /// Returns a function that computes the client's throttle time. A produce request is charged its `size` at once,
+    /// not when it is answered. Returns `None` if no client has a quota of the relevant type, or the request is
     /// exempt. Fetch requests are throttled by [`QuotaManagers::record_fetch`] instead.
     pub fn throttle_time(self: &Arc<Self>, context: &Context, size: usize) -> Option<ThrottleTime> {
         let is_produce = context.key() == ApiKey::Produce;
@@ -120,13 +120,30 @@ impl QuotaManagers {
         {
             return None;
         }
+        let bytes_delay = if is_produce { self.produce.record(context, size as f64) } else { Duration::ZERO };
         let (managers, context) = (self.clone(), context.clone());
         Some(Box::new(move |expects_response| {
-            let bytes_delay = if is_produce { managers.produce.record(&context, size as f64) } else { Duration::ZERO };
             // acks=0 is exempt from the request quota, as in Kafka: it has no response to carry the throttle time.
             let request_delay = if expects_response { managers.request_throttle(&context) } else { Duration::ZERO };
             bytes_delay.max(request_delay)
         }))
+    }
+
+    /// Returns true if any client has a quota.
+    pub fn are_enabled(&self) -> bool {
+        self.produce.is_enabled() || self.fetch.is_enabled() || self.request.is_enabled()
+    }
+
+    /// Returns true if the pending response to a request may throttle its client. The next request must then wait for
+    /// it, as every request does in Kafka, or a burst would pass before the connection is muted.
+    pub fn expects_throttle(&self, context: &Context) -> bool {
+        let may_exceed_byte_rate = match context.key() {
+            ApiKey::Produce => !self.produce.throttle_time(context).is_zero(),
+            // Its size is not known yet, and its records are sent even above the quota.
+            ApiKey::ShareFetch => self.max_fetch_bytes(context) < i32::MAX,
+            _ => false,
+        };
+        may_exceed_byte_rate || !is_of_broker(context) && !self.request_throttle(context).is_zero()
     }
 
     /// Charges a fetch response to the consumer's quota. If the consumer must be throttled, undoes the charge and

@@ -208,7 +208,7 @@ impl<S: Service> Reader<S> {
     async fn small_frame(&mut self, len: usize) -> Step {
         self.frame_completed();
         let arrived = self.arrived();
-        wait_for_slot(&self.shared).await?;
+        self.wait_for_slot().await?;
         let mut permit = Permit::empty(&self.shared.registry.small);
         if !permit.try_grow(len as u64) {
             unless_stopped(&self.shared, permit.grow(len as u64)).await?;
@@ -221,7 +221,7 @@ impl<S: Service> Reader<S> {
     /// Reads a large frame into a buffer of its own and hands it to the service.
     async fn large_frame(&mut self, len: usize) -> Step {
         self.frame_completed();
-        wait_for_slot(&self.shared).await?;
+        self.wait_for_slot().await?;
         self.buffer.advance(PREFIX);
         let login_deadline = self.login_deadline();
         let registry = &self.shared.registry;
@@ -258,6 +258,19 @@ impl<S: Service> Reader<S> {
         self.read_size = MIN_READ;
         let arrived = self.arrived();
         self.hand_over(frame.finish(), arrived).await
+    }
+
+    /// Waits until the connection may have another request in flight, and is not muted.
+    async fn wait_for_slot(&mut self) -> Step {
+        let (shared, may_overlap) = (&*self.shared, !self.service.expects_throttle(&self.connection));
+        let registry = &shared.registry;
+        let age = shared.activity.pause(registry.now());
+        let open = poll_fn(|cx| shared.responses.poll_slot(cx, &registry.limits.load(), may_overlap)).await;
+        if shared.responses.muted_until().is_some() {
+            Box::pin(wait_while_muted(shared, &self.read)).await;
+        }
+        shared.activity.resume(registry.now(), age);
+        if open { Continue(()) } else { Break(End::Drain) }
     }
 
     /// Returns the current time as a request's arrival time; `None` if request latencies are not measured.
@@ -309,15 +322,6 @@ impl<S: Service> Drop for Reader<S> {
             self.shared.responses.enter(Phase::Closed);
         }
     }
-}
-
-/// Waits until the connection may have another request in flight.
-async fn wait_for_slot(shared: &Shared) -> Step {
-    let registry = &shared.registry;
-    let age = shared.activity.pause(registry.now());
-    let open = poll_fn(|cx| shared.responses.poll_slot(cx, &registry.limits.load())).await;
-    shared.activity.resume(registry.now(), age);
-    if open { Continue(()) } else { Break(End::Drain) }
 }
 
 /// Awaits `wait`. Returns `None` if the authentication deadline passes first.

@@ -108,7 +108,7 @@ impl ResponseQueue {
 
     /// Polled by the reader: waits until another request may be handled. Returns false if the connection takes no more
     /// requests.
-    pub(crate) fn poll_slot(&self, cx: &mut Context<'_>, limits: &Limits) -> Poll<bool> {
+    pub(crate) fn poll_slot(&self, cx: &mut Context<'_>, limits: &Limits, may_overlap: bool) -> Poll<bool> {
         let mut state = self.state.lock();
         if state.phase != Phase::Open {
             return Poll::Ready(false);
@@ -116,7 +116,7 @@ impl ResponseQueue {
         let has_room = state.in_flight < limits.requests_in_flight.max(1)
             && state.request_bytes <= limits.request_bytes_in_flight
             && state.response_bytes <= limits.response_bytes_per_connection;
-        if has_room || state.in_flight == 0 {
+        if may_overlap && has_room || state.in_flight == 0 {
             return Poll::Ready(true);
         }
         state.reader = Some(cx.waker().clone());

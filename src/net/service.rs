@@ -25,6 +25,12 @@ pub trait Service: Send + Sync + 'static {
         None
     }
 
+    /// Returns true if the next request must wait until all earlier ones are answered, because one of their responses
+    /// may mute the connection.
+    fn expects_throttle(&self, _connection: &Self::Connection) -> bool {
+        false
+    }
+
     /// Returns true if request latencies are measured; see [`Service::request_metrics`].
     fn measures_requests(&self) -> bool {
         false

@@ -26,6 +26,8 @@ pub struct Connection {
     pub metrics_slot: Option<usize>,
     /// The writes that later requests must wait for.
     pub writes: WriteOrder,
+    /// True if the pending response to the most recent request may throttle the client.
+    pub expects_throttle: bool,
     /// The state of the client's SASL authentication; `None` on listeners without SASL.
     authenticator: Option<Box<Authenticator>>,
     /// True if the client's certificate cannot be mapped to a principal.
@@ -60,6 +62,7 @@ impl Connection {
             peer,
             metrics_slot: None,
             writes: WriteOrder::default(),
+            expects_throttle: false,
             authenticator,
             is_rejected,
         }

@@ -37,7 +37,7 @@ impl RequestTimer {
         polled
     }
 
-    /// Stops the timer. If the response is delayed, hands the timer to the response's future instead, so that polling
+    /// Charges the time. If the response is delayed, hands the timer to the response's future, so that polling
     /// that future is measured too. Requests from followers and requests without a response are not charged.
     pub fn finish(timer: Option<Self>, outcome: ServeResult<FileSlice>) -> ServeResult<FileSlice> {
         let Some(mut timer) = timer else { return outcome };
@@ -50,6 +50,7 @@ impl RequestTimer {
             timer.spent = Duration::ZERO;
             return outcome;
         }
+        timer.charge();
         match outcome {
             Ok(EncodedResponse::Later(mut later)) => Ok(EncodedResponse::Later(Box::pin(async move {
                 let mut timer = Some(timer);
@@ -58,12 +59,17 @@ impl RequestTimer {
             outcome => outcome,
         }
     }
+
+    fn charge(&mut self) {
+        let spent = std::mem::take(&mut self.spent);
+        if !spent.is_zero() {
+            self.managers.request.record(&self.context, spent.as_secs_f64() * 100.0);
+        }
+    }
 }
 
 impl Drop for RequestTimer {
     fn drop(&mut self) {
-        if !self.spent.is_zero() {
-            self.managers.request.record(&self.context, self.spent.as_secs_f64() * 100.0);
-        }
+        self.charge();
     }
 }

@@ -26,6 +26,10 @@ impl net::Service for Service {
         connection.request_max_bytes()
     }
 
+    fn expects_throttle(&self, connection: &Connection) -> bool {
+        connection.expects_throttle
+    }
+
     fn measures_requests(&self) -> bool {
         self.0.metrics.are_served()
     }
@@ -49,10 +53,13 @@ impl net::Service for Service {
         let key = context.key();
         connection.writes.wait_for_turn(key).await;
         let mut timer = RequestTimer::start(&self.0.quotas, &context);
+        let limited = self.0.quotas.are_enabled().then(|| context.clone());
         let mut dispatched = pin!(dispatch(&self.0, context, bytes));
         let outcome = poll_fn(|cx| RequestTimer::poll(&mut timer, || dispatched.as_mut().poll(cx))).await;
         drop(permit);
         let outcome = connection.finish(RequestTimer::finish(timer, outcome));
+        let is_pending = matches!(outcome, net::RequestOutcome::Later(_));
+        connection.expects_throttle = is_pending && limited.is_some_and(|it| self.0.quotas.expects_throttle(&it));
         connection.writes.track(key, outcome)
     }
 }

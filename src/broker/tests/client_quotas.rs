@@ -16,6 +16,8 @@ use kafka_protocol::protocol::{Decodable, HeaderVersion, Request, StrBytes};
 use model::batch::{BatchBuilder, BatchSettings};
 use model::{ErrorCode, Timestamp};
 
+use crate::lab::{Lab, SECOND};
+
 /// The size of each record's value, in bytes.
 const RECORD: usize = 10_000;
 
@@ -66,10 +68,7 @@ impl Client {
 
     /// Sets a quota for a client id.
     async fn set_quota(&mut self, client_id: &str, key: &str, value: f64) {
-        let entity = EntityData::default().with_entity_type(text("client-id")).with_entity_name(Some(text(client_id)));
-        let quota = OpData::default().with_key(text(key)).with_value(value);
-        let entry = EntryData::default().with_entity(vec![entity]).with_ops(vec![quota]);
-        let response = self.send(1, &AlterClientQuotasRequest::default().with_entries(vec![entry])).await;
+        let response = self.send(1, &quota(client_id, key, value)).await;
         assert_eq!(response.entries[0].error_code, 0, "{response:?}");
     }
 
@@ -91,6 +90,13 @@ impl Client {
             response.responses.iter().flat_map(|topic| &topic.partitions).filter_map(|it| it.records.as_ref());
         (records.map(Bytes::len).sum(), response.throttle_time_ms)
     }
+}
+
+fn quota(client_id: &str, key: &str, value: f64) -> AlterClientQuotasRequest {
+    let entity = EntityData::default().with_entity_type(text("client-id")).with_entity_name(Some(text(client_id)));
+    let quota = OpData::default().with_key(text(key)).with_value(value);
+    let entry = EntryData::default().with_entity(vec![entity]).with_ops(vec![quota]);
+    AlterClientQuotasRequest::default().with_entries(vec![entry])
 }
 
 fn produce(acks: i16, records: usize) -> ProduceRequest {
@@ -190,4 +196,28 @@ async fn clients_are_throttled_above_their_request_percentage_quota() {
         "each request after the first should be throttled for up to a second; total: {total_throttle_ms} ms"
     );
     node.stop().await.unwrap();
+}
+
+#[test]
+fn a_pipelined_burst_stops_at_the_quota() {
+    let lab = Lab::start();
+    lab.create("a", 1, &[1, 2], &[]);
+    // The window of ten seconds has room for ten requests.
+    assert_eq!(lab.call(1, 1, &quota("burst", "producer_byte_rate", RECORD as f64 * 1.05)).entries[0].error_code, 0);
+    lab.world.run_for(SECOND);
+    // No request is answered while the follower is in the ISR and does not fetch.
+    lab.node(2).pause();
+    lab.node(3).spawn(async {
+        let connected = client::connect("node1", 9092, &ChannelBuilder::default(), -1, monotonic().plus(SECOND)).await;
+        let (requests, _responses) = connected.unwrap();
+        let frame = wire::client::encode_request(&produce(-1, 1), 9, 0, "burst").unwrap();
+        requests.send(&frame.repeat(60)).await.unwrap();
+        std::future::pending::<()>().await;
+    });
+    lab.world.run_for(SECOND);
+    assert_eq!(lab.write(1, "a", 0, 1), (0, 11), "the requests within the quota and one more should be stored");
+    lab.node(2).resume();
+    lab.world.run_for(10 * SECOND);
+    let (_, stored) = lab.write(1, "a", 0, 1);
+    assert!((13..30).contains(&stored), "the rest should follow at the rate of the quota: {stored}");
 }

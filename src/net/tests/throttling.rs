@@ -34,15 +34,25 @@ async fn requests_are_read_again_after_the_throttle_time() {
 }
 
 #[tokio::test]
-async fn requests_already_read_are_answered_while_muted() {
+async fn requests_already_handled_are_answered_while_muted() {
     let setup = serve(Limits::default());
     let mut client = setup.client().await;
     // Send two requests and part of a third in one write, so that the server reads them before it mutes the connection.
-    let requests = [request(THROTTLE, &[LONG]), request(LATER, &[1]), request(ECHO, b"a")[..6].to_vec()];
+    let requests = [request(LATER, &[1]), request(THROTTLE, &[LONG]), request(ECHO, b"a")[..6].to_vec()];
     client.raw(&requests.concat()).await;
-    assert!(client.response().await.is_some());
     setup.service.release(1).await;
     assert_eq!(client.response().await.unwrap()[..], [LATER, 1]);
+    assert!(client.response().await.is_some());
+}
+
+#[tokio::test]
+async fn requests_already_read_wait_for_the_throttle_time() {
+    let setup = serve(Limits::default());
+    let mut client = setup.client().await;
+    let start = Instant::now();
+    client.raw(&[request(THROTTLE, &[2]), request(ECHO, b"a")].concat()).await;
+    assert!(client.response().await.is_some() && client.response().await.is_some());
+    assert!(start.elapsed() >= Duration::from_millis(200));
 }
 
 #[tokio::test]
