@@ -12,7 +12,7 @@
 //!
 //! [`log::Log`] is the log of one partition. It also works without a manager: the metadata log is opened that way.
 //!
-//! [`verify`] and [`log::inspect`] read the files of logs that are not open.
+//! [`verify`], [`remains`] and [`log::inspect`] read the files of logs that are not open.
 
 pub mod checkpoints;
 pub mod dirs;
@@ -21,4 +21,5 @@ pub mod log;
 pub mod manager;
 pub mod meta_properties;
 mod properties;
+pub mod remains;
 pub mod verify;

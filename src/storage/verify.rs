@@ -3,14 +3,17 @@
 //! [`LogDirCheck::open`] checks the directory's top-level files, and lists its logs. [`LogDirCheck::check`] checks
 //! one of those logs.
 
+mod derived;
 mod log;
+mod missing;
 
 use std::io;
 use std::path::{Path, PathBuf};
 
-use model::TopicPartition;
+use model::{Offset, TopicPartition};
 
 use crate::checkpoints::{self, Offsets};
+use crate::dirs::CLEAN_SHUTDOWN_FILE;
 use crate::log::inspect::parse_file_name;
 use crate::manager::names::{self, DirKind};
 use crate::meta_properties::MetaProperties;
@@ -31,6 +34,17 @@ pub struct LogDirCheck {
     pub logs: Vec<PathBuf>,
     /// The offset checkpoints that could be read, each with its file name.
     checkpoints: Vec<(&'static str, Offsets)>,
+    /// True if the broker has shut down cleanly.
+    is_clean: bool,
+}
+
+/// What the files of its log directory say about a log.
+struct Known {
+    /// A crash may have left the derived files behind the batches from this offset on.
+    flushed: Offset,
+    was_compacted: bool,
+    /// True if the first leader epoch must begin in a local segment: the log is neither tiered nor being trimmed.
+    starts_with_epochs: bool,
 }
 
 /// The result of checking one log.
@@ -56,13 +70,23 @@ impl LogDirCheck {
         let mut problems = Vec::new();
         let entries = host::fs::list_dir(dir)?;
         if entries.iter().any(|entry| parse_file_name(&entry.name).is_some()) {
-            return Ok((Self { logs: vec![dir.to_owned()], checkpoints: Vec::new() }, problems));
+            let (logs, parent) = (vec![dir.to_owned()], dir.join(".."));
+            return Ok(match MetaProperties::read(&parent) {
+                Ok(Some(_)) => (Self::with_checkpoints(&parent, logs, &mut Vec::new()), problems),
+                _ => (Self { logs, checkpoints: Vec::new(), is_clean: false }, problems),
+            });
         }
         match MetaProperties::read(dir) {
             Ok(Some(_)) => {}
             Ok(None) => problems.push(problem(dir, "not a log directory: meta.properties is missing")),
             Err(error) => problems.push(problem(dir, error)),
         }
+        let is_log = |name: &str| matches!(names::parse(name), DirKind::Current(_) | DirKind::Future(_));
+        let logs = entries.into_iter().filter(|entry| is_log(&entry.name)).map(|entry| entry.path).collect();
+        Ok((Self::with_checkpoints(dir, logs, &mut problems), problems))
+    }
+
+    fn with_checkpoints(dir: &Path, logs: Vec<PathBuf>, problems: &mut Vec<Problem>) -> Self {
         let mut checkpoints = Vec::new();
         for name in checkpoints::ALL {
             match checkpoints::read(dir, name) {
@@ -70,27 +94,36 @@ impl LogDirCheck {
                 Err(error) => problems.push(problem(&dir.join(name), error)),
             }
         }
-        let is_log = |name: &str| matches!(names::parse(name), DirKind::Current(_) | DirKind::Future(_));
-        let logs = entries.into_iter().filter(|entry| is_log(&entry.name)).map(|entry| entry.path).collect();
-        Ok((Self { logs, checkpoints }, problems))
+        Self { logs, checkpoints, is_clean: host::fs::exists(dir.join(CLEAN_SHUTDOWN_FILE)) }
+    }
+
+    fn known(&self, partition: Option<&TopicPartition>) -> Known {
+        let stored = |file: &str| self.checkpoints.iter().find(|(name, _)| *name == file)?.1.get(partition?).copied();
+        let recovery_point = stored(checkpoints::RECOVERY_POINT);
+        Known {
+            flushed: if self.checkpoints.is_empty() { Offset(i64::MAX) } else { recovery_point.unwrap_or(Offset(0)) },
+            was_compacted: stored(checkpoints::CLEANED).is_some(),
+            starts_with_epochs: self.is_clean && recovery_point.is_some() && stored(checkpoints::LOG_START).is_none(),
+        }
     }
 
     /// Checks one of the logs: its batches (including checksums), indexes, producer snapshots, leader epochs and
-    /// checkpointed offsets.
+    /// checkpointed offsets, and that no segment is missing.
     ///
     /// # Errors
     /// A file cannot be read.
     pub fn check(&self, log: &Path) -> io::Result<LogCheck> {
-        let (mut check, end) = log::check(log)?;
         let name = log.file_name().and_then(|name| name.to_str()).unwrap_or_default();
-        if let DirKind::Current(partition) = names::parse(name) {
+        let partition = if let DirKind::Current(partition) = names::parse(name) { Some(partition) } else { None };
+        let (mut check, end) = log::check(log, &self.known(partition.as_ref()))?;
+        if let Some(partition) = partition {
             check.problems.extend(self.beyond(log, &partition, end));
         }
         Ok(check)
     }
 
     /// Returns a problem for each checkpointed offset that is beyond the log end offset.
-    fn beyond(&self, log: &Path, partition: &TopicPartition, end: model::Offset) -> Vec<Problem> {
+    fn beyond(&self, log: &Path, partition: &TopicPartition, end: Offset) -> Vec<Problem> {
         let offsets = self.checkpoints.iter().filter_map(|(name, offsets)| Some((name, *offsets.get(partition)?)));
         let beyond = offsets.filter(|(_, offset)| *offset > end);
         beyond

@@ -8,12 +8,12 @@
 //! after each stretch that it leaves out. So a [`Hole`] is always the gap between a segment's last batch and the next
 //! segment, and the next startup finds it again. No read passes over a hole. A [`Filling`] closes it.
 
-mod aborted;
+pub(super) mod aborted;
 mod aside;
 mod at_load;
 mod check;
 mod filling;
-mod gap_file;
+pub(super) mod gap_file;
 mod mending;
 mod on_read;
 mod replay;
@@ -191,7 +191,7 @@ impl Log {
 
     /// Lets the cleaner and the error log start afresh, after a repair.
     fn note_repair(&self) {
-        self.uncleanable.store(false, SeqCst);
+        *self.uncleanable.lock() = None;
         self.corruption_reported.store(false, SeqCst);
     }
 

@@ -7,7 +7,10 @@ use std::path::Path;
 use host::fs::File;
 use model::batch::{Batch, BatchError};
 use model::{Offset, Timestamp};
+use replication::epochs::EpochCache;
 
+pub(crate) use super::damage::aborted::AbortedCheck;
+pub(crate) use super::damage::gap_file::{GAP_FILE, GapFile};
 pub use super::files::parse as parse_file_name;
 use super::index::Entry;
 use super::offset_index::OffsetEntry;
@@ -26,6 +29,12 @@ pub fn for_each_batch(
 ) -> io::Result<(u64, Option<BatchError>)> {
     let file = File::open_read(path)?;
     super::scan::batches(&file, 0, file.len()?, visit)
+}
+
+/// Returns the stored leader epochs of the log in `dir`; none if their file is missing or damaged.
+pub(crate) fn leader_epochs(dir: &Path) -> EpochCache {
+    let text = host::fs::read_to_string(dir.join(super::files::EPOCHS)).unwrap_or_default();
+    EpochCache::from_checkpoint(&text).unwrap_or_default()
 }
 
 /// Returns the entries of an offset index. Each holds a batch's last offset and the batch's position in the segment.

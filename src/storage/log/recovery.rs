@@ -190,7 +190,7 @@ impl<'a> LogLoader<'a> {
         if has_remote_part && !self.has_stored_epochs {
             return Err(OpenError::Corrupt(format!(
                 "{} is missing or damaged, and the records that it describes are in remote storage: copy that file from \
-                 another replica, or remove the partition's directory if another replica is in sync",
+                 another replica, or move the partition's directory away if another broker leads it",
                 files::EPOCHS
             )));
         }

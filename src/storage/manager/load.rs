@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use host::troubles::Trouble;
 use model::{CLUSTER_METADATA, DirectoryId, Offset, Timestamp, TopicId, TopicName, TopicPartition};
 
 use super::names::{self, DirKind};
@@ -34,7 +35,8 @@ pub struct LoadSummary {
 pub enum LoadError {
     /// A partition has records in two directories, and the metadata assigns it to neither.
     #[error(
-        "partition {at} is in {} and in {}: a directory failed during a move; remove the log in the failed one",
+        "partition {at} is in {} and in {}: a directory failed during a move. Compare their last segments with \
+         `ottla log dump`, and move the log that ends earlier out of its log directory",
         .first.display(), .second.display()
     )]
     Duplicate {
@@ -221,7 +223,8 @@ impl LogManager {
         let dir = directory.dir.clone();
         if !is_future {
             tracing::error!(partition = %at, %error, "the partition's log cannot be opened; the partition is offline");
-            self.unopened.lock().insert(at, Unopened { path, dir });
+            let unopened = Unopened { path, dir, _trouble: Trouble::Log.hold(&at, error) };
+            self.unopened.lock().insert(at, unopened);
             return;
         }
         tracing::warn!(partition = %at, %error, "removing a future log that cannot be opened");

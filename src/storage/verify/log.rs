@@ -10,7 +10,8 @@ use model::{LeaderEpoch, Offset, Timestamp};
 use replication::epochs::EpochCache;
 use replication::producers::Producers;
 
-use super::{LogCheck, Problem, problem};
+use super::derived::DerivedCheck;
+use super::{Known, LogCheck, Problem, missing, problem};
 use crate::log::inspect::{self, parse_file_name};
 use crate::log::read_topic_id;
 
@@ -19,10 +20,12 @@ struct Position {
     /// The offset after the last batch.
     next: Offset,
     epoch: LeaderEpoch,
+    /// True once a segment has lacked offsets before its end, as only compaction leaves it.
+    is_sparse: bool,
 }
 
 /// Checks a log. Also returns its end offset.
-pub(super) fn check(dir: &Path) -> io::Result<(LogCheck, Offset)> {
+pub(super) fn check(dir: &Path, known: &Known) -> io::Result<(LogCheck, Offset)> {
     let mut check = LogCheck::default();
     let entries = host::fs::list_dir(dir)?;
     let as_segment = |entry: &DirEntryInfo| match parse_file_name(&entry.name) {
@@ -31,18 +34,24 @@ pub(super) fn check(dir: &Path) -> io::Result<(LogCheck, Offset)> {
     };
     // No need to sort the segments: `list_dir` sorts by name, and therefore by base offset.
     let segments: Vec<_> = entries.iter().filter_map(as_segment).collect();
-    let mut at = Position { next: segments.first().map_or(Offset(0), |(base, ..)| *base), epoch: LeaderEpoch(-1) };
+    let start = segments.first().map_or(Offset(0), |(base, ..)| *base);
+    let mut at = Position { next: start, epoch: LeaderEpoch(-1), is_sparse: false };
+    let (epochs, mut gaps) = (inspect::leader_epochs(dir), Vec::new());
+    gaps.extend(epochs.earliest().filter(|_| known.starts_with_epochs).map(|(_, first)| first..start));
     for (number, (base, path, len)) in segments.iter().enumerate() {
         if *base < at.next {
             check
                 .problems
                 .push(problem(path, format!("it starts at {base}, but the previous segment ends at {}", at.next)));
         }
+        gaps.push(at.next..*base);
         at.next = *base;
         let is_last = number + 1 == segments.len();
-        check.problems.extend(segment(path, *base, &mut at, is_last)?);
+        let derived = DerivedCheck::new(path, *base, &epochs, known.flushed)?;
+        check.problems.extend(segment(path, *base, &mut at, is_last, derived)?);
         check.bytes += len;
     }
+    check.problems.extend(missing::check(dir, &gaps, known.was_compacted || at.is_sparse)?);
     for entry in &entries {
         check.problems.extend(other(entry, at.next)?);
     }
@@ -53,7 +62,13 @@ pub(super) fn check(dir: &Path) -> io::Result<(LogCheck, Offset)> {
 }
 
 /// Checks a segment and its indexes.
-fn segment(path: &Path, base: Offset, at: &mut Position, is_last: bool) -> io::Result<Vec<Problem>> {
+fn segment(
+    path: &Path,
+    base: Offset,
+    at: &mut Position,
+    is_last: bool,
+    mut derived: DerivedCheck<'_>,
+) -> io::Result<Vec<Problem>> {
     let mut problems = Vec::new();
     let index_path = path.with_extension("index");
     let index = if_there(inspect::offset_index(&index_path, base))?;
@@ -88,13 +103,19 @@ fn segment(path: &Path, base: Offset, at: &mut Position, is_last: bool) -> io::R
         {
             wrong_entry.get_or_insert(entry);
         }
-        *at = Position { next: batch.next_offset().max(at.next), epoch: batch.leader_epoch() };
+        derived.compare(&batch);
+        at.is_sparse |= at.next.plus(batch.count().into()) < batch.next_offset();
+        (at.next, at.epoch) = (batch.next_offset().max(at.next), batch.leader_epoch());
         Ok(ControlFlow::Continue(()))
     };
     let (end, error) = inspect::for_each_batch(path, visit)?;
     if let Some(error) = error {
         let repair = if is_last { "; the broker will truncate the log there at startup" } else { "" };
         problems.push(problem(path, format!("no batch at position {end}: {error}{repair}")));
+    }
+    // Damaged batches prove nothing about the files that were derived from them.
+    if problems.is_empty() {
+        problems = derived.finish(at.next);
     }
     if let Some((offset, position)) = wrong_entry.or(pending_entry).or_else(|| entries.next().copied()) {
         let message =
@@ -120,7 +141,7 @@ fn segment(path: &Path, base: Offset, at: &mut Position, is_last: bool) -> io::R
 fn other(entry: &DirEntryInfo, end: Offset) -> io::Result<Option<Problem>> {
     let path = &entry.path;
     if entry.name == "leader-epoch-checkpoint" {
-        return Ok(match EpochCache::from_checkpoint(&host::fs::read_to_string(path)?) {
+        return Ok(match EpochCache::from_checkpoint(&String::from_utf8_lossy(&host::fs::read(path)?)) {
             Err(error) => Some(problem(path, error)),
             Ok(epochs) => {
                 let beyond = epochs.latest().filter(|(_, start)| *start > end);
@@ -148,7 +169,7 @@ fn other(entry: &DirEntryInfo, end: Offset) -> io::Result<Option<Problem>> {
 }
 
 /// Treats a missing index as empty: the broker rebuilds it at startup.
-fn if_there<T>(entries: io::Result<Vec<T>>) -> io::Result<Vec<T>> {
+pub(super) fn if_there<T>(entries: io::Result<Vec<T>>) -> io::Result<Vec<T>> {
     match entries {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
         entries => entries,

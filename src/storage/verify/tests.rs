@@ -66,3 +66,52 @@ fn checkpoints_beyond_the_log_end_are_reported() {
     let found = check.check(&path).unwrap().problems;
     assert_eq!(found, [problem(&path, "replication-offset-checkpoint has the offset 51, but the log ends at 50")]);
 }
+
+/// Makes `dir` the log directory of a broker that has shut down cleanly.
+fn stop_broker(dir: &Path) {
+    let meta =
+        MetaProperties { cluster_id: model::ClusterId("a".into()), node_id: model::NodeId(1), directory_id: None };
+    meta.write(dir, NOW).unwrap();
+    checkpoint(dir, checkpoints::RECOVERY_POINT, 50);
+    crate::dirs::mark_clean_shutdown(dir, model::BrokerEpoch(1)).unwrap();
+}
+
+fn checkpoint(dir: &Path, name: &str, offset: i64) {
+    checkpoints::write(dir, name, &Offsets::from([(TopicPartition::new("orders", 0), Offset(offset))])).unwrap();
+}
+
+#[test]
+fn a_missing_segment_is_reported_unless_the_tier_or_compaction_explains_it() {
+    for (base, expected, explanation) in [
+        (0, "no segment has the offsets 0 to 19", Some((checkpoints::LOG_START, 0))),
+        (20, "no segment has the offsets 20 to 39", Some((checkpoints::CLEANED, 40))),
+        (40, "recovery-point-offset-checkpoint has the offset 50, but the log ends at 40", None),
+    ] {
+        let dir = tempfile::tempdir().unwrap();
+        let path = write(&dir);
+        stop_broker(dir.path());
+        host::fs::remove_file(path.join(format!("{base:020}.log"))).unwrap();
+        assert_eq!(problems(&path), [format!("orders-0: {expected}")]);
+        if let Some((name, offset)) = explanation {
+            checkpoint(dir.path(), name, offset);
+            assert_eq!(problems(&path), Vec::<String>::new());
+        }
+    }
+}
+
+#[test]
+fn well_formed_derived_files_that_contradict_the_batches_are_reported() {
+    let time_entry = [&(NOW.0 + 1).to_be_bytes()[..], &[0; 4]].concat();
+    for (name, content) in [
+        ("00000000000000000000.timeindex", &time_entry[..]),
+        ("00000000000000000000.txnindex", &[0; 34]),
+        ("leader-epoch-checkpoint", b"0\n2\n3 0\n4 45\n"),
+        ("ottla-gaps.deleted", b"1\nempty 20 40\n"),
+    ] {
+        let dir = tempfile::tempdir().unwrap();
+        let path = write(&dir);
+        host::fs::write_atomically(path.join(name), content).unwrap();
+        let found = problems(&path);
+        assert!(found.len() == 1 && found[0].starts_with(name), "{name}: {found:?}");
+    }
+}

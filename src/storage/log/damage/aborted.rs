@@ -8,7 +8,7 @@ use replication::validate::BatchInfo;
 
 use crate::log::AbortedTxn;
 
-pub(super) struct AbortedCheck {
+pub(crate) struct AbortedCheck {
     producers: Producers,
     /// False if `producers` may lack batches that were there when the index was written. A stored entry then counts
     /// unless the segment contradicts it.
@@ -22,7 +22,7 @@ pub(super) struct AbortedCheck {
 
 impl AbortedCheck {
     /// `producers` is the state at the segment's base offset.
-    pub(super) fn new(producers: Producers, is_exact: bool, stored: &[AbortedTxn]) -> Self {
+    pub(crate) fn new(producers: Producers, is_exact: bool, stored: &[AbortedTxn]) -> Self {
         let stored = stored.iter().map(|txn| (txn.last_offset, *txn)).collect();
         Self { producers, is_exact, stored, open: BTreeMap::new(), last_markers: BTreeMap::new() }
     }
@@ -38,7 +38,7 @@ impl AbortedCheck {
     }
 
     /// Takes the next batch, and returns the entry that the index must have for it.
-    pub(super) fn entry_for(&mut self, batch: &BatchInfo) -> Option<AbortedTxn> {
+    pub(crate) fn entry_for(&mut self, batch: &BatchInfo) -> Option<AbortedTxn> {
         let (id, offset) = (batch.producer_id, batch.base_offset);
         batch.is_transactional.then_some(())?;
         let computed = self.producers.append(batch, offset).map(AbortedTxn::from);

@@ -16,12 +16,12 @@ use super::Damage;
 use crate::log::Log;
 use crate::log::files::PartitionDir;
 
-pub(in crate::log) const GAP_FILE: &str = "ottla-gaps.deleted";
+pub(crate) const GAP_FILE: &str = "ottla-gaps.deleted";
 /// A gap of this size is from a roll before an offset that the indexes of the earlier segment could not hold.
 const OVERFLOW: i64 = 1 << 30;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(in crate::log) struct GapFile {
+pub(crate) struct GapFile {
     /// True if the file exists.
     pub(super) is_stored: bool,
     /// The end and the start of each range that has no records on purpose.
@@ -41,7 +41,7 @@ impl GapFile {
         Ok(str::from_utf8(&bytes).ok().and_then(Self::parse).unwrap_or_default())
     }
 
-    fn parse(text: &str) -> Option<Self> {
+    pub(crate) fn parse(text: &str) -> Option<Self> {
         let (checksum, lines) = text.split_once('\n')?;
         (checksum.parse() == Ok(crc32c(lines.as_bytes()))).then_some(())?;
         let mut file = Self { is_stored: true, ..Self::default() };
@@ -84,7 +84,7 @@ impl GapFile {
     }
 
     /// Returns true if no record is expected at `offsets`.
-    pub(super) fn explains(&self, offsets: &Range<Offset>) -> bool {
+    pub(crate) fn explains(&self, offsets: &Range<Offset>) -> bool {
         offsets.is_empty()
             || offsets.end.0 - offsets.start.0 > OVERFLOW
             || self.empty.range((offsets.end, Offset::NONE)..).any(|(_, from)| *from <= offsets.start)

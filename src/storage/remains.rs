@@ -1,0 +1,87 @@
+//! Reads what the logs of a stopped broker remember, so that lost metadata can be rebuilt around them.
+
+use std::io;
+use std::ops::ControlFlow;
+use std::path::Path;
+
+use model::{CLUSTER_METADATA, LeaderEpoch, LogSummary, Offset, ProducerId, Timestamp, TopicId, TopicPartition};
+use replication::producers::Producers;
+
+use crate::checkpoints;
+use crate::log::inspect::{self, parse_file_name};
+use crate::log::read_topic_id;
+use crate::manager::names::{self, DirKind};
+
+/// What one log remembers.
+#[derive(Debug)]
+pub struct Remains {
+    /// The partition.
+    pub at: TopicPartition,
+    /// `None` if `partition.metadata` is missing or damaged.
+    pub topic_id: Option<TopicId>,
+    /// The local records.
+    pub summary: LogSummary,
+    /// The highest leader epoch, with or without records; -1 if there is none.
+    pub leader_epoch: LeaderEpoch,
+    /// The highest id in the producer state; -1 if there is none.
+    pub producer_id: ProducerId,
+}
+
+/// Reads the current logs of a log directory, each from its latest producer snapshot on. Changes nothing.
+///
+/// # Errors
+/// A directory or a segment cannot be read.
+pub fn read(dir: &Path) -> io::Result<Vec<Remains>> {
+    let high_watermarks = checkpoints::read(dir, checkpoints::HIGH_WATERMARK).unwrap_or_default();
+    let mut all = Vec::new();
+    for entry in host::fs::list_dir(dir)? {
+        let DirKind::Current(at) = names::parse(&entry.name) else { continue };
+        if entry.is_dir && at.topic.as_str() != CLUSTER_METADATA {
+            let high_watermark = high_watermarks.get(&at).copied().unwrap_or(Offset(0));
+            all.push(read_log(&entry.path, at, high_watermark)?);
+        }
+    }
+    Ok(all)
+}
+
+fn read_log(dir: &Path, at: TopicPartition, high_watermark: Offset) -> io::Result<Remains> {
+    let (mut segments, mut snapshots) = (Vec::new(), Vec::new());
+    for entry in host::fs::list_dir(dir)? {
+        match parse_file_name(&entry.name) {
+            Some((base, "log")) => segments.push((base, entry.path)),
+            Some((offset, "snapshot")) => snapshots.push((offset, entry.path)),
+            _ => {}
+        }
+    }
+    let (mut known_below, mut producer_id) = (Offset(0), ProducerId(-1));
+    for (offset, path) in snapshots.into_iter().rev() {
+        if let Ok(producers) = Producers::from_snapshot(&host::fs::read(path)?, offset, Timestamp(0), i64::MAX) {
+            known_below = offset;
+            producer_id = producers.active().map(|producer| producer.producer_id).fold(producer_id, Ord::max);
+            break;
+        }
+    }
+    let mut epochs = inspect::leader_epochs(dir);
+    let mut leader_epoch = epochs.latest_epoch().unwrap_or(LeaderEpoch(-1));
+    let start = segments.first().map_or(Offset(0), |(base, _)| *base);
+    let first_unknown = segments.iter().rposition(|(base, _)| *base <= known_below).unwrap_or(0);
+    let mut end = start;
+    for (base, path) in &segments[first_unknown..] {
+        end = *base;
+        epochs.truncate_from_end(end);
+        inspect::for_each_batch(path, |_, batch| {
+            if batch.check_crc().is_err() || batch.base_offset() < end {
+                return Ok(ControlFlow::Break(()));
+            }
+            epochs.assign(batch.leader_epoch(), batch.base_offset());
+            leader_epoch = leader_epoch.max(batch.leader_epoch());
+            producer_id = producer_id.max(batch.producer_id());
+            end = batch.next_offset();
+            Ok(ControlFlow::Continue(()))
+        })?;
+    }
+    epochs.truncate_from_end(end);
+    let (epochs, was_cut) = (epochs.entries().collect(), end < high_watermark);
+    let summary = LogSummary { start, high_watermark: high_watermark.min(end), end, epochs, was_cut };
+    Ok(Remains { at, topic_id: read_topic_id(dir).ok().flatten(), summary, leader_epoch, producer_id })
+}
