@@ -35,6 +35,7 @@ pub use probe::Probe;
 pub use server::Running;
 pub use server::config_check::check_config;
 pub use server::directories::{FormatOptions, format};
+pub use server::recovery::{back_up_metadata, stopped_node};
 
 #[cfg(feature = "probe")]
 impl Running {

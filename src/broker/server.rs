@@ -8,6 +8,7 @@ mod housekeeping;
 mod listeners;
 mod memory;
 pub(crate) mod publisher;
+pub(crate) mod recovery;
 mod service;
 
 use std::net::SocketAddr;

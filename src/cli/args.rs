@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::{Parser, Subcommand, ValueEnum};
 use metadata::MetadataVersion;
 
-use crate::run;
+use crate::{recovery, run};
 
 const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " (", env!("OTTLA_COMMIT"), ")");
 
@@ -51,6 +51,12 @@ pub enum Command {
     Run(run::Run),
     /// Formats the log directories of a node, as `kafka-storage format` does.
     Format(Format),
+    /// Backs the cluster's metadata up, and rebuilds it after the quorum has lost it.
+    ///
+    /// To rebuild: stop all nodes, and format any new disks. Run `salvage` on each node, `rebuild` once with all those
+    /// files and any backups, and `restore` on each node. Then start them. No step deletes anything.
+    #[command(subcommand)]
+    Metadata(recovery::Command),
     /// Runs a node configured by KAFKA_* variables, as the image `apache/kafka` does.
     Container(Container),
     #[command(flatten)]
@@ -98,7 +104,7 @@ pub struct Format {
     /// The configuration file, in Apache Kafka's `server.properties` format.
     #[arg(long, short, value_name = "FILE")]
     pub config: PathBuf,
-    /// Makes this node the only initial voter of a dynamic quorum.
+    /// Makes this node the only initial voter of a dynamic quorum. Only for a new cluster, never for a new disk.
     #[arg(long, short)]
     pub standalone: bool,
     /// Lists the initial voters of a dynamic quorum, comma separated. Give each of them the same list.

@@ -8,6 +8,7 @@ mod format;
 mod jaas_file;
 mod kafka_tools;
 mod logging;
+mod recovery;
 #[cfg(test)]
 mod reference;
 #[cfg(test)]
@@ -73,10 +74,11 @@ fn main() -> ExitCode {
         Some(Command::RunLauncher(launcher)) => return run::launcher::main(&launcher),
         Some(Command::RunJanitor { directory }) => run::janitor::main(&directory),
         Some(Command::Format(format)) => format::format(format),
+        Some(Command::Metadata(command)) => command.run(),
         Some(Command::Container(container)) => {
             container::container(&container, &with_pages(args.overrides, args.metrics, args.console))
         }
-        Some(Command::Tool(tool)) => return tool.run(serve::check),
+        Some(Command::Tool(tool)) => return tool.run(serve::check, quorum::recovery::verify),
         Some(Command::KafkaTopics(topics)) => kafka_tools::topics(&topics),
         Some(Command::KafkaBrokerApiVersions(bootstrap)) => kafka_tools::api_versions(&bootstrap),
     };

@@ -1,17 +1,22 @@
 //! The reasons why a voter or an observer does not start.
 
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use model::batch::BatchError;
 use model::{DirectoryId, NodeId, Offset};
 use storage::dirs::LockError;
+use storage::log::OpenError;
 use storage::meta_properties::MetaPropertiesError;
 
 use crate::files::batches::Damaged;
+use crate::files::format::METADATA_DIR;
 use crate::files::log::LogError;
 use crate::files::snapshot::SnapshotError;
 use crate::state::metadata_state_machine::StateMachineError;
+
+/// The remedy for metadata that the quorum has lost.
+pub const REBUILD: &str = "stop all nodes, and rebuild the metadata as `ottla metadata --help` describes";
 
 /// Failure to start a quorum.
 #[derive(Debug, thiserror::Error)]
@@ -48,14 +53,40 @@ pub enum StartError {
     NotAVoter(NodeId, Vec<NodeId>),
     /// The log lost records that were on disk.
     #[error(
-        "the metadata log ends at offset {end}, but had reached {expected} earlier: this voter lost committed records; \
-         restore the log, or remove it to fetch everything from the other voters"
+        "the metadata log ends at offset {end}, but had reached {expected} earlier: this voter lost committed records"
     )]
     Short {
         /// The log end offset.
         end: Offset,
         /// The offset that the log is known to have reached earlier.
         expected: Offset,
+    },
+    /// This node's copy of the metadata is damaged. It cannot know whether another one exists.
+    #[error(
+        "{cause}. Delete nothing: this may be the only copy of the metadata. If `ottla cluster quorum` names a leader \
+         while this node is down, move {} out of its log directory, and start the node, which fetches a new copy. \
+         Otherwise {REBUILD}",
+        dir.display()
+    )]
+    Unusable {
+        /// The damage.
+        cause: Box<StartError>,
+        /// The directory of the metadata log.
+        dir: PathBuf,
+    },
+    /// This node was formatted to found a cluster that exists.
+    #[error(
+        "this node was formatted as the only voter of a new cluster, but {evidence}. To join that cluster, move this \
+         node's log directories away, and format it with --no-initial-controllers. Keep them: records that it has taken \
+         are nowhere else. It does not start while {} exists; see \"A second cluster with the same id\" in \
+         docs/controllers.md",
+        marker.display()
+    )]
+    SplitOff {
+        /// What another controller has said.
+        evidence: String,
+        /// The file that remembers it.
+        marker: PathBuf,
     },
     /// openraft failed to start.
     #[error("the quorum failed to start: {0}")]
@@ -73,7 +104,8 @@ pub enum StartError {
     /// The voters are not configured.
     #[error(
         "no voters are known: set controller.quorum.voters, name another controller in \
-         controller.quorum.bootstrap.servers, or format the directory with --standalone or --initial-controllers"
+         controller.quorum.bootstrap.servers, or, only for a new cluster, format with --standalone or \
+         --initial-controllers"
     )]
     NoVoters,
     /// The cluster uses a feature level from a newer Apache Kafka release.
@@ -93,6 +125,27 @@ pub enum StartError {
     /// A bootstrap record cannot be encoded.
     #[error("the bootstrap records cannot be encoded: {0}")]
     Encode(String),
+}
+
+impl StartError {
+    /// Returns true if the content of a file is wrong.
+    pub(crate) fn is_damage(&self) -> bool {
+        match self {
+            Self::Io(error) => error.kind() == io::ErrorKind::InvalidData,
+            Self::Log(LogError::Open(error)) => matches!(error, OpenError::Corrupt(_) | OpenError::Metadata(..)),
+            // A record with a right checksum that cannot be read is from a newer release, and is in every copy.
+            Self::Damaged(damage) | Self::Snapshot(SnapshotError::Damaged(_, damage)) => {
+                matches!(damage, Damaged::Batch(..))
+            }
+            Self::Snapshot(SnapshotError::Unfinished(_)) | Self::NoSnapshot(_) | Self::Short { .. } => true,
+            _ => false,
+        }
+    }
+
+    /// Adds the remedy to damage of the metadata log in `log_dir`.
+    pub(crate) fn with_advice(self, log_dir: &Path) -> Self {
+        if self.is_damage() { Self::Unusable { cause: Box::new(self), dir: log_dir.join(METADATA_DIR) } } else { self }
+    }
 }
 
 impl From<StateMachineError> for StartError {

@@ -15,7 +15,8 @@
 //! the append, the new image is published, and then the caller of [`Quorum::submit`] gets its reply.
 //!
 //! The folders build on each other: `files` has the formats on disk, `state` the metadata that is replayed from them,
-//! and `voter` and `observer` are the two ways to keep that state up to date.
+//! and `voter` and `observer` are the two ways to keep that state up to date. [`recovery`] works on the files of stopped
+//! nodes.
 
 mod error;
 mod fetch;
@@ -23,6 +24,7 @@ mod files;
 mod lasting_wait;
 mod lookahead;
 mod observer;
+pub mod recovery;
 mod settings;
 mod state;
 mod status;
@@ -30,7 +32,7 @@ mod status;
 mod tests;
 mod voter;
 
-pub use error::StartError;
+pub use error::{REBUILD, StartError};
 pub use fetch::{Fetched, MetadataFetch, SnapshotChunk};
 pub use files::batches::Damaged;
 pub use files::codec::Malformed;

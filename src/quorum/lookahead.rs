@@ -5,7 +5,7 @@
 //! has lost. So while the disk is slow, the committed records are fetched a second time, and replayed in memory. After a
 //! crash, a broker catches up with the quorum before it opens its logs.
 
-mod replay;
+pub(crate) mod replay;
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use host::task;
+use host::troubles::Trouble;
 use model::{LeaderEpoch, NodeId};
 use tokio::sync::watch;
 
@@ -109,7 +110,9 @@ impl Lookahead {
 
     async fn follow_while_slow(&self, source: &dyn MetadataSource) {
         let (mut is_compared, mut failures, mut wait) = (false, LastingWait::default(), LastingWait::default());
+        let mut slow = None;
         while disk::is_slow() || self.publisher.is_ahead() {
+            Trouble::Disk.keep(&mut slow, "the metadata log", "its writes are slow");
             if self.publisher.is_ahead() && wait.should_report("") {
                 tracing::warn!("the disk of the metadata log is slow; the broker gets new metadata without storing it");
             }
@@ -197,7 +200,7 @@ impl Lookahead {
     }
 }
 
-async fn download(source: &dyn MetadataSource, id: SnapshotId) -> anyhow::Result<Vec<u8>> {
+pub(crate) async fn download(source: &dyn MetadataSource, id: SnapshotId) -> anyhow::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     loop {
         let chunk = source.snapshot(id, bytes.len() as u64, MAX_BYTES).await?;

@@ -2,7 +2,7 @@
 //! controller with Kafka's protocol, and stores it in the same files as a Kafka broker does (`KafkaRaftClient` as an
 //! observer, KIP-595, KIP-630).
 
-mod committed;
+pub(crate) mod committed;
 mod error;
 mod fetcher;
 mod open;
@@ -56,6 +56,15 @@ pub trait MetadataSource: Send + Sync + 'static {
 
     /// Tells the source the voters of the latest VotersRecord: the configured controllers may all have been replaced.
     fn set_voters(&self, _voters: &[Voter]) {}
+
+    /// Returns false if other controllers are known, and none of them follows the one that has responded last. That one
+    /// may then belong to a second cluster with the same id.
+    fn confirm_leader(&self) -> SourceFuture<'_, bool> {
+        Box::pin(async { Ok(true) })
+    }
+
+    /// Forgets the controller that has responded last, and its epoch.
+    fn seek_other_leader(&self) {}
 }
 
 /// The response to a metadata fetch.
@@ -117,8 +126,9 @@ impl Observer {
                 Some(lock) => lock,
                 None => DirLock::acquire(&config.dir)?,
             };
-            let opened = open::open(&config, host::clock::now())?;
-            let committed = committed::read(opened.0.dir())?;
+            let advise = |error: StartError| error.with_advice(&config.dir);
+            let opened = open::open(&config, host::clock::now()).map_err(advise)?;
+            let committed = committed::read(opened.0.dir()).map_err(|error| advise(error.into()))?;
             Ok::<_, StartError>((config, lock, opened, committed))
         });
         let (config, lock, (state_machine, state), committed) = opened.await.map_err(io::Error::other)??;

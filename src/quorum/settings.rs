@@ -20,6 +20,8 @@ pub struct QuorumConfig {
     pub static_voters: Vec<NodeId>,
     /// The addresses at which this controller looks for a dynamic quorum (`controller.quorum.bootstrap.servers`).
     pub bootstrap_servers: Vec<Address>,
+    /// True if some of `bootstrap_servers` are other nodes, which may have founded this cluster already.
+    pub has_company: bool,
     /// `controller.quorum.auto.join.enable`.
     pub auto_join: bool,
     /// `min.insync.replicas` of this node. If a new cluster is bootstrapped with the Eligible Leader Replicas feature

@@ -57,6 +57,7 @@ pub use arguments::with_options_after_tool;
 pub use check_config::StartupCheck;
 pub use completion::complete;
 pub use error::print_usage_error;
+pub use log::verify::MetadataCheck;
 pub use printable::printable;
 pub use system_properties::SystemProperties;
 
@@ -101,7 +102,7 @@ pub enum Tool {
 
 impl Tool {
     /// Runs the tool, prints its output, and returns the exit code.
-    pub fn run(self, startup_check: StartupCheck) -> ExitCode {
+    pub fn run(self, startup_check: StartupCheck, metadata_check: MetadataCheck) -> ExitCode {
         match self {
             Self::Topic(topic) => topic.run(),
             Self::Group(group) => group.run(),
@@ -118,7 +119,7 @@ impl Tool {
             Self::Quota(quota) => quota.run(),
             Self::Token(token) => token.run(),
             Self::Migrate(migrate) => migrate.run_as(|command| migrate::Migrate(command, startup_check)),
-            Self::Log(log) => log.run(log::LogArgs::run),
+            Self::Log(log) => log.run(|args, as_json| args.run(as_json, metadata_check)),
             Self::CheckConfig(check) => check.run(|args, _| args.run(startup_check)),
         }
     }

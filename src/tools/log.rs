@@ -32,10 +32,10 @@ enum Command {
 
 impl LogArgs {
     /// Runs the command and returns its output.
-    pub fn run(self, as_json: bool) -> Result<Report, ToolError> {
+    pub fn run(self, as_json: bool, metadata_check: verify::MetadataCheck) -> Result<Report, ToolError> {
         match self.command {
             Command::Dump(args) => dump::dump(&args, as_json),
-            Command::Verify { directory } => verify::verify(&directory),
+            Command::Verify { directory } => verify::verify(&directory, metadata_check),
         }
     }
 }

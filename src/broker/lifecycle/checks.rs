@@ -3,6 +3,7 @@
 use anyhow::bail;
 use metadata::Image;
 use model::{ErrorCode, NodeId};
+use quorum::REBUILD;
 use storage::manager::LogManager;
 
 /// Fails if the controllers seem to have lost their metadata: they know neither this broker's directories nor the topic
@@ -26,8 +27,8 @@ pub(super) fn require_remembered(image: &Image, broker: NodeId, logs: &LogManage
     let Some((example, _)) = unknown.iter().min() else { return Ok(()) };
     bail!(
         "the controllers have no record of this broker, nor of the topics of {} of its logs, such as {}: they may have \
-         lost their metadata log, or founded a second cluster with the same id. Restore their metadata log, or move \
-         these logs away if this broker was unregistered or to give them up",
+         lost their metadata log, or founded a second cluster with the same id. If this broker was unregistered and \
+         the topics were deleted, move these logs away. Otherwise {REBUILD}",
         unknown.len(),
         example.display()
     )

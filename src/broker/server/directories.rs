@@ -135,9 +135,10 @@ async fn format_if_new(config: Arc<NodeConfig>) -> anyhow::Result<()> {
     let standalone = config.voters.is_empty();
     if let Some(sign) = sign {
         let or_standalone =
-            if standalone && config.is_controller { ", with --standalone for a new quorum" } else { "" };
+            if standalone && config.is_controller { ", with --standalone only if the cluster is new" } else { "" };
         bail!(
-            "{} is not formatted, and {sign}: run `ottla format` with the cluster's id first{or_standalone}",
+            "{} is not formatted, and {sign}: run `ottla format` with the cluster's id first{or_standalone}. If this \
+             node has had data, check before that its disk is mounted",
             metadata_dir.display()
         );
     }
@@ -195,6 +196,7 @@ pub async fn quorum(
             .collect(),
         static_voters: static_voters(config),
         bootstrap_servers: addresses.bootstrap().to_vec(),
+        has_company: company::has_company(config).await,
         auto_join: config.quorum.auto_join_enable,
         min_insync_replicas: config.topics.min_insync_replicas,
         log: log_config(config),
@@ -258,7 +260,7 @@ fn log_config(config: &NodeConfig) -> MetadataLogConfig {
 }
 
 /// Returns the controller endpoints of this node, as other nodes reach them.
-fn endpoints(config: &NodeConfig) -> anyhow::Result<Vec<Endpoint>> {
+pub(super) fn endpoints(config: &NodeConfig) -> anyhow::Result<Vec<Endpoint>> {
     let listeners = &config.listeners.advertised_controller;
     listeners
         .iter()
@@ -280,7 +282,7 @@ fn is_fresh(dir: &Path) -> bool {
     matches!(MetaProperties::read(dir), Ok(None))
 }
 
-fn paths(config: &NodeConfig) -> anyhow::Result<Vec<PathBuf>> {
+pub(super) fn paths(config: &NodeConfig) -> anyhow::Result<Vec<PathBuf>> {
     config.log_dirs.iter().map(|dir| absolute(dir)).collect()
 }
 
@@ -290,6 +292,6 @@ pub fn cordoned(config: &NodeConfig) -> Vec<PathBuf> {
 }
 
 /// Returns the absolute path of a directory. The node uses absolute paths internally, and tools display them.
-fn absolute(dir: &str) -> anyhow::Result<PathBuf> {
+pub(super) fn absolute(dir: &str) -> anyhow::Result<PathBuf> {
     host::fs::absolute(Path::new(dir)).with_context(|| format!("log directory {dir:?}"))
 }

@@ -106,6 +106,11 @@ impl Addresses {
         }
     }
 
+    /// Returns the recorded and the configured addresses.
+    pub(super) fn all(&self) -> BTreeSet<(String, u16)> {
+        self.recorded.lock().iter().chain(&self.bootstrap).cloned().collect()
+    }
+
     /// Returns the voters listed in `controller.quorum.voters`, with their addresses.
     pub fn voters(&self) -> impl Iterator<Item = (NodeId, (String, u16))> {
         self.configured.iter().map(|(id, address)| (*id, address.clone()))

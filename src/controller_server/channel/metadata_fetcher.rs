@@ -73,17 +73,28 @@ impl MetadataFetcher {
         self.addresses.candidate(state.next).ok_or_else(|| io::Error::other("no controller is configured"))
     }
 
+    async fn connect(&self, (host, port): &Target) -> io::Result<Connection> {
+        let name = format!("raft-client-{}", self.node_id);
+        let deadline = host::clock::monotonic().plus(self.request_timeout);
+        Connection::connect(host, *port, &self.addresses.raft_channel(), -1, name, deadline).await
+    }
+
+    /// Returns the leader and the epoch that a controller names.
+    async fn leader_at(&self, target: &Target) -> Option<(NodeId, LeaderEpoch)> {
+        let request = self.request(Offset(0), LeaderEpoch(0), 1).with_replica_state(ReplicaState::default());
+        let mut connection = self.connect(target).await.ok()?;
+        let response = connection.call_with_idle_timeout(&request, self.request_timeout).await.ok()?;
+        let leader = &response.responses.first()?.partitions.first()?.current_leader;
+        Some((NodeId(leader.leader_id.0), LeaderEpoch(leader.leader_epoch)))
+    }
+
     async fn call<R: wire::client::ClientRequest>(&self, request: &R) -> io::Result<R::Response> {
         let target = self.target()?;
         let cached = self.state.lock().connection.take().filter(|(to, _)| *to == target);
         let response = async {
             let mut connection = match cached {
                 Some((_, connection)) => connection,
-                None => {
-                    let name = format!("raft-client-{}", self.node_id);
-                    let deadline = host::clock::monotonic().plus(self.request_timeout);
-                    Connection::connect(&target.0, target.1, &self.addresses.raft_channel(), -1, name, deadline).await?
-                }
+                None => self.connect(&target).await?,
             };
             let limit = self.request_timeout + Duration::from_millis(MAX_WAIT_MS.unsigned_abs().into());
             // Use an idle timeout, so that a large response may take longer than `limit` if bytes keep arriving.
@@ -206,6 +217,31 @@ fn address(endpoint: &NodeEndpoint) -> Option<(String, u16)> {
 impl MetadataSource for MetadataFetcher {
     fn set_voters(&self, voters: &[Voter]) {
         self.addresses.set_voters(voters);
+    }
+
+    fn confirm_leader(&self) -> SourceFuture<'_, bool> {
+        let (state, mut others) = (self.state.lock(), self.addresses.all());
+        let (claimed, is_alone) = ((state.leader.unwrap_or(NodeId::NONE), state.epoch), others.len() <= 1);
+        if let Some((responder, _)) = &state.connection {
+            others.remove(responder);
+        }
+        Box::pin(async move {
+            let mut is_followed = false;
+            for other in others {
+                match self.leader_at(&other).await {
+                    Some(named) if named == claimed => is_followed = true,
+                    // A stray may have several addresses, so one controller with another leader outweighs the rest.
+                    Some((leader, _)) if leader != NodeId::NONE => return Ok(false),
+                    _ => {}
+                }
+            }
+            Ok(is_followed || is_alone)
+        })
+    }
+
+    fn seek_other_leader(&self) {
+        let mut state = self.state.lock();
+        (state.leader, state.epoch) = (None, LeaderEpoch(0));
     }
 
     fn fetch(

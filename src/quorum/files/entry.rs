@@ -83,6 +83,14 @@ pub(crate) fn follows(previous: &LogId, next: &LogId) -> bool {
     next.index == previous.index.saturating_add(1) && term(next) >= term(previous)
 }
 
+/// Returns an entry's records, unless it has none or they are of another term, which no log takes.
+pub(crate) fn records(entry: &Entry) -> Option<&Proposal> {
+    match &entry.payload {
+        EntryPayload::Normal(proposal) if proposal.is_of(&entry.log_id) => Some(proposal),
+        _ => None,
+    }
+}
+
 pub(crate) fn log_id(term: u64, index: u64) -> LogId {
     LogId::new(openraft::CommittedLeaderId::new(term, 0), index)
 }

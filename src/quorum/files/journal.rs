@@ -19,6 +19,7 @@ use openraft::entry::RaftPayload;
 use super::entry::{self, Entry, LogId};
 use super::position::{ApplyResult, OffsetAndEpoch};
 use files::Files;
+pub(crate) use files::{inspect, set_aside};
 
 /// A file is rolled at this size in bytes, so that old files can be deleted.
 const ROLL: u64 = 1024 * 1024;

@@ -17,7 +17,7 @@ use super::codec::{Malformed, Reader, Writer};
 use super::entry::{self, LogId, Members};
 use super::position::{OffsetAndEpoch, synthetic_log_id};
 
-const FILE: &str = "raft-mark";
+pub(crate) const FILE: &str = "raft-mark";
 const VERSION: u8 = 1;
 
 /// An entry, and the end of the metadata log after it.

@@ -4,6 +4,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
+use model::batch::{Batch, BatchError};
 use model::{LeaderEpoch, Offset, Timestamp};
 
 use super::batches::{self, Damaged, Entry};
@@ -108,34 +109,43 @@ pub(crate) fn write(
 pub(crate) fn write_file(
     path: &Path,
     epoch: LeaderEpoch,
-    (last_contained, now): (Timestamp, Timestamp),
+    times: (Timestamp, Timestamp),
     kraft_state: &KraftState,
     records: impl IntoIterator<Item = Bytes>,
 ) -> io::Result<u64> {
+    let batches =
+        encode(epoch, times, kraft_state, records).map_err(|e| io::Error::new(io::ErrorKind::InvalidData, e))?;
+    let file = host::fs::File::open_append_rw(path)?;
+    file.set_len(0)?;
+    let mut position = 0;
+    for batch in batches {
+        file.write_all_at(&batch, position)?;
+        position += batch.len() as u64;
+    }
+    file.sync_all()?;
+    Ok(position)
+}
+
+/// Returns the batches of a snapshot.
+pub(crate) fn encode(
+    epoch: LeaderEpoch,
+    (last_contained, now): (Timestamp, Timestamp),
+    kraft_state: &KraftState,
+    records: impl IntoIterator<Item = Bytes>,
+) -> Result<Vec<Bytes>, BatchError> {
     let mut head = vec![Control::SnapshotHeader { last_contained }];
     if kraft_state.kraft_version > 0 {
         head.push(Control::KraftVersion(kraft_state.kraft_version));
         head.extend(kraft_state.voters.clone().map(Control::Voters));
     }
-    let invalid = |e| io::Error::new(io::ErrorKind::InvalidData, e);
-    let file = host::fs::File::open_append_rw(path)?;
-    file.set_len(0)?;
-    let (mut position, mut next) = (0, Offset(0));
-    let mut put = |batch: &Bytes, records: i64| {
-        file.write_all_at(batch, position)?;
-        position += batch.len() as u64;
-        next = next.plus(records);
-        io::Result::Ok(next)
-    };
-    let first = put(&batches::control_batch(Offset(0), epoch, now, &head).map_err(invalid)?, head.len() as i64)?;
-    let mut next = first;
-    for batch in batches::record_batches(first, epoch, now, records, BATCH).map_err(invalid)? {
-        let count = model::batch::Batch::first(&batch).map_err(invalid)?.count();
-        next = put(&batch, count.into())?;
+    let mut all = vec![batches::control_batch(Offset(0), epoch, now, &head)?];
+    let mut next = Offset(head.len() as i64);
+    for batch in batches::record_batches(next, epoch, now, records, BATCH)? {
+        next = Batch::first(&batch)?.next_offset();
+        all.push(batch);
     }
-    put(&batches::control_batch(next, epoch, now, &[Control::SnapshotFooter]).map_err(invalid)?, 1)?;
-    file.sync_all()?;
-    Ok(position)
+    all.push(batches::control_batch(next, epoch, now, &[Control::SnapshotFooter])?);
+    Ok(all)
 }
 
 /// Failure to read a snapshot.
@@ -194,7 +204,7 @@ pub(crate) fn last_contained(path: &Path) -> Result<Timestamp, SnapshotError> {
     let mut bytes = vec![0; file.len()?.min(64 * 1024) as usize];
     file.read_exact_at(&mut bytes, 0)?;
     let damaged = |e| SnapshotError::Damaged(path.to_owned(), Damaged::Batch(Offset(0), e));
-    let first = model::batch::Batch::first(&bytes).map_err(damaged)?;
+    let first = Batch::first(&bytes).map_err(damaged)?;
     let mut found = Timestamp::NONE;
     batches::for_each(first.bytes(), Offset(0), |_, _, entry| {
         if let Entry::Control(Control::SnapshotHeader { last_contained }) = entry {

@@ -26,7 +26,7 @@ pub(super) fn begin_with_last_batch(bytes: &[u8], applied: &AppliedImage) -> any
 }
 
 /// Replays the batches that end at or below `committed`. Returns `None` if there is none.
-pub(super) fn batches(
+pub(crate) fn batches(
     before: &AppliedImage,
     bytes: &Bytes,
     leader_epoch: LeaderEpoch,
@@ -47,7 +47,7 @@ pub(super) fn batches(
     Ok((position.end > before.end).then(|| AppliedImage::new(&image, position, kraft_state, last_timestamp)))
 }
 
-pub(super) fn snapshot(id: SnapshotId, bytes: &[u8]) -> anyhow::Result<AppliedImage> {
+pub(crate) fn snapshot(id: SnapshotId, bytes: &[u8]) -> anyhow::Result<AppliedImage> {
     let mut image = Image::default();
     let head = snapshot::parse(Path::new(&id.file_name()), bytes, |at, record| {
         image.replay(&decode(at, record)?);

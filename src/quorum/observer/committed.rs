@@ -10,10 +10,10 @@ use model::{LeaderEpoch, Offset};
 
 use crate::files::position::OffsetAndEpoch;
 
-const FILE: &str = "raft-committed";
+pub(crate) const FILE: &str = "raft-committed";
 
 /// Reads the file; the position is zero if there is none.
-pub(super) fn read(dir: &Path) -> io::Result<OffsetAndEpoch> {
+pub(crate) fn read(dir: &Path) -> io::Result<OffsetAndEpoch> {
     let path = dir.join(FILE);
     let text = match host::fs::read_to_string(&path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(OffsetAndEpoch::default()),

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use host::task::JoinError;
 use model::{LeaderEpoch, Offset};
 
-use crate::error::StartError;
+use crate::error::{REBUILD, StartError};
 use crate::files::log::LogError;
 use crate::files::position::OffsetAndEpoch;
 use crate::files::snapshot::SnapshotId;
@@ -43,6 +43,8 @@ pub(super) enum BadResponse {
         log_end.end, log_end.epoch
     )]
     NothingToTruncate { epoch: LeaderEpoch, end: Offset, log_end: OffsetAndEpoch },
+    #[error("no other controller follows the one that has responded: {0}")]
+    Unconfirmed(Box<ObserverFailure>),
     #[error("invalid snapshot id {0:?}")]
     SnapshotId(SnapshotId),
     #[error("invalid chunk of {len} bytes at position {at} of snapshot {} (total size {size} bytes)", id.file_name())]
@@ -63,8 +65,8 @@ pub(super) enum ObserverFailure {
     Unsupported(StartError),
     #[error(
         "the controllers' metadata log diverges at offset {at}, but everything before {committed} was committed here: \
-         their log was lost, or this directory belongs to another cluster; remove {} to fetch the log again, and to \
-         give up the topics that it lacks",
+         they have lost records, or are a second cluster with the same id. Keep {}: it may be the most complete copy. \
+         Unless the true controllers still exist, {REBUILD}",
         dir.display()
     )]
     Diverged { at: Offset, committed: Offset, dir: PathBuf },

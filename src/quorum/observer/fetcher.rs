@@ -4,6 +4,7 @@ use std::io;
 use std::sync::Arc;
 
 use host::clock::{self, Instant};
+use host::troubles::Trouble;
 use host::{random, task};
 use tokio::sync::{oneshot, watch};
 
@@ -112,7 +113,7 @@ impl Fetcher {
                     Err(BadResponse::Io(error).into())
                 }
             };
-            match applied {
+            match self.unless_stray(applied).await {
                 Ok(()) if self.incoming.is_none() => self.recovered(),
                 // Do not reset the backoff until the snapshot download is complete.
                 Ok(()) => {}
@@ -129,6 +130,26 @@ impl Fetcher {
             {
                 self.housekeeping().await?;
             }
+        }
+    }
+
+    /// Turns to other controllers if the one that has responded may be a stray, which must not stop or hold this node.
+    async fn unless_stray(&mut self, applied: Result<(), ApplyError>) -> Result<(), ApplyError> {
+        match applied {
+            Err(ApplyError::Fatal(failure @ ObserverFailure::Diverged { .. })) => {
+                self.status.send_if_modified(|status| status.leader.take().is_some());
+                if self.source.confirm_leader().await.unwrap_or(false) {
+                    return Err(failure.into());
+                }
+                self.source.seek_other_leader();
+                self.doubt_last_batch().await;
+                Err(BadResponse::Unconfirmed(Box::new(failure)).into())
+            }
+            Err(ApplyError::BadResponse(BadResponse::StaleEpoch { .. })) => {
+                self.source.seek_other_leader();
+                applied
+            }
+            _ => applied,
         }
     }
 
@@ -157,6 +178,11 @@ impl Fetcher {
         let known = self.status.borrow().epoch;
         if epoch < known {
             return Err(BadResponse::StaleEpoch { epoch, known }.into());
+        }
+        // Do not take over the epoch of a controller whose log diverges.
+        if !matches!(response.fetch.fetched, Fetched::Batches(_)) {
+            let (replica, fetched) = (self.replica.clone(), response.fetch.fetched.clone());
+            blocking(move || replica.check(&fetched)).await?;
         }
         self.status.send_if_modified(|status| {
             let changed = status.leader != leader || status.epoch != epoch;
@@ -211,6 +237,7 @@ impl Fetcher {
         if let Some(incoming) = &mut self.incoming {
             incoming.wanted = false;
         }
+        Trouble::Controller.recurs("metadata", reason, std::time::Duration::from_secs(2));
         if self.failures.should_report_at_once(reason) {
             tracing::warn!(reason, "fetching metadata failed; retrying");
         }

@@ -85,6 +85,17 @@ impl LogReplica {
         Err(ApplyError::Fatal(diverged(&state_machine, self.committed(&state_machine), own.start.end)))
     }
 
+    /// Fails if a response shows that its sender lacks committed records. Call it before [`LogReplica::apply`].
+    pub(super) fn check(&self, fetched: &Fetched) -> Result<(), ApplyError> {
+        match *fetched {
+            Fetched::Batches(_) => Ok(()),
+            Fetched::Snapshot(id) => self.check_snapshot(id),
+            Fetched::Diverging { epoch, end } => {
+                self.truncation_point(&self.state_machine.lock(), epoch, end).map(drop)
+            }
+        }
+    }
+
     /// Applies a fetch response. `requested` holds the request's fetch offset and last fetched epoch. Returns the id of
     /// the snapshot to fetch next, if any.
     pub(super) fn apply(
@@ -98,7 +109,7 @@ impl LogReplica {
                 self.append(&bytes, requested, response.epoch, response.fetch.high_watermark).map(|()| None)
             }
             Fetched::Diverging { epoch, end } => self.truncate(epoch, end).map(|()| None),
-            Fetched::Snapshot(id) => self.check_snapshot(id).map(|()| Some(id)),
+            Fetched::Snapshot(id) => Ok(Some(id)),
         }
     }
 
@@ -127,13 +138,22 @@ impl LogReplica {
         Ok(())
     }
 
+    fn truncation_point(
+        &self,
+        state_machine: &MetadataStateMachine,
+        epoch: LeaderEpoch,
+        end: Offset,
+    ) -> Result<Offset, ApplyError> {
+        let (new_end, committed) = (state_machine.truncation_point(epoch, end)?, self.committed(state_machine));
+        if new_end < committed.end {
+            return Err(ApplyError::Fatal(diverged(state_machine, committed, new_end)));
+        }
+        Ok(new_end)
+    }
+
     fn truncate(&self, epoch: LeaderEpoch, end: Offset) -> Result<(), ApplyError> {
         let mut state_machine = self.state_machine.lock();
-        let (log_end, committed) = (state_machine.log_end(), self.committed(&state_machine));
-        let new_end = state_machine.truncation_point(epoch, end)?;
-        if new_end < committed.end {
-            return Err(ApplyError::Fatal(diverged(&state_machine, committed, new_end)));
-        }
+        let (log_end, new_end) = (state_machine.log_end(), self.truncation_point(&state_machine, epoch, end)?);
         if new_end >= log_end.end {
             return Err(BadResponse::NothingToTruncate { epoch, end, log_end }.into());
         }

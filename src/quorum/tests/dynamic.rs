@@ -306,9 +306,11 @@ async fn a_voter_that_is_formatted_as_standalone_again_does_not_disturb_the_quor
     let mut cluster = started(3, 3).await;
     cluster.kill(ONE).await;
     format_with(cluster.members[&ONE].dir.path(), ONE, CLUSTER, InitialVoters::Standalone(endpoint(ONE)));
+    cluster.members.get_mut(&ONE).unwrap().config.has_company = false;
     for round in 0..6 {
         for _ in 0..3 {
             cluster.kill(ONE).await;
+            let _ = host::fs::remove_file(cluster.members[&ONE].dir.path().join(METADATA_DIR).join("raft-split-off"));
             cluster.start(ONE).await;
         }
         let restarted = [TWO, THREE][round % 2];
@@ -317,7 +319,7 @@ async fn a_voter_that_is_formatted_as_standalone_again_does_not_disturb_the_quor
         cluster.start(restarted).await;
         create(&*cluster.leader_among(&[TWO, THREE]).await, &format!("t{round}")).await.unwrap();
     }
-    assert!(cluster.running().all(|quorum| quorum.status().failure.is_none()));
+    assert!([TWO, THREE].iter().all(|node| cluster.at(*node).status().failure.is_none()));
     assert_eq!(cluster.leader_among(&[TWO, THREE]).await.watch().borrow().image.topics().count(), 6);
 }
 

@@ -306,6 +306,7 @@ impl Cluster {
                 endpoints: vec![endpoint(node)],
                 static_voters: ALL.to_vec(),
                 bootstrap_servers: Vec::new(),
+                has_company: true,
                 auto_join: false,
                 min_insync_replicas: 1,
                 log: MetadataLogConfig::default(),
@@ -326,6 +327,10 @@ impl Cluster {
     }
 
     pub(super) async fn start(&mut self, node: NodeId) -> Arc<Quorum> {
+        self.try_start(node).await.unwrap()
+    }
+
+    pub(super) async fn try_start(&mut self, node: NodeId) -> Result<Arc<Quorum>, StartError> {
         let member = self.members.get_mut(&node).unwrap();
         let configured = member.config.static_voters.clone();
         let transport = Arc::new(TestTransport { net: self.net.clone(), me: node, configured, address: None });
@@ -333,10 +338,10 @@ impl Cluster {
         member.ends = ends.clone();
         let on_applied = move |one: &AppliedImage| ends.lock().push(one.end.0);
         let started = Quorum::start(member.config.clone(), None, move || controller_of(node), transport, on_applied);
-        let quorum = Arc::new(self.net.systems[&node].run(started).await.unwrap().0);
+        let quorum = Arc::new(self.net.systems[&node].run(started).await?.0);
         self.net.online.lock().insert(node, Arc::downgrade(&quorum));
         member.running = Some(quorum.clone());
-        quorum
+        Ok(quorum)
     }
 
     /// Kills a voter, as SIGKILL does: nothing is closed, and the other voters are not notified.

@@ -364,6 +364,8 @@ struct ScriptedSource {
     chunks: Mutex<VecDeque<io::Result<SnapshotChunk>>>,
     /// The fetch offset, last fetched epoch, and time in milliseconds of each request.
     requests: Requests,
+    /// If true, no other controller follows the one that responds.
+    has_strays: bool,
 }
 
 type Requests = Arc<Mutex<Vec<(i64, i32, i64)>>>;
@@ -379,6 +381,10 @@ impl ScriptedSource {
 }
 
 impl MetadataSource for ScriptedSource {
+    fn confirm_leader(&self) -> SourceFuture<'_, bool> {
+        Box::pin(async { Ok(!self.has_strays) })
+    }
+
     fn fetch(&self, from: Offset, last_epoch: LeaderEpoch, _: usize) -> SourceFuture<'_, MetadataFetchResponse> {
         let now = host::clock::uptime().0;
         self.requests.lock().push((from.0, last_epoch.0, now));
@@ -463,7 +469,7 @@ async fn an_observer_fails_instead_of_truncating_committed_records_or_skipping_u
         let broker = ObserverNode::formatted(|_| {});
         let (observer, ..) = broker.start(ScriptedSource::new(vec![batches(1, 2, &[&first]), divergence])).await;
         let reason = reason(&observer).await;
-        assert!(reason.contains("diverges") && reason.contains("remove"), "{reason}");
+        assert!(reason.contains("diverges") && reason.contains(REBUILD) && !reason.contains("remove"), "{reason}");
         assert!(reason.contains(METADATA_DIR), "{reason}");
         assert_eq!(observer.status().end, Offset(2));
         observer.shutdown().await;
@@ -596,4 +602,14 @@ async fn an_observers_directory_is_locked_and_belongs_to_one_node() {
     let empty = tempfile::tempdir().unwrap();
     let unformatted = ObserverConfig { dir: empty.path().to_owned(), ..broker.config.clone() };
     assert!(matches!(start(unformatted).await, Some(StartError::NotFormatted(_))));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stray_controller_neither_stops_an_observer_nor_raises_its_epoch() {
+    let (first, next) = (batch(0, 1, &["a", "b"]), batch(2, 2, &["c"]));
+    let script = vec![batches(1, 2, &[&first]), diverging(9, 1, 1), batches(2, 3, &[&first]), batches(2, 3, &[&next])];
+    let broker = ObserverNode::formatted(|_| {});
+    let (observer, ..) = broker.start(ScriptedSource { has_strays: true, ..ScriptedSource::new(script) }).await;
+    reaches(&observer, Offset(3)).await;
+    assert_eq!(observer.status().epoch, LeaderEpoch(2));
 }

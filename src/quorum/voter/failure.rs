@@ -15,7 +15,7 @@ pub(crate) enum VoterFailure {
     Io(#[from] io::Error),
     #[error(transparent)]
     Log(#[from] LogError),
-    /// The activation records cannot be built, or the restart with the leader's log failed.
+    /// The activation records cannot be built, the restart with the leader's log failed, or the node is split off.
     #[error(transparent)]
     Start(#[from] StartError),
     #[error(transparent)]

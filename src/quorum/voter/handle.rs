@@ -7,7 +7,7 @@ use controller::{Controller, Event, Reply};
 use host::sync::{Mutex, RwLock};
 use host::task::{self, BoxFuture};
 use metadata::Image;
-use model::NodeId;
+use model::{NodeId, Offset};
 use storage::dirs::DirLock;
 use telemetry::Histogram;
 use tokio::sync::{mpsc, oneshot, watch};
@@ -21,6 +21,7 @@ use super::reconfiguration::Reconfiguration;
 use super::start::{self, LoadedVoter};
 use super::transport::Transport;
 use crate::error::StartError;
+use crate::files::voter_set::VoterSet;
 use crate::lasting_wait::LastingWait;
 use crate::lookahead::Lookahead;
 use crate::settings::QuorumConfig;
@@ -172,6 +173,10 @@ impl Quorum {
         let publisher = Arc::new(ImagePublisher::new(applied, status.clone()));
         let state_machine = Arc::new(Mutex::new(state_machine));
         let peers = Arc::new(Peers::new(cluster, own, &config, transport));
+        let voters = VoterSet::of(state_machine.lock().mark().members.membership());
+        if journal.end().end == Offset(0) && voters.is_only(peers.roster.own.key()) {
+            raft::split::refuse_second_founding(&peers, &config).await?;
+        }
         let (restarts, restart_requests) = mpsc::channel(1);
         let shared = Shared { config, state_machine, peers, publisher, restarts };
         let running = Arc::new(RaftInstance::start(&shared, journal).await?);
@@ -182,7 +187,7 @@ impl Quorum {
         let (stop, stopped) = oneshot::channel();
         let (changes, change_requests) = mpsc::channel(1);
         let (peers, state_machine) = (shared.peers.clone(), shared.state_machine.clone());
-        let is_only_voter = peers.roster.voters().is_only(peers.roster.own.key());
+        let is_only_voter = peers.roster.is_only_voter();
         let reconfiguration = Reconfiguration { peers, state_machine, status: status_receiver.clone(), changes };
         let driver = Driver {
             config: shared.config.clone(),
@@ -377,6 +382,7 @@ async fn run_voter(
             error = running.probes.run() => Err(error.into()),
             error = running.feeds.run() => Err(error.into()),
             reason = running.probes.diverged() => Err(reason.into()),
+            error = raft::split::watch(&parts.peers, &running.probes, &parts.config) => Err(error.into()),
             ended = driver.run((&mut submissions, &mut stopped, &mut restarts)) => ended,
         };
         timers.shutdown().await;

@@ -16,6 +16,7 @@ mod probes;
 mod roster;
 mod runtime;
 mod serve;
+pub(crate) mod split;
 mod state_machine;
 mod store;
 #[cfg(test)]

@@ -70,12 +70,12 @@ impl RaftInstance {
         }
         store.set_static_voters(voters.static_ids());
         peers.set_voters(voters);
-        let feeds = Feeds { raft: raft.clone(), network };
         let election_timer = Arc::new(ElectionTimer::new(peers.clone(), store.journal().clone()));
         let heartbeats = Arc::new(Heartbeats::new(peers.clone(), store.journal().clone()));
         let history =
             History { raft: raft.clone(), journal: store.journal().clone(), state_machine: state_machine.clone() };
         let probes = Arc::new(Probes::new(peers.clone(), history));
+        let feeds = Feeds { raft: raft.clone(), network, probes: probes.clone() };
         let server = Server::new(
             raft.clone(),
             peers.clone(),

@@ -7,15 +7,17 @@ use metadata::Image;
 use metadata::history::History;
 use model::{ClusterId, DirectoryId, LeaderEpoch, Offset, Timestamp};
 
+use super::raft::split;
 use super::{activation, raft};
 use crate::error::StartError;
 use crate::files::control::Voter;
-use crate::files::entry::{Members, term};
+use crate::files::entry::{self, Members, term};
 use crate::files::format::KRAFT_VERSIONS;
-use crate::files::journal::Journal;
+use crate::files::journal::{self, Journal};
 use crate::files::log::MetadataLog;
 use crate::files::mark::{Mark, Marks};
 use crate::files::position::{ApplyResult, OffsetAndEpoch, synthetic_log_id};
+use crate::files::quorum_state::QuorumState;
 use crate::files::snapshot::{KraftState, SnapshotId};
 use crate::files::voter_set::{self, VoterSet};
 use crate::settings::QuorumConfig;
@@ -37,7 +39,48 @@ pub(crate) struct LoadedVoter {
 
 /// Loads a voter from a formatted directory. Blocks on the disk.
 pub(crate) fn start(config: &QuorumConfig, now: Timestamp) -> Result<LoadedVoter, StartError> {
+    let loaded = match load(config, now) {
+        Err(cause @ StartError::Io(_)) if cause.is_damage() => match restart_damaged_journal(config, now) {
+            Ok(true) => {
+                tracing::warn!(%cause, "set the Raft journal aside; the metadata log has all of its records");
+                load(config, now)
+            }
+            Ok(false) => Err(cause),
+            Err(error) => Err(error),
+        },
+        loaded => loaded,
+    };
+    loaded.map_err(|error| error.with_advice(&config.dir))
+}
+
+/// Begins a new journal if the old one or its mark is damaged, and nothing depends on them: this node is the only voter,
+/// and the metadata log reaches the journal's end. One of several voters needs the ids of its entries for elections.
+fn restart_damaged_journal(config: &QuorumConfig, now: Timestamp) -> Result<bool, StartError> {
+    let (_, dir) = check_dir(&config.dir, config.node_id)?;
+    let found = journal::inspect(&dir)?;
+    if found.ends_in_damage || found.damage.is_empty() && Marks::read(&dir).is_ok() {
+        return Ok(false);
+    }
+    let Some(last) = found.entries.values().rev().find_map(entry::records) else { return Ok(false) };
+    let log = MetadataLog::open(&dir, &config.log, now)?;
+    let latest = usable_snapshots(&dir, &log, now)?.last().copied();
+    let position = metadata_state_machine::log_end(&log, latest);
+    if position.end < last.end || !is_only_voter(config, &dir, &log, latest)? {
+        return Ok(false);
+    }
+    log.flush()?;
+    log.close()?;
+    let base = Mark { id: synthetic_log_id(position), position, ..Mark::default() };
+    Marks { base, incoming: None, replaces: None }.write(&dir)?;
+    journal::set_aside(&dir, now)?;
+    Ok(true)
+}
+
+fn load(config: &QuorumConfig, now: Timestamp) -> Result<LoadedVoter, StartError> {
     let (meta, dir) = check_dir(&config.dir, config.node_id)?;
+    split::refuse_if_marked(&dir)?;
+    // Find damage before anything is changed.
+    QuorumState::read(&dir)?;
     let log = MetadataLog::open(&dir, &config.log, now)?;
     let marks = foreign_log::resume_replacement(&dir, &log, now)?;
     let snapshots = usable_snapshots(&dir, &log, now)?;

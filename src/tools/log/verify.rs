@@ -1,13 +1,14 @@
 //! `ottla log verify`.
 
-use std::io::{IsTerminal as _, stderr};
+use std::io::{self, IsTerminal as _, stderr};
 use std::path::Path;
 
 use host::fs::File;
+use model::CLUSTER_METADATA;
 use schemars::JsonSchema;
 use serde::Serialize;
 use storage::dirs::LOCK_FILE;
-use storage::verify::{LogDirCheck, Problem};
+use storage::verify::{LogCheck, LogDirCheck, Problem};
 
 use crate::error::ToolError;
 use crate::report::{Report, lines, progress};
@@ -35,7 +36,20 @@ impl From<Problem> for FileProblem {
     }
 }
 
-pub fn verify(dir: &Path) -> Result<Report, ToolError> {
+/// Checks the files that only the metadata log has, given its directory.
+pub type MetadataCheck = fn(&Path) -> io::Result<Vec<Problem>>;
+
+fn check_log(check: &LogDirCheck, log: &Path, metadata_check: MetadataCheck) -> io::Result<LogCheck> {
+    let mut result = check.check(log)?;
+    if host::fs::absolute(log)?.ends_with(format!("{CLUSTER_METADATA}-0")) {
+        let mut more = metadata_check(log)?;
+        more.retain(|new| result.problems.iter().all(|known| known.path != new.path));
+        result.problems.extend(more);
+    }
+    Ok(result)
+}
+
+pub fn verify(dir: &Path, metadata_check: MetadataCheck) -> Result<Report, ToolError> {
     if is_in_use(dir) {
         return Err(ToolError::Usage(format!("{} is in use: stop the broker first", dir.display())));
     }
@@ -47,7 +61,7 @@ pub fn verify(dir: &Path) -> Result<Report, ToolError> {
         if has_terminal {
             progress(&format!("{logs_done} of {} logs, {} MiB", check.logs.len(), verification.bytes >> 20));
         }
-        match check.check(log) {
+        match check_log(&check, log, metadata_check) {
             Ok(result) => {
                 verification.bytes += result.bytes;
                 verification.problems.extend(result.problems.into_iter().map(FileProblem::from));

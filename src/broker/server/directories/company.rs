@@ -4,11 +4,17 @@
 //! says that the node has company: several nodes would otherwise become several clusters.
 
 use std::net::{IpAddr, SocketAddr};
+use std::time::Duration;
 
 use config::{NodeConfig, preset};
 use host::net::{self, Listener, SocketOptions};
 
 const BOOTSTRAP: &str = "controller.quorum.bootstrap.servers";
+
+/// Returns true unless the configuration shows that this controller is alone. Does not wait for a slow name server.
+pub(super) async fn has_company(config: &NodeConfig) -> bool {
+    !matches!(host::task::timeout(Duration::from_secs(1), sign_of_company(config)).await, Ok(None))
+}
 
 /// Returns the sign in the configuration that other controllers exist, if there is one.
 pub(super) async fn sign_of_company(config: &NodeConfig) -> Option<String> {

@@ -7,15 +7,19 @@ mod groups;
 mod json;
 mod logs;
 mod migrate;
+mod moves;
 mod names;
 mod password;
 mod records;
+mod recovery;
 mod routes;
 mod run;
 mod share_groups;
 mod shell;
 mod stand_ins;
 mod startup;
+#[path = "../../../broker/test_port.rs"]
+mod test_port;
 
 use std::path::Path;
 

@@ -59,6 +59,7 @@ impl TestController {
             endpoints: vec![Endpoint { listener: "CONTROLLER".into(), host: "127.0.0.1".into(), port: 29093 }],
             static_voters: voters.to_vec(),
             bootstrap_servers: Vec::new(),
+            has_company: false,
             auto_join: false,
             min_insync_replicas: 1,
             log: MetadataLogConfig::default(),

@@ -10,6 +10,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use host::fs::File;
+use model::Timestamp;
 
 use crate::files::codec::{Malformed, Reader, Writer};
 use crate::files::entry::{self, Entry};
@@ -73,15 +74,7 @@ impl Files {
         for (at, (order, path)) in names.into_iter().enumerate() {
             let file = File::open_rw(&path)?;
             let mut last = 0;
-            let len = read_chunks(&path, &file, at + 1 == total, |chunk| match chunk {
-                Chunk::Appended(entries) => {
-                    for entry in entries {
-                        last = last.max(entry.log_id.index);
-                        found.insert(entry.log_id.index, entry);
-                    }
-                }
-                Chunk::Truncated(since) => drop(found.split_off(&since)),
-            })?;
+            let len = read_chunks(&path, &file, at + 1 == total, |chunk| last = last.max(chunk.apply(&mut found)))?;
             all.push_back(JournalFile { path, len, last });
             if let FileOrder::Numbered(number) = order {
                 next = number.saturating_add(1);
@@ -159,6 +152,63 @@ impl Files {
 enum Chunk {
     Appended(Vec<Entry>),
     Truncated(u64),
+}
+
+impl Chunk {
+    /// Changes `entries` as the chunk says. Returns the highest index that it appends, or 0.
+    fn apply(self, entries: &mut BTreeMap<u64, Entry>) -> u64 {
+        match self {
+            Self::Appended(appended) => {
+                let last = appended.iter().map(|entry| entry.log_id.index).max();
+                entries.extend(appended.into_iter().map(|entry| (entry.log_id.index, entry)));
+                last.unwrap_or(0)
+            }
+            Self::Truncated(since) => {
+                entries.split_off(&since);
+                0
+            }
+        }
+    }
+}
+
+/// All that can be read of a journal.
+#[derive(Default)]
+pub(crate) struct Inspection {
+    pub(crate) entries: BTreeMap<u64, Entry>,
+    /// The file and the position of each stretch that is not a chunk.
+    pub(crate) damage: Vec<(PathBuf, usize)>,
+    /// True if no records follow the last damage, so that the journal's end is unknown.
+    pub(crate) ends_in_damage: bool,
+}
+
+/// Reads a journal past any damage, without changing it.
+pub(crate) fn inspect(dir: &Path) -> io::Result<Inspection> {
+    let mut found = Inspection::default();
+    for (_, path) in names(dir)? {
+        let (bytes, mut at) = (host::fs::read(&path)?, 0);
+        while at < bytes.len() {
+            let Some((Ok(chunk), len)) = whole_chunk(&bytes[at..]).map(|(body, len)| (parse(body), len)) else {
+                found.damage.push((path.clone(), at));
+                found.ends_in_damage = true;
+                at = (at + 1..bytes.len()).find(|from| begins_with_chunk(&bytes[*from..])).unwrap_or(bytes.len());
+                continue;
+            };
+            if matches!(&chunk, Chunk::Appended(entries) if entries.iter().any(|one| entry::records(one).is_some())) {
+                found.ends_in_damage = false;
+            }
+            chunk.apply(&mut found.entries);
+            at += len;
+        }
+    }
+    Ok(found)
+}
+
+/// Gives the journal's files names that neither Ottla nor Apache Kafka reads.
+pub(crate) fn set_aside(dir: &Path, now: Timestamp) -> io::Result<()> {
+    for (_, path) in names(dir)? {
+        host::fs::rename(&path, path.with_extension(format!("{}.damaged", now.0)))?;
+    }
+    host::fs::sync_dir(dir)
 }
 
 /// Lists the files of a journal, oldest first.
@@ -254,11 +304,6 @@ fn parse(body: &[u8]) -> Result<Chunk, Malformed> {
 }
 
 fn damaged(path: &Path, at: usize) -> io::Error {
-    let reason = format!(
-        "{}: damaged at byte {at} (not a torn write). This voter's Raft entries are lost: remove {METADATA} to fetch \
-         everything from the other voters again",
-        path.display(),
-        METADATA = crate::files::format::METADATA_DIR,
-    );
+    let reason = format!("{}: damaged at byte {at} (not a torn write)", path.display());
     io::Error::new(io::ErrorKind::InvalidData, reason)
 }

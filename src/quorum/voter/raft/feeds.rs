@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 use std::io;
+use std::sync::Arc;
 use std::time::Duration;
 
 use host::clock;
@@ -13,7 +14,7 @@ use openraft::LogIdOptionExt;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest};
 
 use super::store::MAX_READ;
-use super::{Message, Network, Raft, Vote, epoch_of, raft_id};
+use super::{Message, Network, Probes, Raft, Vote, epoch_of, raft_id};
 use crate::files::entry::{Entry, LogId, term};
 use crate::files::voter_set::ReplicaKey;
 
@@ -22,6 +23,7 @@ use crate::files::voter_set::ReplicaKey;
 pub(crate) struct Feeds {
     pub(crate) raft: Raft,
     pub(crate) network: Network,
+    pub(crate) probes: Arc<Probes>,
 }
 
 impl Feeds {
@@ -88,7 +90,7 @@ impl Feeds {
             };
             match sent {
                 Ok(last) => matched = last,
-                Err(newer) => return self.step_down(newer).await,
+                Err(newer) => return self.step_down(observer, newer).await,
             }
             peers.note_response(observer, sent_at, matched, Some(committed));
             if matched >= Some(committed) {
@@ -138,7 +140,10 @@ impl Feeds {
 
     /// Ends this leadership, so that the next one has a term that the observer accepts. A voter that is removed during
     /// its candidacy is left with a term that no leader has.
-    async fn step_down(&self, newer: Vote) -> io::Result<()> {
+    async fn step_down(&self, observer: ReplicaKey, newer: Vote) -> io::Result<()> {
+        if self.probes.compare_with(observer).await?.1.diverges {
+            return Err(io::Error::other("the observer's term is that of another cluster"));
+        }
         let leader_id = openraft::LeaderId { term: newer.leader_id.term, voted_for: None };
         let (vote, last_log_id) = (Vote { leader_id, committed: false }, self.network.journal.last());
         self.raft.vote(VoteRequest { vote, last_log_id }).await.map(drop).map_err(io::Error::other)

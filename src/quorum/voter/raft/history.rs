@@ -106,6 +106,23 @@ impl History {
         Ok(Verdict { diverges: diverges || is_leader && leader_lacks, committed: own, led_term, is_established })
     }
 
+    /// Returns true if the local log diverges from that of the controller which has given this verdict on it.
+    pub(crate) async fn diverges(&self, verdict: &Verdict, is_only_voter: bool) -> Result<bool, MessageError> {
+        // Only the voter that is ahead can find the other's last committed entry. But nobody deposes an only voter, so
+        // it has the entries of every term.
+        let term = if is_only_voter { 0 } else { u64::MAX };
+        let theirs = Account { term, committed: verdict.committed, tail: Vec::new() };
+        Ok(verdict.diverges || self.compare(&theirs, false).await?.diverges)
+    }
+
+    /// Returns the timestamp of the oldest batch that is still known.
+    pub(crate) async fn oldest_timestamp(&self) -> Result<Timestamp, MessageError> {
+        let start = self.state_machine.lock().log().start();
+        let stored = self.stored(start.max(Offset(1))).await?;
+        let stored = if stored.is_some() { stored } else { self.stored(start.plus(1)).await? };
+        stored.map(|(_, timestamp)| timestamp).ok_or(MessageError::Unavailable)
+    }
+
     /// Returns the point of the last committed entry; `None` if there is none, or if it stands for an unconfirmed log.
     async fn committed_point(&self, committed: Option<LogId>) -> Result<Option<Point>, MessageError> {
         let Some(id) = committed else { return Ok(None) };

@@ -108,8 +108,8 @@ pub(crate) async fn run(peers: &Arc<Peers>, raft: &Raft, bootstrap: &[Address]) 
         } else if wait.should_report(&reason) {
             tracing::warn!(
                 reason,
-                "this controller is not a voter, and looks for the quorum; a new quorum needs `ottla format` with \
-                 --standalone or --initial-controllers"
+                "this controller is not a voter, and looks for the quorum; only a new cluster needs `ottla format` \
+                 with --standalone or --initial-controllers"
             );
         }
         task::sleep_until(next).await;

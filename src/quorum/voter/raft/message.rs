@@ -8,6 +8,7 @@ use model::{ClusterId, DirectoryId, NodeId, Uuid};
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest, VoteResponse};
 
 use super::history::{Account, Verdict};
+use super::split::Claim;
 use super::{Introduction, Types, Vote};
 use crate::files::codec::{Malformed, Reader, Writer};
 use crate::files::control::{Endpoint, Voter};
@@ -138,6 +139,10 @@ pub(crate) enum Message {
     /// Says who the sender is, and asks the same of the receiver, whichever node that is; see [`super::introductions`].
     Introduce(Introduction),
     IntroduceResponse(Introduction),
+    /// Asks a controller whose log diverges about its cluster; see [`super::split`]. An earlier release closes the
+    /// connection, which nothing else uses.
+    Claim,
+    ClaimResponse(Claim),
 }
 
 impl Message {
@@ -221,6 +226,8 @@ impl Message {
             Self::CompareResponse(_) => 15,
             Self::Introduce(_) => 16,
             Self::IntroduceResponse(_) => 17,
+            Self::Claim => 18,
+            Self::ClaimResponse(_) => 19,
         }
     }
 
@@ -289,7 +296,11 @@ impl Message {
                 out.u64(*received);
             }
             Self::EndQuorumEpoch { term } => out.u64(*term),
-            Self::EndQuorumEpochResponse | Self::DivergingLog => {}
+            Self::EndQuorumEpochResponse | Self::DivergingLog | Self::Claim => {}
+            Self::ClaimResponse(Claim { has_leader, knows_other, since }) => {
+                out.bytes(&[(*has_leader).into(), (*knows_other).into()]);
+                out.i64(since.0);
+            }
             Self::Part { vote, transfer, at, total, bytes } => {
                 encode_vote(vote, out);
                 out.u64(*transfer);
@@ -368,6 +379,12 @@ impl Message {
             }),
             16 => Self::Introduce(decode_introduction(from)?),
             17 => Self::IntroduceResponse(decode_introduction(from)?),
+            18 => Self::Claim,
+            19 => Self::ClaimResponse(Claim {
+                has_leader: boolean(from)?,
+                knows_other: boolean(from)?,
+                since: model::Timestamp(from.i64()?),
+            }),
             _ => return Err(Malformed),
         })
     }

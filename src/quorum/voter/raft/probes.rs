@@ -27,6 +27,7 @@ use tokio::sync::{Mutex as AsyncMutex, watch};
 use super::contact::Peer;
 use super::history::{Account, History, Verdict};
 use super::{Message, MessageError, Peers, Vote, raft_id, serve};
+use crate::error::REBUILD;
 use crate::files::batches;
 use crate::files::control::Control;
 use crate::files::entry::{LogId, Proposal};
@@ -76,8 +77,8 @@ struct Divergence {
 /// This voter's log diverges from that of a leader that has a majority without it.
 #[derive(Clone, Debug, thiserror::Error)]
 #[error(
-    "{divergence}. To follow that leader and give up those records, move {} away. To keep them, stop the other \
-     controllers, move their metadata logs away, and start this one first",
+    "{divergence}. Keep {}: it may be the most complete copy. That leader can hand out producer ids and epochs a second \
+     time, so {REBUILD}",
     dir.display()
 )]
 pub(crate) struct Outvoted {
@@ -88,7 +89,7 @@ pub(crate) struct Outvoted {
 /// The prober of the other voters, and the gate for leaders.
 pub(crate) struct Probes {
     peers: Arc<Peers>,
-    history: History,
+    pub(super) history: History,
     admitted: Mutex<BTreeMap<ReplicaKey, Admitted>>,
     /// Held during a voter's admission, so that its concurrent requests share one comparison. Holds the time at which
     /// the latest admission failed.
@@ -182,7 +183,9 @@ impl Probes {
 
     /// Responds to a voter that asks to compare logs.
     pub(crate) async fn on_compare(&self, from: ReplicaKey, theirs: &Account) -> Result<Message, MessageError> {
-        Ok(Message::CompareResponse(self.history.compare(theirs, self.peers.has_majority_without(from)).await?))
+        // A majority outvotes only its own voters. This node may be a stray that the sender still takes for a voter.
+        let outvotes = self.peers.others().any(|voter| voter == from) && self.peers.has_majority_without(from);
+        Ok(Message::CompareResponse(self.history.compare(theirs, outvotes).await?))
     }
 
     /// Decides whether a request of the leader `from` may be processed.
@@ -289,15 +292,13 @@ impl Probes {
     }
 
     /// Compares logs with a voter, and records the result. Returns what was compared, and the result.
-    async fn compare_with(&self, node: ReplicaKey) -> io::Result<(Account, Verdict)> {
+    pub(super) async fn compare_with(&self, node: ReplicaKey) -> io::Result<(Account, Verdict)> {
         let own = self.history.account().await.map_err(io::Error::other)?;
         let Message::CompareResponse(verdict) = self.peers.inquire(node, &Message::Compare(own.clone())).await? else {
             return Err(io::ErrorKind::InvalidData.into());
         };
-        // Only the voter that is ahead can find the other's last committed entry.
-        let theirs = Account { term: u64::MAX, committed: verdict.committed, tail: Vec::new() };
-        let diverges =
-            verdict.diverges || self.history.compare(&theirs, false).await.map_err(io::Error::other)?.diverges;
+        let diverges = self.history.diverges(&verdict, self.peers.roster.is_only_voter()).await;
+        let diverges = diverges.map_err(io::Error::other)?;
         let was_known = self.peers.contact(node, |contact| std::mem::replace(&mut contact.diverges, diverges));
         if !diverges {
             return Ok((own, verdict));

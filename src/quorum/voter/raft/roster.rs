@@ -60,6 +60,10 @@ impl Roster {
         self.voters().find(self.own.key()).is_some()
     }
 
+    pub(crate) fn is_only_voter(&self) -> bool {
+        self.voters().is_only(self.own.key())
+    }
+
     /// Returns true if the voters are static, and no other controller has reported an upgrade.
     pub(super) fn is_static(&self) -> bool {
         self.voters().is_static() && !self.introduced.borrow().values().any(|(it, _)| it.is_dynamic)

@@ -12,7 +12,7 @@ use tokio::sync::{Mutex as AsyncMutex, mpsc, oneshot};
 use super::peers::LeaderMessageGuard;
 use super::probes::Change;
 use super::transfer::{PartOutcome, Reassembly};
-use super::{ElectionTimer, Envelope, Message, MessageError, Peers, Probes, Raft, Types, Vote};
+use super::{ElectionTimer, Envelope, Message, MessageError, Peers, Probes, Raft, Types, Vote, split};
 use crate::files::disk;
 use crate::files::entry::{LogId, Members, term};
 use crate::files::journal::Journal;
@@ -74,6 +74,9 @@ impl Server {
         let sender = self.check_sender(&envelope);
         // Respond to probes and introductions of any sender: the response tells a misconfigured one what is wrong.
         if matches!(message, Message::Probe) {
+            if sender == Err(MessageError::NotAVoter) {
+                split::on_probe_of_stranger(&self.peers, envelope.from);
+            }
             return Ok(self.peers.encode(envelope.from, &self.probes.on_probe(sender.is_ok())?));
         }
         if let Message::Introduce(theirs) = message {
@@ -89,6 +92,7 @@ impl Server {
         }
         let response = match message {
             Message::Compare(account) => self.probes.on_compare(from, &account).await?,
+            Message::Claim => Message::ClaimResponse(split::claim(&self.peers, &self.probes.history, from.id).await?),
             Message::PreVote { last, .. } => Message::PreVoteResponse {
                 granted: self.may_be_voter(from, last) && self.election_timer.grant_pre_vote(&self.raft, from, last),
             },

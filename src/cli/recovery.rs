@@ -1,0 +1,134 @@
+//! `ottla metadata`: backs the metadata up, and rebuilds it.
+
+use std::fs::OpenOptions;
+use std::io::Write as _;
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, ensure};
+use config::NodeConfig;
+use host::clock;
+use model::NodeId;
+use quorum::recovery::{self, Archive, Choices, Outcome};
+
+use crate::{Failure, serve};
+
+/// The commands of `ottla metadata`.
+#[derive(Debug, clap::Subcommand)]
+pub enum Command {
+    /// Saves the metadata of a running cluster. Run it on any node: it logs in to the controllers as that node.
+    Backup {
+        #[command(flatten)]
+        node: Node,
+        #[command(flatten)]
+        output: Output,
+    },
+    /// Saves a stopped node's copy of the metadata, and what the logs of its partitions remember.
+    Salvage {
+        #[command(flatten)]
+        node: Node,
+        #[command(flatten)]
+        output: Output,
+    },
+    /// Makes new metadata from the most complete copy and the logs of all nodes. Changes no node.
+    Rebuild {
+        /// The file of `salvage` from each node, and any backups.
+        #[arg(required = true, value_name = "FILE")]
+        files: Vec<PathBuf>,
+        /// Uses the copy in this one of the files. Needed if the copies have different histories.
+        #[arg(long, value_name = "FILE")]
+        from: Option<PathBuf>,
+        /// Goes on without these nodes, and gives up what only they have.
+        #[arg(long, value_name = "ID,...", value_delimiter = ',')]
+        lost: Vec<i32>,
+        /// Keeps the retention limits of a copy that may be out of date. By default they are lifted, and listed.
+        #[arg(long)]
+        keep_retention: bool,
+        #[command(flatten)]
+        output: Output,
+    },
+    /// Puts rebuilt metadata on a stopped node, and sets the node's own copy aside.
+    Restore {
+        #[command(flatten)]
+        node: Node,
+        /// The file of `rebuild`.
+        file: PathBuf,
+    },
+}
+
+#[derive(Debug, clap::Args)]
+pub struct Node {
+    /// The node's configuration file. The default is the single node that `ottla` runs without one.
+    #[arg(long, short, value_name = "FILE")]
+    config: Option<PathBuf>,
+    /// Overrides a key of the configuration file, as `key=value`; may be repeated.
+    #[arg(long = "override", value_name = "KEY=VALUE")]
+    overrides: Vec<String>,
+}
+
+#[derive(Debug, clap::Args)]
+pub struct Output {
+    /// The file to write, which must not exist. It holds secrets, so only its owner may read it.
+    #[arg(long, short, value_name = "FILE")]
+    output: PathBuf,
+}
+
+impl Command {
+    /// Runs the command, and prints what it has done.
+    pub fn run(self) -> Result<(), Failure> {
+        match self {
+            Self::Backup { node, output } => {
+                let runtime = host::task::runtime().context("the runtime cannot be started")?;
+                output.write(&runtime.block_on(broker::back_up_metadata(node.read()?))?)?;
+            }
+            Self::Salvage { node, output } => {
+                output.write(&recovery::salvage(&broker::stopped_node(&node.read()?)?, clock::now())?)?;
+            }
+            Self::Rebuild { files, from, lost, keep_retention, output } => {
+                let mut archives = Vec::new();
+                for file in files {
+                    archives.push((file.display().to_string(), read(&file)?));
+                }
+                let from = from.map(|file| file.display().to_string());
+                let choices =
+                    Choices { from, lost: lost.into_iter().map(NodeId).collect(), keeps_retention: keep_retention };
+                output.write(&recovery::rebuild(&archives, &choices, clock::now())?)?;
+            }
+            Self::Restore { node, file } => {
+                let node = broker::stopped_node(&node.read()?)?;
+                if let Some(former) = recovery::restore(&node, &read(&file)?)? {
+                    serve::print_ready(&format!("the former copy is in {}", former.display()));
+                }
+                serve::print_ready(&format!("node {} has the rebuilt metadata", node.id));
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Node {
+    fn read(&self) -> Result<NodeConfig, Failure> {
+        serve::read(self.config.as_deref(), &self.overrides)
+    }
+}
+
+impl Output {
+    /// Never replaces a file: an older one may be the last good copy.
+    fn write(&self, outcome: &Outcome) -> anyhow::Result<()> {
+        let (path, bytes) = (host::fs::absolute(&self.output)?, outcome.archive.to_bytes()?);
+        ensure!(!host::fs::exists(&path), "{} exists: choose another name", path.display());
+        let failed = || format!("{} cannot be written", path.display());
+        let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&path).with_context(failed)?;
+        if let Err(error) = file.write_all(&bytes).and_then(|()| file.sync_all()) {
+            host::fs::remove_file(&path)?;
+            return Err(error).with_context(failed);
+        }
+        host::fs::sync_dir(path.parent().unwrap_or(&path))?;
+        outcome.notes.iter().for_each(|note| serve::print_ready(note));
+        Ok(())
+    }
+}
+
+fn read(file: &Path) -> anyhow::Result<Archive> {
+    Archive::parse(&host::fs::read(file)?).with_context(|| file.display().to_string())
+}

@@ -1,0 +1,34 @@
+//! Backs the metadata up, checks it, and rebuilds it after the quorum has lost it (`ottla metadata`).
+//!
+//! 1. [`backup`] fetches a copy from the active controller, at any time.
+//! 2. [`salvage`] reads a stopped node: its copy, and what its partitions' logs remember.
+//! 3. [`rebuild`] makes new metadata from the results of both. It does no I/O.
+//! 4. [`restore`] puts that metadata on a node, as a snapshot in Kafka's format.
+//!
+//! The steps run on different machines, so they pass on [`Archive`]s. Their errors are sentences for the operator.
+
+mod archive;
+mod backup;
+mod copy;
+mod node;
+mod partitions;
+mod rebuild;
+#[cfg(test)]
+mod tests;
+mod topics;
+mod verify;
+
+pub use archive::Archive;
+pub use backup::backup;
+pub use node::{StoppedNode, restore, salvage};
+pub use rebuild::{Choices, rebuild};
+pub use verify::verify;
+
+/// The result of a step.
+#[derive(Debug)]
+pub struct Outcome {
+    /// What the next step needs.
+    pub archive: Archive,
+    /// What the operator should know, line by line.
+    pub notes: Vec<String>,
+}

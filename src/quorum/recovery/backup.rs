@@ -1,0 +1,54 @@
+//! Fetches the committed metadata from the active controller, as an observer does.
+
+use std::time::Duration;
+
+use anyhow::{Context, bail, ensure};
+use host::{clock, task};
+use model::ClusterId;
+use model::batch::Batches;
+
+use super::Outcome;
+use super::copy::MetadataCopy;
+use crate::fetch::Fetched;
+use crate::lookahead::{download, replay};
+use crate::observer::MetadataSource;
+
+const MAX_BYTES: usize = 8 * 1024 * 1024;
+/// A backup fails after this long without progress.
+const PATIENCE_MS: u64 = 30_000;
+const PAUSE: Duration = Duration::from_millis(200);
+
+/// Returns a copy with everything that was committed before the call.
+pub async fn backup(source: &dyn MetadataSource, cluster: &ClusterId) -> anyhow::Result<Outcome> {
+    let (mut copy, mut progressed) = (MetadataCopy::empty(), clock::monotonic());
+    loop {
+        match advance(source, &mut copy).await {
+            Ok(true) => break,
+            Ok(false) => progressed = clock::monotonic(),
+            Err(_) if progressed.elapsed_ms() < PATIENCE_MS => task::sleep(PAUSE).await,
+            Err(error) => return Err(error).context("the metadata cannot be fetched from an active controller"),
+        }
+    }
+    Ok(Outcome { archive: copy.to_archive(cluster)?, notes: vec![copy.describe(clock::now())] })
+}
+
+/// Fetches once. Returns true if the copy is complete, and fails if it has not grown.
+async fn advance(source: &dyn MetadataSource, copy: &mut MetadataCopy) -> anyhow::Result<bool> {
+    let from = copy.applied.end;
+    let fetch = source.fetch(from, copy.applied.epoch, MAX_BYTES).await?.fetch;
+    match fetch.fetched {
+        Fetched::Snapshot(id) => *copy = MetadataCopy::new(replay::snapshot(id, &download(source, id).await?)?),
+        Fetched::Diverging { .. } => bail!("the active controller lacks records that another one has sent"),
+        Fetched::Batches(bytes) => {
+            let batches = Batches::new(&bytes).map_while(Result::ok);
+            for batch in batches.take_while(|batch| batch.next_offset() <= fetch.high_watermark) {
+                copy.offer(&batch)?;
+            }
+            if copy.has_metadata() && copy.applied.end == fetch.high_watermark {
+                return Ok(true);
+            }
+        }
+    }
+    ensure!(copy.applied.end > from, "the active controller sends no committed records from offset {from} on");
+    Ok(false)
+}

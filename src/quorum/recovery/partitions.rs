@@ -1,0 +1,93 @@
+//! Decides from the salvaged logs where a partition is, and who may lead it. The ISR of a copy may be out of date, and a
+//! replica that has fallen behind since would make the others truncate their logs.
+
+use std::cmp::Reverse;
+
+use metadata::Partition;
+use metadata::records::PartitionRecord;
+use model::{LogSummary, NodeId};
+
+use super::archive::{SalvagedLog, SalvagedNode};
+
+/// A broker, and its log.
+pub(super) type Replica<'a> = (NodeId, &'a SalvagedLog);
+
+/// Why a partition may lack committed records.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum Risk {
+    #[error("no log is left, so it starts empty")]
+    Empty,
+    #[error("only lost brokers are known to have all records, so it has no leader; see `ottla cluster health`")]
+    Leaderless,
+    #[error("no replica that was in sync is left; broker {0} has the most records")]
+    Behind(NodeId),
+    #[error("its logs have different records; those of broker {0} are kept")]
+    Diverged(NodeId),
+}
+
+/// Returns a partition that no copy has: on the brokers with its logs, and on as many as the `usual` ones of its topic.
+pub(super) fn unknown(usual: &[NodeId], logs: &[Replica<'_>]) -> Partition {
+    let mut replicas = Vec::from_iter(logs.iter().map(|(broker, _)| *broker));
+    replicas.dedup();
+    for broker in usual {
+        if replicas.len() < usual.len() && !replicas.contains(broker) {
+            replicas.push(*broker);
+        }
+    }
+    Partition::new(&PartitionRecord { isr: replicas.clone(), replicas, ..PartitionRecord::default() })
+}
+
+/// Leaves a partition as if its most complete replica had been the last to stop.
+pub(super) fn reset(
+    partition: &mut Partition,
+    mut logs: Vec<Replica<'_>>,
+    nodes: &[SalvagedNode],
+    has_elr: bool,
+) -> Option<Risk> {
+    let mut in_sync = [&partition.isr[..], &partition.elr].concat();
+    if in_sync.is_empty() {
+        in_sync.clone_from(&partition.last_known_elr);
+    }
+    in_sync.retain(|broker| partition.replicas.contains(broker));
+    let lost = Vec::from_iter(in_sync.iter().copied().filter(|id| nodes.iter().all(|node| node.id != *id)));
+    // Of a broker's logs the longer one counts, and of equal logs that of the preferred replica.
+    let place = |broker: &NodeId| partition.replicas.iter().position(|id| id == broker).unwrap_or(usize::MAX);
+    logs.sort_by_key(|(broker, log)| (place(broker), *broker, Reverse(log.end)));
+    logs.dedup_by_key(|(broker, _)| *broker);
+    let has_witness =
+        logs.iter().any(|(broker, log)| in_sync.contains(broker) || log.leader_epoch > partition.leader_epoch);
+    let summaries = Vec::from_iter(logs.iter().map(|(_, log)| log.summary()));
+    let summaries = Vec::from_iter(logs.iter().map(|(broker, _)| *broker).zip(&summaries));
+    let (eligible, risk) = match LogSummary::most_complete(&summaries, None) {
+        _ if !has_witness && !lost.is_empty() => (lost, Some(Risk::Leaderless)),
+        None => (in_sync, Some(Risk::Empty)),
+        Some((best, _)) if !has_witness => (vec![best], Some(Risk::Behind(best))),
+        Some((best, has_all)) => (vec![best], (!has_all).then_some(Risk::Diverged(best))),
+    };
+    assign(partition, &logs, &eligible);
+    (partition.leader, partition.recovering) = (NodeId::NONE, false);
+    if has_elr {
+        partition.last_known_elr = Vec::from_iter(eligible.first().copied());
+        (partition.isr, partition.elr) = (Vec::new(), eligible);
+    } else {
+        partition.isr = eligible;
+    }
+    risk
+}
+
+/// Follows the moves that the copy has missed: each broker with a log is a replica, if possible in the place of one
+/// that has none.
+fn assign(partition: &mut Partition, logs: &[Replica<'_>], eligible: &[NodeId]) {
+    let is_vacant = |id: &NodeId| !eligible.contains(id) && logs.iter().all(|(broker, _)| broker != id);
+    for (broker, log) in logs {
+        let own = partition.replicas.iter().position(|id| id == broker);
+        if let Some(at) = own.or_else(|| partition.replicas.iter().position(is_vacant)) {
+            (partition.replicas[at], partition.directories[at]) = (*broker, log.directory);
+        } else {
+            partition.replicas.push(*broker);
+            partition.directories.push(log.directory);
+        }
+    }
+    partition.adding_replicas.retain(|id| partition.replicas.contains(id));
+    partition.removing_replicas.retain(|id| partition.replicas.contains(id));
+}

@@ -1,0 +1,154 @@
+//! Makes the topics of a copy agree with the salvaged logs, which may be newer.
+
+use std::collections::BTreeMap;
+
+use anyhow::Context;
+use metadata::records::{PartitionRecord, RemoveTopicRecord, TopicRecord};
+use metadata::{ConfigResource, Image, Map, MetadataVersion, Partition, Topic};
+use model::{InternalTopic, PartitionIndex, TopicId, TopicName};
+
+use super::archive::SalvagedNode;
+use super::partitions::{self, Replica};
+use super::rebuild::{EPOCH_MARGIN, joined};
+
+/// The salvaged replicas of a topic's partitions.
+type Logs<'a> = BTreeMap<PartitionIndex, Vec<Replica<'a>>>;
+
+/// Adds the topics and partitions that only logs know, and resets all partitions. `copies` has all known images.
+pub(super) fn reconcile(
+    image: &mut Image,
+    copies: &[&Image],
+    nodes: &[SalvagedNode],
+    notes: &mut Vec<String>,
+) -> anyhow::Result<()> {
+    let mut by_name: BTreeMap<&TopicName, BTreeMap<TopicId, Logs<'_>>> = BTreeMap::new();
+    for node in nodes {
+        for log in &node.logs {
+            let logs = by_name.entry(&log.topic).or_default().entry(log.topic_id).or_default();
+            logs.entry(log.partition).or_default().push((node.id, log));
+        }
+    }
+    let has_tier = by_name.keys().any(|name| InternalTopic::named(name) == Some(InternalTopic::RemoteLogMetadata));
+    for (name, by_id) in &by_name {
+        let Some(kept) = choose_id(image.topic(name), by_id, copies) else { continue };
+        for (id, logs) in by_id {
+            if *id != kept {
+                notes.push(format!("{name}: the logs of another topic of this name ({id}) will be renamed to *-stray"));
+            } else if image.topic_by_id(*id).is_none() {
+                let known = copies.iter().find(|copy| copy.topic_by_id(*id).is_some());
+                let configs = match known {
+                    Some(copy) => copy.configs.get(&ConfigResource::topic(name)).cloned().unwrap_or_default(),
+                    None => cautious_configs(name, logs, has_tier),
+                };
+                add_topic(image, name, *id, configs);
+                let origin = if known.is_some() { "another copy's configuration" } else { "unlimited retention" };
+                notes.push(format!(
+                    "{name}: added from its logs, with {origin}; check its settings, partitions and replicas"
+                ));
+            }
+        }
+    }
+    for topic in image.clone().topics() {
+        let logs = by_name.get_mut(&topic.name).and_then(|by_id| by_id.remove(&topic.id)).unwrap_or_default();
+        reset_partitions(image, (topic, logs), copies, nodes, notes)?;
+    }
+    Ok(())
+}
+
+/// Lifts the limits of all topics, which may have been raised since the copy. Notes the commands that bring them back.
+pub(super) fn suspend_retention(image: &mut Image, notes: &mut Vec<String>) {
+    notes.push("the copy may be out of date, so retention is off; check each limit before you bring it back:".into());
+    for Topic { name, .. } in image.clone().topics().filter(|topic| InternalTopic::named(&topic.name).is_none()) {
+        let resource = ConfigResource::topic(name);
+        let mut configs = image.configs.get(&resource).cloned().unwrap_or_default();
+        for key in ["retention.ms", "retention.bytes"] {
+            notes.push(match configs.get(key) {
+                Some(value) => format!("  ottla config set --topic={name} {key}={value}"),
+                None => format!("  ottla config unset --topic={name} {key}"),
+            });
+            configs.insert_mut(key.to_owned(), "-1".to_owned());
+        }
+        image.configs.insert_mut(resource, configs);
+    }
+}
+
+/// Decides which topic a name stands for. A broker that was down still has the logs of a deleted one.
+fn choose_id(current: Option<&Topic>, by_id: &BTreeMap<TopicId, Logs<'_>>, copies: &[&Image]) -> Option<TopicId> {
+    let current = current.map(|topic| topic.id);
+    let rank = |id: &TopicId| {
+        let replicas: usize = by_id.get(id).into_iter().flat_map(Logs::values).map(Vec::len).sum();
+        let is_newer = copies.iter().all(|copy| copy.topic_by_id(*id).is_none());
+        (is_newer || Some(*id) == current, replicas, Some(*id) == current)
+    };
+    by_id.keys().copied().chain(current).max_by_key(rank)
+}
+
+/// Returns a configuration under which a topic whose own is lost keeps its records.
+fn cautious_configs(name: &str, logs: &Logs<'_>, has_tier: bool) -> Map<String, String> {
+    let internal = InternalTopic::named(name);
+    let policy = match internal {
+        Some(InternalTopic::Offsets | InternalTopic::Transactions) => "compact",
+        _ => "delete",
+    };
+    let mut configs = vec![("cleanup.policy", policy), ("retention.ms", "-1"), ("retention.bytes", "-1")];
+    let has_remote_part = |(_, log): &Replica<'_>| log.epochs.first().is_some_and(|first| first.offset < log.start);
+    if has_tier && internal.is_none() && logs.values().flatten().any(has_remote_part) {
+        configs.push(("remote.storage.enable", "true"));
+    }
+    configs.into_iter().map(|(key, value)| (key.to_owned(), value.to_owned())).collect()
+}
+
+fn add_topic(image: &mut Image, name: &TopicName, topic_id: TopicId, configs: Map<String, String>) {
+    if let Some(topic_id) = image.topic(name).map(|former| former.id) {
+        image.replay(&RemoveTopicRecord { topic_id, ..Default::default() }.into());
+    }
+    image.replay(&TopicRecord { name: name.clone(), topic_id, ..Default::default() }.into());
+    image.configs.insert_mut(ConfigResource::topic(name), configs);
+}
+
+fn reset_partitions(
+    image: &mut Image,
+    (topic, mut logs): (&Topic, Logs<'_>),
+    copies: &[&Image],
+    nodes: &[SalvagedNode],
+    notes: &mut Vec<String>,
+) -> anyhow::Result<()> {
+    let versions = Vec::from_iter(copies.iter().filter_map(|copy| copy.topic_by_id(topic.id)));
+    let indexes = versions.iter().flat_map(|version| version.partitions.keys()).chain(logs.keys());
+    let Some(last) = indexes.max().copied() else { return Ok(()) };
+    let mut usual = topic.partitions.values().next().map(|first| first.replicas.clone()).unwrap_or_default();
+    if let Some(widest) = logs.values().max_by_key(|replicas| replicas.len()).filter(|_| usual.is_empty()) {
+        usual = widest.iter().map(|(broker, _)| *broker).collect();
+        usual.dedup();
+    }
+    for index in (0..=last.0).map(PartitionIndex) {
+        let (name, replicas) = (format!("{}-{index}", topic.name), logs.remove(&index).unwrap_or_default());
+        let known = topic.partitions.get(&index);
+        let mut partition = known.cloned().unwrap_or_else(|| partitions::unknown(&usual, &replicas));
+        let risk = partitions::reset(&mut partition, replicas.clone(), nodes, image.has_elr());
+        notes.extend(risk.map(|risk| format!("{name}: {risk}")));
+        if known.is_none_or(|known| known.replicas != partition.replicas) && !topic.partitions.is_empty() {
+            notes.push(format!("{name}: assigned to the brokers {}", joined(partition.replicas.iter().copied())));
+        }
+        let others = versions.iter().filter_map(|version| version.partitions.get(&index));
+        raise_epochs(&mut partition, others, &replicas).with_context(|| format!("no epochs are left for {name}"))?;
+        let mut record = PartitionRecord { topic_id: topic.id, partition_id: index, ..partition.to_record() };
+        if !image.metadata_version().is_some_and(MetadataVersion::has_directories) {
+            record.directories.clear();
+        }
+        image.replay(&record.into());
+    }
+    Ok(())
+}
+
+fn raise_epochs<'a>(
+    partition: &mut Partition,
+    others: impl Iterator<Item = &'a Partition>,
+    replicas: &[Replica<'_>],
+) -> Option<()> {
+    let in_copies = others.flat_map(|other| [other.leader_epoch.0, other.partition_epoch.0]);
+    let highest = in_copies.chain(replicas.iter().map(|(_, log)| log.leader_epoch.0)).fold(0, Ord::max);
+    partition.leader_epoch.0 = highest.checked_add(EPOCH_MARGIN)?;
+    partition.partition_epoch.0 = partition.leader_epoch.0;
+    Some(())
+}

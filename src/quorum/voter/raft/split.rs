@@ -1,0 +1,183 @@
+//! Finds a second cluster with this cluster's id, as `format --standalone` on a replaced disk founds one.
+//!
+//! An only voter asks the other configured controllers before it writes its first record. They may be down then, so each
+//! leader of a dynamic quorum keeps comparing logs with the controllers that do not follow it. Both sides report a
+//! split. A node only ever stops itself, and only if all signs say that it is the stray: see [`Claim::yields_to`].
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use host::task::{self, JoinSet};
+use host::troubles::Trouble;
+use model::{NodeId, Offset, Timestamp};
+
+use super::{History, Message, MessageError, Peers, Probes, serve};
+use crate::error::StartError;
+use crate::files::format::METADATA_DIR;
+use crate::files::voter_set::ReplicaKey;
+use crate::settings::QuorumConfig;
+use crate::voter::transport::{Address, Transport};
+
+/// The file that keeps a stray from starting again at a moment when it reaches nobody.
+const MARKER: &str = "raft-split-off";
+/// Time between two rounds of comparisons.
+const INTERVAL: Duration = Duration::from_secs(1);
+
+/// What speaks for a controller's cluster, against that of another controller.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Claim {
+    pub(crate) has_leader: bool,
+    /// True if the other's node id is that of a voter, or of a registered controller or broker.
+    pub(crate) knows_other: bool,
+    /// The cluster is at least this old.
+    pub(crate) since: Timestamp,
+}
+
+impl Claim {
+    /// Returns true if this node was a member of the other cluster, which works, and has since founded one that has never
+    /// heard of the other node. A wrong clock alone proves nothing, nor does a restored disk or an abandoned node.
+    fn yields_to(self, theirs: Self) -> bool {
+        theirs.has_leader && theirs.knows_other && !self.knows_other && theirs.since < self.since
+    }
+}
+
+/// Returns this controller's claim against the node `other`.
+pub(super) async fn claim(peers: &Peers, history: &History, other: NodeId) -> Result<Claim, MessageError> {
+    let (since, voters) = (history.oldest_timestamp().await?, peers.roster.voters());
+    let leads = serve::is_leader(&history.raft) && peers.majority_within(host::clock::monotonic(), peers.majority_ms());
+    let follows = peers.leader().is_some_and(|leader| leader.id != other);
+    let image = history.state_machine.lock().image().clone();
+    let is_registered = image.controllers.contains_key(&other) || image.brokers.contains_key(&other);
+    Ok(Claim { has_leader: leads || follows, knows_other: is_registered || voters.ids().contains(&other), since })
+}
+
+/// Fails if an earlier run has found that the metadata log in `dir` is that of a stray.
+pub(crate) fn refuse_if_marked(dir: &Path) -> Result<(), StartError> {
+    let marker = dir.join(MARKER);
+    match host::fs::read_to_string(&marker) {
+        Ok(evidence) => Err(StartError::SplitOff { evidence, marker }),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        Err(error) => Err(error.into()),
+    }
+}
+
+/// Fails if another controller has records of the cluster that this node is about to found.
+pub(crate) async fn refuse_second_founding(peers: &Arc<Peers>, config: &QuorumConfig) -> Result<(), StartError> {
+    let mut probes = JoinSet::new();
+    for address in configured(config) {
+        let peers = peers.clone();
+        probes.spawn(async move { Some((with_records(&peers, &*peers.roster.route_to(&address)).await?, address)) });
+    }
+    while let Some(probed) = probes.join_next().await {
+        if let Some((other, address)) = probed.map_err(io::Error::other)? {
+            return Err(mark(config, other.id, &address).await);
+        }
+    }
+    Ok(())
+}
+
+/// Reports that a controller of this cluster takes the only voter of a static quorum for one of its own voters.
+pub(super) fn on_probe_of_stranger(peers: &Peers, sender: NodeId) {
+    if peers.roster.is_only_voter() {
+        let cause = "it counts this node among its voters, but this node's controller.quorum.voters names no other";
+        Trouble::Split.recurs(format_args!("controller {sender}"), cause, INTERVAL);
+    }
+}
+
+/// Looks for a second cluster while this voter leads. Returns once this node must stop.
+pub(crate) async fn watch(peers: &Arc<Peers>, probes: &Arc<Probes>, config: &QuorumConfig) -> StartError {
+    let (mut routes, mut logged) = (BTreeMap::new(), BTreeSet::new());
+    loop {
+        let looks = serve::is_leader(&probes.history.raft) && !peers.roster.voters().is_static();
+        let suspects = if looks { suspects(peers, config) } else { BTreeSet::new() };
+        routes.retain(|address, _| suspects.contains(address));
+        logged.retain(|address| suspects.contains(address));
+        let mut round = JoinSet::new();
+        for address in suspects {
+            let route = routes.entry(address.clone()).or_insert_with(|| peers.roster.route_to(&address)).clone();
+            let (peers, probes) = (peers.clone(), probes.clone());
+            round.spawn(async move {
+                let other = diverging(&peers, &probes.history, &*route).await?;
+                Some((other, address, must_yield(&peers, &probes.history, &*route, other).await))
+            });
+        }
+        for (other, address, must_yield) in round.join_all().await.into_iter().flatten() {
+            if must_yield {
+                return mark(config, other, &address).await;
+            }
+            let at = format!("{}:{}", address.0, address.1);
+            let cause = format!("the metadata log of controller {other} diverges from this quorum's");
+            Trouble::Split.recurs(&at, &cause, INTERVAL + Duration::from_millis(peers.inquiry_ms()));
+            if logged.insert(address) {
+                tracing::error!(address = at, cause, "a second cluster has this cluster's id");
+            }
+        }
+        task::sleep(INTERVAL).await;
+    }
+}
+
+/// Returns the configured addresses of other controllers.
+fn configured(config: &QuorumConfig) -> BTreeSet<Address> {
+    let mut all = BTreeSet::from_iter(config.bootstrap_servers.iter().filter(|_| config.has_company).cloned());
+    for own in &config.endpoints {
+        all.remove(&(own.host.clone(), own.port));
+    }
+    all
+}
+
+/// Returns the addresses of controllers that do not follow this leader.
+fn suspects(peers: &Peers, config: &QuorumConfig) -> BTreeSet<Address> {
+    let (mut all, mut following) = (configured(config), BTreeSet::new());
+    for key in peers.others().chain(peers.roster.observers()) {
+        let set = if peers.is_in_contact(key) { &mut following } else { &mut all };
+        set.extend(peers.roster.address(key));
+    }
+    &all - &following
+}
+
+async fn ask(peers: &Peers, route: &dyn Transport, to: NodeId, request: Message) -> Option<(ReplicaKey, Message)> {
+    let (envelope, response) = peers.call(route, to, &request, peers.inquiry_ms()).await.ok()?;
+    Some((ReplicaKey { id: envelope.from, directory: envelope.directory }, response))
+}
+
+/// Returns the other controller that `route` leads to, if it has this cluster's id and a metadata log.
+async fn with_records(peers: &Peers, route: &dyn Transport) -> Option<ReplicaKey> {
+    match ask(peers, route, NodeId::NONE, Message::Probe).await? {
+        (other, Message::ProbeResponse { has_records: true, .. }) if other != peers.roster.own.key() => Some(other),
+        _ => None,
+    }
+}
+
+/// Returns the controller that `route` leads to, if no history explains both its log and the local one.
+async fn diverging(peers: &Peers, history: &History, route: &dyn Transport) -> Option<NodeId> {
+    let other = with_records(peers, route).await.filter(|other| !peers.is_in_contact(*other))?.id;
+    let request = Message::Compare(history.account().await.ok()?);
+    let (_, Message::CompareResponse(verdict)) = ask(peers, route, other, request).await? else { return None };
+    history.diverges(&verdict, peers.roster.is_only_voter()).await.ok()?.then_some(other)
+}
+
+async fn must_yield(peers: &Peers, history: &History, route: &dyn Transport, other: NodeId) -> bool {
+    // Only a whole log says when its cluster was founded.
+    let is_whole = history.state_machine.lock().log().start() == Offset(0);
+    if !is_whole || !peers.roster.is_only_voter() {
+        return false;
+    }
+    let Some((_, Message::ClaimResponse(theirs))) = ask(peers, route, other, Message::Claim).await else {
+        return false;
+    };
+    claim(peers, history, other).await.is_ok_and(|own| own.yields_to(theirs))
+}
+
+/// Records that this node is a stray, and returns the reason for its stop.
+async fn mark(config: &QuorumConfig, other: NodeId, (host, port): &Address) -> StartError {
+    let evidence = format!("controller {other} at {host}:{port} belongs to an older cluster with the same id");
+    let marker = config.dir.join(METADATA_DIR).join(MARKER);
+    let (path, text) = (marker.clone(), evidence.clone());
+    if let Ok(Err(error)) = task::blocking(move || host::fs::write_atomically(path, text.as_bytes())).await {
+        tracing::error!(%error, "the split cannot be recorded for the next start");
+    }
+    StartError::SplitOff { evidence, marker }
+}
