@@ -14,7 +14,7 @@ use crate::kit::cache::run;
 use crate::kit::paths;
 
 /// The later pages continue with the cluster or the functions of the first.
-const PAGES: [&str; 3] = ["docs/cluster.md", "docs/operations.md", "docs/controllers.md"];
+const PAGES: [&str; 4] = ["docs/cluster.md", "docs/operations.md", "docs/recovery.md", "docs/controllers.md"];
 /// The pages use fixed ports, so they get a network of their own. Their processes end with the script.
 const UNSHARE: [&str; 6] = ["--map-root-user", "--net", "--pid", "--fork", "--kill-child", "--mount-proc"];
 const LIMIT_SECONDS: &str = "900";
