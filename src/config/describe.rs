@@ -281,7 +281,9 @@ fn broker_entry(node: &NodeConfig, name: &str, value: Option<String>, all: bool)
 /// Describes this node. Settings that are not public broker keys (e.g. unknown, internal or listener-prefixed keys)
 /// come first, with their values as written. Every public broker key follows, with its parsed value.
 fn describe_broker(node: &NodeConfig) -> Vec<DescribedConfig> {
-    let raw = node.settings();
+    let mut raw = node.settings().clone();
+    // As in Kafka, dynamic configs without effect are listed too.
+    raw.extend(node.layers.dynamic().map(|(name, value)| (name.clone(), value.clone())));
     let is_public = |name: &str| keys(Scope::Broker).any(|key| key.name == name && !key.internal);
     let mut extra: Vec<(&str, Option<String>)> =
         raw.iter().filter(|(name, _)| !is_public(name)).map(|(n, v)| (n.as_str(), Some(v.clone()))).collect();

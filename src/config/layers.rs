@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use crate::dynamic::why_withheld;
 use crate::effect::check_supported;
 use crate::synonyms::{broker_synonyms, listener_base, listener_key};
 use crate::value::FromValue;
@@ -48,12 +49,16 @@ impl Layers {
     /// are out of bounds.
     pub(crate) fn effective(&self, clamped: bool) -> Settings {
         let mut all = (*self.file).clone();
-        overlay(&mut all, &self.cluster);
-        overlay(&mut all, &self.broker);
+        overlay(&mut all, self.dynamic().filter(|(name, value)| why_withheld(&self.file, name, value).is_none()));
         if clamped && !(self.cluster.is_empty() && self.broker.is_empty()) {
             clamp(&mut all);
         }
         all
+    }
+
+    /// Returns the dynamic configs, from the lowest precedence to the highest.
+    pub(crate) fn dynamic(&self) -> impl Iterator<Item = (&String, &String)> {
+        self.cluster.iter().chain(&*self.broker)
     }
 }
 
@@ -67,7 +72,7 @@ pub(crate) fn corrected(name: &str, value: &str) -> Option<i32> {
 
 /// Applies `over` on top of `settings`. A key also replaces its synonyms: a dynamic `log.roll.hours` hides a static
 /// `log.roll.ms`.
-fn overlay(settings: &mut Settings, over: &Settings) {
+fn overlay<'a>(settings: &mut Settings, over: impl Iterator<Item = (&'a String, &'a String)>) {
     for (name, value) in over {
         for synonym in broker_synonyms(name, false) {
             settings.remove(&synonym);
@@ -125,7 +130,7 @@ impl Misplaced {
 
 /// Key store and trust store configs, which are dynamic only with a listener prefix
 /// (`SslConfigs.RECONFIGURABLE_CONFIGS`).
-static DYNAMIC_SECURITY: &[&str] = &[
+pub(crate) static DYNAMIC_SECURITY: &[&str] = &[
     "ssl.keystore.type",
     "ssl.keystore.location",
     "ssl.keystore.password",

@@ -16,6 +16,7 @@
 mod address;
 mod container;
 mod describe;
+mod dynamic;
 mod effect;
 mod error;
 mod hint;
@@ -32,6 +33,7 @@ mod providers;
 mod remote;
 mod rules;
 mod sections;
+mod spelling;
 mod synonyms;
 mod table;
 mod topic;
@@ -42,6 +44,7 @@ mod value;
 pub use address::{HostPort, Listener, Voter};
 pub use container::{container_cluster_id, container_settings};
 pub use describe::{ConfigSource, DescribedConfig, Resource, Synonym, describe, describe_new_topic, is_list};
+pub use dynamic::{decides_logins, is_dormant_in_kafka};
 pub use effect::{Effect, without_effect};
 pub use error::{AlterConfigError, ConfigError};
 pub use hint::{Hint, hint};
@@ -62,6 +65,7 @@ pub use sections::{
     RemoteLogConfig, ReplicationConfig, ServerConfig, ServerLogsConfig, ShareGroupsConfig, SocketConfig,
     StreamsGroupsConfig, TopicValues, TopicsConfig, TransactionsConfig,
 };
+pub use spelling::kafka_spelling;
 pub use synonyms::{group_synonym, topic_synonyms};
 pub use table::{dynamic_only, key, keys, own_keys};
 pub use topic::TopicConfig;

@@ -49,7 +49,7 @@ impl Key {
 
     /// Parses a value as the key's type, without running the validator.
     fn read(&self, name: &str, text: &str) -> Result<Value, ConfigError> {
-        let trimmed = trim(text);
+        let trimmed = model::java_trim(text);
         let not_a_number = || ConfigError::invalid(name, text, format!("Not a number of type {}", self.kind.name()));
         let integer = |min: i64, max: i64| match trimmed.parse::<i64>() {
             Ok(n) if (min..=max).contains(&n) => Ok(Value::Whole(n)),
@@ -81,11 +81,6 @@ impl Key {
         let mut seen = BTreeSet::new();
         trimmed.split(',').map(str::trim).filter(|entry| !dedup || seen.insert(*entry)).map(str::to_owned).collect()
     }
-}
-
-/// Trims like Java's `String.trim`: removes leading and trailing characters whose code point is at most U+0020.
-pub(crate) fn trim(text: &str) -> &str {
-    text.trim_matches(|c: char| c <= ' ')
 }
 
 impl Value {

@@ -39,6 +39,7 @@ impl Controller {
                 .and_then(|()| parse(resource, changes))
                 .and_then(|changes| check_broker_name(resource).map(|()| changes))
                 .and_then(|changes| self.alter_resource(image, resource, &changes, false))
+                .and_then(|more| permitted(image, resource, more, request.may_alter_logins))
                 .map(|more| records.extend(more));
             results.push((resource.clone(), result));
         }
@@ -68,6 +69,7 @@ impl Controller {
                     }
                     self.alter_resource(image, resource, &changes, false)
                 })
+                .and_then(|more| permitted(image, resource, more, request.may_alter_logins))
                 .map(|more| records.extend(more));
             results.push((resource.clone(), result));
         }
@@ -95,22 +97,14 @@ impl Controller {
         for (key, change) in changes {
             let old = current.get(*key);
             let new = apply_operation(resource, key, old, *change)?;
+            let new = new.map(|value| kafka_spelling(resource, key, &value).unwrap_or(value));
             // Broker configs are written even if they are unchanged, because the record makes the broker reload files
             // such as key stores (KAFKA-14136).
             if new.as_ref() == old && resource.kind != ResourceType::BROKER {
                 continue;
             }
-            let record = ConfigRecord {
-                resource_type: resource.kind.0,
-                resource_name: resource.name.clone(),
-                name: (*key).to_owned(),
-                value: new,
-                ..Default::default()
-            };
-            match &record.value {
-                Some(value) => drop(wanted.insert(record.name.clone(), value.clone())),
-                None => drop(wanted.remove(*key)),
-            }
+            let record = config_record(resource, key, new);
+            apply_record(&mut wanted, &record);
             records.push(record);
         }
         // In Kafka, broker configs are validated by the forwarding broker, before the controller checks the records.
@@ -192,6 +186,61 @@ pub fn altered_configs(
         }
     }
     Ok(configs)
+}
+
+/// Rejects a change of the broker configs that decide who logs in, for a client that may not alter ACLs. Setting a
+/// key to the value that it has is no change: that is how Kafka's tools ask for a trust store to be reloaded.
+///
+/// # Errors
+/// CLUSTER_AUTHORIZATION_FAILED.
+pub fn check_logins_unchanged(old: &config::Settings, new: &config::Settings) -> Result<(), ApiError> {
+    let is_changed_login = |name: &&String| old.get(*name) != new.get(*name) && config::decides_logins(name);
+    let Some(name) = old.keys().chain(new.keys()).find(is_changed_login) else { return Ok(()) };
+    let message = format!("{name} decides who may log in, so changing it also needs ALTER permission on the cluster.");
+    Err(ApiError::new(ErrorCode::ClusterAuthorizationFailed, message))
+}
+
+/// Returns the records of a resource, if the client may write them.
+fn permitted(
+    image: &Image,
+    resource: &ConfigResource,
+    records: Vec<ConfigRecord>,
+    may_alter_logins: bool,
+) -> Result<Vec<ConfigRecord>, ApiError> {
+    if resource.kind == ResourceType::BROKER && !may_alter_logins {
+        let old = to_settings(image.config(resource));
+        let mut new = old.clone();
+        records.iter().for_each(|record| apply_record(&mut new, record));
+        check_logins_unchanged(&old, &new)?;
+    }
+    Ok(records)
+}
+
+fn apply_record(configs: &mut config::Settings, record: &ConfigRecord) {
+    match &record.value {
+        Some(value) => configs.insert(record.name.clone(), value.clone()),
+        None => configs.remove(&record.name),
+    };
+}
+
+/// Returns the records that rewrite stored values which Apache Kafka cannot read. Earlier releases stored such values.
+pub(crate) fn respelled_configs(image: &Image) -> Vec<ConfigRecord> {
+    let mut records = Vec::new();
+    for (resource, configs) in &image.configs {
+        for (key, value) in configs {
+            records.extend(kafka_spelling(resource, key, value).map(|new| config_record(resource, key, Some(new))));
+        }
+    }
+    records
+}
+
+fn kafka_spelling(resource: &ConfigResource, key: &str, value: &str) -> Option<String> {
+    config::kafka_spelling(scope(resource.kind)?, key, value)
+}
+
+fn config_record(resource: &ConfigResource, key: &str, value: Option<String>) -> ConfigRecord {
+    let (resource_type, resource_name) = (resource.kind.0, resource.name.clone());
+    ConfigRecord { resource_type, resource_name, name: key.to_owned(), value, ..Default::default() }
 }
 
 fn apply_operation(

@@ -158,6 +158,8 @@ pub struct NewPartitions {
 pub struct IncrementalAlterConfigs {
     /// The resources and their changes.
     pub resources: Vec<(ConfigResource, Vec<ConfigChange>)>,
+    /// True if the client may change the broker configs that decide who logs in.
+    pub may_alter_logins: bool,
     /// Only validate: write no records.
     pub validate_only: bool,
 }
@@ -181,6 +183,8 @@ pub type ConfigEntries = Vec<(String, Option<String>)>;
 pub struct AlterConfigs {
     /// The resources with their complete new configuration.
     pub resources: Vec<(ConfigResource, ConfigEntries)>,
+    /// True if the client may change the broker configs that decide who logs in.
+    pub may_alter_logins: bool,
     /// Only validate: write no records.
     pub validate_only: bool,
 }

@@ -57,7 +57,7 @@ use metadata::{Image, Record};
 use model::{ClusterId, NodeId};
 
 pub use bootstrap::default_features;
-pub use configs::altered_configs;
+pub use configs::{altered_configs, check_logins_unchanged};
 pub use delegation_tokens::{ChangeDelegationToken, CreateDelegationToken};
 pub use event::*;
 pub use features::invalid_feature_update;

@@ -109,8 +109,10 @@ async fn of_brokers(
     for (broker, described) in running.iter().zip(configs::describe_each(cluster, &resources, None).await?) {
         let of_broker = match described {
             Ok(entries) => {
+                let dynamic = entries.iter().filter(|entry| entry.config_source == ConfigSource::DynamicBroker.code());
+                let dormant = Vec::from_iter(dynamic.filter_map(|entry| rules::of_dynamic(&entry.name)));
                 let settings = settings(entries, |source| source != ConfigSource::Default.code());
-                apart(move || rules::of_broker(&settings, startup_check)).await?
+                [dormant, apart(move || rules::of_broker(&settings, startup_check)).await?].concat()
             }
             Err(error) => vec![(Severity::Obstacle, format!("its settings cannot be read: {error}"))],
         };

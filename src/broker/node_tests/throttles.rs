@@ -14,7 +14,11 @@ impl Pair {
     pub(super) async fn set(&self, key: &str, value: &str) {
         let change = ConfigChange { name: key.into(), operation: 0, value: Some(value.into()) };
         let resource = ConfigResource::new(ResourceType::BROKER, "");
-        let event = IncrementalAlterConfigs { resources: vec![(resource, vec![change])], validate_only: false };
+        let event = IncrementalAlterConfigs {
+            resources: vec![(resource, vec![change])],
+            may_alter_logins: true,
+            validate_only: false,
+        };
         match decide(&self.leader, Event::IncrementalAlterConfigs(event)).await {
             Reply::AlterConfigs(results) => assert!(results.into_iter().all(|(_, result)| result.is_ok())),
             other => panic!("{other:?}"),

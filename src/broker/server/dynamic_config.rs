@@ -1,9 +1,11 @@
 //! The dynamic configuration of a node (`DynamicBrokerConfig`), and the task that applies it on controller-only nodes.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use config::{NodeConfig, Scope};
 use host::environment::ProcessEnvironment;
+use host::troubles::Trouble;
 use metadata::{ConfigResource, Image, ResourceType};
 use net::SharedLimits;
 use quorum::AppliedImage;
@@ -17,20 +19,30 @@ use super::listeners;
 /// Applies the dynamic configurations in `image` to a copy of `current`. Returns `None` if the result is invalid.
 /// Blocks on the disk if a config provider reads a file.
 pub fn resolve(current: &NodeConfig, image: &Image) -> Option<NodeConfig> {
+    // The errors may quote values, which not all who may describe the cluster may read.
+    const SUBJECT: &str = "dynamic configs";
+    Trouble::Config.end(SUBJECT);
     let (cluster, mut own) = dynamic_configs(image, current.node_id);
     // Resolve config provider variables in the per-broker configurations only. Variables are allowed only in sensitive
     // configurations, which cannot be set cluster-wide.
     for error in config::resolve_dynamic(current, &mut own, &ProcessEnvironment) {
         warn!(%error, "the value of a dynamic configuration cannot be resolved and is ignored");
+        Trouble::Config.begin(SUBJECT, "a variable cannot be resolved; its log says why");
     }
     match current.with_dynamic(&cluster, &own) {
         Err(error) => {
             warn!(%error, "the dynamic configuration is inconsistent and is ignored");
+            Trouble::Config.begin(SUBJECT, "they are inconsistent; its log says why");
             None
         }
         Ok((config, ignored)) => {
             for key in ignored {
                 warn!(key, "the value of a dynamic configuration is invalid and is ignored");
+                Trouble::Config.begin(SUBJECT, format_args!("{key} is invalid"));
+            }
+            let known = BTreeSet::from_iter(current.dynamic_warnings());
+            for warning in config.dynamic_warnings().iter().filter(|warning| !known.contains(*warning)) {
+                warn!("{warning}");
             }
             Some(config)
         }

@@ -12,6 +12,7 @@ use kafka_protocol::messages::alter_user_scram_credentials_request::ScramCredent
 use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use kafka_protocol::messages::*;
 use kafka_protocol::protocol::{Decodable, Request, StrBytes};
+use model::acl::{AclOperation, AclPermissionType, CLUSTER, ResourceType};
 use security::Mechanism;
 use security::scram::ScramMechanism;
 
@@ -232,5 +233,49 @@ async fn a_malformed_dynamic_jaas_config_is_rejected_and_logins_still_work() {
     let code = alter_listener(&mut admin, "clients", &[("plain.sasl.jaas.config", "malformed")]).await;
     assert_eq!(code, model::ErrorCode::InvalidRequest.code());
     assert!(connect(address, login).await.is_ok());
+    node.stop().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn changing_who_may_log_in_needs_the_right_to_alter_acls() {
+    let (dir, port) = (tempfile::tempdir().unwrap(), crate::test_port::free_port());
+    let listeners = format!("CLIENTS://127.0.0.1:0,CONTROLLER://127.0.0.1:{port}");
+    let authorizer = ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer");
+    let node = node(&dir, &[authorizer, ("super.users", "User:admin"), ("listeners", &listeners)]).await;
+    let (address, deadline) = (node.addresses()[0], host::clock::monotonic().plus_ms(120_000));
+    let log_in = |user, password| connect(address, Some((Mechanism::Plain, user, password)));
+    let mut admin = log_in("admin", "a").await.unwrap();
+    let acl = create_acls_request::AclCreation::default()
+        .with_resource_type(ResourceType::Cluster as i8)
+        .with_resource_name(CLUSTER.into())
+        .with_principal("User:*".into())
+        .with_host("*".into())
+        .with_operation(AclOperation::AlterConfigs as i8)
+        .with_permission_type(AclPermissionType::Allow as i8);
+    admin.call(&CreateAclsRequest::default().with_creations(vec![acl]), deadline).await.unwrap();
+    let with_carol = JAAS.replace(';', " user_carol=\"c\";");
+    let stored = ("plain.sasl.jaas.config", with_carol.as_str());
+    assert_eq!(alter_listener(&mut admin, "clients", &[stored]).await, 0);
+
+    let denied = model::ErrorCode::ClusterAuthorizationFailed.code();
+    let at_controller = connect(([127, 0, 0, 1], port).into(), None).await.unwrap();
+    for mut tuner in [log_in("bob", "b").await.unwrap(), at_controller] {
+        for (config, expected) in [
+            (("plain.sasl.jaas.config", JAAS), denied),
+            (("sasl.enabled.mechanisms", "PLAIN"), denied),
+            (("ssl.truststore.location", "/own"), denied),
+            (("ssl.keystore.location", "/renewed"), 0),
+            (("max.connections", "100"), 0),
+            (stored, 0),
+        ] {
+            assert_eq!(alter_listener(&mut tuner, "clients", &[config]).await, expected, "{config:?}");
+        }
+        // AlterConfigs deletes the configs that it does not name.
+        let broker =
+            alter_configs_request::AlterConfigsResource::default().with_resource_type(4).with_resource_name("1".into());
+        let response = tuner.call(&AlterConfigsRequest::default().with_resources(vec![broker]), deadline).await;
+        assert_eq!(response.unwrap().responses[0].error_code, denied);
+    }
+    log_in("carol", "c").await.unwrap();
     node.stop().await.unwrap();
 }

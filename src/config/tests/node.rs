@@ -207,3 +207,33 @@ fn trailing_commas_in_maps_are_ignored() {
     assert_eq!((config.listeners.protocols.len(), config.max_connections_per_ip_overrides.len()), (2, 1));
     assert!(node("max.connections.per.ip.overrides=a:1,,b:2").is_err());
 }
+
+#[test]
+fn only_dynamic_keys_are_applied_whatever_their_prefix() {
+    let node = node("ssl.client.auth=requested").expect("the config should be valid");
+    for (setting, is_applied, is_accepted, warning) in [
+        ("listener.name.a.ssl.truststore.location=/a", true, true, ""),
+        ("listener.name.a.max.connections=5", true, true, ""),
+        ("listener.name.a.plain.sasl.jaas.config=a", true, true, "overrides"),
+        ("ssl.client.auth=required", true, true, "overrides"),
+        ("ssl.client.auth=none", false, false, "no effect"),
+        ("listener.name.a.ssl.client.auth=none", false, false, "no effect"),
+        ("listener.name.a.ssl.principal.mapping.rules=DEFAULT", false, false, "no effect"),
+        ("listener.name.a.ssl.allow.dn.changes=true", false, false, "no effect"),
+        ("listener.name.a.sasl.oauthbearer.jwks.endpoint.url=file:/a", false, false, "no effect"),
+        ("listener.name.a.oauthbearer.sasl.server.callback.handler.class=A", false, false, "no effect"),
+        ("listener.name.a.plain.connections.max.reauth.ms=0", false, false, "no effect"),
+        ("super.users=User:a", false, true, "no effect"),
+        ("ottla.remote.storage.url=file:///a", false, true, "no effect"),
+        ("my.plugin=a", false, true, ""),
+    ] {
+        let stored = pairs(setting);
+        assert_eq!(config::validate_broker_configs(&node, &stored, true).is_ok(), is_accepted, "{setting}");
+        let (changed, _) = node.with_dynamic(&Settings::new(), &stored).expect("the config should be valid");
+        assert_eq!(changed.settings() != node.settings(), is_applied, "{setting}");
+        let warnings = changed.dynamic_warnings().concat();
+        assert!(warnings.contains(warning) && warnings.is_empty() == warning.is_empty(), "{setting}: {warnings}");
+        let more = pairs(&format!("{setting} log.retention.ms=5"));
+        assert!(config::validate_broker_configs(&changed, &more, true).is_ok(), "{setting} blocks other changes");
+    }
+}

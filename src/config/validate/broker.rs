@@ -6,6 +6,7 @@ use std::sync::Arc;
 use super::{check_copy_lag, check_local_retention, has_duplicates};
 use model::java_order as order;
 
+use crate::dynamic::{decides_logins, why_withheld};
 use crate::layers::{Misplaced, Settings, check_dynamic_value};
 use crate::synonyms::listener_key;
 use crate::validator::Validator;
@@ -20,6 +21,7 @@ use crate::{AlterConfigError, ConfigError, NodeConfig, Scope, TopicConfig, key};
 pub fn validate_broker_configs(node: &NodeConfig, new: &Settings, per_broker: bool) -> Result<(), AlterConfigError> {
     validate_broker_dynamic(new, per_broker)?;
     new.iter().try_for_each(|(name, value)| reject_duplicates(name, value))?;
+    new.iter().try_for_each(|(name, value)| reject_withheld_login(node, name, value))?;
     let mut layers = node.layers().clone();
     match per_broker {
         true => layers.broker = Arc::new(new.clone()),
@@ -50,6 +52,17 @@ pub fn validate_broker_dynamic(new: &Settings, per_broker: bool) -> Result<(), A
     )?;
     new.iter().try_for_each(|(name, value)| check_dynamic_value(name, value)).map_err(AlterConfigError::request)?;
     reject_names(found.per_broker, "Cannot update these configs at default cluster level, broker id must be specified")
+}
+
+/// Rejects a login setting that would have no effect. One that is already stored does not prevent other changes.
+fn reject_withheld_login(node: &NodeConfig, name: &str, value: &str) -> Result<(), AlterConfigError> {
+    let is_stored = node.layers.broker.get(name).is_some_and(|stored| stored == value);
+    match why_withheld(&node.layers.file, name, value) {
+        Some(reason) if decides_logins(name) && !is_stored => {
+            Err(AlterConfigError::request(format!("Cannot update {name} dynamically: {reason}")))
+        }
+        _ => Ok(()),
+    }
 }
 
 /// Rejects a list with a repeated entry. In a file, or once it is stored, the repetition is dropped instead.

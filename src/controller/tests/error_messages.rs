@@ -215,7 +215,10 @@ fn errors_of_alter_configs() {
     let mut legacy_alter = |kind, name: &str, configs: &[(&str, Option<&str>)]| {
         let configs: Vec<_> = configs.iter().map(|(key, value)| ((*key).to_owned(), value.map(Into::into))).collect();
         let resources = vec![(ConfigResource::new(ResourceType(kind), name), configs)];
-        lines.extend(responses(&mut script, Event::AlterConfigs(AlterConfigs { resources, validate_only: false })));
+        lines.extend(responses(
+            &mut script,
+            Event::AlterConfigs(AlterConfigs { resources, may_alter_logins: true, validate_only: false }),
+        ));
     };
     legacy_alter(2, "t1", &[("segment.ms", None)]);
     legacy_alter(2, "nosuch", &[("segment.ms", Some("1"))]);

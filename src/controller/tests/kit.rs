@@ -154,7 +154,7 @@ pub(super) fn alter(kind: i8, name: &str, ops: &[(&str, i8, Option<&str>)]) -> E
     };
     let resource = ConfigResource::new(ResourceType(kind), name);
     let resources = vec![(resource, ops.iter().map(change).collect())];
-    Event::IncrementalAlterConfigs(IncrementalAlterConfigs { resources, validate_only: false })
+    Event::IncrementalAlterConfigs(IncrementalAlterConfigs { resources, may_alter_logins: true, validate_only: false })
 }
 
 pub(super) fn partition<'a>(image: &'a Image, topic: &str, index: i32) -> &'a Partition {

@@ -92,7 +92,11 @@ fn config_changes_write_config_records() {
     }
     let resource = metadata::ConfigResource::topic("t1");
     let resources = vec![(resource, vec![("segment.ms".to_owned(), Some("9999".to_owned()))])];
-    send(&mut script, "replace all", Event::AlterConfigs(AlterConfigs { resources, validate_only: false }));
+    send(
+        &mut script,
+        "replace all",
+        Event::AlterConfigs(AlterConfigs { resources, may_alter_logins: true, validate_only: false }),
+    );
     expect![[r#"
         > set
         + ConfigRecord { resource_type: 2, resource_name: "t1", name: "retention.ms", value: "6000" }
@@ -180,7 +184,8 @@ fn a_new_replica_gets_no_directory_if_its_broker_has_several_log_directories() {
 fn altering_the_configs_of_too_many_topics_is_a_policy_violation() {
     let mut script = cluster(1);
     let topic = |n: u32| (metadata::ConfigResource::new(metadata::ResourceType::TOPIC, n.to_string()), Vec::new());
-    let request = AlterConfigs { resources: (0..10_001).map(topic).collect(), validate_only: false };
+    let request =
+        AlterConfigs { resources: (0..10_001).map(topic).collect(), may_alter_logins: true, validate_only: false };
     send(&mut script, "alter", Event::AlterConfigs(request));
     assert_eq!(script.text().matches("POLICY_VIOLATION").count(), 10_001);
 }

@@ -50,6 +50,15 @@ pub fn of_broker(settings: &Settings, startup_check: StartupCheck) -> Vec<(Sever
     found
 }
 
+/// Judges a dynamic config of a broker by its name, because its value may be hidden.
+pub fn of_dynamic(name: &str) -> Option<(Severity, String)> {
+    let message = format!(
+        "{name}: Ottla applies this dynamic config, which a running Apache Kafka ignores: put it in the broker's file \
+         if it is meant, and run `ottla config unset --broker ID {name}`"
+    );
+    config::is_dormant_in_kafka(name).then_some((Severity::Obstacle, message))
+}
+
 /// Judges the plug-ins for tiered storage. Brokers name them, but hide the values of their options.
 fn of_tiered_storage(settings: &Settings, startup_check: StartupCheck) -> Option<(Severity, String)> {
     const SWITCH: &str = "remote.log.storage.system.enable";

@@ -4,7 +4,7 @@
 
 use channels::SaslListener;
 use config::{NodeConfig, Settings};
-use controller::{ConfigChange, altered_configs};
+use controller::{ConfigChange, altered_configs, check_logins_unchanged};
 use host::environment::ProcessEnvironment;
 use kafka_protocol::messages::alter_configs_request::AlterConfigsResource as WholeConfigsResource;
 use kafka_protocol::messages::alter_configs_response::AlterConfigsResourceResponse;
@@ -15,8 +15,8 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 use metadata::{ConfigResource, ResourceType};
-use model::ErrorCode;
 use model::acl::AclOperation;
+use model::{ApiError, ErrorCode};
 use requests::FileSlice;
 use requests::describe_configs::{ConfigError, settings};
 use requests::text::text_or_null;
@@ -37,7 +37,7 @@ impl Handle<IncrementalAlterConfigsRequest> for Node {
         let checked = self.take_rejected(context, &mut request.resources, key, |resource, broker| {
             let changes =
                 resource.configs.iter().map(|it| to_change(&it.name, it.config_operation, it.value.as_deref()));
-            altered_configs(broker, settings(&self.published().image, broker), &changes.collect::<Vec<_>>()).ok()
+            altered_configs(broker, settings(&self.published().image, broker), &changes.collect::<Vec<_>>())
         });
         let results = match request.resources.is_empty() {
             true => Vec::new(),
@@ -63,7 +63,7 @@ impl Handle<AlterConfigsRequest> for Node {
         let key = |resource: &WholeConfigsResource| (resource.resource_type, resource.resource_name.clone());
         let checked = self.take_rejected(context, &mut request.resources, key, |resource, broker| {
             let changes = resource.configs.iter().map(|it| to_change(&it.name, SET, it.value.as_deref()));
-            altered_configs(broker, Settings::new(), &changes.collect::<Vec<_>>()).ok()
+            altered_configs(broker, Settings::new(), &changes.collect::<Vec<_>>())
         });
         let results = match request.resources.is_empty() {
             true => Vec::new(),
@@ -108,14 +108,14 @@ impl Node {
     /// Removes the resources that this broker rejects; the rest are to be forwarded to the controller. Returns the
     /// outcome of the check for every resource, in request order.
     ///
-    /// The closure `altered` gives the new configs of a broker resource, or `None` if the changes are malformed.
-    /// Malformed, repeated and unauthorized resources are left for the controller to reject.
+    /// The closure `altered` gives the new configs of a broker resource, or an error if the changes are malformed.
+    /// Repeated and unauthorized resources are left for the controller to reject.
     fn take_rejected<R>(
         &self,
         context: &Context,
         resources: &mut Vec<R>,
         key: impl Fn(&R) -> (i8, StrBytes),
-        altered: impl Fn(&R, &ConfigResource) -> Option<Settings>,
+        altered: impl Fn(&R, &ConfigResource) -> Result<Settings, ApiError>,
     ) -> Vec<CheckedResource> {
         let mut to_validate = vec![String::new(), self.id().to_string()];
         to_validate.retain(|broker| {
@@ -127,8 +127,11 @@ impl Node {
         resources.retain(|resource| {
             let (kind, name) = key(resource);
             let error = if kind == ResourceType::BROKER.0 && to_validate.iter().any(|it| it.as_str() == name.as_str()) {
-                let configs = altered(resource, &ConfigResource::new(ResourceType::BROKER, name.as_str()));
-                configs.and_then(|configs| self.check_broker_configs(configs, !name.is_empty()))
+                let broker = ConfigResource::new(ResourceType::BROKER, name.as_str());
+                match altered(resource, &broker).and_then(|configs| self.permitted(context, &broker, configs)) {
+                    Ok(configs) => self.check_broker_configs(configs, !name.is_empty()),
+                    Err(error) => Some(ConfigError(error.code, error.message)),
+                }
             } else {
                 self.check_resource(ResourceType(kind), &name)
             };
@@ -137,6 +140,14 @@ impl Node {
             is_valid
         });
         checked
+    }
+
+    /// Returns the new configs of a broker, if the client may store them. A controller of Apache Kafka would not check.
+    fn permitted(&self, context: &Context, broker: &ConfigResource, new: Settings) -> Result<Settings, ApiError> {
+        match check_logins_unchanged(&settings(&self.published().image, broker), &new) {
+            Err(error) if !self.authorization(context).cluster(AclOperation::Alter) => Err(error),
+            _ => Ok(new),
+        }
     }
 
     /// Validates new dynamic configs against this broker's static configuration, which the controller does not know.

@@ -12,6 +12,12 @@ async fn only_obstacles_fail_the_check() {
     assert!(output.contains("note: broker 1: no effect: num.io.threads"), "{output}");
     assert!(output.ends_with("\nready to migrate: 1 brokers, 1 topics\n"), "{output}");
 
+    let dormant = "listener.name.plaintext.plain.sasl.jaas.config";
+    shell.ok(&format!("ottla config set --broker 1 {dormant}=hidden"));
+    shell.fails("ottla migrate check", &format!("obstacle: broker 1: {dormant}: Ottla applies"));
+    shell.ok(&format!("ottla config unset --broker 1 {dormant}"));
+    shell.ok("ottla migrate check");
+
     let mut settings = config::preset::single_node();
     settings.insert("listener.security.protocol.map".into(), "CONTROLLER:PLAINTEXT,PLAINTEXT:SSL".into());
     settings.insert("ssl.keystore.location".into(), "absent.jks".into());

@@ -41,8 +41,8 @@ impl Handle<IncrementalAlterConfigsRequest> for ControllerNode {
             .collect();
         let validate_only = request.validate_only;
         let results = self
-            .alter(context, resources, |resources| {
-                Event::IncrementalAlterConfigs(IncrementalAlterConfigs { resources, validate_only })
+            .alter(context, resources, |resources, may_alter_logins| {
+                Event::IncrementalAlterConfigs(IncrementalAlterConfigs { resources, may_alter_logins, validate_only })
             })
             .await;
         let responses = results.into_iter().map(|(resource, error, message)| {
@@ -74,7 +74,9 @@ impl Handle<AlterConfigsRequest> for ControllerNode {
             .collect();
         let validate_only = request.validate_only;
         let results = self
-            .alter(context, resources, |resources| Event::AlterConfigs(AlterConfigs { resources, validate_only }))
+            .alter(context, resources, |resources, may_alter_logins| {
+                Event::AlterConfigs(AlterConfigs { resources, may_alter_logins, validate_only })
+            })
             .await;
         let responses = results.into_iter().map(|(resource, error, message)| {
             AlterConfigsResourceResponse::default()
@@ -96,7 +98,7 @@ impl ControllerNode {
         &self,
         context: &Context,
         resources: Vec<(ConfigResource, C)>,
-        event: impl FnOnce(Vec<(ConfigResource, C)>) -> Event,
+        event: impl FnOnce(Vec<(ConfigResource, C)>, bool) -> Event,
     ) -> ConfigResults {
         let rights = self.authorization(context);
         let mut seen = BTreeSet::new();
@@ -115,7 +117,9 @@ impl ControllerNode {
         });
         let resources: Vec<_> = resources.collect();
         let submitted: Vec<ConfigResource> = resources.iter().map(|(resource, _)| resource.clone()).collect();
-        let results = match self.submit(event(resources)).await {
+        let has_broker = submitted.iter().any(|resource| resource.kind == ResourceType::BROKER);
+        let may_alter_logins = has_broker && rights.cluster_or_resource(AclOperation::Alter);
+        let results = match self.submit(event(resources, may_alter_logins)).await {
             Ok(Reply::AlterConfigs(results)) => results,
             other => {
                 let reject = |resource| (resource, Err(submit_error(context, &other)));

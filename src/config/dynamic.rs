@@ -1,0 +1,78 @@
+//! Which dynamic broker configs a node applies, and which of them decide who may log in.
+//!
+//! The metadata may hold any name: Apache Kafka accepts unknown keys, and read-only ones behind a listener's prefix. Of
+//! a running listener's security, it changes only the key store and the trust store.
+
+use model::java_trim;
+
+use crate::effect::why_ignored;
+use crate::layers::DYNAMIC_SECURITY;
+use crate::synonyms::listener_key;
+use crate::{Key, NodeConfig, Scope, Settings};
+
+const CLIENT_AUTH: &str = "ssl.client.auth";
+
+/// Prefixes of the security keys that let nobody in: a node's own credentials, and the encryption.
+const ADMIT_NOBODY: [&str; 5] =
+    ["ssl.keystore.", "ssl.key.password", "ssl.cipher.suites", "ssl.enabled.protocols", "sasl.login.refresh."];
+
+fn key_of(name: &str) -> Option<&'static Key> {
+    crate::key(Scope::Broker, name).or_else(|| listener_key(name))
+}
+
+fn is_security(key: &Key) -> bool {
+    const OTHERS: [&str; 2] = ["principal.builder.class", "connections.max.reauth.ms"];
+    key.name.starts_with("ssl.") || key.name.starts_with("sasl.") || OTHERS.contains(&key.name)
+}
+
+/// Returns why a node with this `file` does not apply a dynamic config. It applies only the keys that the table
+/// declares as dynamic, whatever their prefix.
+pub(crate) fn why_withheld(file: &Settings, name: &str, value: &str) -> Option<&'static str> {
+    let Some(key) = key_of(name).filter(|key| !key.is_read_only()) else {
+        return Some("it is read only from the node's configuration file");
+    };
+    if key.name != CLIENT_AUTH {
+        return None;
+    }
+    let strictness = |value| ["none", "requested", "required"].iter().position(|it| *it == java_trim(value));
+    let least = file.get(name).or(file.get(CLIENT_AUTH))?;
+    (strictness(value) < strictness(least)).then_some("it asks less of clients than the node's configuration file")
+}
+
+/// Returns true if a change of this dynamic broker config can let somebody log in, or change a principal. Such a change
+/// is as powerful as one of the ACLs.
+pub fn decides_logins(name: &str) -> bool {
+    let Some(key) = key_of(name) else { return false };
+    // A broker of Apache Kafka opens new listeners while it runs.
+    let opens_listener = ["listeners", "listener.security.protocol.map"].contains(&key.name);
+    opens_listener || is_security(key) && !ADMIT_NOBODY.iter().any(|prefix| key.name.starts_with(prefix))
+}
+
+/// Returns true for the dynamic security configs that Ottla applies to a running listener, and Apache Kafka does not.
+pub fn is_dormant_in_kafka(name: &str) -> bool {
+    let Some(key) = key_of(name) else { return false };
+    let is_applied = !key.is_read_only() && why_ignored(Scope::Broker, name).is_none();
+    is_applied && is_security(key) && !DYNAMIC_SECURITY.contains(&key.name)
+}
+
+impl NodeConfig {
+    /// Returns a warning for each dynamic config that is withheld although it would count in the file, and for each
+    /// that takes effect here but not in Apache Kafka.
+    pub fn dynamic_warnings(&self) -> Vec<String> {
+        let mut warnings = Vec::new();
+        for (name, value) in self.layers.dynamic() {
+            match why_withheld(&self.layers.file, name, value) {
+                Some(reason) if !Self::is_unknown(name) => {
+                    warnings.push(format!("the dynamic config {name} has no effect: {reason}"));
+                }
+                None if is_dormant_in_kafka(name) => warnings.push(format!(
+                    "the dynamic config {name} overrides the security settings of the file, which it would not in a \
+                     running Apache Kafka; if that is not meant, run `ottla config unset --broker {} {name}`",
+                    self.node_id
+                )),
+                _ => {}
+            }
+        }
+        warnings
+    }
+}
