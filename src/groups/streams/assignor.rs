@@ -1,23 +1,31 @@
 //! The sticky assignor (`StickyTaskAssignor`).
 //!
-//! It balances the number of tasks of the members. Within that balance, it prefers the member that runs a task, then
-//! members that have a copy of the task's state. A process gets each task at most once, because its members share one
-//! state directory.
+//! It divides the tasks among the processes, and then each process's tasks among its members. Both steps balance each
+//! subtopology (`shares.rs`), and within that balance move as little state as they can (`past.rs`). A process gets each
+//! task at most once, because its members share one state directory.
 
-mod loads;
+mod flow;
+mod past;
+mod shares;
 #[cfg(test)]
 mod tests;
 
-use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use model::PartitionIndex;
 
-use self::loads::{Loads, Quota};
+use self::past::{Past, RESTORE, STATELESS_MOVE};
+use self::shares::{Kind, Wish, divide};
 use super::tasks::{HeldTasks, Role, SubtopologyId, TaskId, TaskOffsets, Tasks};
 
 /// The name of the assignor in `group.streams.assignors`.
 pub const STICKY: &str = "sticky";
+
+/// Bounds the work for a very large group. With more pairs of a member and a subtopology, several subtopologies are
+/// balanced as one. With more pairs of a process and a stateful task, a new standby is offered to only some processes.
+const MAX_PAIRS: usize = 50_000;
+/// The standbys of a task are offered to at least this many more processes than they need.
+const SPARE_OFFERS: usize = 3;
 
 /// What the assignor knows of a member.
 #[derive(Clone, Copy, Debug)]
@@ -43,83 +51,116 @@ pub(super) fn assign(
     workloads: &BTreeMap<SubtopologyId, Workload>,
     standbys: usize,
 ) -> Vec<Tasks> {
-    let mut loads = Loads::new(members.iter().map(|member| member.process));
-    let standbys = standbys.min(loads.processes().saturating_sub(1));
-    let past = Past::of(members);
-    let (all, stateful) = (tasks(workloads, |_| true), tasks(workloads, |it| it.is_stateful));
-    let total = all.len() + stateful.len() * standbys;
-    assign_active(&mut loads, &past, all);
-    assign_standbys(&mut loads, &past, stateful, standbys, total);
-    loads.into_tasks()
-}
-
-/// Returns the tasks of the chosen subtopologies by partition, so that a member that must give up tasks gives up some
-/// of each subtopology.
-fn tasks(workloads: &BTreeMap<SubtopologyId, Workload>, is_chosen: impl Fn(&Workload) -> bool) -> Vec<TaskId> {
-    let mut tasks = Vec::new();
-    for (id, workload) in workloads.iter().filter(|(_, workload)| is_chosen(workload)) {
-        tasks.extend((0..workload.tasks).map(|it| TaskId { subtopology: id.clone(), partition: PartitionIndex(it) }));
+    if members.is_empty() {
+        return Vec::new();
     }
-    tasks.sort_by_key(|task| task.partition);
-    tasks
-}
+    let processes = by_process(members);
+    let sizes: Vec<usize> = processes.iter().map(Vec::len).collect();
+    let jobs = jobs(workloads, Past::of_tasks(members, &processes, workloads), MAX_PAIRS.div_ceil(members.len()));
+    let wishes: Vec<Wish> = jobs.iter().map(|job| job.wish(job.past.costs())).collect();
+    let owners = divide(&wishes, &sizes).concat();
 
-fn assign_active(loads: &mut Loads, past: &Past<'_>, mut tasks: Vec<TaskId>) {
-    let mut quota = Quota::new(tasks.len(), loads);
-    tasks.retain(|task| !loads.give_to_first(past.owner(task), (Role::Active, task), &mut quota));
-    tasks.retain(|task| !loads.give_to_first(past.copies(task), (Role::Active, task), &mut quota));
-    // Dealing out one subtopology after the other spreads each of them over the members.
-    tasks.sort_unstable();
-    tasks.iter().for_each(|task| loads.give_to_least_loaded((Role::Active, task)));
-}
-
-/// `total` is the number of tasks in all roles.
-fn assign_standbys(loads: &mut Loads, past: &Past<'_>, tasks: Vec<TaskId>, standbys: usize, total: usize) {
-    let mut quota = Quota::new(total, loads);
-    let mut left = Vec::new();
-    for task in tasks.iter().rev().flat_map(|task| std::iter::repeat_n(task, standbys)) {
-        if !loads.give_to_first(past.owner(task).chain(past.copies(task)), (Role::Standby, task), &mut quota) {
-            left.push(task);
-        }
+    let mut active = vec![Vec::new(); processes.len()];
+    for (job, owner) in jobs.iter().zip(owners) {
+        active[owner].push(job);
     }
-    left.sort_unstable();
-    left.into_iter().rev().for_each(|task| loads.give_to_least_loaded((Role::Standby, task)));
-}
+    let standby = place_standbys(&active, &sizes, standbys.min(processes.len() - 1));
 
-/// The members that have the state of each task, by their positions.
-struct Past<'a> {
-    owners: BTreeMap<&'a TaskId, usize>,
-    copies: BTreeMap<&'a TaskId, Vec<(Rank, usize)>>,
-}
-
-/// Puts the best copy first: those that their members keep current, then those with the highest offsets.
-type Rank = Reverse<(bool, i64)>;
-
-impl<'a> Past<'a> {
-    fn of(members: &[Candidate<'a>]) -> Self {
-        let mut past = Self { owners: BTreeMap::new(), copies: BTreeMap::new() };
-        for (position, member) in members.iter().enumerate() {
-            let offsets = member.offsets.into_iter().flatten();
-            let mut copies: BTreeMap<_, _> = offsets.map(|(task, offset)| (task, (false, *offset))).collect();
-            for (role, task) in member.current.keys() {
-                match role {
-                    Role::Active => drop(past.owners.insert(task, position)),
-                    Role::Standby | Role::Warmup => copies.entry(task).or_default().0 = true,
-                }
-            }
-            for (task, rank) in copies {
-                past.copies.entry(task).or_default().push((Reverse(rank), position));
+    let mut assignment = vec![Tasks::new(); members.len()];
+    for (process, positions) in processes.iter().enumerate() {
+        let mut settled = Vec::new();
+        for (role, jobs) in [(Role::Active, &active[process]), (Role::Standby, &standby[process])] {
+            let stay = |job: &&Job| job.wish(job.past.holder_in(process).map(|thread| (thread, 0)));
+            let wishes: Vec<Wish> = jobs.iter().map(stay).chain(settled.drain(..)).collect();
+            for (job, thread) in jobs.iter().zip(divide(&wishes, &vec![1; positions.len()]).concat()) {
+                assignment[positions[thread]].insert((role, job.id.clone()));
+                settled.push(Wish::settled(job.kind, thread));
             }
         }
-        past.copies.values_mut().for_each(|copies| copies.sort_unstable());
-        past
     }
+    assignment
+}
 
-    fn owner(&self, task: &TaskId) -> impl Iterator<Item = usize> {
-        self.owners.get(task).copied().into_iter()
-    }
+/// A task to assign.
+struct Job {
+    id: TaskId,
+    kind: Kind,
+    past: Past,
+}
 
-    fn copies(&self, task: &TaskId) -> impl Iterator<Item = usize> {
-        self.copies.get(task).into_iter().flatten().map(|(_, position)| *position)
+impl Job {
+    /// Asks for one host, preferably one of `choices`.
+    fn wish(&self, choices: impl IntoIterator<Item = (usize, flow::Cost)>) -> Wish {
+        let elsewhere = Some(if self.kind.is_stateful { RESTORE } else { STATELESS_MOVE });
+        Wish { kind: self.kind, copies: 1, choices: choices.into_iter().collect(), elsewhere }
     }
+}
+
+/// Returns the positions of the members of each process.
+fn by_process(members: &[Candidate<'_>]) -> Vec<Vec<usize>> {
+    let mut processes = BTreeMap::<&str, Vec<usize>>::new();
+    for (position, member) in members.iter().enumerate() {
+        processes.entry(member.process).or_default().push(position);
+    }
+    processes.into_values().collect()
+}
+
+fn jobs(
+    workloads: &BTreeMap<SubtopologyId, Workload>,
+    mut pasts: BTreeMap<&TaskId, Past>,
+    max_kinds: usize,
+) -> Vec<Job> {
+    let mut jobs = Vec::new();
+    for (number, (subtopology, workload)) in workloads.iter().enumerate() {
+        let kind = Kind { is_stateful: workload.is_stateful, number: number % max_kinds };
+        for partition in (0..workload.tasks).map(PartitionIndex) {
+            let id = TaskId { subtopology: subtopology.clone(), partition };
+            jobs.push(Job { past: pasts.remove(&id).unwrap_or_default(), id, kind });
+        }
+    }
+    jobs
+}
+
+/// Returns the standbys of each process. They even out its tasks in both roles together.
+fn place_standbys<'a>(active: &[Vec<&'a Job>], sizes: &[usize], copies: usize) -> Vec<Vec<&'a Job>> {
+    let mut standby = vec![Vec::new(); sizes.len()];
+    let stateful: Vec<&Job> = active.iter().flatten().copied().filter(|job| job.kind.is_stateful).collect();
+    if copies == 0 || stateful.is_empty() {
+        return standby;
+    }
+    let others = sizes.len() - 1;
+    let offers = (MAX_PAIRS / stateful.len()).max(copies + SPARE_OFFERS).min(others);
+    let (mut wishes, mut settled) = (Vec::new(), Vec::new());
+    for (owner, jobs) in active.iter().enumerate() {
+        settled.extend(jobs.iter().map(|job| Wish::settled(job.kind, owner)));
+        for job in jobs.iter().filter(|job| job.kind.is_stateful) {
+            let mut costs = job.past.costs();
+            costs.remove(&owner);
+            // Each task starts at another process, so that many can take over from one that fails.
+            let first = wishes.len() * copies;
+            let offered = (first..first + offers).map(|step| (owner + 1 + step % others) % sizes.len());
+            let mut choices = Vec::from_iter(offered.map(|other| (other, costs.remove(&other).unwrap_or(RESTORE))));
+            choices.extend(costs);
+            wishes.push(Wish { kind: job.kind, copies, choices, elsewhere: None });
+        }
+    }
+    wishes.append(&mut settled);
+    for (job, processes) in stateful.into_iter().zip(divide(&wishes, &capped(sizes, copies + 1))) {
+        processes.into_iter().for_each(|process| standby[process].push(job));
+    }
+    standby
+}
+
+/// Returns weights in proportion to `sizes`, except that no process's share is more than one of a task's `copies`.
+fn capped(sizes: &[usize], mut copies: usize) -> Vec<usize> {
+    let mut sorted = sizes.to_vec();
+    sorted.sort_unstable();
+    let mut rest: usize = sizes.iter().sum();
+    while let Some(largest) = sorted.pop()
+        && largest * copies > rest
+    {
+        rest -= largest;
+        copies -= 1;
+    }
+    sizes.iter().map(|size| (size * copies).min(rest)).collect()
 }

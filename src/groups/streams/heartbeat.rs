@@ -98,6 +98,16 @@ impl Groups {
         // The first endpoints of a group have version 0.
         transient.endpoint_epoch = transient.endpoint_epoch.wrapping_add((endpoints_changed && !is_new).into());
         let (endpoint_epoch, shutdown_by) = (transient.endpoint_epoch, transient.shutdown_by.clone());
+        // After a failed heartbeat, the member reports its tasks. It may have missed a response with new ones.
+        let was_behind = transient.behind.remove(&member.id);
+        let is_behind = request.owned.map_or(was_behind, |owned| !owned.iter().eq(member.assigned.keys()));
+        // An outdated assignment is not repeated, as it would pass for the result of the rebalance that is due. A
+        // member that must give up tasks cannot wait for that.
+        let may_repeat = group.assignment_epoch >= group.epoch || !member.revoking.is_empty();
+        let sends_tasks = joins || tasks_changed || (is_behind && may_repeat);
+        if is_behind && !sends_tasks {
+            transient.behind.insert(member.id.clone());
+        }
         if reported.is_some() {
             self.streams.set_offsets(&id, &member.id, reported);
         }
@@ -109,8 +119,6 @@ impl Groups {
             shutdown_by.as_deref().map(shutdown_application),
             missing_tags(&member, &settings).filter(|_| request.knows_missing_tags),
         ];
-        // After a failed heartbeat, the member reports its tasks. It may have missed a response with new ones.
-        let is_behind = request.owned.is_some_and(|owned| !owned.iter().eq(member.assigned.keys()));
         let sends_endpoints = endpoints_changed || request.endpoint_epoch != endpoint_epoch;
         Ok(StreamsGroupHeartbeatResult {
             member: request.member,
@@ -119,7 +127,7 @@ impl Groups {
             task_offset_interval_ms: settings.task_offset_interval_ms,
             acceptable_recovery_lag: settings.acceptable_recovery_lag,
             status: status.into_iter().flatten().collect(),
-            assignment: (joins || tasks_changed || is_behind).then_some(member.assigned),
+            assignment: sends_tasks.then_some(member.assigned),
             endpoint_epoch,
             endpoints: sends_endpoints.then(|| endpoints(&group, &self.cluster)),
             missing_topics: configured.missing.clone(),

@@ -75,6 +75,6 @@ impl Groups {
 
     pub(super) fn forget_streams_member(&mut self, group: &GroupId, member: &MemberId) {
         self.cancel_member_timers(group, member);
-        self.streams.set_offsets(group, member, None);
+        self.streams.forget_member(group, member);
     }
 }

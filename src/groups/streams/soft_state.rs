@@ -1,6 +1,6 @@
 //! The soft state of streams groups: what is kept only in memory, and is lost when the coordinator moves.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use model::Timestamp;
@@ -33,6 +33,8 @@ pub(super) struct Transient {
     pub shutdown_by: Option<MemberId>,
     /// The version of the group's endpoints. It changes with the endpoint or the tasks of a member that has one.
     pub endpoint_epoch: i32,
+    /// The members that may have missed their assignment, and get it again with the next target assignment.
+    pub behind: BTreeSet<MemberId>,
     offsets: BTreeMap<MemberId, ReportedOffsets>,
 }
 
@@ -81,6 +83,14 @@ impl SoftState {
         if let Some(reported) = reported.filter(|it| self.offset_bytes + it.bytes() <= MAX_OFFSET_BYTES) {
             self.offset_bytes += reported.bytes();
             group.offsets.insert(member.clone(), reported);
+        }
+    }
+
+    /// Drops the state of a member that is gone.
+    pub(super) fn forget_member(&mut self, group: &str, member: &MemberId) {
+        self.set_offsets(group, member, None);
+        if let Some(group) = self.groups.get_mut(group) {
+            group.behind.remove(member);
         }
     }
 

@@ -59,6 +59,21 @@ fn a_member_that_missed_a_response_gets_its_tasks_again() {
 }
 
 #[test]
+fn the_first_assignment_after_a_change_of_the_settings_follows_them() {
+    // The tags leave the tasks as they are, and the member still gets those that it missed.
+    for (standbys, tags, expected) in [(1, vec![], "4 [A0_1 S0_0]"), (0, vec!["zone".to_owned()], "4 [A0_1]")] {
+        let mut kit = second_member_joined(0);
+        kit.send(owning("x", 2, "A0_0"));
+        assert_eq!(kit.send(beat("y", 3)), "3 [A0_1]");
+        kit.change(|it| it.streams = StreamsSettings { standbys, rack_aware_tags: tags, ..Default::default() });
+        assert_eq!(kit.send(owning("y", 3, "")), "3 AssignmentDelayed");
+        kit.pass(1_000);
+        assert_eq!(kit.send(beat("y", 3)), expected);
+        assert_eq!(kit.send(beat("y", 4)), "4");
+    }
+}
+
+#[test]
 fn members_that_miss_a_deadline_are_removed() {
     let mut kit = second_member_joined(0);
     kit.send(beat("x", 2));
