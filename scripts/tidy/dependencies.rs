@@ -17,7 +17,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("metadata", &["model", "wire"]),
     ("quotas", &["model"]),
     ("controller", &["model", "machine", "metadata", "config", "quotas", "security"]),
-    ("groups", &["model", "machine", "wire"]),
+    ("groups", &["model", "machine", "wire", "java_regex"]),
     ("replication", &["model"]),
     ("share", &["model", "share_state"]),
     ("security", &["model", "metadata", "java_regex"]),
@@ -129,6 +129,7 @@ const ALLOWED_IN_TESTS: &[(&str, &[&str])] = &[
 ];
 
 const ALL_BELOW_BROKER: &[&str] = &[
+    "java_regex",
     "remote_storage",
     "telemetry",
     "web",

@@ -94,7 +94,7 @@ fn property(name: &str, ignores_case: bool) -> Option<ClassUnicode> {
     }
 }
 
-fn parse(class: &str) -> Option<ClassUnicode> {
+pub(crate) fn parse(class: &str) -> Option<ClassUnicode> {
     match regex_syntax::parse(class).ok()?.into_kind() {
         HirKind::Class(Class::Unicode(class)) => Some(class),
         _ => None,

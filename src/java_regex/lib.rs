@@ -2,8 +2,11 @@
 //!
 //! [`Pattern`] matches whole texts, and [`Replacer`] replaces matches. Both translate the pattern for `fancy_regex`.
 //! Patterns decide who a client is, so one that could give another result than in Java is refused.
+//!
+//! The patterns in requests have another dialect: [`re2`].
 
 mod class;
+pub mod re2;
 mod replacer;
 mod scanner;
 #[cfg(test)]

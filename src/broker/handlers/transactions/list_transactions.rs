@@ -4,11 +4,11 @@
 use std::collections::BTreeSet;
 
 use coordinator_runtime::coordinator_result;
+use java_regex::re2::{Alphabet, Pattern};
 use kafka_protocol::messages::list_transactions_response::TransactionState;
 use kafka_protocol::messages::{ListTransactionsRequest, ListTransactionsResponse};
 use model::acl::AclOperation;
 use model::{ErrorCode, ProducerId, Timestamp};
-use regex::{Regex, RegexBuilder};
 use requests::Authorization;
 use requests::FileSlice;
 use requests::text::text;
@@ -28,18 +28,6 @@ const STATES: [&str; 8] = [
     "Dead",
     "PrepareEpochFence",
 ];
-
-/// The maximum size of a compiled regular expression, in bytes.
-const REGEX_SIZE_LIMIT: usize = 1 << 20;
-
-/// Regex tokens that start a potentially large character class or combine two classes. A class can need kilobytes of
-/// memory, and building a case-insensitive class can take milliseconds. [`REGEX_SIZE_LIMIT`] does not bound this cost,
-/// because it is checked only after the classes are built. The number of classes therefore has its own limit.
-const CLASS_SYNTAX: [&str; 8] = ["[", r"\p", r"\P", r"\w", r"\W", "&&", "--", "~~"];
-
-/// The maximum number of occurrences of [`CLASS_SYNTAX`] in a regular expression.
-const MAX_CLASSES: usize = 100;
-const MAX_CLASSES_IGNORING_CASE: usize = 8;
 
 impl Handle<ListTransactionsRequest> for Node {
     async fn handle(
@@ -81,7 +69,7 @@ struct Filter {
     states: BTreeSet<String>,
     /// If set, only transactions that started before this time match.
     started_before: Option<Timestamp>,
-    id: Option<Regex>,
+    id: Option<Pattern>,
 }
 
 impl Filter {
@@ -90,7 +78,7 @@ impl Filter {
         let pattern = request.transactional_id_pattern.as_deref().filter(|pattern| !pattern.is_empty());
         let id = match pattern {
             None => None,
-            Some(pattern) => Some(compile(pattern)?),
+            Some(pattern) => Some(Pattern::new(pattern, Alphabet::Unicode).ok()?),
         };
         Some(Self {
             producer_ids: request.producer_id_filters.iter().map(|id| ProducerId(id.0)).collect(),
@@ -118,21 +106,8 @@ impl Filter {
         (self.producer_ids.is_empty() || self.producer_ids.contains(&transaction.producer.id))
             && (self.states.is_empty() || self.states.contains(transaction.state.name()))
             && self.started_before.is_none_or(|before| transaction.start < before)
-            && self.id.as_ref().is_none_or(|regex| regex.is_match(id))
+            && self.id.as_ref().is_none_or(|pattern| pattern.matches(id))
     }
-}
-
-/// Compiles a regular expression, anchored so that it must match the whole transactional id.
-fn compile(pattern: &str) -> Option<Regex> {
-    let mut flags = pattern.split("(?").skip(1).flat_map(|rest| rest.chars().take_while(char::is_ascii_alphabetic));
-    let max_classes = if flags.any(|flag| flag == 'i') { MAX_CLASSES_IGNORING_CASE } else { MAX_CLASSES };
-    if CLASS_SYNTAX.into_iter().flat_map(|syntax| pattern.matches(syntax)).count() > max_classes {
-        return None;
-    }
-    let build = |pattern: &str| RegexBuilder::new(pattern).size_limit(REGEX_SIZE_LIMIT).build().ok();
-    // Validate the bare pattern first: an unbalanced `)` would close the group that wraps it below.
-    build(pattern)?;
-    build(&format!(r"\A(?:{pattern})\z"))
 }
 
 #[cfg(test)]
@@ -140,19 +115,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_regular_expression_matches_whole_ids() {
-        let matches = |pattern, id| compile(pattern).map(|regex| regex.is_match(id));
+    fn a_pattern_matches_whole_ids_as_in_re2j() {
+        let matches = |pattern: &str, id| {
+            let request = ListTransactionsRequest::default().with_transactional_id_pattern(Some(text(pattern)));
+            Some(Filter::of(&request, Timestamp(0))?.id?.matches(id))
+        };
         assert_eq!(matches("a|ab", "ab"), Some(true));
         assert_eq!(matches("a", "ab"), Some(false));
         assert_eq!(matches("a)(b", "ab"), None);
-    }
-
-    #[test]
-    fn the_number_of_character_classes_is_limited() {
-        assert!(compile(&"[ab]".repeat(100)).is_some());
-        assert!(compile(&"[ab]".repeat(101)).is_none());
-        assert!(compile(&r"\p{Any}".repeat(101)).is_none());
-        assert!(compile(&r"(?i)\p{Any}".repeat(9)).is_none());
-        assert!(compile(&r"orders\.1|".repeat(200)).is_some(), "a long list of ids should be accepted");
+        assert_eq!(matches(r"\Qa.b\E[\w-.]+\pL", "a.b-1.é"), Some(true));
     }
 }

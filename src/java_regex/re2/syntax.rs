@@ -1,14 +1,16 @@
 //! Parses RE2/J's syntax (`com.google.re2j.Parser` with the `PERL` flags) into a `regex_syntax` tree (`Hir`).
 //!
-//! RE2/J and the `regex` crate may differ on line endings, greediness and captures. None of these affects which topic
-//! names match.
+//! RE2/J and the `regex` crate may differ on greediness and captures. Neither affects which texts match as a whole.
 
 mod class;
 mod escape;
+mod unicode;
 
 use std::collections::BTreeSet;
 
-use regex_syntax::hir::{Capture, ClassUnicode, ClassUnicodeRange, Hir, HirKind, Look, Repetition};
+use regex_syntax::hir::{Capture, ClassUnicode, Hir, HirKind, Look, Repetition};
+
+use super::Alphabet;
 
 /// RE2/J's error messages (`com.google.re2j.Parser`). `DEPTH` and `SIZE` are Ottla's own: RE2/J has no such limits.
 pub(super) mod errors {
@@ -35,26 +37,40 @@ const MAX_REPEAT: u32 = 1000;
 /// The maximum nesting depth, the same as in the regex engine's compiler.
 const MAX_DEPTH: usize = 250;
 
+/// The most ranges of Unicode properties, and letters whose case is folded, in one pattern. They cost time and memory
+/// before the size of the compiled expression is known.
+const MAX_CLASS_WORK: usize = 100_000;
+
 type ParseResult<T> = Result<T, &'static str>;
 
 /// Parses `pattern`.
-pub(super) fn parse(pattern: &str) -> ParseResult<Hir> {
-    let (level, opened) = (Level::default(), vec![]);
-    let mut parser = Parser { rest: pattern, fold: false, level, opened, names: BTreeSet::new(), may_have_posix: true };
+pub(super) fn parse(pattern: &str, alphabet: Alphabet) -> ParseResult<Hir> {
+    let (flags, level, opened, names) = Default::default();
+    let mut parser =
+        Parser { rest: pattern, alphabet, flags, level, opened, names, may_have_posix: true, class_work: 0 };
     parser.run()?;
     if parser.opened.is_empty() { Ok(parser.level.close().hir) } else { Err(errors::PAREN) }
 }
 
 struct Parser<'a> {
     rest: &'a str,
-    /// True if matching ignores case at the current position.
-    fold: bool,
+    alphabet: Alphabet,
+    flags: Flags,
     level: Level,
-    /// The enclosing levels. Each is paired with its value of `fold`, which is restored when the inner level closes.
-    opened: Vec<(Level, bool)>,
+    /// The enclosing levels. Each is paired with its flags, which are restored when the inner level closes.
+    opened: Vec<(Level, Flags)>,
     names: BTreeSet<&'a str>,
     /// False if `rest` is known to contain no `:]`, which ends a POSIX class. This avoids repeating a failed search.
     may_have_posix: bool,
+    class_work: usize,
+}
+
+/// The flags `i`, `m` and `s`.
+#[derive(Clone, Copy, Default)]
+struct Flags {
+    fold: bool,
+    multiline: bool,
+    dot_matches_newline: bool,
 }
 
 /// The contents of one pair of parentheses, as parsed so far.
@@ -115,15 +131,18 @@ impl<'a> Parser<'a> {
                 '{' => self.literal(c)?,
                 '(' => self.open()?,
                 ')' => {
-                    let (level, fold) = self.opened.pop().ok_or(errors::UNEXPECTED_PAREN)?;
+                    let (level, flags) = self.opened.pop().ok_or(errors::UNEXPECTED_PAREN)?;
                     let Part { hir, depth } = std::mem::replace(&mut self.level, level).close();
-                    self.fold = fold;
+                    self.flags = flags;
                     self.push(hir, depth + 1)?;
                 }
                 '|' => self.level.next_alternative(),
+                '^' if self.flags.multiline => self.push(Hir::look(Look::StartLF), 0)?,
+                '$' if self.flags.multiline => self.push(Hir::look(Look::EndLF), 0)?,
                 '^' => self.push(Hir::look(Look::Start), 0)?,
                 '$' => self.push(Hir::look(Look::End), 0)?,
-                '.' => self.class(class::any())?,
+                '.' if self.flags.dot_matches_newline => self.class(class::of(&["\0\u{10ffff}"]))?,
+                '.' => self.class(class::of(&["\0\t", "\x0b\u{10ffff}"]))?,
                 '[' => {
                     let class = self.brackets()?;
                     self.class(class)?;
@@ -166,24 +185,10 @@ impl<'a> Parser<'a> {
         self.push(Hir::class(regex_syntax::hir::Class::Unicode(class)), 0)
     }
 
-    fn literal(&mut self, c: char) -> ParseResult<()> {
-        let single_char = ClassUnicode::new([ClassUnicodeRange::new(c, c)]);
-        let class = self.folded(single_char);
+    fn literal(&mut self, code: impl Into<u32>) -> ParseResult<()> {
+        let code = code.into();
+        let class = self.folded(class::between(code, code))?;
         self.class(class)
-    }
-
-    /// If matching ignores case, extends `class` with the upper-case and lower-case forms of its letters.
-    fn folded(&self, mut class: ClassUnicode) -> ClassUnicode {
-        if self.fold {
-            // Case folding visits every character of a range. To save time, fold only those that can match a letter of
-            // a topic name: ASCII letters, the long s (which folds to `s`) and the Kelvin sign (which folds to `k`).
-            let mut letters = class::of(&["AZ", "az", "\u{17f}\u{17f}", "\u{212a}\u{212a}"]);
-            letters.intersect(&class);
-            // Ignore the result: folding cannot fail, because the Unicode case tables are compiled in.
-            let _ = letters.try_case_fold_simple();
-            class.union(&letters);
-        }
-        class
     }
 
     fn repeat(&mut self, min: u32, max: Option<u32>) -> ParseResult<()> {
@@ -225,9 +230,9 @@ impl<'a> Parser<'a> {
         Ok(Some((least, most)))
     }
 
-    /// Parses what follows `(`: the start of a group, or flags such as `(?i)`. Only the flag `i` has an effect.
+    /// Parses what follows `(`: the start of a group, or flags such as `(?i)`.
     fn open(&mut self) -> ParseResult<()> {
-        let fold = self.fold;
+        let flags = self.flags;
         if self.take("?P<") || self.take("?<") {
             let name = self.take_until(">").ok_or(errors::NAMED_CAPTURE)?;
             if name.is_empty() || !name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_') {
@@ -239,25 +244,21 @@ impl<'a> Parser<'a> {
         } else if self.take("?") && !self.flags()? {
             return Ok(());
         }
-        self.opened.push((std::mem::take(&mut self.level), fold));
+        self.opened.push((std::mem::take(&mut self.level), flags));
         if self.opened.len() > MAX_DEPTH { Err(errors::DEPTH) } else { Ok(()) }
     }
 
     /// Parses flags after `(?`. Returns true if a group follows; otherwise the flags apply from here on.
     fn flags(&mut self) -> ParseResult<bool> {
-        let (mut fold, mut enables, mut saw_flag) = (self.fold, true, false);
+        let (mut enables, mut saw_flag) = (true, false);
         loop {
             match self.next().ok_or(errors::PERL)? {
-                'i' => {
-                    fold = enables;
-                    saw_flag = true;
-                }
-                'm' | 's' | 'U' => saw_flag = true,
+                'i' => (self.flags.fold, saw_flag) = (enables, true),
+                'm' => (self.flags.multiline, saw_flag) = (enables, true),
+                's' => (self.flags.dot_matches_newline, saw_flag) = (enables, true),
+                'U' => saw_flag = true,
                 '-' if enables => (enables, saw_flag) = (false, false),
-                end @ (':' | ')') if enables || saw_flag => {
-                    self.fold = fold;
-                    return Ok(end == ':');
-                }
+                end @ (':' | ')') if enables || saw_flag => return Ok(end == ':'),
                 _ => return Err(errors::PERL),
             }
         }

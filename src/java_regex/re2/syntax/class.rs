@@ -1,6 +1,4 @@
-//! Parses the character classes of a subscription regex: `[a-z]`, POSIX classes and Unicode properties.
-//!
-//! Topic names are ASCII, so only the ASCII characters of a property matter.
+//! Parses the character classes of a pattern: `[a-z]`, POSIX classes and Unicode properties.
 
 use regex_syntax::hir::{ClassUnicode, ClassUnicodeRange};
 
@@ -24,41 +22,10 @@ const POSIX: [(&str, &[&str]); 14] = [
     ("xdigit", &["09", "AF", "af"]),
 ];
 
-/// Unicode general categories and scripts, with ranges that cover their ASCII characters. The remaining categories and
-/// scripts are listed in `ELSEWHERE`.
-const CATEGORIES: [(&str, &[&str]); 17] = [
-    ("Any", &["\0\u{10ffff}"]),
-    ("C", &["\0\x1f", "\x7f\x7f"]),
-    ("Cc", &["\0\x1f", "\x7f\x7f"]),
-    ("L", &["AZ", "az"]),
-    ("Ll", &["az"]),
-    ("Lu", &["AZ"]),
-    ("N", &["09"]),
-    ("Nd", &["09"]),
-    ("P", &["!#", "%*", ",/", ":;", "?@", "[]", "__", "{{", "}}"]),
-    ("Pc", &["__"]),
-    ("Pd", &["--"]),
-    ("Po", &["!#", "%'", "**", ",,", "./", ":;", "?@", "\\\\"]),
-    ("S", &["$$", "++", "<>", "^^", "``", "||", "~~"]),
-    ("Z", &["  "]),
-    ("Zs", &["  "]),
-    ("Latin", &["AZ", "az"]),
-    ("Common", &["\0@", "[`", "{\x7f"]),
-];
-
-/// The remaining categories and scripts of RE2/J 1.8. None of their characters is legal in a topic name.
-const ELSEWHERE: &str = " Cf Co Cs Lm Lo Lt M Mc Me Mn Nl No Pe Pf Pi Ps Sc Sk Sm So Zl Zp \
-Arabic Armenian Avestan Balinese Bamum Batak Bengali Bopomofo Brahmi Braille Buginese Buhid Canadian_Aboriginal Carian Cham \
-Cherokee Coptic Cuneiform Cypriot Cyrillic Deseret Devanagari Egyptian_Hieroglyphs Ethiopic Georgian Glagolitic Gothic Greek \
-Gujarati Gurmukhi Han Hangul Hanunoo Hebrew Hiragana Imperial_Aramaic Inherited Inscriptional_Pahlavi Inscriptional_Parthian \
-Javanese Kaithi Kannada Katakana Kayah_Li Kharoshthi Khmer Lao Lepcha Limbu Linear_B Lisu Lycian Lydian Malayalam Mandaic \
-Meetei_Mayek Mongolian Myanmar New_Tai_Lue Nko Ogham Ol_Chiki Old_Italic Old_Persian Old_South_Arabian Old_Turkic Oriya Osmanya \
-Phags_Pa Phoenician Rejang Runic Samaritan Saurashtra Shavian Sinhala Sundanese Syloti_Nagri Syriac Tagalog Tagbanwa Tai_Le \
-Tai_Tham Tai_Viet Tamil Telugu Thaana Thai Tibetan Tifinagh Ugaritic Vai Yi ";
-
-/// All characters.
-pub(super) fn any() -> ClassUnicode {
-    ClassUnicode::new([ClassUnicodeRange::new('\0', char::MAX)])
+/// Returns the characters from one code point to another. Surrogates are left out, as no text has any.
+pub(super) fn between(low: u32, high: u32) -> ClassUnicode {
+    let (low, high) = (char::from_u32(low).unwrap_or('\u{e000}'), char::from_u32(high).unwrap_or('\u{d7ff}'));
+    ClassUnicode::new((low <= high).then(|| ClassUnicodeRange::new(low, high)))
 }
 
 /// Returns the class of these ranges, each given as its first and last character.
@@ -100,17 +67,17 @@ impl Parser<'_> {
                     return Err(errors::CHAR_RANGE);
                 }
             }
-            let range = self.folded(ClassUnicode::new([ClassUnicodeRange::new(low, high)]));
+            let range = self.folded(between(low, high))?;
             ranges.extend_from_slice(range.ranges());
         }
         self.next();
         Ok(signed(ClassUnicode::new(ranges), negated))
     }
 
-    fn class_char(&mut self) -> ParseResult<char> {
+    fn class_char(&mut self) -> ParseResult<u32> {
         match self.next().ok_or(errors::BRACKET)? {
             '\\' => self.escaped_char(),
-            c => Ok(c),
+            c => Ok(c.into()),
         }
     }
 
@@ -124,7 +91,7 @@ impl Parser<'_> {
         self.rest = rest;
         let (name, negated) = name.strip_prefix('^').map_or((name, false), |name| (name, true));
         let (_, ranges) = POSIX.iter().find(|(known, _)| *known == name).ok_or(errors::CHAR_RANGE)?;
-        Ok(Some(self.finished(of(ranges), negated)))
+        Ok(Some(self.finished(of(ranges), negated)?))
     }
 
     /// Parses a class after a backslash, such as `\d` or `\p{Greek}`; consumes no input if no class follows.
@@ -141,7 +108,7 @@ impl Parser<'_> {
             _ => return Ok(None),
         };
         self.next();
-        Ok(Some(self.finished(class, c.is_ascii_uppercase())))
+        Ok(Some(self.finished(class, c.is_ascii_uppercase())?))
     }
 
     /// Parses a Unicode property after `\p`.
@@ -152,18 +119,11 @@ impl Parser<'_> {
             c => whole.get(..c.len_utf8()).unwrap_or_default(),
         };
         let (name, inverse) = name.strip_prefix('^').map_or((name, false), |name| (name, true));
-        let class = match CATEGORIES.iter().find(|(known, _)| *known == name) {
-            Some((_, ranges)) => of(ranges),
-            None if !name.is_empty() && !name.contains(' ') && ELSEWHERE.contains(&format!(" {name} ")) => of(&[]),
-            None => return Err(errors::CHAR_RANGE),
-        };
-        // RE2/J has no case folding table for `Ll`, so do not fold that category here either.
-        let class = if name == "Ll" { class } else { self.folded(class) };
-        Ok(signed(class, negated != inverse))
+        Ok(signed(self.named_class(name)?, negated != inverse))
     }
 
-    fn finished(&self, class: ClassUnicode, negated: bool) -> ClassUnicode {
-        signed(self.folded(class), negated)
+    fn finished(&mut self, class: ClassUnicode, negated: bool) -> ParseResult<ClassUnicode> {
+        Ok(signed(self.folded(class)?, negated))
     }
 }
 

@@ -33,7 +33,7 @@ impl Parser<'_> {
     }
 
     /// Parses an escaped character after the backslash. Punctuation and non-ASCII characters stand for themselves.
-    pub(super) fn escaped_char(&mut self) -> ParseResult<char> {
+    pub(super) fn escaped_char(&mut self) -> ParseResult<u32> {
         let is_octal = |c: &char| ('0'..='7').contains(c);
         let Some(c) = self.next() else { return Err(errors::BACKSLASH) };
         match c {
@@ -46,7 +46,7 @@ impl Parser<'_> {
                     self.next();
                     code = code * 8 + digit.to_digit(8).unwrap_or_default();
                 }
-                char::from_u32(code).ok_or(errors::ESCAPE)
+                Ok(code)
             }
             'x' if self.take("{") => {
                 let digits = self.take_until("}").ok_or(errors::ESCAPE)?;
@@ -54,21 +54,21 @@ impl Parser<'_> {
                 let digits = digits.trim_start_matches('0');
                 let code = is_hex.then(|| if digits.is_empty() { Ok(0) } else { u32::from_str_radix(digits, 16) });
                 let code = code.and_then(Result::ok);
-                code.and_then(char::from_u32).ok_or(errors::ESCAPE)
+                code.filter(|code| *code <= char::MAX.into()).ok_or(errors::ESCAPE)
             }
             'x' => {
                 let digits = [self.next(), self.next()].map(|c| c.and_then(|c| c.to_digit(16)));
                 let [Some(high), Some(low)] = digits else { return Err(errors::ESCAPE) };
-                char::from_u32(high * 16 + low).ok_or(errors::ESCAPE)
+                Ok(high * 16 + low)
             }
-            'a' => Ok('\x07'),
-            'f' => Ok('\x0c'),
-            'n' => Ok('\n'),
-            'r' => Ok('\r'),
-            't' => Ok('\t'),
-            'v' => Ok('\x0b'),
+            'a' => Ok(0x07),
+            'f' => Ok(0x0c),
+            'n' => Ok(0x0a),
+            'r' => Ok(0x0d),
+            't' => Ok(0x09),
+            'v' => Ok(0x0b),
             c if c.is_ascii_alphanumeric() => Err(errors::ESCAPE),
-            c => Ok(c),
+            c => Ok(c.into()),
         }
     }
 }

@@ -1,0 +1,42 @@
+//! Regular expressions as RE2/J reads them, for the patterns in requests.
+//!
+//! Clients choose them, so matching takes linear time, and the work and the memory for compiling are capped.
+
+mod syntax;
+#[cfg(test)]
+mod tests;
+
+use regex::{Regex, RegexBuilder};
+
+/// The maximum size of a compiled expression, in bytes: enough for thousands of alternative names.
+const SIZE_LIMIT: usize = 1 << 20;
+
+/// The characters of the texts that a pattern is for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Alphabet {
+    /// As in topic names. A class such as `\pL` is then small, so that larger patterns fit.
+    Ascii,
+    /// All characters.
+    Unicode,
+}
+
+/// A pattern that must match a whole text.
+#[derive(Clone, Debug)]
+pub struct Pattern(Regex);
+
+impl Pattern {
+    /// Compiles a pattern.
+    ///
+    /// # Errors
+    /// RE2/J's message for an invalid pattern, or the limit that the pattern exceeds.
+    pub fn new(pattern: &str, alphabet: Alphabet) -> Result<Self, &'static str> {
+        let anchored = format!(r"\A(?:{})\z", syntax::parse(pattern, alphabet)?);
+        let regex = RegexBuilder::new(&anchored).size_limit(SIZE_LIMIT).dfa_size_limit(SIZE_LIMIT).build();
+        regex.map(Self).map_err(|_| syntax::errors::SIZE)
+    }
+
+    /// Returns true if the pattern matches all of `text`.
+    pub fn matches(&self, text: &str) -> bool {
+        self.0.is_match(text)
+    }
+}
