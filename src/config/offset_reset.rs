@@ -15,7 +15,7 @@ pub enum OffsetReset {
 }
 
 impl OffsetReset {
-    /// Parses `earliest`, `latest` or `by_duration:PnDTnHnMn.nS`.
+    /// Parses `earliest`, `latest` or `by_duration:PnDTnHnMn.nS`, in any letter case.
     pub fn parse(text: &str) -> Option<Self> {
         match text.to_ascii_uppercase().as_str() {
             "EARLIEST" => Some(Self::Earliest),
@@ -23,36 +23,58 @@ impl OffsetReset {
             other => duration_ms(other.strip_prefix("BY_DURATION:")?).map(|ms| Self::ByDuration { ms }),
         }
     }
+
+    /// Returns a spelling that Kafka reads, if it would refuse `text` for its letter case or for an overflow.
+    pub(crate) fn respelled(text: &str) -> Option<String> {
+        let spelled = match Self::parse(text)? {
+            Self::Earliest | Self::Latest => text.to_ascii_lowercase(),
+            Self::ByDuration { ms: i64::MAX } => format!("by_duration:PT{}S", i64::MAX / 1000),
+            Self::ByDuration { .. } => format!("by_duration:{}", text.split_once(':')?.1),
+        };
+        (spelled != text).then_some(spelled)
+    }
 }
+
+const NANOS_PER_MS: i128 = 1_000_000;
 
 /// Parses what `java.time.Duration.parse` accepts as a non-negative duration, such as `P2DT3H4M5.6S`.
 fn duration_ms(text: &str) -> Option<i64> {
-    let rest = text.strip_prefix('P').or_else(|| text.strip_prefix("+P")).filter(|rest| !rest.is_empty())?;
+    let (sign, text) = split_sign(text);
+    let rest = text.strip_prefix('P').filter(|rest| !rest.is_empty())?;
     let (days, time) = match rest.split_once('T') {
         Some((_, "")) => return None,
         split => split.unwrap_or((rest, "")),
     };
-    let days = sum_ms(days, &[('D', 86_400_000)])?;
-    Some(days.saturating_add(sum_ms(time, &[('H', 3_600_000), ('M', 60_000), ('S', 1000)])?))
+    let nanos = sum_nanos(sign, days, &[('D', 86_400)])? + sum_nanos(sign, time, &[('H', 3600), ('M', 60), ('S', 1)])?;
+    (nanos >= 0).then(|| i64::try_from(nanos / NANOS_PER_MS).unwrap_or(i64::MAX))
 }
 
-/// Adds up numbers with units. The units must appear in the order of `units`, each at most once. Only seconds may have
-/// a fraction.
-fn sum_ms(mut text: &str, units: &[(char, i64)]) -> Option<i64> {
+/// Adds up numbers with units, which are given in seconds. The units must appear in the order of `units`, each at most
+/// once. Only seconds may have a fraction.
+fn sum_nanos(sign: i128, mut text: &str, units: &[(char, i128)]) -> Option<i128> {
     let is_digits = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
-    let mut sum: i64 = 0;
-    for (unit, unit_ms) in units {
+    let mut sum = 0;
+    for (unit, seconds) in units {
         let Some((number, rest)) = text.split_once(*unit) else { continue };
-        let number = number.strip_prefix('+').unwrap_or(number);
-        let (whole, fraction) = number.split_once('.').filter(|_| *unit == 'S').unwrap_or((number, ""));
+        let (own_sign, number) = split_sign(number);
+        let (whole, fraction) = number.split_once(['.', ',']).filter(|_| *unit == 'S').unwrap_or((number, ""));
         if !is_digits(whole) || !is_digits(fraction) || fraction.len() > 9 {
             return None;
         }
-        let fraction_ms: i64 = format!("{fraction:0<3.3}").parse().ok()?;
-        sum = sum.saturating_add(whole.parse::<i64>().ok()?.saturating_mul(*unit_ms)).saturating_add(fraction_ms);
+        let (whole, fraction): (i64, i128) = (whole.parse().ok()?, format!("{fraction:0<9}").parse().ok()?);
+        let nanos = sign * own_sign * (i128::from(whole) * seconds * 1000 * NANOS_PER_MS + fraction);
+        // A negative part must not hide that another overflows in Java.
+        if nanos / NANOS_PER_MS < i64::MIN.into() {
+            return None;
+        }
+        sum += nanos;
         text = rest;
     }
     text.is_empty().then_some(sum)
+}
+
+fn split_sign(text: &str) -> (i128, &str) {
+    (if text.starts_with('-') { -1 } else { 1 }, text.strip_prefix(['+', '-']).unwrap_or(text))
 }
 
 #[cfg(test)]
@@ -67,6 +89,7 @@ mod tests {
         };
         assert_eq!(ms("P2DT3H4M5.6S"), Some(2 * 86_400_000 + 3 * 3_600_000 + 4 * 60_000 + 5600));
         assert_eq!([ms("pt0.0129s"), ms("+PT+1M"), ms("P1D")], [Some(12), Some(60_000), Some(86_400_000)]);
+        assert_eq!([ms("PT1,5S"), ms("PT1M-0.5S"), ms("-PT-1S")], [Some(1500), Some(59_500), Some(1000)]);
         for invalid in ["", "P", "PT", "P1DT", "PT1S1M", "PT1H1H", "PT1.5M", "-PT1S", "PT-1S", "PT.5S", "P1W", "1H"] {
             assert_eq!(ms(invalid), None, "{invalid}");
         }

@@ -5,10 +5,14 @@ use machine::EventContext;
 use metadata::Image;
 use model::{NodeId, Timestamp};
 
+use crate::configs::respelled_configs;
 use crate::delegation_tokens::expired_tokens;
 use crate::draft::Draft;
 use crate::sessions::Elapsed;
 use crate::{Controller, Decision, Reply};
+
+/// The most configs that one tick rewrites.
+const MAX_RESPELLED: usize = 100;
 
 /// The times at which the periodic tasks are due; `None` before the first tick.
 #[derive(Default)]
@@ -16,6 +20,8 @@ pub(crate) struct PeriodicTasks {
     next_leader_balance: Option<Elapsed>,
     next_unclean_election: Option<Elapsed>,
     next_token_expiration: Option<Elapsed>,
+    /// True once a tick has found no config that Apache Kafka cannot read.
+    are_configs_readable: bool,
 }
 
 impl Controller {
@@ -26,6 +32,7 @@ impl Controller {
         for broker in self.sessions.expired(image) {
             self.fence_expired(&mut draft, broker);
         }
+        self.respell_configs(&mut draft);
         let delays_ms = [
             self.sessions.check_interval_ms(),
             self.balance_leaders_if_due(&mut draft, now) - now,
@@ -43,6 +50,16 @@ impl Controller {
         if let Some(broker) = image.brokers.get(&id) {
             self.write_fenced(image, broker, records);
         }
+    }
+
+    fn respell_configs(&mut self, draft: &mut Draft) {
+        if self.periodic.are_configs_readable {
+            return;
+        }
+        let (image, records) = draft.next_step();
+        let respelled = respelled_configs(image);
+        self.periodic.are_configs_readable = respelled.is_empty();
+        records.extend(respelled.into_iter().take(MAX_RESPELLED).map(Into::into));
     }
 
     /// Runs the preferred leader election if it is due, and returns the time of the next one.

@@ -8,3 +8,4 @@ mod node;
 mod properties;
 mod remote;
 mod table;
+mod values;

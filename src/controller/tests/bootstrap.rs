@@ -125,3 +125,23 @@ fn producer_ids_come_in_blocks() {
     "#]]
     .assert_eq(&script.text());
 }
+
+#[test]
+fn old_and_new_configs_are_stored_as_kafka_reads_them() {
+    const KEY: &str = "share.auto.offset.reset";
+    let kind = metadata::ResourceType::GROUP;
+    let (name, value) = (KEY.to_owned(), Some("EARLIEST".to_owned()));
+    let old = metadata::records::ConfigRecord {
+        resource_type: kind.0,
+        resource_name: "old".into(),
+        name,
+        value,
+        ..Default::default()
+    };
+    let script = &mut empty();
+    send(script, "", Event::Bootstrap(Bootstrap { records: [default_features(), vec![old.into()]].concat() }));
+    send(script, "", Event::Tick);
+    send(script, "", alter(kind.0, "new", &[(KEY, 0, Some("By_Duration:PT1H"))]));
+    let stored = |group| &script.shard.latest().config(&metadata::ConfigResource::new(kind, group)).unwrap()[KEY];
+    assert_eq!([stored("old"), stored("new")], ["earliest", "by_duration:PT1H"]);
+}

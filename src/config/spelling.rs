@@ -1,0 +1,31 @@
+//! Ottla accepts a few spellings of dynamic configs that Apache Kafka refuses. They are stored in Kafka's spelling,
+//! because its brokers drop all configs of a resource if they cannot read one.
+
+use model::java_trim;
+
+use crate::{ConfigType, OffsetReset, Scope, Validator, key};
+
+/// Returns the value to store in place of `text`; `None` if it is stored as it is.
+pub fn kafka_spelling(scope: Scope, name: &str, text: &str) -> Option<String> {
+    let key = key(scope, name)?;
+    let separators: &[char] = match (key.validator, name) {
+        (Validator::OffsetReset, _) => return OffsetReset::respelled(java_trim(text)),
+        (Validator::List { of: [_, ..], .. } | Validator::ThrottledReplicas, _) => &[','],
+        (_, "cordoned.log.dirs" | "listeners" | "streams.assignor.name") => &[','],
+        (_, "listener.security.protocol.map" | "max.connections.per.ip.overrides") => &[',', ':'],
+        (_, "match") => &[',', '='],
+        _ if key.kind == ConfigType::Class => &[],
+        _ => return None,
+    };
+    without_wide_spaces(java_trim(text), separators)
+}
+
+/// Trims the parts of a value, if one begins or ends with a space that Java does not trim, such as the no-break space.
+fn without_wide_spaces(text: &str, separators: &[char]) -> Option<String> {
+    if text.split(separators).all(|part| java_trim(part).trim() == java_trim(part)) {
+        return None;
+    }
+    let parts = text.split(separators).map(|part| part.trim_matches(|c: char| c <= ' ' || c.is_whitespace()));
+    let ends = text.matches(separators).chain([""]);
+    Some(parts.zip(ends).flat_map(|(part, end)| [part, end]).collect())
+}
