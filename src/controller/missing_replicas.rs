@@ -124,6 +124,10 @@ fn plan(
     targets: &mut [Target],
 ) -> Option<Vec<NodeId>> {
     let mut replicas = Vec::from_iter(partition.replicas.iter().copied().filter(|id| !dead.contains(id)));
+    // Such a reassignment would be refused, and must not use up the turns of other partitions.
+    if replicas.iter().any(|id| !image.brokers.contains_key(id)) {
+        return None;
+    }
     let kept = replicas.len();
     let count = if kept < partition.replicas.len() { partition.replicas.len() } else { wanted };
     while replicas.len() < count {

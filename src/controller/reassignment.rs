@@ -102,7 +102,7 @@ impl Controller {
         (partition, target): (&Partition, &[NodeId]),
         allow_factor_change: bool,
     ) -> Result<Option<PartitionChangeRecord>, ApiError> {
-        check_manual(image, target, None)?;
+        check_manual(image, target, &partition.replicas, None)?;
         let current = replication_factor(partition);
         if !allow_factor_change && current != target.len() {
             let message = format!("The replication factor is changed from {current} to {}", target.len());

@@ -14,8 +14,9 @@ use wire::own_fields::{self, RemoteLog};
 use crate::configs::{self, Resource};
 use crate::error::{self, ToolError};
 use crate::options::ClusterCommand;
+use crate::partition::hosts::{CORDONED, Hosts};
 use crate::partition::{self, ExecuteArgs, state};
-use crate::report::{Report, Table};
+use crate::report::{Report, Table, note};
 
 /// The commands of `ottla broker`.
 #[derive(Debug, clap::Subcommand)]
@@ -153,6 +154,7 @@ pub async fn log_dirs(
     let ids = brokers.iter().filter(|broker| !broker.is_fenced).map(|broker| broker.broker_id.0).collect();
     let request = DescribeLogDirsRequest::default().with_topics(None);
     let mut request = request.with_unknown_tagged_fields(own_fields::request::<RemoteLog>());
+    request.unknown_tagged_fields.extend(own_fields::request::<own_fields::NodeTroubles>());
     own_fields::insert(&mut request.unknown_tagged_fields, &own_fields::ReplicaQuery::default());
     cluster.call_each(ids, &request, |response| response.error_code).await.into_iter().collect()
 }
@@ -165,30 +167,37 @@ fn log_bytes(response: &DescribeLogDirsResponse) -> i64 {
 async fn drain(cluster: &mut Cluster, drained: &[i32], cordon: bool, args: &ExecuteArgs) -> Result<Report, ToolError> {
     let drained: BTreeSet<i32> = drained.iter().copied().collect();
     let partitions = state::read_metadata(cluster, None).await?;
-    let known = registered(cluster, &partitions).await?.into_iter().map(|broker| broker.broker_id.0);
+    let hosts = Hosts::read(cluster, &partitions).await?;
+    let known = hosts.racks.keys().copied();
     let known: BTreeSet<i32> = known.chain(partitions.into_iter().flat_map(|partition| partition.replicas)).collect();
     if let Some(id) = drained.difference(&known).next() {
         return Err(ToolError::Usage(format!("there is no broker {id}")));
     }
     if cordon {
         // A drain that cannot be planned must leave nothing cordoned.
-        plan_drain(cluster, &drained).await?;
+        plan_drain(cluster, &hosts, &drained).await?;
         // Cordon first, so that no new topic places a replica on these brokers during the drain.
         for id in &drained {
-            let changes = [("cordoned.log.dirs".to_owned(), Some("*".to_owned()))];
+            if hosts.is_down(*id) {
+                note(format!("broker {id} is down and not cordoned: new topics may use it until it is unregistered"));
+                continue;
+            }
+            let changes = [(CORDONED.to_owned(), Some("*".to_owned()))];
             configs::alter(cluster, &Resource::broker(*id), &changes, args.dry_run).await?;
         }
     }
-    let plan = plan_drain(cluster, &drained).await?;
+    let plan = plan_drain(cluster, &hosts, &drained).await?;
     partition::execute(cluster, plan, Vec::new(), args).await
 }
 
-async fn plan_drain(cluster: &mut Cluster, drained: &BTreeSet<i32>) -> Result<Vec<partition::Move>, ToolError> {
-    let mut others = partition::brokers(cluster).await?;
-    others.retain(|id, _| !drained.contains(id));
+async fn plan_drain(
+    cluster: &mut Cluster,
+    hosts: &Hosts,
+    drained: &BTreeSet<i32>,
+) -> Result<Vec<partition::Move>, ToolError> {
     let all = state::read(cluster, None).await?;
     // Select every partition with a replica on these brokers, even if an earlier reassignment is already moving it.
     let is_affected = |it: &&state::PartitionState| it.replicas.iter().any(|id| drained.contains(id));
     let affected: Vec<state::PartitionState> = all.iter().filter(is_affected).cloned().collect();
-    partition::relocate(&affected, &all, &others, drained, None).map_err(ToolError::Usage)
+    partition::relocate(&affected, &all, hosts, drained, None).map_err(ToolError::Usage)
 }

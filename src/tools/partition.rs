@@ -4,6 +4,7 @@ pub mod balance;
 mod candidates;
 pub mod elect;
 mod execute;
+pub(crate) mod hosts;
 mod log_dirs;
 pub mod outcome;
 mod plan;

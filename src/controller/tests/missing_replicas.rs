@@ -3,11 +3,15 @@
 use model::NodeId;
 
 use super::kit::*;
-use crate::{BrokerReport, Event, RegisterBroker};
+use crate::{BrokerHeartbeat, BrokerReport, Event, RegisterBroker};
 
 /// Returns the replicas that are being added to `t-0`, which is on the first three brokers. Each broker has a rack, and
 /// as many GiB free as its id says.
 fn added_without(racks: &str, down: &[i32]) -> Vec<i32> {
+    added_with_cordons(racks, down, &[])
+}
+
+fn added_with_cordons(racks: &str, down: &[i32], cordoned: &[i32]) -> Vec<i32> {
     let script = &mut cluster_with(0, "ottla.broker.replace.after.ms=20000");
     for (id, rack) in (1..).zip(racks.chars()) {
         send(script, "", Event::RegisterBroker(RegisterBroker { rack: Some(rack.into()), ..registration(id) }));
@@ -17,6 +21,11 @@ fn added_without(racks: &str, down: &[i32]) -> Vec<i32> {
     let alive = Vec::from_iter((1..=racks.len() as i32).filter(|id| !down.contains(id)));
     for _ in 0..20 {
         pass_seconds(script, 2, &alive);
+        for id in cordoned {
+            let beat =
+                BrokerHeartbeat { cordoned_log_dirs: Some(registration(*id).log_dirs), ..heartbeat(script, *id) };
+            send(script, "", Event::BrokerHeartbeat(beat));
+        }
         for id in &alive {
             let (broker, epoch, usable_bytes) = (NodeId(*id), heartbeat(script, *id).epoch, Some((*id as u64) << 30));
             let (leaderless, wanted_replicas) = Default::default();
@@ -40,4 +49,9 @@ fn the_replacement_is_in_the_missing_rack_and_has_the_most_space() {
 fn nothing_moves_while_two_racks_or_more_than_a_third_of_the_brokers_are_down() {
     assert_eq!(added_without("abcabcabc", &[1, 2]), [0; 0]);
     assert_eq!(added_without("aabbc", &[1, 2]), [0; 0]);
+}
+
+#[test]
+fn a_cordoned_broker_keeps_its_replica_and_gets_no_new_one() {
+    assert_eq!(added_with_cordons("abcaabc", &[1], &[2, 5]), [4]);
 }

@@ -40,10 +40,12 @@ pub(super) fn partition(
 }
 
 /// Validates the manual assignment of one partition. `replication_factor`, if given, is the replica count of the
-/// topic's other partitions. This partition must have the same count.
+/// topic's other partitions. This partition must have the same count. A cordon keeps only new replicas off a broker, so
+/// it does not apply to the partition's `current` ones.
 pub(crate) fn check_manual(
     image: &Image,
     replicas: &[NodeId],
+    current: &[NodeId],
     replication_factor: Option<usize>,
 ) -> Result<(), ApiError> {
     let reject = |message: String| Err(invalid(message));
@@ -59,7 +61,7 @@ pub(crate) fn check_manual(
                 "The manual partition assignment includes broker {id}, but no such broker is registered."
             ));
         };
-        if !has_uncordoned_dir(broker) {
+        if !has_uncordoned_dir(broker) && !current.contains(&id) {
             return reject(format!(
                 "The manual partition assignment includes broker {id}, but all its log directories are cordoned."
             ));

@@ -168,7 +168,7 @@ fn assigned(image: &Image, topic: &NewTopic) -> Result<Vec<PartitionRecord>, Api
                 "Found multiple manual partition assignments for partition {index}"
             )));
         }
-        assignment::check_manual(image, replicas, factor)?;
+        assignment::check_manual(image, replicas, &[], factor)?;
         factor = Some(replicas.len());
         let isr = assignment::active_replicas(image, replicas);
         if isr.is_empty() {

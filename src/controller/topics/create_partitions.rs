@@ -63,7 +63,7 @@ fn new_partitions(
     let replicas = match &request.assignments {
         Some(given) => {
             for (index, replicas) in given.iter().enumerate() {
-                assignment::check_manual(image, replicas, Some(factor))?;
+                assignment::check_manual(image, replicas, &[], Some(factor))?;
                 if assignment::active_replicas(image, replicas).is_empty() {
                     return Err(assignment::all_fenced(current + index));
                 }

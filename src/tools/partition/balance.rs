@@ -14,7 +14,7 @@ use client::cluster::Cluster;
 use client::protocol::{joined, topic_name};
 use host::clock::monotonic;
 use kafka_protocol::messages::elect_leaders_request::TopicPartitions;
-use kafka_protocol::messages::{DescribeLogDirsRequest, DescribeLogDirsResponse, ElectLeadersRequest};
+use kafka_protocol::messages::{DescribeLogDirsRequest, ElectLeadersRequest};
 use model::ErrorCode;
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -23,12 +23,9 @@ use super::execute::{ExecuteArgs, METADATA_DELAY, POLL_INTERVAL, execute};
 use super::outcome::{Key, Moves};
 use super::plan::{Brokers, Move};
 use super::state::{self, PartitionState};
-use crate::configs::{self, Resource};
 use crate::error::{self, ToolError};
 use crate::report::{Report, Table, lines, note};
 use planner::{Partition, Tolerance};
-
-const CORDONED: &str = "cordoned.log.dirs";
 
 /// The options of `ottla cluster balance`.
 #[derive(Debug, clap::Args)]
@@ -163,8 +160,7 @@ async fn read_plan(cluster: &mut Cluster, exclude: &[i32], tolerance: Tolerance)
                 *size = replica.partition_size.max(*size);
             }
         }
-        let described = configs::describe(cluster, &[Resource::broker(id)], Some(&[CORDONED])).await?;
-        if !takes_replicas(&dirs, described.first().and_then(|it| it.get(CORDONED)).map_or("", String::as_str)) {
+        if super::hosts::is_cordoned(cluster, id, &dirs).await? {
             excluded.insert(id);
         }
     }
@@ -202,13 +198,6 @@ fn check_is_settled(states: &[PartitionState], racks: &Brokers) -> Result<(), To
         return Err(ToolError::kafka(ErrorCode::BrokerNotAvailable, reason));
     }
     Ok(())
-}
-
-/// Returns true if a broker has a log directory that works and is not cordoned.
-fn takes_replicas(dirs: &DescribeLogDirsResponse, cordoned: &str) -> bool {
-    let is_cordoned =
-        |dir: &str| cordoned.split(',').any(|it| it.trim() == "*" || it.trim().trim_end_matches('/') == dir);
-    dirs.results.iter().any(|dir| dir.error_code == 0 && !is_cordoned(&dir.log_dir))
 }
 
 impl BalancePlan {

@@ -53,6 +53,14 @@ pub async fn execute(
 ) -> Result<Report, ToolError> {
     plan.retain(|planned| planned.from != planned.to || planned.is_reassigning);
     let mut errors = Errors::default();
+    let mut feasible = Plan::new();
+    for planned in &plan {
+        if let Some(why) = planned.obstacle {
+            errors.moves.insert(key(planned), ToolError::kafka(ErrorCode::BrokerNotAvailable, why.to_string()));
+        } else {
+            feasible.push(planned.clone());
+        }
+    }
     let mut state = MoveState::Planned;
     if args.dry_run {
         if !plan.is_empty() || !dir_moves.is_empty() {
@@ -62,11 +70,11 @@ pub async fn execute(
         let mut previous = PreviousRates::default();
         let mut outcome = async {
             if let Some(rate) = args.throttle {
-                throttle::set(cluster, &plan, rate, &mut previous).await?;
+                throttle::set(cluster, &feasible, rate, &mut previous).await?;
                 // Only this process knows the rates, and it may be interrupted.
                 previous.note(cluster, args.no_wait);
             }
-            errors.moves = alter(cluster, &plan, false).await?;
+            errors.moves.extend(alter(cluster, &feasible, false).await?);
             errors.dir_moves = log_dirs::start(cluster, &dir_moves).await;
             Ok(())
         }

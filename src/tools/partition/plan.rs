@@ -2,9 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::hosts::Hosts;
 use super::state::PartitionState;
 
-/// The brokers that may get replicas, with their racks.
+/// Brokers with their racks.
 pub type Brokers = BTreeMap<i32, Option<String>>;
 
 /// The planned replicas of a partition.
@@ -20,6 +21,35 @@ pub struct Move {
     pub to: Vec<i32>,
     /// True if an earlier reassignment of the partition is still in progress.
     pub is_reassigning: bool,
+    /// Why the move could not complete. It is then reported as failed, and not started.
+    pub obstacle: Option<Obstacle>,
+}
+
+/// What keeps a move from completing.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Obstacle {
+    #[error("the partition has no leader to copy from")]
+    NoLeader,
+    #[error("broker {0} keeps a replica, but is not registered: drain it too")]
+    Unregistered(i32),
+    #[error("a move to fewer replicas waits for all that stay, and broker {0} is down: start it, or drain it")]
+    WaitsFor(i32),
+}
+
+impl Obstacle {
+    fn of(partition: &PartitionState, to: &[i32], hosts: &Hosts) -> Option<Self> {
+        if partition.leader.is_none() {
+            return Some(Self::NoLeader);
+        }
+        if let Some(id) = to.iter().find(|id| !hosts.racks.contains_key(id)) {
+            return Some(Self::Unregistered(*id));
+        }
+        let down = to.iter().find(|id| hosts.is_down(**id) && !partition.isr.contains(id))?;
+        // A move that adds nothing goes on with the replicas that an earlier one adds.
+        let adds = to.iter().any(|id| !partition.replicas.contains(id));
+        let before = if adds { partition.replicas.len() } else { partition.original().len() };
+        (to.len() < before).then_some(Self::WaitsFor(*down))
+    }
 }
 
 impl Move {
@@ -31,6 +61,7 @@ impl Move {
             from: partition.original(),
             to,
             is_reassigning: partition.is_reassigning(),
+            obstacle: None,
         }
     }
 }
@@ -38,9 +69,10 @@ impl Move {
 /// A reassignment plan, with one entry per partition. It may include partitions whose replicas do not change.
 pub type Plan = Vec<Move>;
 
-/// Plans replicas for `partitions`. Each replica on a `drained` broker moves to the least loaded of `brokers`,
-/// preferably in a rack that the partition does not use yet. All other replicas stay where they are, even on brokers
-/// that are down. A broker's load is the number of partitions in `counted` that have a replica on it.
+/// Plans replicas for `partitions`. Each replica on a `drained` broker moves to the least loaded broker that is neither
+/// down nor cordoned, preferably in a rack that the partition does not use yet. So does one that is still being added
+/// to a broker that is down. All other replicas stay where they are. A broker's load is the number of partitions in
+/// `counted` that have a replica on it.
 ///
 /// `drained` holds the brokers that must give up their replicas. If `replication_factor` is given, replicas are added
 /// or removed to match it.
@@ -50,11 +82,11 @@ pub type Plan = Vec<Move>;
 pub fn relocate(
     partitions: &[PartitionState],
     counted: &[PartitionState],
-    brokers: &Brokers,
+    hosts: &Hosts,
     drained: &BTreeSet<i32>,
     replication_factor: Option<usize>,
 ) -> Result<Plan, String> {
-    let mut load: BTreeMap<i32, usize> = brokers.keys().map(|id| (*id, 0)).collect();
+    let mut load: BTreeMap<i32, usize> = hosts.open().filter(|id| !drained.contains(id)).map(|id| (id, 0)).collect();
     for id in counted.iter().flat_map(PartitionState::target) {
         load.entry(id).and_modify(|count| *count += 1);
     }
@@ -62,32 +94,40 @@ pub fn relocate(
     for partition in partitions {
         let mut to = partition.target();
         let count = replication_factor.unwrap_or(to.len());
-        let usable = to.iter().chain(brokers.keys()).filter(|id| !drained.contains(id)).collect::<BTreeSet<_>>().len();
+        let is_in_sync = |id: &i32| partition.isr.contains(id);
+        let is_lost = |id: &i32| hosts.is_down(*id) && !is_in_sync(id);
+        let leaves = |id: &i32| drained.contains(id) || (partition.adding.contains(id) && is_lost(id));
+        let usable = to.iter().chain(load.keys()).filter(|id| !leaves(id)).collect::<BTreeSet<_>>().len();
         if count > usable {
             let name = partition.name();
-            return Err(format!("{name} needs {count} brokers for its replicas, but there are {usable}"));
+            let closed: String = hosts.closed.iter().map(|(id, why)| format!("; broker {id} {why}")).collect();
+            return Err(format!("{name} needs {count} brokers for its replicas, but there are {usable}{closed}"));
         }
-        // Remove excess replicas: first those on drained brokers, then those on brokers that are down, then those
-        // that share a rack. Remove from the end of the list, so that the preferred leader stays.
+        // Remove excess replicas, the least useful first. Remove from the end of the list, so that the preferred leader
+        // stays.
         while to.len() > count {
-            let excess = to.iter().rposition(|id| drained.contains(id));
-            let excess = excess.or_else(|| to.iter().rposition(|id| !brokers.contains_key(id)));
-            let excess = excess.or_else(|| last_in_shared_rack(&to, brokers));
+            let uselessness = |at: &usize| {
+                let (id, rack) = (&to[*at], hosts.racks.get(&to[*at]));
+                let shares_rack = to.iter().any(|other| other != id && hosts.racks.get(other) == rack);
+                (leaves(id), is_lost(id), shares_rack, !is_in_sync(id), hosts.closed.contains_key(id))
+            };
+            let excess = (0..to.len()).max_by_key(uselessness);
             let removed = to.remove(excess.unwrap_or(to.len() - 1));
             load.entry(removed).and_modify(|count| *count = count.saturating_sub(1));
         }
         for at in 0..count {
-            if to.get(at).is_some_and(|id| !drained.contains(id)) {
+            if to.get(at).is_some_and(|id| !leaves(id)) {
                 continue;
             }
-            let Some(new) = best(&to, to.get(at).copied(), brokers, &load) else { continue };
+            let staying = Vec::from_iter(to.iter().copied().filter(|id| !leaves(id)));
+            let Some(new) = best(&staying, &hosts.racks, &load) else { continue };
             load.entry(new).and_modify(|count| *count += 1);
             match to.get_mut(at) {
                 Some(old) => *old = new,
                 None => to.push(new),
             }
         }
-        plan.push(Move::new(partition, to));
+        plan.push(Move { obstacle: Obstacle::of(partition, &to, hosts), ..Move::new(partition, to) });
     }
     Ok(plan)
 }
@@ -103,10 +143,13 @@ pub fn spread(
 ) -> Result<Plan, String> {
     let used = partitions.iter().flat_map(PartitionState::target);
     let drained: BTreeSet<i32> = used.filter(|id| !brokers.contains_key(id)).collect();
-    let mut plan = relocate(partitions, partitions, brokers, &drained, replication_factor)?;
+    let hosts = Hosts { racks: brokers.clone(), ..Hosts::default() };
+    let mut plan = relocate(partitions, partitions, &hosts, &drained, replication_factor)?;
     even_out(&mut plan, brokers);
     let mut leaders: BTreeMap<i32, usize> = BTreeMap::new();
     for planned in &mut plan {
+        // The operator has named the brokers, and may be giving up the records of a partition that has no leader.
+        planned.obstacle = None;
         let first = planned.to.iter().enumerate().min_by_key(|(at, id)| (leaders.get(id).copied().unwrap_or(0), *at));
         if let Some((at, id)) = first.map(|(at, id)| (at, *id)) {
             *leaders.entry(id).or_default() += 1;
@@ -147,16 +190,10 @@ fn even_out(plan: &mut Plan, brokers: &Brokers) {
     }
 }
 
-/// Picks the broker for a new replica, which replaces `old` if given. Prefers an unused rack, then the lowest load.
-fn best(replicas: &[i32], old: Option<i32>, brokers: &Brokers, load: &BTreeMap<i32, usize>) -> Option<i32> {
-    let others: Vec<i32> = replicas.iter().filter(|id| Some(**id) != old).copied().collect();
-    let candidates = brokers.keys().filter(|id| !replicas.contains(id));
-    candidates.min_by_key(|id| (usize::MAX - racks(&others, brokers, **id), load.get(id).copied(), **id)).copied()
-}
-
-/// Returns the position of the last replica that is in the same rack as an earlier one.
-fn last_in_shared_rack(replicas: &[i32], brokers: &Brokers) -> Option<usize> {
-    (1..replicas.len()).rfind(|&at| replicas[..at].iter().any(|id| brokers.get(id) == brokers.get(&replicas[at])))
+/// Picks one of the brokers in `load` for a new replica. Prefers an unused rack, then the lowest load.
+fn best(replicas: &[i32], brokers: &Brokers, load: &BTreeMap<i32, usize>) -> Option<i32> {
+    let candidates = load.keys().filter(|id| !replicas.contains(id));
+    candidates.min_by_key(|id| (usize::MAX - racks(replicas, brokers, **id), load[id], **id)).copied()
 }
 
 /// Returns the number of distinct racks among `replicas` and `new`.
@@ -168,19 +205,22 @@ fn racks(replicas: &[i32], brokers: &Brokers, new: i32) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::partition::hosts::Closed::{Cordoned, Down};
 
     fn topic(replicas: &[&[i32]]) -> Vec<PartitionState> {
         let state = |(partition, replicas): (usize, &&[i32])| PartitionState {
             topic: "orders".to_owned(),
             partition: partition as i32,
+            leader: replicas.first().copied(),
             replicas: replicas.to_vec(),
             ..PartitionState::default()
         };
         replicas.iter().enumerate().map(state).collect()
     }
 
-    fn brokers(racks: &[(i32, &str)]) -> Brokers {
-        racks.iter().map(|(id, rack)| (*id, Some((*rack).to_owned()).filter(|rack| !rack.is_empty()))).collect()
+    fn brokers(racks: &[(i32, &str)]) -> Hosts {
+        let racks = racks.iter().map(|(id, rack)| (*id, Some((*rack).to_owned()).filter(|rack| !rack.is_empty())));
+        Hosts { racks: racks.collect(), ..Hosts::default() }
     }
 
     fn to(plan: &[Move]) -> Vec<&[i32]> {
@@ -227,8 +267,31 @@ mod tests {
         let mut partitions = topic(&[&[2, 1]]);
         (partitions[0].adding, partitions[0].removing) = (vec![2], vec![1]);
         let plan = relocate(&partitions, &partitions, &brokers(&[(2, "")]), &BTreeSet::from([1]), None).unwrap();
-        let expected = Move { from: vec![1], to: vec![2], is_reassigning: true, topic: "orders".into(), partition: 0 };
+        let expected =
+            Move { from: vec![1], to: vec![2], is_reassigning: true, topic: "orders".into(), ..Move::default() };
         assert_eq!(plan, [expected]);
+    }
+
+    #[test]
+    fn closed_brokers_get_no_replica_but_their_racks_count() {
+        let mut hosts = brokers(&[(1, "a"), (2, "b"), (3, "c"), (4, "b"), (5, "c"), (6, "c")]);
+        hosts.closed = [(2, Down), (5, Cordoned)].into();
+        let plan = |replicas: &[i32], count| relocate(&topic(&[replicas]), &[], &hosts, &[3].into(), count);
+        assert_eq!(to(&plan(&[1, 2, 3], None).unwrap()), [[1, 2, 6]]);
+        assert_eq!(to(&plan(&[5, 6, 1], Some(2)).unwrap()), [[6, 1]]);
+        assert!(plan(&[1], Some(4)).unwrap_err().ends_with("are 3; broker 2 is not available; broker 5 is cordoned"));
+    }
+
+    #[test]
+    fn no_planned_move_waits_for_a_broker_that_is_down() {
+        let mut hosts = brokers(&[(1, ""), (2, ""), (3, ""), (4, "")]);
+        hosts.closed = [(2, Down), (3, Down)].into();
+        let mut partitions = topic(&[&[1, 2], &[2], &[1, 2, 3], &[1, 9]]);
+        (partitions[0].adding, partitions[1].leader) = (vec![2], None);
+        let plan = relocate(&partitions, &partitions, &hosts, &BTreeSet::new(), Some(2)).unwrap();
+        assert_eq!(plan[0].to, [1, 4]);
+        let expected = [None, Some(Obstacle::NoLeader), Some(Obstacle::WaitsFor(2)), Some(Obstacle::Unregistered(9))];
+        assert_eq!(Vec::from_iter(plan.iter().map(|it| it.obstacle)), expected);
     }
 
     #[test]
@@ -244,7 +307,7 @@ mod tests {
     #[test]
     fn replicas_and_leaders_spread_to_new_brokers() {
         let partitions = topic(&[&[1, 2], &[1, 2], &[1, 2], &[1, 2]]);
-        let plan = spread(&partitions, &brokers(&[(1, ""), (2, ""), (3, ""), (4, "")]), None).unwrap();
+        let plan = spread(&partitions, &brokers(&[(1, ""), (2, ""), (3, ""), (4, "")]).racks, None).unwrap();
         for id in 1..=4 {
             assert_eq!(plan.iter().filter(|planned| planned.to.contains(&id)).count(), 2, "{plan:?}");
             assert_eq!(plan.iter().filter(|planned| planned.to[0] == id).count(), 1, "{plan:?}");

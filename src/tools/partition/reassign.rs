@@ -8,6 +8,7 @@ use kafka_protocol::messages::MetadataRequest;
 use kafka_protocol::messages::metadata_response::MetadataResponseBroker;
 
 use super::execute::{self, ExecuteArgs, execute};
+use super::hosts::{Closed, Hosts};
 use super::outcome::{Errors, Key, MoveState, key, report};
 use super::plan::{self, Brokers, Move, Plan};
 use super::reassignment_file::ReassignmentFile;
@@ -53,33 +54,29 @@ pub async fn run(cluster: &mut Cluster, args: &MoveArgs) -> Result<Report, ToolE
     if args.cancel {
         return cancel(cluster, args, file).await;
     }
-    let available = brokers(cluster).await?;
-    let usage = ToolError::Usage;
+    let partitions = read_partitions(cluster, args, file.as_ref()).await?;
+    let hosts = Hosts::read(cluster, &partitions).await?;
     let dir_moves = file.as_ref().map(ReassignmentFile::dir_moves).unwrap_or_default();
-    let plan = match file {
-        Some(file) => {
-            let partitions = state::read(cluster, Some(&file.topics())).await?;
-            file.plan(&partitions)?
+    let count = args.replication_factor.map(usize::from);
+    let plan = match (file, args.broker_list.as_slice()) {
+        (Some(file), _) => file.plan(&partitions)?,
+        (None, []) => {
+            plan::relocate(&partitions, &partitions, &hosts, &BTreeSet::new(), count).map_err(ToolError::Usage)?
         }
-        None => {
-            let partitions = args.selection.read(cluster).await?;
-            let replication_factor = args.replication_factor.map(usize::from);
-            match args.broker_list.as_slice() {
-                [] => {
-                    let plan =
-                        plan::relocate(&partitions, &partitions, &available, &BTreeSet::new(), replication_factor);
-                    plan.map_err(usage)?
-                }
-                ids => {
-                    let brokers = ids.iter().map(|id| (*id, available.get(id).cloned().flatten())).collect();
-                    plan::spread(&partitions, &brokers, replication_factor).map_err(usage)?
-                }
-            }
+        (None, ids) => {
+            let brokers = ids.iter().map(|id| (*id, hosts.racks.get(id).cloned().flatten())).collect();
+            plan::spread(&partitions, &brokers, count).map_err(ToolError::Usage)?
         }
     };
-    let mut added_brokers = plan.iter().flat_map(|planned| planned.to.iter().filter(|id| !planned.from.contains(id)));
-    if let Some(id) = added_brokers.find(|id| !available.contains_key(id)) {
-        return Err(ToolError::Usage(format!("broker {id} is not available")));
+    for planned in &plan {
+        for id in planned.to.iter().filter(|id| !planned.from.contains(id)) {
+            match hosts.why_closed(*id) {
+                None => {}
+                // The replica may be there already, which the controller knows.
+                Some(Closed::Cordoned) if planned.is_reassigning => {}
+                Some(why) => return Err(ToolError::Usage(format!("broker {id} {why}"))),
+            }
+        }
     }
     execute(cluster, plan, dir_moves, &args.execute).await
 }
@@ -95,11 +92,19 @@ pub async fn brokers(cluster: &mut Cluster) -> Result<Brokers, ToolError> {
     Ok(metadata.brokers.iter().map(id_and_rack).collect())
 }
 
+async fn read_partitions(
+    cluster: &mut Cluster,
+    args: &MoveArgs,
+    file: Option<&ReassignmentFile>,
+) -> Result<Vec<PartitionState>, ToolError> {
+    match file {
+        Some(file) => state::read(cluster, Some(&file.topics())).await,
+        None => args.selection.read(cluster).await,
+    }
+}
+
 async fn cancel(cluster: &mut Cluster, args: &MoveArgs, file: Option<ReassignmentFile>) -> Result<Report, ToolError> {
-    let partitions = match &file {
-        Some(file) => state::read(cluster, Some(&file.topics())).await?,
-        None => args.selection.read(cluster).await?,
-    };
+    let partitions = read_partitions(cluster, args, file.as_ref()).await?;
     let listed: Option<Vec<Key>> =
         file.map(|file| file.plan(&partitions)).transpose()?.map(|plan| plan.iter().map(key).collect());
     let plan: Plan = partitions

@@ -1,7 +1,5 @@
 use std::collections::BTreeSet;
 
-use kafka_protocol::messages::DescribeLogDirsResponse;
-use kafka_protocol::messages::describe_log_dirs_response::DescribeLogDirsResult;
 use proptest::prelude::*;
 use proptest::sample::subsequence;
 
@@ -109,16 +107,6 @@ fn ten_thousand_partitions_are_balanced() {
     assert_eq!(per_broker(&after, &brokers, leaders), [2_500; 4]);
     let disks = per_broker(&after, &brokers, bytes);
     assert!(spread(&disks) < disks[0] / 20, "{disks:?}");
-}
-
-#[test]
-fn a_broker_without_a_usable_log_directory_takes_no_replicas() {
-    let dir = |name, code| {
-        DescribeLogDirsResult::default().with_log_dir(client::protocol::string(name)).with_error_code(code)
-    };
-    let dirs = DescribeLogDirsResponse::default().with_results(vec![dir("/a", 0), dir("/b", 0), dir("/failed", 56)]);
-    let taken = ["", "/a", "/a, /b/", "*"].map(|cordoned| super::takes_replicas(&dirs, cordoned));
-    assert_eq!(taken, [true, true, false, false]);
 }
 
 #[test]

@@ -1,0 +1,46 @@
+//! Moves replicas in a cluster with brokers that are cordoned or down.
+
+use broker::Running;
+use config::NodeConfig;
+
+use super::shell::Shell;
+
+async fn add_broker(shell: &Shell, controller: &str, dir: &std::path::Path, id: i32) -> Running {
+    let dir = dir.display();
+    let text = format!(
+        "process.roles=broker\nnode.id={id}\nlisteners=PLAINTEXT://127.0.0.1:0\nlog.dirs={dir}/{id}\n\
+         controller.listener.names=CONTROLLER\ncontroller.quorum.voters=1@{controller}\n"
+    );
+    shell.write("node.properties", &text);
+    shell.ok(&format!("ottla format --cluster-id={} --config node.properties", shell.running.cluster_id()));
+    Running::start(NodeConfig::from_text(&text, &[]).unwrap()).await.unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn plans_pass_over_brokers_that_are_cordoned_or_down() {
+    let controller = &format!("127.0.0.1:{}", super::test_port::free_port());
+    let listeners = format!("PLAINTEXT://127.0.0.1:0,CONTROLLER://{controller}");
+    let (shell, dir) = (
+        Shell::start(&[("listeners", &listeners), ("controller.quorum.bootstrap.servers", controller)]).await,
+        tempfile::tempdir().unwrap(),
+    );
+    shell.ok("for topic in shared grown alone; do echo x | ottla produce $topic; done");
+    let (second, third) =
+        (add_broker(&shell, controller, dir.path(), 2).await, add_broker(&shell, controller, dir.path(), 3).await);
+    shell.until("ottla partition move --topic shared --broker-list 2,3 --replication-factor 2", |_| true);
+    shell.ok("ottla partition move --topic alone --broker-list 3");
+    shell.ok("ottla config set --broker 2 'cordoned.log.dirs=*'");
+    shell.until("! ottla topic create wide --replication-factor 3 --dry-run", |it| it.contains("cordoned"));
+
+    shell.fails("ottla partition move --topic grown --broker-list 2 --dry-run", "broker 2 is cordoned");
+    shell.fails("ottla partition move --topic grown --replication-factor 3 --dry-run", "broker 2 is cordoned");
+    assert!(shell.ok("ottla partition move --topic grown --replication-factor 2 --dry-run").contains("1,3"));
+
+    third.stop().await.unwrap();
+    shell.until("ottla broker list", |it| it.contains("fenced"));
+    shell.fails("ottla broker drain 3 --cordon", "no leader to copy from");
+    assert!(!shell.ok("ottla partition list --reassigning").contains("alone"));
+    second.stop().await.unwrap();
+    shell.until("ottla consume shared --from 0 --until end", |it| it == "x\n");
+    shell.running.stop().await.unwrap();
+}
