@@ -111,14 +111,18 @@ impl<'a> PartitionChange<'a> {
     /// Like [`PartitionChange::record`], but also takes fields that contradict each other, as Kafka's builder does. An
     /// example is an ISR without the leader, although the leader's broker stays active.
     pub(crate) fn build(mut self, topic_id: TopicId, partition_id: PartitionIndex) -> Option<PartitionChangeRecord> {
+        let old = self.partition;
+        // Such a replica can be the last of the ISR, or eligible after a clean stop. Its log must be compared first.
+        let doubted = self.recreated_replica().filter(|id| *id != old.leader && compares_logs(self.image, old));
+        self.isr.retain(|id| Some(*id) != doubted);
         if let Some((replicas, isr)) = completed(&self.replicas, &self.removing, &self.adding, &self.isr) {
             (self.replicas, self.isr) = (replicas, isr);
             self.removing.clear();
             self.adding.clear();
         }
-        let old = self.partition;
         let with_elr = self.image.has_elr();
         let mut elr = if with_elr { self.eligible_leader_replicas() } else { old.elr.clone() };
+        elr.retain(|id| Some(*id) != doubted);
         let unchanged = PartitionChangeRecord { topic_id, partition_id, ..Default::default() };
         let mut record = unchanged.clone();
 
@@ -152,7 +156,7 @@ impl<'a> PartitionChange<'a> {
         if elr != old.elr {
             record.eligible_leader_replicas = Some(elr);
         }
-        if record.isr.is_none() && (!self.isr.is_empty() || with_elr) && self.isr != old.isr {
+        if record.isr.is_none() && (!self.isr.is_empty() || with_elr || doubted.is_some()) && self.isr != old.isr {
             record.isr = Some(self.isr.clone());
         }
         self.bump_epoch_on_shrink(&mut record);
@@ -221,17 +225,19 @@ impl<'a> PartitionChange<'a> {
         }
     }
 
-    /// Returns true if the last known leader reports its replica in a new directory, because the former one is gone.
-    /// That replica is empty. Kafka elects it all the same, and the others then truncate their logs to nothing.
-    fn last_leader_lost_its_log(&self) -> bool {
-        let (old, Some((broker, directory))) = (self.partition, self.moved) else { return false };
+    /// Returns the broker that reports its replica in a new directory, because the former one is gone. That replica may
+    /// be empty. Kafka elects it all the same, and the others then truncate their logs to nothing.
+    fn recreated_replica(&self) -> Option<NodeId> {
+        let (old, (broker, directory)) = (self.partition, self.moved?);
         // A broker also reports a replica as lost while its disk stalls, and then returns with all records.
         let is_gone = |former| former != DirectoryId::LOST_DIR && !self.image.has_online_dir(broker, former);
-        old.last_known_elr == [broker]
-            && !old.elr.contains(&broker)
-            && old.replicas.len() > 1
-            && old.directory(broker).is_some_and(is_gone)
-            && self.image.has_online_dir(broker, directory)
+        let is_recreated = old.directory(broker).is_some_and(is_gone) && self.image.has_online_dir(broker, directory);
+        (is_recreated && old.replicas.len() > 1).then_some(broker)
+    }
+
+    fn last_leader_lost_its_log(&self) -> bool {
+        let old = self.partition;
+        self.recreated_replica().is_some_and(|broker| old.last_known_elr == [broker] && !old.elr.contains(&broker))
     }
 
     fn may_lead(&self, broker: NodeId) -> bool {

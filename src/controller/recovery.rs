@@ -72,9 +72,12 @@ impl Reports {
         let is_unwritten = has_heard_all && logs.iter().all(|(_, log)| log.end == Offset(0));
         let is_witness = |log: &LogSummary| is_unwritten || (log.end > Offset(0) && (has_heard_all || !log.was_cut));
         let witnesses = Vec::from_iter(logs.iter().filter(|(_, log)| is_witness(log)).map(|(id, _)| *id));
-        let is_all_empty = logs.iter().all(|(_, log)| log.end == Offset(0) && !log.was_cut);
-        // An empty last leader may have lost only this log, unless another replica is empty too.
-        let is_believed = |id: &NodeId| witnesses.contains(id) || (is_all_empty && logs.len() > 1);
+        let empty = logs.iter().filter(|(_, log)| log.end == Offset(0) && !log.was_cut).count();
+        let is_all_empty = empty == logs.len();
+        let is_uncommitted = logs.iter().all(|(_, log)| log.high_watermark == Offset(0) && !log.was_cut);
+        // An empty last leader may have lost only this log, unless another is empty too, and none knows of a commit.
+        let was_never_filled = empty > 1 && (is_all_empty || (has_heard_all && is_uncommitted));
+        let is_believed = |id: &NodeId| witnesses.contains(id) || was_never_filled;
         let has_last_leader = logs.iter().any(|(id, _)| Some(*id) == last_leader && is_believed(id));
         let is_new = |id: &&NodeId| has_heard_all && !witnesses.contains(id);
         let absent =

@@ -17,6 +17,7 @@ mod missing_replicas;
 mod placement;
 mod random;
 mod reassignment;
+mod recovery;
 mod scale;
 mod scram;
 mod sessions;

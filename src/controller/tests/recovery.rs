@@ -1,0 +1,73 @@
+//! Elections that compare the logs of replicas.
+
+use metadata::records::BrokerFeature;
+use model::{BrokerEpoch, LeaderEpoch, LogSummary, NodeId, Offset, PartitionIndex};
+
+use super::kit::*;
+use crate::*;
+
+/// Restarts a broker with the log directory of this number.
+fn restart(script: &mut Script, broker: i32, directory: u8, is_clean: bool) {
+    let mut request = RegisterBroker {
+        incarnation: id(50 + broker as u8),
+        log_dirs: vec![id(directory)],
+        previous_epoch: if is_clean { heartbeat(script, broker).epoch } else { BrokerEpoch(-1) },
+        ..registration(broker)
+    };
+    request.features.push(BrokerFeature { name: REPORTS_FEATURE.into(), ..Default::default() });
+    send(script, "", Event::RegisterBroker(request));
+}
+
+fn report(script: &mut Script, broker: i32, committed: i64, end: i64) {
+    let epochs = Vec::from_iter((end > 0).then_some((LeaderEpoch(0), Offset(0))));
+    let log =
+        LogSummary { start: Offset(0), high_watermark: Offset(committed), end: Offset(end), epochs, was_cut: false };
+    let report = BrokerReport {
+        broker: NodeId(broker),
+        epoch: heartbeat(script, broker).epoch,
+        leaderless: [((id(1), PartitionIndex(0)), (partition(script.shard.latest(), "t", 0).leader_epoch, log))].into(),
+        usable_bytes: None,
+        wanted_replicas: Default::default(),
+    };
+    send(script, "", Event::BrokerReport(report));
+}
+
+#[test]
+fn the_last_replica_in_sync_is_not_elected_with_a_new_disk() {
+    // The second cluster has the metadata version of Kafka 3.9, without eligible leader replicas.
+    for script in &mut [cluster(3), old_cluster(3, 21)] {
+        send(script, "", create_with_min_isr_2(1, &[(0, &[1, 2, 3])]));
+        (1..=3).rev().for_each(|broker| fence(script, broker));
+        pass_seconds(script, 20, &[]);
+        [(3, 103), (2, 102), (1, 200)]
+            .into_iter()
+            .for_each(|(broker, directory)| restart(script, broker, directory, true));
+        send_heartbeat(script, 1);
+        let (epoch, replicas) = (heartbeat(script, 1).epoch, vec![(id(200), id(1), PartitionIndex(0))]);
+        send(script, "", Event::AssignReplicas(AssignReplicas { broker: NodeId(1), epoch, replicas }));
+        report(script, 1, 0, 0);
+        assert_eq!(partition(script.shard.latest(), "t", 0).leader, NodeId::NONE);
+
+        for (broker, end) in [(3, 5), (2, 9)] {
+            send_heartbeat(script, broker);
+            report(script, broker, 5, end);
+        }
+        assert_eq!(partition(script.shard.latest(), "t", 0).leader, NodeId(2));
+    }
+}
+
+#[test]
+fn replicas_that_the_first_records_never_reached_are_no_lost_disks() {
+    for (committed, leader) in [(0, NodeId(2)), (5, NodeId::NONE)] {
+        let script = &mut cluster(3);
+        send(script, "", create_with_min_isr_2(1, &[(0, &[1, 2, 3])]));
+        (1..=3).rev().for_each(|broker| fence(script, broker));
+        pass_seconds(script, 20, &[]);
+        (1..=3).for_each(|broker| restart(script, broker, 100 + broker as u8, false));
+        for (broker, committed, end) in [(1, 0, 0), (3, 0, 0), (2, committed, 9)] {
+            send_heartbeat(script, broker);
+            report(script, broker, committed, end);
+        }
+        assert_eq!(partition(script.shard.latest(), "t", 0).leader, leader);
+    }
+}
