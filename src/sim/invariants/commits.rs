@@ -87,6 +87,11 @@ impl Committed {
         self.leaders.range(..=epoch).map(|(_, (_, highest))| *highest).max().unwrap_or(0)
     }
 
+    /// Returns the leader epoch of the batch that begins at `offset`.
+    pub fn epoch_at(&self, offset: i64) -> Option<i32> {
+        self.batches.get(&offset).map(|batch| batch.epoch)
+    }
+
     /// Returns the newest leader epoch and its leader.
     pub fn leader(&self) -> Option<(i32, i32)> {
         self.leaders.last_key_value().map(|(epoch, (leader, _))| (*epoch, *leader))

@@ -239,7 +239,7 @@ impl Seen {
         let read = segments::read(node, &self.dir, offsets.clone(), &mut self.cursor);
         let batches = read.inspect_err(|error| hole(format!("{} ({error})", offsets.start))).unwrap_or_default();
         let mut found = Vec::new();
-        for (stored, bytes) in batches {
+        for (mut stored, bytes) in batches {
             let batch = Batch::first(&bytes).expect("the batch is whole");
             if name.topic.as_str() == tiering::METADATA_TOPIC {
                 copies.add(&batch);
@@ -247,6 +247,10 @@ impl Seen {
             // The first replica to commit a batch has had no time to compact it.
             if stored.first > committed.end().max(state.local_start) {
                 hole(committed.end().to_string());
+            }
+            // The leader epoch cache begins at the log start offset, so nothing can mend the epoch of a deleted batch.
+            if stored.last < state.start {
+                stored.epoch = committed.epoch_at(stored.first).unwrap_or(stored.epoch);
             }
             let records = Found::all_in(&batch);
             committed.add(node.id, stored, &records, journal);

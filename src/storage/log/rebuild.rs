@@ -17,6 +17,14 @@ use super::recovery::{LogLoader, Unsound};
 use super::segment::Segment;
 use super::{OpenError, scan};
 
+/// A batch whose leader epoch waits to be compared with that of the next one.
+struct Unnoted {
+    /// The last epoch that was believed.
+    before: LeaderEpoch,
+    /// Its epoch, and its first and last offset.
+    batch: Option<(LeaderEpoch, Offset, Offset)>,
+}
+
 impl LogLoader<'_> {
     /// Recovers a whole segment, starting at its first byte. Returns true if invalid bytes follow the last valid batch.
     /// Call [`Segment::truncate_file`] to remove them.
@@ -103,6 +111,7 @@ impl LogLoader<'_> {
     ) -> io::Result<(u64, Option<BatchError>)> {
         let file = segment.file()?;
         let (mut last, mut indexed_at, mut problem, mut is_dense) = (segment.base.plus(-1), 0, None, true);
+        let mut unnoted = Unnoted { before: LeaderEpoch::NONE, batch: None };
         let (end, scan_error) = scan::batches(&file, 0, segment.size(), |position, batch| {
             let offset = batch.last_offset();
             if let Err(error) = batch.check_crc() {
@@ -123,14 +132,26 @@ impl LogLoader<'_> {
                 segment.add_to_indexes(offset, position)?;
                 indexed_at = position;
             }
-            self.note_epoch(batch.leader_epoch(), batch.base_offset(), offset);
+            self.note_in_order(&mut unnoted, batch.leader_epoch());
+            unnoted.batch = Some((batch.leader_epoch(), batch.base_offset(), offset));
             if let Some(producers) = &mut producers {
                 update_producers(producers, segment, &batch)?;
             }
             Ok(ControlFlow::Continue(()))
         })?;
+        self.note_in_order(&mut unnoted, LeaderEpoch::NONE);
         self.dense_end = is_dense.then(|| last.plus(1));
         Ok((end, problem.or(scan_error)))
+    }
+
+    /// Notes a batch's epoch, unless both a neighbour and the cache contradict it. No checksum covers it.
+    fn note_in_order(&mut self, unnoted: &mut Unnoted, after: LeaderEpoch) {
+        let Some((epoch, first, last)) = unnoted.batch.take() else { return };
+        let is_in_order = unnoted.before <= epoch && (epoch <= after || after.0 < unnoted.before.0.max(0));
+        if is_in_order || self.epochs.epoch_for_offset(first) == Some(epoch) {
+            self.note_epoch(epoch, first, last);
+            unnoted.before = epoch;
+        }
     }
 
     /// Adds the leader epoch of a batch to the epoch cache. If the batch contradicts `leader-epoch-checkpoint`, the

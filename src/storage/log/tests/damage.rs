@@ -75,6 +75,15 @@ fn recovery_ends_the_log_before_a_raised_base_offset() {
 }
 
 #[test]
+fn recovery_without_checkpoints_takes_no_leader_epoch_from_one_damaged_batch() {
+    for batch in 0..BATCHES - 1 {
+        let original = Original::new(&["a", "b"]);
+        original.flip(batch, 15, 6);
+        assert_eq!(unclean(&original.dir, small()).leader_epochs(), original.log.leader_epochs(), "batch {batch}");
+    }
+}
+
+#[test]
 fn a_follower_whose_last_batch_has_moved_fetches_it_again_after_its_truncation() {
     let leader = Original::new(&["a", "b"]);
     for open in [clean, unclean] {
