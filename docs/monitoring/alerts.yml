@@ -72,6 +72,29 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot repair {{ $value }} replicas"
           description: Consumers may be stuck. `ottla cluster health` names the partitions and the remedy.
+      - alert: LastingFailure
+        expr: ottla_lasting_failures > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} keeps failing: {{ $labels.kind }}"
+          description: Its log and `ottla cluster health` give the cause.
+      - alert: ControllerDoesNotVote
+        expr: ottla_non_voting_controllers > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} controllers are only observers"
+          description: They cannot take over. `ottla cluster quorum add-controller` gives them a vote.
+      - alert: TransactionBlocksConsumers
+        expr: >
+          min_over_time(kafka_cluster_partition_laststableoffsetlag[15m]) > 0
+          and resets(kafka_cluster_partition_laststableoffsetlag[15m]) == 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "An open transaction hides {{ $value }} offsets of {{ $labels.topic }}"
+          description: Consumers of committed records wait for it. `ottla txn blocking` names it.
       - alert: HangingTransaction
         expr: kafka_server_replicamanager_partitionswithlatetransactionscount > 0
         for: 5m

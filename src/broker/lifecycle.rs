@@ -19,6 +19,7 @@ use anyhow::bail;
 use controller_server::{ControllerChannel, Controllers};
 use host::clock::Instant;
 use host::task::{Essential, Worker};
+use host::troubles::Trouble;
 use metadata::MetadataVersion;
 use model::{ErrorCode, Offset};
 use quorum::LastingWait;
@@ -180,7 +181,7 @@ impl HeartbeatSender {
     }
 
     async fn run(&self, mut reported_offline: usize) {
-        let mut failures = LastingWait::default();
+        let (mut failures, mut failing) = (LastingWait::default(), None);
         let mut unreported_since: Option<Instant> = None;
         loop {
             let (offline, sent_at) = (self.logs.offline_dirs().len(), host::clock::monotonic());
@@ -194,10 +195,11 @@ impl HeartbeatSender {
                     if failures.end() {
                         info!("the controller accepts heartbeats from this broker again");
                     }
-                    (reported_offline, unreported_since) = (offline, None);
+                    (reported_offline, unreported_since, failing) = (offline, None, None);
                     delay
                 }
                 Err(error) => {
+                    Trouble::Controller.keep(&mut failing, "heartbeats", format_args!("{error:#}"));
                     if failures.should_report_at_once(&error.to_string()) {
                         warn!(%error, "a heartbeat to the controller failed; retrying");
                     }

@@ -204,10 +204,12 @@ impl NodePages {
         let Sources { broker, node_id, naming, logs, images, status, raft_channel, quorum } = &self.sources;
         let mut page = Page::new(*naming);
         process::write(&mut page, &self.rates, logs);
+        process::write_troubles(&mut page);
         let applied = images.borrow().clone();
         let status = status.borrow().clone();
         metadata::write_quorum(&mut page, (*node_id, quorum.as_deref()), &status, &applied, &self.rates);
         metadata::write_internal_topics(&mut page, &applied.image);
+        metadata::write_non_voters(&mut page, quorum.as_deref());
         metadata::write_raft_channel(&mut page, raft_channel);
         if let Some(unclean_elections) = &self.unclean_elections {
             metadata::write_cluster(&mut page, &applied.image, status.active, unclean_elections);

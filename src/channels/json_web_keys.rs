@@ -13,6 +13,7 @@ use arc_swap::ArcSwap;
 use config::NodeConfig;
 use host::clock::{Instant, monotonic};
 use host::task::{StopSignal, Worker};
+use host::troubles::Trouble;
 use parking_lot::Mutex;
 use security::bearer_token::{Claims, TokenRejection};
 use serde_json::Value;
@@ -158,6 +159,10 @@ impl KeySet {
             Ok(_) if self.source.file().is_some() => {}
             Ok(keys) => info!(url, keys = keys.len(), "fetched the JWKS for OAUTHBEARER"),
             Err(error) => warn!(url, reason = error.to_string(), "failed to fetch the JWKS for OAUTHBEARER"),
+        }
+        match &fetched {
+            Ok(_) => Trouble::IdentityProvider.end("its JWKS"),
+            Err(error) => Trouble::IdentityProvider.recurs("its JWKS", error, Duration::from_secs(60)),
         }
         fetched.map(|keys| self.keys.store(Arc::new(keys))).is_ok()
     }

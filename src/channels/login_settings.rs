@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use config::NodeConfig;
+use host::troubles::Trouble;
 use parking_lot::Mutex;
 use security::SslPrincipalMapper;
 use tracing::error;
@@ -27,8 +28,15 @@ impl LoginSettings {
             // The configuration was validated at startup, but may have changed since. If it is invalid now, fall back
             // to empty SASL settings, with which no client can authenticate.
             let sasl = SaslListener::new(config, listener);
-            sasl.inspect_err(|error| error!(reason = error.to_string(), "invalid SASL settings: all logins will fail"))
-                .unwrap_or_default()
+            let subject = format!("all logins on the listener {listener}");
+            match &sasl {
+                Ok(_) => Trouble::Config.end(subject),
+                Err(error) => {
+                    error!(reason = error.to_string(), "invalid SASL settings: all logins will fail");
+                    Trouble::Config.begin(subject, "its SASL settings are invalid; its log says why");
+                }
+            }
+            sasl.unwrap_or_default()
         })
     }
 

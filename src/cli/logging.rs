@@ -1,5 +1,7 @@
 //! Logging to stderr as text or JSON, with the levels that RUST_LOG sets, until an administrator changes them.
 
+mod repeated_errors;
+
 use std::io::IsTerminal;
 
 use requests::loggers::{self, ROOT};
@@ -34,7 +36,7 @@ pub fn start(format: LogFormat) {
     let named = levels.iter().map(|(name, level)| (name.to_owned(), level));
     let initial: Vec<_> = named.chain(levels.default_level().map(|level| (ROOT.to_owned(), level))).collect();
     let (levels, handle) = reload::Layer::new(levels);
-    tracing_subscriber::registry().with(layer).with(levels).init();
+    tracing_subscriber::registry().with(layer).with(repeated_errors::RepeatedErrors).with(levels).init();
     // Reloading fails only if the subscriber is gone, and this one lasts as long as the process.
     loggers::install(initial, Box::new(move |levels| _ = handle.reload(targets(levels))));
 }

@@ -3,6 +3,7 @@
 use std::io;
 use std::sync::Arc;
 
+use host::troubles::Trouble;
 use model::Timestamp;
 use parking_lot::Mutex;
 use security::bearer_login::{BearerToken, RefreshRules, TokenRequest, UnsecuredTokens};
@@ -74,12 +75,14 @@ impl TokenLogin {
 
     /// Retrieves and caches a new token. If that fails, returns the old token, unless it has expired.
     async fn refresh(self: Arc<Self>, _refreshing: OwnedMutexGuard<()>) -> io::Result<String> {
+        const OWN_TOKEN: &str = "its OAUTHBEARER token";
         let now = host::clock::now();
         let reason = match self.retrieve(now).await {
             Ok(token) if token.expires_at_ms > now.0 => {
                 let random = host::random::below(1 << 20) as f64 / f64::from(1 << 20);
                 let refresh_at_ms = self.rules.refresh_at_ms(&token, now, random);
                 info!(seconds = (token.expires_at_ms - now.0) / 1_000, "this node has a new OAUTHBEARER token");
+                Trouble::IdentityProvider.end(OWN_TOKEN);
                 return Ok(self.current.lock().insert((token, refresh_at_ms)).0.value.clone());
             }
             Ok(_) => "the retrieved token has already expired".to_owned(),
@@ -90,6 +93,7 @@ impl TokenLogin {
         match &mut *current {
             Some((token, refresh_at_ms)) if now.0 < token.expires_at_ms => {
                 warn!(reason, "this node cannot refresh its OAUTHBEARER token; keeping the current one");
+                Trouble::IdentityProvider.begin(OWN_TOKEN, &reason);
                 *refresh_at_ms = now.0 + RETRY_MS;
                 Ok(token.value.clone())
             }

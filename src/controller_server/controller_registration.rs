@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use host::task::JoinHandle;
+use host::troubles::Trouble;
 use kafka_protocol::messages::ControllerRegistrationRequest;
 use kafka_protocol::messages::controller_registration_request::{Feature, Listener};
 use metadata::records::ControllerEndpoint;
@@ -71,7 +72,7 @@ async fn register(
     let is_registered = |image: &Image| {
         image.controllers.get(&node_id).is_some_and(|registered| registered.incarnation_id == incarnation)
     };
-    let mut wait = LastingWait::default();
+    let (mut wait, mut failing) = (LastingWait::default(), None);
     loop {
         controllers.until_applied(may_register).await;
         let reason = match controllers.call(request.clone()).await.map(|it| ErrorCode::from_code(it.error_code)) {
@@ -81,6 +82,9 @@ async fn register(
             Err(ControllerError::Unknown) => None,
             Err(error) => Some(error.to_string()),
         };
+        if let Some(reason) = &reason {
+            Trouble::Controller.keep(&mut failing, "its registration", reason);
+        }
         if let Some(reason) = reason.filter(|reason| wait.should_report(reason)) {
             tracing::warn!(reason, "this controller is not registered with the active controller yet; retrying");
         }

@@ -22,6 +22,7 @@ use std::time::Duration;
 use host::clock;
 use host::sync::{Mutex, MutexGuard};
 use host::task::Turn;
+use host::troubles::{Held, Trouble};
 use machine::{Clocks, Shard};
 use model::{ErrorCode, LeaderEpoch, Offset, Timestamp};
 use replicas::Partition;
@@ -66,6 +67,8 @@ pub struct Coordinator<M: CoordinatorShard> {
     last_token: AtomicU64,
     /// True once [`Coordinator::resign`] was called.
     resigned: AtomicBool,
+    /// Why the last load has failed.
+    unloaded: Mutex<Option<Held>>,
     /// Notified when the next deadline moves earlier, when the coordinator has to load again, and when it resigns.
     wakeup: Notify,
     /// Notified when the high watermark advances. Registered with the partition only while there are uncommitted
@@ -126,6 +129,7 @@ impl<M: CoordinatorShard> Coordinator<M> {
             backlog: Backlog::default(),
             last_token: AtomicU64::new(0),
             resigned: AtomicBool::new(false),
+            unloaded: Mutex::default(),
             wakeup: Notify::new(),
             committed: Arc::default(),
         })
@@ -162,6 +166,7 @@ impl<M: CoordinatorShard> Coordinator<M> {
         match loaded {
             Err(error) => {
                 tracing::error!(%partition, %error, "cannot load the coordinator; retrying later");
+                Trouble::Coordinator.keep(&mut self.unloaded.lock(), partition, &error);
                 core.phase = Phase::Failed;
                 false
             }
@@ -170,6 +175,7 @@ impl<M: CoordinatorShard> Coordinator<M> {
                 let high_watermark = self.high_watermark();
                 core.shard = Shard::resume(machine, state, end).with_uncommitted(high_watermark, uncommitted);
                 core.phase = Phase::Serving;
+                *self.unloaded.lock() = None;
                 core.deadlines_queued = false;
                 tracing::debug!(%partition, %end, took_ms = begun.elapsed_ms(), "coordinator loaded");
                 for event in initial_events().into_iter().chain([M::loaded_event()]) {
@@ -358,6 +364,7 @@ impl<M: CoordinatorShard> Coordinator<M> {
     /// NOT_COORDINATOR, although their records may have been written.
     fn reload(&self, core: &mut Core<M>, reason: &str) {
         let partition = &self.partition.id;
+        Trouble::Coordinator.recurs(partition, reason, std::time::Duration::from_secs(5));
         tracing::warn!(%partition, reason, "reloading the coordinator's partition");
         core.phase = Phase::Loading;
         self.waiting.lock().clear();

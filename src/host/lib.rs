@@ -46,3 +46,4 @@ pub mod sync;
 pub mod system;
 pub mod task;
 pub mod terminal;
+pub mod troubles;

@@ -14,6 +14,7 @@ use std::time::Duration;
 use host::clock::{Instant, monotonic};
 use host::net::{Listener, Stream};
 use host::task::JoinSet;
+use host::troubles::Trouble;
 
 use crate::connection::{self, Shared};
 use crate::connection_rates::Admission;
@@ -101,6 +102,7 @@ impl Acceptor {
                     }
                     Err(error) => {
                         tracing::warn!(listener = %self.name, %error, "failed to accept a connection");
+                        Trouble::Accept.recurs(&self.name, &error, ACCEPT_PAUSE);
                         host::task::sleep(ACCEPT_PAUSE).await;
                     }
                 },

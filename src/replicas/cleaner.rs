@@ -6,6 +6,7 @@ use std::time::Duration;
 use config::NodeConfig;
 use host::sync::Mutex;
 use host::task::{Essential, StopSignal, Worker};
+use host::troubles::Trouble;
 use storage::log::CleanerConfig;
 use tracing::warn;
 
@@ -93,6 +94,7 @@ async fn work(replicas: Arc<ReplicaManager>, settings: Settings, throttler: Arc<
         let logs = replicas.logs.clone();
         let deleted = host::task::blocking(move || logs.delete_from_compacted(host::clock::now())).await;
         if let (Err(error), _) | (_, Err(error)) = (&cleaned, &deleted) {
+            Trouble::Compaction.recurs("", error, Duration::from_millis(settings.backoff_ms));
             warn!(%error, "log compaction failed");
         }
         if !cleaned.unwrap_or(false) {
@@ -124,7 +126,7 @@ async fn clean_one(
         })
         .await
         // After a panic, mark the log as uncleanable. Otherwise it would be picked again and starve all other logs.
-        .inspect_err(|_| log.set_uncleanable())?;
+        .inspect_err(|panic| log.set_uncleanable(Trouble::Uncleanable.hold(log.dir().display(), panic)))?;
         let Some(bytes) = bytes else { break };
         let wait = throttler.lock().charge(bytes, host::clock::monotonic());
         if wait > 0 {

@@ -16,6 +16,7 @@ use std::time::Duration;
 use client::ChannelBuilder;
 use host::sync::Mutex;
 use host::task::Worker;
+use host::troubles::Trouble;
 use model::{LeaderEpoch, NodeId, Offset, PartitionIndex, TopicId};
 use replication::follower::{Fetcher, Follower, FollowerStep, TopicIdPartition};
 use replication::producers::Producers;
@@ -275,9 +276,18 @@ impl LeaderFetcher {
 
     /// Delays the next fetch of a partition that cannot go on. Says why once, until it has got on.
     fn pause(&self, local: &LocalReplicas, partition: &Partition, epoch: LeaderEpoch, error: &dyn std::error::Error) {
+        local.report_stuck(partition, error);
         let backoff = local.metadata.backoff();
         if self.update(partition, epoch, |follower| follower.is_newly_stuck(backoff)) == Some(true) {
             tracing::error!(partition = %partition.id, leader = %self.node, %error, "the follower cannot go on; retrying");
         }
+    }
+}
+
+impl LocalReplicas {
+    /// Reports an attempt of a follower that has got it no further.
+    fn report_stuck(&self, partition: &Partition, cause: impl std::fmt::Display) {
+        let pause = std::time::Duration::from_millis(self.metadata.backoff().max_ms.unsigned_abs());
+        Trouble::Follower.recurs(&partition.id, cause, pause);
     }
 }

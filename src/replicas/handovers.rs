@@ -7,6 +7,7 @@
 
 use std::sync::Arc;
 
+use host::troubles::{Held, Trouble};
 use metadata::Partition as PartitionRegistration;
 use model::DirectoryId;
 use replication::alter_log_dirs::AssignedDirectory;
@@ -27,7 +28,7 @@ pub struct Handovers {
     dir: Arc<LogDir>,
     /// The replicas whose standing is not `Serving`.
     handed_over: Vec<(Arc<Partition>, Cause)>,
-    is_stalled: bool,
+    stall: Option<Held>,
     calm_checks: u32,
 }
 
@@ -40,7 +41,7 @@ enum Cause {
 impl Handovers {
     /// Starts with a disk that works.
     pub fn new(dir: Arc<LogDir>) -> Self {
-        Self { dir, handed_over: Vec::new(), is_stalled: false, calm_checks: 0 }
+        Self { dir, handed_over: Vec::new(), stall: None, calm_checks: 0 }
     }
 
     /// Looks at the disk, without touching it. Call it twice a second.
@@ -49,8 +50,8 @@ impl Handovers {
         self.calm_checks = if waited_ms < STALL_MS / 2 { self.calm_checks.saturating_add(1) } else { 0 };
         if waited_ms >= STALL_MS {
             self.begin_handovers(replicas, waited_ms);
-        } else if self.is_stalled && self.calm_checks >= CALM_CHECKS {
-            self.is_stalled = false;
+        } else if self.stall.is_some() && self.calm_checks >= CALM_CHECKS {
+            self.stall = None;
             let (dir, partitions) = (self.dir.path().display(), self.handed_over.len());
             tracing::info!(%dir, partitions, "the log directory works again; its replicas catch up");
         }
@@ -67,13 +68,13 @@ impl Handovers {
     fn begin_handovers(&mut self, replicas: &ReplicaManager, waited_ms: i64) {
         let mut partitions = replicas.partitions.all();
         partitions.retain(|it| self.can_begin(replicas, it));
-        if !self.is_stalled || !partitions.is_empty() {
+        if self.stall.is_none() || !partitions.is_empty() {
             tracing::warn!(
                 dir = %self.dir.path().display(), waited_ms, partitions = partitions.len(),
                 "the log directory has stalled; handing over the leaderships that other replicas can take"
             );
         }
-        self.is_stalled = true;
+        Trouble::Disk.keep(&mut self.stall, self.dir.path().display(), format_args!("a write took {waited_ms} ms"));
         partitions.into_iter().for_each(|partition| self.begin(partition, Cause::Stall));
     }
 
@@ -92,7 +93,7 @@ impl Handovers {
             return partition.set_standing(Standing::Serving);
         };
         let me = replicas.metadata.id();
-        let is_over = !self.is_stalled || !self.has(partition);
+        let is_over = self.stall.is_none() || !self.has(partition);
         let report = |directory| replicas.assignments.add(partition.topic_id, partition.id.partition, directory);
         match partition.standing() {
             Standing::Draining if (is_over && cause == Cause::Stall) || !can_hand_over(replicas, partition) => {

@@ -1,6 +1,7 @@
 //! Converts a topic's configuration into the settings that its logs and partition leaders use.
 
 use config::{NodeConfig, Scope, TopicConfig, valid_overrides};
+use host::troubles::Trouble;
 use metadata::{ConfigResource, Image};
 use model::batch::{Compression, TimestampType};
 use replication::throttle::Throttled;
@@ -21,16 +22,24 @@ pub struct TopicSettings {
     pub throttled: ThrottledReplicas,
 }
 
+const IGNORED: &str = "a config of the topic";
+
 impl TopicSettings {
+    /// Ends the report of a topic's invalid configs.
+    pub fn forget(topic: &str) {
+        Trouble::Config.end(format_args!("{IGNORED} {topic}"));
+    }
+
     /// Resolves the configuration of `topic` from its overrides in `image` and the node's defaults.
     pub fn of(node: &NodeConfig, image: &Image, topic: &str) -> Self {
         let overrides = image.config(&ConfigResource::topic(topic)).into_iter().flatten();
         let overrides: config::Settings = overrides.map(|(key, value)| (key.clone(), value.clone())).collect();
-        let config = TopicConfig::new(node, &overrides).or_else(|error| {
+        let config = TopicConfig::new(node, &overrides).inspect(|_| Self::forget(topic)).or_else(|error| {
             // The overrides may come from an Apache Kafka version that accepts values which Ottla rejects. Drop only
             // the invalid overrides: dropping all of them would restore the default retention, which could delete
             // records.
             tracing::warn!(topic, %error, "ignoring invalid topic configs; using the broker's defaults for them");
+            Trouble::Config.begin(format_args!("{IGNORED} {topic}"), &error);
             TopicConfig::new(node, &valid_overrides(Scope::Topic, &overrides))
         });
         match config {

@@ -251,6 +251,11 @@ impl Leader {
         alive.map(|(_, progress)| progress.start()).fold(start, Offset::min)
     }
 
+    /// Returns the offset up to which a follower has fetched; -1 until it does.
+    pub fn end_of(&self, follower: NodeId) -> Option<Offset> {
+        self.followers.iter().find(|(id, _)| **id == follower).map(|(_, progress)| progress.end())
+    }
+
     /// Returns the log end offset when this leader epoch started.
     pub fn epoch_start(&self) -> Offset {
         self.epoch_start

@@ -25,6 +25,7 @@ pub mod loggers;
 pub mod own_requests;
 mod scram_credentials;
 pub mod text;
+pub mod troubles;
 mod write_order;
 
 pub use admission::Admission;

@@ -54,6 +54,7 @@ use std::sync::{Arc, OnceLock};
 
 use arc_swap::ArcSwap;
 use host::sync::{Mutex, RwLock};
+use host::troubles::Held;
 use model::{LeaderEpoch, Offset, Timestamp, TopicId, TopicPartition};
 use replication::epochs::EpochCache;
 use replication::producers::Producers;
@@ -136,7 +137,7 @@ pub struct Log {
     /// True while a compaction is running.
     cleaning: AtomicBool,
     /// True if a compaction failed on corrupt records; the cleaner skips this log until a repair or a restart.
-    uncleanable: AtomicBool,
+    uncleanable: Mutex<Option<Held>>,
     /// True while compaction is paused because the log is being copied to another log directory.
     cleaning_paused: AtomicBool,
     /// Sealed segments whose files are kept open for readers.

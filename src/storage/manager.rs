@@ -25,6 +25,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use host::sync::{Mutex, RwLock};
+use host::troubles::Held;
 use model::{BrokerEpoch, ClusterId, DirectoryId, NodeId, Timestamp, TopicPartition};
 
 use crate::checkpoints::{self, DirCheckpoints};
@@ -147,6 +148,7 @@ struct Deleted {
 struct Unopened {
     path: PathBuf,
     dir: Arc<LogDir>,
+    _trouble: Held,
 }
 
 impl LogManager {

@@ -353,6 +353,10 @@ metrics! {
     Gauge BUILD_INFO "ottla_build_info" "Always 1. The label gives the version of this node.";
     Gauge INTERNAL_TOPIC_MISSING_REPLICAS "ottla_internal_topic_missing_replicas"
         "Replicas that an internal topic lacks to have three, or one on each broker of a smaller cluster.";
+    Gauge LASTING_FAILURES "ottla_lasting_failures"
+        "Failures of this node that have lasted for ten seconds, by kind. `ottla cluster health` gives their causes.";
+    Gauge NON_VOTING_CONTROLLERS "ottla_non_voting_controllers"
+        "Controllers that follow the active one as observers. Only the active controller reports it.";
     Gauge DAMAGED_REPLICAS "ottla_damaged_replicas" "Replicas with damage that is not repaired yet.";
     Gauge LOST_OFFSETS "ottla_lost_offsets" "Offsets of this broker's replicas of which no good copy is left.";
     Counter REPAIRS "ottla_repairs_total" "Damaged segments and missing stretches of records that were repaired.";

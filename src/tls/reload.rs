@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
 use arc_swap::ArcSwap;
 use config::NodeConfig;
 use host::fs::FileStamp;
+use host::troubles::Trouble;
 use rustls::pki_types::CertificateDer;
 
 use crate::settings::{Settings, SslSettings};
@@ -110,8 +111,10 @@ impl<T: Send + Sync + 'static> Reloading<T> {
         let listener = &self.listener;
         let result = self.read_compatible(&settings, &before.loaded);
         let needs_retry = matches!(result, Err(TlsError::File { .. }));
+        let subject = format!("the new TLS configuration of the listener {listener}");
         let loaded = match result {
             Ok(loaded) => {
+                Trouble::Config.end(subject);
                 if loaded.certificate != before.loaded.certificate {
                     tracing::info!(listener, "the certificate was reloaded");
                 }
@@ -121,6 +124,7 @@ impl<T: Send + Sync + 'static> Reloading<T> {
             Err(_) if is_unchanged && needs_retry => return,
             Err(error) => {
                 tracing::warn!(listener, %error, "the new TLS configuration is invalid; the previous one stays in effect");
+                Trouble::Config.begin(subject, &error);
                 Loaded { tls: before.loaded.tls.clone(), certificate: before.loaded.certificate.clone() }
             }
         };

@@ -4,6 +4,7 @@
 //! ignores the empty field, and other clients ignore tags that they do not know.
 
 mod healing;
+mod troubles;
 
 use std::collections::BTreeMap;
 
@@ -11,6 +12,7 @@ use bytes::{Bytes, BytesMut};
 use model::Timestamp;
 
 pub use self::healing::*;
+pub use self::troubles::*;
 use crate::schema;
 use crate::schema::Message;
 
@@ -85,7 +87,7 @@ schema! {
         copy_lag_segments: i64, 0+;
         /// The size of those segments.
         copy_lag_bytes: i64, 0+;
-        /// What keeps failing, in plain words, truncated to a few hundred bytes; empty if nothing does.
+        /// What keeps failing, in plain words; empty if nothing does.
         failure: String, 0+;
         /// How long it has been failing.
         failing_ms: i64, 0+;

@@ -106,6 +106,13 @@ pub fn write_raft_channel(page: &mut Page, channel: &ChannelMetrics) {
     page.value(&metrics::RAFT_INCOMING_BYTES, channel.incoming_bytes.get() as f64);
 }
 
+/// Writes the number of controllers without a vote, if this one is active.
+pub fn write_non_voters(page: &mut Page, quorum: Option<&Quorum>) {
+    if let Some(described) = quorum.and_then(Quorum::describe) {
+        page.family(&metrics::NON_VOTING_CONTROLLERS).add(&[], described.observers.len() as f64);
+    }
+}
+
 /// Writes how many replicas each internal topic lacks.
 pub fn write_internal_topics(page: &mut Page, image: &Image) {
     let mut family = page.family(&metrics::INTERNAL_TOPIC_MISSING_REPLICAS);

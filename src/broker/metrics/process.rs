@@ -48,3 +48,11 @@ pub fn write(page: &mut Page, rates: &Rates, logs: &LogManager) {
     let mut family = page.family(&metrics::DIRECTORY_AVAILABLE);
     spaces.iter().for_each(|(path, (_, available))| family.add(&[("directory", path)], *available as f64));
 }
+
+/// Writes the number of lasting failures of each kind.
+pub fn write_troubles(page: &mut Page) {
+    let (lasting, mut family) = (host::troubles::lasting(), page.family(&metrics::LASTING_FAILURES));
+    for kind in host::troubles::Trouble::ALL {
+        family.add(&[("kind", kind.name())], lasting.iter().filter(|failure| failure.kind == *kind).count() as f64);
+    }
+}

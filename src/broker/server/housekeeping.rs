@@ -5,11 +5,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use host::task::{Essential, StopSignal, Worker};
+use host::troubles::Trouble;
 use net::SharedLimits;
 use replicas::{Handovers, ReplicaManager};
 use storage::dirs::LogDir;
 use storage::manager::LogManager;
-use tracing::warn;
+use tracing::{error, warn};
 
 use super::listeners;
 use crate::client_quotas::QuotaManagers;
@@ -77,6 +78,7 @@ impl Housekeeping {
         // per-IP quotas from the metadata.
         let mut applied = None;
         let mut warnings = internal_topics::Warnings::default();
+        let mut moves = replicas::MoveProgress::default();
         let mut offline = logs.offline_dirs();
         let (mut last_offset_expiry, mut last_id_expiry) = (host::clock::monotonic(), host::clock::monotonic());
         loop {
@@ -94,6 +96,11 @@ impl Housekeeping {
                 let groups = self.groups.clone();
                 if let Err(error) = host::task::blocking(move || groups.expire()).await {
                     warn!(%error, "failed to expire committed offsets");
+                    Trouble::Cleanup.recurs(
+                        "expired offsets",
+                        error,
+                        Duration::from_millis(interval_ms.unsigned_abs()),
+                    );
                 }
             }
             let interval_ms = config.transactions.remove_expired_interval_ms.unsigned_abs();
@@ -102,9 +109,15 @@ impl Housekeeping {
                 let transactions = self.transactions.clone();
                 if let Err(error) = host::task::blocking(move || transactions.expire()).await {
                     warn!(%error, "failed to expire transactional ids");
+                    Trouble::Cleanup.recurs(
+                        "expired transactional ids",
+                        error,
+                        Duration::from_millis(interval_ms.into()),
+                    );
                 }
             }
             warnings.update(&metadata.published().image);
+            moves.check(&self.replicas);
             let failed = logs.offline_dirs();
             if failed != offline {
                 self.lifecycle.wake();
@@ -119,7 +132,7 @@ async fn maintain(logs: Arc<LogManager>, dir: Arc<LogDir>, stop: StopSignal) {
     while stop.sleep(TICK).await {
         let (logs, dir) = (logs.clone(), dir.clone());
         if let Err(error) = host::task::blocking(move || logs.maintain(&dir, host::clock::now())).await {
-            warn!(%error, "periodic log maintenance failed");
+            error!(%error, "periodic log maintenance failed");
         }
     }
 }
@@ -131,7 +144,7 @@ async fn flush(logs: Arc<LogManager>, dir: Arc<LogDir>, stop: StopSignal) {
         if logs.may_have_unflushed(&dir)
             && let Err(error) = host::task::blocking(move || logs.flush_sealed_in(&dir)).await
         {
-            warn!(%error, "sealed segments could not be flushed");
+            error!(%error, "sealed segments could not be flushed");
         }
     }
 }

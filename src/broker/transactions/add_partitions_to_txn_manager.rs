@@ -83,6 +83,8 @@ async fn send_all(peers: Arc<Peers<AddPartitionsToTxnRequest>>, broker: Arc<Coor
             Err(error) => {
                 if let PeerError::Unreachable(error) = error {
                     tracing::warn!(broker = %broker.id, %error, "failed to verify transactions");
+                    let subject = format_args!("the transaction coordinator on broker {}", broker.id);
+                    host::troubles::Trouble::Producers.recurs(subject, error, std::time::Duration::from_secs(1));
                 }
                 Err(ErrorCode::NetworkException)
             }

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use controller_server::Controllers;
 use host::clock::Instant;
+use host::troubles::Trouble;
 use kafka_protocol::messages::{AllocateProducerIdsRequest, BrokerId};
 use model::{ErrorCode, ProducerId};
 use parking_lot::Mutex;
@@ -106,6 +107,7 @@ impl ProducerIds {
             ErrorCode::NotController => Err(ErrorCode::CoordinatorLoadInProgress),
             // The producer would treat the controller's error as fatal, so return a retriable one instead.
             error => {
+                Trouble::Producers.recurs("a producer id", error.name(), std::time::Duration::from_secs(1));
                 warn!(error = error.name(), "the controller refused to allocate producer ids");
                 Err(ErrorCode::CoordinatorLoadInProgress)
             }

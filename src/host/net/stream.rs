@@ -77,7 +77,11 @@ impl Stream {
     /// Makes writes wait while about `bytes` are not sent yet, so that they show the progress of a slow link. Unlike a
     /// small send buffer, this does not limit the rate.
     pub fn limit_unsent(&self, bytes: u32) {
-        os::limit_unsent(real_or!(Whole, &self.inner, _ => {}), bytes);
+        match &self.inner {
+            Whole::Real(socket) => os::limit_unsent(socket, bytes),
+            #[cfg(feature = "simulation")]
+            Whole::Simulated(_) => {}
+        }
     }
 
     /// Returns true if bytes have arrived that were not read yet. Does not wait.

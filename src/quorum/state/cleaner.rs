@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use host::clock::{self, Instant};
 use host::sync::Mutex;
+use host::troubles::Trouble;
 use model::{Offset, Timestamp};
 
 use super::metadata_state_machine::{self, MetadataSnapshot, MetadataStateMachine};
@@ -143,12 +144,16 @@ pub(crate) async fn take_snapshot(state_machine: &Arc<Mutex<MetadataStateMachine
 
 /// Removes old snapshots and segments, and flushes the log. Blocks on the disk.
 pub(crate) fn flush_and_clean(state_machine: &Mutex<MetadataStateMachine>) -> Result<(), LogError> {
+    const OLD_SNAPSHOTS: &str = "old metadata snapshots";
     let now = clock::now();
     let log = {
         let mut state_machine = state_machine.lock();
         let log = state_machine.log().clone();
         if let Err(error) = state_machine.snapshots.clean(&log, now) {
             tracing::warn!(%error, "deleting old snapshots failed");
+            Trouble::Cleanup.begin(OLD_SNAPSHOTS, &error);
+        } else {
+            Trouble::Cleanup.end(OLD_SNAPSHOTS);
         }
         log
     };

@@ -4,6 +4,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use host::clock::Instant;
+use host::troubles::Trouble;
 use replication::alter_log_dirs::PromotionStep;
 use storage::log::{AppendError, CopyError, CopyStep};
 use storage::manager::ReplaceError;
@@ -220,6 +221,7 @@ impl AlterLogDirsTask {
             CopyError::Rejected(AppendError::Batch(_)) => {}
             CopyError::Rejected(error) => {
                 warn!(partition = %partition.id, %error, "copying to the future replica failed; retrying");
+                Trouble::DirectoryMove.recurs(&partition.id, error, self.backoff(moves));
                 return NextStep::Wait(self.backoff(moves));
             }
             CopyError::Current(cause) => moves.logs.failed(&partition.id, cause),

@@ -9,6 +9,7 @@ use std::time::Duration;
 use client::Connection;
 use host::clock::Instant;
 use host::task::StopSignal;
+use host::troubles::Trouble;
 use kafka_protocol::messages::fetch_response::PartitionData;
 use kafka_protocol::messages::{FetchRequest, FetchResponse, ListOffsetsRequest};
 use model::{ErrorCode, LeaderEpoch, Offset, Timestamp};
@@ -40,7 +41,7 @@ pub async fn run(local: Weak<LocalReplicas>, leader: Arc<LeaderFetcher>, stop: S
 
 async fn fetch(local: Weak<LocalReplicas>, leader: Arc<LeaderFetcher>) {
     let mut connection = None;
-    let (mut is_logged, mut errors) = (false, 0u32);
+    let (mut failing, mut errors) = (None, 0u32);
     let mut is_interrupted = false;
     let mut restarts = Restarts::new();
     // Start a new fetch session: an earlier run of this task may have panicked in the middle of a session.
@@ -66,6 +67,9 @@ async fn fetch(local: Weak<LocalReplicas>, leader: Arc<LeaderFetcher>) {
             (fetcher.request(now), fetcher.next_ready())
         };
         let Some(request) = request else {
+            if wake.is_none() {
+                failing = None;
+            }
             drop(local);
             idle(&leader, wake).await;
             continue;
@@ -92,7 +96,7 @@ async fn fetch(local: Weak<LocalReplicas>, leader: Arc<LeaderFetcher>) {
         is_interrupted = outcome.is_none();
         match outcome {
             Some(Ok(response)) => {
-                (is_logged, errors) = (false, 0);
+                (failing, errors) = (None, 0);
                 let out_of_range = leader.handle_response(&local, response).await;
                 if let Some(connection) = &mut connection {
                     for (key, epoch, next) in out_of_range {
@@ -104,10 +108,10 @@ async fn fetch(local: Weak<LocalReplicas>, leader: Arc<LeaderFetcher>) {
                 }
             }
             Some(Err(error)) => {
-                if !is_logged {
+                if failing.is_none() {
                     tracing::warn!(leader = %leader.node, %error, "the fetch from the leader failed; retrying");
                 }
-                is_logged = true;
+                Trouble::Fetch.keep(&mut failing, leader.node, &error);
                 connection = None;
                 leader.fetcher.lock().restart_session();
                 errors = errors.saturating_add(1);
@@ -166,6 +170,7 @@ impl LeaderFetcher {
         let status = SessionStatus { error: request::error(response.error_code), session_id: response.session_id };
         if let Err(error) = self.fetcher.lock().on_response(status) {
             tracing::debug!(leader = %self.node, error = error.name(), "the leader rejected the fetch; a new fetch session starts");
+            Trouble::Fetch.recurs(self.node, error.name(), Duration::ZERO);
             return Vec::new();
         }
         let mut out_of_range = Vec::new();
@@ -213,6 +218,7 @@ impl LeaderFetcher {
             if error == ErrorCode::OffsetMovedToTieredStorage {
                 return Some((epoch, OutOfRange::InTier));
             }
+            local.report_stuck(&partition, format_args!("broker {} responds with {}", self.node, error.name()));
         }
         match step {
             FollowerStep::Append => {
@@ -276,6 +282,7 @@ impl LeaderFetcher {
         let (producers, end) = match answer {
             Ok(answer) => answer,
             Err(error) => {
+                local.report_stuck(&partition, &error);
                 let backoff = local.metadata.backoff();
                 if self.update(&partition, epoch, |follower| follower.is_newly_stuck(backoff)) == Some(true) {
                     tracing::warn!(partition = %partition.id, leader = %self.node, %error, "cannot fetch the leader's log start and end offsets");

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use host::task::JoinSet;
+use host::troubles::Trouble;
 use model::{LeaderEpoch, Offset};
 use replication::follower::TopicIdPartition;
 use storage::log::RemoteLogAuxState;
@@ -82,6 +83,7 @@ impl Restarts {
                         partition = %partition.id, leader = %leader.node, %error,
                         "this replica needs records that are in remote storage, and cannot start from there; retrying"
                     );
+                    Trouble::Follower.recurs(&partition.id, &error, BACKOFF);
                     host::task::sleep(BACKOFF).await;
                 }
             }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use host::clock::{Instant, monotonic, now};
+use host::troubles::{Held, Trouble};
 use model::Offset;
 use replication::follower::TopicIdPartition;
 use replication::producers::Producers;
@@ -29,6 +30,7 @@ struct Retry {
     pause_ms: u64,
     /// The last failure, which is logged once.
     failure: Option<String>,
+    trouble: Option<Held>,
 }
 
 impl Healing {
@@ -77,9 +79,13 @@ impl Healing {
             self.partitions.unfit.ask_for_successor(partition, partition.leader_epoch());
         }
         let is_hopeless = failure.is_some() || log.holes().iter().all(|hole| hole.search == Search::Lost);
-        let pause_ms = earlier.map_or(250, |it| it.pause_ms * 2);
+        let (pause_ms, mut trouble) = earlier.map_or((250, None), |it| (it.pause_ms * 2, it.trouble));
+        match &failure {
+            Some(failure) => Trouble::Repair.keep(&mut trouble, &partition.id, failure),
+            None => trouble = None,
+        }
         let pause_ms = pause_ms.min(if is_hopeless { MAX_HOPELESS_PAUSE_MS } else { MAX_PAUSE_MS });
-        log.has_damage().then(|| Retry { due: monotonic().plus_ms(pause_ms), pause_ms, failure })
+        log.has_damage().then(|| Retry { due: monotonic().plus_ms(pause_ms), pause_ms, failure, trouble })
     }
 
     async fn repair(&self, partition: &Partition, log: &Arc<Log>) -> Result<(), CleanError> {

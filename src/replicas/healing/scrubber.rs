@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use host::clock::now;
+use host::troubles::Trouble;
 use model::{Offset, Timestamp, TopicPartition};
 use storage::dirs::LogDir;
 use storage::log::{CheckStep, CheckedBatch, CleanError, Log, Source, StorageError};
@@ -82,13 +83,21 @@ impl Healing {
         let Some((end, segments)) = self.logs.get(id).map(|log| (log.end_offset(), log.segment_count())) else {
             return;
         };
+        let replica = || self.partitions.get(self.metadata.topic_id(&id.topic)?, id.partition);
+        let mut is_readable = true;
         while let Some(log) = self.logs.get(id).filter(|_| offset <= end) {
             let due = now().plus_ms((time_ms / segments.max(1) as f64) as i64);
             let next = log.sealed_segments(offset).first().map_or(Offset(i64::MAX), |segment| segment.next_base);
             match self.check_segment(log, offset, pace, |_, _| {}).await {
                 Ok(_) | Err(CleanError::Storage(StorageError::Closed | StorageError::Failed(_))) => {}
                 // The directory stays online: after a restart, the same read would take it offline again.
-                Err(error) => error!(partition = %id, %offset, %error, "the scrubber cannot read a segment"),
+                Err(error) => {
+                    error!(partition = %id, %offset, %error, "the scrubber cannot read a segment");
+                    is_readable = false;
+                    if let Some(partition) = replica() {
+                        Trouble::Scrub.keep(&mut partition.health.lock().unreadable, id, &error);
+                    }
+                }
             }
             offset = next;
             let (path, text) =
@@ -98,6 +107,9 @@ impl Healing {
             }
             pace.after(SEGMENT_COST).await;
             sleep_ms(due.ms_since(now()).min(time_ms as i64)).await;
+        }
+        if let Some(partition) = replica().filter(|_| is_readable) {
+            partition.health.lock().unreadable = None;
         }
     }
 

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
 use config::HealingConfig;
+use host::troubles::Trouble;
 use metadata::{Delta, Image, MetadataVersion, Partition as PartitionRegistration, Topic};
 use model::InternalTopic;
 use model::{BrokerEpoch, DirectoryId, NodeId, PartitionIndex, TopicId, TopicPartition};
@@ -151,6 +152,7 @@ impl ReplicaManager {
         // Retry after any other error.
         if !matches!(error, CreateError::Offline(_) | CreateError::Corrupt(_)) {
             self.partitions.postpone(id, at.partition);
+            Trouble::Log.recurs(at, error, std::time::Duration::from_secs(1));
         }
         if postponed.contains(&(id, at.partition)) {
             debug!(partition = %at, %error, "the partition's log still cannot be opened");
@@ -271,6 +273,7 @@ impl ReplicaManager {
                 partitions.iter().for_each(|index| self.remove_partition(*id, *index));
                 if let Some(topic) = before.topic_by_id(*id) {
                     info!(topic = %topic.name, "topic deleted");
+                    TopicSettings::forget(&topic.name);
                 }
                 continue;
             };

@@ -1,5 +1,6 @@
 //! What damage means for a replica's role.
 
+use host::troubles::Held;
 use model::Timestamp;
 use storage::log::Search;
 use wire::own_fields::Verification;
@@ -12,6 +13,8 @@ pub struct Health {
     pub repairs: i32,
     pub last_repair: Timestamp,
     pub verification: Verification,
+    /// Why the scrubber cannot read the replica.
+    pub unreadable: Option<Held>,
 }
 
 impl Partition {

@@ -73,6 +73,13 @@ impl Partition {
         self.follower_throttled.load(Ordering::Relaxed)
     }
 
+    /// Returns the number of offsets that a follower lacks, or `None` if this broker does not lead.
+    pub(crate) fn lag_of(&self, follower: NodeId) -> Option<i64> {
+        let Role::Leader { leader, .. } = &*self.role.read() else { return None };
+        let (fetched, log) = (leader.lock().end_of(follower)?, self.log());
+        Some(log.end_offset().0 - fetched.max(log.start_offset()).0)
+    }
+
     /// Returns `min.insync.replicas`.
     pub fn min_insync_replicas(&self) -> usize {
         usize::try_from(self.min_insync_replicas.load(Ordering::Relaxed)).unwrap_or(0)

@@ -27,6 +27,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use host::troubles::Held;
 use model::batch::{Batch, BatchError, Batches, for_each_record};
 use model::{Offset, ProducerId, Timestamp};
 
@@ -207,7 +208,8 @@ impl Log {
     /// Returns whether the log must not be compacted now: a compaction is running, compaction is paused, or the log is
     /// uncleanable or damaged.
     pub fn is_cleaning_blocked(&self) -> bool {
-        [&self.cleaning, &self.cleaning_paused, &self.uncleanable].into_iter().any(|it| it.load(Ordering::Acquire))
+        [&self.cleaning, &self.cleaning_paused].into_iter().any(|it| it.load(Ordering::Acquire))
+            || self.uncleanable.lock().is_some()
             || self.has_damage()
     }
 
@@ -224,8 +226,8 @@ impl Log {
     }
 
     /// Marks the log as uncleanable: it is not compacted until it is repaired, or the broker restarts.
-    pub fn set_uncleanable(&self) {
-        self.uncleanable.store(true, Ordering::Release);
+    pub fn set_uncleanable(&self, reason: Held) {
+        *self.uncleanable.lock() = Some(reason);
     }
 
     /// Starts compacting `range`, the result of [`Log::cleanable`]; `None` if another compaction is running,

@@ -179,7 +179,7 @@ impl Log {
             cleaner_checkpoint_lowered: AtomicBool::new(false),
             cleaning_generation: AtomicU64::new(0),
             cleaning: AtomicBool::new(false),
-            uncleanable: AtomicBool::new(false),
+            uncleanable: Default::default(),
             cleaning_paused: AtomicBool::new(false),
             truncations: AtomicU64::new(0),
             recently_read: Mutex::new(Vec::new()),

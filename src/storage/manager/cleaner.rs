@@ -1,8 +1,10 @@
 //! Chooses the next log to compact, and writes `cleaner-offset-checkpoint` (`LogCleanerManager`).
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use host::clock::Instant;
+use host::troubles::Trouble;
 use model::{Offset, Timestamp, TopicPartition};
 
 use super::{Hosted, LogManager};
@@ -42,6 +44,9 @@ impl CleaningJob {
     }
 }
 
+/// The default of `log.cleaner.backoff.ms`.
+const BACKOFF: Duration = Duration::from_secs(15);
+
 impl LogManager {
     /// Starts to compact the log with the highest dirty ratio; `None` if no compaction is due
     /// (`grabFilthiestCompactedLog`).
@@ -62,6 +67,7 @@ impl LogManager {
                 Ok(range) => range,
                 Err(error) => {
                     tracing::warn!(partition = %at, %error, "cannot determine whether the log needs compaction");
+                    Trouble::Compaction.recurs(&at, &error, BACKOFF);
                     continue;
                 }
             };
@@ -103,10 +109,13 @@ impl LogManager {
             CleanError::Interrupted => {
                 tracing::debug!(partition = %at, "compaction aborted: the log has changed");
             }
-            CleanError::NoSpace(_) => tracing::warn!(partition = %at, %error, "compaction failed"),
+            CleanError::NoSpace(_) => {
+                tracing::warn!(partition = %at, %error, "compaction failed");
+                Trouble::Compaction.recurs(at, &error, BACKOFF + Duration::from_millis(job.started.elapsed_ms()));
+            }
             CleanError::Uncleanable(_) => {
                 tracing::error!(partition = %at, %error, "log marked as uncleanable until it is repaired or the broker restarts");
-                job.cleaning.log().set_uncleanable();
+                job.cleaning.log().set_uncleanable(Trouble::Uncleanable.hold(at, &error));
             }
             CleanError::Storage(error) => {
                 self.handle_error(at, &Hosted { log: job.cleaning.log().clone(), dir: dir.clone() }, &error);

@@ -39,7 +39,7 @@ impl LogManager {
 
     /// Deletes the files of a log that could not be opened; returns false if there are none.
     fn delete_unopened(&self, partition: &TopicPartition) -> bool {
-        let Some(Unopened { path, dir }) = self.unopened.lock().remove(partition) else { return false };
+        let Some(Unopened { path, dir, .. }) = self.unopened.lock().remove(partition) else { return false };
         let to = dir.path().join(names::deleted(partition));
         if dir.is_online() && dir.watch(host::fs::rename(&path, &to)).is_ok() {
             self.schedule_path_deletion(to, None, dir);

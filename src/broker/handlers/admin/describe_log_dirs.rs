@@ -16,9 +16,6 @@ use wire::{Context, Handle, HandlerResponse};
 
 use crate::node::Node;
 
-/// The number of characters of a failure that a response carries for each partition.
-const MAX_FAILURE_CHARS: usize = 400;
-
 impl Handle<DescribeLogDirs> for Node {
     async fn handle(&self, context: &Context, request: DescribeLogDirs) -> HandlerResponse<Response, FileSlice> {
         let (rights, query) =
@@ -32,10 +29,11 @@ impl Handle<DescribeLogDirs> for Node {
         }
         let query = query.map(|it| if is_from_broker { it } else { ReplicaQuery { producers_below: Offset(0), ..it } });
         let fields = query.map(|query| own_fields::with(&self.replicas.healing.reports(&query)));
-        let body = DescribeLogDirsResponse::default().with_unknown_tagged_fields(fields.unwrap_or_default());
+        let mut body = DescribeLogDirsResponse::default().with_unknown_tagged_fields(fields.unwrap_or_default());
         if is_only_query {
             return Response::from(body).into();
         }
+        requests::troubles::answer(&request.0.unknown_tagged_fields, &mut body.unknown_tagged_fields);
         let mut requested: BTreeMap<&str, BTreeSet<i32>> = BTreeMap::new();
         for topic in request.0.topics.iter().flatten() {
             requested.entry(topic.topic.as_str()).or_default().extend(&topic.partitions);
@@ -95,7 +93,7 @@ fn remote_log(replicas: &ReplicaManager, id: &TopicPartition) -> Option<RemoteLo
         ..RemoteLog::default()
     };
     if let Some((failure, since)) = status.failure {
-        remote.failure = failure.chars().take(MAX_FAILURE_CHARS).collect();
+        remote.failure = failure;
         remote.failing_ms = since.elapsed_ms() as i64;
     }
     Some(remote)

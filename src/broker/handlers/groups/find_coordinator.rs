@@ -4,6 +4,7 @@
 use std::borrow::Cow;
 
 use coordinator_runtime::{CoordinatorShard, leader_for};
+use host::troubles::Trouble;
 use kafka_protocol::messages::find_coordinator_response::Coordinator;
 use kafka_protocol::messages::{BrokerId, FindCoordinatorRequest, FindCoordinatorResponse};
 use model::acl::AclOperation;
@@ -119,6 +120,7 @@ impl Node {
             && !std::mem::replace(tried_creation, true)
             && let Err(error) = auto_create_one(self, &TopicName::from(topic)).await
         {
+            Trouble::InternalTopic.recurs(topic, error, std::time::Duration::from_secs(5));
             tracing::warn!(%error, "cannot create {topic}; responding with COORDINATOR_NOT_AVAILABLE");
             return Err(ErrorCode::CoordinatorNotAvailable);
         }

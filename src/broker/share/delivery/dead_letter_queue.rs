@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use controller_server::Controllers;
+use host::troubles::Trouble;
 use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use kafka_protocol::messages::{CreateTopicsRequest, ProduceRequest};
@@ -97,6 +98,7 @@ impl DeadLetterQueues {
             }
             Err(Failure::Permanent(reason)) => {
                 let (group, partition, records) = (&*led.key.group, &led.replica.id, count(&letters));
+                Trouble::DeadLetters.recurs(partition, &reason, std::time::Duration::from_secs(150));
                 tracing::warn!(group, %partition, records, reason, "archiving records without their dead letters");
                 letters
             }

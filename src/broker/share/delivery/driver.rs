@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use host::task::BoxFuture;
+use host::troubles::Trouble;
 use model::{ApiError, ErrorCode, Offset, Timestamp};
 use share::SharePartition;
 use share::dead_letters::DeadLetter;
@@ -64,6 +65,7 @@ impl Driver {
                 Ok(records) => break records,
                 Err(error) if is_temporary(error.code) => host::task::sleep(BACKOFF).await,
                 Err(error) => {
+                    Trouble::SharePartition.recurs(&self.led.key, &error, BACKOFF);
                     if self.delivery.may_warn() {
                         tracing::warn!(partition = %self.led.key, %error, "a share partition cannot be loaded");
                     }

@@ -50,7 +50,8 @@ impl Handle<DescribeQuorumRequest> for ControllerNode {
             let response = response.with_error_code(error.code());
             return if has_v2_fields { response.with_error_message(Some(text(NO_LEADER))) } else { response }.into();
         };
-        let partition = self.describe(&quorum, has_v2_fields);
+        let mut partition = self.describe(&quorum, has_v2_fields);
+        requests::troubles::answer(&request.unknown_tagged_fields, &mut partition.unknown_tagged_fields);
         let topic = TopicData::default().with_topic_name(text(METADATA_TOPIC).into()).with_partitions(vec![partition]);
         // Unlike Kafka, list the controllers that are observers too, so that a tool can add one by its id alone.
         let controllers: BTreeSet<NodeId> = quorum.voters.iter().chain(&quorum.observers).map(|it| it.id).collect();

@@ -1,0 +1,230 @@
+//! The failures of this process that last, for `ottla cluster health`, the metrics and the alerts.
+//!
+//! Code that logs a failure and goes on also reports it here, in the way that fits how it ends:
+//!
+//! | the failure ends when | call |
+//! |---|---|
+//! | a value is dropped | [`Trouble::hold`] or [`Trouble::keep`] |
+//! | the attempts stop failing, or stop | [`Trouble::recurs`] |
+//! | the same code succeeds | [`Trouble::begin`] and [`Trouble::end`] |
+
+mod kinds;
+
+use std::collections::BTreeMap;
+use std::fmt::Display;
+use std::sync::Arc;
+use std::time::Duration;
+
+pub use kinds::Trouble;
+use parking_lot::Mutex;
+
+use crate::clock::{Instant, monotonic};
+use crate::system::PerProcess;
+
+/// A shorter failure is part of any restart or election, and is not reported.
+const LASTING_MS: u64 = 10_000;
+/// The time that an attempt may take, besides the pauses around it.
+const ATTEMPT_MS: u64 = 5_000;
+/// The most subjects of a kind that recur at once. Further ones are left out.
+const MAX_RECURRING: usize = 100;
+/// A longer cause loses its middle: its end has the root cause.
+const MAX_CAUSE_BYTES: usize = 8 << 10;
+
+static REGISTER: PerProcess<Mutex<Register>> = PerProcess::new(Mutex::default);
+
+/// A subject, and the number of its [`Held`], or 0.
+type Key = (String, u64);
+
+#[derive(Debug, Default)]
+struct Register {
+    by_kind: BTreeMap<Trouble, BTreeMap<Key, Entry>>,
+    holders: u64,
+}
+
+#[derive(Debug)]
+struct Entry {
+    cause: String,
+    first: Instant,
+    last: Instant,
+    /// `None` if it has to be ended.
+    expires: Option<Instant>,
+}
+
+/// A failure that has lasted.
+#[derive(Debug)]
+pub struct Lasting {
+    /// What fails.
+    pub kind: Trouble,
+    /// What it fails for, such as a partition; empty for the whole node.
+    pub subject: String,
+    /// The latest cause.
+    pub cause: String,
+    /// The time since the first failure.
+    pub duration_ms: u64,
+}
+
+/// A failure that ends when this is dropped.
+#[derive(Debug)]
+#[must_use]
+pub struct Held {
+    register: Arc<Mutex<Register>>,
+    kind: Trouble,
+    key: Key,
+}
+
+impl Trouble {
+    /// Reports a failed attempt that is repeated after `pause` at the latest.
+    pub fn recurs(self, subject: impl Display, cause: impl Display, pause: Duration) {
+        let (key, cause) = ((subject.to_string(), 0), cause.to_string());
+        REGISTER.get().lock().note(self, key, cause, Some(pause));
+    }
+
+    /// Reports a failure that lasts until [`Trouble::end`].
+    pub fn begin(self, subject: impl Display, cause: impl Display) {
+        let (key, cause) = ((subject.to_string(), 0), cause.to_string());
+        REGISTER.get().lock().note(self, key, cause, None);
+    }
+
+    /// Ends a failure, if there is one.
+    pub fn end(self, subject: impl Display) {
+        let key = (subject.to_string(), 0);
+        REGISTER.get().lock().remove(self, &key);
+    }
+
+    /// Reports a failure that lasts as long as the result.
+    pub fn hold(self, subject: impl Display, cause: impl Display) -> Held {
+        let (register, subject, cause) = (REGISTER.get().into_owned(), subject.to_string(), cause.to_string());
+        let mut locked = register.lock();
+        locked.holders += 1;
+        let key = (subject, locked.holders);
+        locked.note(self, key.clone(), cause, None);
+        drop(locked);
+        Held { register, kind: self, key }
+    }
+
+    /// Holds a failure in `slot`. If one is there already, only its cause changes.
+    pub fn keep(self, slot: &mut Option<Held>, subject: impl Display, cause: impl Display) {
+        let cause = cause.to_string();
+        match slot {
+            Some(held) => held.register.lock().note(held.kind, held.key.clone(), cause, None),
+            None => *slot = Some(self.hold(subject, cause)),
+        }
+    }
+}
+
+impl Drop for Held {
+    fn drop(&mut self) {
+        self.register.lock().remove(self.kind, &self.key);
+    }
+}
+
+/// Returns the failures that have lasted, sorted by their kinds and subjects.
+pub fn lasting() -> Vec<Lasting> {
+    REGISTER.get().lock().lasting()
+}
+
+impl Register {
+    fn note(&mut self, kind: Trouble, key: Key, cause: String, pause: Option<Duration>) {
+        let (now, entries) = (monotonic(), self.by_kind.entry(kind).or_default());
+        if pause.is_some() {
+            entries.retain(|_, entry| entry.is_current(now));
+            if entries.len() >= MAX_RECURRING && !entries.contains_key(&key) {
+                return;
+            }
+        }
+        let first = entries.get(&key).map_or(now, |entry| entry.first);
+        let pause_ms = pause.map(|pause| u32::try_from(pause.as_millis()).unwrap_or(u32::MAX));
+        let expires = pause_ms.map(|ms| now.plus_ms(2 * u64::from(ms) + ATTEMPT_MS));
+        entries.insert(key, Entry { cause: shortened(cause), first, last: now, expires });
+    }
+
+    fn remove(&mut self, kind: Trouble, key: &Key) {
+        if let Some(entries) = self.by_kind.get_mut(&kind) {
+            entries.remove(key);
+        }
+    }
+
+    fn lasting(&self) -> Vec<Lasting> {
+        let (now, mut found) = (monotonic(), Vec::<Lasting>::new());
+        for (kind, entries) in &self.by_kind {
+            for ((subject, _), entry) in entries {
+                let known_until = if entry.expires.is_some() { entry.last } else { now };
+                let has_lasted = entry.is_current(now) && known_until >= entry.first.plus_ms(LASTING_MS);
+                // The log repeats what other kinds say better.
+                let is_told = *kind == Trouble::Logged && found.iter().any(|other| entry.cause.contains(&other.cause));
+                if has_lasted && !is_told {
+                    let (subject, cause) = (subject.clone(), entry.cause.clone());
+                    found.push(Lasting { kind: *kind, subject, cause, duration_ms: entry.first.elapsed_ms() });
+                }
+            }
+        }
+        found
+    }
+}
+
+impl Entry {
+    fn is_current(&self, now: Instant) -> bool {
+        self.expires.is_none_or(|expires| now < expires)
+    }
+}
+
+fn shortened(mut cause: String) -> String {
+    if cause.len() > MAX_CAUSE_BYTES {
+        let kept = MAX_CAUSE_BYTES / 2;
+        cause.replace_range(cause.floor_char_boundary(kept)..cause.ceil_char_boundary(cause.len() - kept), " ... ");
+    }
+    cause
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::task::sleep;
+
+    const SECOND: Duration = Duration::from_secs(1);
+
+    fn causes(subject: &str) -> Vec<String> {
+        lasting().into_iter().filter(|it| it.subject == subject).map(|it| it.cause).collect()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_held_failure_is_reported_once_it_has_lasted_and_until_it_is_dropped() {
+        let mut slot = None;
+        Trouble::Fetch.keep(&mut slot, "held", "refused");
+        sleep(SECOND * 9).await;
+        Trouble::Fetch.keep(&mut slot, "held", "timed out");
+        assert!(causes("held").is_empty());
+        sleep(SECOND).await;
+        drop(Trouble::Fetch.hold("held", "of another holder"));
+        assert_eq!(causes("held"), ["timed out"]);
+        drop(slot);
+        assert!(causes("held").is_empty());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_failure_must_recur_to_be_reported_and_ends_by_itself() {
+        Trouble::Follower.recurs("once", "cause", SECOND * 60);
+        for _ in 0..=10 {
+            assert!(causes("often").is_empty());
+            Trouble::Follower.recurs("often", "wrong checksum", SECOND);
+            Trouble::Logged.recurs("often", "cannot go on: wrong checksum", SECOND);
+            sleep(SECOND).await;
+        }
+        assert!(causes("once").is_empty());
+        assert_eq!(causes("often"), ["wrong checksum"]);
+        sleep(SECOND * 6).await;
+        Trouble::Follower.recurs("often", "wrong checksum", SECOND);
+        assert!(causes("often").is_empty(), "a failure that has ended should start its time anew");
+    }
+
+    #[test]
+    fn subjects_and_causes_are_bounded_and_the_root_cause_is_kept() {
+        let (mut register, cause) = (Register::default(), format!("a{}: root", "é".repeat(MAX_CAUSE_BYTES)));
+        for subject in 0..2 * MAX_RECURRING {
+            register.note(Trouble::Follower, (subject.to_string(), 0), cause.clone(), Some(Duration::MAX));
+        }
+        let entries = &register.by_kind[&Trouble::Follower];
+        assert_eq!(entries.len(), MAX_RECURRING);
+        assert!(entries.values().all(|it| it.cause.len() <= MAX_CAUSE_BYTES + 5 && it.cause.ends_with(": root")));
+    }
+}

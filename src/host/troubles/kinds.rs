@@ -1,0 +1,79 @@
+//! The kinds of lasting failures, each with its words and its remedy.
+
+macro_rules! troubles {
+    ($($kind:ident $name:literal $effect:ident $what:literal, $advice:expr;)*) => {
+        /// A kind of lasting failure.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+        pub enum Trouble {
+            $(#[doc = concat!("The node ", $what, ".")] $kind,)*
+        }
+
+        impl Trouble {
+            /// All kinds.
+            pub const ALL: &[Self] = &[$(Self::$kind),*];
+
+            /// Returns the label in the metrics.
+            pub fn name(self) -> &'static str {
+                match self { $(Self::$kind => $name,)* }
+            }
+
+            /// Returns true if some clients are not served.
+            pub fn is_outage(self) -> bool {
+                match self { $(Self::$kind => $effect,)* }
+            }
+
+            /// Returns the words between the node and the subject.
+            pub fn what(self) -> &'static str {
+                match self { $(Self::$kind => $what,)* }
+            }
+
+            /// Returns the remedy.
+            pub fn advice(self) -> &'static str {
+                match self { $(Self::$kind => $advice,)* }
+            }
+        }
+    };
+}
+
+const OUTAGE: bool = true;
+const DEGRADED: bool = false;
+const RETRIES: &str = "remove the cause; the node keeps trying";
+const CONNECTION: &str = "check the addresses, logins and rights between the nodes";
+
+troubles! {
+    InternalTopic "internal_topic" OUTAGE "cannot create",
+        "start more brokers; only if there will be none, lower the topic's replication factor in their files";
+    Coordinator "coordinator" OUTAGE "cannot load the coordinator of", RETRIES;
+    SharePartition "share_partition" OUTAGE "cannot serve the share partition", RETRIES;
+    DeadLetters "dead_letters" DEGRADED "drops the dead letters of", "correct the group's dead-letter topic";
+    Producers "producers" OUTAGE "cannot serve producers that need", CONNECTION;
+    Accept "accept" OUTAGE "cannot accept connections on", RETRIES;
+    Controller "controller" DEGRADED "cannot work with the active controller for", CONNECTION;
+    Metadata "metadata" DEGRADED "cannot keep up its metadata log:", RETRIES;
+    Split "split" DEGRADED "sees a second cluster with this cluster's id at",
+        "stop the wrong one: see \"A second cluster with the same id\" in docs/controllers.md";
+    Disk "disk" DEGRADED "waits for the disk of", "check the disk; its replicas catch up when it answers";
+    Log "log" DEGRADED "cannot open the log of", "see \"A damaged log\" in docs/operations.md";
+    Scrub "scrub" DEGRADED "cannot read all of", "check the disk, then restart the broker";
+    Repair "repair" DEGRADED "cannot repair", RETRIES;
+    Fetch "fetch" DEGRADED "cannot fetch from broker", CONNECTION;
+    Follower "follower" DEGRADED "cannot replicate", RETRIES;
+    Move "move" DEGRADED "sees no progress in the moves to broker",
+        "see that it runs, and that the throttle exceeds what producers write, or run `ottla partition move --cancel`";
+    DirectoryMove "directory_move" DEGRADED "cannot move between its disks", RETRIES;
+    Compaction "compaction" DEGRADED "cannot compact", RETRIES;
+    Uncleanable "uncleanable" DEGRADED "has given up compacting", "remove the cause, then restart the broker";
+    Cleanup "cleanup" DEGRADED "cannot delete", RETRIES;
+    Tier "tier" DEGRADED "cannot use remote storage for", RETRIES;
+    TierRead "tier_read" DEGRADED "cannot read, as a follower, the remote segments of", RETRIES;
+    TierStore "tier_store" DEGRADED "neither copies nor frees its disk, because it cannot identify the store",
+        "mount the share, or correct the store's URL or credentials; see \"The cluster's store\" in docs/tiered-storage.md";
+    TierMetadata "tier_metadata" DEGRADED "cannot free its disk of tiered segments, because it cannot read", RETRIES;
+    TierTrim "tier_trim" DEGRADED "cannot free its disk of the tiered segments of",
+        "see that all brokers reach the same store, or let this broker lead the partition: a leader copies what is missing";
+    TierLag "tier_lag" DEGRADED "is behind with the copies to remote storage of",
+        "remove the cause; segments stay on disk until they are copied";
+    Config "config" DEGRADED "ignores", "correct it; the node needs no restart";
+    IdentityProvider "identity_provider" DEGRADED "cannot renew", RETRIES;
+    Logged "logged" DEGRADED "keeps logging an error in", "see its log";
+}

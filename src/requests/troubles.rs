@@ -1,0 +1,33 @@
+//! Tells tools of this node's lasting failures.
+
+use host::troubles::Trouble;
+use wire::own_fields::{self, NodeTrouble, NodeTroubles, TaggedFields};
+
+/// The number of failures of a kind that are told. One cause often affects all partitions.
+const OF_A_KIND: usize = 3;
+
+/// Adds the failures to the fields of a response, if those of the request ask for them. The client must have the right
+/// to describe the cluster.
+pub fn answer(request: &TaggedFields, response: &mut TaggedFields) {
+    if !own_fields::is_requested::<NodeTroubles>(request) {
+        return;
+    }
+    let mut troubles = Vec::new();
+    let mut lasting = host::troubles::lasting();
+    // Each partition's `RemoteLog` tells of these.
+    lasting.retain(|failure| failure.kind != Trouble::Tier);
+    for of_kind in lasting.chunk_by(|a, b| a.kind == b.kind) {
+        troubles.extend(of_kind.iter().take(OF_A_KIND).map(|failure| NodeTrouble {
+            what: format!("{} {:.500}", failure.kind.what(), failure.subject).trim_end().to_owned(),
+            cause: failure.cause.clone(),
+            advice: failure.kind.advice().to_owned(),
+            is_outage: failure.kind.is_outage(),
+            duration_ms: failure.duration_ms as i64,
+            ..Default::default()
+        }));
+        if let Some(last) = troubles.last_mut().filter(|_| of_kind.len() > OF_A_KIND) {
+            last.what += " and others";
+        }
+    }
+    own_fields::insert(response, &NodeTroubles { troubles, ..Default::default() });
+}

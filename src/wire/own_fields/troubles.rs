@@ -1,0 +1,30 @@
+//! The lasting failures of a node.
+
+use super::OwnField;
+use crate::schema;
+
+schema! {
+    /// What keeps failing on a node. A broker adds it to DescribeLogDirs, and the active controller to DescribeQuorum.
+    message NodeTroubles versions 0-0, flexible 0+ {
+        /// The first few failures of each kind.
+        troubles: Vec<NodeTrouble>, 0+;
+    }
+
+    /// A failure in the node's own words, so that a tool of an earlier release can show it.
+    struct NodeTrouble {
+        /// What fails, as the rest of a sentence that begins with the node.
+        what: String, 0+;
+        /// The latest cause.
+        cause: String, 0+;
+        /// The remedy.
+        advice: String, 0+;
+        /// True if some clients are not served.
+        is_outage: bool, 0+;
+        /// The time since the first failure.
+        duration_ms: i64, 0+;
+    }
+}
+
+impl OwnField for NodeTroubles {
+    const TAG: i32 = 0x4fa0;
+}
