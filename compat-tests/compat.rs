@@ -14,6 +14,7 @@ mod entry;
 mod faults;
 mod groups;
 mod harness;
+mod health;
 mod installation;
 mod kcat;
 mod kerberos;

@@ -21,6 +21,7 @@ pub fn entries(part: SystemPart, options: &Options) -> Result<Vec<Entry>> {
             kerberos::entries(options),
             node_logins::entries(options),
             command_line::entries(),
+            health::entries(),
             replicas::entries(),
         ],
         SystemPart::Clusters => {

@@ -84,8 +84,7 @@ async fn of_user(visit: &mut Visit<'_>) -> Result<Markup, Failure> {
 
 fn verdict(problems: &[Problem]) -> Markup {
     if problems.is_empty() {
-        let text =
-            html! { h2 { "All is well" } p { "No problems found in brokers, controllers, partitions or disks." } };
+        let text = html! { h2 { "All is well" } p { "No problems found in brokers, controllers, disks, topics or transactions." } };
         return layout::notice(Tone::Good, text);
     }
     let problems: Vec<&Problem> = problems.iter().filter(|problem| !problem.is_summed_up()).collect();

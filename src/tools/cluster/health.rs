@@ -1,24 +1,31 @@
 //! `ottla cluster health`.
 
 mod brokers;
+mod controllers;
 mod damage;
+mod probes;
 mod problem;
 mod remote_storage;
 mod topics;
 mod transactions;
+mod troubles;
 
 use client::cluster::Cluster;
-use model::ErrorCode;
+use model::{ErrorCode, TopicPartition};
 use schemars::JsonSchema;
 use serde::Serialize;
+use wire::own_fields;
 
 use crate::broker::{ListedBroker, log_dirs, registered};
-use crate::cluster::quorum::{self, Role};
+use crate::cluster::quorum;
 use crate::configs::{self, Resource};
 use crate::connect::command_line;
 use crate::error::ToolError;
 use crate::partition::state::{self, PartitionState};
 use crate::report::{Report, lines};
+use crate::time::parse_duration;
+use crate::txn::hanging::MIN_AGE_MS;
+use controllers::START_VOTERS;
 use problem::problem;
 pub use problem::{Problem, Severity};
 
@@ -28,6 +35,9 @@ pub struct HealthArgs {
     /// Reports disks whose usage exceeds this percentage.
     #[arg(long, value_name = "PERCENT", default_value_t = 90, value_parser = clap::value_parser!(u8).range(1..=100))]
     max_disk_usage: u8,
+    /// Reports transactions that have been open for longer, and so block `read_committed` consumers.
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration, default_value = "15m")]
+    max_transaction_age: i64,
 }
 
 /// The output of `ottla cluster health`.
@@ -49,12 +59,9 @@ pub struct Health {
     pub listed_brokers: Vec<ListedBroker>,
 }
 
-/// How long a voter may lag behind the leader before it is reported, in milliseconds.
-const MAX_VOTER_LAG_MS: i64 = 10_000;
-
 pub async fn health(cluster: &mut Cluster, args: &HealthArgs) -> Result<Report, ToolError> {
     cluster.accept_partial_results();
-    let health = check(cluster, args.max_disk_usage).await?;
+    let health = examine(cluster, args).await?;
     let text: String = match health.problems.as_slice() {
         [] => format!("healthy: {} brokers, {} partitions\n", health.brokers, health.partitions),
         problems => lines(problems.iter().filter(|problem| !problem.is_summed_up())),
@@ -67,10 +74,15 @@ pub async fn health(cluster: &mut Cluster, args: &HealthArgs) -> Result<Report, 
 /// # Errors
 /// The broker does not respond, or the client may not describe the cluster.
 pub async fn check(cluster: &mut Cluster, max_disk_usage: u8) -> Result<Health, ToolError> {
-    let quorum = quorum::read(cluster).await;
+    examine(cluster, &HealthArgs { max_disk_usage, max_transaction_age: MIN_AGE_MS }).await
+}
+
+async fn examine(cluster: &mut Cluster, args: &HealthArgs) -> Result<Health, ToolError> {
+    let mut quorum = quorum::read(cluster).await;
+    let active = quorum.as_mut().ok().map(|quorum| (quorum.leader, quorum.troubles.take()));
     let is_quorum_down = quorum.as_ref().is_err_and(|error| error.is_transient());
     let mut problems = match quorum {
-        Ok(quorum) => quorum_problems(&quorum),
+        Ok(quorum) => controllers::problems(&quorum, &|arguments| command_line(cluster, arguments)),
         // A cluster with ZooKeeper has no quorum to describe.
         Err(error) if error.is(ErrorCode::UnsupportedVersion) => Vec::new(),
         Err(error) if is_quorum_down => {
@@ -88,7 +100,8 @@ pub async fn check(cluster: &mut Cluster, max_disk_usage: u8) -> Result<Health, 
     };
     let registered = registered(cluster, &partitions).await?;
     let down: Vec<i32> = registered.iter().filter(|it| it.is_fenced).map(|it| it.broker_id.0).collect();
-    let topic_problems = topic_problems(cluster, &partitions, registered.len(), &down).await?;
+    let running: Vec<i32> = registered.iter().filter(|it| !it.is_fenced).map(|it| it.broker_id.0).collect();
+    let topic_problems = topic_problems(cluster, &partitions, &running, &down).await?;
 
     let (mut listed_brokers, mut reachable, mut repairs) = (Vec::new(), Vec::new(), Vec::new());
     for broker in &registered {
@@ -96,12 +109,13 @@ pub async fn check(cluster: &mut Cluster, max_disk_usage: u8) -> Result<Health, 
         let dirs = dirs.get(&id).filter(|_| !broker.is_fenced);
         match dirs {
             None if broker.is_fenced => {
-                let unregister = command_line(cluster, &format!("cluster unregister {id}"));
-                problems.push(brokers::down(id, &partitions, &topic_problems, &unregister));
+                let command = |arguments: &str| command_line(cluster, arguments);
+                problems.push(brokers::down(id, &partitions, &topic_problems, &command));
             }
             None => {}
             Some(Ok(dirs)) => {
-                problems.extend(brokers::log_dirs(id, dirs, max_disk_usage));
+                problems.extend(brokers::log_dirs(id, dirs, args.max_disk_usage));
+                problems.extend(troubles::of(format!("broker {id}"), own_fields::get(&dirs.unknown_tagged_fields)));
                 problems.extend(remote_storage::failing(id, dirs));
                 let (damaged, repaired) = damage::of(id, dirs, &|arguments| command_line(cluster, arguments));
                 problems.extend(damaged);
@@ -115,8 +129,18 @@ pub async fn check(cluster: &mut Cluster, max_disk_usage: u8) -> Result<Health, 
         }
         listed_brokers.push(ListedBroker::new(broker, &partitions, dirs.and_then(|dirs| dirs.as_ref().ok())));
     }
+    if let Some((id, reported)) = active.filter(|(id, _)| !reachable.contains(id)) {
+        problems.extend(troubles::of(format!("controller {id}"), reported));
+    }
     problems.extend(topic_problems);
-    problems.extend(transactions::hanging(cluster, &partitions, &reachable).await);
+    problems.extend(probes::offsets_topic(cluster, &reachable, running.len()).await?);
+    // The partitions without a reachable leader have been reported.
+    let led = partitions.iter().filter(|partition| partition.leader.is_some_and(|id| reachable.contains(&id)));
+    let led = Vec::from_iter(led.map(|it| TopicPartition::new(it.topic.as_str(), it.partition)));
+    let (served, unserved) = probes::leaders(cluster, &led).await?;
+    problems.extend(unserved);
+    problems.extend(transactions::hanging(cluster, served).await);
+    problems.extend(transactions::long_open(cluster, &reachable, args.max_transaction_age).await);
     // The sort is stable, so the quorum and the brokers stay ahead of the topics. Offline partitions come first there.
     problems.sort_by_key(|it| (it.severity, it.subject.starts_with("topic ") && !it.message.ends_with("no leader")));
 
@@ -127,37 +151,14 @@ pub async fn check(cluster: &mut Cluster, max_disk_usage: u8) -> Result<Health, 
 async fn topic_problems(
     cluster: &mut Cluster,
     partitions: &[PartitionState],
-    brokers: usize,
+    running: &[i32],
     down: &[i32],
 ) -> Result<Vec<Problem>, ToolError> {
     let topics: Vec<&[PartitionState]> = partitions.chunk_by(|a, b| a.topic == b.topic).collect();
     let resources: Vec<Resource> =
         topics.iter().flat_map(|it| it.first()).map(|it| Resource::topic(&it.topic)).collect();
     let described = configs::describe_visible(cluster, &resources, Some(&topics::CONFIGS)).await?;
-    let context = topics::Context { brokers, down, command: &|arguments| command_line(cluster, arguments) };
+    let context = topics::Context { running, down, command: &|arguments| command_line(cluster, arguments) };
     let problems = |(topic, entries)| topics::problems(topic, &configs::values(entries), &context);
     Ok(topics.into_iter().zip(described).flat_map(problems).collect())
-}
-
-const START_VOTERS: &str = "start the controllers that are down: a majority is needed";
-
-fn quorum_problems(quorum: &quorum::Quorum) -> Vec<Problem> {
-    if quorum.leader < 0 {
-        return vec![problem(Severity::Outage, "quorum", "no controller is active", START_VOTERS)];
-    }
-    let voters = quorum.nodes.iter().filter(|node| node.role == Role::Follower);
-    let lagging = voters.filter(|voter| voter.lag_ms.is_none_or(|lag| lag > MAX_VOTER_LAG_MS));
-    let problem = |voter: &quorum::QuorumNode| {
-        let message = match voter.lag_ms {
-            Some(lag_ms) => format!("is {} records behind, and was last caught up {} s ago", voter.lag, lag_ms / 1000),
-            None => "has not caught up since the active controller was elected".to_owned(),
-        };
-        problem(
-            Severity::Degraded,
-            format!("controller {}", voter.id),
-            message,
-            "start it, or check its log and its connection",
-        )
-    };
-    lagging.map(problem).collect()
 }

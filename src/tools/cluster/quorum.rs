@@ -10,6 +10,7 @@ use kafka_protocol::messages::describe_quorum_response::{self, Node, ReplicaStat
 use model::{CLUSTER_METADATA, DirectoryId};
 use schemars::JsonSchema;
 use serde::Serialize;
+use wire::own_fields::{self, NodeTroubles};
 
 use crate::error::{self, ToolError};
 use crate::report::{Report, Table};
@@ -25,6 +26,12 @@ pub struct Quorum {
     pub high_watermark: i64,
     /// The voters first, then the observers.
     pub nodes: Vec<QuorumNode>,
+    /// The nodes that are known to be controllers. Apache Kafka names only the voters.
+    #[serde(skip)]
+    pub(crate) controllers: Vec<i32>,
+    /// The lasting failures of the active controller.
+    #[serde(skip)]
+    pub(crate) troubles: Option<NodeTroubles>,
 }
 
 /// A node that replicates the metadata log.
@@ -83,7 +90,7 @@ pub async fn describe(cluster: &mut Cluster) -> Result<Report, ToolError> {
 /// # Errors
 /// No controller is active, or the client may not describe the cluster.
 pub async fn read(cluster: &mut Cluster) -> Result<Quorum, ToolError> {
-    let (partition, _) = request(cluster).await?;
+    let (partition, controllers) = request(cluster).await?;
     let leader = partition.current_voters.iter().find(|voter| voter.replica_id == partition.leader_id);
     let (leader_end, now) = leader.map_or((-1, -1), |leader| (leader.log_end_offset, leader.last_caught_up_timestamp));
     let node = |replica: &ReplicaState, role: Role| QuorumNode {
@@ -103,6 +110,8 @@ pub async fn read(cluster: &mut Cluster) -> Result<Quorum, ToolError> {
         leader_epoch: partition.leader_epoch,
         high_watermark: partition.high_watermark,
         nodes: voters.chain(observers).collect(),
+        controllers: controllers.iter().map(|node| node.node_id.0).collect(),
+        troubles: own_fields::get(&partition.unknown_tagged_fields),
     })
 }
 
@@ -111,7 +120,8 @@ async fn request(cluster: &mut Cluster) -> Result<(describe_quorum_response::Par
     let topic = TopicData::default()
         .with_topic_name(topic_name(CLUSTER_METADATA))
         .with_partitions(vec![PartitionData::default().with_partition_index(0)]);
-    let response = cluster.call(&DescribeQuorumRequest::default().with_topics(vec![topic])).await?;
+    let request = DescribeQuorumRequest::default().with_unknown_tagged_fields(own_fields::request::<NodeTroubles>());
+    let response = cluster.call(&request.with_topics(vec![topic])).await?;
     error::check(response.error_code, response.error_message.as_deref())?;
     let partition = response.topics.into_iter().flat_map(|topic| topic.partitions).next();
     let partition = partition.ok_or_else(|| ToolError::Connection("the response has no partition".into()))?;

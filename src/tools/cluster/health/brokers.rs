@@ -8,8 +8,13 @@ use super::problem::{Problem, problem};
 use super::topics::{BELOW_MIN_ISR, UNDER_REPLICATED};
 use crate::partition::state::PartitionState;
 
-/// Returns the problem of a broker that is down, with its consequences. `unregister` is the command that removes it.
-pub fn down(id: i32, partitions: &[PartitionState], topic_problems: &[Problem], unregister: &str) -> Problem {
+/// Returns the problem of a broker that is down, with its consequences. `command` makes a command line.
+pub fn down(
+    id: i32,
+    partitions: &[PartitionState],
+    topic_problems: &[Problem],
+    command: &dyn Fn(&str) -> String,
+) -> Problem {
     let offline = partitions.iter().filter(|it| it.leader.is_none() && it.replicas.contains(&id)).count();
     let caused = topic_problems.iter().filter(|problem| problem.caused_by.contains(&id));
     let topics = |start: &str| caused.clone().filter(|problem| problem.message.contains(start)).count();
@@ -25,7 +30,11 @@ pub fn down(id: i32, partitions: &[PartitionState], topic_problems: &[Problem], 
     let message = format!("is down (fenced){}{effects}", if effects.is_empty() { "" } else { ": " });
     let severity = caused.map(|problem| problem.severity).fold(Degraded, Ord::min);
     // Unregistering the last copy of a partition would not bring it back.
+    let (drain, unregister) = (command(&format!("broker drain {id}")), command(&format!("cluster unregister {id}")));
     let advice = match offline {
+        0 if partitions.iter().any(|partition| partition.replicas.contains(&id)) => {
+            format!("start it; if it is gone for good, replace it, or run `{drain}` and `{unregister}`")
+        }
         0 => format!("start it, or run `{unregister}` if it was shut down for good"),
         _ => "start it, or wait until it has loaded its logs".to_owned(),
     };
@@ -48,10 +57,12 @@ pub fn log_dirs(id: i32, response: &DescribeLogDirsResponse, max_usage: u8) -> V
         let path = &*dir.log_dir;
         if dir.error_code != 0 {
             let message = format!("the log directory {path} is offline");
-            problems.push(problem(Degraded, &subject, message, "replace or repair the disk, then restart the broker"));
+            let advice = "repair the disk and restart the broker, or see \"A lost disk\" in docs/operations.md";
+            problems.push(problem(Degraded, &subject, message, advice));
         } else if let Some(usage) = usage(dir.total_bytes, dir.usable_bytes).filter(|usage| *usage > max_usage.into()) {
             let message = format!("the disk of {path} is {usage} % full");
-            problems.push(problem(Risk, &subject, message, "move partitions away, or reduce their retention"));
+            let advice = "move partitions away, or give old records up by a shorter retention";
+            problems.push(problem(Risk, &subject, message, advice));
         }
     }
     problems

@@ -19,33 +19,49 @@ pub const UNDER_REPLICATED: &str = "under-replicated";
 
 /// What the checks of a topic need to know about its cluster.
 pub struct Context<'a> {
-    /// The number of brokers.
-    pub brokers: usize,
+    /// The brokers that are not fenced.
+    pub running: &'a [i32],
     /// The brokers that are down.
     pub down: &'a [i32],
     /// Returns the command line for some arguments.
     pub command: &'a dyn Fn(&str) -> String,
 }
 
+impl Context<'_> {
+    /// Returns the remedy for partitions that, like `first`, lack their replicas on the brokers `absent`.
+    fn advice(&self, first: &PartitionState, absent: &[i32]) -> String {
+        let among = |ids: &[i32]| joined(absent.iter().filter(|id| ids.contains(id)));
+        let (down, running, mut steps) = (among(self.down), among(self.running), Vec::new());
+        if !down.is_empty() {
+            steps.push(format!("start brokers {down}"));
+        }
+        for id in absent.iter().filter(|id| !self.down.contains(id) && !self.running.contains(id)) {
+            let drain = first.leader.map(|_| format!(", or run `{}`", (self.command)(&format!("broker drain {id}"))));
+            steps.push(format!("broker {id} is not registered: start it{}", drain.unwrap_or_default()));
+        }
+        if !running.is_empty() && first.leader.is_some() {
+            steps.push(format!("brokers {running} run, but lag: if this lasts, see their problems and logs"));
+        } else if !running.is_empty() {
+            let preview = (self.command)(&format!("partition elect --unclean --dry-run --topic {}", first.topic));
+            steps
+                .push(format!("brokers {running} run, but have no replica that is known to be whole: see `{preview}`"));
+        }
+        steps.join("; ")
+    }
+}
+
 /// Returns the problems of a topic.
 pub fn problems(partitions: &[PartitionState], configs: &Configs, context: &Context<'_>) -> Vec<Problem> {
     let Some(first) = partitions.first() else { return Vec::new() };
-    let (topic, brokers) = (first.topic.as_str(), context.brokers);
+    let (topic, brokers) = (first.topic.as_str(), context.running.len() + context.down.len());
     let subject = format!("topic {topic}");
     let mut problems = Vec::new();
-    let mut add = |severity, affected: &[&PartitionState], message: &str, absent: Vec<i32>, more_advice: &str| {
+    let mut add = |severity, affected: &[&PartitionState], message: &str, absent: Vec<i32>| {
         if !affected.is_empty() {
             let ids = joined(affected.iter().map(|partition| partition.partition));
             let noun = if affected.len() == 1 { "partition" } else { "partitions" };
             let caused_by: Vec<i32> = absent.iter().copied().filter(|id| context.down.contains(id)).collect();
-            let preview = || (context.command)(&format!("partition elect --unclean --dry-run --topic {topic}"));
-            let advice = if !affected[0].isr.is_empty() || caused_by.len() == absent.len() {
-                format!("start brokers {}{more_advice}", joined(&absent))
-            } else if caused_by.is_empty() {
-                format!("its brokers run, but no replica is known to be complete: see `{}`", preview())
-            } else {
-                format!("start brokers {}, or see `{}`", joined(&caused_by), preview())
-            };
+            let advice = context.advice(affected[0], &absent);
             let found = problem(severity, &subject, format!("{noun} {ids}: {message}"), advice);
             // A replica that lags on a running broker is a problem of its own, which no summary may hide.
             let is_explained = severity == Outage || caused_by == absent;
@@ -57,7 +73,7 @@ pub fn problems(partitions: &[PartitionState], configs: &Configs, context: &Cont
     };
 
     let offline = select(&|partition| partition.leader.is_none());
-    add(Outage, &offline, "no leader", brokers_of(&offline, |it| it.replicas.clone()), "");
+    add(Outage, &offline, "no leader", brokers_of(&offline, |it| it.replicas.clone()));
 
     let min_isr: usize = configs.get("min.insync.replicas").and_then(|value| value.parse().ok()).unwrap_or(1);
     let select_lagging = |is_below_min_isr: bool| {
@@ -72,11 +88,12 @@ pub fn problems(partitions: &[PartitionState], configs: &Configs, context: &Cont
     let below_message = format!("{BELOW_MIN_ISR}={min_isr}, so acks=all is rejected");
     for (severity, message) in [(Outage, below_message.as_str()), (Degraded, UNDER_REPLICATED)] {
         let affected = select_lagging(severity == Outage);
-        add(severity, &affected, message, brokers_of(&affected, PartitionState::lagging), ", or check why they lag");
+        add(severity, &affected, message, brokers_of(&affected, PartitionState::lagging));
     }
 
     if configs.get("unclean.leader.election.enable").is_some_and(|value| value == "true") {
-        let advice = "set unclean.leader.election.enable=false, unless availability matters more";
+        let command = (context.command)(&format!("config set --topic {topic} unclean.leader.election.enable=false"));
+        let advice = format!("run `{command}`, unless availability matters more");
         problems.push(problem(Risk, &subject, "an unclean leader election may lose records", advice));
     }
     let expected = INTERNAL_REPLICAS.min(brokers);
@@ -108,7 +125,8 @@ mod tests {
 
     fn text(partitions: &[PartitionState], min_isr: &str) -> String {
         let configs = Configs::from([("min.insync.replicas".to_owned(), min_isr.to_owned())]);
-        let problems = problems(partitions, &configs, &Context { brokers: 3, down: &[], command: &str::to_owned });
+        let problems =
+            problems(partitions, &configs, &Context { running: &[1, 4], down: &[2, 3], command: &str::to_owned });
         problems.iter().map(|problem| format!("{problem}\n")).collect()
     }
 
@@ -122,10 +140,19 @@ mod tests {
         ];
         let expected = "\
 topic orders: partition 3: no leader; start brokers 2,3
-topic orders: partition 2: below min.insync.replicas=2, so acks=all is rejected; start brokers 2,3, or check why they lag
-topic orders: partition 1: under-replicated; start brokers 3, or check why they lag
+topic orders: partition 2: below min.insync.replicas=2, so acks=all is rejected; start brokers 2,3
+topic orders: partition 1: under-replicated; start brokers 3
 ";
         assert_eq!(text(&partitions, "2"), expected);
+    }
+
+    #[test]
+    fn only_brokers_that_do_not_run_are_to_be_started() {
+        let lagging = text(&[partition(0, Some(1), &[1, 3, 4, 5], &[1])], "1");
+        let steps = "start brokers 3; broker 5 is not registered: start it, or run `broker drain 5`; brokers 4 run,";
+        assert!(lagging.contains(steps), "{lagging}");
+        let offline = text(&[partition(0, None, &[1, 4], &[1])], "1");
+        assert!(offline.contains("no leader; brokers 1,4 run,") && !offline.contains("start"), "{offline}");
     }
 
     #[test]
@@ -139,6 +166,6 @@ topic orders: partition 1: under-replicated; start brokers 3, or check why they 
     fn min_insync_replicas_is_capped_at_the_number_of_replicas() {
         assert_eq!(text(&[partition(0, Some(1), &[1], &[1])], "2"), "");
         let lagging = text(&[partition(0, Some(1), &[1, 2], &[1])], "3");
-        assert!(lagging.contains("acks=all is rejected; start brokers 2,"), "{lagging}");
+        assert!(lagging.contains("acks=all is rejected; start brokers 2\n"), "{lagging}");
     }
 }

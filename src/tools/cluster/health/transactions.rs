@@ -1,25 +1,52 @@
-//! Finds hanging transactions: those that are still open on a partition but that no coordinator will end (KIP-664).
+//! Finds the transactions that block consumers with `isolation.level=read_committed`.
 
 use client::cluster::Cluster;
+use client::protocol::string;
+use kafka_protocol::messages::ListTransactionsRequest;
+use kafka_protocol::protocol::Request;
 use model::{ErrorCode, TopicPartition};
 
 use super::problem::{Problem, Severity, problem};
 use crate::connect::command_line;
 use crate::escapes::shell_word;
-use crate::partition::state::PartitionState;
 use crate::txn::hanging::{self, MIN_AGE_MS};
 
 /// The errors that say nothing of the cluster's health: brokers before Kafka 3.0, and a user who may only describe.
 const CANNOT_TELL: [ErrorCode; 3] =
     [ErrorCode::UnsupportedVersion, ErrorCode::TopicAuthorizationFailed, ErrorCode::TransactionalIdAuthorizationFailed];
 
-/// Returns the hanging transactions. They block consumers with `isolation.level=read_committed`. `reachable` holds the
-/// ids of the brokers that respond.
-pub async fn hanging(cluster: &mut Cluster, partitions: &[PartitionState], reachable: &[i32]) -> Vec<Problem> {
-    // Skip partitions without a reachable leader: the topic and broker checks already report them.
-    let with_leader = partitions.iter().filter(|partition| partition.leader.is_some_and(|id| reachable.contains(&id)));
-    let with_leader = with_leader.map(|it| TopicPartition::new(it.topic.as_str(), it.partition)).collect();
-    let found = match hanging::find(cluster, with_leader, host::clock::now().0 - MIN_AGE_MS).await {
+/// The states of a transaction that holds consumers back.
+const OPEN: [&str; 3] = ["Ongoing", "PrepareCommit", "PrepareAbort"];
+
+/// Returns the transactions that the coordinators on `brokers` have kept open for more than `max_age_ms`.
+pub async fn long_open(cluster: &mut Cluster, brokers: &[i32], max_age_ms: i64) -> Vec<Problem> {
+    // Brokers before Kafka 3.8 cannot filter by age.
+    if !cluster.supports(ListTransactionsRequest::KEY, 1) {
+        return Vec::new();
+    }
+    let request = ListTransactionsRequest::default().with_state_filters(OPEN.map(string).into());
+    let (request, mut problems) = (request.with_duration_filter(max_age_ms), Vec::new());
+    for (broker, response) in cluster.call_each(brokers.to_vec(), &request, |response| response.error_code).await {
+        if let Err(error) = &response {
+            cluster.missing().add_detail(format!("the open transactions of broker {broker}"), error);
+        }
+        for transaction in response.unwrap_or_default().transaction_states {
+            let id = transaction.transactional_id.as_str();
+            let command = |verb| format!("{} -- {}", command_line(cluster, &format!("txn {verb}")), shell_word(id));
+            let advice = match transaction.transaction_state.as_str() {
+                "Ongoing" => format!("let its producer end it, or give its records up with `{}`", command("terminate")),
+                _ => format!("it is decided, and waits for the partitions that `{}` lists", command("describe")),
+            };
+            let message = format!("has been open for more than {} s, and blocks read_committed", max_age_ms / 1000);
+            problems.push(problem(Severity::Degraded, format!("transaction {id}"), message, advice));
+        }
+    }
+    problems
+}
+
+/// Returns the transactions that are still open on one of `partitions`, but that no coordinator will end (KIP-664).
+pub async fn hanging(cluster: &mut Cluster, partitions: Vec<TopicPartition>) -> Vec<Problem> {
+    let found = match hanging::find(cluster, partitions, host::clock::now().0 - MIN_AGE_MS).await {
         Ok(found) => found,
         Err(error) if CANNOT_TELL.into_iter().any(|code| error.is(code)) => {
             cluster.missing().add_detail("the check for hanging transactions", &error);
@@ -40,7 +67,8 @@ pub async fn hanging(cluster: &mut Cluster, partitions: &[PartitionState], reach
         let (topic, offset) = (shell_word(&producer.topic), producer.start_offset.unwrap_or_default());
         let command =
             command_line(cluster, &format!("txn abort {topic} {} --start-offset {offset}", producer.partition));
-        problem(Severity::Outage, partition, message, format!("abort it with `{command}`"))
+        let advice = format!("if no ACL hides its transactional id from you, abort it with `{command}`");
+        problem(Severity::Outage, partition, message, advice)
     });
     hanging.collect()
 }

@@ -1,0 +1,60 @@
+//! Tries what a client would, without changing anything.
+
+use std::collections::BTreeMap;
+
+use client::cluster::Cluster;
+use client::leaders::{self, EARLIEST};
+use client::protocol::{joined, topic_name};
+use kafka_protocol::messages::MetadataRequest;
+use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
+use model::{ErrorCode, InternalTopic, TopicPartition};
+
+use super::problem::{Problem, Severity, problem};
+use crate::configs::{self, Resource};
+use crate::error::ToolError;
+
+const OFFSETS_REPLICAS: &str = "offsets.topic.replication.factor";
+
+/// Asks the leader of each partition where its records begin. Returns the partitions that are served, and the problems
+/// of the others.
+pub async fn leaders(
+    cluster: &mut Cluster,
+    partitions: &[TopicPartition],
+) -> Result<(Vec<TopicPartition>, Vec<Problem>), ToolError> {
+    let results = leaders::list_offsets(cluster, &leaders::at(partitions, EARLIEST), false).await?;
+    let mut by_cause = BTreeMap::<_, Vec<i32>>::new();
+    for (partition, error) in leaders::failures(&results) {
+        by_cause.entry((&partition.topic, error.to_string())).or_default().push(partition.partition.0);
+    }
+    let problems = by_cause.into_iter().map(|((topic, cause), ids)| {
+        let noun = if ids.len() == 1 { "partition" } else { "partitions" };
+        let message = format!("{noun} {}: the leader serves no reader ({cause})", joined(&ids));
+        problem(Severity::Outage, format!("topic {topic}"), message, "see the problems and the log of its broker")
+    });
+    let served = results.iter().filter(|(_, result)| result.is_ok()).map(|(partition, _)| partition.clone());
+    Ok((served.collect(), problems.collect()))
+}
+
+/// Reports that the first consumer group would fail. To ask for its coordinator would create the topic, so this compares
+/// the settings of the `reachable` brokers with the number of `running` ones.
+pub async fn offsets_topic(
+    cluster: &mut Cluster,
+    reachable: &[i32],
+    running: usize,
+) -> Result<Option<Problem>, ToolError> {
+    let name = InternalTopic::Offsets.name();
+    let topic = MetadataRequestTopic::default().with_name(Some(topic_name(name)));
+    let request = MetadataRequest::default().with_topics(Some(vec![topic])).with_allow_auto_topic_creation(false);
+    let found = cluster.metadata(&request).await?.topics;
+    if !found.iter().any(|topic| topic.error_code == ErrorCode::UnknownTopicOrPartition.code()) {
+        return Ok(None);
+    }
+    let brokers = Vec::from_iter(reachable.iter().copied().map(Resource::broker));
+    // A user who may not read the settings hears of it from the brokers, once a consumer has tried.
+    let settings = configs::describe_each(cluster, &brokers, Some(&[OFFSETS_REPLICAS])).await?.into_iter().flatten();
+    let needed = settings.filter_map(|entries| configs::values(entries).get(OFFSETS_REPLICAS)?.parse::<usize>().ok());
+    let Some(needed) = needed.min().filter(|needed| *needed > running) else { return Ok(None) };
+    let message = format!("cannot be created, so no group works: {running} of the {needed} brokers that it needs run");
+    let advice = format!("start more brokers; only if there will be none, restart with a lower {OFFSETS_REPLICAS}");
+    Ok(Some(problem(Severity::Outage, format!("topic {name}"), message, advice)))
+}
