@@ -75,6 +75,41 @@ mod tests {
     }
 
     #[test]
+    fn a_withheld_validator_does_not_leave_unsigned_tokens() {
+        let validator = "org.apache.kafka.common.security.oauthbearer.OAuthBearerValidatorCallbackHandler";
+        let stored = [
+            ("sasl.enabled.mechanisms", "PLAIN,OAUTHBEARER"),
+            ("oauthbearer.sasl.jaas.config", "x.OAuthBearerLoginModule required;"),
+            ("oauthbearer.sasl.server.callback.handler.class", validator),
+            ("ssl.principal.mapping.rules", "RULE:^CN=(.*)$/$1/"),
+        ];
+        let stored = stored.map(|(key, value)| (format!("listener.name.plaintext.{key}"), value.to_owned()));
+        let config = Arc::new(with_password("old").with_dynamic(&Default::default(), &stored.into()).unwrap().0);
+        let sasl = LoginSettings::default().sasl(&config, "PLAINTEXT");
+        assert!(sasl.token_rules.is_none() && sasl.mechanisms.len() == 1 && sasl.password("bob").is_some());
+        let disputed = ["PLAINTEXT", "CONTROLLER"].map(|name| config.is_disputed(name, config::Login::Certificate));
+        assert_eq!(disputed, [true, false]);
+    }
+
+    #[test]
+    fn a_secret_that_cannot_be_read_does_not_bring_the_files_password_back() {
+        let mut file = with_password("old").settings().clone();
+        file.insert("config.providers".into(), "file".into());
+        let class = "org.apache.kafka.common.config.provider.FileConfigProvider";
+        file.insert("config.providers.file.class".into(), class.into());
+        let change = |node: &NodeConfig, password: &str| {
+            let jaas = format!("x.PlainLoginModule required user_bob=\"{password}\";");
+            let mut stored = [("listener.name.plaintext.plain.sasl.jaas.config".to_owned(), jaas)].into();
+            config::resolve_dynamic(node, &mut stored, &host::environment::ProcessEnvironment);
+            Arc::new(node.with_dynamic(&Default::default(), &stored).unwrap().0)
+        };
+        let (started, missing) = (NodeConfig::from_settings(file).unwrap(), "${file:/no/such/file:bob}");
+        let password = |node| LoginSettings::default().sasl(&node, "PLAINTEXT").password("bob");
+        assert_eq!(password(change(&started, missing)), None);
+        assert_eq!(password(change(&change(&started, "new"), missing)).as_deref(), Some("new"));
+    }
+
+    #[test]
     fn connections_share_a_listeners_settings_until_the_configuration_changes() {
         let (logins, config) = (LoginSettings::default(), with_password("old"));
         assert!(Arc::ptr_eq(&logins.sasl(&config, "PLAINTEXT"), &logins.sasl(&config, "PLAINTEXT")));

@@ -78,7 +78,9 @@ impl SaslListener {
                     SaslProblem::CallbackHandler { mechanism: name.clone(), class: class.to_owned() }.on(listener)
                 );
             }
-            mechanisms.push(mechanism);
+            if mechanism != Mechanism::OAuthBearer || !config.is_disputed(listener, config::Login::Token) {
+                mechanisms.push(mechanism);
+            }
         }
         let plain = match mechanisms.contains(&Mechanism::Plain) {
             true => Some(login_module(config, listener, Mechanism::Plain)?),

@@ -55,7 +55,43 @@ pub fn is_dormant_in_kafka(name: &str) -> bool {
     is_applied && is_security(key) && !DYNAMIC_SECURITY.contains(&key.name)
 }
 
+/// A way to log in that has read-only settings.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Login {
+    /// OAUTHBEARER.
+    Token,
+    /// The principal of a client certificate.
+    Certificate,
+}
+
+/// Returns the listener, in lower case, and the login that a read-only key decides on.
+pub fn read_only_login(name: &str) -> Option<(&str, Login)> {
+    let (listener, key) = (name.strip_prefix("listener.name.")?.split_once('.')?.0, listener_key(name)?);
+    let login = match key.name {
+        "ssl.principal.mapping.rules" => Login::Certificate,
+        "sasl.server.callback.handler.class" if name.contains(".oauthbearer.") => Login::Token,
+        other if other.starts_with("sasl.oauthbearer.") => Login::Token,
+        _ => return None,
+    };
+    key.is_read_only().then_some((listener, login))
+}
+
 impl NodeConfig {
+    /// Returns the stored read-only login settings that the file does not repeat. An earlier release has applied them,
+    /// and Apache Kafka has not. Either value may be the laxer one, so the logins that depend on them are refused.
+    pub fn disputed_logins(&self) -> impl Iterator<Item = &str> {
+        let differing = self.layers.dynamic().filter(|(name, value)| self.layers.file.get(*name) != Some(value));
+        // Nothing is laxer than unsigned tokens.
+        let stricter = differing.filter(|(_, value)| !value.ends_with(".OAuthBearerUnsecuredValidatorCallbackHandler"));
+        stricter.map(|(name, _)| name.as_str()).filter(|name| read_only_login(name).is_some())
+    }
+
+    /// Returns true if a login on a listener depends on one of [`NodeConfig::disputed_logins`].
+    pub fn is_disputed(&self, listener: &str, login: Login) -> bool {
+        let mut disputed = self.disputed_logins().filter_map(read_only_login);
+        disputed.any(|(name, disputed)| disputed == login && name.eq_ignore_ascii_case(listener))
+    }
+
     /// Returns a warning for each dynamic config that is withheld although it would count in the file, and for each
     /// that takes effect here but not in Apache Kafka.
     pub fn dynamic_warnings(&self) -> Vec<String> {

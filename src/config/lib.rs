@@ -44,7 +44,7 @@ mod value;
 pub use address::{HostPort, Listener, Voter};
 pub use container::{container_cluster_id, container_settings};
 pub use describe::{ConfigSource, DescribedConfig, Resource, Synonym, describe, describe_new_topic, is_list};
-pub use dynamic::{decides_logins, is_dormant_in_kafka};
+pub use dynamic::{Login, decides_logins, is_dormant_in_kafka, read_only_login};
 pub use effect::{Effect, without_effect};
 pub use error::{AlterConfigError, ConfigError};
 pub use hint::{Hint, hint};

@@ -53,7 +53,8 @@ pub fn resolve_providers(settings: &mut Settings, environment: &dyn Environment)
 }
 
 /// Replaces the variables in dynamic broker configs, using the providers declared in `server.properties`. Removes the
-/// configs that cannot be resolved, and returns an error for each.
+/// configs that cannot be resolved, and returns an error for each. The file's credentials may be revoked ones, so a
+/// secret that decides on logins keeps its last value instead, or gets an invalid one.
 ///
 /// Only sensitive keys may contain variables. The values of other keys appear in responses and error messages, so
 /// variables in them would let a client read the broker's files and environment.
@@ -72,7 +73,8 @@ pub fn resolve_dynamic(node: &NodeConfig, settings: &mut Settings, environment: 
         };
         let Err(why) = result else { return true };
         errors.push(ConfigError::Rule(format!("{name}: {why}")));
-        false
+        *value = node.layers.broker.get(name).map_or("unresolved", String::as_str).to_owned();
+        key.is_sensitive() && crate::dynamic::decides_logins(name)
     });
     errors
 }

@@ -149,7 +149,9 @@ impl Register {
         for (kind, entries) in &self.by_kind {
             for ((subject, _), entry) in entries {
                 let known_until = if entry.expires.is_some() { entry.last } else { now };
-                let has_lasted = entry.is_current(now) && known_until >= entry.first.plus_ms(LASTING_MS);
+                // A wrong setting does not pass by itself, and must stop a rolling restart at the first node.
+                let needed_ms = if *kind == Trouble::Config { 0 } else { LASTING_MS };
+                let has_lasted = entry.is_current(now) && known_until >= entry.first.plus_ms(needed_ms);
                 // The log repeats what other kinds say better.
                 let is_told = *kind == Trouble::Logged && found.iter().any(|other| entry.cause.contains(&other.cause));
                 if has_lasted && !is_told {

@@ -47,6 +47,7 @@ impl Connection {
         session.port = peer.peer.port();
         let mut is_rejected = false;
         if let (SecurityProtocol::Ssl, Some(certificate)) = (protocol, &peer.certificate) {
+            is_rejected = config.is_disputed(&peer.listener, config::Login::Certificate);
             match principal_of_certificate(&logins.mapper(config, &peer.listener), certificate) {
                 Ok(name) => session.principal.name = name,
                 Err(error) => {

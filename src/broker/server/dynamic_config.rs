@@ -27,7 +27,7 @@ pub fn resolve(current: &NodeConfig, image: &Image) -> Option<NodeConfig> {
     // configurations, which cannot be set cluster-wide.
     for error in config::resolve_dynamic(current, &mut own, &ProcessEnvironment) {
         warn!(%error, "the value of a dynamic configuration cannot be resolved and is ignored");
-        Trouble::Config.begin(SUBJECT, "a variable cannot be resolved; its log says why");
+        Trouble::Config.begin(SUBJECT, "a variable cannot be resolved; it is read again at the next change or start");
     }
     match current.with_dynamic(&cluster, &own) {
         Err(error) => {
@@ -43,6 +43,13 @@ pub fn resolve(current: &NodeConfig, image: &Image) -> Option<NodeConfig> {
             let known = BTreeSet::from_iter(current.dynamic_warnings());
             for warning in config.dynamic_warnings().iter().filter(|warning| !known.contains(*warning)) {
                 warn!("{warning}");
+            }
+            let disputed = Vec::from_iter(config.disputed_logins()).join(", ");
+            if !disputed.is_empty() {
+                let cause =
+                    format!("logins that depend on {disputed} are refused: put these in the file, or unset them");
+                tracing::error!("{cause}");
+                Trouble::Config.begin(SUBJECT, cause);
             }
             Some(config)
         }

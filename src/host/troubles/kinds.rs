@@ -73,7 +73,7 @@ troubles! {
         "see that all brokers reach the same store, or let this broker lead the partition: a leader copies what is missing";
     TierLag "tier_lag" DEGRADED "is behind with the copies to remote storage of",
         "remove the cause; segments stay on disk until they are copied";
-    Config "config" DEGRADED "ignores", "correct it; the node needs no restart";
+    Config "config" DEGRADED "ignores", "correct it";
     IdentityProvider "identity_provider" DEGRADED "cannot renew", RETRIES;
     Logged "logged" DEGRADED "keeps logging an error in", "see its log";
 }

@@ -52,11 +52,13 @@ pub fn of_broker(settings: &Settings, startup_check: StartupCheck) -> Vec<(Sever
 
 /// Judges a dynamic config of a broker by its name, because its value may be hidden.
 pub fn of_dynamic(name: &str) -> Option<(Severity, String)> {
+    let is_read_only = config::read_only_login(name).is_some();
+    let effect = if is_read_only { "refuses the logins that depend on" } else { "applies" };
     let message = format!(
-        "{name}: Ottla applies this dynamic config, which a running Apache Kafka ignores: put it in the broker's file \
+        "{name}: Ottla {effect} this dynamic config, which a running Apache Kafka ignores: put it in the broker's file \
          if it is meant, and run `ottla config unset --broker ID {name}`"
     );
-    config::is_dormant_in_kafka(name).then_some((Severity::Obstacle, message))
+    (is_read_only || config::is_dormant_in_kafka(name)).then_some((Severity::Obstacle, message))
 }
 
 /// Judges the plug-ins for tiered storage. Brokers name them, but hide the values of their options.
