@@ -41,7 +41,10 @@ pub enum Command {
         /// Goes on without these nodes, and gives up what only they have.
         #[arg(long, value_name = "ID,...", value_delimiter = ',')]
         lost: Vec<i32>,
-        /// Keeps the retention limits of a copy that may be out of date. By default they are lifted, and listed.
+        /// Takes the topic with this id for the live one, if several of one name have logs; may be repeated.
+        #[arg(long = "topic-id", value_name = "ID", allow_hyphen_values = true)]
+        topic_ids: Vec<String>,
+        /// Keeps the retention and compaction of a copy that may be out of date. By default they are suspended.
         #[arg(long)]
         keep_retention: bool,
         #[command(flatten)]
@@ -84,14 +87,18 @@ impl Command {
             Self::Salvage { node, output } => {
                 output.write(&recovery::salvage(&broker::stopped_node(&node.read()?)?, clock::now())?)?;
             }
-            Self::Rebuild { files, from, lost, keep_retention, output } => {
+            Self::Rebuild { files, from, lost, topic_ids, keep_retention, output } => {
                 let mut archives = Vec::new();
                 for file in files {
                     archives.push((file.display().to_string(), read(&file)?));
                 }
                 let from = from.map(|file| file.display().to_string());
-                let choices =
-                    Choices { from, lost: lost.into_iter().map(NodeId).collect(), keeps_retention: keep_retention };
+                let choices = Choices {
+                    from,
+                    lost: lost.into_iter().map(NodeId).collect(),
+                    topic_ids,
+                    keeps_retention: keep_retention,
+                };
                 output.write(&recovery::rebuild(&archives, &choices, clock::now())?)?;
             }
             Self::Restore { node, file } => {

@@ -76,9 +76,10 @@ pub enum StartError {
     },
     /// This node was formatted to found a cluster that exists.
     #[error(
-        "this node was formatted as the only voter of a new cluster, but {evidence}. To join that cluster, move this \
-         node's log directories away, and format it with --no-initial-controllers. Keep them: records that it has taken \
-         are nowhere else. It does not start while {} exists; see \"A second cluster with the same id\" in \
+        "this node was formatted as the only voter of a new cluster, but {evidence}. If that cluster has no leader, \
+         rebuild its metadata (docs/recovery.md). Otherwise move this node's log directories away, and format it with \
+         --no-initial-controllers. Keep them: records that it has taken are nowhere else. \
+         It does not start while {} exists; see \"A second cluster with the same id\" in \
          docs/controllers.md",
         marker.display()
     )]

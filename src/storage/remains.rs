@@ -1,14 +1,13 @@
 //! Reads what the logs of a stopped broker remember, so that lost metadata can be rebuilt around them.
 
 use std::io;
-use std::ops::ControlFlow;
 use std::path::Path;
 
 use model::{CLUSTER_METADATA, LeaderEpoch, LogSummary, Offset, ProducerId, Timestamp, TopicId, TopicPartition};
 use replication::producers::Producers;
 
 use crate::checkpoints;
-use crate::log::inspect::{self, parse_file_name};
+use crate::log::inspect::{self, Checkpointed, parse_file_name};
 use crate::log::read_topic_id;
 use crate::manager::names::{self, DirKind};
 
@@ -19,7 +18,7 @@ pub struct Remains {
     pub at: TopicPartition,
     /// `None` if `partition.metadata` is missing or damaged.
     pub topic_id: Option<TopicId>,
-    /// The local records.
+    /// The local records. The high watermark is the stored one, which may lie beyond them.
     pub summary: LogSummary,
     /// The highest leader epoch, with or without records; -1 if there is none.
     pub leader_epoch: LeaderEpoch,
@@ -33,18 +32,20 @@ pub struct Remains {
 /// A directory or a segment cannot be read.
 pub fn read(dir: &Path) -> io::Result<Vec<Remains>> {
     let high_watermarks = checkpoints::read(dir, checkpoints::HIGH_WATERMARK).unwrap_or_default();
+    let recovery_points = checkpoints::read(dir, checkpoints::RECOVERY_POINT).unwrap_or_default();
     let mut all = Vec::new();
     for entry in host::fs::list_dir(dir)? {
         let DirKind::Current(at) = names::parse(&entry.name) else { continue };
         if entry.is_dir && at.topic.as_str() != CLUSTER_METADATA {
             let high_watermark = high_watermarks.get(&at).copied().unwrap_or(Offset(0));
-            all.push(read_log(&entry.path, at, high_watermark)?);
+            let recovery_point = recovery_points.get(&at).copied().unwrap_or(Offset(0));
+            all.push(read_log(&entry.path, at, Checkpointed { recovery_point, high_watermark })?);
         }
     }
     Ok(all)
 }
 
-fn read_log(dir: &Path, at: TopicPartition, high_watermark: Offset) -> io::Result<Remains> {
+fn read_log(dir: &Path, at: TopicPartition, stored: Checkpointed) -> io::Result<Remains> {
     let (mut segments, mut snapshots) = (Vec::new(), Vec::new());
     for entry in host::fs::list_dir(dir)? {
         match parse_file_name(&entry.name) {
@@ -61,7 +62,8 @@ fn read_log(dir: &Path, at: TopicPartition, high_watermark: Offset) -> io::Resul
             break;
         }
     }
-    let mut epochs = inspect::leader_epochs(dir);
+    let (stored_epochs, high_watermark) = (inspect::leader_epochs(dir), stored.high_watermark);
+    let mut epochs = stored_epochs.clone();
     let mut leader_epoch = epochs.latest_epoch().unwrap_or(LeaderEpoch(-1));
     let start = segments.first().map_or(Offset(0), |(base, _)| *base);
     let first_unknown = segments.iter().rposition(|(base, _)| *base <= known_below).unwrap_or(0);
@@ -69,19 +71,18 @@ fn read_log(dir: &Path, at: TopicPartition, high_watermark: Offset) -> io::Resul
     for (base, path) in &segments[first_unknown..] {
         end = *base;
         epochs.truncate_from_end(end);
-        inspect::for_each_batch(path, |_, batch| {
-            if batch.check_crc().is_err() || batch.base_offset() < end {
-                return Ok(ControlFlow::Break(()));
-            }
+        let goes_on = inspect::for_each_surviving((*base, path), stored_epochs.clone(), stored, |batch| {
             epochs.assign(batch.leader_epoch(), batch.base_offset());
             leader_epoch = leader_epoch.max(batch.leader_epoch());
             producer_id = producer_id.max(batch.producer_id());
             end = batch.next_offset();
-            Ok(ControlFlow::Continue(()))
         })?;
+        if !goes_on {
+            break;
+        }
     }
     epochs.truncate_from_end(end);
     let (epochs, was_cut) = (epochs.entries().collect(), end < high_watermark);
-    let summary = LogSummary { start, high_watermark: high_watermark.min(end), end, epochs, was_cut };
+    let summary = LogSummary { start, high_watermark, end, epochs, was_cut };
     Ok(Remains { at, topic_id: read_topic_id(dir).ok().flatten(), summary, leader_epoch, producer_id })
 }

@@ -85,6 +85,7 @@ impl Archive {
 impl SalvagedLog {
     pub(super) fn summary(&self) -> LogSummary {
         let epochs = self.epochs.iter().map(|start| (start.epoch, start.offset)).collect();
-        LogSummary { start: self.start, high_watermark: self.high_watermark, end: self.end, epochs, was_cut: false }
+        let (high_watermark, was_cut) = (self.high_watermark.min(self.end), self.end < self.high_watermark);
+        LogSummary { start: self.start, high_watermark, end: self.end, epochs, was_cut }
     }
 }

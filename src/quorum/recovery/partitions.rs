@@ -23,6 +23,8 @@ pub(super) enum Risk {
     Behind(NodeId),
     #[error("its logs have different records; those of broker {0} are kept")]
     Diverged(NodeId),
+    #[error("no log reaches the high watermark that one has stored; broker {0} has the most records")]
+    Short(NodeId),
 }
 
 /// Returns a partition that no copy has: on the brokers with its logs, and on as many as the `usual` ones of its topic.
@@ -58,10 +60,13 @@ pub(super) fn reset(
         logs.iter().any(|(broker, log)| in_sync.contains(broker) || log.leader_epoch > partition.leader_epoch);
     let summaries = Vec::from_iter(logs.iter().map(|(_, log)| log.summary()));
     let summaries = Vec::from_iter(logs.iter().map(|(broker, _)| *broker).zip(&summaries));
+    let longest = logs.iter().map(|(_, log)| log.end).max();
+    let committed = logs.iter().map(|(_, log)| log.high_watermark).max();
     let (eligible, risk) = match LogSummary::most_complete(&summaries, None) {
         _ if !has_witness && !lost.is_empty() => (lost, Some(Risk::Leaderless)),
         None => (in_sync, Some(Risk::Empty)),
         Some((best, _)) if !has_witness => (vec![best], Some(Risk::Behind(best))),
+        Some((best, _)) if longest < committed => (vec![best], Some(Risk::Short(best))),
         Some((best, has_all)) => (vec![best], (!has_all).then_some(Risk::Diverged(best))),
     };
     assign(partition, &logs, &eligible);

@@ -30,6 +30,8 @@ pub struct Choices {
     pub from: Option<String>,
     /// The nodes that cannot be salvaged.
     pub lost: Vec<NodeId>,
+    /// The ids of the live topics, among several of one name.
+    pub topic_ids: Vec<String>,
     /// True if the topics keep their retention even though the copy may be out of date.
     pub keeps_retention: bool,
 }
@@ -65,15 +67,22 @@ pub fn rebuild(files: &[(String, Archive)], choices: &Choices, now: Timestamp) -
     ensure!(!voters.is_empty(), "no file is from a controller: format a new one, and salvage it too");
     reset_registrations(&mut image, &voters);
     image.next_producer_id = Some(next_producer_id(&images, &nodes)?);
-    if !choices.keeps_retention && (choices.from.is_some() || is_older_than_logs(&chosen.applied, &nodes)) {
+    let may_be_stale = choices.from.is_some() || is_older_than_logs(&chosen.applied, &nodes);
+    if may_be_stale && !choices.keeps_retention {
         topics::suspend_retention(&mut image, &mut notes);
     }
-    topics::reconcile(&mut image, &images, &nodes, &mut notes)?;
+    topics::reconcile(&mut image, &images, &nodes, &choices.topic_ids, &mut notes)?;
+    if may_be_stale {
+        topics::keep_tiers(&mut image, &nodes, &mut notes);
+    }
 
     let mut kraft_state = chosen.applied.replay.kraft_state.clone();
     if kraft_state.dynamic_voters().is_some() {
         notes.push(format!("the voters are {}", joined(voters.iter().map(|voter| voter.id))));
         kraft_state.voters = Some(voters);
+    } else {
+        let ids = joined(voters.iter().map(|voter| voter.id));
+        notes.push(format!("the quorum is static: controller.quorum.voters must name just {ids} in every node's file"));
     }
     let rebuilt = MetadataCopy::new(AppliedImage::new(&image, position(files)?, kraft_state, now));
     notes.push(format!(

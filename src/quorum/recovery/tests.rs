@@ -46,6 +46,10 @@ fn log(epochs: &[(i32, i64)], end: i64) -> SalvagedLog {
 }
 
 fn rebuilt(nodes: Vec<(i32, Vec<SalvagedLog>)>, lost: &[i32]) -> anyhow::Result<(Arc<Image>, String)> {
+    rebuilt_with(nodes, &Choices { lost: ids(lost), ..Choices::default() })
+}
+
+fn rebuilt_with(nodes: Vec<(i32, Vec<SalvagedLog>)>, choices: &Choices) -> anyhow::Result<(Arc<Image>, String)> {
     let mut files = vec![("backup".to_owned(), old_backup())];
     for (id, logs) in nodes {
         let node =
@@ -55,7 +59,7 @@ fn rebuilt(nodes: Vec<(i32, Vec<SalvagedLog>)>, lost: &[i32]) -> anyhow::Result<
             Archive { nodes: vec![node], ..MetadataCopy::empty().to_archive(&ClusterId("a".into()))? },
         ));
     }
-    let outcome = rebuild(&files, &Choices { lost: ids(lost), ..Choices::default() }, Timestamp(1))?;
+    let outcome = rebuild(&files, choices, Timestamp(1))?;
     Ok((MetadataCopy::of(&outcome.archive)?.applied.image, outcome.notes.join("\n")))
 }
 
@@ -100,6 +104,31 @@ fn newer_topics_are_added_with_unlimited_retention() {
         assert_eq!(image.topic(name).map(|topic| (topic.id, topic.partitions.size())), Some((topic_id, 2)));
         assert_eq!(image.configs[&ConfigResource::topic(name)]["retention.ms"], "-1");
         assert!(notes.contains(&format!("{name}-0: no log is left")), "{notes}");
+    }
+}
+
+#[test]
+fn a_topic_keeps_the_tier_that_it_has_got_since_and_is_not_compacted() {
+    let topic_id = Uuid::from_bytes([2; 16]);
+    let copies = SalvagedLog { topic: "__remote_log_metadata".into(), topic_id, ..log(&[(0, 0)], 5) };
+    for (start, tiered) in [(0, None), (7, Some("true"))] {
+        let logs = vec![copies.clone(), SalvagedLog { start: Offset(start), ..log(&[(3, 0)], 10) }];
+        let (image, _) = rebuilt(vec![(1, logs)], &[]).unwrap();
+        let configs = &image.configs[&ConfigResource::topic("orders")];
+        assert_eq!(configs.get("remote.storage.enable").map(String::as_str), tiered);
+        assert_eq!(configs["min.compaction.lag.ms"], i64::MAX.to_string());
+    }
+}
+
+#[test]
+fn the_operator_chooses_between_topics_of_one_name() {
+    let [known, other] = [1, 2].map(|byte| Uuid::from_bytes([byte; 16]));
+    let nodes = || vec![(1, vec![log(&[(3, 0)], 9)]), (2, vec![SalvagedLog { topic_id: other, ..log(&[(0, 0)], 5) }])];
+    assert!(format!("{:#}", rebuilt(nodes(), &[]).unwrap_err()).contains("--topic-id"));
+    for id in [known, other] {
+        let (image, _) =
+            rebuilt_with(nodes(), &Choices { topic_ids: vec![id.to_string()], ..Choices::default() }).unwrap();
+        assert_eq!(image.topic("orders").unwrap().id, id);
     }
 }
 

@@ -1,15 +1,20 @@
 //! Makes the topics of a copy agree with the salvaged logs, which may be newer.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use anyhow::Context;
+use anyhow::{Context, ensure};
 use metadata::records::{PartitionRecord, RemoveTopicRecord, TopicRecord};
 use metadata::{ConfigResource, Image, Map, MetadataVersion, Partition, Topic};
 use model::{InternalTopic, PartitionIndex, TopicId, TopicName};
 
-use super::archive::SalvagedNode;
+use super::archive::{SalvagedLog, SalvagedNode};
 use super::partitions::{self, Replica};
 use super::rebuild::{EPOCH_MARGIN, joined};
+
+const TIERED: &str = "remote.storage.enable";
+const NO_RETENTION: [(&str, &str); 2] = [("retention.ms", "-1"), ("retention.bytes", "-1")];
+const FOR_EVER: &str = "9223372036854775807";
+const NO_COMPACTION: [(&str, &str); 2] = [("min.compaction.lag.ms", FOR_EVER), ("max.compaction.lag.ms", FOR_EVER)];
 
 /// The salvaged replicas of a topic's partitions.
 type Logs<'a> = BTreeMap<PartitionIndex, Vec<Replica<'a>>>;
@@ -19,6 +24,7 @@ pub(super) fn reconcile(
     image: &mut Image,
     copies: &[&Image],
     nodes: &[SalvagedNode],
+    chosen_ids: &[String],
     notes: &mut Vec<String>,
 ) -> anyhow::Result<()> {
     let mut by_name: BTreeMap<&TopicName, BTreeMap<TopicId, Logs<'_>>> = BTreeMap::new();
@@ -28,17 +34,17 @@ pub(super) fn reconcile(
             logs.entry(log.partition).or_default().push((node.id, log));
         }
     }
-    let has_tier = by_name.keys().any(|name| InternalTopic::named(name) == Some(InternalTopic::RemoteLogMetadata));
     for (name, by_id) in &by_name {
-        let Some(kept) = choose_id(image.topic(name), by_id, copies) else { continue };
-        for (id, logs) in by_id {
+        let kept = choose_id(image.topic(name).map(|topic| topic.id), by_id, copies, chosen_ids);
+        let Some(kept) = kept.with_context(|| name.to_string())? else { continue };
+        for id in by_id.keys() {
             if *id != kept {
                 notes.push(format!("{name}: the logs of another topic of this name ({id}) will be renamed to *-stray"));
             } else if image.topic_by_id(*id).is_none() {
                 let known = copies.iter().find(|copy| copy.topic_by_id(*id).is_some());
                 let configs = match known {
                     Some(copy) => copy.configs.get(&ConfigResource::topic(name)).cloned().unwrap_or_default(),
-                    None => cautious_configs(name, logs, has_tier),
+                    None => cautious_configs(name),
                 };
                 add_topic(image, name, *id, configs);
                 let origin = if known.is_some() { "another copy's configuration" } else { "unlimited retention" };
@@ -57,45 +63,84 @@ pub(super) fn reconcile(
 
 /// Lifts the limits of all topics, which may have been raised since the copy. Notes the commands that bring them back.
 pub(super) fn suspend_retention(image: &mut Image, notes: &mut Vec<String>) {
-    notes.push("the copy may be out of date, so retention is off; check each limit before you bring it back:".into());
+    notes.push("the copy may be out of date, so retention and compaction are off; check each topic, then run:".into());
     for Topic { name, .. } in image.clone().topics().filter(|topic| InternalTopic::named(&topic.name).is_none()) {
         let resource = ConfigResource::topic(name);
         let mut configs = image.configs.get(&resource).cloned().unwrap_or_default();
-        for key in ["retention.ms", "retention.bytes"] {
+        // Without a policy of its own, the topic has the brokers' default.
+        let may_compact = configs.get("cleanup.policy").is_none_or(|policy| policy.contains("compact"));
+        for (key, lifted) in NO_RETENTION.into_iter().chain(NO_COMPACTION.into_iter().filter(|_| may_compact)) {
             notes.push(match configs.get(key) {
                 Some(value) => format!("  ottla config set --topic={name} {key}={value}"),
                 None => format!("  ottla config unset --topic={name} {key}"),
             });
-            configs.insert_mut(key.to_owned(), "-1".to_owned());
+            configs.insert_mut(key.to_owned(), lifted.to_owned());
         }
         image.configs.insert_mut(resource, configs);
     }
 }
 
 /// Decides which topic a name stands for. A broker that was down still has the logs of a deleted one.
-fn choose_id(current: Option<&Topic>, by_id: &BTreeMap<TopicId, Logs<'_>>, copies: &[&Image]) -> Option<TopicId> {
-    let current = current.map(|topic| topic.id);
-    let rank = |id: &TopicId| {
-        let replicas: usize = by_id.get(id).into_iter().flat_map(Logs::values).map(Vec::len).sum();
-        let is_newer = copies.iter().all(|copy| copy.topic_by_id(*id).is_none());
-        (is_newer || Some(*id) == current, replicas, Some(*id) == current)
+fn choose_id(
+    current: Option<TopicId>,
+    by_id: &BTreeMap<TopicId, Logs<'_>>,
+    copies: &[&Image],
+    chosen: &[String],
+) -> anyhow::Result<Option<TopicId>> {
+    if let Some(id) = by_id.keys().find(|id| chosen.contains(&id.to_string())) {
+        return Ok(Some(*id));
+    }
+    // An id that no copy knows may be newer than all of them, or older.
+    let may_be_live = |id: &TopicId| Some(*id) == current || copies.iter().all(|copy| copy.topic_by_id(*id).is_none());
+    let mut rivals = Vec::from_iter(by_id.iter().filter(|(id, _)| may_be_live(id)));
+    if rivals.is_empty() && current.is_none() {
+        rivals.extend(by_id);
+    }
+    let describe = |(id, logs): &(&TopicId, &Logs<'_>)| {
+        let brokers = joined(BTreeSet::from_iter(logs.values().flatten().map(|(broker, _)| *broker)));
+        format!("{id} on the brokers {brokers}{}", if Some(**id) == current { ", which the copy has" } else { "" })
     };
-    by_id.keys().copied().chain(current).max_by_key(rank)
+    ensure!(
+        rivals.len() < 2,
+        "several topics of this name have logs, so choose the live one with --topic-id: {}",
+        Vec::from_iter(rivals.iter().map(describe)).join("; ")
+    );
+    Ok(rivals.first().map(|(id, _)| **id).or(current))
+}
+
+/// Returns true if a log has leader epochs below its first segment.
+fn has_remote_part(log: &SalvagedLog) -> bool {
+    log.epochs.first().is_some_and(|first| first.offset < log.start)
+}
+
+/// Turns tiered storage on for the topics that have got it since the copy. Without it, their logs would start on the disk.
+pub(super) fn keep_tiers(image: &mut Image, nodes: &[SalvagedNode], notes: &mut Vec<String>) {
+    let logs = || nodes.iter().flat_map(|node| &node.logs);
+    if logs().all(|log| InternalTopic::named(&log.topic) != Some(InternalTopic::RemoteLogMetadata)) {
+        return;
+    }
+    for log in logs().filter(|log| has_remote_part(log) && InternalTopic::named(&log.topic).is_none()) {
+        let resource = ConfigResource::topic(&log.topic);
+        let mut configs = image.configs.get(&resource).cloned().unwrap_or_default();
+        let is_tiered = configs.get(TIERED).is_some_and(|value| value.eq_ignore_ascii_case("true"));
+        if !is_tiered && image.topic_by_id(log.topic_id).is_some() {
+            for (key, value) in [(TIERED, "true"), ("cleanup.policy", "delete")].into_iter().chain(NO_RETENTION) {
+                configs.insert_mut(key.to_owned(), value.to_owned());
+            }
+            image.configs.insert_mut(resource, configs);
+            notes.push(format!("{}: its logs begin in the tier, so it is tiered, with unlimited retention", log.topic));
+        }
+    }
 }
 
 /// Returns a configuration under which a topic whose own is lost keeps its records.
-fn cautious_configs(name: &str, logs: &Logs<'_>, has_tier: bool) -> Map<String, String> {
-    let internal = InternalTopic::named(name);
-    let policy = match internal {
+fn cautious_configs(name: &str) -> Map<String, String> {
+    let policy = match InternalTopic::named(name) {
         Some(InternalTopic::Offsets | InternalTopic::Transactions) => "compact",
         _ => "delete",
     };
-    let mut configs = vec![("cleanup.policy", policy), ("retention.ms", "-1"), ("retention.bytes", "-1")];
-    let has_remote_part = |(_, log): &Replica<'_>| log.epochs.first().is_some_and(|first| first.offset < log.start);
-    if has_tier && internal.is_none() && logs.values().flatten().any(has_remote_part) {
-        configs.push(("remote.storage.enable", "true"));
-    }
-    configs.into_iter().map(|(key, value)| (key.to_owned(), value.to_owned())).collect()
+    let configs = [("cleanup.policy", policy)].into_iter().chain(NO_RETENTION);
+    configs.map(|(key, value)| (key.to_owned(), value.to_owned())).collect()
 }
 
 fn add_topic(image: &mut Image, name: &TopicName, topic_id: TopicId, configs: Map<String, String>) {

@@ -11,7 +11,8 @@ pub(super) fn stopped(config: &QuorumConfig) -> StoppedNode {
 }
 
 pub(super) fn rebuild(files: &[(String, Archive)], from: Option<&str>) -> anyhow::Result<Archive> {
-    let choices = Choices { from: from.map(str::to_owned), lost: vec![NODE], keeps_retention: false };
+    let choices =
+        Choices { topic_ids: Vec::new(), from: from.map(str::to_owned), lost: vec![NODE], keeps_retention: false };
     Archive::parse(&recovery::rebuild(files, &choices, host::clock::now())?.archive.to_bytes()?)
 }
 

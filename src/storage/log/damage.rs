@@ -18,6 +18,7 @@ mod mending;
 mod on_read;
 mod replay;
 mod survey;
+pub(super) mod surviving;
 mod walk;
 
 use std::io;

@@ -11,6 +11,7 @@ use replication::epochs::EpochCache;
 
 pub(crate) use super::damage::aborted::AbortedCheck;
 pub(crate) use super::damage::gap_file::{GAP_FILE, GapFile};
+pub(crate) use super::damage::surviving::{Checkpointed, for_each_surviving};
 pub use super::files::parse as parse_file_name;
 use super::index::Entry;
 use super::offset_index::OffsetEntry;

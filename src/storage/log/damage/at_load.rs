@@ -235,7 +235,7 @@ impl LogLoader<'_> {
 }
 
 /// Returns true if `bytes` have zeros before the end of a sector, or end in an incomplete batch.
-fn may_be_unwritten(window: &mut Window, bytes: Range<u64>) -> io::Result<bool> {
+pub(super) fn may_be_unwritten(window: &mut Window, bytes: Range<u64>) -> io::Result<bool> {
     let ends = ((bytes.start + 1).next_multiple_of(SECTOR)..bytes.end).step_by(SECTOR as usize);
     for end in ends.chain([bytes.end]) {
         let start = ((end - 1) / SECTOR * SECTOR).max(bytes.start);

@@ -5,6 +5,7 @@ use model::Offset;
 
 use super::kit::*;
 use crate::log::Log;
+use crate::log::inspect::{Checkpointed, for_each_surviving};
 
 const BATCHES: u64 = 8;
 
@@ -80,6 +81,18 @@ fn recovery_without_checkpoints_takes_no_leader_epoch_from_one_damaged_batch() {
         let original = Original::new(&["a", "b"]);
         original.flip(batch, 15, 6);
         assert_eq!(unclean(&original.dir, small()).leader_epochs(), original.log.leader_epochs(), "batch {batch}");
+    }
+}
+
+#[test]
+fn a_salvage_reads_past_damage_that_is_no_torn_write() {
+    for (byte, synced, expected) in [(9, 16, 16), (30, 16, 16), (30, 0, 6)] {
+        let original = Original::new(&["a", "b"]);
+        original.flip(3, byte, 2);
+        let (path, mut end) = (original.dir.path().join("00000000000000000000.log"), Offset(0));
+        let stored = Checkpointed { recovery_point: Offset(synced), high_watermark: Offset(0) };
+        for_each_surviving((Offset(0), &path), Default::default(), stored, |batch| end = batch.next_offset()).unwrap();
+        assert_eq!(end, Offset(expected), "byte {byte}");
     }
 }
 
