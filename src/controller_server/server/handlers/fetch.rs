@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use host::clock::Instant;
+use host::troubles::Trouble;
 use kafka_protocol::messages::fetch_request::FetchPartition;
 use kafka_protocol::messages::fetch_response::{
     EpochEndOffset, FetchableTopicResponse, LeaderIdAndEpoch, NodeEndpoint, PartitionData, SnapshotId,
@@ -64,6 +65,19 @@ impl Handle<FetchRequest> for ControllerNode {
 }
 
 impl ControllerNode {
+    /// Reports a broker with another history of which this cluster has never heard. That broker stops, and if the only
+    /// controller has been formatted anew, nobody else is left to tell.
+    fn report_stranger(&self, broker: NodeId, fetched: &Fetched) {
+        let subject = format_args!("broker {broker}");
+        if self.image().brokers.contains_key(&broker) {
+            Trouble::Split.end(subject);
+        } else if matches!(fetched, Fetched::Diverging { .. }) {
+            let cause = "it has metadata that this controller lacks; if this one has a new disk, rebuild the metadata, \
+                         and otherwise restart it to end this report";
+            Trouble::Split.begin(subject, cause);
+        }
+    }
+
     async fn read(
         &self,
         observer: NodeId,
@@ -118,6 +132,7 @@ impl ControllerNode {
             if observer.0 >= 0 {
                 let key = (observer, DirectoryId::from(partition.replica_directory_id));
                 self.observers.lock().record_fetch(state.epoch, key, (from, fetch.high_watermark), host::clock::now());
+                self.report_stranger(observer, &fetch.fetched);
             }
             let is_empty = matches!(&fetch.fetched, Fetched::Batches(bytes) if bytes.is_empty());
             if !is_empty || host::clock::monotonic() >= deadline {
