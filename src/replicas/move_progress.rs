@@ -8,7 +8,7 @@ use host::clock::{Instant, monotonic};
 use host::troubles::{Held, Trouble};
 use model::NodeId;
 
-use crate::ReplicaManager;
+use crate::manager::ReplicaManager;
 
 const INTERVAL_MS: u64 = 10_000;
 /// How long the moves to a broker may go without a new lowest lag.
