@@ -12,6 +12,7 @@ use replication::producers::Producers;
 use replication::validate::BatchInfo;
 
 use super::Damage;
+use super::aborted::FromTier;
 use super::walk::{Walk, Window};
 use crate::log::error::corrupt;
 use crate::log::files::PartitionDir;
@@ -71,10 +72,11 @@ impl Log {
     fn replay(&self, segment: &Segment, end: Offset, producers: &mut Producers) -> io::Result<Vec<AbortedTxn>> {
         let window = Window::new(Some(segment.file_uncached()?), segment.size());
         let (mut walk, mut aborted) = (Walk::new(window, self.expected_upto(end), 0, segment.base), Vec::new());
+        let from_tier = FromTier::read(segment, &self.partition_dir, &self.config(), self.first_segment_base())?;
         while walk.position < segment.size() {
             let bytes = walk.next_intact()?.ok_or_else(|| corrupt("a batch is damaged"))?;
             if let Ok(info) = Batch::first(walk.window.bytes(bytes)?).and_then(|batch| BatchInfo::of(&batch, 0)) {
-                aborted.extend(producers.append(&info, info.base_offset).filter(|it| it.aborted).map(AbortedTxn::from));
+                aborted.extend(from_tier.replay(producers, &info));
             }
         }
         Ok(aborted)

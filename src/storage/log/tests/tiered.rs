@@ -11,7 +11,7 @@ use crate::log::{
     CopyStep, Log, LogConfig, OpenError, OpenOptions, ReadError, RemoteLogAuxState, TierConfig, remote_index,
 };
 
-fn tiered() -> LogConfig {
+pub(super) fn tiered() -> LogConfig {
     let tier = TierConfig {
         local_retention_bytes: 0,
         local_retention_ms: -1,
