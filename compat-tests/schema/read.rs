@@ -99,7 +99,7 @@ impl Schemas {
     pub fn text_from_jars() -> Result<String> {
         let mut schemas = checks::kafka::schemas()?;
         // The records of `__remote_log_metadata` have the same role and keys as the controller's.
-        schemas.retain(|it| !it["name"].as_str().is_some_and(|name| name.starts_with("RemoteLogSegment")));
+        schemas.retain(|it| !it["name"].as_str().is_some_and(|name| name.starts_with("Remote")));
         let schemas = schemas.iter().map(notation::write).collect::<Result<BTreeSet<_>>>()?;
         Ok(schemas.into_iter().collect())
     }

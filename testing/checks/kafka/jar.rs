@@ -8,8 +8,11 @@ use anyhow::{Context, Result, bail};
 const END: &[u8] = b"PK\x05\x06";
 const ENTRY: &[u8] = b"PK\x01\x02";
 /// The records of `__remote_log_metadata` that Ottla reads and writes.
-const REMOTE_LOG: [&str; 2] =
-    ["message/RemoteLogSegmentMetadataRecord.json", "message/RemoteLogSegmentMetadataUpdateRecord.json"];
+const REMOTE_LOG: [&str; 3] = [
+    "message/RemoteLogSegmentMetadataRecord.json",
+    "message/RemoteLogSegmentMetadataUpdateRecord.json",
+    "message/RemotePartitionDeleteMetadataRecord.json",
+];
 
 /// Returns the name and text of every JSON file under `common/`, and of those in [`REMOTE_LOG`].
 ///
