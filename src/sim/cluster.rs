@@ -1,5 +1,6 @@
 //! The nodes of a run, with the invariants that are checked while time passes.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,9 +11,11 @@ use seed::Dice;
 use crate::dice::Draw;
 use crate::faults::Victim;
 use crate::invariants::Invariants;
+use crate::invariants::commits::Key;
 use crate::journal::Journal;
 use crate::node::Node;
 use crate::plan::{Crashes, STORE, Shape};
+use crate::rot::Wound;
 
 /// How often the supervisor looks at the nodes, and a condition is tested.
 const TICK_MS: u64 = 100;
@@ -30,6 +33,8 @@ pub struct Cluster {
     recovering: Option<i32>,
     /// The voter that has lost its disk, until it may start.
     empty_voter: Option<i32>,
+    /// The wounds whose files are deleted, by node. A power cut can bring them back.
+    deleted_wounds: BTreeMap<(i32, Key), Wound>,
     pub world: World,
 }
 
@@ -43,9 +48,19 @@ impl Cluster {
         let invariants = Invariants::new(journal.clone(), shape.cleanup);
         let (store, client_machines) = (world.add_machine("store"), Vec::new());
         store.inspect(|| host::fs::create_dir_all_durably(STORE)).expect("the disk is empty");
-        let (recovering, empty_voter) = (None, None);
-        let cluster =
-            Self { shape, nodes, client_machines, store, invariants, journal, recovering, empty_voter, world };
+        let (recovering, empty_voter, deleted_wounds) = (None, None, BTreeMap::new());
+        let cluster = Self {
+            shape,
+            nodes,
+            client_machines,
+            store,
+            invariants,
+            journal,
+            recovering,
+            empty_voter,
+            deleted_wounds,
+            world,
+        };
         for node in &cluster.nodes {
             node.machine.set_disk_faults(cluster.sound_disk());
             node.machine.mount(STORE, &cluster.store);
@@ -197,8 +212,15 @@ impl Cluster {
             let healed = node.wounds.iter().filter(|(key, it)| self.invariants.replicas.has_healed(node, **key, it));
             for key in Vec::from_iter(healed.map(|(key, _)| *key)) {
                 self.journal.tell("fault", format_args!("{} on node {} has healed", node.wounds[&key], node.id));
-                node.wounds.remove(&key);
+                let wound = node.wounds.remove(&key);
+                let deleted = wound.filter(|wound| !node.machine.inspect(|| host::fs::exists(&wound.path)));
+                self.deleted_wounds.extend(deleted.map(|wound| ((node.id, key), wound)));
             }
+            let is_back = |(id, key): &(i32, Key), wound: &mut Wound| {
+                *id == node.id && !node.serves() && !node.wounds.contains_key(key) && wound.is_open(node)
+            };
+            let back = Vec::from_iter(self.deleted_wounds.extract_if(.., is_back));
+            node.wounds.extend(back.into_iter().map(|((_, key), wound)| (key, wound)));
         }
     }
 
