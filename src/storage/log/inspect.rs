@@ -35,7 +35,7 @@ pub fn for_each_batch(
 /// Returns the stored leader epochs of the log in `dir`; none if their file is missing or damaged.
 pub(crate) fn leader_epochs(dir: &Path) -> EpochCache {
     let text = host::fs::read_to_string(dir.join(super::files::EPOCHS)).unwrap_or_default();
-    EpochCache::from_checkpoint(&text).unwrap_or_default()
+    EpochCache::from_checkpoint(&text).ok().filter(|_| text.ends_with('\n')).unwrap_or_default()
 }
 
 /// Returns the entries of an offset index. Each holds a batch's last offset and the batch's position in the segment.

@@ -96,7 +96,7 @@ pub(super) struct LogLoader<'a> {
     /// incomplete: rebuilding that file needs all segments.
     trust_flushed: bool,
     /// True if `leader-epoch-checkpoint` is complete.
-    has_stored_epochs: bool,
+    pub(super) has_stored_epochs: bool,
     /// True if some index had to be rebuilt. Missing snapshots may then have been lost along with it.
     has_repaired: bool,
 }

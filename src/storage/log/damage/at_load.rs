@@ -160,7 +160,9 @@ impl LogLoader<'_> {
     }
 
     fn begin_survey(&self, segment: &Arc<Segment>, end: Option<Offset>) -> io::Result<Survey> {
-        let (epochs, stale_epochs_from) = (self.epochs.clone(), self.options.recovery_point);
+        // A checkpoint that is torn within its last number still parses, and must not outvote a batch.
+        let epochs = if self.has_stored_epochs { self.epochs.clone() } else { Default::default() };
+        let stale_epochs_from = self.options.recovery_point;
         let boundary =
             end.unwrap_or(if self.options.config.is_replicated { self.options.high_watermark } else { Offset::NONE });
         let (is_dense, is_replicated) = (!self.was_compacted(), self.options.config.is_replicated);

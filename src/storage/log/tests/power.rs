@@ -311,3 +311,9 @@ fn a_power_cut_loses_no_synced_record() {
     let first_lines: Vec<&str> = failed.iter().filter_map(|history| history.lines().next()).collect();
     assert!(failed.is_empty(), "{} histories failed: {first_lines:#?}\nthe first:\n{}", failed.len(), failed[0]);
 }
+
+#[test]
+fn a_torn_leader_epoch_checkpoint_changes_no_batch() {
+    // This history leaves "2 2" of the line "2 20".
+    play(1_960_295_176).unwrap();
+}
