@@ -15,6 +15,7 @@ use tracing::{info, warn};
 
 use super::{Healing, on_disk};
 use crate::partition::Partition;
+use crate::read::remote::producers_in_tier;
 
 const TICK: Duration = Duration::from_millis(500);
 /// The time between two looks at all logs, at the free space and at the files that were set aside.
@@ -75,7 +76,8 @@ impl Healing {
         if let Some(failure) = failure.as_ref().filter(|_| earlier.as_ref().is_none_or(|it| it.failure != failure)) {
             warn!(partition = %partition.id, failure, "the repair has failed, and will be tried again");
         }
-        if partition.is_blocked_by_damage() && partition.is_leader() {
+        let stays_in_doubt = failure.is_some() && earlier.is_some() && log.producers_doubted_from().is_some();
+        if (stays_in_doubt || partition.is_blocked_by_damage()) && partition.is_leader() {
             self.partitions.unfit.ask_for_successor(partition, partition.leader_epoch());
         }
         let is_hopeless = failure.is_some() || log.holes().iter().all(|hole| hole.search == Search::Lost);
@@ -123,16 +125,26 @@ impl Healing {
 
     async fn restore_producers(&self, partition: &Partition, log: &Arc<Log>) -> Result<(), CleanError> {
         let Some(from) = restorable_from(log) else { return Ok(()) };
+        let own = log.clone();
+        let tier_end = on_disk(move || Ok(own.producers_needed_from_tier(now())?)).await?;
         let (mut elsewhere, start) = (Producers::default(), log.start_offset());
-        for node in self.others.of(partition.key()).into_iter().flatten().filter(|_| from < start) {
+        for node in self.others.of(partition.key()).into_iter().flatten().filter(|_| from < start || tier_end.is_some())
+        {
             if let Ok(producers) = self.others.producers_below(node, partition.key(), start).await {
                 elsewhere = producers;
                 break;
             }
         }
+        let unreadable = |error| CleanError::Uncleanable(format!("the producer state is in remote storage: {error}"));
+        let in_tier = match tier_end {
+            Some(end) => Some(producers_in_tier(&self.remote, partition, &elsewhere, end).await.map_err(unreadable)?),
+            None => None,
+        };
         let own = log.clone();
-        on_disk(move || Ok(own.restore_producers(&elsewhere, now())?)).await?;
-        info!(partition = %partition.id, %from, "restored the producer state after a repair");
+        on_disk(move || Ok(own.restore_producers(&elsewhere, in_tier, now())?)).await?;
+        if log.producers_doubted_from().is_none() {
+            info!(partition = %partition.id, %from, "restored the producer state after a repair");
+        }
         Ok(())
     }
 

@@ -6,6 +6,7 @@
 
 mod aux_state;
 mod outcomes;
+mod producers;
 mod search;
 mod segment;
 
@@ -25,6 +26,7 @@ use crate::partitions::Partitions;
 use crate::remote::{MetadataError, RemoteLogManager};
 use crate::slots::Slots;
 use outcomes::{Key, Outcomes};
+pub use producers::producers_in_tier;
 use search::Search;
 pub use search::copy_of;
 

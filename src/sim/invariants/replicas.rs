@@ -47,6 +47,8 @@ struct Seen {
     dir: PathBuf,
     /// The end of the log when it was last opened, truncated or moved.
     loaded_end: i64,
+    /// The holes that a start has found among unsynced batches. The comparison waits at them until they are filled.
+    torn: Vec<Range<i64>>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -136,7 +138,16 @@ impl Replicas {
             let (key, state) = ((partition.topic_id, partition.id.partition.0), State::of(partition));
             // `seen` is kept in the order of the partitions, so that the usual step needs no search.
             if seen.get(place).is_none_or(|it| it.key != key) {
-                let new = Seen { key, start: 0, state, compared: 0, cursor: None, dir: PathBuf::new(), loaded_end: 0 };
+                let new = Seen {
+                    key,
+                    start: 0,
+                    state,
+                    compared: 0,
+                    cursor: None,
+                    dir: PathBuf::new(),
+                    loaded_end: 0,
+                    torn: Vec::new(),
+                };
                 let known = seen.iter().position(|it| it.key == key).map_or(new, |at| seen.remove(at));
                 seen.insert(place, known);
             }
@@ -162,6 +173,9 @@ impl Replicas {
                     journal.count(Rare::ShorterAfterCrash);
                 }
                 (seen.start, seen.compared) = (node.starts, 0);
+                let holes = partition.log().holes().into_iter().map(|it| it.offsets.start.0..it.offsets.end.0);
+                let synced = partition.log().recovery_point().0;
+                seen.torn.extend(holes.filter(|hole| hole.start >= synced && !node.wounds.contains_key(&key)));
             }
             let role = if state.isr_size > 0 { "leads" } else { "follows" };
             journal.tell(node.machine.name(), format_args!("{role} {}: {state:?}", partition.id));
@@ -227,7 +241,12 @@ impl Seen {
         // The hole of a wound may include a doubtful neighbour.
         let from =
             holes.filter(|end| *end <= committed.start || node.wounds.contains_key(&self.key)).fold(from, i64::max);
-        let offsets = from.min(state.high_watermark)..state.high_watermark;
+        if !self.torn.is_empty() {
+            self.torn.retain(|torn| partition.log().holes().iter().any(|hole| torn.contains(&hole.offsets.start.0)));
+            self.cursor = None;
+        }
+        let upto = self.torn.iter().map(|torn| torn.start).fold(state.high_watermark, i64::min);
+        let offsets = from.min(upto)..upto;
         self.compared = offsets.end;
         if offsets.is_empty() {
             return (offsets, Vec::new());

@@ -11,7 +11,7 @@ use model::batch::Batch;
 
 use super::error::is_corruption;
 use super::scan::BatchHeaders;
-use super::segment::Segment;
+use super::segment::{Segment, Tail};
 
 impl Segment {
     /// Checks the batches around `offset`, which no batch below the position `limit` contains.
@@ -26,7 +26,7 @@ impl Segment {
     }
 
     /// Returns the offset after the batches that lie entirely below `offset`, and at least the base offset.
-    pub(super) fn end_below(&self, offset: Offset) -> io::Result<Offset> {
+    pub(super) fn end_below(&self, offset: Offset) -> io::Result<Tail> {
         let file = self.file()?;
         let limit = self.find(&file, offset, self.size())?.map_or(self.size(), |header| header.position);
         let mut headers = self.headers(&file, self.boundary_before(limit.saturating_sub(1))?, limit);
@@ -34,7 +34,7 @@ impl Segment {
         while let Some(header) = headers.next()? {
             end = header.last_offset.plus(1);
         }
-        Ok(end)
+        Ok(Tail { next_offset: end, end: limit })
     }
 
     /// Returns true if the `batch` at `position` does not begin at `expected`, but the next one begins as if it did.

@@ -106,6 +106,9 @@ impl Boundary {
     }
 }
 
+/// The segment that a read was at when it failed.
+pub(super) type Culprit = Cell<Option<Arc<Segment>>>;
+
 impl Log {
     /// Returns complete batches, starting with the one that contains `from` and ending below `upto`. For `upto`, pass
     /// the log end offset, the high watermark or the last stable offset. The size is limited to `max_bytes`. If
@@ -302,19 +305,19 @@ impl Log {
     /// Returns the aborted transactions that overlap the offset range `from..upto`
     /// (`UnifiedLog.collectAbortedTransactions`).
     pub fn aborted_txns(&self, from: Offset, upto: Offset) -> Result<Vec<AbortedTxn>, ReadError> {
+        self.retry_or_suspect(|culprit| self.find_aborted(from, upto, culprit))
+    }
+
+    /// As [`Log::retry_if_corrupt`]. If the corruption lasts, the segment that `read` has named last is examined.
+    pub(super) fn retry_or_suspect<T>(&self, read: impl Fn(&Culprit) -> Result<T, ReadError>) -> Result<T, ReadError> {
         let culprit = Cell::new(None);
-        self.retry_if_corrupt(|| self.find_aborted(from, upto, &culprit)).inspect_err(|error| {
+        self.retry_if_corrupt(|| read(&culprit)).inspect_err(|error| {
             let culprit = culprit.take().filter(|_| matches!(error, ReadError::Storage(StorageError::Corrupt(_))));
             culprit.inspect(|segment| self.suspect(segment));
         })
     }
 
-    fn find_aborted(
-        &self,
-        from: Offset,
-        upto: Offset,
-        culprit: &Cell<Option<Arc<Segment>>>,
-    ) -> Result<Vec<AbortedTxn>, ReadError> {
+    fn find_aborted(&self, from: Offset, upto: Offset, culprit: &Culprit) -> Result<Vec<AbortedTxn>, ReadError> {
         let segments = self.segments_from(from);
         let mut found = Vec::new();
         for segment in segments {

@@ -11,7 +11,6 @@ use replication::epochs::EpochCache;
 use replication::producers::Producers;
 use replication::validate::BatchInfo;
 
-use super::damage::aborted::FromTier;
 use super::error::unless_corrupt;
 use super::files::LOG;
 use super::recovery::{LogLoader, Unsound};
@@ -45,8 +44,7 @@ impl LogLoader<'_> {
                 producers
             }
         };
-        let from_tier = FromTier::read(segment, self.partition_dir, &self.options.config, start)?;
-        let has_invalid_tail = self.reindex(segment, Some((&mut producers, from_tier)))?;
+        let has_invalid_tail = self.reindex(segment, Some(&mut producers))?;
         self.snapshots.take(self.partition_dir, &producers)?;
         self.producers = Some(producers);
         Ok(has_invalid_tail)
@@ -66,23 +64,19 @@ impl LogLoader<'_> {
         let stored = self.load_producers(self.log_start, segment.base)?;
         let replayed = self.replayed.take().filter(|replayed| replayed.end_offset() > stored.end_offset());
         let mut producers = replayed.unwrap_or(stored);
-        advance(&mut producers, before, segment.base, |_| Ok(()))?;
-        let has_invalid_tail = self.reindex(segment, Some((&mut producers, FromTier::default())))?;
+        self.doubt_producers(advance(&mut producers, before, segment.base, |_| Ok(()))?)?;
+        let has_invalid_tail = self.reindex(segment, Some(&mut producers))?;
         self.replayed = Some(producers);
         Ok(has_invalid_tail)
     }
 
     /// Writes a segment's offset and time indexes anew, and with `producers` also its `.txnindex`. Returns true if
     /// invalid bytes follow the last valid batch.
-    fn reindex(
-        &mut self,
-        segment: &Segment,
-        mut producers: Option<(&mut Producers, FromTier)>,
-    ) -> Result<bool, OpenError> {
+    fn reindex(&mut self, segment: &Segment, mut producers: Option<&mut Producers>) -> Result<bool, OpenError> {
         let (base, size) = (segment.base, segment.size());
         tracing::debug!(dir = %self.options.dir.display(), %base, bytes = size, "recovering a segment");
         segment.reset_indexes()?;
-        if let Some((producers, _)) = &mut producers {
+        if let Some(producers) = &mut producers {
             segment.reset_aborted()?;
             producers.set_end_offset(producers.end_offset().max(base));
         }
@@ -113,7 +107,7 @@ impl LogLoader<'_> {
     fn rebuild(
         &mut self,
         segment: &Segment,
-        mut producers: Option<(&mut Producers, FromTier)>,
+        mut producers: Option<&mut Producers>,
     ) -> io::Result<(u64, Option<BatchError>)> {
         let file = segment.file()?;
         let (mut last, mut indexed_at, mut problem, mut is_dense) = (segment.base.plus(-1), 0, None, true);
@@ -140,10 +134,8 @@ impl LogLoader<'_> {
             }
             self.note_in_order(&mut unnoted, batch.leader_epoch());
             unnoted.batch = Some((batch.leader_epoch(), batch.base_offset(), offset));
-            if let Some((producers, from_tier)) = &mut producers
-                && let Some(aborted) = from_tier.replay(producers, &info(&batch)?)
-            {
-                segment.add_aborted(aborted)?;
+            if let Some(producers) = &mut producers {
+                update_producers(producers, segment, &batch)?;
             }
             Ok(ControlFlow::Continue(()))
         })?;
@@ -275,6 +267,14 @@ pub(super) fn starts_with_old_message(segment: &Segment) -> io::Result<bool> {
         at += len as u64;
     }
     Ok(at > head.len() as u64 && checksum.finalize() == u32::from_be_bytes([crc_a, crc_b, crc_c, crc_d]))
+}
+
+/// Adds a batch to the producer state. For an abort marker, also adds the transaction to the `.txnindex`.
+fn update_producers(producers: &mut Producers, segment: &Segment, batch: &Batch<'_>) -> io::Result<()> {
+    match producers.append(&info(batch)?, batch.base_offset()) {
+        Some(ended) if ended.aborted => segment.add_aborted(ended.into()),
+        _ => Ok(()),
+    }
 }
 
 fn info(batch: &Batch<'_>) -> io::Result<BatchInfo> {

@@ -99,6 +99,8 @@ pub(super) struct LogLoader<'a> {
     pub(super) has_stored_epochs: bool,
     /// True if some index had to be rebuilt. Missing snapshots may then have been lost along with it.
     has_repaired: bool,
+    /// The base offset of the first segment, if the tier has records below it.
+    tier_end: Option<Offset>,
 }
 
 impl<'a> LogLoader<'a> {
@@ -120,6 +122,7 @@ impl<'a> LogLoader<'a> {
             trust_flushed: true,
             has_stored_epochs: false,
             has_repaired: false,
+            tier_end: None,
         }
     }
 
@@ -137,7 +140,10 @@ impl<'a> LogLoader<'a> {
             self.log_start = self.log_start.min(first);
         }
         let mut candidates = self.segments(&found)?;
-        self.check_remote_epochs(candidates.first().map(|(segment, _)| segment.base))?;
+        let first_base = candidates.first().map(|(segment, _)| segment.base);
+        self.check_remote_epochs(first_base)?;
+        let first_epoch = self.options.config.tier.and(stored_epochs.earliest());
+        self.tier_end = first_base.filter(|base| first_epoch.is_some_and(|(_, from)| from.max(self.log_start) < *base));
         let flushed = self.recovery_point;
         self.isolate_damage(&mut candidates)?;
         let mut segments = self.recover(candidates)?;
@@ -398,7 +404,7 @@ impl<'a> LogLoader<'a> {
             }
             self.epochs.clear();
             self.snapshots.remove(self.partition_dir, |_| true)?;
-            self.producers = None;
+            (self.producers, self.tier_end) = (None, None);
         }
         let preallocate = self.options.config.preallocate.then_some(self.options.config.segment_bytes);
         segments.push(Arc::new(Segment::create(self.partition_dir, log_start, self.now, preallocate)?));
@@ -443,7 +449,10 @@ impl<'a> LogLoader<'a> {
     /// Returns the producer state of the newest snapshot at or below `max_offset`.
     pub(super) fn load_producers(&mut self, start: Offset, max_offset: Offset) -> io::Result<Producers> {
         let expiration = self.options.config.producer_expiration_ms;
-        self.snapshots.load(self.partition_dir, start, max_offset, self.now, expiration)
+        let producers = self.snapshots.load(self.partition_dir, start, max_offset, self.now, expiration)?;
+        let has_none_from = |first: &Offset| self.snapshots.between(first.plus(-1), max_offset).next().is_none();
+        self.doubt_producers(self.tier_end.filter(has_none_from))?;
+        Ok(producers)
     }
 
     /// Notes that the producer state lacks batches of the segment at `base`.

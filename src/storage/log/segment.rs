@@ -480,25 +480,27 @@ impl Segment {
         Ok(())
     }
 
-    /// Removes the batch that contains `end` and all later batches, with their index entries.
-    pub(super) fn truncate(&self, end: Offset) -> io::Result<()> {
+    /// Removes the batches after `tail`, with their index entries. Returns false if it has met damage, which must not
+    /// leave a truncation half done.
+    pub(super) fn truncate(&self, Tail { next_offset: end, end: size }: Tail) -> io::Result<bool> {
         let file = self.file()?;
-        let size = self.find(&file, end, self.size())?.map_or(self.size(), |header| header.position);
-        self.offsets.write().truncate(&self.path(INDEX), |entry| entry.last_offset < end)?;
-        let mut times = self.times.write();
-        times.truncate(&self.path(TIME_INDEX), |entry| entry.offset < end)?;
+        let offsets = self.offsets.write().truncate(&self.path(INDEX), |entry| entry.last_offset < end);
+        let times = self.times.write().truncate(&self.path(TIME_INDEX), |entry| entry.offset < end);
+        let mut is_sound = unless_corrupt(offsets)?.and(unless_corrupt(times)?).is_some();
+        if !is_sound {
+            self.reset_indexes()?;
+        }
         if self.has_txns.load(Ordering::Acquire) {
-            txn_index::truncate(&self.path(TXN_INDEX), end)?;
+            is_sound &= unless_corrupt(txn_index::truncate(&self.path(TXN_INDEX), end))?.is_some();
         }
         file.set_len(size)?;
         self.set_size(size);
-        let none = TimeEntry { timestamp: Timestamp::NONE, offset: self.base };
-        *self.max_timestamp_so_far.lock() = times.last().unwrap_or(none);
-        drop(times);
+        let last = self.times.read().last();
+        *self.max_timestamp_so_far.lock() = last.unwrap_or(TimeEntry { timestamp: Timestamp::NONE, offset: self.base });
         if size == 0 {
             self.first_timestamp.store(UNKNOWN, Ordering::Relaxed);
         }
-        self.scan_tail().map(drop)
+        Ok(unless_corrupt(self.scan_tail())?.is_some() && is_sound)
     }
 
     /// Reads the headers after the last index entry, to find the end of the segment and its largest timestamp.

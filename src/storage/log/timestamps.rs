@@ -7,6 +7,7 @@ use model::batch::{Batch, BatchError, payload};
 use model::{LeaderEpoch, Offset, Timestamp};
 
 use super::error::corrupt;
+use super::read::Culprit;
 use super::scan::BatchHeader;
 use super::{Log, ReadError, scan};
 
@@ -20,7 +21,7 @@ impl Log {
     /// Finds the first record with a timestamp of at least `timestamp`; `None` if there is none. Skips batches with
     /// older timestamps without decompressing them.
     pub fn offset_for_timestamp(&self, timestamp: Timestamp) -> Result<TimestampAndOffset, ReadError> {
-        let found = self.retry_if_corrupt(|| self.find_timestamp(timestamp))?;
+        let found = self.retry_or_suspect(|culprit| self.find_timestamp(timestamp, culprit))?;
         // The record before this one is missing, and may have been the answer.
         let offset = found.map_or(self.end_offset(), |(_, offset, _)| offset);
         match self.holes().iter().find(|hole| hole.offsets.end == offset) {
@@ -29,13 +30,14 @@ impl Log {
         }
     }
 
-    fn find_timestamp(&self, timestamp: Timestamp) -> Result<TimestampAndOffset, ReadError> {
+    fn find_timestamp(&self, timestamp: Timestamp, culprit: &Culprit) -> Result<TimestampAndOffset, ReadError> {
         let log_end = *self.log_end.read();
         let start = self.start_offset();
         for segment in self.segments_from(start) {
             if segment.max_timestamp_so_far().timestamp < timestamp || segment.size() == 0 {
                 continue;
             }
+            culprit.set(Some(segment.clone()));
             let file = self.file_of(&segment, log_end.base)?;
             let from = segment.position_before(segment.offset_before(timestamp)?.max(start))?;
             let mut headers = segment.headers(&file, from, segment.size());
@@ -56,10 +58,10 @@ impl Log {
     /// compaction has emptied the batch with the largest timestamp. Like Kafka, this method does not try other batches
     /// in that case (`RecordBatch.offsetOfMaxTimestamp`).
     pub fn max_timestamp_offset(&self) -> Result<TimestampAndOffset, ReadError> {
-        self.retry_if_corrupt(|| self.find_max_timestamp())
+        self.retry_or_suspect(|culprit| self.find_max_timestamp(culprit))
     }
 
-    fn find_max_timestamp(&self) -> Result<TimestampAndOffset, ReadError> {
+    fn find_max_timestamp(&self, culprit: &Culprit) -> Result<TimestampAndOffset, ReadError> {
         let log_end = *self.log_end.read();
         let segments = self.segments_from(self.start_offset());
         // Iterate in reverse so that the first segment wins a tie: `max_by_key` returns the last maximum.
@@ -70,6 +72,7 @@ impl Log {
         if max_timestamp_so_far.timestamp < Timestamp(0) {
             return Ok(None);
         }
+        culprit.set(Some(segment.clone()));
         let file = self.file_of(segment, log_end.base)?;
         match segment.find(&file, max_timestamp_so_far.offset, segment.size())? {
             Some(header) => first_record(&file, &header, |time, _| time >= max_timestamp_so_far.timestamp),

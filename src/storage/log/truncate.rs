@@ -8,7 +8,7 @@ use model::{Offset, Timestamp};
 use replication::producers::Producers;
 
 use super::rebuild::advance;
-use super::segment::Segment;
+use super::segment::{Segment, Tail};
 use super::{Log, LogEnd, StorageError, Writer};
 use crate::checkpoints::Limit;
 
@@ -40,7 +40,9 @@ impl Log {
             let producers = self.producers.lock().below(restart_at);
             self.truncate_fully(&mut writer, producers, now)
         } else {
-            self.truncate_tail(&mut writer, offset, now)
+            let (segment, _) = self.segment_with(offset).ok_or(StorageError::Closed)?;
+            let tail = segment.end_below(offset).map_err(|error| self.blame(&segment, error))?;
+            self.truncate_tail(&mut writer, tail, now)
         };
         result.map_err(|error| self.fail(error))?;
         self.assert_invariants(&writer);
@@ -84,9 +86,8 @@ impl Log {
         Ok(())
     }
 
-    fn truncate_tail(&self, writer: &mut Writer, offset: Offset, now: Timestamp) -> io::Result<()> {
-        let Some((segment, _)) = self.segment_with(offset) else { return Ok(()) };
-        let end = segment.end_below(offset)?;
+    fn truncate_tail(&self, writer: &mut Writer, tail: Tail, now: Timestamp) -> io::Result<()> {
+        let end = tail.next_offset;
         self.truncations.fetch_add(1, Ordering::AcqRel);
         self.abort_cleaning();
         self.truncate_checkpoints(end)?;
@@ -106,7 +107,9 @@ impl Log {
         self.lower_cleaner_checkpoint(active.base);
         // Lower the high watermark before removing records, so that consumers stop at the new end.
         self.high_watermark.fetch_min(end.0, Ordering::AcqRel);
-        active.truncate(end)?;
+        if !active.truncate(tail)? {
+            self.suspect(&active);
+        }
         active.set_missing_from(None);
         *self.log_end.write() = LogEnd { end, base: active.base, size: active.size() };
         // Lower the high watermark again: a concurrent `set_high_watermark` may have raised it up to the old log end
@@ -193,11 +196,8 @@ impl Log {
         writer.snapshots.remove(&self.partition_dir, |offset| offset > end || offset < start)?;
         let mut producers = writer.snapshots.load(&self.partition_dir, start, end, now, expiration)?;
         let segments = self.segments.read().clone();
-        let incomplete = advance(&mut producers, &segments, end, |_| Ok(()))?;
-        if let Some(base) = incomplete.filter(|_| self.checkpoints.read().is_some()) {
-            self.damage.doubt_producers(&self.partition_dir, base)?;
-            self.announce_damage();
-        }
+        self.doubt_producers(self.first_base_if_lacks_tier(&producers))?;
+        self.doubt_producers(advance(&mut producers, &segments, end, |_| Ok(()))?)?;
         producers.on_high_watermark(self.high_watermark());
         writer.snapshots.take(&self.partition_dir, &producers)?;
         self.change_producers(|state| *state = producers);

@@ -1,16 +1,12 @@
 //! Compares a segment's `.txnindex` with its markers.
 
 use std::collections::BTreeMap;
-use std::io;
 
 use model::{Offset, ProducerId};
 use replication::producers::Producers;
 use replication::validate::BatchInfo;
 
-use crate::log::error::unless_corrupt;
-use crate::log::files::{PartitionDir, SNAPSHOT};
-use crate::log::segment::Segment;
-use crate::log::{AbortedTxn, LogConfig};
+use crate::log::AbortedTxn;
 
 pub(crate) struct AbortedCheck {
     producers: Producers,
@@ -72,34 +68,5 @@ impl AbortedCheck {
         };
         let cautious = computed.map(|txn| AbortedTxn { last_stable_offset: Offset(0), ..txn });
         stored.filter(is_possible).or(cautious.filter(|_| first_here.is_some() || stored.is_some()))
-    }
-}
-
-/// The stored entries of a segment that a replay cannot work out again: they tell of transactions that began in the tier,
-/// and the producer snapshot at the first local offset is lost.
-#[derive(Default)]
-pub(in crate::log) struct FromTier(BTreeMap<(Offset, ProducerId), AbortedTxn>);
-
-impl FromTier {
-    /// Call this once the snapshots have been loaded, which removes a damaged one.
-    pub(in crate::log) fn read(
-        segment: &Segment,
-        dir: &PartitionDir,
-        config: &LogConfig,
-        local_start: Offset,
-    ) -> io::Result<Self> {
-        if config.tier.is_none() || host::fs::exists(dir.file(local_start, SNAPSHOT)) {
-            return Ok(Self::default());
-        }
-        let mut stored = unless_corrupt(segment.aborted())?.unwrap_or_default();
-        stored.retain(|txn| (Offset(0)..local_start).contains(&txn.first_offset.min(txn.last_stable_offset)));
-        Ok(Self(stored.into_iter().map(|txn| ((txn.last_offset, txn.producer_id), txn)).collect()))
-    }
-
-    /// Replays a batch, and returns the entry that the index must have for it.
-    pub(in crate::log) fn replay(&self, producers: &mut Producers, batch: &BatchInfo) -> Option<AbortedTxn> {
-        let computed = producers.append(batch, batch.base_offset).filter(|txn| txn.aborted).map(AbortedTxn::from);
-        let is_abort = batch.marker.is_some_and(|marker| !marker.commit);
-        self.0.get(&(batch.base_offset, batch.producer_id)).copied().filter(|_| is_abort).or(computed)
     }
 }

@@ -59,6 +59,8 @@ pub struct Check {
     /// True for the record formats before Kafka 0.11, which cannot be judged.
     is_foreign: bool,
     pub(super) has_wrong_snapshot: bool,
+    /// True if a transaction may have records in earlier segments that the check does not know of.
+    pub(super) lacks_producers: bool,
     source: Source,
     truncations: u64,
 }
@@ -87,6 +89,7 @@ impl Log {
             Ok(Check {
                 log: self.clone(),
                 has_wrong_snapshot: snapshot == Some(segment.base) && self.read_snapshot(segment.base)?.is_none(),
+                lacks_producers: producers.is_none() && !is_compacted,
                 survey: Survey::new(segment, window, expected, producers.filter(|_| !is_compacted))?,
                 offsets,
                 is_sealed: next_base.is_some(),

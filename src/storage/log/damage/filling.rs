@@ -65,6 +65,7 @@ impl Log {
     fn transactions_before(&self, base: Offset, snapshot: Option<Offset>) -> Result<Producers, CleanError> {
         let stored = snapshot.map(|offset| self.read_snapshot(offset)).transpose()?.flatten();
         let (mut producers, segments) = (stored.unwrap_or_default(), self.segments.read().clone());
+        self.doubt_producers(self.first_base_if_lacks_tier(&producers))?;
         advance(&mut producers, &segments, base, |_| Ok(()))?;
         Ok(producers)
     }

@@ -20,11 +20,15 @@ use crate::log::output::{MAX_POSITION, Output};
 use crate::log::segment::Segment;
 use crate::log::{CleanError, Log, LogConfig, StorageError};
 
+const SNAPSHOT: &str = "producer snapshot";
+
 /// The examination of a suspect segment, and then its replacement. Dropping it changes nothing.
 pub struct Mending {
     check: Check,
     /// In this order, so that unfinished files are gone before the cleaner may create some.
     rewrite: Option<(Rewrite, NoCleaning)>,
+    /// What has been mended without a new segment.
+    part: Option<&'static str>,
     now: Timestamp,
 }
 
@@ -74,7 +78,7 @@ impl Log {
     /// Begins with the first suspect segment, if there is one. Blocks on the disk.
     pub fn begin_mending(self: &Arc<Self>, now: Timestamp) -> Result<Option<Mending>, CleanError> {
         let Some(segment) = self.first_suspect() else { return Ok(None) };
-        Ok(Some(Mending { check: self.begin_check(segment.base, Source::PageCache)?, rewrite: None, now }))
+        Ok(Some(Mending { check: self.begin_check(segment.base, Source::PageCache)?, rewrite: None, part: None, now }))
     }
 }
 
@@ -106,7 +110,7 @@ impl Mending {
 
     fn decide(&mut self) -> Result<MendingStep, CleanError> {
         let Check { log, survey, .. } = &self.check;
-        let (segment, mut part) = (&survey.segment, None);
+        let segment = &survey.segment;
         if !survey.other_epochs.is_empty() {
             let mut writer = log.writer.lock();
             if self.check.has_changed() {
@@ -120,21 +124,27 @@ impl Mending {
             }
             drop(epochs);
             log.write_epochs(&mut writer)?;
-            part = Some("leader epochs");
+            self.part = Some("leader epochs");
         }
-        if self.check.has_wrong_snapshot {
+        if self.check.has_wrong_snapshot && self.part != Some(SNAPSHOT) {
             // Without the batches before it, the snapshot is only removed.
             match log.producer_snapshot_at(segment.base, self.now) {
                 Ok(_) | Err(StorageError::Corrupt(_)) => {}
                 Err(error) => return Err(error.into()),
             }
-            part = Some("producer snapshot");
+            // The aborted transactions were judged without it.
+            (self.part, self.check) = (Some(SNAPSHOT), log.begin_check(segment.base, Source::PageCache)?);
+            return Ok(MendingStep::More(0));
         }
         if !self.check.needs_rewrite() && !segment.condition.lock().must_be_rewritten {
             segment.set_missing_from(self.check.missing_from());
             segment.condition.lock().is_suspect = false;
-            part.inspect(|_| log.note_repair());
-            return Ok(MendingStep::Done(part.map(|part| Mended { segment: segment.base, part, has_holes: false })));
+            self.part.inspect(|_| log.note_repair());
+            return Ok(MendingStep::Done(self.part.map(|part| Mended {
+                segment: segment.base,
+                part,
+                has_holes: false,
+            })));
         }
         if self.check.is_sealed {
             let no_cleaning = NoCleaning::take(log)?;
@@ -160,6 +170,8 @@ impl Mending {
         if self.check.has_changed() {
             return Err(CleanError::Interrupted);
         }
+        // The new `.txnindex` may lack the beginning of a transaction.
+        log.doubt_producers((self.check.lacks_producers && survey.has_wrong_aborted(true)).then_some(old.base))?;
         if has_damaged_bytes {
             log.damage.set_aside(&log.partition_dir, old, now)?;
         }

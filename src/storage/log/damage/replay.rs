@@ -1,4 +1,5 @@
-//! The producer state of a log that was recovered or truncated while it had a hole.
+//! The producer state of a log that was recovered or truncated while it had a hole, or without the snapshot that
+//! stands for its batches in the tier.
 //!
 //! Such a state may lack sequence numbers and markers. Until it is restored, the last stable offset stays below the
 //! hole, and a leader takes no batch with a producer id.
@@ -12,13 +13,12 @@ use replication::producers::Producers;
 use replication::validate::BatchInfo;
 
 use super::Damage;
-use super::aborted::FromTier;
 use super::walk::{Walk, Window};
 use crate::log::error::corrupt;
 use crate::log::files::PartitionDir;
 use crate::log::rebuild::advance;
 use crate::log::segment::Segment;
-use crate::log::{AbortedTxn, Log, StorageError};
+use crate::log::{AbortedTxn, Log, StorageError, Writer};
 
 impl Damage {
     /// Call this before a snapshot is taken of a state that lacks batches of the segment at `base`.
@@ -33,19 +33,61 @@ impl Log {
         Some(Offset(self.damage.replay_from.load(SeqCst))).filter(|from| from.0 != i64::MAX)
     }
 
-    /// Works out the producer state, its snapshots and the aborted transactions again, while appends wait. Holes that
-    /// are left count as empty. `elsewhere` is another replica's state, for batches below the log start offset.
-    pub fn restore_producers(&self, elsewhere: &Producers, now: Timestamp) -> Result<(), StorageError> {
+    /// Notes that the producer state or the aborted transactions may be wrong from the segment at `base` on.
+    pub(in crate::log) fn doubt_producers(&self, base: Option<Offset>) -> io::Result<()> {
+        if let Some(base) = base.filter(|_| self.checkpoints.read().is_some()) {
+            self.damage.doubt_producers(&self.partition_dir, base)?;
+            self.announce_damage();
+        }
+        Ok(())
+    }
+
+    /// Returns the base offset of the first segment, if `producers` lacks batches that only the tier has.
+    pub(in crate::log) fn first_base_if_lacks_tier(&self, producers: &Producers) -> Option<Offset> {
+        Some(self.first_segment_base()).filter(|first| self.start_offset().max(producers.end_offset()) < *first)
+    }
+
+    /// Returns the offset at which [`Log::restore_producers`] needs the tier's producer state. Blocks on the disk.
+    pub fn producers_needed_from_tier(&self, now: Timestamp) -> Result<Option<Offset>, StorageError> {
         let mut writer = self.writer.lock();
         self.check(&writer)?;
-        let Some(from) = self.producers_doubted_from() else { return Ok(()) };
+        Ok(self.needed_from_tier(&mut writer, now)?)
+    }
+
+    fn needed_from_tier(&self, writer: &mut Writer, now: Timestamp) -> io::Result<Option<Offset>> {
+        let Some(from) = self.producers_doubted_from() else { return Ok(None) };
+        let base = self.segment_with(from).map_or(from, |(segment, _)| segment.base.min(from));
+        let stored = writer.snapshots.load(&self.partition_dir, Offset(0), base, now, i64::MAX)?;
+        Ok(self.first_base_if_lacks_tier(&stored))
+    }
+
+    /// Works out the producer state, its snapshots and the aborted transactions again, while appends wait. Holes that
+    /// are left count as empty. `elsewhere` is another replica's state, for batches below the log start offset.
+    ///
+    /// Does nothing if `in_tier` is not what [`Log::producers_needed_from_tier`] would ask for now.
+    pub fn restore_producers(
+        &self,
+        elsewhere: &Producers,
+        in_tier: Option<Producers>,
+        now: Timestamp,
+    ) -> Result<(), StorageError> {
+        let mut writer = self.writer.lock();
+        self.check(&writer)?;
+        let Some(mut from) = self.producers_doubted_from() else { return Ok(()) };
         let (dir, start, end) = (&self.partition_dir, self.start_offset(), self.end_offset());
+        if let Some(first) = self.needed_from_tier(&mut writer, now)? {
+            let Some(in_tier) = in_tier.filter(|state| state.end_offset() == first) else { return Ok(()) };
+            writer.snapshots.restore(dir, first, &in_tier.to_snapshot())?;
+            from = from.max(first);
+        }
         let (all, segments) = (self.segments.read().clone(), self.segments_from(from));
         let base = segments.first().map_or(end, |first| first.base);
         writer.snapshots.remove(dir, |offset| offset > from.min(base))?;
         let expiration_ms = self.config.load().producer_expiration_ms;
         let mut producers = writer.snapshots.load(dir, self.first_segment_base(), base, now, expiration_ms)?;
-        advance(&mut producers, &all, base, |_| Ok(()))?;
+        if let Some(earlier) = advance(&mut producers, &all, base, |_| Ok(()))? {
+            return Ok(self.doubt_producers(Some(earlier))?);
+        }
         let mut lacks_deleted = from < base;
         for (at, segment) in segments.iter().enumerate() {
             if lacks_deleted {
@@ -72,11 +114,10 @@ impl Log {
     fn replay(&self, segment: &Segment, end: Offset, producers: &mut Producers) -> io::Result<Vec<AbortedTxn>> {
         let window = Window::new(Some(segment.file_uncached()?), segment.size());
         let (mut walk, mut aborted) = (Walk::new(window, self.expected_upto(end), 0, segment.base), Vec::new());
-        let from_tier = FromTier::read(segment, &self.partition_dir, &self.config(), self.first_segment_base())?;
         while walk.position < segment.size() {
             let bytes = walk.next_intact()?.ok_or_else(|| corrupt("a batch is damaged"))?;
             if let Ok(info) = Batch::first(walk.window.bytes(bytes)?).and_then(|batch| BatchInfo::of(&batch, 0)) {
-                aborted.extend(from_tier.replay(producers, &info));
+                aborted.extend(producers.append(&info, info.base_offset).filter(|it| it.aborted).map(AbortedTxn::from));
             }
         }
         Ok(aborted)

@@ -38,7 +38,7 @@ pub(super) struct Survey {
     pub(super) aborted: Vec<AbortedTxn>,
     /// The offsets whose batches have outvoted the leader epoch cache.
     pub(super) other_epochs: Vec<(LeaderEpoch, Range<Offset>)>,
-    stored_aborted: Vec<AbortedTxn>,
+    stored_aborted: Option<Vec<AbortedTxn>>,
     aborted_check: AbortedCheck,
     indexes: IndexCheck,
     starts: Vec<u64>,
@@ -60,9 +60,9 @@ impl Survey {
         expected: Expected,
         producers: Option<Producers>,
     ) -> io::Result<Self> {
-        let (entries, aborted) = (unless_corrupt(segment.index_entries())?, unless_corrupt(segment.aborted())?);
-        let is_unreadable = entries.is_none() || aborted.is_none();
-        let ((offsets, times), stored_aborted) = (entries.unwrap_or_default(), aborted.unwrap_or_default());
+        let (entries, stored_aborted) = (unless_corrupt(segment.index_entries())?, unless_corrupt(segment.aborted())?);
+        let is_unreadable = entries.is_none();
+        let (offsets, times) = entries.unwrap_or_default();
         let is_wrong = is_unreadable || !offsets.is_sorted_by_key(|entry| entry.last_offset);
         let mut starts = Vec::from_iter(offsets.iter().map(|entry| entry.position));
         starts.sort_unstable();
@@ -73,7 +73,11 @@ impl Survey {
             parts: Vec::new(),
             aborted: Vec::new(),
             other_epochs: Vec::new(),
-            aborted_check: AbortedCheck::new(producers.unwrap_or_default(), is_exact, &stored_aborted),
+            aborted_check: AbortedCheck::new(
+                producers.unwrap_or_default(),
+                is_exact,
+                stored_aborted.as_deref().unwrap_or_default(),
+            ),
             stored_aborted,
             indexes: IndexCheck { offsets: offsets.into(), times: times.into(), newest: Timestamp::NONE, is_wrong },
             starts,
@@ -140,11 +144,17 @@ impl Survey {
     /// Returns true if an index contradicts the batches. Those of the active segment may have grown meanwhile.
     pub(super) fn has_wrong_index(&self, is_sealed: bool) -> bool {
         let IndexCheck { offsets, times, newest, is_wrong } = &self.indexes;
-        let stored = self.stored_aborted.iter().take_while(|txn| is_sealed || txn.last_offset < self.walk.next);
-        let has_surplus = !offsets.is_empty() || !times.is_empty();
         *is_wrong
-            || !stored.eq(&self.aborted)
-            || (is_sealed && (has_surplus || self.segment.max_timestamp_so_far().timestamp != *newest))
+            || self.has_wrong_aborted(is_sealed)
+            || offsets.iter().any(|entry| is_sealed || entry.last_offset < self.walk.next)
+            || times.iter().any(|entry| is_sealed || entry.timestamp <= *newest)
+            || (is_sealed && self.segment.max_timestamp_so_far().timestamp != *newest)
+    }
+
+    /// Returns true if the `.txnindex` is unreadable, or contradicts the markers.
+    pub(super) fn has_wrong_aborted(&self, is_sealed: bool) -> bool {
+        let is_examined = |txn: &&AbortedTxn| is_sealed || txn.last_offset < self.walk.next;
+        self.stored_aborted.as_ref().is_none_or(|stored| !stored.iter().take_while(is_examined).eq(&self.aborted))
     }
 }
 

@@ -29,7 +29,8 @@ fn open(dir: &str, restart: Restart) -> Arc<Log> {
 }
 
 fn try_open(dir: &str, restart: Restart) -> Option<Arc<Log>> {
-    let config = LogConfig { index_interval_bytes: 100, is_replicated: true, ..LogConfig::default() };
+    let tier = super::tiered::tiered().tier.filter(|_| dir == "/tiered");
+    let config = LogConfig { index_interval_bytes: 100, is_replicated: true, tier, ..LogConfig::default() };
     let options = OpenOptions {
         checkpoints: Some((Arc::new(DirCheckpoints::new("/".into())), TopicPartition::new(dir, 0))),
         clean: restart == Restart::Clean,
@@ -99,7 +100,7 @@ fn heal(log: &Arc<Log>, good: &Log) -> Result<(), CleanError> {
         filling.append(&bytes[..wanted.usable(&bytes).unwrap().bytes])?;
         filling.finish(false)?;
     }
-    log.restore_producers(&Producers::default(), NOW)?;
+    log.restore_producers(&Producers::default(), None, NOW)?;
     if log.end_offset() < END {
         log.append_as_follower(&read(log.end_offset()), LeaderEpoch(9), NOW).unwrap();
     }
@@ -321,4 +322,72 @@ fn a_transaction_whose_commit_marker_is_damaged_does_not_join_the_next_abort() {
         assert_eq!(after.base, END.plus(1));
         assert!(after.aborted().unwrap().iter().all(|txn| txn.first_offset > END));
     });
+}
+
+#[test]
+fn a_snapshot_and_a_transaction_index_are_repaired_together() {
+    for restart in [Restart::None, Restart::Clean, Restart::Killed] {
+        assert_heals(restart, "both", || ["snapshot", "txnindex"].iter().for_each(|it| flip(&file(7, it), 0)));
+    }
+}
+
+#[test]
+fn the_producer_state_of_a_lost_first_snapshot_comes_from_the_tier() {
+    for (restart, also) in
+        [Restart::None, Restart::Killed].into_iter().flat_map(|it| [(it, None), (it, Some("txnindex"))])
+    {
+        in_memory(|| {
+            let (good, mut log) = (filled("/good"), filled("/tiered"));
+            log.set_highest_remote_offset(LeaderEpoch(2), Offset(13));
+            assert_eq!(log.enforce_retention(NOW).unwrap(), 2);
+            also.into_iter().chain(["snapshot"]).for_each(|it| flip(&format!("/tiered/{:020}.{it}", 14).into(), 0));
+            if restart == Restart::Killed {
+                log = open("/tiered", restart);
+            }
+            heal(&log, &good).unwrap();
+            assert!(log.aborted_txns(Offset(10), END).is_err(), "{restart:?}, {also:?}");
+            assert_eq!(log.producers_needed_from_tier(NOW).unwrap(), Some(Offset(14)));
+            let snapshot = good.producer_snapshot_at(Offset(14), NOW).unwrap().unwrap();
+            let in_tier = Producers::from_snapshot(&snapshot, Offset(14), NOW, i64::MAX).ok();
+            log.restore_producers(&Producers::default(), in_tier, NOW).unwrap();
+            assert_eq!(log.aborted_txns(Offset(10), END).unwrap(), good.aborted_txns(Offset(10), END).unwrap());
+            assert!(!log.has_damage());
+        });
+    }
+}
+
+#[test]
+fn an_index_of_the_active_segment_that_points_past_its_end_is_repaired() {
+    for (suffix, bytes_from_end) in [("index", 3), ("timeindex", 2)] {
+        in_memory(|| {
+            filled("/bad").close().unwrap();
+            let (good, log, path) = (filled("/good"), open("/bad", Restart::Clean), file(14, suffix));
+            flip(&path, (fs::metadata_len(&path).unwrap() - bytes_from_end) * 8);
+            heal(&log, &good).unwrap();
+            assert_eq!(content(&log), content(&good), "{suffix}");
+        });
+    }
+}
+
+#[test]
+fn a_search_by_time_has_the_damage_that_it_meets_examined() {
+    in_memory(|| {
+        let log = filled("/bad");
+        fs::remove_file(file(7, "timeindex")).unwrap();
+        assert!(log.offset_for_timestamp(NOW.plus_ms(110)).is_err());
+        assert!(log.has_suspects());
+    });
+}
+
+#[test]
+fn damage_that_appears_during_a_truncation_does_not_stop_it() {
+    for suffix in ["index", "timeindex", "txnindex"] {
+        in_memory(|| {
+            let (segment, _) = filled("/bad").segment_with(Offset(7)).unwrap();
+            let tail = segment.end_below(Offset(12)).unwrap();
+            fs::File::open_rw(file(7, suffix)).unwrap().set_len(3).unwrap();
+            assert!(!segment.truncate(tail).unwrap(), "{suffix}");
+            assert_eq!(segment.scan_tail().unwrap().next_offset, Offset(12));
+        });
+    }
 }

@@ -182,17 +182,3 @@ fn a_truncation_keeps_a_transaction_open_that_began_below_the_log_start() {
         assert_eq!(aborted(&log, 0, 3), [(1, 0, 2, 3)]);
     }
 }
-
-#[test]
-fn a_transaction_that_began_in_the_tier_stays_aborted_without_the_first_snapshot() {
-    let dir = tempfile::tempdir().unwrap();
-    let log = unclean(&dir, super::tiered::tiered());
-    write(&log, 1, 0);
-    log.roll(NOW).unwrap();
-    end(&log, 1, false);
-    log.set_high_watermark(Offset(2));
-    log.set_highest_remote_offset(EPOCH, Offset(0));
-    assert_eq!(log.enforce_retention(NOW).unwrap(), 1);
-    host::fs::write_atomically(dir.path().join("00000000000000000001.snapshot"), b"damaged").unwrap();
-    assert_eq!(aborted(&unclean(&dir, super::tiered::tiered()), 1, 2), [(1, 0, 1, 2)]);
-}
