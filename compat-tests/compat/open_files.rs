@@ -1,9 +1,13 @@
-//! A broker with more partitions than it may have open files writes, reads and recovers all of them.
+//! A broker with more partitions or connections than it may have open files writes, reads and recovers its logs.
 
 use std::collections::BTreeSet;
+use std::io::{ErrorKind, Read, Write};
+use std::net::TcpStream;
 use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
+use std::time::Duration;
 
-use anyhow::{Result, ensure};
+use anyhow::{Result, bail, ensure};
 use serde_json::json;
 
 use super::harness::Harness;
@@ -12,9 +16,11 @@ use crate::kit::broker::Node;
 use crate::kit::{Kind, Layout, Stopwatch, paths, programs};
 
 const TOPICS: usize = 10;
+const API_VERSIONS: [u8; 14] = [0, 0, 0, 10, 0, 18, 0, 0, 0, 0, 0, 1, 0, 0];
 
 pub fn entries() -> Vec<Entry> {
     vec![
+        Entry::isolated("more connections than open files", connections).needs(&[]).tier(Tier::Test),
         Entry::isolated("1,000 partitions with 200 open files", |harness, name| run(harness, name, 1_000, 200))
             .needs(&[])
             .tier(Tier::Test),
@@ -24,14 +30,48 @@ pub fn entries() -> Vec<Entry> {
     ]
 }
 
-fn run(harness: &Harness, name: &str, partitions: usize, limit: usize) -> Result<String> {
-    let (folder, each) = (harness.folder(name)?, partitions / TOPICS);
+fn limited_node(folder: &Path, limit: usize) -> Result<Node> {
     let limited = folder.join("limited");
     std::os::unix::fs::symlink(paths::ottla()?, folder.join("ottla"))?;
     std::fs::write(&limited, format!("#!/bin/sh\nulimit -n {limit} && exec \"${{0%/*}}/ottla\" \"$@\"\n"))?;
     std::fs::set_permissions(&limited, std::fs::Permissions::from_mode(0o755))?;
-    let mut node = Node::new(&folder, Layout::default())?;
+    let mut node = Node::new(folder, Layout::default())?;
     node.set_program(Some(limited));
+    Ok(node)
+}
+
+fn connections(harness: &Harness, name: &str) -> Result<String> {
+    const LIMIT: usize = 128;
+    let node = limited_node(&harness.folder(name)?, LIMIT)?;
+    let (broker, address) = (node.start(Kind::Ottla)?, node.address());
+    let ottla = |line: &str, input: &str| {
+        programs::ottla(&Vec::from_iter(line.split(' ').chain(["-b", &address])), input.as_bytes())?.ok()
+    };
+    ottla("topic create t --partitions 100", "")?;
+    let mut idle = Vec::new();
+    loop {
+        let mut stream = TcpStream::connect(&address)?;
+        stream.set_read_timeout(Some(Duration::from_secs(20)))?;
+        match stream.write_all(&API_VERSIONS).and_then(|()| stream.read_exact(&mut [0])) {
+            Ok(()) => idle.push(stream),
+            Err(error) if error.kind() == ErrorKind::WouldBlock => bail!("a connection is neither served nor closed"),
+            Err(_) => break,
+        }
+        ensure!(idle.len() < LIMIT, "the limit has no effect");
+    }
+    // Room for the connections of the commands.
+    idle.truncate(idle.len() - 4);
+    let records = (0..100).map(|partition| format!("{}\n", json!({"partition": partition, "value": "x"})));
+    ottla("produce t --from-json", &records.collect::<String>())?;
+    let count = ottla("consume t --from earliest --until end", "")?.lines().count();
+    ensure!(count == 100, "{count} records were read, of 100");
+    broker.kill();
+    Ok(format!("{} idle connections", idle.len()))
+}
+
+fn run(harness: &Harness, name: &str, partitions: usize, limit: usize) -> Result<String> {
+    let (folder, each) = (harness.folder(name)?, partitions / TOPICS);
+    let node = limited_node(&folder, limit)?;
     let address = node.address();
     let ottla = |line: &str, input: &str| {
         let words: Vec<&str> = line.split(' ').chain(["-b", &address, "--timeout", "5m"]).collect();

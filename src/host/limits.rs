@@ -2,6 +2,7 @@
 
 mod cgroup;
 
+use std::os::fd::RawFd;
 use std::sync::LazyLock;
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
@@ -26,6 +27,12 @@ pub fn raise_open_files() -> u64 {
 pub fn open_files() -> u64 {
     if_simulated!(process => process.machine.max_open_files());
     getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX)
+}
+
+/// Returns true if `descriptor` is in the last eighth of `limit`, which is kept for files that are open for a moment.
+/// The system gives out the lowest free number, so all lower ones were in use.
+pub(crate) fn is_reserved(descriptor: RawFd, limit: u64) -> bool {
+    u64::try_from(descriptor).is_ok_and(|number| number >= limit - limit / 8)
 }
 
 /// Returns the number of processors this process may use, at least 1.

@@ -2,9 +2,10 @@
 
 use std::cell::Cell;
 use std::io::{self, ErrorKind, IoSlice};
+use std::os::fd::AsRawFd;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicI32, AtomicUsize, Ordering};
 
 use rustix::fs::FlockOperation;
 use rustix::io::Errno;
@@ -24,6 +25,8 @@ const MAX_SLICES: usize = 1024;
 
 /// The number of [`File`]s in this process.
 static OPEN: AtomicUsize = AtomicUsize::new(0);
+/// The descriptor of the file that was opened last.
+static NEWEST: AtomicI32 = AtomicI32::new(0);
 
 thread_local! {
     static IS_ONLY_CACHED: Cell<bool> = const { Cell::new(false) };
@@ -72,6 +75,7 @@ impl Drop for File {
 impl File {
     fn counted(file: std::fs::File) -> Self {
         OPEN.fetch_add(1, Ordering::Relaxed);
+        NEWEST.store(file.as_raw_fd(), Ordering::Relaxed);
         Self(Handle::Real(file))
     }
 
@@ -89,6 +93,12 @@ impl File {
     pub fn open_count() -> usize {
         if_simulated!(process => process.open_files());
         OPEN.load(Ordering::Relaxed)
+    }
+
+    /// Returns true if the file that was opened last got one of the last few of `limit` descriptors.
+    pub fn has_reached_reserve(limit: usize) -> bool {
+        if_simulated!(_ => false);
+        crate::limits::is_reserved(NEWEST.load(Ordering::Relaxed), limit as u64)
     }
 
     /// Opens an existing file for reading.

@@ -2,6 +2,7 @@
 
 use std::io;
 use std::net::{Ipv6Addr, SocketAddr};
+use std::os::fd::AsRawFd;
 
 use socket2::{Domain, Protocol, Socket, Type};
 
@@ -97,6 +98,11 @@ impl Listener {
     pub async fn accept(&self) -> io::Result<Stream> {
         let listener = real_or!(Listening, &self.inner, port => port.accept().await.map(Stream::simulated));
         let (stream, peer) = listener.accept().await?;
+        // A file that cannot be opened would take its log directory offline.
+        let limit = crate::limits::open_files();
+        if crate::limits::is_reserved(stream.as_raw_fd(), limit) {
+            return Err(io::Error::other(format!("the limit of {limit} open files is nearly reached")));
+        }
         // A dual-stack socket reports IPv4 clients as IPv4-mapped IPv6 addresses, so convert those back to IPv4.
         Stream::set_up(stream, canonical(peer), self.options)
     }

@@ -2,7 +2,8 @@
 //! partitions than file descriptors.
 //!
 //! A third of the limit is for this cache. Responses hold files until they are sent, and may fill up to one half, at
-//! the cache's expense. The rest is for sockets, and for files that are open for a moment.
+//! the cache's expense. The rest is for sockets, and for files that are open for a moment. If sockets take more, the
+//! cache gives way, and listeners leave the last eighth.
 
 use std::collections::VecDeque;
 use std::io;
@@ -23,7 +24,8 @@ static QUEUE: PerProcess<Mutex<VecDeque<Weak<Slot>>>> = PerProcess::new(Mutex::d
 
 /// Returns true if a read should be copied to memory, so that it does not hold its file.
 pub fn are_files_scarce() -> bool {
-    File::open_count() > **LIMIT.get() / 2
+    let limit = **LIMIT.get();
+    File::open_count() > limit / 2 || File::has_reached_reserve(limit)
 }
 
 /// A file that is opened on demand, and may be closed at any time. Those who hold it are not affected.

@@ -98,7 +98,7 @@ impl ExpectedLog {
         self.former.push(records(log));
         self.records.retain(|record| record.offset < to.0);
         // The log ends after its last batch, which lies before any gap below `to`.
-        let end = log.segment_with(to).unwrap().0.end_below(to).unwrap();
+        let end = log.segment_with(to).unwrap().0.end_below(to).unwrap().next_offset;
         self.synced = (self.synced.0.min(end.0), self.synced.1.min(end.0));
         log.truncate_to(to, now).unwrap();
         if self.compacted {
