@@ -70,7 +70,10 @@ impl Writer {
     ) -> Result<(), WriteError> {
         let limit = partition.rules.load().max_message_bytes;
         let (first, others) = self.batches::<M>(append, limit, now).map_err(|error| match error {
-            BatchError::TooLarge => WriteError::Rejected(ErrorCode::RecordListTooLarge),
+            BatchError::TooLarge => {
+                tracing::warn!(partition = %partition.id, limit, "a coordinator's records exceed max.message.bytes");
+                WriteError::Rejected(ErrorCode::RecordListTooLarge)
+            }
             BatchError::Failed(error) => {
                 tracing::error!(partition = %partition.id, %error, "a record cannot be encoded");
                 WriteError::Rejected(ErrorCode::UnknownServerError)

@@ -47,9 +47,8 @@ troubles! {
     SharePartition "share_partition" OUTAGE "cannot serve the share partition", RETRIES;
     DeadLetters "dead_letters" DEGRADED "drops the dead letters of", "correct the group's dead-letter topic";
     Producers "producers" OUTAGE "cannot serve producers that need", CONNECTION;
-    Accept "accept" OUTAGE "cannot accept connections on", RETRIES;
+    Accept "accept" OUTAGE "cannot accept connections on", "close connections, or raise its limit on open files";
     Controller "controller" DEGRADED "cannot work with the active controller for", CONNECTION;
-    Metadata "metadata" DEGRADED "cannot keep up its metadata log:", RETRIES;
     Split "split" DEGRADED "sees a second cluster with this cluster's id at",
         "stop the wrong one: see \"A second cluster with the same id\" in docs/controllers.md";
     Disk "disk" DEGRADED "waits for the disk of", "check the disk; its replicas catch up when it answers";

@@ -90,15 +90,19 @@ impl DeadLetterQueues {
         if !sent.as_ref().is_ok_and(Vec::is_empty) {
             self.record(&led.key.group, sent.as_deref().ok());
         }
+        let subject = format!("{} in group {}", led.replica.id, led.key.group);
         match sent {
-            Ok(sent) => sent,
+            Ok(sent) => {
+                Trouble::DeadLetters.end(subject);
+                sent
+            }
             Err(Failure::Temporary) => {
                 host::task::sleep(BACKOFF).await;
                 Vec::new()
             }
             Err(Failure::Permanent(reason)) => {
                 let (group, partition, records) = (&*led.key.group, &led.replica.id, count(&letters));
-                Trouble::DeadLetters.recurs(partition, &reason, std::time::Duration::from_secs(150));
+                Trouble::DeadLetters.recurs(subject, &reason, std::time::Duration::from_secs(150));
                 tracing::warn!(group, %partition, records, reason, "archiving records without their dead letters");
                 letters
             }

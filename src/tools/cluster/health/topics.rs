@@ -27,6 +27,9 @@ pub struct Context<'a> {
     pub command: &'a dyn Fn(&str) -> String,
 }
 
+/// Some controllers elect a replica that returns empty.
+const IF_DISK_IS_LOST: &str = "but first see \"A lost disk\" in docs/operations.md if one has lost a disk";
+
 impl Context<'_> {
     /// Returns the remedy for partitions that, like `first`, lack their replicas on the brokers `absent`.
     fn advice(&self, first: &PartitionState, absent: &[i32]) -> String {
@@ -34,6 +37,7 @@ impl Context<'_> {
         let (down, running, mut steps) = (among(self.down), among(self.running), Vec::new());
         if !down.is_empty() {
             steps.push(format!("start brokers {down}"));
+            steps.extend(first.leader.is_none().then(|| IF_DISK_IS_LOST.to_owned()));
         }
         for id in absent.iter().filter(|id| !self.down.contains(id) && !self.running.contains(id)) {
             let drain = first.leader.map(|_| format!(", or run `{}`", (self.command)(&format!("broker drain {id}"))));
@@ -139,7 +143,7 @@ mod tests {
             partition(3, None, &[2, 3], &[2]),
         ];
         let expected = "\
-topic orders: partition 3: no leader; start brokers 2,3
+topic orders: partition 3: no leader; start brokers 2,3; but first see \"A lost disk\" in docs/operations.md if one has lost a disk
 topic orders: partition 2: below min.insync.replicas=2, so acks=all is rejected; start brokers 2,3
 topic orders: partition 1: under-replicated; start brokers 3
 ";
