@@ -1,6 +1,9 @@
 //! `ottla container`: runs a node that is configured by environment variables, like the container images `apache/kafka`,
 //! `confluentinc/cp-kafka` and `bitnami/kafka`.
 
+mod bitnami;
+mod variables;
+
 use std::io::{self, Write as _};
 use std::path::Path;
 
@@ -34,7 +37,7 @@ pub fn container(args: &Container, overrides: &[String]) -> Result<(), Failure> 
     // Skip variables that are not UTF-8: they cannot be settings.
     let variables =
         || std::env::vars_os().filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)));
-    let mut settings = config::container_settings(variables(), &config::decode_properties(&mounted), log_dir)?;
+    let mut settings = variables::container_settings(variables(), &config::decode_properties(&mounted), log_dir)?;
     add_key_stores(&mut settings).map_err(Failure::InvalidUsage)?;
     for text in overrides {
         settings.extend([config::parse_override(text)?]);
@@ -43,7 +46,7 @@ pub fn container(args: &Container, overrides: &[String]) -> Result<(), Failure> 
         return Ok(print(&settings).context("the settings cannot be printed")?);
     }
     let config = serve::resolve(settings)?;
-    let cluster_id = config::container_cluster_id(variables());
+    let cluster_id = variables::container_cluster_id(variables());
     let cluster_id = cluster_id.as_deref().unwrap_or(CLUSTER_ID);
     match broker::format(&config, cluster_id, FormatOptions { ignore_formatted: true, ..Default::default() }) {
         Ok(messages) => messages.iter().for_each(|message| tracing::info!("{message}")),

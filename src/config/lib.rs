@@ -6,7 +6,6 @@
 //!   as `${env:NAME}`, and [`NodeConfig::from_settings`] validates the result.
 //! - [`Key::effect`] says whether a node acts on a key, ignores it or refuses it.
 //! - [`lint()`] reports a file's unknown, invalid and deprecated settings, and those that have no effect.
-//! - In a container, [`container_settings`] takes the settings from environment variables instead of a file.
 //! - [`NodeConfig::with_dynamic`] returns a copy of the configuration with new dynamic configs.
 //!   [`resolve_dynamic`] replaces the variables in those configs beforehand.
 //! - [`TopicConfig::new`] returns the effective configuration of a topic.
@@ -14,7 +13,6 @@
 //!   changes of dynamic configs.
 
 mod address;
-mod container;
 mod describe;
 mod dynamic;
 mod effect;
@@ -42,7 +40,6 @@ mod validator;
 mod value;
 
 pub use address::{HostPort, Listener, Voter};
-pub use container::{container_cluster_id, container_settings};
 pub use describe::{ConfigSource, DescribedConfig, Resource, Synonym, describe, describe_new_topic, is_list};
 pub use dynamic::{Login, decides_logins, is_dormant_in_kafka, read_only_login};
 pub use effect::{Effect, without_effect};

@@ -1,6 +1,5 @@
 //! Tests of the configuration, through the public interface.
 
-mod container;
 mod describe;
 mod effect;
 mod lint;

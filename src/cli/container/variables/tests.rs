@@ -1,6 +1,8 @@
 //! Settings from the environment variables of Kafka's container images.
 
-use config::{NodeConfig, Settings, container_settings};
+use config::{NodeConfig, Settings};
+
+use super::container_settings;
 
 fn settings(variables: &[(&str, &str)], mounted: &str) -> Result<Settings, config::ConfigError> {
     container_settings(
@@ -127,7 +129,7 @@ fn bitnamis_variables_do_not_change_a_container_that_runs_without_them() {
     let settings = settings(&variables, "").unwrap();
     assert_eq!((&*settings["log.dirs"], &*settings["node.id"]), ("/var/data", "7"));
     let cluster_id = |variables: &[(&str, &str)]| {
-        config::container_cluster_id(variables.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())))
+        super::container_cluster_id(variables.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())))
     };
     assert_eq!(cluster_id(&variables), None);
     assert_eq!(cluster_id(&BITNAMI).unwrap(), "abcdefghijklmnopqrstuv");

@@ -1,11 +1,14 @@
 //! The settings of a node in a container, from variables such as `KAFKA_LOG_DIRS` (`KafkaDockerWrapper`, and the
 //! scripts of the images `apache/kafka` and `confluentinc/cp-kafka`).
 
-mod bitnami;
+#[cfg(test)]
+mod tests;
 
 use std::collections::BTreeMap;
 
-use crate::{ConfigError, Settings, parse_properties, preset};
+use config::{ConfigError, Settings, parse_properties, preset};
+
+use super::bitnami;
 
 /// Environment variables that configure Kafka's startup scripts rather than the node.
 const NOT_SETTINGS: &[&str] = &[

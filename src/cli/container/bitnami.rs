@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::{ConfigError, Settings};
+use config::{ConfigError, Settings};
 
 const PREFIX: &str = "KAFKA_CFG_";
 /// The first voters of a dynamic quorum, each as `ID@HOST:PORT:DIRECTORY`.
