@@ -17,6 +17,7 @@ PASSWORD = '-a,b="c" \\n ${env:X} $(NODE_ID) ]\';#'
 
 
 def bad_values(_: Kubelet) -> None:
+    anonymous = "external.enabled=true,external.allowAnonymous=true"
     for option, reason in [
         ("image=", "image is required"),
         ("replicas=3", "replicas"),
@@ -28,6 +29,10 @@ def bad_values(_: Kubelet) -> None:
         ("podSecurityContext.runAsUser=0", "runAsUser"),
         (f"fullnameOverride={'a' * 42}", "41 characters"),
         ("scram.enabled=true", "need tls.secret"),
+        ("external.enabled=true", "needs scram.enabled"),
+        (anonymous, "external.host is required"),
+        (f"{anonymous},external.host=a", "needs {id}"),
+        (f"{anonymous},external.host=a,external.type=NodePort,external.sourceRanges={{a}}", "does not restrict"),
         ("acls.enabled=true", "need scram.enabled"),
         ("acls.superUsers={alice}", "needs acls.enabled"),
         (r"config.node\.id=7", "cannot set node.id"),
@@ -166,6 +171,36 @@ def single(kubelet: Kubelet) -> None:
     release.uninstall()
 
 
+def external(kubelet: Kubelet) -> None:
+    """A client that knows only the brokers' own Services."""
+    release, authority = Release(kubelet, "external", "external.yaml"), Authority()
+    hosts = [f"ottla-external-{node}.external.svc.cluster.local" for node in [0, 1]]
+    release.put_secret("tls", authority.issue("ottla", [*hosts, f"*.{release.domain}"]))
+    release.put_secret("alice", {"password": "secret"})
+    release.apply()
+    release.wait_for_nodes([0, 1])
+    tls = {"security.protocol": "SSL", "ssl.ca.location": str(authority.certificate)}
+    scram = {"sasl.mechanism": "SCRAM-SHA-512", "sasl.username": "alice", "sasl.password": "secret"}
+    client = kcat(hosts[0], tls | scram | {"security.protocol": "SASL_SSL"}, port=9095)
+
+    def advertised() -> list[str]:
+        return sorted(broker["name"] for broker in json.loads(run(*client, "-L", "-J"))["brokers"])
+
+    wait("the outer addresses", lambda: advertised() == [f"{host}:9095" for host in hosts])
+    release.admin("topic", "create", "outer", "--partitions=2")
+    for partition in "01":
+        run(*client, "-P", "-t", "outer", "-p", partition, stdin=f"{partition}\n")
+    expect("records", sorted(run(*client, "-C", "-e", "-q", "-t", "outer").split()), ["0", "1"])
+    refused("Failed to acquire metadata", run, *kcat(hosts[0], tls, port=9095), "-L", "-m1")
+
+    release.apply("--set=external.type=NodePort,external.host=kafka.invalid")
+    wait("the node ports", lambda: advertised() == ["kafka.invalid:30090", "kafka.invalid:30091"])
+    service = release.objects("services")["ottla-external-1"]
+    expect("node port", service["spec"]["ports"][0]["nodePort"], 30091)
+    expect("annotation", service["metadata"]["annotations"]["example.com/name"], "kafka-1")
+    release.uninstall()
+
+
 def no_zone(kubelet: Kubelet) -> None:
     def expect_stop(host: str, reason: str) -> None:
         release = Release(kubelet, host)
@@ -182,5 +217,5 @@ def no_zone(kubelet: Kubelet) -> None:
 
 
 SCENARIOS: dict[str, Callable[[Kubelet], None]] = {
-    scenario.__name__: scenario for scenario in [bad_values, default, dedicated, secure, single, no_zone]
+    scenario.__name__: scenario for scenario in [bad_values, default, dedicated, secure, single, external, no_zone]
 }

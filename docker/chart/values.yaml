@@ -1,6 +1,6 @@
 # docs/kubernetes.md explains these values. Those marked "Fixed" cannot change after the installation.
 
-# Required: the image built from docker/Dockerfile, with its tag or digest, such as registry.example.com/ottla:0.1.0.
+# Required: the image built from docker/Dockerfile, with its tag or digest, such as registry.example.com/ottla:0.2.0.
 image: ""
 imagePullPolicy: IfNotPresent
 # Names of Secrets.
@@ -70,6 +70,24 @@ acls:
   enabled: false
   # Names of SCRAM users that may do everything.
   superUsers: []
+
+# A listener for clients outside Kubernetes, with a Service for each broker. It has the security of the inner one.
+external:
+  enabled: false
+  # LoadBalancer or NodePort.
+  type: LoadBalancer
+  # The name under which clients reach a broker, such as kafka-{id}.example.com. {id} stands for the node id.
+  host: ""
+  # The port of each load balancer.
+  port: 9095
+  # With NodePort: the port of broker 0. The others follow.
+  firstNodePort: 30090
+  # For the Services. {id} works here too.
+  annotations: {}
+  # The networks that the load balancers admit, such as 192.0.2.0/24.
+  sourceRanges: []
+  # Without scram.enabled, whoever reaches this listener may do everything. Set this to accept that.
+  allowAnonymous: false
 
 serviceMonitor:
   # Needs the Prometheus Operator.

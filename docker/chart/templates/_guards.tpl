@@ -21,6 +21,21 @@
 {{- if and (not .Values.acls.enabled) .Values.acls.superUsers }}
 {{- fail "acls.superUsers needs acls.enabled" }}
 {{- end }}
+{{- if (.Values.external).enabled }}
+{{- $external := .Values.external }}
+{{- if not (or .Values.scram.enabled $external.allowAnonymous) }}
+{{- fail "external.enabled needs scram.enabled, or external.allowAnonymous to let in everyone who reaches it" }}
+{{- end }}
+{{- if not $external.host }}
+{{- fail "external.host is required: the name under which clients reach a broker, such as kafka-{id}.example.com" }}
+{{- end }}
+{{- if and (eq $external.type "LoadBalancer") (gt $brokers 1) (not (contains "{id}" $external.host)) }}
+{{- fail "external.host needs {id}: each broker has a load balancer of its own" }}
+{{- end }}
+{{- if and (eq $external.type "NodePort") $external.sourceRanges }}
+{{- fail "external.sourceRanges does not restrict a NodePort" }}
+{{- end }}
+{{- end }}
 {{- $wiring := include "ottla.wiring" (dict "root" . "pool" (dict "isBroker" true) "isVoter" true) | fromYaml }}
 {{- $alternatives := list "broker.id" "log.dir" "metadata.log.dir" "controller.quorum.bootstrap.servers" }}
 {{- range $key, $value := .Values.config }}

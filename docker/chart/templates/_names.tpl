@@ -39,6 +39,13 @@ are voters: two StatefulSets would restart two brokers at once.
 {{ include "ottla.name" . }}-broker-0.{{ include "ottla.domain" . }}:9094
 {{- end }}
 
+{{/* Where clients outside Kubernetes reach a broker. Takes a dict with `root` and `id`, which is 0 by default. */}}
+{{- define "ottla.externalAddress" -}}
+{{- $external := .root.Values.external }}
+{{- $port := eq $external.type "NodePort" | ternary (add $external.firstNodePort (int .id)) $external.port -}}
+{{ $external.host | replace "{id}" (toString (int .id)) }}:{{ $port }}
+{{- end }}
+
 {{- define "ottla.subject" -}}
 {{ .Values.tls.subject | default (printf "CN=%s" (include "ottla.name" .)) }}
 {{- end }}

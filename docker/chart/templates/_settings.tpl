@@ -47,7 +47,7 @@ replica.selector.class: org.apache.kafka.common.replica.RackAwareReplicaSelector
 
 {{/*
 The settings that must agree with the pods and Services.
-Takes a dict with `root`, `pool` and `isVoter`.
+Takes a dict with `root`, `pool`, `isVoter` and optionally `id`.
 */}}
 {{- define "ottla.wiring" -}}
 {{- $values := .root.Values }}
@@ -62,6 +62,7 @@ Takes a dict with `root`, `pool` and `isVoter`.
 {{- $roles = append $roles "controller" }}
 {{- $listeners = append $listeners "CONTROLLER://:9093" }}
 {{- end }}
+{{- $isExternal := and .pool.isBroker ($values.external).enabled }}
 {{- $internal := empty $values.tls.secret | ternary "PLAINTEXT" "SSL" }}
 {{- $client := $values.scram.enabled | ternary "SASL_SSL" $internal -}}
 {{ include "ottla.providers" . }}
@@ -70,9 +71,11 @@ node.id: ${env:NODE_ID}
 controller.quorum.voters: ${env:VOTERS}
 controller.listener.names: CONTROLLER
 inter.broker.listener.name: INTERNAL
-listeners: {{ join "," $listeners }}
+listeners: {{ join "," $listeners }}{{ if $isExternal }},EXTERNAL://:9095{{ end }}
 advertised.listeners: {{ join "," $listeners | replace "://" (printf "://%s" $host) }}
+{{- if $isExternal }},EXTERNAL://{{ include "ottla.externalAddress" . }}{{ end }}
 listener.security.protocol.map: CLIENT:{{ $client }},INTERNAL:{{ $internal }},CONTROLLER:{{ $internal }}
+{{- if $isExternal }},EXTERNAL:{{ $client }}{{ end }}
 # Not the volume's root, which belongs to root and may hold lost+found.
 log.dirs: /data/logs
 ottla.metrics.listener: "{{ if $values.ipv6 }}[::]{{ end }}:9404"
@@ -91,6 +94,9 @@ listener.name.controller.ssl.principal.mapping.rules: {{ quote $rule }}
 {{- if $values.scram.enabled }}
 sasl.enabled.mechanisms: SCRAM-SHA-512
 listener.name.client.scram-sha-512.sasl.jaas.config: org.apache.kafka.common.security.scram.ScramLoginModule required;
+{{- if $isExternal }}
+listener.name.external.scram-sha-512.sasl.jaas.config: org.apache.kafka.common.security.scram.ScramLoginModule required;
+{{- end }}
 {{- end }}
 {{- if $values.acls.enabled }}
 authorizer.class.name: org.apache.kafka.metadata.authorizer.StandardAuthorizer
@@ -98,7 +104,7 @@ super.users: "User:{{ prepend $values.acls.superUsers (include "ottla.subject" .
 {{- end }}
 {{- end }}
 
-{{/* Takes a dict with `root`, `pool` and `isVoter`. */}}
+{{/* Takes a dict with `root`, `pool`, `isVoter` and optionally `id`. */}}
 {{- define "ottla.serverProperties" -}}
 {{- $settings := include "ottla.defaults" .root | fromYaml }}
 {{- range $key, $value := .root.Values.config }}

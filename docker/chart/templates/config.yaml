@@ -9,8 +9,8 @@ metadata:
     {{- include "ottla.labels" $ | nindent 4 }}
 data:
   {{- range $index := until (int $pool.values.replicas) }}
-  {{- $node := dict "root" $ "pool" $pool "isVoter" (lt $index (int $pool.voters)) }}
-  node-{{ add $pool.firstId $index }}.properties: |
+  {{- $node := dict "root" $ "pool" $pool "isVoter" (lt $index (int $pool.voters)) "id" (add $pool.firstId $index) }}
+  node-{{ $node.id }}.properties: |
     {{- include "ottla.serverProperties" $node | nindent 4 }}
   {{- end }}
   {{- if and $.Values.racks.enabled $pool.isBroker }}

@@ -77,6 +77,9 @@ spec:
             {{- if $pool.isBroker }}
             - { name: client, containerPort: 9092 }
             - { name: internal, containerPort: 9094 }
+            {{- if ($.Values.external).enabled }}
+            - { name: external, containerPort: 9095 }
+            {{- end }}
             {{- end }}
             {{- if $pool.voters }}
             - { name: controller, containerPort: 9093 }
