@@ -5,12 +5,12 @@
 
 mod access;
 mod balance;
-mod command;
 mod configs;
 mod groups;
 mod outcome;
 mod produce;
 mod replicas;
+mod resend;
 mod topics;
 mod transactions;
 
@@ -18,15 +18,16 @@ use maud::{Markup, html};
 use tools::queries::{self, Report, ToolError};
 use web::{Request, StatusCode};
 
+use crate::command::Command;
 use crate::failure::{self, Failure};
 use crate::layout::{self, Tone, View, forms};
 use crate::visit::Visit;
 pub use balance::Balancing;
-use command::Command;
 
 /// The paths of the action pages.
 const PATHS: &str = "/seek /delete-group /abort /terminate /move /drain /balance /configure /allow /revoke /set-user \
-    /delete-user /set-quota /remove-quota /create-topic /add-partitions /empty-topic /delete-topic /produce";
+    /delete-user /set-quota /remove-quota /create-topic /add-partitions /empty-topic /delete-topic /produce \
+    /resend";
 
 /// Returns true if this is the path of an action page. Action pages accept POST requests.
 pub fn is_at(path: &str) -> bool {
@@ -66,6 +67,7 @@ impl Action {
 pub async fn page(visit: &mut Visit<'_>) -> Option<Result<View, Failure>> {
     let action = match visit.request.path.as_str() {
         "/produce" => return Some(produce::page(visit).await),
+        "/resend" => return Some(resend::page(visit).await),
         "/balance" => return Some(balance::page(visit).await),
         "/seek" => groups::seek(visit),
         "/delete-group" => groups::delete(visit),
@@ -144,11 +146,7 @@ fn result_card(visit: &Visit<'_>, action: &Action, report: &Report) -> Markup {
         @if let Some(warning) = action.warning.as_ref().filter(|_| !is_confirmed && !has_failed) {
             (layout::notice(Tone::Warn, html! { (warning) }))
         }
-        @if let Some(command) = &action.command {
-            div.command {
-                span.quiet { "On the command line" } code { (command.line(&visit.console.listener.address)) }
-            }
-        }
+        @if let Some(command) = &action.command { (command.offer(visit)) }
         @if !has_failed {
             footer.start {
                 @if is_confirmed { a.button.primary href=(address) { "Go to " (next) } } @else {

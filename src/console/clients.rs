@@ -3,6 +3,7 @@
 use maud::html;
 use telemetry::clients::{ClientMetric, ClientReport};
 
+use crate::command::Command;
 use crate::failure::Failure;
 use crate::layout::table::{self, Table};
 use crate::layout::{self, View, format, link};
@@ -26,11 +27,12 @@ pub fn page(visit: &Visit<'_>) -> Result<View, Failure> {
     }
     let title = "Clients that push their metrics to this broker";
     let content = if clients.is_empty() {
+        let command = Command::new(["config", "set"]).option("client-metrics", "all");
         let advice = html! {
             div.body {
                 p { "There are none. Clients push metrics only if a subscription requests them. To create one:" }
-                pre { "ottla config set --client-metrics all 'metrics=*' interval.ms=10000" }
             }
+            (command.argument("metrics=*").argument("interval.ms=10000").offer(visit))
         };
         layout::card(title, advice)
     } else {

@@ -14,7 +14,7 @@ use crate::failure::{self, Failure, or_missing};
 use crate::layout::table::{self, Table};
 use crate::layout::{self, Tone, View, format, link};
 use crate::visit::Visit;
-use crate::{activity, charts};
+use crate::{activity, charts, in_flight};
 
 /// The total time allowed for fetching the first unread record of every partition. The page shows each record's age as
 /// "Lag in time".
@@ -101,18 +101,24 @@ pub async fn page(visit: &mut Visit<'_>) -> Result<View, Failure> {
     let needed = &group.offsets[table::needed(request, group.offsets.len())];
     let unread = queries::first_unread_timestamps(visit.connect().await?, needed, LAG_TIMEOUT).await;
     let committed = group.offsets.iter().filter(|it| it.committed_offset.is_some()).count();
-    let figures = [
+    let deliveries = queries::in_flight(&mut visit.cluster, &group).await.unwrap_or_else(|error| {
+        visit.cluster.missing().add_entries("the records in flight", &error);
+        None
+    });
+    let mut figures = vec![
         ("Lag in records", format::known(group.total_lag, format::number)),
         ("Members", format::count(group.members.len())),
         ("Partitions", format::count(group.offsets.len())),
         ("Coordinator", format!("Broker {}", group.coordinator)),
     ];
+    figures.splice(1..1, deliveries.iter().flat_map(in_flight::figures));
     let activity = visit.console.activity.lock();
     let assignor = html! { @if !group.assignor.is_empty() { span.quiet { "Assignor " (group.assignor) } } };
     let content = html! {
         (layout::figures(&figures))
         // Brokers sample committed offsets, which a share group does not have.
         @if !group.group.is_share() { (charts::of_group(&activity, name, committed)) }
+        @if let Some(deliveries) = &deliveries { (in_flight::card(&group, deliveries)) }
         (layout::card_with("Members", assignor, members(&group)))
         (layout::card("Offsets", offsets(request, &group, &unread)))
         @if !group.topology.is_empty() { (layout::card("Topology", topology(&group.topology))) }

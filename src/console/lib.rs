@@ -12,11 +12,14 @@ mod actions;
 mod activity;
 mod changes;
 mod charts;
+mod client_properties;
 mod clients;
+mod command;
 mod configs;
 mod controllers;
 mod failure;
 mod groups;
+mod in_flight;
 mod layout;
 mod login;
 mod overview;
@@ -158,7 +161,8 @@ impl Console {
             Err(error) => return Some(frame::page(&Header::of_nobody(self), &Failure::from(error).view())),
         };
         Some(match routes::content(&mut visit).await? {
-            Ok(Content::File(body)) => Page::new(StatusCode::OK, "application/octet-stream", body),
+            Ok(Content::File { name, body }) => Page::new(StatusCode::OK, "application/octet-stream", body)
+                .with_header("content-disposition", format!("attachment; filename=\"{name}\"")),
             Ok(Content::View(view)) => frame::page(&visit.header(), &view),
             Err(Failure::Tool(ToolError::Login(_))) => login::ask(request),
             Err(failure) => frame::page(&visit.header(), &failure.view()),

@@ -9,7 +9,7 @@ use crate::failure::{Failure, or_missing};
 use crate::layout::table::Table;
 use crate::layout::{self, Tone, View, format, link};
 use crate::visit::Visit;
-use crate::{charts, groups, topics};
+use crate::{charts, client_properties, groups, topics};
 
 /// Disks whose usage exceeds this percentage are reported.
 const MAX_DISK_USAGE: u8 = 90;
@@ -47,7 +47,7 @@ async fn of_cluster(visit: &mut Visit<'_>) -> Result<Markup, Failure> {
     let busiest = busiest(&activity, topics.iter().map(|topic| topic.name.as_str()));
     Ok(html! {
         (or_missing(health, |health| html! {
-            (verdict(&health.problems))
+            (verdict(visit, &health.problems))
             @for repairs in &health.repairs { p.quiet { (repairs) } }
         }))
         (figures)
@@ -82,7 +82,7 @@ async fn of_user(visit: &mut Visit<'_>) -> Result<Markup, Failure> {
     })
 }
 
-fn verdict(problems: &[Problem]) -> Markup {
+fn verdict(visit: &Visit<'_>, problems: &[Problem]) -> Markup {
     if problems.is_empty() {
         let text = html! { h2 { "All is well" } p { "No problems found in brokers, controllers, disks, topics or transactions." } };
         return layout::notice(Tone::Good, text);
@@ -107,6 +107,7 @@ fn verdict(problems: &[Problem]) -> Markup {
         h2 { (state) ": " (format::counted(problems.len(), "problem")) }
         (list(first))
         @if !rest.is_empty() { details { summary { (format::count(rest.len())) " more" } (list(rest)) } }
+        @if problems.iter().any(|problem| problem.advice.contains("ottla ")) { (client_properties::details(visit)) }
     };
     layout::notice(tone, text)
 }

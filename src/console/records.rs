@@ -1,16 +1,22 @@
 //! The pages that search the records of a topic, and that follow its end.
 
+pub mod conditions;
+pub mod dead_letter;
+pub mod export;
 mod highlight;
 pub mod one;
 
 use std::time::Duration;
 
-use decoding::Schemas;
+use decoding::{Decoder, Schemas};
 use maud::{Markup, html};
-use tools::queries::{self, Cursor, FoundRecord, Origin, Outcome, Position, Search, SearchResult, ToolError};
-use web::Request;
+use tools::queries::{
+    self, Cursor, Decoders, Filter, FoundRecord, Origin, Outcome, Position, Search, SearchResult, ToolError,
+    TopicOutline,
+};
+use web::{Request, StatusCode};
 
-use crate::failure::Failure;
+use crate::failure::{self, Failure};
 use crate::layout::table::Table;
 use crate::layout::{self, Tone, View, format, forms, link};
 use crate::visit::Visit;
@@ -18,6 +24,10 @@ use crate::{topic, values};
 
 /// The maximum number of records on a page.
 const LIMIT: usize = 50;
+/// The maximum number of headers of a record in a list.
+const LISTED_HEADERS: usize = 6;
+/// A record with more headers is neither exported nor sent again.
+const MAX_COPIED_HEADERS: usize = 10_000;
 /// The time limit of a search, and of the wait for one to start.
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// The time limit of each search for new records.
@@ -28,35 +38,31 @@ const MAX_ADDRESS_BYTES: usize = 2_000;
 pub async fn list(visit: &mut Visit<'_>) -> Result<View, Failure> {
     let (request, name) = (visit.request, visit.required("topic")?);
     let outline = queries::topic_outline(&mut visit.cluster, name).await?;
+    // A cursor means nothing to users, so a new search or an export starts at the end again.
+    let typed = request.parameter("before").filter(|text| text.parse::<Cursor>().is_err());
     let form = html! {
         form.inline {
-            (conditions(request, name))
-            // A cursor means nothing to users, and a new search starts at the end again.
-            @let typed = request.parameter("before").filter(|text| text.parse::<Cursor>().is_err());
+            (conditions::fields(request, name))
             label.long {
                 "Before" input name="before" value=[typed] placeholder="@2026-01-31T12:00:00, @2h or an offset";
             }
             button.primary { "Search" }
+            button formaction="/export" { "Export…" }
         }
     };
-    let found = match paged_search(request, name) {
-        Ok(search) => run(visit, &search).await,
-        Err(error) => Err(error),
+    let search = match paged_search(visit, name) {
+        Ok(search) => search,
+        Err(error) => return Ok(refusal(visit, &outline, "Records", &form, &error)),
     };
-    let (found, schemas) = match found {
-        Err(error @ ToolError::Usage(_)) => {
-            let content = html! { section.card { (form) (layout::notice(Tone::Bad, html! { (error) })) } };
-            return Ok(View {
-                status: web::StatusCode::BAD_REQUEST,
-                ..topic::view(visit, &outline, "Records", content)
-            });
-        }
+    let (found, schemas) = match run(visit, &search).await {
+        Err(error) if is_mistake(&error) => return Ok(refusal(visit, &outline, "Records", &form, &error)),
         found => found?,
     };
     let content = html! {
         section.card.records {
             (form)
-            (table(name, &found.records, &schemas, "No records found."))
+            (undecoded(&found))
+            (table(name, &found.records, search.decoders, &schemas, "No records found."))
             footer {
                 span.quiet { (summary(&found)) }
                 @if found.has_newer {
@@ -77,70 +83,80 @@ pub async fn list(visit: &mut Visit<'_>) -> Result<View, Failure> {
 pub async fn tail(visit: &mut Visit<'_>) -> Result<View, Failure> {
     let (request, name) = (visit.request, visit.required("topic")?);
     let outline = queries::topic_outline(&mut visit.cluster, name).await?;
-    let since = request
-        .parameter("since")
-        .map(str::parse)
-        .transpose()
-        .map_err(|error| Failure::invalid(format!("since: {error}")))?;
+    let form = html! {
+        form.inline {
+            (conditions::fields(request, name))
+            button { "Filter" }
+            button #pause type="button" hidden { "Pause" }
+            span #pulse .badge.good hidden { "live" }
+        }
+    };
+    let since: Option<Cursor> = conditions::parsed(request, "since")?;
     let is_first = since.is_none();
-    let search = Search { since: since.unwrap_or_default(), timeout: TAIL_TIMEOUT, ..search(request, name)? };
-    let (found, schemas) = run(visit, &search).await?;
+    let search = match search(visit, name) {
+        Ok(search) => Search { since: since.unwrap_or_default(), timeout: TAIL_TIMEOUT, ..search },
+        Err(error) => return Ok(refusal(visit, &outline, "Live", &form, &error)),
+    };
+    let (found, schemas) = match run(visit, &search).await {
+        Err(error) if is_mistake(&error) => return Ok(refusal(visit, &outline, "Live", &form, &error)),
+        found => found?,
+    };
     let (cursor, has_skipped) = (found.newer.to_string(), !is_first && found.older.is_some());
     let next = link("", &[layout::parameters(request, &["since"]), vec![("since", &cursor)]].concat());
     let content = html! {
         section #tail .card.records data-next=(next.trim_start_matches('?')) data-skipped[has_skipped] {
-            form.inline {
-                (conditions(request, name))
-                button { "Filter" }
-                button #pause type="button" hidden { "Pause" }
-                span #pulse .badge.good hidden { "live" }
-            }
-            div #rows { (table(name, &found.records, &schemas, "Waiting for records…")) }
+            (form)
+            div #undecoded { (undecoded(&found)) }
+            div #rows { (table(name, &found.records, search.decoders, &schemas, "Waiting for records…")) }
             noscript { footer { (go(request, "Show new records", "since", &cursor)) } }
         }
     };
     Ok(topic::view(visit, &outline, "Live", content))
 }
 
-fn conditions(request: &Request, topic: &str) -> Markup {
-    html! {
-        (forms::hidden(&[("topic", topic)]))
-        (forms::field(request, "key", "Key", "exact match"))
-        (forms::field(request, "text", "Text", "in key or value"))
-        div.short { (forms::field(request, "partition", "Partition", "all")) }
-    }
+fn is_mistake(error: &ToolError) -> bool {
+    matches!(failure::status(error), StatusCode::BAD_REQUEST | StatusCode::NOT_FOUND)
+}
+
+/// Returns the page with the form, and what is wrong in it.
+fn refusal(visit: &Visit<'_>, outline: &TopicOutline, tab: &str, form: &Markup, error: &ToolError) -> View {
+    let content = html! { section.card.records { (form) (layout::notice(Tone::Bad, html! { (error) })) } };
+    View { status: failure::status(error), ..topic::view(visit, outline, tab, content) }
 }
 
 /// Returns the search for the newest records that meet the conditions of a request.
-fn search(request: &Request, topic: &str) -> Result<Search, ToolError> {
-    let bytes = |name| request.parameter(name).map(|text| text.as_bytes().to_vec());
-    let partitions = match request.parameter("partition") {
-        Some(partition) => format!("{topic}:{}", partition.replace(' ', "")),
-        None => topic.to_owned(),
-    };
+fn search(visit: &Visit<'_>, topic: &str) -> Result<Search, ToolError> {
+    let filter = conditions::filter(visit.request)?;
+    Ok(Search { filter, ..newest(visit, &conditions::partitions(visit.request, topic))? })
+}
+
+/// Returns the search for the newest records of `TOPIC[:PARTITION,...]`.
+fn newest(visit: &Visit<'_>, partitions: &str) -> Result<Search, ToolError> {
     Ok(Search {
         partitions: partitions.parse().map_err(ToolError::Usage)?,
         origin: Origin::Position(Position::Latest),
         is_forward: false,
         since: Cursor::default(),
-        key: bytes("key"),
-        text: bytes("text"),
+        filter: Filter::default(),
+        decoders: conditions::decoders(visit.request)?,
+        registry: visit.console.schemas.clone(),
         limit: LIMIT,
         max_field_bytes: decoding::SHORT_BYTES,
-        max_headers: 0,
+        max_headers: LISTED_HEADERS,
         timeout: TIMEOUT,
     })
 }
 
 /// Returns the search for the page that `before` or `after` names.
-fn paged_search(request: &Request, topic: &str) -> Result<Search, ToolError> {
+fn paged_search(visit: &Visit<'_>, topic: &str) -> Result<Search, ToolError> {
+    let request = visit.request;
     let after = request.parameter("after");
     let text = after.or(request.parameter("before")).unwrap_or("latest").trim();
     // Take a time also as the pages show it, and without its seconds.
     let time = || format!("@{}", full_time(text.trim_start_matches('@'))).parse();
     let origin = text.parse().or_else(|error| if text.contains(':') { time() } else { Err(error) });
     let origin = origin.map_err(|error| ToolError::Usage(format!("{text}: {error}")))?;
-    Ok(Search { origin, is_forward: after.is_some(), ..search(request, topic)? })
+    Ok(Search { origin, is_forward: after.is_some(), ..search(visit, topic)? })
 }
 
 /// Turns a time such as `2026-01-31 12:00` into the form that commands take.
@@ -162,14 +178,28 @@ async fn run(visit: &mut Visit<'_>, search: &Search) -> Result<(SearchResult, Sc
         let count = format::counted(found.unavailable.len(), "partition");
         visit.cluster.missing().add_entries(format!("the records of {count} ({first})"), &"no leader responds");
     }
-    let fields = found.records.iter().flat_map(|record| [&record.key, &record.value]).flatten();
-    let ids: Vec<i32> = fields.filter_map(|bytes| Some(decoding::schema_id(bytes)?.0)).collect();
+    let mut ids = Vec::new();
+    for record in &found.records {
+        for (bytes, decoder) in [(&record.key, search.decoders.key), (&record.value, search.decoders.value)] {
+            if let (Some((id, _)), Decoder::Auto) = (bytes.as_deref().and_then(decoding::schema_id), decoder) {
+                ids.push(id);
+            }
+        }
+    }
     let schemas = visit.console.schemas.get(ids).await;
     Ok((found, schemas))
 }
 
+/// Warns that a search may have missed records.
+fn undecoded(found: &SearchResult) -> Markup {
+    let Some(cause) = &found.searched.cause else { return html! {} };
+    let records = format::counted(found.searched.undecoded as usize, "record");
+    layout::notice(Tone::Warn, html! { "Only the stored bytes of " (records) " were searched: " (cause) "." })
+}
+
 fn summary(found: &SearchResult) -> String {
-    let (shown, searched) = (format::counted(found.records.len(), "record"), format::number(found.searched as i64));
+    let (shown, searched) =
+        (format::counted(found.records.len(), "record"), format::number(found.searched.records as i64));
     let end = if found.is_timed_out { "; the search stopped at its time limit" } else { "" };
     format!("{shown} of {searched} read, the newest first{end}")
 }
@@ -184,20 +214,47 @@ fn go(request: &Request, label: &str, name: &str, place: &str) -> Markup {
     }
 }
 
-fn table(topic: &str, records: &[FoundRecord], schemas: &Schemas, if_empty: &str) -> Markup {
+fn table(topic: &str, records: &[FoundRecord], decoders: Decoders, schemas: &Schemas, if_empty: &str) -> Markup {
     let offset = |record: &FoundRecord| {
-        let (partition, offset) = (record.partition.to_string(), record.offset.to_string());
-        let address = link("/record", &[("topic", topic), ("partition", &partition), ("offset", &offset)]);
-        html! { a.name href=(address) { (format::number(record.offset)) } }
+        let place = one::Place { topic, partition: record.partition, offset: record.offset };
+        html! { a.name href=(place.link("/record", decoders)) { (format::number(record.offset)) } }
     };
-    let value = |record: &FoundRecord| highlight::highlighted(values::short(record.value.as_deref(), schemas));
+    let key = |record: &FoundRecord| match &record.key {
+        Some(key) => values::short(key, decoders.key, schemas),
+        None => values::mark("no key"),
+    };
+    let value = |record: &FoundRecord| match &record.value {
+        Some(value) => highlight::highlighted(values::short(value, decoders.value, schemas)),
+        None => null_value(record),
+    };
     Table::<FoundRecord>::new(if_empty)
         .text("Time", |it| html! { time { (format::exact_time(it.timestamp_ms)) } })
         .right("Partition", |it| html! { span.tag { (it.partition) } })
         .right("Offset", offset)
-        .text("Key", |it| html! { code { (values::short(it.key.as_deref(), schemas)) } })
-        .text("Value", |it| html! { (outcome(it.outcome)) code { (value(it)) } })
+        .text("Key", |it| html! { code { (key(it)) } })
+        .text("Value", |it| html! { (outcome(it.outcome)) code { (value(it)) } (headers(it)) })
         .all(records)
+}
+
+fn null_value(record: &FoundRecord) -> Markup {
+    values::mark(if dead_letter::lacks_copy(record) { "not copied" } else { "tombstone" })
+}
+
+fn headers(record: &FoundRecord) -> Markup {
+    let more = record.header_count - record.headers.len();
+    html! {
+        @if record.header_count > 0 {
+            div.headers {
+                @for header in &record.headers {
+                    span.tag {
+                        (values::header(Some(&header.name), values::short)) "="
+                        strong { (values::header(header.value.as_deref(), values::short)) }
+                    }
+                }
+                @if more > 0 { span.quiet { "and " (format::count(more)) " more" } }
+            }
+        }
+    }
 }
 
 /// Marks a record that `read_committed` consumers do not get.

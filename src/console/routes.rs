@@ -13,8 +13,11 @@ use crate::{
 /// What a path returns.
 pub enum Content {
     View(Box<View>),
-    /// A file to download.
-    File(Bytes),
+    /// A file to download. Its name has only characters that a topic name may have.
+    File {
+        name: String,
+        body: Bytes,
+    },
 }
 
 /// Returns the content at the requested path; `None` if the path is unknown.
@@ -26,7 +29,8 @@ pub async fn content(visit: &mut Visit<'_>) -> Option<Result<Content, Failure>> 
         "/records" => records::list(visit).await,
         "/tail" => records::tail(visit).await,
         "/record" => records::one::page(visit).await,
-        "/value" => return Some(records::one::value(visit).await.map(Content::File)),
+        "/value" => return Some(records::one::value(visit).await),
+        "/export" => return Some(records::export::page(visit).await),
         "/groups" => groups::list(visit).await,
         "/group" => groups::page(visit).await,
         "/transactions" => transactions::page(visit).await,

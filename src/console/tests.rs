@@ -4,6 +4,8 @@ mod activity;
 mod groups;
 mod records;
 mod replication;
+mod resend;
+mod search;
 mod users;
 
 use std::io::{Read, Write};
@@ -16,7 +18,7 @@ use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use kafka_protocol::messages::{CreateTopicsRequest, InitProducerIdRequest, ProduceRequest};
 use kafka_protocol::protocol::StrBytes;
-use model::batch::{BatchBuilder, BatchSettings};
+use model::batch::{BatchBuilder, BatchSettings, Header};
 use model::{ProducerEpoch, ProducerId, Sequence, Timestamp};
 use tempfile::TempDir;
 use tools::queries::{Cluster, CoordinatorType};
@@ -102,6 +104,20 @@ async fn write_batch(cluster: &mut Cluster, topic: &'static str, records: &[(&st
         batch.append(Some(key.as_bytes()), Some(value.as_bytes()), &[], Timestamp(now - hours * 3_600_000));
     }
     append(cluster, topic, 0, batch.build().unwrap(), settings.is_transactional.then_some(TRANSACTIONAL_ID)).await;
+}
+
+/// Writes one record to partition 0.
+async fn put(cluster: &mut Cluster, topic: &'static str, [key, value]: [Option<&[u8]>; 2], headers: &[(&str, &str)]) {
+    let headers = headers.iter().map(|(name, value)| Header { key: name.as_bytes(), value: Some(value.as_bytes()) });
+    let mut batch = BatchBuilder::new(BatchSettings::default());
+    batch.append(key, value, &Vec::from_iter(headers), host::clock::now());
+    append(cluster, topic, 0, batch.build().unwrap(), None).await;
+}
+
+/// Returns the records of an export.
+async fn exported(console: &Console, parameters: &[(&str, &str)]) -> Vec<serde_json::Value> {
+    let (_, file) = get(console, request("/export", &[parameters, &[("download", "on")]].concat(), None)).await;
+    file.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
 }
 
 async fn append(cluster: &mut Cluster, topic: &'static str, index: i32, batch: bytes::Bytes, id: Option<&'static str>) {
@@ -276,7 +292,7 @@ async fn a_changed_configuration_is_shown_beside_its_default() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn avro_values_are_decoded_with_a_schema_from_the_registry() {
+async fn avro_values_are_searched_and_shown_with_a_schema_from_the_registry() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let url = format!("http://{}/", listener.local_addr().unwrap());
     let registry = host::task::spawn_thread("registry", move || {
@@ -290,9 +306,17 @@ async fn avro_values_are_decoded_with_a_schema_from_the_registry() {
     let (_dir, running, console) = start(&[]).await;
     let console = Console { schemas: SchemaRegistry::new(Some(url)), ..console };
     let mut cluster = connect(&console).await;
-    write(&mut cluster, "orders", &[("1", "\0\0\0\0\u{7}\u{2}\u{2}a\u{6}\0")]).await;
-    let (_, page) = get(&console, request("/records", &[("topic", "orders")], None)).await;
-    assert!(page.contains("schema 7</span> {&quot;a&quot;:3}"), "{page}");
+    let records = [("a", "\0\0\0\0\u{7}\u{2}\u{2}a\u{6}\0"), ("b", "\0\0\0\0\u{7}\0"), ("c", r#"{"a":3}"#)];
+    write(&mut cluster, "orders", &records).await;
+    // The first search has to load the schema.
+    for condition in [("text", "3"), ("field", "a=3"), ("text", "\"a\": 3")] {
+        let (_, page) = get(&console, request("/records", &[("topic", "orders"), condition], None)).await;
+        assert!(page.contains("schema 7</span> {&quot;a&quot;:3}") && page.contains("2 records of 3 read"), "{page}");
+    }
+    assert_eq!(exported(&console, &[("topic", "orders")]).await[0]["decoded_value"]["a"], 3);
+    let console = Console { schemas: SchemaRegistry::new(None), ..console };
+    let (_, page) = get(&console, request("/records", &[("topic", "orders"), ("text", "3")], None)).await;
+    assert!(page.contains("Only the stored bytes of 2 records were searched: schema 7"), "{page}");
     let requested = registry.unwrap().join().unwrap();
     assert!(requested.starts_with("GET /schemas/ids/7 "), "{requested}");
     running.stop().await.unwrap();

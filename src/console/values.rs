@@ -1,25 +1,43 @@
-//! Renders record keys and values. The `decoding` crate turns them into text.
+//! Renders record keys, values and headers. The `decoding` crate turns them into text.
 
+use decoding::{Decoder, Schemas};
 use maud::{Markup, html};
 
-use decoding::Schemas;
-
 /// Renders the start of a key or value for a list. It needs the first `decoding::SHORT_BYTES`.
-pub fn short(bytes: Option<&[u8]>, schemas: &Schemas) -> Markup {
-    let Some(bytes) = bytes else { return html! { span.quiet { "null" } } };
-    let shown = decoding::short(bytes, schemas);
+pub fn short(bytes: &[u8], decoder: Decoder, schemas: &Schemas) -> Markup {
+    if bytes.is_empty() {
+        return mark("empty");
+    }
+    let shown = decoder.short(bytes, schemas);
     html! {
-        @if let Some(id) = shown.schema_id { span.quiet title=[shown.problem] { "schema " (id) } " " }
+        @if decoder != Decoder::Auto && shown.problem.is_some() {
+            span.mark title=[&shown.problem] { "not " (decoder.name()) } " "
+        }
+        @if let Some(id) = shown.schema_id { span.quiet title=[&shown.problem] { "schema " (id) } " " }
         (shown.text)
     }
 }
 
 /// Renders a key or value for a record's own page. It needs the first `decoding::LONG_BYTES`.
-pub fn long(bytes: Option<&[u8]>, schemas: &Schemas) -> Markup {
-    let Some(bytes) = bytes else { return html! { span.quiet { "null" } } };
-    let shown = decoding::long(bytes, schemas);
+pub fn long(bytes: &[u8], decoder: Decoder, schemas: &Schemas) -> Markup {
+    if bytes.is_empty() {
+        return mark("empty");
+    }
+    let shown = decoder.long(bytes, schemas);
     html! {
         @if let Some(problem) = shown.problem { span.quiet { (problem) } "\n" }
         (shown.text)
     }
+}
+
+/// Renders the name or value of a header with [`short`] or [`long`]. Neither ever names a schema.
+pub fn header(bytes: Option<&[u8]>, render: fn(&[u8], Decoder, &Schemas) -> Markup) -> Markup {
+    let Some(bytes) = bytes else { return mark("no value") };
+    let decoder = if decoding::schema_id(bytes).is_some() { Decoder::Hex } else { Decoder::Auto };
+    render(bytes, decoder, &Schemas::new())
+}
+
+/// Renders a remark in the place of data, in a shape that no data can have.
+pub fn mark(text: &str) -> Markup {
+    html! { span.mark { (text) } }
 }

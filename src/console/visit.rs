@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use model::acl::AclOperation;
 use model::{ErrorCode, TopicPartition};
-use tools::queries::{self, Cluster, Extent, Report, Rights, ToolError};
+use tools::queries::{self, Address, Cluster, Dialer, Extent, Report, Rights, ToolError};
 use web::{Credentials, Request};
 
-use crate::Console;
 use crate::failure::Failure;
 use crate::layout::frame::Header;
+use crate::{Console, client_properties};
 
 /// The time that each step of a change may take.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -96,6 +96,11 @@ impl<'a> Visit<'a> {
         &self.login.credentials.user
     }
 
+    /// Returns the SASL mechanism with which the user has logged in, if any.
+    pub fn mechanism(&self) -> Option<&'static str> {
+        self.console.listener.mechanisms().get(self.login.mechanism).copied()
+    }
+
     /// Returns a parameter that the page cannot do without.
     pub fn required(&self, name: &str) -> Result<&'a str, Failure> {
         self.request.parameter(name).ok_or_else(|| Failure::NotFound(format!("the parameter {name} is missing")))
@@ -129,5 +134,9 @@ pub async fn log_in(console: &Console, credentials: Credentials) -> Result<(Clus
 async fn connect(console: &Console, login: &Login, timeout: Duration) -> Result<Cluster, ToolError> {
     let channels = console.listener.channels(&login.credentials.user, &login.credentials.password);
     let channel = channels.into_iter().nth(login.mechanism).ok_or_else(|| ToolError::Login("log in".to_owned()))?;
-    Ok(Cluster::open_within(vec![console.listener.address.clone()], channel, timeout).await?)
+    let addresses = Address::parse_list(&console.listener.address).map_err(|it| ToolError::Usage(it.to_string()))?;
+    let mut dialer = Dialer::new(channel);
+    // The commands in remedies and error messages get these options too.
+    dialer.origin = client_properties::options(&dialer);
+    Ok(Cluster::start(addresses, dialer, timeout).await?)
 }

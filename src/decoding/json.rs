@@ -44,8 +44,13 @@ pub fn indented(text: &str, max_bytes: usize) -> Option<String> {
     Some(out)
 }
 
+/// Returns JSON, or a part of it, without the white space between its tokens.
+pub fn without_spaces(text: &str) -> String {
+    tokens(text).collect()
+}
+
 /// Splits JSON into punctuation, strings, numbers and words.
-fn tokens(mut text: &str) -> impl Iterator<Item = &str> {
+pub fn tokens(mut text: &str) -> impl Iterator<Item = &str> {
     let is_punctuation = |byte: u8| b"{}[],:".contains(&byte);
     std::iter::from_fn(move || {
         text = text.trim_ascii_start();

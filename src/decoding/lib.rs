@@ -1,8 +1,8 @@
 //! Shows keys and values as text, for the console and `ottla consume`.
 //!
-//! A serializer for a schema registry writes a zero byte and a schema id before each value. Find the id with
-//! [`schema_id`], get its [`Schema`] from the [`SchemaRegistry`], and turn the value into JSON with [`Schema::decode`].
-//! [`short`] and [`long`] do the last step for a page, and fall back to text or hexadecimal.
+//! [`Decoder::decode`] turns a whole value into one line. A serializer for a schema registry writes a zero byte and a
+//! [`schema_id`] before each value; its [`Schema`] comes from the [`SchemaRegistry`]. [`Decoder::short`] and
+//! [`Decoder::long`] decode for a page, and fall back to text or hexadecimal. A [`Field`] searches the result.
 //!
 //! Producers choose both records and schemas, and the console runs inside a broker, so everything here is bounded.
 //! Libraries parse the schemas, after these were reduced to what decoding needs, within a `SchemaBudget`. Values are
@@ -10,6 +10,8 @@
 //! time, and the start of a long value can be shown without reading the rest.
 
 mod avro;
+mod decoder;
+mod field;
 mod json;
 mod output;
 mod protobuf;
@@ -19,7 +21,10 @@ mod shown;
 #[cfg(test)]
 mod tests;
 
+pub use decoder::{Decoder, Undecoded};
+pub use field::{Field, is_value};
+pub use json::without_spaces;
 pub use output::DecodeError;
-pub use registry::{SchemaRegistry, Schemas};
-pub use schema::{Schema, SchemaError, schema_id};
-pub use shown::{LONG_BYTES, SHORT_BYTES, Shown, long, short};
+pub use registry::{Lookup, SchemaRegistry, Schemas};
+pub use schema::{MAX_DECODED_BYTES, Schema, SchemaError, schema_id};
+pub use shown::{LONG_BYTES, SHORT_BYTES, Shown, is_binary};

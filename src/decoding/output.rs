@@ -22,6 +22,9 @@ pub enum DecodeError {
     /// The bytes were not written with this schema.
     #[error("it does not match its schema: {0}")]
     Mismatch(&'static str),
+    /// The bytes are not what the chosen decoder reads.
+    #[error("it is not {0}")]
+    Not(&'static str),
 }
 
 pub type Written = Result<(), DecodeError>;
@@ -50,7 +53,7 @@ impl Output {
         if fitting == text.len() { Ok(()) } else { Err(DecodeError::TooLarge) }
     }
 
-    /// Appends an integer or a boolean.
+    /// Appends what needs no quotes, such as an integer.
     pub fn plain(&mut self, value: impl Display) -> Written {
         self.raw(&value.to_string())
     }

@@ -21,7 +21,8 @@ const TIMEOUT: Duration = Duration::from_secs(3);
 /// The backoff after a lookup fails or times out, in milliseconds.
 const RETRY_MS: u64 = 60_000;
 
-type Lookup = Result<Arc<Schema>, SchemaError>;
+/// A schema, or why it is missing.
+pub type Lookup = Result<Arc<Schema>, SchemaError>;
 
 /// The schemas of the values on a page, by schema id.
 pub type Schemas = BTreeMap<i32, Lookup>;
@@ -95,10 +96,21 @@ impl SchemaRegistry {
         if let Some(lookup) = self.cache().get(id) {
             return lookup;
         }
-        let url = self.url.as_deref().ok_or(SchemaError::Unknown)?;
+        let url = self.url.as_deref().ok_or(SchemaError::NoRegistry)?;
         let lookup = download::schema(id, &|path| tls::https::fetch_if_exists(&format!("{url}{path}"))).map(Arc::new);
         self.cache().insert(id, lookup.clone());
         lookup
+    }
+
+    /// Returns one schema without waiting for the registry.
+    ///
+    /// # Errors
+    /// The schema is not in the cache, or its lookup has failed within the last minute.
+    pub fn cached(&self, id: i32) -> Lookup {
+        if self.url.is_none() {
+            return Err(SchemaError::NoRegistry);
+        }
+        self.cache().get(id).unwrap_or(Err(SchemaError::NotLoaded))
     }
 
     fn cache(&self) -> MutexGuard<'_, Cache> {

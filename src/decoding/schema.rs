@@ -1,11 +1,11 @@
 //! A schema of any type, and the prefix by which a value names it.
 
-use crate::output::{DecodeError, Output, Written};
+use crate::output::{Output, Written};
 use crate::{avro, json, protobuf};
 
 /// The maximum size of a whole value as JSON. Nulls and field names take no space in Avro, so a few bytes can stand
 /// for any amount of text.
-const MAX_DECODED_BYTES: usize = 64 << 20;
+pub const MAX_DECODED_BYTES: usize = 64 << 20;
 
 /// A schema, with those that it refers to.
 #[derive(Debug)]
@@ -30,6 +30,12 @@ pub enum SchemaError {
     /// The registry cannot be reached, or refuses the request.
     #[error("the request to the schema registry failed: {0}")]
     Unavailable(String),
+    /// The user has not named a registry.
+    #[error("no schema registry is configured")]
+    NoRegistry,
+    /// The schema was not downloaded within the limits of a page.
+    #[error("it has not been downloaded yet")]
+    NotLoaded,
     /// The registry has no such schema.
     #[error("the schema registry does not know it")]
     Unknown,
@@ -92,15 +98,6 @@ impl Schema {
             other => return Err(SchemaError::invalid(format!("schemas of type {other} are not supported"))),
         };
         Ok(Self { kind, bytes: budget.used })
-    }
-
-    /// Decodes the bytes after the schema id to one line of JSON.
-    ///
-    /// # Errors
-    /// The bytes do not match the schema, or exceed a limit.
-    pub fn decode(&self, payload: &[u8]) -> Result<String, DecodeError> {
-        let mut out = Output::new(MAX_DECODED_BYTES);
-        self.write(payload, true, &mut out).map(|()| out.into_text())
     }
 
     /// Says why fields are shown by number although the registry has a schema.

@@ -2,11 +2,11 @@
 
 use crate::output::{DecodeError, Output, is_printable, utf8};
 use crate::registry::Schemas;
-use crate::{json, schema_id};
+use crate::{Decoder, json, schema_id};
 
-/// [`short`] reads this many bytes, so its callers need not keep more of a key or value.
+/// [`Decoder::short`] reads this many bytes, so its callers need not keep more of a key or value.
 pub const SHORT_BYTES: usize = 4 << 10;
-/// [`long`] reads this many bytes.
+/// [`Decoder::long`] reads this many bytes.
 pub const LONG_BYTES: usize = 256 << 10;
 
 /// The maximum length of the text in a list.
@@ -23,11 +23,55 @@ pub struct Shown {
     pub schema_id: Option<i32>,
     /// The text, which ends with `…` if there is more.
     pub text: String,
-    /// Why the value was not decoded with that schema, or not completely.
+    /// Why the value was not decoded with that schema or the chosen decoder, or not completely.
     pub problem: Option<String>,
 }
 
-/// Returns the start of a key or value, for a list.
+impl Decoder {
+    /// Returns the start of a key or value, for a list.
+    pub fn short(self, bytes: &[u8], schemas: &Schemas) -> Shown {
+        match self.show(start(bytes, SHORT_BYTES), SHORT_TEXT_BYTES) {
+            None => short(bytes, schemas),
+            Some(Ok((text, is_all))) => marked(Shown { text, ..Shown::default() }, is_all),
+            Some(Err(error)) => unfit(short(bytes, schemas), &error),
+        }
+    }
+
+    /// Returns a key or value for a record's own page.
+    pub fn long(self, bytes: &[u8], schemas: &Schemas) -> Shown {
+        match self.show(start(bytes, LONG_BYTES), LONG_TEXT_BYTES) {
+            None => long(bytes, schemas),
+            Some(Ok((mut text, is_all))) => {
+                if self == Self::Json {
+                    text = json::indented(&text, LONG_TEXT_BYTES).unwrap_or(text);
+                }
+                marked(Shown { text, ..Shown::default() }, is_all)
+            }
+            Some(Err(error)) => unfit(long(bytes, schemas), &error),
+        }
+    }
+
+    /// Returns the text of any decoder but `Auto`, and whether it is all.
+    fn show(self, (bytes, is_whole): (&[u8], bool), max_bytes: usize) -> Option<Result<(String, bool), DecodeError>> {
+        let mut out = Output::new(max_bytes);
+        Some(match self.write(bytes, is_whole, &mut out)? {
+            Ok(()) => Ok((out.into_text(), is_whole)),
+            Err(DecodeError::TooLarge | DecodeError::Truncated) => Ok((out.into_text(), false)),
+            Err(error) => Err(error),
+        })
+    }
+}
+
+fn unfit(shown: Shown, error: &DecodeError) -> Shown {
+    Shown { problem: Some(error.to_string()), ..shown }
+}
+
+/// Returns true if a page shows these bytes in hexadecimal, unless it decodes them.
+pub fn is_binary(bytes: &[u8]) -> bool {
+    !utf8(bytes, true).is_some_and(is_printable)
+}
+
+/// Returns the start of a key or value in the form that suits it best.
 pub fn short(bytes: &[u8], schemas: &Schemas) -> Shown {
     let (bytes, is_whole) = start(bytes, SHORT_BYTES);
     let undecoded = match decode(bytes, is_whole, schemas, SHORT_TEXT_BYTES) {

@@ -6,8 +6,18 @@ mod registry;
 
 use std::sync::Arc;
 
+use crate::output::Output;
 use crate::schema::Reference;
-use crate::{LONG_BYTES, Schema, Schemas, long, short};
+use crate::shown::{long, short};
+use crate::{DecodeError, Decoder, Field, LONG_BYTES, MAX_DECODED_BYTES, Schema, SchemaError, Schemas};
+
+impl Schema {
+    /// Decodes the bytes after the schema id.
+    fn decode(&self, payload: &[u8]) -> Result<String, DecodeError> {
+        let mut out = Output::new(MAX_DECODED_BYTES);
+        self.write(payload, true, &mut out).map(|()| out.into_text())
+    }
+}
 
 fn references(texts: &[(&str, &str)]) -> Vec<Reference> {
     texts.iter().map(|(name, text)| Reference { name: (*name).to_owned(), text: (*text).to_owned() }).collect()
@@ -57,4 +67,43 @@ fn text_that_is_cut_says_so() {
     let text = "€".repeat(LONG_BYTES);
     assert_eq!(short(text.as_bytes(), &Schemas::new()).text, "€".repeat(133) + "…");
     assert_eq!(long(text.as_bytes(), &Schemas::new()).text, "€".repeat(LONG_BYTES / 3) + "…");
+}
+
+#[test]
+fn a_chosen_decoder_gives_pages_and_commands_the_same_text_or_cause() {
+    let cases: [(Decoder, &[u8], &str); 11] = [
+        (Decoder::Int, &i64::MIN.to_be_bytes(), "-9223372036854775808"),
+        (Decoder::Int, &48_213i32.to_be_bytes(), "48213"),
+        (Decoder::Int, &(-2i16).to_be_bytes(), "-2"),
+        (Decoder::Int, b"", "it is not an integer of 1, 2, 4 or 8 bytes"),
+        (Decoder::Float, &0.1f32.to_be_bytes(), "0.1"),
+        (Decoder::Float, &(-2.5f64).to_be_bytes(), "-2.5"),
+        (Decoder::Float, b"abc", "it is not a float of 4 or 8 bytes"),
+        (Decoder::Hex, b"a\xff", "61 ff"),
+        (Decoder::Text, b"\0\"\xc3\xa9\n\xff", r#"\x00"é\n\xff"#),
+        (Decoder::Json, b"\0\0\0\0\x07{ \"a\": 1.10 }", r#"{"a":1.10}"#),
+        (Decoder::Json, b"{", "it is not JSON"),
+    ];
+    for (decoder, bytes, expected) in cases {
+        let decoded = decoder.decode(bytes, 100, |_| Err(SchemaError::NoRegistry));
+        assert_eq!(decoded.map_or_else(|error| error.to_string(), Option::unwrap), expected);
+        let shown = decoder.short(bytes, &Schemas::new());
+        assert_eq!(shown.problem.unwrap_or(shown.text), expected);
+    }
+}
+
+#[test]
+fn fields_are_found_by_their_whole_path_and_value() {
+    let json = br#"{"x": {"id": 1}, "items": [{"sku": "a", "n": [2, 30]}, {"sku": "\u00e9"}, 5], "a.b": null,
+        "total": 19.90, "id": 9007199254740993, "zip": "10"}"#;
+    let has = |field: &str| field.parse::<Field>().unwrap().is_in(json);
+    for field in r#"x $.x.id=1 items.sku=é items.sku="a" items.n=30 items=5 a.b=null total=19.9 zip=10"#.split(' ') {
+        assert!(has(field), "{field}");
+    }
+    for field in r#"id=1 x=1 sku items.sku=5 items.n=3 a tot id=9007199254740992 zip=10.0 x.id="1""#.split(' ') {
+        assert!(!has(field), "{field}");
+    }
+    for field in ["", "=1", "total>5", "id!=1", "id==1", "items[0].sku=a"] {
+        assert!(field.parse::<Field>().is_err(), "{field}");
+    }
 }

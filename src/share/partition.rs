@@ -8,8 +8,9 @@ mod writes;
 
 use std::ops::Range;
 
-use model::{ApiError, ErrorCode, LeaderEpoch, Offset, Timestamp};
+use model::{ApiError, ErrorCode, LeaderEpoch, Offset, Timestamp, TopicPartition};
 use share_state::PartitionState;
+use share_state::in_flight::{InFlightRange, InFlightReport};
 
 use crate::dead_letters::{Cause, DeadLetter};
 pub use acquire::{AcquiredRecords, Acquisition, Demand};
@@ -103,6 +104,34 @@ impl SharePartition {
     /// Returns the number of records from the start offset to the last one that was delivered.
     pub fn in_flight(&self) -> i64 {
         self.window.iter().filter(|(_, record)| !record.is_void()).map(|(range, _)| length(&range)).sum()
+    }
+
+    /// Describes the records that were delivered and are not done with.
+    pub fn report(&self, partition: &TopicPartition) -> InFlightReport {
+        let mut report = InFlightReport::default();
+        for (range, record) in self.window.iter().filter(|(_, record)| record.deliveries > 0) {
+            let (member, is_redelivery) = match &record.state {
+                State::Acknowledged | State::Archived => continue,
+                State::Acquired(lock) => (Some(lock.member.to_string()), record.deliveries > 1),
+                State::Available => (None, true),
+                State::Archiving(_) => (None, false),
+            };
+            report.records += length(&range);
+            if is_redelivery {
+                report.redeliveries += length(&range);
+            }
+            report.ranges.push(InFlightRange {
+                topic: partition.topic.to_string(),
+                partition: partition.partition.0,
+                first_offset: range.start.0,
+                last_offset: range.end.0 - 1,
+                deliveries: record.deliveries,
+                member,
+                is_archiving: matches!(record.state, State::Archiving(_)),
+                ..InFlightRange::default()
+            });
+        }
+        report
     }
 
     /// Returns the number of ranges in which the records in flight are kept.

@@ -14,6 +14,7 @@
 
 mod batches;
 mod calls;
+pub mod in_flight;
 mod key;
 mod record;
 pub mod records;

@@ -1,28 +1,35 @@
 //! `ottla consume` (`ConsoleConsumer`).
 //!
 //! A [`Position`] says where to start or stop reading. The [`Fetcher`] keeps one request in flight to each leader. A
-//! [`Format`] writes the records of each response. Partitions are read in parallel, so records are ordered only within
-//! a partition.
+//! [`Printer`] writes the records of each response that pass the [`Filter`]. Partitions are read in parallel, so records
+//! are ordered only within a partition.
 
 mod decoder;
+pub mod filter;
 pub mod format;
 mod group;
 mod position;
+mod printer;
 pub mod search;
+pub mod sides;
 
 use std::io::{self, IsTerminal as _};
 
-use client::consumer::{Fetcher, GroupConsumer, Position, Progress, ShareConsumer};
+use client::consumer::{Fetcher, GroupConsumer, Position, Progress, ShareConsumer, Sink as _};
 
 use crate::completion;
 use crate::connect::connect;
 use crate::error::ToolError;
 use crate::options::{Options, Run};
 use crate::patterns::TopicArguments;
-use crate::report::{Report, note_missing, write_stdout};
+use crate::report::{Report, note, note_missing};
 use crate::selection::{self, TopicPartitions};
-use format::Format;
+use decoder::RecordDecoder;
+use filter::Filter;
+use format::{Format, Style};
 use group::Consumer;
+use printer::Printer;
+use sides::Decoders;
 
 /// The options of `ottla consume`.
 #[derive(Debug, clap::Args)]
@@ -32,12 +39,12 @@ pub struct ConsumeArgs {
     partitions: Vec<TopicPartitions>,
     /// Joins this consumer group, reads the assigned partitions from their committed offsets, and commits its progress.
     /// `--from` applies only to partitions without a committed offset.
-    #[arg(long, short, value_name = "GROUP", conflicts_with = "until", add = completion::groups())]
+    #[arg(long, short, value_name = "GROUP", conflicts_with_all = ["until", "filter"], add = completion::groups())]
     group: Option<String>,
     /// Joins this share group, and accepts each record that it has printed. The group's `share.auto.offset.reset` and
     /// `share.isolation.level` decide what it gets; a new group starts at the end.
     #[arg(long, value_name = "GROUP", add = completion::groups())]
-    #[arg(conflicts_with_all = ["group", "from", "from_beginning", "until", "isolation_level"])]
+    #[arg(conflicts_with_all = ["group", "from", "from_beginning", "until", "isolation_level", "filter"])]
     share: Option<String>,
     /// The start position in each partition: earliest, latest, an offset, -10 for ten offsets before the end,
     /// @2026-01-31T12:00:00 for a time, or @2h for two hours ago.
@@ -50,13 +57,20 @@ pub struct ConsumeArgs {
     /// command starts. Without this option, the command keeps waiting for new records.
     #[arg(long, value_name = "POSITION", allow_hyphen_values = true, value_parser = position::parse)]
     until: Option<Position>,
-    /// Exits after this many records.
+    /// Exits after printing this many records.
     #[arg(long, value_name = "NUMBER")]
     max_messages: Option<u64>,
     /// The text for each record: %t topic, %p partition, %o offset, %T timestamp, %k key, %v value, %h headers, and
     /// escapes such as `\n`. On a terminal, control characters in records are escaped.
     #[arg(long, short, default_value = "%v\\n", conflicts_with = "json")]
     format: Format,
+    /// The text for a null key, value or header. The default is `null`, but `<tombstone>` or `<null>` on a terminal.
+    #[arg(long, value_name = "TEXT", conflicts_with = "json")]
+    null_marker: Option<String>,
+    #[command(flatten)]
+    filter: Box<Filter>,
+    #[command(flatten)]
+    decoders: Decoders,
     /// Prints Avro, Protobuf and JSON Schema keys and values as JSON, with the schemas of this registry. With `--json`,
     /// they are added as `decoded_key` and `decoded_value`.
     #[arg(long, value_name = "URL", value_parser = decoder::url)]
@@ -82,12 +96,9 @@ impl Run for ConsumeArgs {
         let selected = selection::select(&mut cluster, &self.partitions).await?;
         let is_read_committed = self.isolation_level == IsolationLevel::ReadCommitted;
         let from = if self.from_beginning { Position::Earliest } else { self.from };
-        let format = match self.format {
-            _ if options.json => Format::Json,
-            Format::Text(parts) if io::stdout().is_terminal() => Format::Terminal(parts),
-            format => format,
-        };
-        let format = format.decoding(self.schema_registry);
+        let style = Style { is_terminal: io::stdout().is_terminal(), null_marker: self.null_marker };
+        let format = (!options.json).then_some((self.format, style));
+        let mut printer = Printer::new(RecordDecoder::new(self.decoders, self.schema_registry), format);
         let mut left = self.max_messages.unwrap_or(u64::MAX);
         let whole_topics = |option: &str| {
             selection::whole_topics(&self.partitions).ok_or_else(|| {
@@ -97,12 +108,17 @@ impl Run for ConsumeArgs {
         if let Some(group) = self.share {
             let (topics, heartbeats) = (whole_topics("--share")?, connect(options).await?);
             let consumer = ShareConsumer::join(cluster, heartbeats, group, topics, group::note_unacknowledged);
-            return group::run(Consumer::Share(Box::new(consumer)), left, &format).await;
+            return group::run(Consumer::Share(Box::new(consumer)), left, printer).await;
         }
         if let Some(group) = self.group {
             let (topics, heartbeats) = (whole_topics("--group")?, connect(options).await?);
             let consumer = GroupConsumer::join(cluster, heartbeats, group, topics, from, is_read_committed);
-            return group::run(Consumer::Group(Box::new(consumer)), left, &format).await;
+            return group::run(Consumer::Group(Box::new(consumer)), left, printer).await;
+        }
+        if from == Position::Latest && self.until.is_some() {
+            note(
+                "hint: reading starts at the end, so --until leaves nothing to print: add --from-beginning or --from -10",
+            );
         }
         // An endless command must not go on without a partition: it would never read it.
         if self.until.is_some() {
@@ -124,23 +140,21 @@ impl Run for ConsumeArgs {
             cluster.require_complete_results();
         }
         let mut fetcher = Fetcher::new(cluster, starts, ends, is_read_committed);
-        let mut out = Vec::new();
         while left > 0 {
             let progress = fetcher
                 .next(|record| {
-                    if left > 0 {
+                    if left > 0 && printer.decoder.matches(&record, &self.filter) {
                         left -= 1;
-                        format.write(record, &mut out);
+                        printer.write(record);
                     }
                 })
                 .await?;
             // Stop without an error if the reader, such as `head`, closes the pipe early.
-            if !write_stdout(&out)? || progress == Progress::Ended {
+            if !printer.flush()? || progress == Progress::Ended {
                 break;
             }
-            out.clear();
         }
-        let report = format.report();
+        let report = printer.report();
         let has_failures = report.has_failures() || !unread.is_empty();
         Ok(report.failed_if(has_failures).with_missing(missing.take()))
     }

@@ -3,6 +3,7 @@
 mod delete;
 pub mod describe;
 pub mod events;
+pub mod in_flight;
 pub mod lag;
 pub mod list;
 pub mod seek;

@@ -23,6 +23,7 @@ use model::{ApiError, ErrorCode, PartitionIndex, TopicId};
 use replicas::ReplicaManager;
 use share::{Acknowledgement, Rules, SessionKey, SessionPartition};
 use share_state::SharePartitionKey;
+use share_state::in_flight::InFlightReport;
 
 use super::persister::Persister;
 use crate::peers::{Connector, OwnHandler};
@@ -162,14 +163,26 @@ impl Delivery {
         }
     }
 
+    /// Describes what a group has in flight in the topics that are visible to a client.
+    pub fn in_flight(&self, group: &str, is_visible: impl Fn(&str) -> bool) -> InFlightReport {
+        let mut report = InFlightReport::default();
+        for led in self.of_group(&group.into()) {
+            if is_visible(&led.replica.id.topic) {
+                report.merge(led.with_records(|records| records.report(&led.replica.id)).unwrap_or_default());
+            }
+        }
+        report
+    }
+
+    fn of_group(&self, group: &Arc<str>) -> Vec<Arc<LedPartition>> {
+        let first = SharePartitionKey { group: group.clone(), topic_id: TopicId::ZERO, partition: PartitionIndex(0) };
+        let partitions = self.partitions.read();
+        partitions.range(first..).take_while(|(key, _)| key.group == *group).map(|(_, led)| led.clone()).collect()
+    }
+
     /// Takes back the records of a member whose session has ended.
     fn release(&self, session: &SessionKey) {
-        let first =
-            SharePartitionKey { group: session.group.clone(), topic_id: TopicId::ZERO, partition: PartitionIndex(0) };
-        let partitions = self.partitions.read();
-        let of_group = partitions.range(first..).take_while(|(key, _)| key.group == session.group);
-        let of_group: Vec<_> = of_group.map(|(_, led)| led.clone()).collect();
-        drop(partitions);
+        let of_group = self.of_group(&session.group);
         let rules = self.settings(&session.group).rules;
         of_group
             .iter()

@@ -121,7 +121,7 @@ fn preview(visit: &Visit<'_>, command: &Command, plan: &Report) -> Markup {
                 button.primary { "Start balancing" }
             }
         }
-        div.command { span.quiet { "On the command line" } code { (command.line(&visit.console.listener.address)) } }
+        (command.offer(visit))
     };
     html! {
         (layout::figures(&[

@@ -7,6 +7,7 @@ use web::StatusCode;
 
 use crate::failure::{self, Failure};
 use crate::layout::{self, Tone, View, forms, link};
+use crate::records::one::Place;
 use crate::visit::Visit;
 
 pub async fn page(visit: &mut Visit<'_>) -> Result<View, Failure> {
@@ -19,12 +20,8 @@ pub async fn page(visit: &mut Visit<'_>) -> Result<View, Failure> {
                 None => {}
                 Some(Err(error)) => (layout::notice(Tone::Bad, html! { (error) })),
                 Some(Ok((partition, offset))) => {
-                    @let (partition, offset) = (partition.to_string(), offset.to_string());
-                    @let place = [("topic", topic), ("partition", &partition), ("offset", &offset)];
-                    (layout::notice(Tone::Good, html! {
-                        "Written to " a href=(link("/record", &place)) { "partition " (partition) ", offset " (offset) }
-                        "."
-                    }))
+                    @let place = Place { topic, partition, offset };
+                    (layout::notice(Tone::Good, html! { "Written to " (place) "." }))
                 }
             }
             form.card.fields method="post" action="/produce" {

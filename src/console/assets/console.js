@@ -42,6 +42,7 @@ async function tail (card) {
     const { dataset } = one('#tail', page)
     next = dataset.next
     one('#missing').replaceWith(one('#missing', page))
+    if (one('#undecoded .notice', page)) one('#undecoded').replaceWith(one('#undecoded', page))
     const [rows, body] = [[...page.querySelectorAll('#rows tbody tr')], one('#rows tbody')]
     rows.forEach(row => row.classList.add('new'))
     if (!body) {

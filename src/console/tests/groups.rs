@@ -37,7 +37,13 @@ async fn a_share_group_has_start_offsets_and_lag() {
     let seek = ["group", "seek", "workers", "jobs", "--to-offset=2", "--share"].map(str::to_owned);
     assert!(!tools::queries::run(cluster, &seek).await.unwrap().has_failures());
     let (_, page) = get(&console, request("/group", &[("name", "workers")], None)).await;
-    for part in ["Start offset", ">4</td><td class=\"number\">3 h</td>", "Reset the offsets", "Delete the group"] {
+    for part in [
+        "Start offset",
+        "Redeliveries</dt><dd>0<",
+        ">4</td><td class=\"number\">3 h</td>",
+        "Reset the offsets",
+        "Delete the group",
+    ] {
         assert!(page.contains(part), "{part}: {page}");
     }
     running.stop().await.unwrap();

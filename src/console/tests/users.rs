@@ -48,7 +48,7 @@ async fn a_consumer_gets_its_own_pages_and_can_change_nothing_else() {
     let acl = [("principal", "User:alice"), ("operation", "Read"), ("resource", "topic:orders")];
     assert_eq!(as_user(&console, "root", form("/allow", &acl)).await.0, StatusCode::OK);
 
-    let topic = [("topic", "orders"), ("name", "orders"), ("type", "topic")];
+    let topic = [("topic", "orders"), ("name", "orders"), ("type", "topic"), ("partition", "0"), ("offset", "0")];
     for path in ["/", "/topics", "/topic", "/records", "/tail", "/groups", "/transactions", "/replication", "/changes"]
     {
         let (status, page) = as_user(&console, "alice", request(path, &topic, None)).await;
@@ -62,7 +62,7 @@ async fn a_consumer_gets_its_own_pages_and_can_change_nothing_else() {
     let (status, page) = as_user(&console, "alice", request("/topic", &[("name", "payroll")], None)).await;
     assert!(status == StatusCode::FORBIDDEN && page.contains("Your ACLs do not allow this"), "{page}");
     let reads = ["/configs", "/access", "/users", "/quotas", "/clients", "/controllers", "/balance"];
-    let changes = ["/produce", "/empty-topic", "/delete-topic", "/balance"];
+    let changes = ["/produce", "/resend", "/empty-topic", "/delete-topic", "/balance"];
     for refused in
         reads.map(|path| request(path, &topic, None)).into_iter().chain(changes.map(|path| form(path, &topic)))
     {
@@ -87,5 +87,22 @@ async fn secrets_are_sent_by_post_and_are_not_shown() {
     assert!(!get(&console, request("/users", &[], None)).await.1.contains("bob"), "a preview should change nothing");
     assert!(!send(&console, "/set-user", &[("user", "bob"), ("password", "hunter2")]).await.contains("hunter2"));
     assert!(get(&console, request("/users", &[], None)).await.1.contains("bob"));
+    running.stop().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn offered_commands_log_in_with_the_file_on_their_page() {
+    let (dir, running, console) = start(&SECURED).await;
+    write(&mut connect_as(&console, "root").await, "orders", &[("1", "first")]).await;
+    for path in ["/delete-topic", "/export", "/clients"] {
+        let (_, page) = as_user(&console, "root", request(path, &[("topic", "orders")], None)).await;
+        assert!(page.contains("--command-config client.properties") && !page.contains("secret"), "{page}");
+        let shown = page.split("client.properties</summary><pre>").nth(1).unwrap().split('<').next().unwrap();
+        let file = dir.path().join("client.properties");
+        std::fs::write(&file, shown.replace("&quot;", "\"").replace("YOUR_PASSWORD", "secret")).unwrap();
+        let bootstrap_server = vec![console.listener.address.clone()];
+        let options = tools::queries::Options { bootstrap_server, command_config: Some(file), ..Default::default() };
+        tools::queries::topic_outline(&mut tools::queries::connect(&options).await.unwrap(), "orders").await.unwrap();
+    }
     running.stop().await.unwrap();
 }

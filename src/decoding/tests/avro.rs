@@ -2,7 +2,8 @@ use proptest::prelude::*;
 use serde_json::{Value, json};
 
 use super::{framed, references};
-use crate::{DecodeError, SHORT_BYTES, Schema, SchemaError, long, short};
+use crate::shown::{long, short};
+use crate::{DecodeError, SHORT_BYTES, Schema, SchemaError};
 
 fn parse(schema: &Value) -> Result<Schema, SchemaError> {
     Schema::parse("AVRO", &schema.to_string(), &[])

@@ -5,7 +5,8 @@ use prost_reflect::prost::encoding::encode_varint;
 
 use super::{framed, references};
 use crate::schema::SchemaBudget;
-use crate::{DecodeError, SHORT_BYTES, Schema, protobuf, short};
+use crate::shown::short;
+use crate::{DecodeError, SHORT_BYTES, Schema, protobuf};
 
 const ORDER: &str = r#"
     syntax = "proto3";

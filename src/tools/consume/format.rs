@@ -1,29 +1,40 @@
 //! Writes records as text or JSON lines.
 
-use std::sync::Arc;
-
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use client::consumer::ConsumedRecord;
+use model::batch::Header;
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use super::decoder::Decoder;
+use super::search::{FoundHeader, FoundRecord};
+use super::sides::{Decoders, Side};
 use crate::escapes::unescape;
 use crate::printable::printable_lines;
-use crate::report::Report;
 
-/// How to print a record.
+/// The text for each record.
 #[derive(Clone, Debug)]
-pub enum Format {
-    Text(Vec<Part>),
-    /// Like `Text`, but what producers wrote cannot control the terminal.
-    Terminal(Vec<Part>),
-    /// One JSON object per line.
-    Json,
-    /// Another format, with the keys and values that name a schema as JSON.
-    Decoded(Box<Self>, Arc<Decoder>),
+pub struct Format(Vec<Part>);
+
+/// How the placeholders of a format are filled in.
+#[derive(Debug, Default)]
+pub struct Style {
+    /// True if a person reads the text. What producers wrote then cannot control the terminal.
+    pub is_terminal: bool,
+    pub null_marker: Option<String>,
+}
+
+impl Style {
+    /// Returns the text for a null. Scripts get `null`, as from Kafka's console consumer.
+    fn null(&self, part: &Part) -> &[u8] {
+        match &self.null_marker {
+            Some(marker) => marker.as_bytes(),
+            None if !self.is_terminal => b"null",
+            None if *part == Part::Value => b"<tombstone>",
+            None => b"<null>",
+        }
+    }
 }
 
 /// A literal or placeholder in a format string.
@@ -49,11 +60,11 @@ pub struct JsonRecord<'a> {
     key: Option<JsonBytes>,
     value: Option<JsonBytes>,
     headers: Vec<JsonHeader>,
-    // These two only describe the output. `Format::write` inserts them as text, to keep their digits and their order.
-    /// The key as its schema describes it, with `--schema-registry`.
+    // These two only describe the output. `write` inserts them as text, to keep their digits and their order.
+    /// The decoded key, with `--schema-registry` or `--key-as`.
     #[serde(skip_serializing_if = "Option::is_none")]
     decoded_key: Option<serde_json::Value>,
-    /// The value as its schema describes it, with `--schema-registry`.
+    /// The decoded value, with `--schema-registry` or `--value-as`.
     #[serde(skip_serializing_if = "Option::is_none")]
     decoded_value: Option<serde_json::Value>,
 }
@@ -122,45 +133,15 @@ impl std::str::FromStr for Format {
             parts.extend([part, Part::Literal(unescape(rest.as_str())?)]);
         }
         parts.retain(|part| *part != Part::Literal(Bytes::new()));
-        Ok(Self::Text(parts))
+        Ok(Self(parts))
     }
 }
 
 impl Format {
-    /// Makes the format decode records with the schema registry at this URL, if there is one.
-    pub fn decoding(self, url: Option<String>) -> Self {
-        match url {
-            Some(url) => Self::Decoded(Box::new(self), Arc::new(Decoder::new(url))),
-            None => self,
-        }
-    }
-
-    /// Returns the report of a command that has printed its records. It has failed if some could not be decoded.
-    pub fn report(&self) -> Report {
-        Report::printed().failed_if(matches!(self, Self::Decoded(_, decoder) if decoder.has_failed()))
-    }
-
-    /// Appends a record to `out`. A null key or value is written as `null`, as in Kafka's console consumer.
-    pub fn write(&self, record: ConsumedRecord<'_>, out: &mut Vec<u8>) {
-        self.write_decoded(record, &[None, None], out);
-    }
-
-    fn write_decoded(&self, record: ConsumedRecord<'_>, decoded: &[Option<String>; 2], out: &mut Vec<u8>) {
-        let [key, value] = decoded.each_ref().map(|json| json.as_deref().map(str::as_bytes));
-        let parts = match self {
-            Self::Decoded(format, decoder) => return format.write_decoded(record, &decoder.decode(&record), out),
-            Self::Text(parts) | Self::Terminal(parts) => parts,
-            Self::Json => {
-                // Ignore the error case: serialization cannot fail, because all map keys are strings.
-                out.extend(serde_json::to_vec(&json(&record)).unwrap_or_default());
-                out.pop();
-                for (name, json) in [(&br#","decoded_key":"#[..], key), (br#","decoded_value":"#, value)] {
-                    json.into_iter().for_each(|json| out.extend([name, json].concat()));
-                }
-                return out.extend(b"}\n");
-            }
-        };
-        for part in parts {
+    /// Appends a record to `out`. `decoded` has what replaces its stored key and value.
+    pub fn write(&self, record: ConsumedRecord<'_>, decoded: &[Option<String>; 2], style: &Style, out: &mut Vec<u8>) {
+        let [key, value] = decoded.each_ref().map(|text| text.as_deref().map(str::as_bytes));
+        for part in &self.0 {
             let start = out.len();
             match part {
                 Part::Literal(text) => out.extend_from_slice(text),
@@ -168,16 +149,16 @@ impl Format {
                 Part::Partition => out.extend(record.partition.to_string().into_bytes()),
                 Part::Offset => out.extend(record.offset.to_string().into_bytes()),
                 Part::Timestamp => out.extend(record.timestamp.to_string().into_bytes()),
-                Part::Key => out.extend_from_slice(key.or(record.record.key).unwrap_or(b"null")),
-                Part::Value => out.extend_from_slice(value.or(record.record.value).unwrap_or(b"null")),
+                Part::Key => out.extend_from_slice(key.or(record.record.key).unwrap_or(style.null(part))),
+                Part::Value => out.extend_from_slice(value.or(record.record.value).unwrap_or(style.null(part))),
                 Part::Headers => {
                     for (index, header) in record.record.headers.iter().enumerate() {
                         let comma: &[u8] = if index == 0 { b"" } else { b"," };
-                        out.extend([comma, header.key, b":", header.value.unwrap_or(b"null")].concat());
+                        out.extend([comma, header.key, b":", header.value.unwrap_or(style.null(part))].concat());
                     }
                 }
             }
-            if matches!(self, Self::Terminal(_)) && !matches!(part, Part::Literal(_)) {
+            if style.is_terminal && !matches!(part, Part::Literal(_)) {
                 let raw = out.split_off(start);
                 out.extend(printable_lines(&raw).into_bytes());
             }
@@ -185,33 +166,67 @@ impl Format {
     }
 }
 
-fn json<'a>(record: &ConsumedRecord<'a>) -> JsonRecord<'a> {
-    let headers = record.record.headers.iter().map(|header| JsonHeader {
-        name: String::from_utf8_lossy(header.key).into_owned(),
-        raw_name: std::str::from_utf8(header.key).is_err().then(|| header.key.into()),
-        value: header.value.map(JsonBytes::from),
-    });
-    JsonRecord {
-        topic: record.topic,
-        partition: record.partition,
-        offset: record.offset,
-        timestamp_ms: record.timestamp,
-        key: record.record.key.map(JsonBytes::from),
-        value: record.record.value.map(JsonBytes::from),
-        headers: headers.collect(),
-        decoded_key: None,
-        decoded_value: None,
+impl From<Header<'_>> for JsonHeader {
+    fn from(header: Header<'_>) -> Self {
+        Self {
+            name: String::from_utf8_lossy(header.key).into_owned(),
+            raw_name: std::str::from_utf8(header.key).is_err().then(|| header.key.into()),
+            value: header.value.map(JsonBytes::from),
+        }
+    }
+}
+
+impl<'a> JsonRecord<'a> {
+    pub fn consumed(record: &ConsumedRecord<'a>) -> Self {
+        Self {
+            topic: record.topic,
+            partition: record.partition,
+            offset: record.offset,
+            timestamp_ms: record.timestamp,
+            key: record.record.key.map(JsonBytes::from),
+            value: record.record.value.map(JsonBytes::from),
+            headers: record.record.headers.iter().map(JsonHeader::from).collect(),
+            decoded_key: None,
+            decoded_value: None,
+        }
+    }
+
+    pub fn found(topic: &'a str, record: &FoundRecord) -> Self {
+        Self {
+            topic,
+            partition: record.partition,
+            offset: record.offset,
+            timestamp_ms: record.timestamp_ms,
+            key: record.key.as_deref().map(JsonBytes::from),
+            value: record.value.as_deref().map(JsonBytes::from),
+            headers: record.headers.iter().map(FoundHeader::borrowed).map(JsonHeader::from).collect(),
+            decoded_key: None,
+            decoded_value: None,
+        }
+    }
+
+    /// Appends the record as one line, with what `decoders` made of its key and value.
+    pub fn write(&self, decoders: Decoders, decoded: [Option<String>; 2], out: &mut Vec<u8>) {
+        // Ignore the error case: serialization cannot fail, because all map keys are strings.
+        out.extend(serde_json::to_vec(self).unwrap_or_default());
+        out.pop();
+        for (side, text) in Side::BOTH.into_iter().zip(decoded) {
+            let Some(text) = text else { continue };
+            let json = if decoders.of(side).yields_json() { text } else { serde_json::Value::from(text).to_string() };
+            out.extend(format!(r#","decoded_{}":{json}"#, side.name()).into_bytes());
+        }
+        out.extend(b"}\n");
     }
 }
 
 #[cfg(test)]
 mod tests {
     use model::Timestamp;
-    use model::batch::{Batch, BatchBuilder, BatchSettings, Header, payload};
+    use model::batch::{Batch, BatchBuilder, BatchSettings, payload};
 
     use super::*;
 
-    fn written(format: &Format, key: Option<&[u8]>, value: Option<&[u8]>) -> String {
+    fn written(format: Option<(&Format, &Style)>, key: Option<&[u8]>, value: Option<&[u8]>) -> String {
         let mut builder = BatchBuilder::new(BatchSettings::default());
         builder.append(
             key,
@@ -223,16 +238,30 @@ mod tests {
         let payload = payload(&Batch::first(&batch).unwrap(), 1_000).unwrap();
         let record = payload.records().next().unwrap().unwrap();
         let mut out = Vec::new();
-        format.write(ConsumedRecord { topic: "orders", partition: 2, offset: 7, timestamp: 9, record }, &mut out);
+        let record = ConsumedRecord { topic: "orders", partition: 2, offset: 7, timestamp: 9, record };
+        match format {
+            Some((format, style)) => format.write(record, &[None, None], style, &mut out),
+            None => JsonRecord::consumed(&record).write(Decoders::default(), [None, None], &mut out),
+        }
         String::from_utf8_lossy(&out).into_owned()
     }
 
     #[test]
     fn placeholders_and_escapes_are_expanded() {
         let format = r"%t-%p@%o\t%T %k=%v [%h] 100%%\n".parse().unwrap();
-        assert_eq!(written(&format, Some(b"k"), None), "orders-2@7\t9 k=null [a:1,b:null] 100%\n");
+        assert_eq!(
+            written(Some((&format, &Style::default())), Some(b"k"), None),
+            "orders-2@7\t9 k=null [a:1,b:null] 100%\n"
+        );
         assert!("%x".parse::<Format>().is_err());
         assert!("%".parse::<Format>().is_err());
+    }
+
+    #[test]
+    fn a_terminal_tells_nulls_from_the_text_null() {
+        let (format, style) = ("%k %v".parse().unwrap(), Style { is_terminal: true, null_marker: None });
+        assert_eq!(written(Some((&format, &style)), Some(b"null"), None), "null <tombstone>");
+        assert_eq!(written(Some((&format, &style)), None, Some(b"null")), "<null> null");
     }
 
     #[test]
@@ -241,6 +270,6 @@ mod tests {
             .to_owned()
             + r#""value":"é","headers":[{"name":"a","value":"1"},{"name":"b","value":null}]}"#
             + "\n";
-        assert_eq!(written(&Format::Json, Some(&[0xff]), Some("é".as_bytes())), expected);
+        assert_eq!(written(None, Some(&[0xff]), Some("é".as_bytes())), expected);
     }
 }

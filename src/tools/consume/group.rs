@@ -1,13 +1,13 @@
 //! `ottla consume --group` and `ottla consume --share`.
 
 use client::ClientError;
-use client::consumer::{ConsumedRecord, GroupConsumer, ShareConsumer, Sink};
+use client::consumer::{GroupConsumer, ShareConsumer};
 use host::signals::Stop;
 use model::ErrorCode;
 
-use super::format::Format;
+use super::printer::Printer;
 use crate::error::ToolError;
-use crate::report::{Report, note, write_stdout};
+use crate::report::{Report, note};
 
 /// A member of either kind of group.
 pub enum Consumer {
@@ -16,7 +16,7 @@ pub enum Consumer {
 }
 
 impl Consumer {
-    async fn consume(&mut self, max_records: u64, printer: &mut Printer<'_>) -> Result<(), ToolError> {
+    async fn consume(&mut self, max_records: u64, printer: &mut Printer) -> Result<(), ToolError> {
         match self {
             Self::Group(consumer) => consumer.consume(max_records, printer).await,
             Self::Share(consumer) => consumer.consume(max_records, printer).await,
@@ -61,10 +61,9 @@ pub fn note_unacknowledged(error: &ClientError) {
 ///
 /// # Errors
 /// The group or a partition cannot be read, or the last progress cannot be stored.
-pub async fn run(mut consumer: Consumer, max_records: u64, format: &Format) -> Result<Report, ToolError> {
+pub async fn run(mut consumer: Consumer, max_records: u64, mut printer: Printer) -> Result<Report, ToolError> {
     let mut stop =
         Stop::listen().map_err(|error| ToolError::Usage(format!("cannot install signal handlers: {error}")))?;
-    let mut printer = Printer { format, out: Vec::new() };
     let consumed = tokio::select! {
         biased;
         _ = stop.requested() => Ok(()),
@@ -76,25 +75,5 @@ pub async fn run(mut consumer: Consumer, max_records: u64, format: &Format) -> R
         _ = stop.requested() => Err(ToolError::Connection(interruption.to_owned())),
         left = consumer.leave() => left.map_err(ToolError::from),
     };
-    consumed.and(left).map(|()| format.report()).map_err(|error| consumer.explain(error))
-}
-
-/// Prints records to stdout.
-struct Printer<'a> {
-    format: &'a Format,
-    out: Vec<u8>,
-}
-
-impl Sink for Printer<'_> {
-    type Error = ToolError;
-
-    fn write(&mut self, record: ConsumedRecord<'_>) {
-        self.format.write(record, &mut self.out);
-    }
-
-    fn flush(&mut self) -> Result<bool, ToolError> {
-        let is_open = write_stdout(&self.out)?;
-        self.out.clear();
-        Ok(is_open)
-    }
+    consumed.and(left).map(|()| printer.report()).map_err(|error| consumer.explain(error))
 }

@@ -6,6 +6,7 @@
 mod cursor;
 mod matches;
 mod outcomes;
+mod sieve;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -15,18 +16,28 @@ use client::ClientError;
 use client::cluster::Cluster;
 use client::consumer::{ConsumedRecord, Fetcher, Position};
 use client::leaders::{self, EARLIEST, LATEST};
+use decoding::SchemaRegistry;
 use host::clock::monotonic;
-use memchr::memmem::Finder;
 use model::TopicPartition;
+use model::batch::Header;
 
+use super::filter::Filter;
+use super::format::JsonRecord;
+use super::sides::{Decoders, Side};
 use crate::error::ToolError;
 use crate::selection::{self, TopicPartitions};
 pub use cursor::{Cursor, Origin};
 use matches::Matches;
 pub use outcomes::Outcome;
+use sieve::Sieve;
+pub use sieve::Tally;
 
 /// The time for learning which of the records were aborted.
 const OUTCOMES_TIMEOUT: Duration = Duration::from_secs(3);
+/// The maximum length of a decoded key or value.
+const MAX_DECODED_BYTES: usize = 4 << 20;
+/// The maximum number of offsets that the first window has of each partition.
+const FIRST_WINDOW: usize = 50;
 
 /// An offset for each partition.
 type Offsets = BTreeMap<TopicPartition, i64>;
@@ -42,11 +53,13 @@ pub struct Search {
     pub is_forward: bool,
     /// Records before this cursor are left out.
     pub since: Cursor,
-    /// Only records with exactly this key.
-    pub key: Option<Vec<u8>>,
-    /// Only records whose key or value contains these bytes.
-    pub text: Option<Vec<u8>>,
-    /// The largest number of records to return.
+    /// The conditions.
+    pub filter: Filter,
+    /// How the conditions read keys and values.
+    pub decoders: Decoders,
+    /// Where their schemas come from.
+    pub registry: SchemaRegistry,
+    /// The largest number of records to return. Fewer are returned if they take more than 16 MiB.
     pub limit: usize,
     /// Each returned key, value and header is truncated to this many bytes.
     pub max_field_bytes: usize,
@@ -62,7 +75,7 @@ pub struct SearchResult {
     /// The matches next to the origin, the newest first.
     pub records: Vec<FoundRecord>,
     /// The number of records that were read.
-    pub searched: u64,
+    pub searched: Tally,
     /// The origin of the page before this one; `None` if there are no older records.
     pub older: Option<Cursor>,
     /// The origin of the page after this one.
@@ -92,6 +105,8 @@ pub struct FoundRecord {
     pub value_bytes: usize,
     /// The headers, at most `Search::max_headers` of them.
     pub headers: Vec<FoundHeader>,
+    /// The number of all its headers.
+    pub header_count: usize,
     /// Whether `read_committed` consumers get the record.
     pub outcome: Outcome,
 }
@@ -99,10 +114,17 @@ pub struct FoundRecord {
 /// A header of a record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FoundHeader {
-    /// Its name.
-    pub name: String,
+    /// Its name, truncated to `Search::max_field_bytes`.
+    pub name: Bytes,
     /// Its value, truncated to `Search::max_field_bytes`.
     pub value: Option<Bytes>,
+}
+
+impl FoundHeader {
+    /// Returns the header as a batch takes it.
+    pub fn borrowed(&self) -> Header<'_> {
+        Header { key: &self.name, value: self.value.as_deref() }
+    }
 }
 
 /// The offsets of the partitions that can be searched.
@@ -128,24 +150,26 @@ pub async fn search<T>(
     // A fetcher that gave up on a partition would look as if it had read it. The deadline limits the wait instead.
     cluster.require_complete_results();
     let limits = if search.is_forward { &ends } else { &starts };
-    let finder = search.text.as_deref().map(Finder::new);
+    let mut sieve = Sieve::new(search);
     // Start small: a search that is slow must still finish some windows, or the next page would repeat this one.
-    let mut window = search.limit as i64;
+    let mut window = search.limit.min(FIRST_WINDOW) as i64;
     let deadline = monotonic().plus(search.timeout);
     let mut matches = Matches::new(search.limit, search.is_forward);
     let mut found = SearchResult::default();
     // Each partition has been read completely from its origin to this offset.
     let mut reached = origins.clone();
-    while !matches.is_full() && !found.is_timed_out && reached != *limits {
+    while !found.is_timed_out && reached != *limits {
         let step = |((partition, at), limit): ((&TopicPartition, &i64), &i64)| {
             (partition.clone(), (*limit).clamp(at.saturating_sub(window), at.saturating_add(window)))
         };
         let mut next: Offsets = reached.iter().zip(limits.values()).map(step).collect();
         let (from, to) = if search.is_forward { (&reached, &next) } else { (&next, &reached) };
         let mut fetcher = Fetcher::new(cluster, from.clone(), Some(to.clone()), false);
+        let (tally_before, mut is_cut_short) = (sieve.tally.clone(), false);
         let mut visit = |record: ConsumedRecord<'_>| {
-            found.searched += 1;
-            if search.matches(&record, finder.as_ref()) && matches.may_take(record.partition, record.offset) {
+            // Decoding the records of one response may take longer than the whole search has.
+            is_cut_short |= sieve.tally.records.is_multiple_of(16) && monotonic() >= deadline;
+            if !is_cut_short && sieve.passes(&record.record) && matches.may_take(record.partition, record.offset) {
                 matches.add(search.copy(&record));
             }
         };
@@ -155,11 +179,21 @@ pub async fn search<T>(
             progress?;
             unread = fetcher.positions();
         }
+        cluster = fetcher.into_cluster();
+        // Some records are undecided, so the window is read again: at once, or for the next page.
+        if is_cut_short || sieve.load_schemas(deadline).await {
+            (sieve.tally, found.is_timed_out) = (tally_before, monotonic() >= deadline);
+            continue;
+        }
         // A window that was read only in part would leave a gap, so it does not count.
         found.is_timed_out = !unread.is_empty();
         next.extend(unread.into_keys().filter_map(|partition| Some((partition.clone(), *reached.get(&partition)?))));
-        (cluster, reached, window) = (fetcher.into_cluster(), next, window.saturating_mul(2));
+        (reached, window) = (next, window.saturating_mul(2));
+        if matches.is_full() {
+            break;
+        }
     }
+    found.searched = sieve.tally;
     for (partition, offset) in &mut reached {
         *offset = matches.end_at(partition.partition.0, *offset);
     }
@@ -230,18 +264,24 @@ impl Search {
         }
     }
 
-    fn matches(&self, record: &ConsumedRecord<'_>, text: Option<&Finder<'_>>) -> bool {
-        let (key, value) = (record.record.key, record.record.value);
-        let has_text = |finder: &Finder<'_>| [key, value].into_iter().flatten().any(|it| finder.find(it).is_some());
-        self.key.as_deref().is_none_or(|wanted| key == Some(wanted)) && text.is_none_or(has_text)
+    /// Returns a found record as a line of `ottla consume --json`. It is decoded if its schemas are in the cache.
+    pub fn json_line(&self, topic: &str, record: &FoundRecord) -> Vec<u8> {
+        let decoded = [(Side::Key, &record.key), (Side::Value, &record.value)].map(|(side, bytes)| {
+            self.decoders.decode(side, bytes.as_ref()?, MAX_DECODED_BYTES, |id| self.registry.cached(id)).ok()?
+        });
+        let mut line = Vec::new();
+        JsonRecord::found(topic, record).write(self.decoders, decoded, &mut line);
+        line
     }
 
     fn copy(&self, record: &ConsumedRecord<'_>) -> FoundRecord {
         let truncate = |bytes: &[u8]| Bytes::copy_from_slice(&bytes[..bytes.len().min(self.max_field_bytes)]);
-        let headers = record.record.headers.iter().take(self.max_headers).map(|header| FoundHeader {
-            name: String::from_utf8_lossy(&header.key[..header.key.len().min(self.max_field_bytes)]).into_owned(),
-            value: header.value.map(truncate),
-        });
+        let headers = record
+            .record
+            .headers
+            .iter()
+            .take(self.max_headers)
+            .map(|header| FoundHeader { name: truncate(header.key), value: header.value.map(truncate) });
         FoundRecord {
             partition: record.partition,
             offset: record.offset,
@@ -250,6 +290,7 @@ impl Search {
             value: record.record.value.map(truncate),
             value_bytes: record.record.value.map_or(0, <[u8]>::len),
             headers: headers.collect(),
+            header_count: record.record.headers.len(),
             outcome: Outcome::Unknown,
         }
     }

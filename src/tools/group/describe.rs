@@ -15,6 +15,7 @@ use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::events::{self, GroupEvent};
+use super::in_flight::{self, InFlight};
 use super::list::{self, ListedGroup};
 use super::share;
 use super::streams::{self, Subtopology, Tasks};
@@ -31,6 +32,10 @@ pub struct DescribeArgs {
     /// Also shows the reasons for recent rebalances. Not available with Apache Kafka brokers.
     #[arg(long)]
     events: bool,
+    /// Also shows the records that share groups have in flight, and their redeliveries. Not available with Apache Kafka
+    /// brokers.
+    #[arg(long)]
+    in_flight: bool,
 }
 
 /// The output of `ottla group describe`.
@@ -61,6 +66,9 @@ pub struct DescribedGroup {
     /// The group's recent rebalance events, oldest first; only with `--events`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub events: Vec<GroupEvent>,
+    /// The unfinished deliveries of a share group; only with `--in-flight`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub in_flight: Option<InFlight>,
 }
 
 impl DescribedGroup {
@@ -117,6 +125,16 @@ pub async fn describe(cluster: &mut Cluster, args: &DescribeArgs) -> Result<Repo
         group.events =
             cluster.tolerate(format!("the events of group {}", group.group.name), events)?.unwrap_or_default();
     }
+    if args.in_flight {
+        for group in &mut groups {
+            let name = &group.group.name;
+            if !group.group.is_share() && !args.groups.is_empty() {
+                return Err(ToolError::Usage(format!("--in-flight: {name} is not a share group")));
+            }
+            let found = in_flight::in_flight(cluster, group).await;
+            group.in_flight = cluster.tolerate(format!("the records in flight of group {name}"), found)?.flatten();
+        }
+    }
     let text = groups.iter().map(text).collect::<Vec<_>>().join("\n");
     Ok(Report::new(text, &DescribedGroups { groups }))
 }
@@ -169,7 +187,17 @@ async fn describe_group(cluster: &mut Cluster, group: ListedGroup) -> Result<Des
     };
     let coordinator = cluster.coordinator(CoordinatorType::Group, &group.name).await?;
     let members = members.into_iter().map(|(member, _)| member).collect();
-    Ok(DescribedGroup { group, coordinator, assignor, members, offsets, total_lag, topology, events: Vec::new() })
+    Ok(DescribedGroup {
+        group,
+        coordinator,
+        assignor,
+        members,
+        offsets,
+        total_lag,
+        topology,
+        events: Vec::new(),
+        in_flight: None,
+    })
 }
 
 /// The progress on each partition, and the total lag.
@@ -320,6 +348,9 @@ fn text(group: &DescribedGroup) -> String {
     }
     if !group.topology.is_empty() {
         text += &streams::topology_table(&group.topology);
+    }
+    if let Some(in_flight) = &group.in_flight {
+        text += &in_flight::text(in_flight);
     }
     if !group.events.is_empty() {
         text += &events::table(&group.events);

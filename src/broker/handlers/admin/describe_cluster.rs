@@ -3,10 +3,11 @@
 use kafka_protocol::messages::describe_cluster_response::DescribeClusterBroker;
 use kafka_protocol::messages::{BrokerId, DescribeClusterRequest, DescribeClusterResponse};
 use model::ErrorCode;
-use model::acl::AclOperation;
+use model::acl::{AclOperation, ResourceType};
 use requests::FileSlice;
 use requests::text::{text, text_or_null};
 use requests::{BROKERS, CONTROLLERS};
+use share_state::in_flight::InFlightQuery;
 use wire::{Context, Handle, HandlerResponse, own_fields};
 
 use crate::metrics::activity::BrokerReport;
@@ -62,6 +63,14 @@ impl Handle<DescribeClusterRequest> for Node {
                 &mut response.unknown_tagged_fields,
                 &Box::pin(BrokerReport::of(&self.replicas, &self.groups, &self.metrics)).await,
             );
+        }
+        if let Some(query) = own_fields::get::<InFlightQuery>(&request.unknown_tagged_fields) {
+            let rights = self.authorization(context);
+            if rights.group(AclOperation::Describe, &query.group) {
+                let is_visible = |topic: &str| rights.lists(AclOperation::Describe, ResourceType::Topic, topic);
+                let report = self.share.delivery.in_flight(&query.group, is_visible);
+                own_fields::insert(&mut response.unknown_tagged_fields, &report);
+            }
         }
         response.into()
     }

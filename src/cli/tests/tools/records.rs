@@ -130,3 +130,46 @@ async fn consume_decodes_avro_and_protobuf_and_fails_if_it_cannot() {
     assert!(code == 1 && error.contains("401") && !error.contains("secret"), "{error}");
     running.stop().await.unwrap();
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn consume_selects_and_decodes_records_as_it_is_told() {
+    let dir = tempfile::tempdir().unwrap();
+    let running = super::start(dir.path(), &[]).await;
+    let (address, url) = (&running.addresses()[0].to_string(), registry());
+    let stored = [
+        json!({"key": "\0\0\0\u{1}", "value": "null"}),
+        json!({"key": "\0\0\0\u{2}", "value": null, "headers": [{"name": "trace", "value": "t1"}]}),
+        json!({"key": "\0\0\0\u{3}", "value": {"base64": "AAAAAAECBAPy"}}),
+    ];
+    succeed(address, "topic create orders --partitions 1", "");
+    succeed(address, "produce orders --from-json", &lines(&stored));
+    let all = "consume orders --from-beginning --until latest";
+    for (options, expected) in [
+        ("--max-messages 2", "null\nnull\n"),
+        ("--max-messages 2 --null-marker -", "null\n-\n"),
+        ("--key-as int --key 2 --max-messages 1 -f %k", "2"),
+        ("--header trace=t1 -f %o", "1"),
+        (&format!("--schema-registry {url} --field amount=10.1 --field z -f %o"), "2"),
+        (&format!("--schema-registry {url} --text 10.10 -f %o"), "2"),
+    ] {
+        assert_eq!(succeed(address, &format!("{all} {options}"), ""), expected, "{options}");
+    }
+    let first = &records(&succeed(address, &format!("{all} --json --key-as int --value-as hex"), ""))[0];
+    assert_eq!(
+        json!([first["value"], first["decoded_key"], first["decoded_value"]]),
+        json!(["null", 1, "6e 75 6c 6c"])
+    );
+    for (line, expected, message) in [
+        ("consume orders --until latest", 0, "add --from-beginning"),
+        (&format!("{all} --text 10.10"), 0, "searched as stored: it seems to need --schema-registry"),
+        (&format!("{all} --value-as int"), 1, "offset 2: the value is printed as stored: it is not an integer"),
+        // A member would commit or accept the records that it has not printed.
+        ("consume orders --group g --key 1 --max-messages 0", 2, "cannot be used with"),
+        ("consume orders --share g --field a --max-messages 0", 2, "cannot be used with"),
+    ] {
+        let (code, _, error) = ottla(address, line, "");
+        assert!(code == expected && error.contains(message), "{line}: {code} {error}");
+    }
+    assert_eq!(ottla(address, all, "").2, "");
+    running.stop().await.unwrap();
+}

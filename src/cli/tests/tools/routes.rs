@@ -8,7 +8,8 @@ use std::process::{Child, Command, Stdio};
 const RELEASED: &str = "/ /metrics /healthy /ready /style.css /topics /topic /records /record /value /groups /group \
     /transactions /clients /replication /changes /controllers /configs /access /seek /abort /terminate /move /drain \
     /configure /allow /revoke /console.js /icon.svg /login /logout /tail /users /quotas /balance /delete-group \
-    /set-user /delete-user /set-quota /remove-quota /create-topic /add-partitions /empty-topic /delete-topic /produce";
+    /set-user /delete-user /set-quota /remove-quota /create-topic /add-partitions /empty-topic /delete-topic /produce \
+    /export /resend";
 /// The page for an unknown route. A known route that lacks a parameter names it instead.
 const UNKNOWN: &str = "there is no such page";
 

@@ -3,9 +3,11 @@
 use std::process::Output;
 
 use client::cluster::CoordinatorType;
+use model::{Offset, Uuid};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use tools::queries::Options;
+use wire::messages::share_fetch::{AcknowledgementBatch, FetchPartition, FetchTopic, ShareFetchRequest};
 use wire::messages::streams_group_heartbeat::{
     StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse, Subtopology, TopicInfo, Topology,
 };
@@ -146,5 +148,48 @@ async fn a_streams_group_is_described_with_its_tasks_and_topology() {
     assert!(group["events"].is_array(), "{group}");
     let text = test.succeeds("group describe counter");
     assert!(text.contains("0_0,0_1,0_2,0_3") && text.contains("counter-sums-changelog"), "{text}");
+    running.stop().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn records_in_flight_are_listed_with_their_deliveries() {
+    let (test, running) = start("45000").await;
+    test.produce(0..40);
+    test.succeeds("group seek workers orders --to-earliest --share");
+    let options = Options { bootstrap_server: vec![test.address.clone()], ..Options::default() };
+    let mut cluster = tools::queries::connect(&options).await.unwrap();
+    let topic = client::leaders::topics(&mut cluster, &["orders".to_owned()]).await.unwrap().remove(0);
+    let acknowledge = |first, last, kind| AcknowledgementBatch {
+        first_offset: Offset(first),
+        last_offset: Offset(last),
+        acknowledge_types: vec![kind],
+        ..Default::default()
+    };
+    // The second fetch releases two records, which it gets again, and accepts three.
+    for (epoch, acknowledgement_batches) in [(0, vec![]), (1, vec![acknowledge(5, 6, 2), acknowledge(7, 9, 1)])] {
+        let partitions = vec![FetchPartition { acknowledgement_batches, ..Default::default() }];
+        let fetch = ShareFetchRequest {
+            group_id: Some("workers".to_owned()),
+            member_id: Some("slow".to_owned()),
+            share_session_epoch: epoch,
+            max_wait_ms: 20_000,
+            min_bytes: 1,
+            max_records: 10,
+            batch_size: 10,
+            topics: vec![FetchTopic { topic_id: Uuid(topic.topic_id), partitions, ..Default::default() }],
+            ..Default::default()
+        };
+        assert_eq!(cluster.call(&fetch).await.unwrap().error_code, 0);
+    }
+    let described: Value = serde_json::from_str(&test.succeeds("group describe workers --in-flight --json")).unwrap();
+    let range = |first, last, deliveries| {
+        json!({"topic": "orders", "partition": 0, "first_offset": first, "last_offset": last, "state": "acquired",
+            "deliveries": deliveries, "member": "slow"})
+    };
+    let ranges = [range(5, 6, 2), range(0, 4, 1)];
+    let expected = json!({"records": 7, "redeliveries": 2, "is_complete": true, "ranges": ranges});
+    assert_eq!(described["groups"][0]["in_flight"], expected);
+    test.succeeds("group seek readers orders --to-earliest");
+    test.fails("group describe readers --in-flight", 2, "not a share group");
     running.stop().await.unwrap();
 }

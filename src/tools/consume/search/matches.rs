@@ -2,7 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use super::FoundRecord;
+use bytes::Bytes;
+
+use super::{FoundHeader, FoundRecord};
+
+/// The memory for the matches of a page, unless it has only one.
+const MAX_BYTES: usize = 16 << 20;
 
 /// Collects the matches that are nearest to the origin of a search.
 pub struct Matches {
@@ -12,17 +17,25 @@ pub struct Matches {
     /// The matches of each partition that has any, by distance.
     kept: BTreeMap<i32, BTreeMap<i64, FoundRecord>>,
     count: usize,
+    bytes: usize,
     /// The distance of the nearest match that was dropped from a partition. Those beyond it are for the next page.
     dropped: BTreeMap<i32, i64>,
 }
 
 impl Matches {
     pub fn new(limit: usize, is_forward: bool) -> Self {
-        Self { limit, sign: if is_forward { 1 } else { -1 }, kept: BTreeMap::new(), count: 0, dropped: BTreeMap::new() }
+        Self {
+            limit,
+            sign: if is_forward { 1 } else { -1 },
+            kept: BTreeMap::new(),
+            count: 0,
+            bytes: 0,
+            dropped: BTreeMap::new(),
+        }
     }
 
     pub fn is_full(&self) -> bool {
-        self.count >= self.limit
+        self.count >= self.limit || !self.dropped.is_empty()
     }
 
     /// Returns false if a match between this one and the origin was dropped.
@@ -30,13 +43,20 @@ impl Matches {
         self.dropped.get(&partition).is_none_or(|dropped| offset * self.sign < *dropped)
     }
 
-    /// Adds a match. Over the limit, drops the last match of the partition where that is furthest in time.
+    /// Adds a match, unless it is there already.
     pub fn add(&mut self, record: FoundRecord) {
-        self.kept.entry(record.partition).or_default().insert(record.offset * self.sign, record);
-        self.count += 1;
-        if self.count <= self.limit {
-            return;
+        let bytes = size(&record);
+        if self.kept.entry(record.partition).or_default().insert(record.offset * self.sign, record).is_none() {
+            self.count += 1;
+            self.bytes += bytes;
         }
+        while self.count > self.limit || (self.bytes > MAX_BYTES && self.count > 1) {
+            self.drop_furthest();
+        }
+    }
+
+    /// Drops the last match of the partition where that is furthest in time.
+    fn drop_furthest(&mut self) {
         let lasts = self.kept.values().filter_map(|records| records.values().next_back());
         let furthest = lasts.max_by_key(|it| (it.timestamp_ms.saturating_mul(self.sign), it.offset * self.sign));
         if let Some((partition, distance)) = furthest.map(|it| (it.partition, it.offset * self.sign)) {
@@ -58,7 +78,9 @@ impl Matches {
 
     fn remove_from(&mut self, partition: i32, distance: i64) {
         let Some(records) = self.kept.get_mut(&partition) else { return };
-        self.count -= records.split_off(&distance).len();
+        let removed = records.split_off(&distance);
+        self.count -= removed.len();
+        self.bytes -= removed.values().map(size).sum::<usize>();
         if records.is_empty() {
             self.kept.remove(&partition);
         }
@@ -78,12 +100,28 @@ impl Matches {
     }
 }
 
+fn size(record: &FoundRecord) -> usize {
+    let length = |bytes: &Option<Bytes>| bytes.as_ref().map_or(0, Bytes::len);
+    let headers = record.headers.iter().map(|it| size_of::<FoundHeader>() + it.name.len() + length(&it.value));
+    length(&record.key) + length(&record.value) + headers.sum::<usize>()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     fn record(partition: i32, offset: i64, timestamp_ms: i64) -> FoundRecord {
         FoundRecord { partition, offset, timestamp_ms, ..FoundRecord::default() }
+    }
+
+    #[test]
+    fn large_records_end_a_page_early_and_count_once() {
+        let (mut matches, value) = (Matches::new(50, false), Bytes::from(vec![0; MAX_BYTES / 2]));
+        for offset in [0, 1, 2, 1, 2] {
+            matches.add(FoundRecord { value: Some(value.clone()), ..record(0, offset, 0) });
+        }
+        assert!(matches.is_full());
+        assert_eq!((matches.end_at(0, 0), matches.into_newest_first().len()), (1, 2));
     }
 
     #[test]

@@ -1,9 +1,15 @@
-//! The `ottla` command that an action runs. User input can only become the value of an option, or an argument.
+//! The `ottla` command that a page runs or offers. User input can only become the value of an option, or an argument.
+
+use maud::{Markup, html};
+use tools::queries::shell_word;
+
+use crate::client_properties;
+use crate::visit::Visit;
 
 /// A command of `ottla`.
 pub struct Command {
-    /// The two words that name the command, such as `group seek`.
-    name: [&'static str; 2],
+    /// The words that name the command, such as `group seek`.
+    name: Vec<&'static str>,
     options: Vec<String>,
     /// The positional arguments.
     arguments: Vec<String>,
@@ -14,8 +20,8 @@ pub struct Command {
 }
 
 impl Command {
-    pub fn new(name: [&'static str; 2]) -> Self {
-        Self { name, options: Vec::new(), arguments: Vec::new(), in_background: false, secret: None }
+    pub fn new<const N: usize>(name: [&'static str; N]) -> Self {
+        Self { name: name.to_vec(), options: Vec::new(), arguments: Vec::new(), in_background: false, secret: None }
     }
 
     /// Adds `--name=value` as a single word, so that user input cannot inject another option.
@@ -61,19 +67,26 @@ impl Command {
         words
     }
 
-    /// Returns the command line for the broker at `address`, quoted for a shell.
-    pub fn line(&self, address: &str) -> String {
-        let is_plain = |it: char| it.is_ascii_alphanumeric() || "-_=.,:/@".contains(it);
-        let quote = |word: String| match !word.is_empty() && word.chars().all(is_plain) {
-            true => word,
-            false => format!("'{}'", word.replace('\'', "'\\''")),
-        };
+    /// Renders the command line, with what it needs to log in as the user of the visit.
+    pub fn offer(&self, visit: &Visit<'_>) -> Markup {
+        html! {
+            div.command {
+                span.quiet { "On the command line" } code { (self.line(visit)) } (client_properties::details(visit))
+            }
+        }
+    }
+
+    /// Returns the command line, quoted for a shell.
+    fn line(&self, visit: &Visit<'_>) -> String {
+        let address = ["-b".to_owned(), visit.console.listener.address.clone()];
+        let connection = address.into_iter().chain(visit.cluster.dialer().origin.clone());
         let mut words = self.words(false);
-        words.splice(self.name.len()..self.name.len(), ["-b".to_owned(), address.to_owned()]);
+        words.splice(self.name.len()..self.name.len(), connection);
         let hide = |word: String| match &self.secret {
             Some((secret, shown)) if *secret == word => shown.clone(),
             _ => word,
         };
-        std::iter::once("ottla".to_owned()).chain(words.into_iter().map(hide).map(quote)).collect::<Vec<_>>().join(" ")
+        let words: Vec<String> = words.into_iter().map(|word| shell_word(&hide(word))).collect();
+        format!("ottla {}", words.join(" "))
     }
 }

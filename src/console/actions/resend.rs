@@ -1,0 +1,144 @@
+//! Sends a stored record again, byte for byte. A dead letter goes back to the topic in which it failed.
+
+use decoding::Schemas;
+use maud::{Markup, html};
+use model::ErrorCode;
+use model::acl::AclOperation;
+use tools::queries::{self, FoundHeader, FoundRecord, NewRecord, Outcome, ToolError};
+use web::StatusCode;
+
+use crate::failure::{self, Failure};
+use crate::layout::{self, Tone, View, forms};
+use crate::records::one::{self, Place};
+use crate::records::{conditions, dead_letter};
+use crate::visit::Visit;
+
+/// The record to send.
+struct Source {
+    /// The topic that it is read from.
+    topic: String,
+    record: FoundRecord,
+    schemas: Schemas,
+    /// The topic that it was first written to.
+    home: String,
+    /// Its partition there, if that is known.
+    home_partition: Option<i32>,
+    explanation: Markup,
+}
+
+pub async fn page(visit: &mut Visit<'_>) -> Result<View, Failure> {
+    let (request, place) = (visit.request, Place::of(visit)?);
+    let decoders = conditions::decoders(request)?;
+    let source = source(visit, place).await?;
+    let (record, to) = (&source.record, request.parameter("to").map_or(source.home.as_str(), str::trim));
+    let written = match check(visit, record, to).await {
+        Ok(()) if super::is_confirmed(request) => write(visit, &source, to).await.map(Some),
+        checked => checked.map(|()| None),
+    };
+    let back = place.link("/record", decoders);
+    let form = html! {
+        form.card.fields method="post" action="/resend" {
+            (forms::hidden(&layout::parameters(request, &["to", "preview"])))
+            p { (source.explanation) " It gets a new timestamp, and every group that reads the topic receives it." }
+            @if record.value.is_none() {
+                (layout::notice(Tone::Warn, html! { "This tombstone deletes its key from a compacted topic." }))
+            }
+            @if matches!(record.outcome, Outcome::Aborted | Outcome::Pending) {
+                (layout::notice(Tone::Warn, html! { "The record is not committed, but its copy will be." }))
+            }
+            label { "To the topic" input name="to" value=(to) autocapitalize="none" required; }
+            div.actions { button.primary { "Send" } (layout::button("Cancel", &back)) }
+        }
+    };
+    let content = html! {
+        div.narrow {
+            @match &written {
+                Ok(None) => (form),
+                Ok(Some(copy)) => (layout::notice(Tone::Good, html! { "Written to " (copy) "." })),
+                Err(error) => { (layout::notice(Tone::Bad, html! { (error) })) (form) }
+            }
+            (one::cards(&source.topic, record, decoders, &source.schemas))
+        }
+    };
+    let status = written.as_ref().err().map_or(StatusCode::OK, failure::status);
+    let parent = format!("{}, partition {}, offset {}", place.topic, place.partition, place.offset);
+    Ok(View { status, ..View::new("Send a record again", "Topics", content).under(&parent, back) })
+}
+
+async fn source(visit: &mut Visit<'_>, place: Place<'_>) -> Result<Source, Failure> {
+    let (record, schemas) = one::find(visit, place, usize::MAX).await?;
+    let Some(home) = dead_letter::topic(&record).map(str::to_owned) else {
+        return Ok(Source::at_home(place, record, schemas, html! { "A copy of the record below is written." }));
+    };
+    let mut explanation = html! { "The dead letter is written without the headers that describe its failure." };
+    // A share group's letter lacks the headers of its record, and by default also the key and the value.
+    if let Some(first) = dead_letter::original(&record) {
+        let lacks_copy = dead_letter::lacks_copy(&record);
+        match original(visit, first).await? {
+            Some((found, schemas)) if lacks_copy || (found.key == record.key && found.value == record.value) => {
+                let explanation = html! { "The record that failed is read from " (first) ", and written again." };
+                return Ok(Source::at_home(first, found, schemas, explanation));
+            }
+            _ if lacks_copy => {
+                return Err(Failure::invalid(format!(
+                    "the dead letter has no copy of its record, and the original in {home} is gone or closed to you"
+                )));
+            }
+            _ => {
+                explanation = html! { "The original cannot be read, so the letter's copy is written, without headers." }
+            }
+        }
+    }
+    let record = dead_letter::unwrapped(record);
+    Ok(Source { topic: place.topic.to_owned(), record, schemas, home, home_partition: None, explanation })
+}
+
+impl Source {
+    fn at_home(place: Place<'_>, record: FoundRecord, schemas: Schemas, explanation: Markup) -> Self {
+        let topic = place.topic.to_owned();
+        Self { home: topic.clone(), home_partition: Some(place.partition), topic, record, schemas, explanation }
+    }
+}
+
+/// Returns `None` if the record is gone, or the user may not read it. A leader that is down is an error.
+async fn original(visit: &mut Visit<'_>, place: Place<'_>) -> Result<Option<(FoundRecord, Schemas)>, Failure> {
+    match one::find(visit, place, usize::MAX).await {
+        Ok(found) => Ok(Some(found)),
+        Err(Failure::NotFound(_)) => Ok(None),
+        Err(Failure::Tool(error)) => match failure::status(&error) {
+            StatusCode::NOT_FOUND | StatusCode::FORBIDDEN => Ok(None),
+            _ => Err(error.into()),
+        },
+    }
+}
+
+/// Fails for what would keep the record from being written as it is.
+async fn check(visit: &mut Visit<'_>, record: &FoundRecord, topic: &str) -> Result<(), ToolError> {
+    if record.headers.len() < record.header_count {
+        return Err(ToolError::Usage("the record has too many headers for the console".to_owned()));
+    }
+    let outline = queries::topic_outline(&mut visit.cluster, topic).await?;
+    if outline.is_internal {
+        return Err(ToolError::Usage(format!("only brokers write to {topic}")));
+    }
+    if !outline.rights.allow(AclOperation::Write) {
+        return Err(ToolError::kafka(
+            ErrorCode::TopicAuthorizationFailed,
+            format!("you need Write on the topic {topic}"),
+        ));
+    }
+    Ok(())
+}
+
+async fn write<'a>(visit: &Visit<'_>, source: &Source, topic: &'a str) -> Result<Place<'a>, ToolError> {
+    let record = NewRecord {
+        // Clients differ in how they partition keys, so a record returns to the partition that its producer chose.
+        partition: source.home_partition.filter(|_| topic == source.home),
+        key: source.record.key.as_deref(),
+        value: source.record.value.as_deref(),
+        headers: source.record.headers.iter().map(FoundHeader::borrowed).collect(),
+        timestamp: None,
+    };
+    let (partition, offset) = queries::produce(&mut visit.connect_patiently().await?, topic, &record).await?;
+    Ok(Place { topic, partition, offset })
+}

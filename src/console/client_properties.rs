@@ -1,0 +1,52 @@
+//! The file with which the commands on a page log in. It keeps the password out of the shell's history.
+
+use maud::{Markup, html};
+use tools::queries::Dialer;
+
+use crate::visit::Visit;
+
+const FILE: &str = "client.properties";
+
+/// Returns the options with which a command connects as `dialer` does.
+pub fn options(dialer: &Dialer) -> Vec<String> {
+    let needs_file = dialer.channel.login.is_some() || dialer.channel.tls.is_some();
+    if needs_file { vec!["--command-config".to_owned(), FILE.to_owned()] } else { Vec::new() }
+}
+
+/// Renders the file for the user of a visit, without the password; nothing if commands need no file.
+pub fn details(visit: &Visit<'_>) -> Markup {
+    let has_tls = visit.cluster.dialer().channel.tls.is_some();
+    let protocol = match (visit.mechanism(), has_tls) {
+        (None, false) => return html! {},
+        (None, true) => "SSL",
+        (Some(_), false) => "SASL_PLAINTEXT",
+        (Some(_), true) => "SASL_SSL",
+    };
+    let mut text = format!("security.protocol={protocol}\n");
+    if let Some(mechanism) = visit.mechanism() {
+        let module = if mechanism == "PLAIN" { "plain.PlainLoginModule" } else { "scram.ScramLoginModule" };
+        text += &format!(
+            "sasl.mechanism={mechanism}\nsasl.jaas.config=org.apache.kafka.common.security.{module} required \
+             username=\"{}\" password=\"YOUR_PASSWORD\";\n",
+            escaped(visit.user())
+        );
+    }
+    if has_tls {
+        text += "# With a private certificate authority:\n#ssl.truststore.type=PEM\n#ssl.truststore.location=ca.pem\n";
+    }
+    html! { details.properties { summary { "What to put in " (FILE) } pre { (text) } } }
+}
+
+/// Escapes text twice: for a string of JAAS, and for a properties file.
+fn escaped(text: &str) -> String {
+    let mut out = String::new();
+    for unit in text.encode_utf16() {
+        match u8::try_from(unit) {
+            Ok(b'\\') => out += r"\\\\",
+            Ok(b'"') => out += r#"\\""#,
+            Ok(plain @ b' '..=b'~') => out.push(plain.into()),
+            _ => out += &format!("\\u{unit:04x}"),
+        }
+    }
+    out
+}

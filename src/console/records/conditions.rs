@@ -1,0 +1,72 @@
+//! The conditions of a search: their form, and what its parameters mean. Each is named like an option of
+//! `ottla consume`.
+
+use std::fmt::Display;
+use std::str::FromStr;
+
+use decoding::Decoder;
+use maud::{Markup, html};
+use tools::queries::{Decoders, Filter, ToolError};
+use web::Request;
+
+use crate::layout::forms;
+
+/// The parameters that select records.
+pub const FILTERS: [&str; 4] = ["key", "text", "header", "field"];
+/// The parameters that choose decoders.
+pub const DECODERS: [&str; 2] = ["key-as", "value-as"];
+
+pub fn fields(request: &Request, topic: &str) -> Markup {
+    html! {
+        (forms::hidden(&[("topic", topic)]))
+        div.conditions {
+            (forms::field(request, "text", "Text", "in key, value or headers"))
+            (forms::field(request, "key", "Key", "exact match"))
+            (forms::field(request, "header", "Header", "name or name=value"))
+            (forms::field(request, "field", "Field", "customer.id=7"))
+        }
+        (decoder_fields(request))
+        div.short { (forms::field(request, "partition", "Partition", "all")) }
+    }
+}
+
+pub fn decoder_fields(request: &Request) -> Markup {
+    let options = Decoder::ALL.map(|decoder| (decoder.name(), decoder.name()));
+    html! {
+        div.short { (forms::choice(request, "key-as", "Key as", &options)) }
+        div.short { (forms::choice(request, "value-as", "Value as", &options)) }
+    }
+}
+
+pub fn filter(request: &Request) -> Result<Filter, ToolError> {
+    Ok(Filter {
+        key: parsed(request, "key")?,
+        text: parsed(request, "text")?,
+        headers: Vec::from_iter(parsed(request, "header")?),
+        fields: Vec::from_iter(parsed(request, "field")?),
+    })
+}
+
+pub fn decoders(request: &Request) -> Result<Decoders, ToolError> {
+    let (key, value) = (parsed(request, "key-as")?, parsed(request, "value-as")?);
+    Ok(Decoders { key: key.unwrap_or_default(), value: value.unwrap_or_default() })
+}
+
+/// Returns the parameters for the decoders that are not the default.
+pub fn chosen(decoders: Decoders) -> Vec<(&'static str, &'static str)> {
+    let all = DECODERS.into_iter().zip([decoders.key, decoders.value]);
+    all.filter(|(_, decoder)| *decoder != Decoder::Auto).map(|(name, decoder)| (name, decoder.name())).collect()
+}
+
+/// Returns the topic with the chosen partitions, as commands take them.
+pub fn partitions(request: &Request, topic: &str) -> String {
+    match request.parameter("partition") {
+        Some(partition) => format!("{topic}:{}", partition.replace(' ', "")),
+        None => topic.to_owned(),
+    }
+}
+
+pub fn parsed<T: FromStr<Err: Display>>(request: &Request, name: &str) -> Result<Option<T>, ToolError> {
+    let Some(text) = request.parameter(name) else { return Ok(None) };
+    text.parse().map(Some).map_err(|error| ToolError::Usage(format!("{name} {text}: {error}")))
+}

@@ -1,0 +1,48 @@
+//! What the headers of a dead letter say about the record that failed.
+
+use tools::queries::FoundRecord;
+
+use super::one::Place;
+
+/// The header with the original topic in the dead letters of share groups (KIP-1191).
+const SHARE_TOPIC: &str = "__dlq.errors.topic";
+/// That header, and the prefix of all that describe the failure: for share groups, Kafka Connect, Kafka Streams and
+/// Spring.
+const CONVENTIONS: [(&str, &str); 4] = [
+    (SHARE_TOPIC, "__dlq.errors."),
+    ("__connect.errors.topic", "__connect.errors."),
+    ("__streams.errors.topic", "__streams.errors."),
+    ("kafka_dlt-original-topic", "kafka_dlt-"),
+];
+
+/// Returns the topic in which the record failed; `None` if it is no dead letter.
+pub fn topic(record: &FoundRecord) -> Option<&str> {
+    CONVENTIONS.iter().find_map(|(name, _)| header(record, name))
+}
+
+/// Returns where the record is that a share group has given up.
+pub fn original(letter: &FoundRecord) -> Option<Place<'_>> {
+    Some(Place {
+        topic: header(letter, SHARE_TOPIC)?,
+        partition: header(letter, "__dlq.errors.partition")?.parse().ok()?,
+        offset: header(letter, "__dlq.errors.offset")?.parse().ok()?,
+    })
+}
+
+/// Returns true for a share group's dead letter that only points to its record.
+pub fn lacks_copy(record: &FoundRecord) -> bool {
+    record.key.is_none() && record.value.is_none() && header(record, SHARE_TOPIC).is_some()
+}
+
+/// Removes the headers that describe the failure.
+pub fn unwrapped(mut letter: FoundRecord) -> FoundRecord {
+    let before = letter.headers.len();
+    letter.headers.retain(|header| !CONVENTIONS.iter().any(|(_, prefix)| header.name.starts_with(prefix.as_bytes())));
+    letter.header_count -= before - letter.headers.len();
+    letter
+}
+
+fn header<'a>(record: &'a FoundRecord, name: &str) -> Option<&'a str> {
+    let found = record.headers.iter().find(|header| header.name == name)?;
+    std::str::from_utf8(found.value.as_ref()?).ok()
+}

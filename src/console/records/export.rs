@@ -1,0 +1,109 @@
+//! Exports the matches of a search as the lines of `ottla consume --json`. A page first says what the file will hold.
+
+use host::clock::monotonic;
+use maud::html;
+use tools::queries::{Decoders, Origin, Outcome, Position, Search, SearchResult};
+use web::Request;
+
+use super::conditions;
+use crate::command::Command;
+use crate::failure::Failure;
+use crate::layout::{self, Tone, View, format, forms, link};
+use crate::routes::Content;
+use crate::visit::Visit;
+
+const MAX_RECORDS: usize = 10_000;
+/// A file ends with the line that reaches this size. The broker holds it in memory.
+const MAX_BYTES: usize = 16 << 20;
+
+pub async fn page(visit: &mut Visit<'_>) -> Result<Content, Failure> {
+    let (request, topic) = (visit.request, visit.required("topic")?);
+    let search = Search {
+        limit: MAX_RECORDS,
+        max_field_bytes: usize::MAX,
+        max_headers: super::MAX_COPIED_HEADERS,
+        ..super::paged_search(visit, topic)?
+    };
+    let (Origin::Position(until), false) = (&search.origin, search.is_forward) else {
+        return Err(Failure::invalid("an export ends before an offset or a time, not at a page of a search"));
+    };
+    let (found, schemas) = super::run(visit, &search).await?;
+    let lines = lines(topic, &search, &found);
+    let is_cut = found.older.is_some() || lines.len() < found.records.len();
+    if request.parameter("download").is_some() {
+        let suffix = if is_cut || !found.unavailable.is_empty() { "-partial" } else { "" };
+        return Ok(Content::File { name: format!("{topic}{suffix}.jsonl"), body: lines.concat().into() });
+    }
+    let is_uncommitted = |outcome| matches!(outcome, Outcome::Aborted | Outcome::Pending);
+    let uncommitted = found.records.iter().take(lines.len()).filter(|it| is_uncommitted(it.outcome)).count();
+    let (parameters, bytes) = (layout::parameters(request, &[]), lines.iter().map(Vec::len).sum::<usize>());
+    let back = link("/records", &parameters);
+    let content = html! {
+        p.body {
+            strong { (format::counted(lines.len(), "record")) ", " (format::bytes(bytes as i64)) }
+            ": one line of JSON for each, the oldest first. "
+            code { "ottla produce --from-json" } " writes them to a topic."
+        }
+        @if is_cut {
+            (layout::notice(Tone::Warn, html! {
+                "Older records are left out: an export ends at " (format::count(MAX_RECORDS)) " records, "
+                (format::bytes(MAX_BYTES as i64)) " or the time limit of a search. The command has no limits."
+            }))
+        }
+        @if uncommitted > 0 {
+            (layout::notice(Tone::Warn, html! {
+                "The file has " (format::counted(uncommitted, "record")) " that read_committed consumers do not get."
+            }))
+        }
+        (super::undecoded(&found))
+        (command(request, topic, *until, search.decoders, schemas.values().any(Result::is_ok)).offer(visit))
+        footer.start {
+            form action="/export" {
+                (forms::hidden(&parameters)) button.primary name="download" value="on" { "Download" }
+            }
+            (layout::button("Cancel", &back))
+        }
+    };
+    let view = View::new("Export records", "Topics", html! { div.narrow { (layout::card("The file", content)) } });
+    Ok(Content::View(Box::new(view.under(&format!("Records of {topic}"), back))))
+}
+
+/// Returns the lines of the newest records that fit, the oldest first.
+fn lines(topic: &str, search: &Search, found: &SearchResult) -> Vec<Vec<u8>> {
+    let (mut lines, mut bytes, deadline) = (Vec::new(), 0, monotonic().plus(search.timeout));
+    for record in &found.records {
+        if bytes >= MAX_BYTES || monotonic() >= deadline || record.headers.len() < record.header_count {
+            break;
+        }
+        let line = search.json_line(topic, record);
+        bytes += line.len();
+        lines.push(line);
+    }
+    lines.reverse();
+    lines
+}
+
+fn command(request: &Request, topic: &str, until: Position, decoders: Decoders, has_schemas: bool) -> Command {
+    let until = match until {
+        Position::Earliest => "earliest".to_owned(),
+        Position::Offset(offset) => offset.to_string(),
+        Position::BeforeEnd(count) => format!("-{count}"),
+        Position::Time(ms) => format!("@{ms}"),
+        Position::Ago(ms) => format!("@{ms}ms"),
+        Position::Latest => "latest".to_owned(),
+    };
+    let mut command = Command::new(["consume"]).flag("from-beginning").option("until", &until).flag("json");
+    for name in conditions::FILTERS {
+        if let Some(value) = request.parameter(name) {
+            command = command.option(name, value);
+        }
+    }
+    for (name, decoder) in conditions::chosen(decoders) {
+        command = command.option(name, decoder);
+    }
+    if has_schemas {
+        // The broker's address of the registry may contain a password.
+        command = command.option("schema-registry", "URL");
+    }
+    command.argument(&conditions::partitions(request, topic))
+}

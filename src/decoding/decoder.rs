@@ -1,0 +1,147 @@
+//! The ways to read a key or value that a user can choose from.
+
+use std::str::FromStr;
+
+use crate::output::{DecodeError, Output, Written};
+use crate::registry::Lookup;
+use crate::{SchemaError, json, schema_id};
+
+/// How to read keys or values. Numbers are big-endian, as Kafka's serializers write them.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Decoder {
+    /// With the schema that the bytes name, if they name one.
+    #[default]
+    Auto,
+    /// UTF-8, with escapes for other bytes and for control characters.
+    Text,
+    /// JSON, also after a schema id.
+    Json,
+    /// A signed integer of 1, 2, 4 or 8 bytes.
+    Int,
+    /// A floating-point number of 4 or 8 bytes.
+    Float,
+    /// Two hexadecimal digits for each byte.
+    Hex,
+}
+
+/// Why a key or value was not decoded.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Undecoded {
+    /// The schema with this id is not available.
+    #[error("schema {0} cannot be used: {1}")]
+    Schema(i32, SchemaError),
+    /// The bytes do not fit the schema with this id.
+    #[error("with schema {0}, {1}")]
+    Payload(i32, DecodeError),
+    /// The bytes do not fit the chosen decoder.
+    #[error("{0}")]
+    Unfit(DecodeError),
+}
+
+impl Decoder {
+    /// All decoders.
+    pub const ALL: [Self; 6] = [Self::Auto, Self::Text, Self::Json, Self::Int, Self::Float, Self::Hex];
+
+    /// Returns the name by which users choose it.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Auto => "auto",
+            Self::Text => "text",
+            Self::Json => "json",
+            Self::Int => "int",
+            Self::Float => "float",
+            Self::Hex => "hex",
+        }
+    }
+
+    /// Returns true if what it decodes is JSON, and false if it is plain text.
+    pub fn yields_json(self) -> bool {
+        !matches!(self, Self::Text | Self::Hex)
+    }
+
+    /// Returns a whole key or value as one line; `None` if it stays as it is stored. `schema` looks up a schema id.
+    ///
+    /// # Errors
+    /// The bytes are not what the decoder reads, their schema is missing, or the text would exceed `max_bytes`.
+    pub fn decode(
+        self,
+        bytes: &[u8],
+        max_bytes: usize,
+        schema: impl FnOnce(i32) -> Lookup,
+    ) -> Result<Option<String>, Undecoded> {
+        let mut out = Output::new(max_bytes);
+        if let Some(written) = self.write(bytes, true, &mut out) {
+            written.map_err(Undecoded::Unfit)?;
+            return Ok(Some(out.into_text()));
+        }
+        let Some((id, payload)) = schema_id(bytes) else { return Ok(None) };
+        let schema = schema(id).map_err(|error| Undecoded::Schema(id, error))?;
+        schema.write(payload, true, &mut out).map_err(|error| Undecoded::Payload(id, error))?;
+        Ok(Some(out.into_text()))
+    }
+
+    /// Writes a key or value; unless `is_whole`, `bytes` may be only its start. `Auto` writes nothing by itself.
+    pub(crate) fn write(self, bytes: &[u8], is_whole: bool, out: &mut Output) -> Option<Written> {
+        Some(match self {
+            Self::Auto => return None,
+            Self::Text => text(bytes, out),
+            Self::Json => {
+                let payload = schema_id(bytes).map_or(bytes, |(_, payload)| payload);
+                match json::compact(payload, is_whole, out) {
+                    Err(DecodeError::Mismatch(_)) => Err(DecodeError::Not("JSON")),
+                    written => written,
+                }
+            }
+            Self::Int => integer(bytes, out),
+            Self::Float => float(bytes, out),
+            Self::Hex => hexadecimal(bytes, out),
+        })
+    }
+}
+
+impl FromStr for Decoder {
+    type Err = String;
+
+    fn from_str(name: &str) -> Result<Self, String> {
+        let found = Self::ALL.into_iter().find(|decoder| decoder.name() == name);
+        found.ok_or_else(|| format!("it must be one of {}", Self::ALL.map(Self::name).join(", ")))
+    }
+}
+
+fn text(bytes: &[u8], out: &mut Output) -> Written {
+    for chunk in bytes.utf8_chunks() {
+        for character in chunk.valid().chars() {
+            let mut buffer = [0; 4];
+            let encoded = character.encode_utf8(&mut buffer);
+            match character.is_control() {
+                true => out.plain(encoded.as_bytes().escape_ascii())?,
+                false => out.raw(encoded)?,
+            }
+        }
+        out.plain(chunk.invalid().escape_ascii())?;
+    }
+    Ok(())
+}
+
+fn integer(bytes: &[u8], out: &mut Output) -> Written {
+    let ([first, rest @ ..], 1 | 2 | 4 | 8) = (bytes, bytes.len()) else {
+        return Err(DecodeError::Not("an integer of 1, 2, 4 or 8 bytes"));
+    };
+    out.plain(rest.iter().fold(i64::from(first.cast_signed()), |number, byte| (number << 8) | i64::from(*byte)))
+}
+
+fn float(bytes: &[u8], out: &mut Output) -> Written {
+    if let Ok(bytes) = bytes.try_into() {
+        return out.float(f32::from_be_bytes(bytes));
+    }
+    let bytes = bytes.try_into().map_err(|_| DecodeError::Not("a float of 4 or 8 bytes"))?;
+    out.float(f64::from_be_bytes(bytes))
+}
+
+fn hexadecimal(bytes: &[u8], out: &mut Output) -> Written {
+    for (index, byte) in bytes.iter().enumerate() {
+        let space = if index == 0 { "" } else { " " };
+        out.plain(format_args!("{space}{byte:02x}"))?;
+    }
+    Ok(())
+}
