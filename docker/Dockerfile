@@ -1,6 +1,6 @@
 # Two images with the same static program, for the architecture that they are built on or for (--platform).
-#   docker build -f docker/Dockerfile -t ottla .                         the program and CA certificates
-#   docker build -f docker/Dockerfile --target kafka -t ottla-kafka .    takes the place of apache/kafka
+#   docker build -f docker/Dockerfile -t ottla:0.2.0 .                         the program and CA certificates
+#   docker build -f docker/Dockerfile --target kafka -t ottla-kafka:0.2.0 .    takes the place of apache/kafka
 FROM docker.io/library/rust:1.95.0-bookworm AS build
 RUN apt-get update && apt-get install -y --no-install-recommends musl-tools && rm -rf /var/lib/apt/lists/*
 WORKDIR /build
@@ -22,7 +22,7 @@ FROM docker.io/library/debian:bookworm-slim AS base
 RUN apt-get update \
     && apt-get install -y --no-install-recommends ca-certificates netcat-openbsd procps wget \
     && rm -rf /var/lib/apt/lists/* \
-    && mkdir -p /empty/data && mkdir -m 1777 /empty/tmp
+    && install -d -o 10001 -g 0 -m 775 /empty/data && mkdir -m 1777 /empty/tmp
 
 # Takes KAFKA_* variables, has Kafka's paths, and runs as the same user.
 FROM base AS kafka
@@ -42,6 +42,8 @@ COPY --from=base /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
 COPY --from=program / /
 COPY --from=base /usr/share/doc/ca-certificates/copyright /licenses/ca-certificates.txt
 COPY docker/server.properties /
+# Not USER, with which a volume that root has written could not be opened. A node becomes this user if it owns the data.
+ENV OTTLA_USER=10001
 VOLUME /data
 EXPOSE 9092
 # SIGTERM, which is what `docker stop` sends, stops it cleanly.

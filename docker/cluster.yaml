@@ -1,11 +1,11 @@
 # Three nodes, each broker and controller: docker compose -f docker/cluster.yaml up
-# From this machine: 127.0.0.1:9092, 9094, 9096.
+# From this machine: 127.0.0.1:9092, 9094, 9096. From other containers: ottla-1:19092, and so on.
 # Kill one and see the others go on: docker compose -f docker/cluster.yaml kill ottla-2
 x-node: &node
   build:
     context: ..
     dockerfile: docker/Dockerfile
-  image: ottla
+  image: ottla:0.2.0
   stop_grace_period: 60s
 x-format: &format
   <<: *node
@@ -15,6 +15,10 @@ x-serve: &serve
   <<: *node
   command: ["serve", "--config", "/server.properties"]
   restart: unless-stopped
+  healthcheck:
+    test: ["CMD", "/ottla", "cluster", "quorum", "-b", "127.0.0.1:19092", "--timeout", "3s"]
+    interval: 5s
+    start_period: 1m
 services:
   format-1: { <<: *format, volumes: ["data-1:/data"], configs: [{ source: node-1, target: /server.properties }] }
   format-2: { <<: *format, volumes: ["data-2:/data"], configs: [{ source: node-2, target: /server.properties }] }

@@ -1,17 +1,33 @@
-# One node: docker compose -f docker/compose.yaml up
+# One node: docker compose -f docker/compose.yaml up --wait
+#   localhost:9092          for programs on this machine
+#   ottla:19092             for other services, with `depends_on: { ottla: { condition: service_healthy } }`
+#   http://localhost:9404   the console
 services:
   ottla:
     build:
       context: ..
       dockerfile: docker/Dockerfile
-    image: ottla
-    command: ["serve", "--config", "/server.properties"]
-    # Single keys go over the file: add "--override", "log.retention.hours=24" to the command.
+    image: ottla:0.2.0
+    command:
+      - serve
+      - --config=/server.properties
+      - --override=listeners=PLAINTEXT://:9092,INTERNAL://:19092,CONTROLLER://127.0.0.1:9093
+      - --override=advertised.listeners=PLAINTEXT://localhost:9092,INTERNAL://ottla:19092
+      - --override=listener.security.protocol.map=PLAINTEXT:PLAINTEXT,INTERNAL:PLAINTEXT,CONTROLLER:PLAINTEXT
+      - --override=inter.broker.listener.name=INTERNAL
+      - --metrics=:9404
+      - --console
     ports:
       - "9092:9092"
+      # The console has no login here, so only this machine gets it.
+      - "127.0.0.1:9404:9404"
     volumes:
       - ./server.properties:/server.properties:ro
       - data:/data
+    healthcheck:
+      test: ["CMD", "/ottla", "cluster", "quorum", "-b", "ottla:19092", "--timeout", "3s"]
+      interval: 2s
+      start_period: 1m
     stop_grace_period: 60s
     restart: unless-stopped
 volumes:

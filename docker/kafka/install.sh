@@ -8,34 +8,40 @@ root=${1%/}
 echo 'appuser:x:1000:1000::/home/appuser:/bin/bash' >> "$root/etc/passwd"
 echo 'appuser:x:1000:' >> "$root/etc/group"
 
-install_file() { # FILE DIRECTORY NAME...
-    file=$1 directory=$root$2
-    shift 2
+install_files() { # DIRECTORY FILE...
+    directory=$root$1
+    shift
     mkdir -p "$directory"
-    for name in "$@"; do
-        cp "$here/$file" "$directory/$name"
-        chmod 755 "$directory/$name"
-    done
+    install -m 755 "$@" "$directory"
 }
-install_file run /etc/kafka/docker run
-# Test libraries run these one by one, and edit `configure` before.
-install_file run /etc/confluent/docker run launch
-install_file configure /etc/confluent/docker configure
-touch "$root/etc/confluent/docker/bash-config"
+# A start passes through the scripts of all three images, so that one which a user has replaced or edited is run.
+install_files /etc/kafka/docker "$here"/apache/*
+install_files /etc/confluent/docker "$here"/confluent/*
+install_files /usr/share/ottla/confluent "$here"/confluent/*
+install_files /opt/bitnami/scripts/kafka "$here"/bitnami/entrypoint.sh "$here"/bitnami/setup.sh "$here"/bitnami/run.sh
+install_files /opt/bitnami/scripts "$here"/bitnami/kafka-env.sh
+install_files /usr/share/ottla "$here"/node
+for hook in /etc/kafka/docker/bash-config /etc/kafka/docker/configureDefaults /etc/kafka/docker/configure \
+    /etc/confluent/docker/bash-config; do
+    touch "$root$hook"
+    chmod 755 "$root$hook"
+done
+ln -s /opt/bitnami/scripts/kafka/entrypoint.sh /opt/bitnami/scripts/kafka/run.sh "$root/"
 
-install_file tool /opt/kafka/bin tool
-for name in kafka-broker-api-versions kafka-cluster kafka-configs kafka-console-consumer kafka-console-producer \
-    kafka-consumer-groups kafka-leader-election kafka-metadata-quorum kafka-reassign-partitions kafka-server-start \
-    kafka-storage kafka-topics zookeeper-server-start; do
+install_files /opt/kafka/bin "$here/tool"
+while read -r name; do
     ln -s tool "$root/opt/kafka/bin/$name.sh"
     ln -s /opt/kafka/bin/tool "$root/usr/bin/$name"
     ln -s /opt/kafka/bin/tool "$root/usr/bin/$name.sh"
-done
+done < "$here/tools.txt"
 
 for directory in /home/appuser /opt/kafka/config /etc/kafka/secrets /var/lib/kafka/data /mnt/shared/config \
-    /bitnami/kafka /opt/bitnami; do
+    /bitnami/kafka/config /bitnami/kafka/data; do
     mkdir -p "$root$directory"
 done
 ln -s /opt/kafka "$root/opt/bitnami/kafka"
-chown -R 1000:1000 "$root/home/appuser" "$root/opt/kafka" "$root/etc/kafka" "$root/etc/confluent" \
-    "$root/var/lib/kafka" "$root/mnt/shared" "$root/bitnami"
+# Bitnami's user 1001, like any user without an entry, has the group 0.
+for directory in /home/appuser /opt/kafka /etc/kafka /etc/confluent /var/lib/kafka /mnt/shared /bitnami; do
+    chown -R 1000:0 "$root$directory"
+    chmod -R g+w "$root$directory"
+done

@@ -67,6 +67,13 @@ pub enum Command {
     /// Stands in for `kafka-broker-api-versions` in scripts: lists the APIs of each broker with their versions.
     #[command(hide = true)]
     KafkaBrokerApiVersions(Bootstrap),
+    /// Stands in for one of Kafka's scripts in the image `ottla-kafka`.
+    #[command(hide = true)]
+    KafkaScript {
+        /// The script's name and arguments.
+        #[arg(required = true, last = true)]
+        words: Vec<String>,
+    },
     /// Internal: a node of `ottla run`.
     #[command(hide = true)]
     RunNode(run::node::Args),
@@ -136,6 +143,9 @@ pub struct Container {
     /// A base `server.properties`, read if it exists. The environment variables override it.
     #[arg(long, value_name = "FILE", default_value = "/mnt/shared/config/server.properties")]
     pub mounted: PathBuf,
+    /// A complete `server.properties`, which takes the place of the variables.
+    #[arg(long, value_name = "FILE", conflicts_with = "mounted")]
+    pub config: Option<PathBuf>,
     /// Prints the settings as a `server.properties`, and does not run the node.
     #[arg(long)]
     pub print: bool,
@@ -180,11 +190,23 @@ pub struct Topics {
     #[arg(long)]
     pub partitions: Option<i32>,
     /// The replication factor of a new topic; defaults to the broker's setting.
-    #[arg(long, default_value_t = -1, hide_default_value = true)]
+    #[arg(long, allow_negative_numbers = true, default_value_t = -1, hide_default_value = true)]
     pub replication_factor: i16,
     /// Sets a config on the new topic; may be repeated.
     #[arg(long, value_name = "KEY=VALUE")]
     pub config: Vec<String>,
+    /// Describes only the partitions with replicas outside the ISR.
+    #[arg(long, conflicts_with_all = ["list", "create", "alter", "delete"])]
+    pub under_replicated_partitions: bool,
+    /// Describes only the partitions without a leader.
+    #[arg(long, conflicts_with_all = ["list", "create", "alter", "delete"])]
+    pub unavailable_partitions: bool,
+    /// Describes only the partitions whose ISR is smaller than `min.insync.replicas`.
+    #[arg(long, conflicts_with_all = ["list", "create", "alter", "delete"])]
+    pub under_min_isr_partitions: bool,
+    /// Describes only the partitions whose ISR is as large as `min.insync.replicas`.
+    #[arg(long, conflicts_with_all = ["list", "create", "alter", "delete"])]
+    pub at_min_isr_partitions: bool,
     /// Omits internal topics from lists and descriptions.
     #[arg(long)]
     pub exclude_internal: bool,

@@ -1,7 +1,10 @@
 //! `ottla container`: runs a node that is configured by environment variables, like the container images `apache/kafka`,
 //! `confluentinc/cp-kafka` and `bitnami/kafka`.
 
+mod apply;
 mod bitnami;
+mod mounts;
+mod user;
 mod variables;
 
 use std::io::{self, Write as _};
@@ -9,35 +12,32 @@ use std::path::Path;
 
 use anyhow::Context;
 use broker::FormatOptions;
+use config::NodeConfig;
 use model::NodeId;
 use quorum::FormatError;
 
 use crate::args::Container;
 use crate::{Failure, serve};
+pub use apply::Apply;
+use mounts::{Inputs, Mounts};
+pub use user::leave_root;
+use variables::Variables;
 
 /// The cluster id that `apache/kafka` uses if CLUSTER_ID is not set.
 const CLUSTER_ID: &str = "5L6g3nShT-eMCtK--X86sw";
-
-/// The default log directories of `apache/kafka` and `cp-kafka`, in that order. If KAFKA_LOG_DIRS is not set, Ottla
-/// uses `/tmp/kafka-logs` if that directory exists, and the second directory otherwise. In Ottla's image,
-/// `/tmp/kafka-logs` exists only if the user mounts a volume there.
-const LOG_DIRS: [&str; 2] = ["/tmp/kafka-logs", "/var/lib/kafka/data"];
 
 /// The directory in which Kafka's images expect key stores and the files with their passwords.
 const SECRETS: &str = "/etc/kafka/secrets";
 
 /// Formats any unformatted log directories, and runs the node. `overrides` take precedence over the variables.
 pub fn container(args: &Container, overrides: &[String]) -> Result<(), Failure> {
-    let mounted = match host::fs::exists(&args.mounted) {
-        true => host::fs::read(&args.mounted).with_context(|| format!("{} cannot be read", args.mounted.display()))?,
-        false => Vec::new(),
-    };
-    let [apache_dir, confluent_dir] = LOG_DIRS;
-    let log_dir = if host::fs::exists(apache_dir) { apache_dir } else { confluent_dir };
     // Skip variables that are not UTF-8: they cannot be settings.
-    let variables =
-        || std::env::vars_os().filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)));
-    let mut settings = variables::container_settings(variables(), &config::decode_properties(&mounted), log_dir)?;
+    let variables: Variables = std::env::vars_os()
+        .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
+        .collect();
+    let mounts = Mounts(Path::new("/"));
+    let Inputs { mut settings, cluster_id, warnings } = mounts.read(args, &variables).map_err(Failure::InvalidUsage)?;
+    warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
     add_key_stores(&mut settings).map_err(Failure::InvalidUsage)?;
     for text in overrides {
         settings.extend([config::parse_override(text)?]);
@@ -46,19 +46,27 @@ pub fn container(args: &Container, overrides: &[String]) -> Result<(), Failure> 
         return Ok(print(&settings).context("the settings cannot be printed")?);
     }
     let config = serve::resolve(settings)?;
-    let cluster_id = variables::container_cluster_id(variables());
-    let cluster_id = cluster_id.as_deref().unwrap_or(CLUSTER_ID);
-    match broker::format(&config, cluster_id, FormatOptions { ignore_formatted: true, ..Default::default() }) {
+    mounts.check_no_data_is_left(&config.log_dirs).map_err(Failure::InvalidUsage)?;
+    leave_root(&config).map_err(Failure::InvalidUsage)?;
+    let apply = Apply::requested(&config).map_err(Failure::InvalidUsage)?;
+    if !bitnami::skips_format(&variables) {
+        format(&config, cluster_id.as_deref().unwrap_or(CLUSTER_ID))?;
+    }
+    let id = config.node_id;
+    serve::run(config, apply, || announce(id))
+}
+
+fn format(config: &NodeConfig, cluster_id: &str) -> anyhow::Result<()> {
+    match broker::format(config, cluster_id, FormatOptions { ignore_formatted: true, ..Default::default() }) {
         Ok(messages) => messages.iter().for_each(|message| tracing::info!("{message}")),
         // The directories are already formatted with another cluster id. Keep that id and only warn, as Kafka's image
         // does.
         Err(error) if matches!(error.downcast_ref(), Some(FormatError::OtherCluster { .. })) => {
             tracing::warn!("CLUSTER_ID has no effect: {error}");
         }
-        Err(error) => return Err(error.context("formatting failed").into()),
+        Err(error) => return Err(error.context("formatting failed")),
     }
-    let id = config.node_id;
-    serve::run(config, || announce(id))
+    Ok(())
 }
 
 /// Sets store locations and passwords from variables such as KAFKA_SSL_KEYSTORE_FILENAME and
@@ -77,7 +85,8 @@ fn add_key_stores(settings: &mut config::Settings) -> anyhow::Result<()> {
             settings.insert(format!("{prefix}.location"), Path::new(SECRETS).join(file).display().to_string());
         }
         if let Some(file) = settings.remove(&format!("{prefix}.credentials")) {
-            let password = host::fs::read_to_string(Path::new(SECRETS).join(file))?;
+            let file = Path::new(SECRETS).join(file);
+            let password = std::io::read_to_string(tools::without_mark(&file, &host::fs::read(&file)?)?)?;
             settings.insert(format!("{prefix}.password"), password.trim_end().to_owned());
         }
     }
@@ -93,6 +102,16 @@ fn announce(id: NodeId) {
 
 fn print(settings: &config::Settings) -> io::Result<()> {
     let mut out = io::stdout().lock();
-    let escape = |value: &str| value.replace('\\', r"\\").replace('\n', r"\n");
     settings.iter().try_for_each(|(key, value)| writeln!(out, "{key}={}", escape(value)))
+}
+
+/// Escapes a value for a properties file, which is read as ISO 8859-1.
+fn escape(value: &str) -> String {
+    let escaped = value.encode_utf16().map(|unit| match u8::try_from(unit) {
+        Ok(b'\\') => r"\\".to_owned(),
+        Ok(b'\n') => r"\n".to_owned(),
+        Ok(byte @ b' '..=b'~') => char::from(byte).to_string(),
+        _ => format!(r"\u{unit:04x}"),
+    });
+    escaped.collect()
 }

@@ -6,11 +6,12 @@ use metadata::MetadataVersion;
 use security::add_scram;
 
 use crate::args::Format;
-use crate::{Failure, serve};
+use crate::{Failure, container, serve};
 
 /// Formats all log directories in the configuration.
 pub fn format(args: Format) -> Result<(), Failure> {
     let config = serve::read(Some(&args.config), &[])?;
+    container::leave_root(&config).map_err(Failure::InvalidUsage)?;
     let cluster_id = match args.cluster_id.as_str() {
         "random" => host::random::uuid().to_string(),
         id => id.to_owned(),

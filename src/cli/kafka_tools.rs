@@ -1,9 +1,20 @@
 //! Replacements for Kafka's command-line tools, with the subset of their options that container setups use.
 
+mod acls;
 mod api_versions;
+mod cluster;
+mod command;
+mod configs;
+mod consumer;
+mod formatter;
+mod groups;
+mod producer;
+mod properties;
+mod script;
 mod topics;
 
 use std::fmt::Write as _;
+use std::time::Duration;
 
 use anyhow::{Context, Result};
 use model::ErrorCode;
@@ -11,10 +22,15 @@ use tools::queries::{Cluster, Options, ToolError};
 
 use crate::Failure;
 use crate::args::{Bootstrap, Topics};
+pub use script::script;
+
+/// How long Kafka's tools wait for a broker (`default.api.timeout.ms`).
+const PATIENCE_MS: u64 = 60_000;
+const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
 /// `ottla kafka-topics`.
 pub fn topics(args: &Topics) -> Result<(), Failure> {
-    run(topics::run(args))
+    run(async { topics::run(connect(&args.bootstrap).await?, args).await })
 }
 
 /// `ottla kafka-broker-api-versions`.
@@ -22,9 +38,31 @@ pub fn api_versions(args: &Bootstrap) -> Result<(), Failure> {
     run(api_versions::run(args))
 }
 
+impl Bootstrap {
+    fn options(&self) -> Options {
+        let Self { bootstrap_server, command_config } = self.clone();
+        Options { bootstrap_server, command_config, ..Options::default() }
+    }
+}
+
 async fn connect(args: &Bootstrap) -> Result<Cluster, ToolError> {
-    let Bootstrap { bootstrap_server, command_config } = args.clone();
-    tools::queries::connect(&Options { bootstrap_server, command_config, ..Options::default() }).await
+    tools::queries::connect(&args.options()).await
+}
+
+/// Connects to a broker that may have yet to start. Init services without a health check rely on this wait.
+async fn wait_for(options: &Options) -> Result<Cluster, ToolError> {
+    let (started, mut has_warned) = (host::clock::monotonic(), false);
+    loop {
+        match tools::queries::connect(options).await {
+            Err(ToolError::Connection(cause)) if started.elapsed_ms() < PATIENCE_MS => {
+                if !std::mem::replace(&mut has_warned, true) {
+                    tracing::warn!("waiting for a broker: {cause}");
+                }
+                host::task::sleep(RETRY_INTERVAL).await;
+            }
+            outcome => return outcome,
+        }
+    }
 }
 
 /// Runs a command and prints its output.

@@ -55,7 +55,11 @@ fn main() -> ExitCode {
         }
         error.exit()
     });
-    logging::start(args.log_format);
+    let is_under_run = matches!(
+        args.command,
+        Some(Command::Run(_) | Command::RunNode(_) | Command::RunLauncher(_) | Command::RunJanitor { .. })
+    );
+    logging::start(args.log_format, is_under_run);
     let outcome = match args.command {
         None => serve::serve(None, &with_pages(args.overrides, args.metrics, args.console)),
         Some(Command::Serve(serve)) => {
@@ -79,6 +83,7 @@ fn main() -> ExitCode {
             container::container(&container, &with_pages(args.overrides, args.metrics, args.console))
         }
         Some(Command::Tool(tool)) => return tool.run(serve::check, quorum::recovery::verify),
+        Some(Command::KafkaScript { words }) => kafka_tools::script(&words),
         Some(Command::KafkaTopics(topics)) => kafka_tools::topics(&topics),
         Some(Command::KafkaBrokerApiVersions(bootstrap)) => kafka_tools::api_versions(&bootstrap),
     };

@@ -11,6 +11,7 @@ use console::Console;
 use host::environment::ProcessEnvironment;
 use host::signals::Stop;
 
+use crate::container::{self, Apply};
 use crate::{Failure, jaas_file};
 use tools::SystemProperties;
 
@@ -20,12 +21,15 @@ const STARTUP_GRACE: Duration = Duration::from_secs(2);
 
 /// Reads the configuration and runs the node.
 pub fn serve(file: Option<&Path>, overrides: &[String]) -> Result<(), Failure> {
-    run(read(file, overrides)?, || {})
+    let config = read(file, overrides)?;
+    container::leave_root(&config).map_err(Failure::InvalidUsage)?;
+    let apply = Apply::requested(&config).map_err(Failure::InvalidUsage)?;
+    run(config, apply, || {})
 }
 
 /// Runs the node until SIGTERM or Ctrl-C, then stops it cleanly. `on_ready` is called when the node is ready for
-/// clients.
-pub fn run(config: NodeConfig, on_ready: impl FnOnce()) -> Result<(), Failure> {
+/// clients, and `apply` is done.
+pub fn run(config: NodeConfig, apply: Option<Apply>, on_ready: impl FnOnce()) -> Result<(), Failure> {
     let started = host::clock::monotonic();
     for (key, hint) in config.unknown_keys() {
         match hint {
@@ -59,24 +63,28 @@ pub fn run(config: NodeConfig, on_ready: impl FnOnce()) -> Result<(), Failure> {
                 Err(reason) => tracing::warn!("the console cannot be started: {reason}"),
             }
         }
-        announce(&node, started.elapsed_ms());
-        on_ready();
-        host::service::notify("READY=1");
-        let failure = tokio::select! {
+        let serving = async {
+            if let Some(apply) = apply {
+                apply.run(node.addresses()).await?;
+            }
+            announce(&node, started.elapsed_ms());
+            on_ready();
+            host::service::notify("READY=1");
+            std::future::pending::<anyhow::Result<()>>().await
+        };
+        let served = tokio::select! {
             biased;
-            reason = node.failed() => Some(reason),
+            served = serving => served,
+            reason = node.failed() => return Err(anyhow!(reason).into()),
             signal = stop.requested() => {
                 tracing::info!("{signal}: stopping");
                 host::service::notify("STOPPING=1");
-                None
+                Ok(())
             }
         };
-        if let Some(reason) = failure {
-            return Err(anyhow!(reason).into());
-        }
         tokio::select! {
             biased;
-            outcome = node.stop() => Ok(outcome?),
+            outcome = node.stop() => Ok(served.and(outcome)?),
             _ = stop.requested() => Err(anyhow!("stopped by a second signal before all logs were closed; the next start recovers them").into()),
         }
     })
@@ -104,7 +112,8 @@ pub fn read(file: Option<&Path>, overrides: &[String]) -> Result<NodeConfig, Fai
             let bytes = host::fs::read(file)
                 .with_context(|| format!("{} cannot be read", file.display()))
                 .map_err(Failure::InvalidUsage)?;
-            NodeConfig::settings_of(&config::decode_properties(&bytes), &[])?
+            let text = tools::server_properties(file, &bytes).map_err(|error| Failure::InvalidUsage(error.into()))?;
+            NodeConfig::settings_of(&text, &[])?
         }
     };
     for text in overrides {

@@ -1,8 +1,14 @@
 //! The variables of the image `bitnami/kafka`, which sets keys with `KAFKA_CFG_*`.
 
-use std::collections::BTreeMap;
-
 use config::{ConfigError, Settings};
+
+use super::variables::{Variables, name_roles};
+
+/// The default log directory.
+pub const DATA: &str = "/bitnami/kafka/data";
+/// Names the folder with the user's configuration files.
+pub const MOUNTED_FOLDER: &str = "KAFKA_MOUNTED_CONF_DIR";
+const SKIP_FORMAT: &str = "KAFKA_SKIP_KRAFT_STORAGE_INIT";
 
 const PREFIX: &str = "KAFKA_CFG_";
 /// The first voters of a dynamic quorum, each as `ID@HOST:PORT:DIRECTORY`.
@@ -10,10 +16,12 @@ const INITIAL_CONTROLLERS: &str = "KAFKA_INITIAL_CONTROLLERS";
 const VOTERS: &str = "controller.quorum.voters";
 
 /// The variables that name the cluster id, besides CLUSTER_ID.
-pub const CLUSTER_ID: [&str; 2] = ["KAFKA_KRAFT_CLUSTER_ID", "KAFKA_CLUSTER_ID"];
+const CLUSTER_ID: [&str; 2] = ["KAFKA_KRAFT_CLUSTER_ID", "KAFKA_CLUSTER_ID"];
 
 /// The variables from which Bitnami's scripts make users and key stores. Each may also end in `_FILE`.
 const REFUSED: &[&str] = &[
+    "KAFKA_BROKER_PASSWORD",
+    "KAFKA_BROKER_USER",
     "KAFKA_CERTIFICATE_PASSWORD",
     "KAFKA_CLIENT_PASSWORDS",
     "KAFKA_CLIENT_USERS",
@@ -25,9 +33,9 @@ const REFUSED: &[&str] = &[
 ];
 
 /// Returns true if the variables were written for Bitnami's image: they have its prefix, and would start no other.
-pub(super) fn is_meant(variables: &BTreeMap<String, String>, mounted: &Settings) -> bool {
+pub(super) fn is_meant(variables: &Variables, mounted: &Settings) -> bool {
     variables.keys().any(|name| name.starts_with(PREFIX))
-        && !["KAFKA_PROCESS_ROLES", "KAFKA_ZOOKEEPER_CONNECT"].iter().any(|name| variables.contains_key(*name))
+        && !name_roles(variables)
         && !mounted.contains_key("process.roles")
 }
 
@@ -35,6 +43,25 @@ pub(super) fn is_meant(variables: &BTreeMap<String, String>, mounted: &Settings)
 pub(super) fn key_of(variable: &str) -> Option<String> {
     let key = variable.strip_prefix(PREFIX)?.to_lowercase().replace('_', ".");
     Some(key.replace("name.sasl.ssl.", "name.sasl_ssl.").replace("name.sasl.plaintext.", "name.sasl_plaintext."))
+}
+
+/// Returns the key of a variable whose name does not spell it.
+pub(super) fn key_of_alias(variable: &str) -> Option<String> {
+    let key = match variable {
+        "KAFKA_LOGS_DIRS" => "log.dirs",
+        "KAFKA_MAX_MESSAGE_BYTES" => "message.max.bytes",
+        "KAFKA_SEGMENT_BYTES" => "log.segment.bytes",
+        _ => return None,
+    };
+    Some(key.to_owned())
+}
+
+pub(super) fn cluster_id(variables: &Variables) -> Option<String> {
+    CLUSTER_ID.iter().filter_map(|name| variables.get(*name)).find(|id| !id.is_empty()).cloned()
+}
+
+pub(super) fn skips_format(variables: &Variables) -> bool {
+    variables.get(SKIP_FORMAT).is_some_and(|value| ["1", "true", "yes"].contains(&&*value.to_lowercase()))
 }
 
 /// Returns true if a variable counts as not set. An empty algorithm turns off the check of host names.
@@ -53,24 +80,23 @@ pub(super) fn is_for_scripts(variable: &str) -> Result<bool, ConfigError> {
              {PREFIX}LISTENER_NAME_CLIENT_PLAIN_SASL_JAAS_CONFIG"
         )));
     }
-    Ok(["KAFKA_ENABLE_KRAFT", INITIAL_CONTROLLERS].contains(&variable) || CLUSTER_ID.contains(&variable))
+    Ok(["KAFKA_ENABLE_KRAFT", INITIAL_CONTROLLERS, MOUNTED_FOLDER, SKIP_FORMAT].contains(&variable)
+        || CLUSTER_ID.contains(&variable))
 }
 
 /// Adds the defaults of Bitnami's `server.properties`. That file gives the internal topics one replica in every
 /// cluster. If the voters are brokers too, they get one for each voter here, up to Kafka's default.
 ///
 /// # Errors
-/// A controller has other controllers, but no list of voters.
-pub(super) fn add_defaults(settings: &mut Settings, variables: &BTreeMap<String, String>) -> Result<(), ConfigError> {
+/// A controller has other controllers, but no list of voters. Or TLS has no key store.
+pub(super) fn add_defaults(settings: &mut Settings, variables: &Variables) -> Result<(), ConfigError> {
     let roles = settings.get("process.roles").cloned().unwrap_or_default();
     let is_combined = roles.contains("controller") && roles.contains("broker");
-    if roles.contains("controller") && !settings.contains_key(VOTERS) {
-        settings.insert(VOTERS.to_owned(), voters(settings, variables)?);
-    }
+    add_voters(settings, variables)?;
     let replicas = settings.get(VOTERS).filter(|_| is_combined).map_or(1, |voters| voters.split(',').count().min(3));
     let defaults = [
         ("controller.listener.names", "CONTROLLER".to_owned()),
-        ("log.dirs", settings.get("log.dir").cloned().unwrap_or_else(|| "/bitnami/kafka/data".to_owned())),
+        ("log.dirs", settings.get("log.dir").cloned().unwrap_or_else(|| DATA.to_owned())),
         ("offsets.topic.replication.factor", replicas.to_string()),
         ("transaction.state.log.replication.factor", replicas.to_string()),
         ("transaction.state.log.min.isr", (replicas - 1).max(1).to_string()),
@@ -79,11 +105,53 @@ pub(super) fn add_defaults(settings: &mut Settings, variables: &BTreeMap<String,
     for (key, value) in defaults.into_iter().chain(listeners) {
         settings.entry(key.to_owned()).or_insert(value);
     }
+    add_security_defaults(settings)
+}
+
+/// Unlike Kafka, Bitnami's image requires client certificates, and offers the mechanisms that take a password.
+fn add_security_defaults(settings: &mut Settings) -> Result<(), ConfigError> {
+    let list = |key| settings.get(key).map_or("", String::as_str).split(',').filter_map(|entry| entry.split_once(':'));
+    let mut protocols = Vec::new();
+    for (listener, _) in list("listeners") {
+        let mapped =
+            list("listener.security.protocol.map").find(|(name, _)| name.trim().eq_ignore_ascii_case(listener.trim()));
+        protocols.push(mapped.map_or(listener, |(_, protocol)| protocol).trim().to_uppercase());
+    }
+    if protocols.iter().any(|protocol| protocol.ends_with("SSL")) {
+        if !settings.keys().any(|key| {
+            key.ends_with("ssl.keystore.location")
+                || key.ends_with("ssl.keystore.key")
+                || key == "ssl.keystore.filename"
+        }) {
+            return Err(ConfigError::Rule(format!(
+                "key stores are not looked for in config/certs: set {PREFIX}SSL_KEYSTORE_LOCATION and \
+                 {PREFIX}SSL_TRUSTSTORE_LOCATION, with their types and passwords"
+            )));
+        }
+        settings.entry("ssl.client.auth".to_owned()).or_insert_with(|| "required".to_owned());
+    }
+    let has_mechanisms =
+        settings.keys().any(|key| key.ends_with("sasl.enabled.mechanisms") || key.contains("kerberos"));
+    if protocols.iter().any(|protocol| protocol.starts_with("SASL_")) && !has_mechanisms {
+        settings.insert("sasl.enabled.mechanisms".to_owned(), "PLAIN,SCRAM-SHA-256,SCRAM-SHA-512".to_owned());
+    }
+    Ok(())
+}
+
+/// Gives static voters to a controller that has none.
+///
+/// # Errors
+/// It has other controllers, and no variable lists them.
+pub(super) fn add_voters(settings: &mut Settings, variables: &Variables) -> Result<(), ConfigError> {
+    let is_controller = settings.get("process.roles").is_some_and(|roles| roles.contains("controller"));
+    if is_controller && !settings.contains_key(VOTERS) {
+        settings.insert(VOTERS.to_owned(), voters(settings, variables)?);
+    }
     Ok(())
 }
 
 /// Returns the static voters that stand for a dynamic quorum: its initial controllers, or this node if it is alone.
-fn voters(settings: &Settings, variables: &BTreeMap<String, String>) -> Result<String, ConfigError> {
+fn voters(settings: &Settings, variables: &Variables) -> Result<String, ConfigError> {
     if let Some(initial) = variables.get(INITIAL_CONTROLLERS).filter(|list| !list.is_empty()) {
         let voters = initial.split(',').map(|voter| voter.rsplit_once(':').map_or(voter, |(voter, _)| voter).trim());
         return Ok(voters.collect::<Vec<_>>().join(","));

@@ -10,6 +10,9 @@ use config::{ConfigError, Settings, parse_properties, preset};
 
 use super::bitnami;
 
+/// The environment, by name.
+pub type Variables = BTreeMap<String, String>;
+
 /// Environment variables that configure Kafka's startup scripts rather than the node.
 const NOT_SETTINGS: &[&str] = &[
     "KAFKA_VERSION",
@@ -38,7 +41,7 @@ pub fn container_settings(
     log_dir: &str,
 ) -> Result<Settings, ConfigError> {
     let mut settings: Settings = parse_properties(mounted)?.into_iter().collect();
-    let variables: BTreeMap<String, String> = variables.into_iter().collect();
+    let variables: Variables = variables.into_iter().collect();
     let is_bitnami = bitnami::is_meant(&variables, &settings);
     // Bitnami's variables come last, so that they win.
     let (prefixed, others): (Vec<_>, Vec<_>) =
@@ -47,7 +50,11 @@ pub fn container_settings(
         if is_bitnami && (bitnami::is_unset(name, value) || bitnami::is_for_scripts(name)?) {
             continue;
         }
-        if let Some(key) = bitnami::key_of(name).filter(|_| is_bitnami).or_else(|| key_of(name)) {
+        if let Some(key) = bitnami::key_of(name)
+            .or_else(|| bitnami::key_of_alias(name))
+            .filter(|_| is_bitnami)
+            .or_else(|| key_of(name))
+        {
             // Kafka's image writes the variables to a properties file. Parse each variable in that format too, so that
             // escapes and line breaks have the same meaning.
             settings.extend(parse_properties(&format!("{key}={value}"))?);
@@ -59,9 +66,7 @@ pub fn container_settings(
     if is_bitnami {
         bitnami::add_defaults(&mut settings, &variables)?;
     }
-    if !settings.contains_key("log.dirs") && !settings.contains_key("log.dir") {
-        settings.insert("log.dirs".to_owned(), log_dir.to_owned());
-    }
+    add_log_dir(&mut settings, log_dir);
     let is_controller_only = settings.get("process.roles").is_some_and(|roles| roles == "controller");
     if let Some(advertised) = settings.get("advertised.listeners").cloned() {
         if is_controller_only && advertised.is_empty() {
@@ -78,9 +83,42 @@ pub fn container_settings(
 
 /// Returns the cluster id that the variables name, if any.
 pub fn container_cluster_id(variables: impl IntoIterator<Item = (String, String)>) -> Option<String> {
-    let variables: BTreeMap<String, String> = variables.into_iter().filter(|(_, value)| !value.is_empty()).collect();
-    let of_bitnami = bitnami::CLUSTER_ID.into_iter().filter(|_| bitnami::is_meant(&variables, &Settings::new()));
-    ["CLUSTER_ID"].into_iter().chain(of_bitnami).find_map(|name| variables.get(name).cloned())
+    let variables: Variables = variables.into_iter().filter(|(_, value)| !value.is_empty()).collect();
+    let of_bitnami = bitnami::cluster_id(&variables).filter(|_| bitnami::is_meant(&variables, &Settings::new()));
+    variables.get("CLUSTER_ID").cloned().or(of_bitnami)
+}
+
+/// Sets `log.dirs`, unless the settings name a directory.
+pub fn add_log_dir(settings: &mut Settings, log_dir: &str) {
+    if !settings.contains_key("log.dirs") && !settings.contains_key("log.dir") {
+        settings.insert("log.dirs".to_owned(), log_dir.to_owned());
+    }
+}
+
+/// Returns true if the variables make a node in the way of Apache's and Confluent's images.
+pub fn name_roles(variables: &Variables) -> bool {
+    ["KAFKA_PROCESS_ROLES", "KAFKA_ZOOKEEPER_CONNECT"].iter().any(|name| variables.contains_key(*name))
+}
+
+/// Returns the variables that set a key in any of the images, each with its key.
+pub fn keys(variables: &Variables) -> impl Iterator<Item = (&String, String)> {
+    let names = variables.keys().filter(|name| !matches!(bitnami::is_for_scripts(name), Ok(true)));
+    names.filter_map(|name| Some((name, bitnami::key_of(name).or_else(|| key_of(name))?)))
+}
+
+/// Returns a warning for each variable that asks a JVM for logs or metrics.
+pub fn for_java(variables: &Variables) -> Vec<String> {
+    let mut warnings = Vec::new();
+    for (name, value) in variables.iter().filter(|(_, value)| !value.is_empty()) {
+        if name.starts_with("KAFKA_LOG4J_") {
+            warnings.push(format!("{name} has no effect: set RUST_LOG"));
+        } else if name == "JMX_PORT" || name.starts_with("KAFKA_JMX_") || value.contains("-javaagent:") {
+            warnings.push(format!(
+                "{name}: there is no JMX, and no Java agent; KAFKA_OTTLA_METRICS_LISTENER=:9404 serves metrics"
+            ));
+        }
+    }
+    warnings
 }
 
 /// Returns the key that a variable sets: `_` stands for a dot, `__` for an underscore, `___` for a dash.

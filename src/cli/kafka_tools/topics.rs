@@ -6,25 +6,29 @@ use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
 use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use kafka_protocol::messages::delete_topics_request::DeleteTopicState;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
-use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
+use kafka_protocol::messages::metadata_response::{MetadataResponsePartition, MetadataResponseTopic};
 use kafka_protocol::messages::{
     BrokerId, CreatePartitionsRequest, CreateTopicsRequest, DeleteTopicsRequest, MetadataRequest, TopicName,
 };
 use kafka_protocol::protocol::StrBytes;
 use model::ErrorCode;
-use tools::queries::Cluster;
+use tools::queries::{Cluster, Resource, ToolError, compared_configs};
 
-use super::{connect, failure, line};
+use super::{RETRY_INTERVAL, failure, line};
 use crate::args::Topics;
 
 /// The timeout sent in admin requests, in milliseconds.
 const TIMEOUT_MS: i32 = 30_000;
+/// How long a new topic waits for more brokers, in milliseconds. Init services count on the time that a JVM takes to start.
+const BROKERS_MS: u64 = 5_000;
 
 /// Runs the command and returns its output.
-pub async fn run(args: &Topics) -> Result<String> {
-    let mut cluster = connect(&args.bootstrap).await?;
+pub async fn run(mut cluster: Cluster, args: &Topics) -> Result<String> {
     let topic = args.topic.as_deref();
     match topic {
+        Some(pattern) if !args.create && pattern.contains(['*', '+', '?', '|', '[', ',']) => {
+            bail!("--topic {pattern}: patterns and lists are not supported; see `ottla topic --help`")
+        }
         Some(topic) if args.create => create(&mut cluster, topic, args).await,
         Some(topic) if args.alter => alter(&mut cluster, topic, args).await,
         Some(topic) if args.delete => delete(&mut cluster, topic, args).await,
@@ -36,13 +40,20 @@ pub async fn run(args: &Topics) -> Result<String> {
                 // With `--if-exists`, treat every topic error as a missing topic. This matches Kafka's tool, which
                 // considers a topic missing even if its name is invalid or ACLs hide it.
                 Some(_) if args.if_exists => Ok(String::new()),
+                Some((_, code)) if args.list && code == ErrorCode::UnknownTopicOrPartition.code() => Ok(String::new()),
                 Some((topic, code)) if code == ErrorCode::UnknownTopicOrPartition.code() => {
                     // Use the same wording as Kafka's tool.
                     bail!("Topic '{topic}' does not exist as expected")
                 }
                 Some((topic, code)) => bail!("Topic '{topic}' cannot be described: {}", failure(code, None)),
                 None if args.list => Ok(topics.iter().map(|topic| format!("{}\n", name(topic))).collect()),
-                None => Ok(topics.iter().map(describe).collect()),
+                None => {
+                    let mut out = String::new();
+                    for topic in &topics {
+                        out += &describe(&mut cluster, topic, args).await?;
+                    }
+                    Ok(out)
+                }
             }
         }
     }
@@ -59,6 +70,10 @@ async fn create(cluster: &mut Cluster, topic: &str, args: &Topics) -> Result<Str
         .with_num_partitions(args.partitions.unwrap_or(-1))
         .with_replication_factor(args.replication_factor)
         .with_configs(configs);
+    let (started, replicas) = (host::clock::monotonic(), usize::try_from(args.replication_factor).unwrap_or(1));
+    while cluster.broker_ids().await?.len() < replicas && started.elapsed_ms() < BROKERS_MS {
+        host::task::sleep(RETRY_INTERVAL).await;
+    }
     let request = CreateTopicsRequest::default().with_topics(vec![new]).with_timeout_ms(TIMEOUT_MS);
     let response = cluster.call(&request).await?;
     let created = response.topics.first().context("the broker returned no result for the topic")?;
@@ -104,18 +119,46 @@ async fn metadata(cluster: &mut Cluster, topic: Option<&str>) -> Result<Vec<Meta
     Ok(topics)
 }
 
-fn describe(topic: &MetadataResponseTopic) -> String {
+/// Returns the names of all topics.
+pub async fn names(cluster: &mut Cluster) -> Result<Vec<String>> {
+    Ok(metadata(cluster, None).await?.iter().map(|topic| name(topic).to_owned()).collect())
+}
+
+/// Returns true if a partition has one of the troubles that the options ask for.
+fn is_selected(partition: &MetadataResponsePartition, min_isr: usize, args: &Topics) -> bool {
+    let (isr, is_offline) = (partition.isr_nodes.len(), partition.leader_id.0 < 0);
+    args.under_replicated_partitions && isr < partition.replica_nodes.len()
+        || args.unavailable_partitions && is_offline
+        || args.under_min_isr_partitions && (is_offline || isr < min_isr)
+        || args.at_min_isr_partitions && isr == min_isr
+}
+
+async fn describe(cluster: &mut Cluster, topic: &MetadataResponseTopic, args: &Topics) -> Result<String, ToolError> {
     let name = name(topic);
+    let needs_min_isr = args.under_min_isr_partitions || args.at_min_isr_partitions;
+    let configs = match compared_configs(cluster, &Resource::topic(name)).await {
+        Err(error) if error.is(ErrorCode::TopicAuthorizationFailed) && !needs_min_isr => Vec::new(),
+        configs => configs?,
+    };
     let mut partitions: Vec<_> = topic.partitions.iter().collect();
     partitions.sort_by_key(|partition| partition.partition_index);
     let replication_factor = partitions.first().map_or(0, |partition| partition.replica_nodes.len());
     let id = model::Uuid(topic.topic_id);
     let mut out = String::new();
     let count = partitions.len();
-    line(
-        &mut out,
-        format_args!("Topic: {name}\tTopicId: {id}\tPartitionCount: {count}\tReplicationFactor: {replication_factor}"),
-    );
+    if needs_min_isr || args.under_replicated_partitions || args.unavailable_partitions {
+        let min_isr = configs.iter().find(|config| config.key == "min.insync.replicas");
+        let min_isr = min_isr.and_then(|config| config.value.as_ref()?.parse().ok()).unwrap_or(1);
+        partitions.retain(|partition| is_selected(partition, min_isr, args));
+    } else {
+        let set = configs.iter().filter(|config| !config.is_default);
+        let set: Vec<_> = set.map(|it| format!("{}={}", it.key, it.value.as_deref().unwrap_or("null"))).collect();
+        let size = format!("PartitionCount: {count}\tReplicationFactor: {replication_factor}");
+        line(
+            &mut out,
+            format_args!("Topic: {name}\tTopicId: {id}\t{size}\tConfigs: {}", tools::printable(&set.join(","))),
+        );
+    }
     for partition in partitions {
         let leader = match partition.leader_id.0 {
             -1 => "none".to_owned(),
@@ -126,7 +169,7 @@ fn describe(topic: &MetadataResponseTopic) -> String {
         let state = format!("Leader: {leader}\tReplicas: {replicas}\tIsr: {isr}");
         line(&mut out, format_args!("\tTopic: {name}\tPartition: {index}\t{state}"));
     }
-    out
+    Ok(out)
 }
 
 fn ids(brokers: &[BrokerId]) -> String {

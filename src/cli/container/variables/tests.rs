@@ -158,3 +158,15 @@ fn bitnamis_dynamic_quorum_becomes_a_static_one() {
     assert_eq!(broker["offsets.topic.replication.factor"], "1");
     assert_eq!(broker["ssl.endpoint.identification.algorithm"], "");
 }
+
+#[test]
+fn bitnamis_aliases_and_stricter_defaults_apply() {
+    let with = |more: &[(&'static str, &'static str)]| settings(&[&BITNAMI, more].concat(), "");
+    assert_eq!(with(&[("KAFKA_MAX_MESSAGE_BYTES", "9")]).unwrap()["message.max.bytes"], "9");
+    let map = |text| ("KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP", text);
+    assert!(!with(&[map("SSL:SSL")]).unwrap().contains_key("ssl.client.auth"));
+    assert!(with(&[map("PLAINTEXT:SSL")]).unwrap_err().to_string().contains("config/certs"));
+    let secure = with(&[map("PLAINTEXT:SASL_SSL"), ("KAFKA_CFG_SSL_KEYSTORE_LOCATION", "a.jks")]).unwrap();
+    assert_eq!(secure["ssl.client.auth"], "required");
+    assert!(secure["sasl.enabled.mechanisms"].starts_with("PLAIN,"));
+}

@@ -8,7 +8,7 @@ use super::startup::Setup;
 /// Runs a shell script in which `docker/kafka/tool` has the names of Kafka's scripts.
 fn shell(setup: &Setup, script: &str) -> Result<String, String> {
     let tool = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docker/kafka/tool");
-    for name in ["kafka-storage", "kafka-server-start.sh", "kafka-topics"] {
+    for name in include_str!("../../../../docker/kafka/tools.txt").lines().chain(["kafka-server-start.sh"]) {
         let _ = std::os::unix::fs::symlink(tool, setup.dir.path().join(name));
     }
     let bin = Path::new(env!("CARGO_BIN_EXE_ottla")).parent().unwrap().display();
@@ -70,4 +70,129 @@ fn a_daemon_serves_after_its_start_script_has_returned() {
     let expected =
         "Created topic t.\nPartitionCount: 2\nPartitionCount: 5\nINVALID_PARTITIONS\n__consumer_offsets\nt\nt\n";
     assert_eq!(shell(&Setup::new(""), script).unwrap(), expected);
+}
+
+/// Runs each command with `$B` as the option for the address, and looks for a text in its output.
+fn expect(settings: &str, steps: &[(&str, Result<&str, &str>)]) {
+    let setup = Setup::new(settings);
+    let node = setup.start().unwrap();
+    for (command, expected) in steps {
+        match (shell(&setup, &format!("A={}; B=--bootstrap-server=$A; {command}", node.address)), expected) {
+            (Ok(output), Ok(text)) | (Err(output), Err(text)) if output.contains(text) => {}
+            (outcome, _) => panic!("{command}: {outcome:?} instead of {expected:?}"),
+        }
+    }
+}
+
+#[test]
+fn health_checks_tell_the_state_of_the_cluster() {
+    expect(
+        "",
+        &[
+            ("cub kafka-ready -b $A 1 60", Ok("")),
+            ("cub kafka-ready -b $A 2 1", Err("expected 2 brokers")),
+            ("kafka-cluster cluster-id $B", Ok("Cluster ID: ")),
+            ("kafka-metadata-quorum $B describe --status", Ok("\nLeaderId:               1\n")),
+            ("kafka-metadata-quorum $B describe --replication", Ok("\t0\tLeader\n")),
+            ("kafka-broker-api-versions $B --version", Ok("(Ottla)")),
+            ("kafka-topics $B -create --topic t --partition 1 --config retention.ms=5", Ok("Created topic t.")),
+            ("kafka-topics $B --list '|| exit 1'", Ok("t\n")),
+            ("kafka-topics $B --describe", Ok("retention.ms=5")),
+            (
+                "x=$(kafka-topics $B --describe --under-replicated-partitions --unavailable-partitions); echo \"<$x>\"",
+                Ok("<>"),
+            ),
+            ("kafka-topics $B --describe --at-min-isr-partitions", Ok("\tTopic: t\tPartition: 0")),
+            ("kafka-topics $B --delete --if-exists --topic 't.*'", Err("`ottla topic --help`")),
+            ("kafka-topics --zookeeper z --list", Err("'--zookeeper' found; see `ottla topic --help`")),
+            ("kafka-leader-election $B", Err("`ottla partition elect --help`")),
+            ("kafka-storage info", Err("`ottla format --help`")),
+        ],
+    );
+}
+
+#[test]
+fn init_services_set_configurations_users_and_acls() {
+    let authorizer = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+    expect(
+        &format!("{authorizer}\nsuper.users=User:ANONYMOUS"),
+        &[
+            ("kafka-topics $B --create --topic t --config segment.ms=900000", Ok("")),
+            (
+                "kafka-configs $B --alter --topic t --add-config 'cleanup.policy=[compact,delete],retention.ms=-1' \
+          --delete-config segment.ms",
+                Ok("Completed updating config for topic t."),
+            ),
+            (
+                "kafka-configs $B --describe --entity-type topics; echo end",
+                Ok("are:\n  cleanup.policy=compact,delete sensitive=false\n  retention.ms=-1 sensitive=false\nend"),
+            ),
+            ("kafka-configs $B --alter --topic t --add-config retention.ms=x", Err("retention.ms")),
+            ("kafka-configs $B --alter --topic t --add-config cleanup.policy=compact,delete", Err("brackets")),
+            ("kafka-configs $B --alter --entity-type brokers --entity-default --add-config log.retention.ms=7", Ok("")),
+            ("kafka-configs $B --describe --entity-type brokers --entity-default", Ok("log.retention.ms=7")),
+            ("kafka-configs $B --alter --user al --add-config producer_byte_rate=1000", Ok("")),
+            ("kafka-configs $B --describe --user al", Ok("producer_byte_rate")),
+            ("kafka-configs $B --alter --user al --add-config 'SCRAM-SHA-256=[iterations=4097,password=a]'", Ok("")),
+            ("kafka-configs $B --describe --entity-type users --entity-name al", Ok("4097")),
+            (
+                "kafka-acls $B --add --allow-principal User:al --operation READ --topic t --resource-pattern-type PREFIXED",
+                Ok(""),
+            ),
+            ("kafka-acls $B --list", Ok("User:al")),
+            ("kafka-acls $B --remove --topic t", Err("`ottla acl --help`")),
+        ],
+    );
+}
+
+#[test]
+fn the_console_clients_write_and_read() {
+    let lag = "kafka-consumer-groups $B --describe --group g | awk '{ print $2, $6 }'";
+    expect(
+        "",
+        &[
+            ("kafka-console-consumer $B --topic t --timeout-ms 50 2>&1", Ok("Processed a total of 0 messages")),
+            (
+                r"printf 'a:1\nb:2\nc:3\n' | kafka-console-producer --broker-list $A --topic t \
+           --property parse.key=true --property key.separator=:",
+                Ok(""),
+            ),
+            (
+                "kafka-console-consumer $B --topic t --partition 0 --offset 1 --max-messages 1 \
+          --property print.key=true --property print.offset=true 2>&1",
+                Ok("Offset:1\tb\t2\nProcessed a total of 1"),
+            ),
+            (
+                "echo group.id=g > c; kafka-console-consumer $B --topic t --consumer.config c --from-beginning --max-messages 2",
+                Ok("1\n2\n"),
+            ),
+            ("kafka-consumer-groups $B --list", Ok("g\n")),
+            ("kafka-consumer-groups $B --group g --reset-offsets --all-topics --to-earliest", Ok("")),
+            (lag, Ok("t 1\n")),
+            ("kafka-consumer-groups $B --group g --reset-offsets --topic t --shift-by -2 --execute", Ok("")),
+            (lag, Ok("t 3\n")),
+            ("kafka-consumer-groups $B --group g --delete --topic t", Err("--topic")),
+            ("kafka-consumer-groups $B --group g --delete", Ok("")),
+            ("kafka-console-producer $B --topic t --property ignore.error=true", Err("ignore.error is not supported")),
+        ],
+    );
+}
+
+#[test]
+fn a_container_applies_its_file_before_it_reports_that_it_is_ready() {
+    let setup = Setup::new("");
+    setup.write("good.yaml", "topics:\n  - name: orders\n");
+    setup.write("bad.yaml", "topix: 1\n");
+    shell(&setup, "kafka-storage format -t random -c server.properties --standalone").unwrap();
+    let start = "ottla container --config server.properties";
+    let script = format!(
+        "mkfifo out; OTTLA_APPLY=good.yaml {start} > out & trap 'kill -9 $!; wait' EXIT
+        sed '/is ready on/q' out"
+    );
+    let output = shell(&setup, &script).unwrap();
+    assert!(output.contains("orders") && output.contains("is ready on"), "{output}");
+    for (file, cause) in [("bad.yaml", "topix"), ("absent.yaml", "absent.yaml cannot be read")] {
+        let error = shell(&setup, &format!("OTTLA_APPLY={file} {start}")).unwrap_err();
+        assert!(error.contains(cause) && !error.contains("Server started"), "{error}");
+    }
 }

@@ -1,0 +1,88 @@
+//! OTTLA_APPLY: runs `ottla apply` against a node that has just started.
+
+use std::env;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::path::PathBuf;
+use std::process::{Command, ExitStatus, Stdio};
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use config::NodeConfig;
+
+const FILE: &str = "OTTLA_APPLY";
+const CLIENT_FILE: &str = "OTTLA_APPLY_CONFIG";
+/// How long a failure is retried, in milliseconds: a topic may need brokers that have yet to start.
+const PATIENCE_MS: u64 = 60_000;
+
+/// A file to apply.
+pub struct Apply {
+    file: PathBuf,
+    client_file: Option<PathBuf>,
+    /// The position of the inter-broker listener among the broker's listeners.
+    listener: usize,
+}
+
+impl Apply {
+    /// Returns what the variables ask for, if anything.
+    ///
+    /// # Errors
+    /// A file cannot be read, or the command could not connect to this node.
+    pub fn requested(config: &NodeConfig) -> Result<Option<Self>> {
+        let Some(file) = named_file(FILE)? else { return Ok(None) };
+        let (client_file, listeners) = (named_file(CLIENT_FILE)?, &config.listeners);
+        let listener = listeners.broker().position(|listener| listener.name == listeners.inter_broker);
+        let listener =
+            listener.with_context(|| format!("{FILE} is for brokers, and this node is only a controller"))?;
+        let protocol = listeners.inter_broker_protocol;
+        ensure!(
+            client_file.is_some() || !(protocol.has_sasl() || protocol.has_tls()),
+            "{FILE} cannot connect to the listener {}: name a client properties file in {CLIENT_FILE}",
+            listeners.inter_broker
+        );
+        Ok(Some(Self { file, client_file, listener }))
+    }
+
+    /// Applies the file. `addresses` are those that the broker's listeners are bound to.
+    ///
+    /// # Errors
+    /// The file is invalid, or the cluster keeps refusing it.
+    pub async fn run(&self, addresses: &[SocketAddr]) -> Result<()> {
+        let mut address = *addresses.get(self.listener).context("the inter-broker listener is not bound")?;
+        if address.ip().is_unspecified() {
+            address.set_ip(Ipv4Addr::LOCALHOST.into());
+        }
+        let started = host::clock::monotonic();
+        loop {
+            let status = self.attempt(address).await.context("`ottla apply` cannot be run")?;
+            if status.success() {
+                return Ok(());
+            }
+            let may_pass = status.code() == Some(crate::FAILED.into()) && started.elapsed_ms() < PATIENCE_MS;
+            ensure!(may_pass, "{FILE}: {} cannot be applied, so the node stops", self.file.display());
+            tracing::warn!("{FILE}: {} is not applied yet; trying again", self.file.display());
+            host::task::sleep(Duration::from_secs(3)).await;
+        }
+    }
+
+    async fn attempt(&self, address: SocketAddr) -> std::io::Result<ExitStatus> {
+        let mut command = Command::new(env::current_exe()?);
+        command.args(["apply", "--bootstrap-server", &address.to_string()]).env_remove("OTTLA_PROFILE");
+        if let Some(file) = &self.client_file {
+            command.arg("--command-config").arg(file);
+        }
+        let mut child = command.arg("--").arg(&self.file).stdin(Stdio::null()).spawn()?;
+        // A blocking wait would hold up the node's exit after a signal.
+        loop {
+            if let Some(status) = child.try_wait()? {
+                return Ok(status);
+            }
+            host::task::sleep(Duration::from_millis(10)).await;
+        }
+    }
+}
+
+fn named_file(variable: &str) -> Result<Option<PathBuf>> {
+    let Some(file) = env::var_os(variable).filter(|file| !file.is_empty()).map(PathBuf::from) else { return Ok(None) };
+    host::fs::read(&file).with_context(|| format!("{variable}: {} cannot be read", file.display()))?;
+    Ok(Some(file))
+}

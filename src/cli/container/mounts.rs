@@ -1,0 +1,238 @@
+//! The files that Kafka's images read when they start. Each is read, refused, or reported as having no effect.
+
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, Result, bail, ensure};
+use config::Settings;
+
+use super::bitnami;
+use super::variables::{self, Variables, container_cluster_id, container_settings};
+use crate::args::Container;
+
+/// Bitnami's image takes this file as it is, by the link `/opt/bitnami/kafka`. Apache's overwrites it.
+const INSTALLED: &str = "/opt/kafka/config/server.properties";
+/// Apache's image takes this file if it has no other settings.
+const FALLBACK: &str = "/etc/kafka/docker/server.properties";
+/// Files that the images' own start overwrites or passes over.
+const UNREAD: [&str; 4] = [
+    "/etc/kafka/kafka.properties",
+    "/etc/kafka/server.properties",
+    "/etc/kafka/kraft/server.properties",
+    "/opt/kafka/config/kraft/server.properties",
+];
+/// Files from which programs that this image lacks would make the settings.
+const REFUSED: [&str; 4] = [
+    "/etc/confluent/docker/kafka.properties.template",
+    "/etc/confluent/docker/kafka-propertiesSpec.json",
+    "/opt/bitnami/scripts/libkafka.sh",
+    "/opt/kafka/config/server.properties.original",
+];
+const LOG4J_FOLDERS: [&str; 5] =
+    ["/mnt/shared/config", "/opt/kafka/config", "/etc/kafka", "/etc/kafka/docker", "/etc/confluent/docker"];
+const LOG4J_FILES: [&str; 4] = ["log4j.properties", "log4j2.yaml", "log4j.properties.template", "log4j2.yaml.template"];
+const JAR_FOLDERS: [&str; 2] = ["/opt/kafka/libs", "/usr/share/java/kafka"];
+
+/// The default log directories of `apache/kafka` and `cp-kafka`. The first exists only if a volume is mounted there.
+const LOG_DIRS: [&str; 2] = ["/tmp/kafka-logs", "/var/lib/kafka/data"];
+
+/// What the files and variables of a container amount to.
+#[derive(Debug)]
+pub struct Inputs {
+    pub settings: Settings,
+    pub cluster_id: Option<String>,
+    /// A line for each input that has no effect.
+    pub warnings: Vec<String>,
+}
+
+/// A container's file system, by its root.
+pub struct Mounts<'a>(pub &'a Path);
+
+impl Mounts<'_> {
+    /// Reads the settings as the image does for which they were written.
+    ///
+    /// # Errors
+    /// An input is unreadable or not supported, or two files compete.
+    pub fn read(&self, args: &Container, variables: &Variables) -> Result<Inputs> {
+        if let Some(file) = REFUSED.iter().find(|file| self.has(file)) {
+            bail!("{file} is not supported: put the settings into {}", args.mounted.display());
+        }
+        let folder = variables.get(bitnami::MOUNTED_FOLDER).filter(|folder| !folder.is_empty());
+        let of_bitnami = Path::new(folder.map_or("/bitnami/kafka/config", String::as_str)).join("server.properties");
+        let is_apache = self.has(&args.mounted) || variables::name_roles(variables);
+        let whole = match &args.config {
+            Some(file) => Some(file.as_path()),
+            None if self.has(INSTALLED) && !is_apache => Some(Path::new(INSTALLED)),
+            None if self.has(&of_bitnami) => {
+                let (one, other) = (of_bitnami.display(), args.mounted.display());
+                ensure!(!self.has(&args.mounted), "both {one} and {other} are mounted: keep one");
+                Some(of_bitnami.as_path())
+            }
+            None if self.has(FALLBACK) && !is_apache && variables::keys(variables).next().is_none() => {
+                Some(Path::new(FALLBACK))
+            }
+            None => None,
+        };
+        let [apache_dir, confluent_dir] = LOG_DIRS;
+        let log_dir = if host::fs::exists(self.path(apache_dir)) { apache_dir } else { confluent_dir };
+        let mut inputs = match whole {
+            Some(file) if file == of_bitnami || file == Path::new(INSTALLED) => {
+                let mut inputs = self.read_whole(file, variables, bitnami::DATA)?;
+                let has_voters = bitnami::add_voters(&mut inputs.settings, variables).is_ok();
+                ensure!(has_voters, "{} needs node.id and controller.quorum.voters", file.display());
+                Inputs { cluster_id: inputs.cluster_id.or_else(|| bitnami::cluster_id(variables)), ..inputs }
+            }
+            // Either there are no variables, or Confluent's `configure` has made the file from them.
+            Some(file) => Inputs { warnings: Vec::new(), ..self.read_whole(file, variables, log_dir)? },
+            None => {
+                let base = if self.has(&args.mounted) { self.text(&args.mounted)? } else { String::new() };
+                let settings = container_settings(variables.clone(), &base, log_dir)?;
+                Inputs { settings, cluster_id: container_cluster_id(variables.clone()), warnings: Vec::new() }
+            }
+        };
+        let source =
+            whole.map_or(format!("the variables and {}", args.mounted.display()), |file| file.display().to_string());
+        for file in [INSTALLED, FALLBACK].iter().chain(&UNREAD).map(Path::new).chain([of_bitnami.as_path()]) {
+            if self.has(file) && Some(file) != whole && file != args.mounted {
+                inputs.warnings.push(format!("{} is not read: the settings come from {source}", file.display()));
+            }
+        }
+        inputs.warnings.extend(self.for_java());
+        inputs.warnings.extend(variables::for_java(variables));
+        Ok(inputs)
+    }
+
+    /// Refuses to begin an empty node while Bitnami's volume holds the data of one.
+    ///
+    /// # Errors
+    /// That volume is formatted, and none of `log_dirs` is.
+    pub fn check_no_data_is_left(&self, log_dirs: &[String]) -> Result<()> {
+        let is_formatted = |dir: &str| self.has(Path::new(dir).join("meta.properties"));
+        ensure!(
+            !is_formatted(bitnami::DATA) || log_dirs.iter().any(|dir| is_formatted(dir)),
+            "{} holds a node's data, but log.dirs is {}, which has none: change log.dirs, or move the data",
+            bitnami::DATA,
+            log_dirs.join(",")
+        );
+        Ok(())
+    }
+
+    /// Reads a file that variables do not override.
+    fn read_whole(&self, file: &Path, variables: &Variables, log_dir: &str) -> Result<Inputs> {
+        let text = self.text(file)?;
+        let name = file.display();
+        let given = config::parse_properties(&text).with_context(|| name.to_string())?;
+        ensure!(
+            given.iter().any(|(key, _)| key == "process.roles"),
+            "{name} has no process.roles: this file takes the place of the variables, so it needs all settings"
+        );
+        let mut settings: Settings = given.into_iter().collect();
+        variables::add_log_dir(&mut settings, log_dir);
+        let unused = variables::keys(variables).filter(|(name, key)| settings.get(key) != variables.get(*name));
+        let warnings = unused.map(|(variable, _)| format!("{variable} has no effect: the settings come from {name}"));
+        Ok(Inputs { warnings: warnings.collect(), cluster_id: container_cluster_id(variables.clone()), settings })
+    }
+
+    /// Returns a warning for each file that only a JVM can use.
+    fn for_java(&self) -> Vec<String> {
+        let log4j = LOG4J_FOLDERS.iter().flat_map(|folder| LOG4J_FILES.map(|file| format!("{folder}/{file}")));
+        let log4j = log4j.filter(|file| self.has(file)).map(|file| format!("{file} is not read: set RUST_LOG"));
+        let jars = JAR_FOLDERS.iter().filter(|folder| self.has(folder));
+        log4j.chain(jars.map(|folder| format!("{folder} is not read: Ottla loads no Java plug-ins"))).collect()
+    }
+
+    /// Returns true unless a file is known to be absent or empty. The target of `--print > FILE` is empty.
+    fn has(&self, file: impl AsRef<Path>) -> bool {
+        match std::fs::metadata(self.path(file)) {
+            Ok(found) => !found.is_file() || found.len() > 0,
+            Err(error) => error.kind() != std::io::ErrorKind::NotFound,
+        }
+    }
+
+    fn text(&self, file: &Path) -> Result<String> {
+        let bytes = host::fs::read(self.path(file)).with_context(|| format!("{} cannot be read", file.display()))?;
+        Ok(tools::server_properties(file, &bytes)?)
+    }
+
+    fn path(&self, file: impl AsRef<Path>) -> PathBuf {
+        match file.as_ref().strip_prefix("/") {
+            Ok(below_root) => self.0.join(below_root),
+            Err(_) => file.as_ref().to_owned(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const APACHE: &str = "/mnt/shared/config/server.properties";
+    const BITNAMI: &str = "/bitnami/kafka/config/server.properties";
+    const FOR_EVER: &str = "\u{feff}# Kept\nlog.retention.ms=-1\nprocess.roles=broker";
+
+    fn root(files: &[(&str, &str)]) -> tempfile::TempDir {
+        let root = tempfile::tempdir().unwrap();
+        for (file, text) in files {
+            let path = Mounts(root.path()).path(file);
+            std::fs::create_dir_all(path.parent().unwrap()).unwrap();
+            std::fs::write(path, text).unwrap();
+        }
+        root
+    }
+
+    fn read(files: &[(&str, &str)], variables: &[(&str, &str)]) -> Result<Inputs> {
+        let variables = variables.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
+        Mounts(root(files).path()).read(&Container { mounted: APACHE.into(), config: None, print: false }, &variables)
+    }
+
+    #[test]
+    fn bitnamis_file_takes_the_place_of_the_variables() {
+        for (file, folder) in [(BITNAMI, ""), (INSTALLED, ""), ("/own/server.properties", "/own")] {
+            let variables = [
+                ("KAFKA_CFG_LOG_RETENTION_MS", "1"),
+                ("KAFKA_CFG_PROCESS_ROLES", "broker"),
+                (bitnami::MOUNTED_FOLDER, folder),
+            ];
+            let Inputs { settings, warnings, .. } = read(&[(file, FOR_EVER)], &variables).unwrap();
+            assert_eq!((&*settings["log.retention.ms"], &*settings["log.dirs"]), ("-1", bitnami::DATA));
+            assert_eq!(warnings, [format!("KAFKA_CFG_LOG_RETENTION_MS has no effect: the settings come from {file}")]);
+        }
+        assert_eq!(
+            read(&[(BITNAMI, FOR_EVER)], &[("KAFKA_KRAFT_CLUSTER_ID", "id")]).unwrap().cluster_id.unwrap(),
+            "id"
+        );
+    }
+
+    #[test]
+    fn a_file_for_a_standalone_controller_gets_its_voter() {
+        let file = "process.roles=controller\nnode.id=1\ncontroller.quorum.bootstrap.servers=localhost:9093";
+        assert_eq!(read(&[(BITNAMI, file)], &[]).unwrap().settings["controller.quorum.voters"], "1@localhost:9093");
+    }
+
+    #[test]
+    fn no_file_is_passed_over_in_silence() {
+        let others = [APACHE, BITNAMI, INSTALLED, FALLBACK, "/mnt/shared/config/log4j2.yaml"];
+        for file in others.into_iter().chain(UNREAD).chain(REFUSED) {
+            for variable in ["HOME", "KAFKA_PROCESS_ROLES", "KAFKA_CFG_PROCESS_ROLES"] {
+                let said = match read(&[(file, FOR_EVER)], &[(variable, "broker")]) {
+                    Ok(inputs) if inputs.settings.contains_key("log.retention.ms") => continue,
+                    Ok(inputs) => inputs.warnings.concat(),
+                    Err(error) => error.to_string(),
+                };
+                assert!(said.contains(file), "{file} with {variable}: {said}");
+            }
+        }
+    }
+
+    #[test]
+    fn doubtful_mounts_are_refused() {
+        let error = |files: &[_]| read(files, &[]).unwrap_err().to_string();
+        assert!(error(&[(APACHE, FOR_EVER), (BITNAMI, FOR_EVER)]).contains("keep one"));
+        assert!(error(&[(BITNAMI, "num.partitions=2")]).contains("needs all settings"));
+        // Docker mounts a folder if the file on the host is missing.
+        assert!(error(&[("/bitnami/kafka/config/server.properties/x", "")]).contains("cannot be read"));
+
+        let root = root(&[("/bitnami/kafka/data/meta.properties", "node.id=1")]);
+        let check = |dir: &str| Mounts(root.path()).check_no_data_is_left(&[dir.to_owned()]);
+        assert!(check(bitnami::DATA).is_ok() && check("/elsewhere").is_err());
+    }
+}
