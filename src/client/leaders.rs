@@ -62,7 +62,8 @@ pub type Results<T> = BTreeMap<TopicPartition, Result<T, ClientError>>;
 /// one leader's partitions; `results` extracts their error codes and results from a response.
 ///
 /// # Errors
-/// A Metadata request fails. An unreachable leader is reported in the results of its partitions instead.
+/// A Metadata request fails before any partition has succeeded. An unreachable leader is reported in the results of its
+/// partitions instead.
 pub async fn call_leaders<R: ClientRequest, T>(
     cluster: &mut Cluster,
     partitions: impl IntoIterator<Item = TopicPartition>,
@@ -113,7 +114,11 @@ pub async fn call_leaders<R: ClientRequest, T>(
         let is_worth_waiting = failed.iter().any(|(_, leader)| cluster.patience.given_up(*leader).is_none());
         is_last_round = !(is_worth_waiting && cluster.patience.backs_off(retries).await);
         pending = failed.iter().map(|(partition, _)| partition.clone()).collect();
-        refresh_leaders(cluster, &pending).await?;
+        match refresh_leaders(cluster, &pending).await {
+            // The caller must learn what is done. The other partitions keep their last errors.
+            Err(_) if done.values().any(Result::is_ok) => break,
+            refreshed => refreshed?,
+        }
         if is_last_round {
             unreachable.iter().for_each(|(leader, error)| cluster.patience.give_up_on(*leader, error));
             // The time is up, but a leader that was elected during the wait can still be asked.

@@ -15,7 +15,7 @@ use model::batch::Header;
 pub use accumulator::Accumulator;
 pub use one::produce;
 pub use partitioner::partition_for_key;
-pub use sender::{Input, Sender, Written};
+pub use sender::{Delivery, Input, Sender, Written};
 
 /// A record to write.
 #[derive(Debug, PartialEq, Eq)]

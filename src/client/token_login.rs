@@ -114,7 +114,7 @@ impl TokenLogin {
                 token.map_err(|error| format!("{}: {error}", endpoint.url))?
             }
         };
-        BearerToken::new(&token)
+        BearerToken::new(token.trim_start_matches('\u{feff}'))
     }
 }
 

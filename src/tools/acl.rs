@@ -1,6 +1,6 @@
 //! `ottla acl` (`AclCommand`).
 
-mod arguments;
+pub mod arguments;
 pub mod why;
 
 use client::cluster::Cluster;
@@ -98,8 +98,12 @@ impl From<&Acl> for ListedAcl {
 /// # Errors
 /// The cluster has no authorizer, or the client may not describe ACLs.
 pub async fn acls(cluster: &mut Cluster) -> Result<Vec<ListedAcl>, ToolError> {
-    let acls = read_all(cluster, &FilterArgs::default().filters(PatternType::Any)).await?;
-    Ok(acls.iter().map(ListedAcl::from).collect())
+    Ok(all(cluster).await?.iter().map(ListedAcl::from).collect())
+}
+
+/// Works like [`acls`].
+pub async fn all(cluster: &mut Cluster) -> Result<Vec<Acl>, ToolError> {
+    read_all(cluster, &FilterArgs::default().filters(PatternType::Any)).await
 }
 
 fn list(acls: &[Acl]) -> Report {
@@ -164,19 +168,31 @@ async fn add(cluster: &mut Cluster, args: &AddArgs, is_dry_run: bool) -> Result<
         let right = crate::rights::alter_cluster(cluster).await;
         for acl in &acls {
             // DescribeAcls fails as CreateAcls would if the cluster has no authorizer.
-            let filter = AclFilter {
-                resource_type: acl.resource_type,
-                resource_name: Some(acl.resource_name.clone()),
-                pattern_type: acl.pattern_type,
-                principal: Some(acl.principal.clone()),
-                host: Some(acl.host.clone()),
-                operation: acl.operation,
-                permission_type: acl.permission_type,
-            };
-            changes.add(describe(acl), right.clone().and(read(cluster, &filter).await.map(drop)));
+            changes.add(describe(acl), right.clone().and(read(cluster, &only(acl)).await.map(drop)));
         }
         return Ok(changes.report("added"));
     }
+    for (acl, result) in acls.iter().zip(create(cluster, &acls).await?) {
+        changes.add(describe(acl), result);
+    }
+    Ok(changes.report("added"))
+}
+
+/// Returns the filter that matches no other ACL.
+fn only(acl: &Acl) -> AclFilter {
+    AclFilter {
+        resource_type: acl.resource_type,
+        resource_name: Some(acl.resource_name.clone()),
+        pattern_type: acl.pattern_type,
+        principal: Some(acl.principal.clone()),
+        host: Some(acl.host.clone()),
+        operation: acl.operation,
+        permission_type: acl.permission_type,
+    }
+}
+
+/// Creates ACLs, and returns the result of each.
+pub async fn create(cluster: &mut Cluster, acls: &[Acl]) -> Result<Vec<Result<(), ToolError>>, ToolError> {
     let creation = |acl: &Acl| {
         AclCreation::default()
             .with_resource_type(acl.resource_type.code())
@@ -189,10 +205,17 @@ async fn add(cluster: &mut Cluster, args: &AddArgs, is_dry_run: bool) -> Result<
     };
     let request = CreateAclsRequest::default().with_creations(acls.iter().map(creation).collect());
     let response = cluster.call(&request).await?;
-    for (acl, result) in acls.iter().zip(response.results) {
-        changes.add(describe(acl), error::check(result.error_code, result.error_message.as_deref()));
-    }
-    Ok(changes.report("added"))
+    Ok(response.results.iter().map(|result| error::check(result.error_code, result.error_message.as_deref())).collect())
+}
+
+/// Deletes exactly these ACLs, and returns the result of each.
+pub async fn delete(cluster: &mut Cluster, acls: &[Acl]) -> Result<Vec<Result<(), ToolError>>, ToolError> {
+    let response = cluster.call(&deletion(&Vec::from_iter(acls.iter().map(only)))).await?;
+    let results = response.filter_results.iter().map(|result| {
+        error::check(result.error_code, result.error_message.as_deref())?;
+        result.matching_acls.iter().try_for_each(|acl| error::check(acl.error_code, acl.error_message.as_deref()))
+    });
+    Ok(results.collect())
 }
 
 async fn remove(cluster: &mut Cluster, args: &FilterArgs, is_dry_run: bool) -> Result<Report, ToolError> {
@@ -208,20 +231,9 @@ async fn remove(cluster: &mut Cluster, args: &FilterArgs, is_dry_run: bool) -> R
         }
         return Ok(changes.report("removed"));
     }
-    let filter = |filter: &AclFilter| {
-        DeleteAclsFilter::default()
-            .with_resource_type_filter(filter.resource_type.code())
-            .with_resource_name_filter(filter.resource_name.as_deref().map(string))
-            .with_pattern_type_filter(filter.pattern_type.code())
-            .with_principal_filter(filter.principal.as_deref().map(string))
-            .with_host_filter(filter.host.as_deref().map(string))
-            .with_operation(filter.operation.code())
-            .with_permission_type(filter.permission_type.code())
-    };
-    let request = DeleteAclsRequest::default().with_filters(filters.iter().map(filter).collect());
-    let mut removed = Vec::new();
-    for result in cluster.call(&request).await?.filter_results {
-        error::check(result.error_code, result.error_message.as_deref())?;
+    let (mut removed, mut outcome) = (Vec::new(), Ok(()));
+    for result in cluster.call(&deletion(&filters)).await?.filter_results {
+        outcome = outcome.and(error::check(result.error_code, result.error_message.as_deref()));
         for acl in result.matching_acls {
             let found = Acl {
                 resource_type: ResourceType::from_code(acl.resource_type),
@@ -235,15 +247,32 @@ async fn remove(cluster: &mut Cluster, args: &FilterArgs, is_dry_run: bool) -> R
             removed.push((found, error::check(acl.error_code, acl.error_message.as_deref())));
         }
     }
+    if removed.is_empty() {
+        outcome.clone()?;
+    }
     removed.sort_by(|(a, _), (b, _)| a.cmp(b));
     for (acl, result) in removed {
         changes.add(describe(&acl), result);
     }
-    Ok(changes.report("removed"))
+    Ok(changes.report("removed").ended_by(outcome.err()))
+}
+
+fn deletion(filters: &[AclFilter]) -> DeleteAclsRequest {
+    let filter = |filter: &AclFilter| {
+        DeleteAclsFilter::default()
+            .with_resource_type_filter(filter.resource_type.code())
+            .with_resource_name_filter(filter.resource_name.as_deref().map(string))
+            .with_pattern_type_filter(filter.pattern_type.code())
+            .with_principal_filter(filter.principal.as_deref().map(string))
+            .with_host_filter(filter.host.as_deref().map(string))
+            .with_operation(filter.operation.code())
+            .with_permission_type(filter.permission_type.code())
+    };
+    DeleteAclsRequest::default().with_filters(filters.iter().map(filter).collect())
 }
 
 /// Describes an ACL in one line, such as `ALLOW User:alice READ on TOPIC orders (LITERAL)`.
-fn describe(acl: &Acl) -> String {
+pub fn describe(acl: &Acl) -> String {
     let host = if acl.host == model::acl::WILDCARD { String::new() } else { format!(" from {}", acl.host) };
     format!(
         "{} {}{host} {} on {} {} ({})",

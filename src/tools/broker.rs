@@ -184,6 +184,8 @@ async fn drain(cluster: &mut Cluster, drained: &[i32], cordon: bool, args: &Exec
             }
             let changes = [(CORDONED.to_owned(), Some("*".to_owned()))];
             configs::alter(cluster, &Resource::broker(*id), &changes, args.dry_run).await?;
+            // Say so at once: it stays cordoned if a later step fails.
+            note(format!("broker {id} {} cordoned", if args.dry_run { "would be" } else { "is" }));
         }
     }
     let plan = plan_drain(cluster, &hosts, &drained).await?;

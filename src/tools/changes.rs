@@ -22,6 +22,9 @@ struct Change {
     /// The error, if the change failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     error: Option<ErrorReport>,
+    /// Why no change was needed, such as `already exists`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    skipped: Option<&'static str>,
 }
 
 impl Changes {
@@ -33,15 +36,21 @@ impl Changes {
     /// Records the result for one resource.
     pub fn add(&mut self, name: impl Into<String>, result: Result<(), ToolError>) {
         let error = result.as_ref().err().map(ErrorReport::from);
-        self.changes.push(Change { name: name.into(), error });
+        self.changes.push(Change { name: name.into(), error, skipped: None });
+    }
+
+    /// Records that a resource needs no change.
+    pub fn skip(&mut self, name: impl Into<String>, reason: &'static str) {
+        self.changes.push(Change { name: name.into(), error: None, skipped: Some(reason) });
     }
 
     /// Returns the output. `done` is the word printed for each successful change, such as `created`.
     pub fn report(&self, done: &str) -> Report {
         let (prefix, suffix) = if self.is_dry_run { ("would be ", " (dry run)") } else { ("", "") };
-        let line = |change: &Change| match &change.error {
-            None => format!("{}: {prefix}{done}{suffix}", change.name),
-            Some(error) => format!("{}: error: {}", change.name, error.message),
+        let line = |change: &Change| match (&change.error, change.skipped) {
+            (None, None) => format!("{}: {prefix}{done}{suffix}", change.name),
+            (None, Some(reason)) => format!("{}: {reason}{suffix}", change.name),
+            (Some(error), _) => format!("{}: error: {}{suffix}", change.name, error.message),
         };
         let text = match self.changes.as_slice() {
             [] => "nothing to do\n".to_owned(),

@@ -85,8 +85,9 @@ fn report(finding: Finding) -> FindingReport {
     FindingReport { kind, key: finding.key, message: finding.message }
 }
 
-/// Reads the file exactly as a node does, which does not skip a byte-order mark.
+/// Reads the file exactly as a node does.
 fn properties(file: &Path) -> Result<Vec<(String, String)>, ToolError> {
     let bytes = host::fs::read(file).map_err(|error| ToolError::file(file, error))?;
-    config::parse_properties(&config::decode_properties(&bytes)).map_err(|error| ToolError::file(file, error))
+    config::parse_properties(&crate::input::server_properties(file, &bytes)?)
+        .map_err(|error| ToolError::file(file, error))
 }

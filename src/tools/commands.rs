@@ -11,7 +11,7 @@ use crate::{acl, broker, configs, group, partition, quota, topic, txn, user};
 /// A command with its arguments, excluding the program name and the options common to all commands.
 #[derive(Debug, clap::Parser)]
 #[command(no_binary_name = true)]
-enum Command {
+pub(crate) enum Command {
     #[command(subcommand)]
     Topic(topic::Command),
     #[command(subcommand)]
@@ -77,7 +77,12 @@ async fn run_until(
             report = command.run_on(&mut cluster) => Some(report.map(|report| report.with_missing(missing.take()))),
         }
     });
-    result.await.ok().flatten().unwrap_or_else(|| Err(ToolError::Connection("the node is stopping".to_owned())))
+    let report =
+        result.await.ok().flatten().ok_or_else(|| ToolError::Connection("the node is stopping".to_owned()))??;
+    match report.error() {
+        Some(error) => Err(error.clone().context("the change was made in part")),
+        None => Ok(report),
+    }
 }
 
 impl ClusterCommand for Command {

@@ -211,7 +211,7 @@ async fn list(cluster: &mut Cluster) -> Result<Report, ToolError> {
     let topics = metadata.topics.iter().filter_map(|topic| topic.name.as_ref());
     let mut resources: Vec<Resource> = topics.map(|name| Resource::topic(name)).collect();
     resources.sort_by(|a, b| a.name.cmp(&b.name));
-    resources.push(Resource { kind: ResourceType::Broker, name: String::new() });
+    resources.push(Resource::broker_defaults());
     resources.extend(metadata.brokers.iter().map(|broker| Resource::broker(broker.node_id.0)));
     let replicas = metadata.topics.iter().flat_map(|topic| &topic.partitions).flat_map(|it| &it.replica_nodes);
     let is_down = |id: &i32| !metadata.brokers.iter().any(|broker| broker.node_id.0 == *id);
@@ -267,6 +267,10 @@ async fn change(
 ) -> Result<Report, ToolError> {
     let mut results = Changes::new(is_dry_run);
     for resource in resources {
+        if changes.is_empty() {
+            results.skip(resource.to_string(), "the file has no settings");
+            continue;
+        }
         results.add(resource.to_string(), change_one(cluster, resource, changes, is_dry_run).await);
     }
     Ok(results.report("changed"))
@@ -294,7 +298,7 @@ async fn change_one(
 }
 
 /// Returns true if the value is set on the resource itself, rather than inherited.
-fn is_set_on(resource: &Resource, config: &DescribeConfigsResourceResult) -> bool {
+pub fn is_set_on(resource: &Resource, config: &DescribeConfigsResourceResult) -> bool {
     let own_source = match resource.kind {
         ResourceType::Topic => 1,
         ResourceType::Broker if resource.name.is_empty() => 3,
@@ -307,6 +311,6 @@ fn is_set_on(resource: &Resource, config: &DescribeConfigsResourceResult) -> boo
 }
 
 /// Formats a value for display.
-fn text(value: Option<&str>) -> String {
+pub fn text(value: Option<&str>) -> String {
     value.map_or("(null)".to_owned(), |value| if value.is_empty() { "\"\"".to_owned() } else { value.to_owned() })
 }

@@ -1,5 +1,7 @@
 //! Command errors and their exit codes.
 
+mod remedy;
+
 use std::path::Path;
 
 use client::ClientError;
@@ -72,6 +74,27 @@ impl ToolError {
         Self::Usage(if error.starts_with(&path) { error } else { format!("{path}: {error}") })
     }
 
+    /// Puts the subject of the error before its message.
+    pub fn context(mut self, context: impl std::fmt::Display) -> Self {
+        let text = match &mut self {
+            Self::Kafka { message, .. } => message.get_or_insert_default(),
+            Self::Usage(text) | Self::Connection(text) | Self::Login(text) | Self::Output(text) => text,
+        };
+        *text = if text.is_empty() { context.to_string() } else { format!("{context}: {text}") };
+        self
+    }
+
+    /// Returns the message, followed by what the user can do, unless it already names a command.
+    pub fn with_remedy(&self) -> String {
+        let text = self.to_string();
+        let Self::Kafka { code, message } = self else { return text };
+        let is_bare = message.as_deref().is_none_or(str::is_empty);
+        match ErrorCode::from_code(*code).and_then(|code| remedy::of(code, is_bare)) {
+            Some(remedy) if !text.contains('`') => format!("{text}: {remedy}"),
+            _ => text,
+        }
+    }
+
     /// Returns true if this is the Kafka error `expected`.
     pub fn is(&self, expected: ErrorCode) -> bool {
         matches!(self, Self::Kafka { code, .. } if *code == expected.code())
@@ -94,7 +117,7 @@ impl ToolError {
     pub fn print(&self, as_json: bool) {
         let is_stdout_usable = as_json && !matches!(self, Self::Output(_));
         if !is_stdout_usable || report::print_json(&FailedCommand { error: self.into() }).is_err() {
-            report::note(format!("error: {self}"));
+            report::note(format!("error: {}", self.with_remedy()));
         }
     }
 }
@@ -131,7 +154,7 @@ impl From<&ToolError> for ErrorReport {
             ToolError::Login(_) => "LOGIN_FAILED".to_owned(),
             ToolError::Output(_) => "OUTPUT_FAILED".to_owned(),
         };
-        Self { code, message: error.to_string() }
+        Self { code, message: error.with_remedy() }
     }
 }
 

@@ -4,9 +4,12 @@ use std::io::{self, Read};
 use std::path::Path;
 
 use crate::error::ToolError;
+use crate::report::note;
 
 /// The byte-order mark that some editors put at the start of a UTF-8 file.
 const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
+/// The maximum size of a file that is read whole.
+const MAX_BYTES: u64 = 1 << 30;
 
 /// Opens a file for reading from start to end.
 ///
@@ -19,12 +22,40 @@ pub fn open(path: &Path) -> Result<Box<dyn Read + Send>, ToolError> {
     Ok(Box::new(std::fs::File::open(path).map_err(|error| ToolError::file(path, error))?))
 }
 
+/// Returns the start of a file without its byte-order mark.
+///
+/// # Errors
+/// The file is in UTF-16, with or without a mark.
+pub fn without_mark<'a>(path: &Path, bytes: &'a [u8]) -> Result<&'a [u8], ToolError> {
+    let has_ascii_units = |decode: fn([u8; 2]) -> u16| {
+        let mut units = bytes.as_chunks().0.iter().take(8).map(|pair| decode(*pair));
+        bytes.len() >= 6 && units.all(|unit| matches!(unit, 0x09 | 0x0a | 0x0d | 0x20..0x7f))
+    };
+    let encoding = match bytes {
+        [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..] => "UTF-32",
+        [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => "UTF-16",
+        _ if has_ascii_units(u16::from_le_bytes) => "UTF-16LE",
+        _ if has_ascii_units(u16::from_be_bytes) => "UTF-16BE",
+        _ => return Ok(bytes.strip_prefix(BYTE_ORDER_MARK).unwrap_or(bytes)),
+    };
+    let remedy = format!("save it as UTF-8, or convert it with `iconv -f {encoding} -t UTF-8`");
+    Err(ToolError::file(path, format!("the file is in {encoding}: {remedy}")))
+}
+
 /// Reads a UTF-8 text, without its byte-order mark, and with `\n` for every kind of line end.
 ///
 /// # Errors
 /// The file cannot be read, or is not UTF-8.
 pub fn text(path: &Path) -> Result<String, ToolError> {
-    let text = String::from_utf8(bytes(path)?).map_err(|_| ToolError::file(path, "the file is not in UTF-8"))?;
+    text_within(path, MAX_BYTES)
+}
+
+/// Works like [`text`], for a file of at most `max_bytes`.
+pub fn text_within(path: &Path, max_bytes: u64) -> Result<String, ToolError> {
+    let text = String::from_utf8(bytes(path, max_bytes)?).map_err(|error| {
+        let line = error.as_bytes()[..error.utf8_error().valid_up_to()].split(|byte| *byte == b'\n').count();
+        ToolError::file(path, format!("line {line}: the file is not in UTF-8: save it as UTF-8"))
+    })?;
     Ok(text.replace("\r\n", "\n").replace('\r', "\n"))
 }
 
@@ -33,15 +64,41 @@ pub fn text(path: &Path) -> Result<String, ToolError> {
 /// # Errors
 /// The file cannot be read, or has an invalid escape.
 pub fn properties(path: &Path) -> Result<Vec<(String, String)>, ToolError> {
-    config::parse_properties(&config::decode_properties(&bytes(path)?)).map_err(|error| ToolError::file(path, error))
+    let text = decode_properties(path, &bytes(path, MAX_BYTES)?);
+    config::parse_properties(&text).map_err(|error| ToolError::file(path, error))
 }
 
-fn bytes(path: &Path) -> Result<Vec<u8>, ToolError> {
-    let mut bytes = Vec::new();
-    open(path)?.read_to_end(&mut bytes).map_err(|error| ToolError::file(path, error))?;
-    // Read as ISO 8859-1, such a file would have no known key, and the command would go to the default address.
-    if bytes.starts_with(&[0xff, 0xfe]) || bytes.starts_with(&[0xfe, 0xff]) {
-        return Err(ToolError::file(path, "the file is in UTF-16: save it as UTF-8"));
+/// Decodes the `server.properties` of a node.
+///
+/// # Errors
+/// The file is in UTF-16, or has a byte-order mark before a setting. Apache Kafka ignores that setting, so neither
+/// reading is safe: it may name the authorizer, or a retention time that was never in force.
+pub fn server_properties(path: &Path, bytes: &[u8]) -> Result<String, ToolError> {
+    let text = decode_properties(path, without_mark(path, bytes)?);
+    let first_line = text.split(['\r', '\n']).next().unwrap_or_default().trim();
+    if bytes.starts_with(BYTE_ORDER_MARK) && !first_line.is_empty() && !first_line.starts_with(['#', '!']) {
+        let reason = "line 1: a byte-order mark hides this setting from Apache Kafka: save the file without the mark \
+                      (BOM) to apply the setting, or delete the line";
+        return Err(ToolError::file(path, reason));
     }
-    Ok(bytes.strip_prefix(BYTE_ORDER_MARK).map(<[u8]>::to_vec).unwrap_or(bytes))
+    Ok(text)
+}
+
+/// Decodes ISO 8859-1, so that a file means the same as to Java. Warns of a setting that is evidently in UTF-8.
+fn decode_properties(path: &Path, bytes: &[u8]) -> String {
+    let is_garbled = |line: &str| !line.is_ascii() && !line.trim_ascii_start().starts_with(['#', '!']);
+    if let Some(at) = str::from_utf8(bytes).unwrap_or_default().lines().position(is_garbled) {
+        let remedy = r"write what is not ASCII as an escape, such as \u00e9";
+        note(format!("warning: {}: line {} is in UTF-8, but is read as ISO 8859-1: {remedy}", path.display(), at + 1));
+    }
+    config::decode_properties(bytes)
+}
+
+fn bytes(path: &Path, max_bytes: u64) -> Result<Vec<u8>, ToolError> {
+    let mut bytes = Vec::new();
+    open(path)?.take(max_bytes + 1).read_to_end(&mut bytes).map_err(|error| ToolError::file(path, error))?;
+    if bytes.len() as u64 > max_bytes {
+        return Err(ToolError::file(path, format!("the file is larger than {} MiB", max_bytes >> 20)));
+    }
+    Ok(without_mark(path, &bytes)?.to_vec())
 }

@@ -9,6 +9,7 @@
 #![warn(clippy::print_stderr, reason = "`eprintln!` panics if stderr cannot be written: use `report::note`")]
 
 mod acl;
+mod apply;
 mod arguments;
 mod broker;
 mod changes;
@@ -56,7 +57,10 @@ use options::{Local, Single, WithOptions};
 pub use arguments::with_options_after_tool;
 pub use check_config::StartupCheck;
 pub use completion::complete;
+pub use connect::{PROFILE_VARIABLE, RUN_VARIABLE, SERVERS_VARIABLE};
 pub use error::print_usage_error;
+pub use escapes::shell_word;
+pub use input::{server_properties, without_mark};
 pub use log::verify::MetadataCheck;
 pub use printable::printable;
 pub use system_properties::SystemProperties;
@@ -72,6 +76,10 @@ pub enum Tool {
     Produce(Single<produce::ProduceArgs>),
     /// Prints the records of topics.
     Consume(Single<consume::ConsumeArgs>),
+    /// Creates and changes topics, configurations, ACLs and quotas to match a YAML file.
+    Apply(Single<apply::ApplyArgs>),
+    /// Prints the topics, configurations, ACLs and quotas of a cluster, as a file for `apply`.
+    Export(Single<apply::export::ExportArgs>),
     /// Prints a shell completion script for commands, options, topic names and group names.
     Completion(completion::CompletionArgs),
     /// Lists and describes transactions, and aborts hanging ones.
@@ -108,6 +116,8 @@ impl Tool {
             Self::Group(group) => group.run(),
             Self::Produce(produce) => produce.run(),
             Self::Consume(consume) => consume.run(),
+            Self::Apply(apply) => apply.run(),
+            Self::Export(export) => export.run(),
             Self::Completion(completion) => completion.run(),
             Self::Txn(txn) => txn.run(),
             Self::Cluster(cluster) => cluster.run(),

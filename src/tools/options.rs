@@ -164,7 +164,7 @@ fn block_on(command: Pin<&mut dyn Future<Output = Result<Report, ToolError>>>, a
 
 fn finish(outcome: Result<Report, ToolError>, as_json: bool) -> ExitCode {
     match outcome.and_then(|report| report.print(as_json).map(|()| report)) {
-        Ok(report) => ExitCode::from(u8::from(report.has_failures())),
+        Ok(report) => ExitCode::from(report.exit_code()),
         Err(error) => {
             error.print(as_json);
             ExitCode::from(error.exit_code())

@@ -1,6 +1,6 @@
 //! Reads a new password.
 
-use std::io::{self, Write as _};
+use std::io::{self, BufRead as _, Write as _};
 
 use host::signals::Stop;
 use host::terminal::HiddenInput;
@@ -30,6 +30,9 @@ pub async fn read(user: &str) -> Result<String, ToolError> {
     if password.is_empty() {
         return Err(ToolError::Usage("the password is empty".to_owned()));
     }
+    if password.trim() != password {
+        crate::report::note("warning: the password starts or ends with white space, which is part of it");
+    }
     Ok(password)
 }
 
@@ -51,11 +54,12 @@ fn prompt(text: &str) -> Result<(), ToolError> {
 /// Reads a line on a blocking thread, so that signals can be handled meanwhile.
 async fn line() -> Result<String, ToolError> {
     let read = host::task::blocking(|| {
-        let mut line = String::new();
-        io::stdin().read_line(&mut line).map(|_| line)
+        let mut line = Vec::new();
+        io::stdin().lock().read_until(b'\n', &mut line).map(|_| line)
     });
     let line = read.await.map_err(io::Error::other).flatten().map_err(unreadable)?;
-    Ok(line.trim_end_matches(['\r', '\n']).to_owned())
+    let line = io::read_to_string(crate::input::without_mark("stdin".as_ref(), &line)?).map_err(unreadable)?;
+    Ok(line.split(['\r', '\n']).next().unwrap_or_default().to_owned())
 }
 
 fn unreadable(error: io::Error) -> ToolError {

@@ -4,6 +4,7 @@
 
 mod json;
 mod lines;
+mod rest;
 mod source;
 
 use std::path::PathBuf;
@@ -21,6 +22,7 @@ use crate::escapes::unescape;
 use crate::options::{self, Options, Run};
 use crate::report::Report;
 use lines::LineReader;
+use rest::Rest;
 use source::Source;
 
 /// The options of `ottla produce`.
@@ -59,7 +61,7 @@ pub struct ProduceArgs {
     /// The partition for all records. By default records are partitioned by key, as in Kafka's Java client.
     #[arg(long, short, value_parser = clap::value_parser!(i32).range(0..))]
     partition: Option<i32>,
-    /// The maximum batch size in bytes, before compression. It must not exceed the topic's `max.message.bytes`.
+    /// The maximum batch size in bytes, before compression. Batches also keep within the topic's `max.message.bytes`.
     #[arg(long, value_name = "BYTES", default_value = "512KiB", value_parser = crate::units::parse_size::<usize>)]
     batch_size: usize,
 }
@@ -71,6 +73,9 @@ pub struct Produced {
     /// The number of records that were written.
     records: u64,
     partitions: Vec<ProducedPartition>,
+    /// Only after an error: the lines that are not known to be written.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    rest: Option<Rest>,
 }
 
 /// The records that were written to a partition.
@@ -90,10 +95,17 @@ impl Run for ProduceArgs {
         let sender = Sender::start(cluster, &self.topic, self.acks, accumulator).await?;
         let produced =
             |Written { partition, records, first_offset }| ProducedPartition { partition, records, first_offset };
-        let partitions: Vec<_> = sender.run(source).await?.into_iter().map(produced).collect();
+        let delivery = sender.run(source).await;
+        let rest = delivery.failure.is_some().then(|| Rest::of(&delivery));
+        let partitions: Vec<_> = delivery.written.into_iter().map(produced).collect();
         let records = partitions.iter().map(|partition| partition.records).sum();
-        let text = format!("{}: {records} records written\n", self.topic);
-        Ok(Report::new(text, &Produced { topic: self.topic, records, partitions }))
+        let mut text = format!("{}: {records} records written\n", self.topic);
+        text.extend(rest.as_ref().map(Rest::text));
+        let error = delivery.failure.map(|(error, line)| match line {
+            Some(line) => error.context(format!("line {line} is refused")),
+            None => error,
+        });
+        Ok(Report::new(text, &Produced { topic: self.topic, records, partitions, rest }).ended_by(error))
     }
 }
 

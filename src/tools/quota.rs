@@ -1,5 +1,7 @@
 //! `ottla quota`: client quotas (`ConfigCommand` for users, clients and ips, KIP-546).
 
+use std::collections::BTreeMap;
+
 use client::cluster::Cluster;
 use client::protocol::string;
 use kafka_protocol::messages::alter_client_quotas_request::{EntityData, EntryData, OpData};
@@ -49,7 +51,7 @@ pub enum Command {
 }
 
 /// The options that name a quota entity. A user and a client id may be combined.
-#[derive(Debug, clap::Args)]
+#[derive(Debug, Default, clap::Args)]
 pub struct EntityArgs {
     /// A user.
     #[arg(long)]
@@ -91,7 +93,7 @@ impl ClusterCommand for Command {
             Self::Set { entity, quotas, dry_run } => {
                 let quota = |(key, value): (String, String)| {
                     let number = units::quota_value(&key, &value)?;
-                    Ok(OpData::default().with_key(string(&key)).with_value(number))
+                    Ok((key, Some(number)))
                 };
                 let quotas = quotas.into_iter().map(quota).collect::<Result<_, ToolError>>()?;
                 alter(cluster, &entity, quotas, dry_run, "set").await
@@ -100,7 +102,7 @@ impl ClusterCommand for Command {
                 if keys.is_empty() {
                     keys = read(cluster, &entity, true).await?.into_iter().map(|quota| quota.key).collect();
                 }
-                let quotas = keys.iter().map(|key| OpData::default().with_key(string(key)).with_remove(true));
+                let quotas = keys.into_iter().map(|key| (key, None));
                 alter(cluster, &entity, quotas.collect(), dry_run, "removed").await
             }
         }
@@ -122,22 +124,24 @@ struct ListedQuota {
     value: f64,
 }
 
+/// The clients to which a quota applies. A user comes before a client id.
+pub type Entity = Vec<EntityPart>;
+
 /// A component of a quota entity.
-#[derive(Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
-struct EntityPart {
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
+pub struct EntityPart {
     /// `user`, `client-id` or `ip`.
     #[serde(rename = "type")]
-    kind: String,
+    pub kind: String,
     /// The entity name; null for the default entity.
-    name: Option<String>,
+    pub name: Option<String>,
 }
 
 async fn list(cluster: &mut Cluster, entity: &EntityArgs) -> Result<Report, ToolError> {
     let quotas = read(cluster, entity, false).await?;
     let mut table = Table::new(["ENTITY", "QUOTA", "VALUE"]);
     for quota in &quotas {
-        let parts = quota.entity.iter().map(|part| (part.kind.as_str(), part.name.as_deref()));
-        table.row([describe(parts), quota.key.clone(), quota.value.to_string()]);
+        table.row([describe(&quota.entity), quota.key.clone(), quota.value.to_string()]);
     }
     Ok(Report::new(table.to_string(), &QuotaList { quotas }))
 }
@@ -175,7 +179,7 @@ async fn read(cluster: &mut Cluster, entity: &EntityArgs, is_strict: bool) -> Re
 async fn alter(
     cluster: &mut Cluster,
     entity: &EntityArgs,
-    quotas: Vec<OpData>,
+    quotas: Vec<(String, Option<f64>)>,
     is_dry_run: bool,
     past_tense_verb: &str,
 ) -> Result<Report, ToolError> {
@@ -183,24 +187,46 @@ async fn alter(
     if parts.is_empty() {
         return Err(ToolError::Usage("specify --user, --client, --ip, or one of the --*-defaults options".to_owned()));
     }
-    let part = |(kind, name): &(&str, Option<&str>)| {
-        EntityData::default().with_entity_type(string(kind)).with_entity_name(name.map(string))
-    };
-    let entry = EntryData::default().with_entity(parts.iter().map(part).collect()).with_ops(quotas);
-    let request = AlterClientQuotasRequest::default().with_entries(vec![entry]).with_validate_only(is_dry_run);
-    let response = cluster.call(&request).await?;
+    let part = |(kind, name): (&str, Option<&str>)| EntityPart { kind: kind.to_owned(), name: name.map(str::to_owned) };
+    let entity: Entity = parts.into_iter().map(part).collect();
     let mut changes = Changes::new(is_dry_run);
-    for entry in response.entries {
-        changes.add(describe(parts.iter().copied()), error::check(entry.error_code, entry.error_message.as_deref()));
-    }
+    changes.add(describe(&entity), change(cluster, &entity, &quotas, is_dry_run).await?);
     Ok(changes.report(past_tense_verb))
 }
 
-/// Formats a quota entity for display.
-fn describe<'a>(parts: impl Iterator<Item = (&'a str, Option<&'a str>)>) -> String {
-    let part = |(kind, name): (&str, Option<&str>)| match name {
-        Some(name) => format!("{kind} {name}"),
-        None => format!("{kind} defaults"),
+/// Returns the quotas of all entities.
+pub async fn all(cluster: &mut Cluster) -> Result<BTreeMap<Entity, BTreeMap<String, f64>>, ToolError> {
+    let mut all = BTreeMap::<_, BTreeMap<_, _>>::new();
+    for quota in read(cluster, &EntityArgs::default(), false).await? {
+        all.entry(quota.entity).or_default().insert(quota.key, quota.value);
+    }
+    Ok(all)
+}
+
+/// Sets quotas, or removes those that are `None`. The inner result is the cluster's answer.
+pub async fn change(
+    cluster: &mut Cluster,
+    entity: &[EntityPart],
+    quotas: &[(String, Option<f64>)],
+    is_dry_run: bool,
+) -> Result<Result<(), ToolError>, ToolError> {
+    let part = |part: &EntityPart| {
+        EntityData::default().with_entity_type(string(&part.kind)).with_entity_name(part.name.as_deref().map(string))
     };
-    parts.map(part).collect::<Vec<_>>().join(", ")
+    let operation = |(key, value): &(String, Option<f64>)| {
+        OpData::default().with_key(string(key)).with_value(value.unwrap_or_default()).with_remove(value.is_none())
+    };
+    let entry = EntryData::default()
+        .with_entity(entity.iter().map(part).collect())
+        .with_ops(quotas.iter().map(operation).collect());
+    let request = AlterClientQuotasRequest::default().with_entries(vec![entry]).with_validate_only(is_dry_run);
+    let result = cluster.call(&request).await?.entries.pop();
+    let result = result.ok_or_else(|| ToolError::Connection(format!("the response lacks {}", describe(entity))))?;
+    Ok(error::check(result.error_code, result.error_message.as_deref()))
+}
+
+/// Formats a quota entity for display.
+pub fn describe(entity: &[EntityPart]) -> String {
+    let part = |part: &EntityPart| format!("{} {}", part.kind, part.name.as_deref().unwrap_or("defaults"));
+    entity.iter().map(part).collect::<Vec<_>>().join(", ")
 }

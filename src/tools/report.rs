@@ -8,8 +8,11 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::Value;
 
-use crate::error::ToolError;
+use crate::error::{ErrorReport, ToolError};
 use crate::printable::{printable, printable_lines};
+
+/// The last line of a preview that looks like the output of the change itself.
+pub const DRY_RUN: &str = "nothing was changed (dry run)\n";
 
 /// The output of a command.
 #[derive(Debug)]
@@ -18,6 +21,8 @@ pub struct Report {
     json: Value,
     has_failures: bool,
     missing: Vec<Missing>,
+    /// The error that ended the command midway.
+    error: Option<ToolError>,
 }
 
 /// A part of a result that could not be found out.
@@ -46,18 +51,43 @@ impl Report {
     pub fn new<T: Serialize + JsonSchema>(text: impl Into<String>, json: &T) -> Self {
         // Ignore the error: serialization fails only for maps with non-string keys.
         let json = serde_json::to_value(json).unwrap_or_default();
-        Self { text: printable_lines(text.into().as_bytes()), json, has_failures: false, missing: Vec::new() }
+        Self {
+            text: printable_lines(text.into().as_bytes()),
+            json,
+            has_failures: false,
+            missing: Vec::new(),
+            error: None,
+        }
     }
 
     /// Returns an empty report, for a command that has already printed its output.
     pub fn printed() -> Self {
-        Self { text: String::new(), json: Value::Null, has_failures: false, missing: Vec::new() }
+        Self { text: String::new(), json: Value::Null, has_failures: false, missing: Vec::new(), error: None }
     }
 
     /// Records whether any part of the command failed. If so, the exit code is 1.
     pub fn failed_if(mut self, has_failures: bool) -> Self {
         self.has_failures = has_failures;
         self
+    }
+
+    /// Records the error, if any, that ended the command after it had done what the report says. The JSON object gets
+    /// the field `error` of a failed command.
+    pub fn ended_by(mut self, error: Option<ToolError>) -> Self {
+        if let (Some(error), Some(object)) = (&error, self.json.as_object_mut()) {
+            object.insert("error".to_owned(), serde_json::to_value(ErrorReport::from(error)).unwrap_or_default());
+        }
+        Self { error, ..self }
+    }
+
+    /// Returns the error that ended the command midway.
+    pub fn error(&self) -> Option<&ToolError> {
+        self.error.as_ref()
+    }
+
+    /// Returns the exit code of the program.
+    pub fn exit_code(&self) -> u8 {
+        self.error().map_or(u8::from(self.has_failures), ToolError::exit_code)
     }
 
     /// Marks the output as partial, unless `missing` is empty. A result that may lack entries counts as a failure.
@@ -79,7 +109,7 @@ impl Report {
 
     /// Returns true if the command failed, or failed in part.
     pub fn has_failures(&self) -> bool {
-        self.has_failures
+        self.has_failures || self.error.is_some()
     }
 
     /// Returns the human-readable output.
@@ -102,6 +132,9 @@ impl Report {
         }
         print(&self.text)?;
         note_missing(&self.missing);
+        if let Some(error) = &self.error {
+            error.print(false);
+        }
         Ok(())
     }
 }

@@ -42,6 +42,7 @@ const COMMANDS: &[(&str, Generate)] = &[
     ("acl list", schema::<acl::AclList>),
     ("acl remove", schema::<Changes>),
     ("acl why", schema::<acl::why::Decision>),
+    ("apply", schema::<crate::apply::outcome::Applied>),
     ("broker drain", schema::<partition::outcome::Moves>),
     ("broker list", schema::<broker::BrokerList>),
     ("check-config", schema::<check_config::ConfigCheck>),
@@ -61,6 +62,7 @@ const COMMANDS: &[(&str, Generate)] = &[
     ("config set", schema::<Changes>),
     ("config unset", schema::<Changes>),
     ("consume", schema::<consume::format::JsonRecord<'static>>),
+    ("export", schema::<crate::apply::export::Exported>),
     ("group delete", schema::<Changes>),
     ("group delete-offsets", schema::<Changes>),
     ("group describe", schema::<group::describe::DescribedGroups>),
@@ -122,10 +124,16 @@ fn the_documented_schemas_are_up_to_date() {
     let error = schema::<error::FailedCommand>(&mut generator);
     let mut missing = schema::<Vec<crate::report::MissingPart>>(&mut generator).to_value();
     missing["description"] = "What could not be found out; absent if the result is complete.".into();
+    let mut ended_by = schema::<error::ErrorReport>(&mut generator).to_value();
+    ended_by["description"] = "The error that ended the command midway.".into();
     let mut definitions: BTreeMap<_, _> = generator.take_definitions(true).into_iter().collect();
     // `Report::with_missing` adds this field to the output of commands that accept partial results.
     for name in PARTIAL {
         definitions.get_mut(*name).unwrap()["properties"]["missing"] = missing.clone();
+    }
+    // `Report::ended_by` adds this one.
+    for name in ["Balanced", "Changes", "Moves", "Produced"] {
+        definitions.get_mut(name).unwrap()["properties"]["error"] = ended_by.clone();
     }
     let document = Document {
         draft: "https://json-schema.org/draft/2020-12/schema",

@@ -71,8 +71,9 @@ impl SystemProperties {
         let location = self.expand(location.strip_prefix('=').unwrap_or(location)).context(JAAS_FILE)?;
         let path = location.strip_prefix("file:").map_or(&*location, |path| path.strip_prefix("//").unwrap_or(path));
         let bytes = host::fs::read(path).with_context(|| format!("KAFKA_OPTS: {path}"))?;
+        let bytes = crate::input::without_mark(path.as_ref(), &bytes).context("KAFKA_OPTS")?;
         // Java replaces what is not UTF-8.
-        Ok(Some((path.to_owned(), String::from_utf8_lossy(&bytes).into_owned())))
+        Ok(Some((path.to_owned(), String::from_utf8_lossy(bytes).into_owned())))
     }
 
     /// Rejects properties that would restrict the peers of this node in Apache Kafka.

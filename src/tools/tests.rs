@@ -48,6 +48,26 @@ async fn a_cluster_is_described_while_its_quorum_is_down() {
     assert!(queries::run(mock(&[-1], respond).await, &reassigning).await.is_err());
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn what_was_done_before_an_error_is_reported() {
+    use kafka_protocol::messages::delete_acls_response::{
+        DeleteAclsFilterResult, DeleteAclsMatchingAcl, DeleteAclsResponse,
+    };
+
+    use crate::options::ClusterCommand as _;
+
+    let respond: Respond = |_, version| {
+        let acl = DeleteAclsMatchingAcl::default().with_principal(string("User:alice"));
+        let removed = DeleteAclsFilterResult::default().with_matching_acls(vec![acl]);
+        let failed = DeleteAclsFilterResult::default().with_error_code(ErrorCode::UnknownServerError.code());
+        encode(&DeleteAclsResponse::default().with_filter_results(vec![failed, removed]), version)
+    };
+    let command = <crate::commands::Command as clap::Parser>::parse_from(["acl", "remove", "--topic=a", "--topic=b"]);
+    let report = command.run_on(&mut mock(&[1], respond).await).await.unwrap();
+    assert!(report.text().contains("User:alice") && report.exit_code() == 1);
+    assert_eq!(report.json()["error"]["code"], "UNKNOWN_SERVER_ERROR");
+}
+
 /// Responds like a cluster with no active controller. Broker 2 is down, but there is no controller to fence it.
 fn with_dead_broker(key: ApiKey, version: i16) -> Vec<u8> {
     let code = ErrorCode::RequestTimedOut.code();

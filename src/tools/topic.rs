@@ -10,6 +10,7 @@ use client::cluster::Cluster;
 use client::protocol::{string, topic_name};
 use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use kafka_protocol::messages::{CreateTopicsRequest, MetadataRequest};
+use model::ErrorCode;
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -18,6 +19,7 @@ use crate::error::{self, ToolError};
 use crate::options::ClusterCommand;
 use crate::patterns::TopicArguments;
 use crate::report::{Report, Table};
+pub use alter::{Outcomes, add_partitions, delete_all};
 
 /// The commands of `ottla topic`.
 #[derive(Debug, clap::Subcommand)]
@@ -62,6 +64,9 @@ pub struct CreateArgs {
     /// A topic configuration to set; may be repeated.
     #[arg(long, value_name = "KEY=VALUE", value_parser = crate::units::config_entry)]
     config: Vec<(String, String)>,
+    /// Succeeds if a topic exists, and leaves it as it is, even if its settings differ.
+    #[arg(long)]
+    if_not_exists: bool,
     /// Only checks whether the topics could be created.
     #[arg(long)]
     dry_run: bool,
@@ -143,25 +148,43 @@ async fn list(cluster: &mut Cluster, args: &ListArgs) -> Result<Report, ToolErro
 }
 
 async fn create(cluster: &mut Cluster, args: &CreateArgs) -> Result<Report, ToolError> {
+    let topics = args.topics.iter().map(|name| creatable(name, args.partitions, args.replication_factor, &args.config));
+    let mut changes = Changes::new(args.dry_run);
+    for (name, result) in create_all(cluster, topics.collect(), args.dry_run).await? {
+        match result {
+            Err(error) if args.if_not_exists && error.is(ErrorCode::TopicAlreadyExists) => {
+                changes.skip(name, "already exists");
+            }
+            result => changes.add(name, result),
+        }
+    }
+    Ok(changes.report("created"))
+}
+
+/// Describes a new topic. A count of -1 stands for the cluster's default.
+pub fn creatable(name: &str, partitions: i32, replication_factor: i16, configs: &[(String, String)]) -> CreatableTopic {
     let config = |(key, value): &(String, String)| {
         CreatableTopicConfig::default().with_name(string(key)).with_value(Some(string(value)))
     };
-    let configs: Vec<_> = args.config.iter().map(config).collect();
-    let topic = |name: &String| {
-        CreatableTopic::default()
-            .with_name(topic_name(name))
-            .with_num_partitions(args.partitions)
-            .with_replication_factor(args.replication_factor)
-            .with_configs(configs.clone())
-    };
+    CreatableTopic::default()
+        .with_name(topic_name(name))
+        .with_num_partitions(partitions)
+        .with_replication_factor(replication_factor)
+        .with_configs(configs.iter().map(config).collect())
+}
+
+/// Creates topics, and returns the name and the result of each.
+pub async fn create_all(
+    cluster: &mut Cluster,
+    topics: Vec<CreatableTopic>,
+    is_dry_run: bool,
+) -> Result<Vec<(String, Result<(), ToolError>)>, ToolError> {
     let request = CreateTopicsRequest::default()
-        .with_topics(args.topics.iter().map(topic).collect())
+        .with_topics(topics)
         .with_timeout_ms(cluster.timeout_ms())
-        .with_validate_only(args.dry_run);
-    let response = cluster.call(&request).await?;
-    let mut changes = Changes::new(args.dry_run);
-    for topic in response.topics {
-        changes.add(topic.name.to_string(), error::check(topic.error_code, topic.error_message.as_deref()));
-    }
-    Ok(changes.report("created"))
+        .with_validate_only(is_dry_run);
+    let topics = cluster.call(&request).await?.topics.into_iter();
+    Ok(topics
+        .map(|topic| (topic.name.to_string(), error::check(topic.error_code, topic.error_message.as_deref())))
+        .collect())
 }

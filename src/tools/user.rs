@@ -184,7 +184,15 @@ async fn alter(
 ) -> Result<Report, ToolError> {
     let mut results = BTreeMap::<String, Result<(), ToolError>>::new();
     for request in requests {
-        for user in cluster.call(&request).await?.results {
+        let response = match cluster.call(&request).await {
+            Err(error) if !results.is_empty() => {
+                let error = ToolError::from(error).context("a credential may be left");
+                results.extend(request.deletions.iter().map(|user| (user.name.to_string(), Err(error.clone()))));
+                continue;
+            }
+            response => response?,
+        };
+        for user in response.results {
             let result = results.entry(user.user.to_string()).or_insert(Ok(()));
             if result.is_ok() {
                 *result = error::check(user.error_code, user.error_message.as_deref());

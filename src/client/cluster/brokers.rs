@@ -119,6 +119,15 @@ impl Cluster {
         self.start_connecting(id).await.await
     }
 
+    /// Returns a new client that has this broker as its bootstrap broker, and so sees the cluster as it does.
+    ///
+    /// # Errors
+    /// As for [`Cluster::connect_to`].
+    pub async fn through(&mut self, id: i32) -> Result<Self, ClientError> {
+        let addresses = self.addresses_of(&[id]).await.into_iter().collect::<Result<_, _>>()?;
+        Self::start(addresses, self.dialer.clone(), self.patience.timeout()).await
+    }
+
     /// Looks up a broker, and returns a future that connects to it without borrowing the cluster.
     pub(crate) async fn start_connecting(
         &mut self,

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use model::batch::{BatchBuilder, BatchError, BatchSettings, Compression};
+use model::batch::{Batch, BatchBuilder, BatchError, BatchSettings, Compression, for_each_record};
 use model::{ProducerEpoch, ProducerId, Sequence, Timestamp};
 
 use super::NewRecord;
@@ -12,8 +12,13 @@ use super::partitioner::partition_for_key;
 /// The maximum size of a record excluding key, value and headers, in bytes.
 const RECORD_OVERHEAD: usize = 32;
 
+/// The default of `max.message.bytes`.
+const DEFAULT_LIMIT: usize = 1_048_588;
+
 /// The batches of all partitions. The sender calls `append` for each record, `take` when no request to a partition's
 /// leader is in flight, and `put_back` if the batch must be sent again.
+///
+/// Each record has a number, such as its line, which rises with the input.
 #[derive(Debug)]
 pub struct Accumulator {
     settings: BatchSettings,
@@ -24,19 +29,54 @@ pub struct Accumulator {
     /// partition with the next index.
     sticky: usize,
     partitions: Vec<Partition>,
+    /// The size above which the topic is expected to refuse a batch.
+    limit: usize,
+    /// The records above that size that are not acknowledged yet. Only the leader can tell whether one fits, and later
+    /// records wait for that, so that a refusal leaves no gaps.
+    oversized: VecDeque<u64>,
+    /// The first record that was refused. Only those before it are still sent.
+    refused: Option<u64>,
 }
 
 /// A batch that is ready to be sent.
 #[derive(Clone, Debug)]
 pub(super) struct ReadyBatch {
     pub bytes: Bytes,
-    pub records: u64,
+    /// The numbers of its records; never empty.
+    pub numbers: Vec<u64>,
+    /// True if an attempt may have written it. It must then stay as it is, for the leader to recognize it.
+    pub is_in_doubt: bool,
+}
+
+impl ReadyBatch {
+    /// Moves the records from index `at` on to a new batch. All keep their sequence numbers.
+    fn split_off(&mut self, at: usize, settings: BatchSettings) -> Result<Self, BatchError> {
+        let batch = Batch::first(&self.bytes)?;
+        let mut parts = [0, at as i32].map(|skipped| {
+            let base_sequence = match settings.producer_id.is_some() {
+                true => Sequence(batch.base_sequence().0.wrapping_add(skipped) & i32::MAX),
+                false => Sequence::NONE,
+            };
+            BatchBuilder::new(BatchSettings { base_sequence, ..settings })
+        });
+        for_each_record(&batch, i32::MAX as usize, |record| {
+            let part = &mut parts[usize::from(record.offset_delta >= at as i32)];
+            part.append_record(&record, part.count(), batch.timestamp_of(record.timestamp_delta));
+            Ok::<(), BatchError>(())
+        })?;
+        let [head, tail] = parts;
+        let (head, bytes) = (head.build()?, tail.build()?);
+        self.bytes = head;
+        Ok(Self { bytes, numbers: self.numbers.split_off(at), is_in_doubt: false })
+    }
 }
 
 #[derive(Default)]
 struct Partition {
     /// The batch that records are added to.
     open: Option<BatchBuilder>,
+    /// The numbers of the records in `open`.
+    numbers: Vec<u64>,
     ready: VecDeque<ReadyBatch>,
     next_sequence: i32,
 }
@@ -57,7 +97,15 @@ impl Accumulator {
             fixed: partition.and_then(|partition| usize::try_from(partition).ok()),
             sticky: 0,
             partitions: Vec::new(),
+            limit: DEFAULT_LIMIT.max(batch_size),
+            oversized: VecDeque::new(),
+            refused: None,
         }
+    }
+
+    /// Keeps batches within the topic's `max.message.bytes`.
+    pub(super) fn set_limit(&mut self, limit: usize) {
+        (self.limit, self.batch_size) = (limit, self.batch_size.min(limit));
     }
 
     /// Sets the partition count, the initial sticky partition, and the producer id and epoch, if any.
@@ -78,7 +126,12 @@ impl Accumulator {
     ///
     /// # Errors
     /// Compressing a full batch fails.
-    pub(super) fn append(&mut self, record: &NewRecord<'_>, timestamp: Timestamp) -> Result<(), BatchError> {
+    pub(super) fn append(
+        &mut self,
+        number: u64,
+        record: &NewRecord<'_>,
+        timestamp: Timestamp,
+    ) -> Result<(), BatchError> {
         let header_sizes =
             record.headers.iter().map(|header| header.key.len() + header.value.map_or(0, <[u8]>::len) + 10);
         let size =
@@ -101,6 +154,10 @@ impl Accumulator {
         let settings = BatchSettings { base_sequence: partition.sequence(self.settings), ..self.settings };
         let open = partition.open.get_or_insert_with(|| BatchBuilder::new(settings));
         open.append(record.key, record.value, &record.headers, record.timestamp.unwrap_or(timestamp));
+        partition.numbers.push(number);
+        if open.count() == 1 && open.uncompressed_len() > self.limit {
+            self.oversized.push_back(number);
+        }
         Ok(())
     }
 
@@ -109,10 +166,18 @@ impl Accumulator {
         self.fixed.and_then(|partition| i32::try_from(partition).ok())
     }
 
-    /// Returns true if a partition has a batch, full or not.
+    /// Returns the number of the first record that must not be sent now.
+    fn held_from(&self) -> u64 {
+        self.oversized.front().map_or(u64::MAX, |number| number + 1).min(self.refused.unwrap_or(u64::MAX))
+    }
+
+    /// Returns true if a partition has a batch to send, full or not.
     pub(super) fn has_records(&self, partition: i32) -> bool {
-        let at = usize::try_from(partition).unwrap_or(usize::MAX);
-        self.partitions.get(at).is_some_and(|partition| !partition.ready.is_empty() || partition.open.is_some())
+        let Some(partition) = self.partitions.get(usize::try_from(partition).unwrap_or(usize::MAX)) else {
+            return false;
+        };
+        let numbers = partition.ready.front().map_or(&partition.numbers, |batch| &batch.numbers);
+        numbers.first().is_some_and(|first| *first < self.held_from())
     }
 
     /// Takes the next batch of a partition, full or not. If this is the sticky partition, the next partition becomes
@@ -122,11 +187,15 @@ impl Accumulator {
     /// Compressing the batch fails.
     pub(super) fn take(&mut self, partition: i32) -> Result<Option<ReadyBatch>, BatchError> {
         let at = usize::try_from(partition).unwrap_or(usize::MAX);
-        let count = self.partitions.len();
+        if !self.has_records(partition) {
+            return Ok(None);
+        }
+        let (count, held_from) = (self.partitions.len(), self.held_from());
         let Some(partition) = self.partitions.get_mut(at) else { return Ok(None) };
         if partition.ready.is_empty() {
             partition.close()?;
         }
+        partition.split_first(self.settings, |numbers| numbers.partition_point(|number| *number < held_from))?;
         let batch = partition.ready.pop_front();
         if batch.is_some() && at == self.sticky {
             self.sticky = (at + 1) % count;
@@ -140,6 +209,47 @@ impl Accumulator {
         if let Some(partition) = self.partitions.get_mut(at) {
             partition.ready.push_front(batch);
         }
+    }
+
+    /// Splits the next batch of a partition in two.
+    ///
+    /// # Errors
+    /// Compressing a half fails.
+    pub(super) fn halve(&mut self, partition: i32) -> Result<(), BatchError> {
+        let Some(partition) = self.partitions.get_mut(usize::try_from(partition).unwrap_or(usize::MAX)) else {
+            return Ok(());
+        };
+        partition.split_first(self.settings, |numbers| numbers.len() / 2)
+    }
+
+    /// Releases the records that have waited for this batch.
+    pub(super) fn acknowledge(&mut self, batch: &ReadyBatch) {
+        if self.oversized.front() == batch.numbers.first() {
+            self.oversized.pop_front();
+        }
+    }
+
+    /// Holds back this record and all later ones for good. Returns false if they already are.
+    pub(super) fn refuse(&mut self, number: u64) -> bool {
+        let is_first = self.refused.is_none_or(|refused| number < refused);
+        if is_first {
+            self.refused = Some(number);
+        }
+        is_first
+    }
+
+    /// Returns the sorted numbers of the records that are left: those that are not written, and those that may be.
+    pub(super) fn into_rest(self) -> (Vec<u64>, Vec<u64>) {
+        let (mut unwritten, mut in_doubt) = (Vec::new(), Vec::new());
+        for partition in self.partitions {
+            unwritten.extend(partition.numbers);
+            for batch in partition.ready {
+                if batch.is_in_doubt { &mut in_doubt } else { &mut unwritten }.extend(batch.numbers);
+            }
+        }
+        unwritten.sort_unstable();
+        in_doubt.sort_unstable();
+        (unwritten, in_doubt)
     }
 
     /// Returns the total size of all batches. Open batches are counted at their uncompressed size.
@@ -159,10 +269,25 @@ impl Partition {
         self.open.as_ref().is_some_and(|open| open.uncompressed_len() > max_open_len)
     }
 
+    /// Splits the first ready batch at the index that `at` chooses from its numbers, unless it is in doubt.
+    fn split_first(&mut self, settings: BatchSettings, at: impl FnOnce(&[u64]) -> usize) -> Result<(), BatchError> {
+        let Some(first) = self.ready.front_mut().filter(|first| !first.is_in_doubt) else { return Ok(()) };
+        let at = at(&first.numbers);
+        if (1..first.numbers.len()).contains(&at) {
+            let rest = first.split_off(at, settings)?;
+            self.ready.insert(1, rest);
+        }
+        Ok(())
+    }
+
     fn close(&mut self) -> Result<(), BatchError> {
         if let Some(open) = self.open.take() {
             let count = open.count();
-            self.ready.push_back(ReadyBatch { bytes: open.build()?, records: count.unsigned_abs().into() });
+            self.ready.push_back(ReadyBatch {
+                bytes: open.build()?,
+                numbers: std::mem::take(&mut self.numbers),
+                is_in_doubt: false,
+            });
             // Clear the sign bit, so that sequence numbers wrap from 2^31-1 to 0.
             self.next_sequence = self.next_sequence.wrapping_add(count) & i32::MAX;
         }
@@ -170,15 +295,13 @@ impl Partition {
     }
 
     fn buffered(&self) -> usize {
-        let ready: usize = self.ready.iter().map(|batch| batch.bytes.len()).sum();
+        let ready: usize = self.ready.iter().map(|batch| batch.bytes.len() + size_of_val(&*batch.numbers)).sum();
         ready + self.open.as_ref().map_or(0, BatchBuilder::uncompressed_len)
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use model::batch::Batch;
-
     use super::*;
 
     fn accumulator(partition: Option<i32>) -> Accumulator {
@@ -189,7 +312,7 @@ mod tests {
 
     fn append(accumulator: &mut Accumulator, value: &[u8]) {
         let record = NewRecord { key: None, value: Some(value), headers: Vec::new(), partition: None, timestamp: None };
-        accumulator.append(&record, Timestamp(5)).unwrap();
+        accumulator.append(1, &record, Timestamp(5)).unwrap();
     }
 
     #[test]
@@ -207,13 +330,25 @@ mod tests {
     }
 
     #[test]
+    fn a_batch_that_may_be_written_is_never_split() {
+        let mut accumulator = accumulator(Some(0));
+        (0..4).for_each(|_| append(&mut accumulator, b"a"));
+        for is_in_doubt in [false, true] {
+            let batch = accumulator.take(0).unwrap().unwrap();
+            accumulator.put_back(0, ReadyBatch { is_in_doubt, ..batch });
+            accumulator.halve(0).unwrap();
+        }
+        assert_eq!(accumulator.into_rest(), (vec![1, 1], vec![1, 1]));
+    }
+
+    #[test]
     fn records_without_a_key_go_to_the_next_partition_after_each_batch() {
         let mut accumulator = accumulator(None);
         append(&mut accumulator, b"a");
         append(&mut accumulator, b"b");
-        assert_eq!(accumulator.take(0).unwrap().unwrap().records, 2);
+        assert_eq!(accumulator.take(0).unwrap().unwrap().numbers.len(), 2);
         append(&mut accumulator, b"c");
         assert!(accumulator.take(0).unwrap().is_none());
-        assert_eq!(accumulator.take(1).unwrap().unwrap().records, 1);
+        assert_eq!(accumulator.take(1).unwrap().unwrap().numbers.len(), 1);
     }
 }

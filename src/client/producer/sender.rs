@@ -5,10 +5,14 @@ use std::io;
 
 use host::clock::{Instant, monotonic, now};
 use host::task::JoinSet;
+use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
-use kafka_protocol::messages::{InitProducerIdRequest, MetadataRequest, ProduceRequest, ProduceResponse};
+use kafka_protocol::messages::produce_response::PartitionProduceResponse;
+use kafka_protocol::messages::{
+    DescribeConfigsRequest, InitProducerIdRequest, MetadataRequest, ProduceRequest, ProduceResponse,
+};
 use model::{ErrorCode, ProducerEpoch, ProducerId};
 
 use super::NewRecord;
@@ -16,7 +20,7 @@ use super::accumulator::{Accumulator, ReadyBatch};
 use crate::Connection;
 use crate::cluster::{self, Cluster, RETRY_INTERVAL};
 use crate::error::{self, ClientError};
-use crate::protocol::topic_name;
+use crate::protocol::{string, topic_name};
 
 /// No more input is read while at least this many bytes are buffered.
 const MAX_BUFFERED: usize = 64 << 20;
@@ -26,6 +30,18 @@ const MAX_REQUEST: usize = 8 << 20;
 const DELIVERY_TIMEOUT_MS: u64 = 120_000;
 /// How long to wait for the broker to auto-create the topic.
 const TOPIC_TIMEOUT_MS: u64 = 10_000;
+/// The errors with which a leader refuses a batch for its size, or for one of its records.
+const BAD_BATCH: [ErrorCode; 4] =
+    [ErrorCode::MessageTooLarge, ErrorCode::RecordListTooLarge, ErrorCode::InvalidRecord, ErrorCode::InvalidTimestamp];
+/// Other errors that a leader returns only before it appends a batch.
+const NOT_APPENDED: [ErrorCode; 6] = [
+    ErrorCode::TopicAuthorizationFailed,
+    ErrorCode::InvalidTopicException,
+    ErrorCode::UnknownTopicOrPartition,
+    ErrorCode::NotEnoughReplicas,
+    ErrorCode::CorruptMessage,
+    ErrorCode::UnsupportedCompressionType,
+];
 
 /// The source of the records of a [`Sender`].
 pub trait Input: Send + 'static {
@@ -39,11 +55,12 @@ pub trait Input: Send + 'static {
     fn fill(&mut self) -> io::Result<()>;
 
     /// Calls `visit` for the records that [`Input::fill`] has completed. Returns false if the input has ended. A record
-    /// that names a partition must name one below `partition_count`.
+    /// that names a partition must name one below `partition_count`. Each has a number, such as its line, which is
+    /// higher than that of the record before.
     ///
     /// # Errors
     /// A record is invalid. `visit` has already been called for the earlier ones.
-    fn drain(&mut self, partition_count: usize, visit: impl FnMut(NewRecord<'_>)) -> Result<bool, Self::Error>;
+    fn drain(&mut self, partition_count: usize, visit: impl FnMut(u64, NewRecord<'_>)) -> Result<bool, Self::Error>;
 }
 
 /// The records that were written to a partition.
@@ -55,6 +72,21 @@ pub struct Written {
     pub records: u64,
     /// The offset of the first record.
     pub first_offset: i64,
+}
+
+/// What has become of the records of an [`Input`], by their numbers.
+#[derive(Debug)]
+pub struct Delivery<E> {
+    /// The acknowledged records.
+    pub written: Vec<Written>,
+    /// The last record that was read; 0 if there was none.
+    pub last_read: u64,
+    /// The records up to `last_read` that are not written, in order.
+    pub unwritten: Vec<u64>,
+    /// The records that were sent without a clear answer, in order.
+    pub unconfirmed: Vec<u64>,
+    /// The error that ended the delivery, with the record that a leader has refused, if any.
+    pub failure: Option<(E, Option<u64>)>,
 }
 
 /// Reads records and sends them. At most one request per leader and one batch per partition are in flight, so the
@@ -79,6 +111,11 @@ pub struct Sender<I> {
     failing_since: Option<Instant>,
     is_retry_scheduled: bool,
     written: BTreeMap<i32, Written>,
+    last_read: u64,
+    /// The first record that a leader has refused, with the reason. The records before it are still sent.
+    refusal: Option<(ClientError, u64)>,
+    /// The error after which nothing more is sent.
+    fatal: Option<ClientError>,
 }
 
 /// The result of a background task.
@@ -109,6 +146,9 @@ impl<I: Input> Sender<I> {
         let producer = if acks == -1 { Some(producer_id(&mut cluster).await?) } else { None };
         let first_partition = usize::try_from(host::random::below(leaders.len() as u64)).unwrap_or_default();
         accumulator.start(leaders.len(), first_partition, producer);
+        if let Some(limit) = max_message_bytes(&mut cluster, topic).await {
+            accumulator.set_limit(limit);
+        }
         Ok(Self {
             cluster,
             topic: topic.to_owned(),
@@ -123,66 +163,80 @@ impl<I: Input> Sender<I> {
             failing_since: None,
             is_retry_scheduled: false,
             written: BTreeMap::new(),
+            last_read: 0,
+            refusal: None,
+            fatal: None,
         })
     }
 
-    /// Sends all records of the input.
-    ///
-    /// # Errors
-    /// The input is invalid (the records before that are still sent), a broker rejects a batch, or delivery times out.
-    pub async fn run(mut self, input: I) -> Result<Vec<Written>, I::Error> {
+    /// Sends the records of the input, up to the first that is invalid or refused, or until delivery times out.
+    pub async fn run(mut self, input: I) -> Delivery<I::Error> {
         let (mut idle_input, mut input_error) = (Some(input), None);
         loop {
-            if let Some(input) = idle_input.take_if(|_| self.accumulator.buffered() < MAX_BUFFERED) {
+            if let Some(input) =
+                idle_input.take_if(|_| !self.has_failed() && self.accumulator.buffered() < MAX_BUFFERED)
+            {
                 self.tasks.spawn(read(input));
             }
-            self.send().await?;
-            match self.tasks.join_next().await {
-                // Stop: nothing is left to read, to send or to wait for.
-                None => break,
-                Some(Ok(Event::Read(read))) => {
-                    let mut input =
-                        read.map_err(|error| ClientError::Invalid(format!("the input cannot be read: {error}")))?;
-                    match self.append(&mut input)? {
-                        Ok(has_more) => idle_input = has_more.then_some(input),
-                        Err(error) => input_error = Some(error),
-                    }
+            self.send().await;
+            // After a failure, wait for the requests in flight, but not for more input.
+            if self.has_failed() && self.busy.is_empty() && (self.fatal.is_some() || !self.is_retry_scheduled) {
+                break;
+            }
+            // Without a task, nothing is left to read, to send or to wait for.
+            let Some(event) = self.tasks.join_next().await else { break };
+            match event {
+                Ok(Event::Read(read)) => match self.append(read) {
+                    Ok(input) => idle_input = input,
+                    Err(error) => input_error = Some(error),
+                },
+                Ok(Event::Responded(leader, connection, batches, response)) => {
+                    self.handle(leader, *connection, batches, response);
                 }
-                Some(Ok(Event::Responded(leader, connection, batches, response))) => {
-                    self.busy.remove(&leader);
-                    self.in_flight.retain(|partition| !batches.contains_key(partition));
-                    self.handle(leader, *connection, batches, response)?;
-                }
-                Some(Ok(Event::Retry)) => {
+                Ok(Event::Retry) => {
                     self.is_retry_scheduled = false;
                     match find_topic(&mut self.cluster, &self.topic).await {
                         Ok(topic) => self.leaders = leaders(&topic),
-                        Err(error) => self.retry(error)?,
+                        Err(error) => self.retry(error),
                     }
                 }
-                Some(Err(error)) => return Err(ClientError::Connection(error.to_string()).into()),
+                Err(error) => self.fatal = Some(ClientError::Connection(error.to_string())),
             }
         }
-        input_error.map_or(Ok(self.written.into_values().collect()), Err)
+        let failure = match (self.fatal, self.refusal) {
+            (Some(error), _) => Some((error.into(), None)),
+            (None, Some((error, number))) => Some((error.into(), Some(number))),
+            (None, None) => input_error.map(|error| (error, None)),
+        };
+        let (unwritten, unconfirmed) = self.accumulator.into_rest();
+        let written = self.written.into_values().collect();
+        Delivery { written, last_read: self.last_read, unwritten, unconfirmed, failure }
     }
 
-    /// Adds the records that `input` has read to the accumulator. The inner result is that of [`Input::drain`].
-    fn append(&mut self, input: &mut I) -> Result<Result<bool, I::Error>, ClientError> {
+    fn has_failed(&self) -> bool {
+        self.fatal.is_some() || self.refusal.is_some()
+    }
+
+    /// Adds the records that were read to the accumulator. Returns the input, unless it has ended.
+    fn append(&mut self, read: io::Result<I>) -> Result<Option<I>, I::Error> {
+        let mut input = read.map_err(|error| ClientError::Invalid(format!("the input cannot be read: {error}")))?;
         let timestamp = now();
-        let mut append_result = Ok(());
-        let drained = input.drain(self.partition_count, |record| {
-            if append_result.is_ok() {
-                append_result = self.accumulator.append(&record, timestamp);
+        let has_more = input.drain(self.partition_count, |number, record| {
+            if self.has_failed() {
+                return;
             }
-        });
-        append_result.map_err(|error| ClientError::Invalid(error.to_string()))?;
-        Ok(drained)
+            match self.accumulator.append(number, &record, timestamp) {
+                Ok(()) => self.last_read = number,
+                Err(error) => self.fatal = Some(ClientError::Invalid(error.to_string())),
+            }
+        })?;
+        Ok(has_more.then_some(input))
     }
 
     /// Sends the next batches to all idle leaders. Does nothing during a retry backoff.
-    async fn send(&mut self) -> Result<(), ClientError> {
-        if self.is_retry_scheduled {
-            return Ok(());
+    async fn send(&mut self) {
+        if self.is_retry_scheduled || self.fatal.is_some() {
+            return;
         }
         let mut by_leader = BTreeMap::<i32, Vec<i32>>::new();
         for (partition, leader) in self.leaders.iter().filter(|(partition, _)| !self.in_flight.contains(partition)) {
@@ -204,17 +258,21 @@ impl<I: Input> Sender<I> {
             let connection = match connection {
                 Ok(connection) => connection,
                 Err(error) => {
-                    self.retry(error)?;
+                    self.retry(error);
                     continue;
                 }
             };
             let (mut batches, mut size) = (BTreeMap::new(), 0);
             for partition in partitions {
                 let batch = if size < MAX_REQUEST { self.accumulator.take(partition) } else { Ok(None) };
-                if let Some(batch) = batch.map_err(|error| ClientError::Invalid(error.to_string()))? {
-                    size += batch.bytes.len();
-                    self.in_flight.insert(partition);
-                    batches.insert(partition, batch);
+                match batch {
+                    Ok(Some(batch)) => {
+                        size += batch.bytes.len();
+                        self.in_flight.insert(partition);
+                        batches.insert(partition, batch);
+                    }
+                    Ok(None) => {}
+                    Err(error) => self.fatal = Some(ClientError::Invalid(error.to_string())),
                 }
             }
             self.busy.insert(leader);
@@ -226,7 +284,6 @@ impl<I: Input> Sender<I> {
                 self.cluster.patience.timeout(),
             ));
         }
-        Ok(())
     }
 
     fn request(&self, batches: &BTreeMap<i32, ReadyBatch>) -> ProduceRequest {
@@ -246,51 +303,85 @@ impl<I: Input> Sender<I> {
         &mut self,
         leader: i32,
         connection: Connection,
-        mut batches: BTreeMap<i32, ReadyBatch>,
+        batches: BTreeMap<i32, ReadyBatch>,
         response: Result<ProduceResponse, ClientError>,
-    ) -> Result<(), ClientError> {
-        let mut outcome = Ok(());
-        match response {
+    ) {
+        self.busy.remove(&leader);
+        let (mut results, unanswered) = match response {
             Ok(response) => {
                 self.idle.insert(leader, connection);
-                for result in response.responses.into_iter().flat_map(|topic| topic.partition_responses) {
-                    // DUPLICATE_SEQUENCE_NUMBER is not a failure: an earlier attempt already wrote the batch.
-                    if result.error_code != 0 && result.error_code != ErrorCode::DuplicateSequenceNumber.code() {
-                        let message = result.error_message.as_deref();
-                        outcome =
-                            error::check(result.error_code, message.or(Some(&format!("partition {}", result.index))));
-                    } else if let Some(batch) = batches.remove(&result.index) {
-                        self.failing_since = None;
-                        let (partition, first_offset) = (result.index, result.base_offset);
-                        let written = Written { partition, records: 0, first_offset };
-                        self.written.entry(partition).or_insert(written).records += batch.records;
-                    }
-                }
+                let results = response.responses.into_iter().flat_map(|topic| topic.partition_responses);
+                let results = results.map(|result| (result.index, base_offset(&result))).collect();
+                (results, ClientError::Connection(format!("broker {leader} sent no result")))
             }
-            Err(error) => outcome = Err(error),
+            Err(error) => (BTreeMap::new(), error),
+        };
+        for (partition, batch) in batches {
+            self.in_flight.remove(&partition);
+            match results.remove(&partition).unwrap_or_else(|| Err(unanswered.clone())) {
+                Ok(first_offset) => {
+                    self.failing_since = None;
+                    self.accumulator.acknowledge(&batch);
+                    let written = Written { partition, records: 0, first_offset };
+                    self.written.entry(partition).or_insert(written).records += batch.numbers.len() as u64;
+                }
+                Err(error) => self.handle_failure(partition, batch, error),
+            }
         }
-        batches.into_iter().for_each(|(partition, batch)| self.accumulator.put_back(partition, batch));
-        outcome.or_else(|error| self.retry(error))
     }
 
-    /// Schedules another attempt.
-    ///
-    /// # Errors
-    /// Returns `error` if it is not retriable or the delivery timeout has expired.
-    fn retry(&mut self, error: ClientError) -> Result<(), ClientError> {
+    /// A batch that is refused for its contents is halved until the halves fit, or one record is to blame.
+    fn handle_failure(&mut self, partition: i32, mut batch: ReadyBatch, error: ClientError) {
+        let is_bad_batch = BAD_BATCH.iter().any(|code| error.is(*code));
+        // Earlier attempts had the same contents, so a bad batch is not in doubt.
+        batch.is_in_doubt = !is_bad_batch && (batch.is_in_doubt || !NOT_APPENDED.iter().any(|code| error.is(*code)));
+        let (first, count) = (batch.numbers[0], batch.numbers.len());
+        self.accumulator.put_back(partition, batch);
+        if !is_bad_batch {
+            self.retry(error);
+        } else if count == 1 {
+            if self.accumulator.refuse(first) {
+                self.refusal = Some((error, first));
+            }
+        } else if let Err(error) = self.accumulator.halve(partition) {
+            self.fatal = Some(ClientError::Invalid(error.to_string()));
+        }
+    }
+
+    /// Schedules another attempt, or gives up if `error` is not retriable or the delivery timeout has expired.
+    fn retry(&mut self, error: ClientError) {
         let since = *self.failing_since.get_or_insert_with(monotonic);
         if !error.is_transient() || since.elapsed_ms() > DELIVERY_TIMEOUT_MS {
-            return Err(error);
-        }
-        if !self.is_retry_scheduled {
+            self.fatal.get_or_insert(error);
+        } else if !self.is_retry_scheduled {
             self.is_retry_scheduled = true;
             self.tasks.spawn(async {
                 host::task::sleep(RETRY_INTERVAL).await;
                 Event::Retry
             });
         }
-        Ok(())
     }
+}
+
+fn base_offset(result: &PartitionProduceResponse) -> Result<i64, ClientError> {
+    // DUPLICATE_SEQUENCE_NUMBER is not a failure: an earlier attempt already wrote the batch.
+    if result.error_code != 0 && result.error_code != ErrorCode::DuplicateSequenceNumber.code() {
+        let of_record = result.record_errors.first().and_then(|error| error.batch_index_error_message.as_deref());
+        let partition = format!("partition {}", result.index);
+        error::check(result.error_code, of_record.or(result.error_message.as_deref()).or(Some(&partition)))?;
+    }
+    Ok(result.base_offset)
+}
+
+/// Returns the topic's limit, if the client may see it.
+async fn max_message_bytes(cluster: &mut Cluster, topic: &str) -> Option<usize> {
+    const TOPIC_RESOURCE: i8 = 2;
+    let resource = DescribeConfigsResource::default()
+        .with_resource_type(TOPIC_RESOURCE)
+        .with_resource_name(string(topic))
+        .with_configuration_keys(Some(vec![string("max.message.bytes")]));
+    let response = cluster.call(&DescribeConfigsRequest::default().with_resources(vec![resource])).await.ok()?;
+    response.results.first()?.configs.first()?.value.as_ref()?.parse().ok()
 }
 
 async fn read<I: Input>(mut input: I) -> Event<I> {

@@ -246,7 +246,8 @@ fn filter_pattern_type(text: &str) -> Result<PatternType, String> {
     found.copied().ok_or_else(|| "it must be literal, prefixed, match or any".to_owned())
 }
 
-fn pattern_type(text: &str) -> Result<PatternType, String> {
+/// Parses the pattern type of an ACL.
+pub fn pattern_type(text: &str) -> Result<PatternType, String> {
     match filter_pattern_type(text) {
         Ok(found @ (PatternType::Literal | PatternType::Prefixed)) => Ok(found),
         _ => Err("it must be literal or prefixed".to_owned()),

@@ -20,7 +20,7 @@ const RESOURCES_PER_REQUEST: usize = 500;
 pub type Configs = BTreeMap<String, String>;
 
 /// The type of a resource (`ConfigResource.Type`).
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ResourceType {
     /// A topic.
     Topic = 2,
@@ -35,7 +35,7 @@ pub enum ResourceType {
 }
 
 /// A resource with configurations.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Resource {
     /// The type.
     pub kind: ResourceType,
@@ -52,6 +52,16 @@ impl Resource {
     /// Returns the resource of a broker.
     pub fn broker(id: i32) -> Self {
         Self { kind: ResourceType::Broker, name: id.to_string() }
+    }
+
+    /// Returns the resource of the defaults of all brokers.
+    pub fn broker_defaults() -> Self {
+        Self { kind: ResourceType::Broker, name: String::new() }
+    }
+
+    /// Returns the resource of a group.
+    pub fn group(name: &str) -> Self {
+        Self { kind: ResourceType::Group, name: name.to_owned() }
     }
 
     /// Returns the broker that must handle requests for this resource; `None` if any broker can.

@@ -13,9 +13,11 @@ use crate::options::Options;
 const BOOTSTRAP_SERVERS: &str = "bootstrap.servers";
 const DEFAULT_ADDRESS: &str = "127.0.0.1:9092";
 /// The environment variable with the addresses to use if nothing else names any.
-const SERVERS_VARIABLE: &str = "KAFKA_BOOTSTRAP_SERVERS";
+pub const SERVERS_VARIABLE: &str = "KAFKA_BOOTSTRAP_SERVERS";
 /// The environment variable with the profile to use if no option names a file.
-const PROFILE_VARIABLE: &str = "OTTLA_PROFILE";
+pub const PROFILE_VARIABLE: &str = "OTTLA_PROFILE";
+/// The environment variable in which `ottla run` names the client file for its cluster.
+pub const RUN_VARIABLE: &str = "OTTLA_RUN_CONFIG";
 
 /// Returns the value of an environment variable.
 type Variables<'a> = &'a dyn Fn(&str) -> Option<String>;
@@ -35,10 +37,18 @@ pub struct Target {
 pub fn read(options: &Options, variables: Variables<'_>) -> Result<Target, ToolError> {
     let variable = |name: &str| variables(name).filter(|value| !value.trim().is_empty());
     let profile = options.profile.clone().or_else(|| variable(PROFILE_VARIABLE));
+    let run_file = variable(RUN_VARIABLE).filter(|_| options.command_config.is_none() && options.profile.is_none());
     let (file, security_options) = match (&options.command_config, profile) {
         (Some(file), _) => (Some(file.clone()), vec!["--command-config".to_owned(), file.display().to_string()]),
+        // `ottla run` removes the variable, but the start-up file of a shell may set it again.
+        (None, Some(name)) if run_file.is_some() => {
+            return Err(ToolError::Usage(format!(
+                "{PROFILE_VARIABLE}={name} is set under `ottla run`: unset it to reach the throw-away cluster, or pass \
+                 --profile to reach the other"
+            )));
+        }
         (None, Some(name)) => (Some(profile_file(&name, &variable)?), vec!["--profile".to_owned(), name]),
-        (None, None) => (None, Vec::new()),
+        (None, None) => (run_file.as_ref().map(PathBuf::from), Vec::new()),
     };
     if let Some((key, _)) = options.settings.iter().find(|(key, _)| !is_supported(key.trim())) {
         return Err(ToolError::Usage(format!(
@@ -46,7 +56,14 @@ pub fn read(options: &Options, variables: Variables<'_>) -> Result<Target, ToolE
              config.providers, and Kafka's ssl.* and sasl.*"
         )));
     }
-    let from_file = file.as_deref().map(input::properties).transpose()?.unwrap_or_default();
+    let mut from_file = file.as_deref().map(input::properties).transpose()?.unwrap_or_default();
+    // A test may point the variable at a single node, or at a proxy.
+    if run_file.is_some() && variable(SERVERS_VARIABLE).is_some() {
+        from_file.retain(|(key, _)| key != BOOTSTRAP_SERVERS);
+    }
+    if let Some(file) = file.as_ref().filter(|_| from_file.is_empty() && options.bootstrap_server.is_empty()) {
+        crate::report::note(format!("warning: {} has no settings, so it does not choose the cluster", file.display()));
+    }
     let all = from_file.iter().chain(&options.settings);
     // Kafka's `ConfigDef` trims every value.
     let mut settings: Settings = all.map(|(key, value)| (key.trim().to_owned(), value.trim().to_owned())).collect();

@@ -17,7 +17,7 @@ use super::list::{self, ListedGroup};
 use super::share;
 use crate::completion;
 use crate::error::{ErrorReport, ToolError};
-use crate::report::{Report, Table};
+use crate::report::{DRY_RUN, Report, Table};
 use crate::rights;
 use crate::selection::{self, TopicPartitions};
 use target::Target;
@@ -105,7 +105,11 @@ pub async fn seek(cluster: &mut Cluster, args: &SeekArgs) -> Result<Report, Tool
     };
     let offsets: Vec<NewOffset> = new.into_iter().map(offset).collect();
     let has_failures = offsets.iter().any(|offset| offset.error.is_some());
-    let text = if args.export { csv(&offsets) } else { table(&offsets) };
+    let text = match (args.export, args.dry_run) {
+        (true, _) => csv(&offsets),
+        (false, true) => table(&offsets) + DRY_RUN,
+        (false, false) => table(&offsets),
+    };
     Ok(Report::new(text, &NewOffsets { group: args.group.clone(), is_dry_run, offsets }).failed_if(has_failures))
 }
 
@@ -145,14 +149,28 @@ fn table(offsets: &[NewOffset]) -> String {
 fn read_file(file: &Path, group: &str) -> Result<BTreeMap<TopicPartition, i64>, ToolError> {
     let context = |reason: String| ToolError::Usage(format!("{}: {reason}", file.display()));
     let text = crate::input::text(file)?;
-    parse_lines(&text, group).map_err(context)
+    let offsets = parse_lines(&text, group).map_err(context)?;
+    if offsets.is_empty() {
+        return Err(context(format!("it has no offsets for group {group}")));
+    }
+    Ok(offsets)
 }
 
 fn parse_lines(text: &str, group: &str) -> Result<BTreeMap<TopicPartition, i64>, String> {
-    let mut offsets = BTreeMap::new();
-    for line in text.lines().filter(|line| !line.trim().is_empty()) {
-        let invalid = || format!("{line:?} is not TOPIC,PARTITION,OFFSET");
-        let fields: Vec<&str> = line.split(',').map(|field| field.trim().trim_matches('"')).collect();
+    let (mut offsets, mut width) = (BTreeMap::new(), None);
+    for (line, number) in text.lines().zip(1..) {
+        let invalid = || format!("line {number}: {line:?} is not TOPIC,PARTITION,OFFSET");
+        // Spreadsheets also separate with these, and add empty rows and columns.
+        let separators: &[char] = if line.contains(',') { &[','] } else { &[';', '\t'] };
+        let mut fields: Vec<&str> = line.split(separators).map(|field| field.trim().trim_matches('"')).collect();
+        while fields.pop_if(|field| field.is_empty()).is_some() {}
+        if fields.is_empty() {
+            continue;
+        }
+        // Among lines of three fields, `orders,0,1,500` has a thousands separator, and is not another group's line.
+        if *width.get_or_insert(fields.len()) != fields.len() {
+            return Err(format!("line {number}: {line:?} has another number of fields than the lines before"));
+        }
         let (topic, partition, offset) = match fields.as_slice() {
             [topic, partition, offset] => (topic, partition, offset),
             [line_group, topic, partition, offset] if *line_group == group => (topic, partition, offset),
@@ -179,5 +197,13 @@ mod tests {
         let lines = "\"billing\",\"orders\",1,7\n\"other\",\"orders\",1,9\n";
         assert_eq!(parse_lines(lines, "billing"), Ok(expected));
         assert!(parse_lines("no plan at all", "billing").is_err());
+    }
+
+    #[test]
+    fn no_line_of_a_spreadsheet_is_taken_for_that_of_another_group() {
+        for text in ["t,0,5\nt,1,7,\n,,\n", "t;0;5\nt;1;7", "t\t0\t5\nt\t1\t7"] {
+            assert_eq!(Vec::from_iter(parse_lines(text, "g").unwrap().into_values()), [5, 7]);
+        }
+        assert!(parse_lines("t,0,5\nt,1,\"1,500\"", "g").unwrap_err().starts_with("line 2"));
     }
 }

@@ -24,7 +24,7 @@ use super::outcome::{Key, Moves};
 use super::plan::{Brokers, Move};
 use super::state::{self, PartitionState};
 use crate::error::{self, ToolError};
-use crate::report::{Report, Table, lines, note};
+use crate::report::{DRY_RUN, Report, Table, lines, note};
 use planner::{Partition, Tolerance};
 
 /// The options of `ottla cluster balance`.
@@ -108,16 +108,20 @@ pub async fn run(cluster: &mut Cluster, args: &BalanceArgs) -> Result<Report, To
     let tolerance = Tolerance { percent: args.disk_tolerance, ..Tolerance::DEFAULT };
     let BalancePlan { brokers, moves, bytes_to_copy, elections } = read_plan(cluster, &args.exclude, tolerance).await?;
     let moved = execute(cluster, moves, Vec::new(), &args.execute).await?;
-    if !args.execute.dry_run && !args.execute.no_wait && args.execute.throttle.is_none() {
+    let mut failure = moved.error().cloned();
+    if failure.is_none() && !args.execute.dry_run && !args.execute.no_wait && args.execute.throttle.is_none() {
         // An earlier run may have left its throttle.
-        super::execute::finish_throttle(cluster, &Default::default()).await?;
+        failure = super::execute::finish_throttle(cluster, &Default::default()).await.err();
     }
     let mut failed_elections = Vec::new();
     let mut outcome = "to elect";
     if args.execute.no_wait && !elections.is_empty() {
         note("run the command again when the moves are done, to elect the new leaders");
-    } else if !args.execute.dry_run && !elections.is_empty() {
-        (failed_elections, outcome) = (elect(cluster, elections.clone()).await?, "elected");
+    } else if failure.is_none() && !args.execute.dry_run && !elections.is_empty() {
+        match elect(cluster, elections.clone()).await {
+            Ok(failed) => (failed_elections, outcome) = (failed, "elected"),
+            Err(error) => failure = Some(error),
+        }
     }
     let mut table = Table::new(["BROKER", "RACK", "REPLICAS", "LEADERS", "LOG-BYTES"]);
     for BalancedBroker { id, rack, is_excluded, before, after } in &brokers {
@@ -132,11 +136,13 @@ pub async fn run(cluster: &mut Cluster, args: &BalanceArgs) -> Result<Report, To
     let summary =
         format!("{bytes_to_copy} bytes to copy, {} leaders {outcome}", elections.len() - failed_elections.len());
     let caveat = if moved.has_failures() { "some moves failed, so this is only what was planned:\n" } else { "" };
-    let text = format!("{}\n{caveat}{table}\n{summary}\n{}", moved.text(), lines(&failed_elections));
+    let end = if args.execute.dry_run { DRY_RUN.to_owned() } else { lines(&failed_elections) };
+    let text = format!("{}\n{caveat}{table}\n{summary}\n{end}", moved.text().trim_end_matches(DRY_RUN));
     let has_failures = moved.has_failures() || !failed_elections.is_empty();
     let (elections, moves) = (elections.len(), moved.json().clone());
     Ok(Report::new(text, &Balanced { brokers, bytes_to_copy, elections, failed_elections, moves })
-        .failed_if(has_failures))
+        .failed_if(has_failures)
+        .ended_by(failure))
 }
 
 fn change<T: PartialEq + std::fmt::Display>(before: T, after: T) -> String {

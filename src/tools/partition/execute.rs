@@ -61,7 +61,7 @@ pub async fn execute(
             feasible.push(planned.clone());
         }
     }
-    let mut state = MoveState::Planned;
+    let (mut state, mut failure) = (MoveState::Planned, None);
     if args.dry_run {
         if !plan.is_empty() || !dir_moves.is_empty() {
             crate::rights::alter_cluster(cluster).await?;
@@ -79,17 +79,26 @@ pub async fn execute(
             Ok(())
         }
         .await;
-        state = if args.no_wait { MoveState::Started } else { MoveState::Moved };
+        if outcome.is_ok() {
+            state = MoveState::Started;
+        }
         if outcome.is_err() || !args.no_wait {
             if outcome.is_ok() {
                 outcome = wait_for_all(cluster, &plan, &dir_moves, &mut errors).await;
             }
+            if outcome.is_ok() {
+                state = MoveState::Moved;
+            }
             // Clean up the throttle even if starting or waiting failed.
             let cleaned = if args.throttle.is_some() { finish_throttle(cluster, &previous).await } else { Ok(()) };
-            outcome.and(cleaned)?;
+            failure = outcome.and(cleaned).err();
         }
     }
-    Ok(report(&plan, &dir_moves, state, &errors, args.dry_run))
+    match failure {
+        Some(error) if state == MoveState::Planned => Err(error),
+        // The moves go on, and only the report has the assignment to which they can be rolled back.
+        failure => Ok(report(&plan, &dir_moves, state, &errors, args.dry_run).ended_by(failure)),
+    }
 }
 
 /// Waits for the started moves to complete, and adds an error for each move that was cancelled or superseded.

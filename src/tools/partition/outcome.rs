@@ -10,7 +10,7 @@ use super::log_dirs::DirMove;
 use super::plan::Move;
 use super::reassignment_file::ReassignmentFile;
 use crate::error::{ErrorReport, ToolError};
-use crate::report::{Report, Table};
+use crate::report::{DRY_RUN, Report, Table};
 
 /// The output of a move.
 #[derive(Debug, Serialize, JsonSchema)]
@@ -108,7 +108,11 @@ pub fn report(plan: &[Move], dir_moves: &[DirMove], state: MoveState, errors: &E
         log_dirs.push(DirMoveReport { topic, partition, broker, log_dir, state, error });
     }
     let is_empty = moves.is_empty() && log_dirs.is_empty();
-    let text = if is_empty { "nothing to move\n".to_owned() } else { table.to_string() };
+    let text = match (is_empty, is_dry_run) {
+        (true, _) => "nothing to move\n".to_owned(),
+        (false, true) => table.to_string() + DRY_RUN,
+        (false, false) => table.to_string(),
+    };
     let previous = ReassignmentFile::new(plan, |planned| &planned.from);
     let has_errors = !(errors.moves.is_empty() && errors.dir_moves.is_empty());
     Report::new(text, &Moves { is_dry_run, moves, log_dirs, previous }).failed_if(has_errors)

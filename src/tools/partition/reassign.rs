@@ -117,9 +117,12 @@ async fn cancel(cluster: &mut Cluster, args: &MoveArgs, file: Option<Reassignmen
         return Ok(report(&plan, &[], MoveState::Planned, &Errors::default(), args.execute.dry_run));
     }
     let errors = Errors { moves: execute::alter(cluster, &plan, true).await?, ..Errors::default() };
-    execute::finish_throttle(cluster, &Default::default()).await?;
-    if state::reassignments(cluster).await?.is_empty() {
-        super::throttle::note_remaining(cluster).await?;
-    }
-    Ok(report(&plan, &[], MoveState::Cancelled, &errors, false))
+    let cleaned = async {
+        execute::finish_throttle(cluster, &Default::default()).await?;
+        if state::reassignments(cluster).await?.is_empty() {
+            super::throttle::note_remaining(cluster).await?;
+        }
+        Ok(())
+    };
+    Ok(report(&plan, &[], MoveState::Cancelled, &errors, false).ended_by(cleaned.await.err()))
 }

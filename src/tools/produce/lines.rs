@@ -43,12 +43,12 @@ impl LineReader {
         }
     }
 
-    /// Calls `visit` for the record of each complete line. An empty `input` means end of file, and flushes a last line
+    /// Calls `visit` with the number and the record of each complete line. An empty `input` means end of file, and flushes a last line
     /// that has no line break.
     ///
     /// # Errors
     /// A line lacks a required separator. `visit` has already been called for the earlier lines.
-    pub fn read(&mut self, input: &[u8], mut visit: impl FnMut(NewRecord<'_>)) -> Result<(), String> {
+    pub fn read(&mut self, input: &[u8], mut visit: impl FnMut(u64, NewRecord<'_>)) -> Result<(), String> {
         let mut rest = input;
         // As for Java's `BufferedReader`, a line ends with LF, CR or both.
         while let Some(end) = memchr::memchr2(b'\n', b'\r', rest) {
@@ -76,9 +76,13 @@ impl LineReader {
         Ok(())
     }
 
-    fn parse_into(&self, line: &[u8], visit: &mut impl FnMut(NewRecord<'_>)) -> Result<(), String> {
+    fn parse_into(&self, line: &[u8], visit: &mut impl FnMut(u64, NewRecord<'_>)) -> Result<(), String> {
         if !self.is_json {
-            visit(self.parse(line)?);
+            match self.parse(line) {
+                // Where records need a separator, a blank line is none.
+                Err(_) if line.trim_ascii().is_empty() => {}
+                record => visit(self.line, record?),
+            }
         } else if !line.trim_ascii().is_empty() {
             let line = line.strip_prefix("\u{feff}".as_bytes()).unwrap_or(line);
             let mut json = JsonLine::parse(line).map_err(|error| format!("line {}: {error}", self.line))?;
@@ -91,7 +95,7 @@ impl LineReader {
                     self.line
                 ));
             }
-            visit(json.record(self.fixed_headers()));
+            visit(self.line, json.record(self.fixed_headers()));
         }
         Ok(())
     }
@@ -162,7 +166,7 @@ mod tests {
     fn read(reader: &mut LineReader, input: &[u8]) -> Result<Vec<String>, String> {
         let mut records = Vec::new();
         let text = |bytes: Option<&[u8]>| bytes.map_or("null".into(), |it| String::from_utf8_lossy(it).into_owned());
-        reader.read(input, |record| {
+        reader.read(input, |_, record| {
             let header = |header: &Header<'_>| format!("{}={}", text(Some(header.key)), text(header.value));
             let headers: Vec<String> = record.headers.iter().map(header).collect();
             records.push(format!("{} {} {}", headers.join(","), text(record.key), text(record.value)));
@@ -188,5 +192,6 @@ mod tests {
         assert_eq!(read(&mut reader, b"").unwrap(), ["  "]);
         assert_eq!(read(&mut reader, b""), Ok(Vec::new()));
         assert_eq!(read(&mut reader, b"|no key\n"), Err("line 4 has no key separator".to_owned()));
+        assert_eq!(read(&mut reader, b"\n \n"), Ok(Vec::new()));
     }
 }

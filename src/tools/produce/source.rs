@@ -1,7 +1,7 @@
 //! The input of `ottla produce`.
 
 use std::io::{self, Read};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use client::producer::{Input, NewRecord};
 
@@ -17,6 +17,8 @@ pub struct Source {
     lines: LineReader,
     /// The bytes of the last read; empty at end of file.
     chunk: Vec<u8>,
+    /// The name of the file, until its encoding is checked.
+    unchecked: Option<PathBuf>,
 }
 
 impl Source {
@@ -25,7 +27,8 @@ impl Source {
     /// # Errors
     /// The file cannot be opened.
     pub fn open(file: Option<&Path>, lines: LineReader) -> Result<Self, ToolError> {
-        Ok(Self { reader: crate::input::open(file.unwrap_or(Path::new("-")))?, lines, chunk: Vec::new() })
+        let unchecked = Some(file.unwrap_or(Path::new("stdin")).to_owned());
+        Ok(Self { reader: crate::input::open(file.unwrap_or(Path::new("-")))?, lines, chunk: Vec::new(), unchecked })
     }
 }
 
@@ -34,14 +37,25 @@ impl Input for Source {
 
     fn fill(&mut self) -> io::Result<()> {
         self.chunk = vec![0; CHUNK];
-        let length = self.reader.read(&mut self.chunk)?;
+        let mut length = self.reader.read(&mut self.chunk)?;
+        // A pipe may deliver a byte-order mark in pieces.
+        while self.unchecked.is_some() && matches!(self.chunk[..length], [0xef | 0xfe | 0xff] | [0xef, 0xbb]) {
+            match self.reader.read(&mut self.chunk[length..])? {
+                0 => break,
+                more => length += more,
+            }
+        }
         self.chunk.truncate(length);
         Ok(())
     }
 
-    fn drain(&mut self, partition_count: usize, visit: impl FnMut(NewRecord<'_>)) -> Result<bool, ToolError> {
+    fn drain(&mut self, partition_count: usize, visit: impl FnMut(u64, NewRecord<'_>)) -> Result<bool, ToolError> {
         self.lines.partition_count = partition_count;
-        self.lines.read(&self.chunk, visit).map_err(ToolError::Usage)?;
+        let bytes = match self.unchecked.take() {
+            Some(name) => crate::input::without_mark(&name, &self.chunk)?,
+            None => &self.chunk,
+        };
+        self.lines.read(bytes, visit).map_err(ToolError::Usage)?;
         Ok(!self.chunk.is_empty())
     }
 }

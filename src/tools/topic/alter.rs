@@ -57,7 +57,7 @@ pub struct DeleteArgs {
 }
 
 /// The result for each topic.
-type Outcomes = BTreeMap<String, Result<(), ToolError>>;
+pub type Outcomes = BTreeMap<String, Result<(), ToolError>>;
 
 /// Changes configurations, then adds partitions. No request does both, so the partitions are validated first: a topic
 /// gets both changes or neither.
@@ -65,7 +65,7 @@ pub async fn alter(cluster: &mut Cluster, args: &AlterArgs) -> Result<Report, To
     let mut outcomes: Outcomes = args.topics.iter().map(|topic| (topic.clone(), Ok(()))).collect();
     let has_configs = !args.config.is_empty() || !args.delete_config.is_empty();
     if has_configs {
-        outcomes.extend(add_partitions(cluster, args, succeeded(&outcomes), true).await?);
+        outcomes.extend(add_partitions(cluster, args.partitions, succeeded(&outcomes), true).await?);
         let topics = succeeded(&outcomes);
         if !topics.is_empty() {
             for resource in cluster.call(&config_changes(args, &topics)).await?.responses {
@@ -75,8 +75,16 @@ pub async fn alter(cluster: &mut Cluster, args: &AlterArgs) -> Result<Report, To
         }
     }
     let is_half_done = has_configs && !args.dry_run;
-    let explain = |error| if is_half_done { half_done(error) } else { error };
-    let added = add_partitions(cluster, args, succeeded(&outcomes), args.dry_run).await.map_err(explain)?;
+    let explain = |error: ToolError| match is_half_done {
+        true => error.context("the configuration was changed, but adding partitions failed"),
+        false => error,
+    };
+    let added = match add_partitions(cluster, args.partitions, succeeded(&outcomes), args.dry_run).await {
+        Err(error) if is_half_done => {
+            succeeded(&outcomes).into_iter().map(|topic| (topic, Err(error.clone()))).collect()
+        }
+        added => added?,
+    };
     outcomes.extend(added.into_iter().map(|(topic, outcome)| (topic, outcome.map_err(explain))));
     let mut changes = Changes::new(args.dry_run);
     outcomes.into_iter().for_each(|(topic, outcome)| changes.add(topic, outcome));
@@ -87,23 +95,14 @@ fn succeeded(outcomes: &Outcomes) -> Vec<String> {
     outcomes.iter().filter(|(_, outcome)| outcome.is_ok()).map(|(topic, _)| topic.clone()).collect()
 }
 
-fn half_done(error: ToolError) -> ToolError {
-    let context = "the configuration was changed, but adding partitions failed";
-    match error {
-        ToolError::Kafka { code, message } => {
-            ToolError::Kafka { code, message: Some(format!("{context}: {}", message.unwrap_or_default())) }
-        }
-        error => ToolError::Connection(format!("{context}: {error}")),
-    }
-}
-
-async fn add_partitions(
+/// Raises the number of partitions to `count`, if there is one.
+pub async fn add_partitions(
     cluster: &mut Cluster,
-    args: &AlterArgs,
+    count: Option<i32>,
     topics: Vec<String>,
     is_dry_run: bool,
 ) -> Result<Outcomes, ToolError> {
-    let Some(count) = args.partitions.filter(|_| !topics.is_empty()) else { return Ok(Outcomes::new()) };
+    let Some(count) = count.filter(|_| !topics.is_empty()) else { return Ok(Outcomes::new()) };
     let topic = |name: &String| {
         CreatePartitionsTopic::default().with_name(topic_name(name)).with_count(count).with_assignments(None)
     };
@@ -148,22 +147,29 @@ async fn check_deletion_enabled(cluster: &mut Cluster) -> Result<(), ToolError> 
 
 pub async fn delete(cluster: &mut Cluster, args: &DeleteArgs) -> Result<Report, ToolError> {
     let mut changes = Changes::new(args.dry_run);
-    if args.dry_run {
+    for (topic, outcome) in delete_all(cluster, &args.topics, args.dry_run).await? {
+        changes.add(topic, outcome);
+    }
+    Ok(changes.report("deleted"))
+}
+
+pub async fn delete_all(cluster: &mut Cluster, topics: &[String], is_dry_run: bool) -> Result<Outcomes, ToolError> {
+    let mut outcomes = Outcomes::new();
+    if is_dry_run {
         let enabled = check_deletion_enabled(cluster).await;
-        for topic in &args.topics {
-            changes.add(topic, enabled.clone().and(rights::on_topic(cluster, topic, AclOperation::Delete).await));
+        for topic in topics {
+            let right = rights::on_topic(cluster, topic, AclOperation::Delete).await;
+            outcomes.insert(topic.clone(), enabled.clone().and(right));
         }
-        return Ok(changes.report("deleted"));
+        return Ok(outcomes);
     }
     let topic = |name: &String| DeleteTopicState::default().with_name(Some(topic_name(name)));
     let request = DeleteTopicsRequest::default()
-        .with_topics(args.topics.iter().map(topic).collect())
+        .with_topics(topics.iter().map(topic).collect())
         .with_timeout_ms(cluster.timeout_ms());
-    let mut results = cluster.call(&request).await?.responses;
-    results.sort_by(|a, b| a.name.cmp(&b.name));
-    for topic in results {
+    for topic in cluster.call(&request).await?.responses {
         let name = topic.name.map(|name| name.to_string()).unwrap_or_default();
-        changes.add(name, error::check(topic.error_code, topic.error_message.as_deref()));
+        outcomes.insert(name, error::check(topic.error_code, topic.error_message.as_deref()));
     }
-    Ok(changes.report("deleted"))
+    Ok(outcomes)
 }

@@ -36,6 +36,20 @@ async fn output_that_cannot_be_written_is_a_failure() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_preview_says_that_it_is_one_and_an_error_says_what_to_do() {
+    let shell = Shell::start(&[]).await;
+    shell.ok("seq 3 | ottla produce t");
+    for line in ["group seek g t --to-latest", "cluster balance", "topic create t --if-not-exists", "group delete no"] {
+        assert!(shell.run(&format!("ottla {line} --dry-run")).1.ends_with("(dry run)\n"), "{line}");
+        assert!(!shell.run(&format!("ottla {line}")).1.contains("dry run"), "{line}");
+    }
+    assert_eq!(shell.ok("ottla topic create t u --if-not-exists > out && sort out"), "t: already exists\nu: created\n");
+    shell.fails("ottla topic create a/b --if-not-exists", "INVALID_TOPIC");
+    shell.fails("ottla group delete no", "`ottla group list`");
+    shell.running.stop().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_topic_gets_all_of_an_alteration_or_none() {
     let shell = Shell::start(&[]).await;
     shell.ok("ottla topic create t -p 2");

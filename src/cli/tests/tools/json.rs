@@ -68,6 +68,10 @@ acl why User:alice Write topic:orders
 acl remove --topic orders
 quota set --user alice producer_byte_rate=1000
 quota list
+apply {dir}/cluster.yaml
+export
+topic create orders --if-not-exists
+produce orders --file {dir}/records --key-separator =
 quota remove --user alice
 user set alice --password secret
 user list
@@ -212,6 +216,7 @@ async fn the_output_of_every_command_matches_its_schema() {
     let file = |name: &str, content: &str| std::fs::write(dir.path().join(name), content).unwrap();
     file("client.properties", &client("n"));
     file("wrong.properties", &client("x"));
+    file("cluster.yaml", "topics: [{name: new, partitions: 1}]\nacls: [{principal: User:b, topic: new, deny: All}]");
     file("records", "a:1\nb:2\nc:3\n");
     file("server.properties", "process.roles=broker\nnonsense=1\n");
     let jaas = format!("{LOGIN} user_node=\"n\";");

@@ -1,8 +1,10 @@
 //! Runs the commands of `ottla` against a broker.
 
+mod apply;
 mod changes;
 mod commands;
 mod connecting;
+mod files;
 mod groups;
 mod json;
 mod logs;
@@ -10,6 +12,7 @@ mod migrate;
 mod moves;
 mod names;
 mod password;
+mod produce;
 mod records;
 mod recovery;
 mod routes;

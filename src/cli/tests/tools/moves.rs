@@ -34,7 +34,8 @@ async fn plans_pass_over_brokers_that_are_cordoned_or_down() {
 
     shell.fails("ottla partition move --topic grown --broker-list 2 --dry-run", "broker 2 is cordoned");
     shell.fails("ottla partition move --topic grown --replication-factor 3 --dry-run", "broker 2 is cordoned");
-    assert!(shell.ok("ottla partition move --topic grown --replication-factor 2 --dry-run").contains("1,3"));
+    let preview = shell.ok("ottla partition move --topic grown --replication-factor 2 --dry-run");
+    assert!(preview.contains("1,3") && preview.ends_with("(dry run)\n"), "{preview}");
 
     third.stop().await.unwrap();
     shell.until("ottla broker list", |it| it.contains("fenced"));

@@ -121,10 +121,12 @@ async fn remove(cluster: &mut Cluster, id: i32, unregister: bool, dry_run: bool)
     if !unregister {
         return Ok(());
     }
-    let response =
-        cluster.call(&UnregisterControllerRequest { controller_id: NodeId(id), ..Default::default() }).await?;
-    let message = format!("it is removed, but still registered: {}", response.error_message.unwrap_or_default());
-    error::check(response.error_code, Some(&message))
+    let request = UnregisterControllerRequest { controller_id: NodeId(id), ..Default::default() };
+    let result = match cluster.call(&request).await {
+        Ok(response) => error::check(response.error_code, response.error_message.as_deref()),
+        Err(error) => Err(error.into()),
+    };
+    result.map_err(|error| error.context("it is removed, but still registered"))
 }
 
 /// Returns the voters, the observers and the controllers' addresses. Fails if the quorum is static.

@@ -1,0 +1,25 @@
+//! Files as editors on Windows save them.
+
+use super::shell::Shell;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_byte_order_mark_is_no_data_and_utf_16_is_refused() {
+    let shell = Shell::start(&[]).await;
+    shell.write("marked", "\u{feff}node.id=x\r\n");
+    shell.ok("ottla produce t -f marked");
+    // Neither file has a valid node id, so no node starts.
+    for line in ["check-config marked", "serve -c marked", "container --print --mounted marked"] {
+        shell.fails(&format!("ottla {line}"), "line 1: a byte-order mark");
+    }
+    shell.fails(r"printf '\xef\xbb\xbf\r\n' | ottla user set alice", "the password is empty");
+    assert!(shell.ok("echo client.id=é | ottla cluster id --command-config -").contains("line 1 is in UTF-8"));
+    assert!(shell.ok("ottla cluster id --command-config /dev/null").contains("has no settings"));
+    for bytes in [r"\xff\xfea\0=\0b\0\n\0", r"\0a\0=\0b\0\n"] {
+        shell.ok(&format!("printf '{bytes}' > wide"));
+        for line in ["produce t -f", "apply", "check-config", "serve -c", "user set a <", "export --command-config"] {
+            shell.fails(&format!("ottla {line} wide"), "the file is in UTF-16");
+        }
+    }
+    assert_eq!(shell.ok("ottla consume t --from earliest --until end"), "node.id=x\n");
+    shell.running.stop().await.unwrap();
+}

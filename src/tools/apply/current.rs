@@ -1,0 +1,62 @@
+//! Reads the parts of a cluster that a file can describe.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use client::cluster::Cluster;
+use model::ErrorCode;
+
+use super::keys;
+use crate::configs::{self, Resource};
+use crate::error::ToolError;
+use crate::partition::state;
+use crate::topic;
+
+/// The size of a topic.
+#[derive(Debug, Default)]
+pub struct Topic {
+    pub partitions: usize,
+    /// The numbers of replicas that its partitions have once their moves are done.
+    pub replication_factors: BTreeSet<usize>,
+}
+
+/// The values that are set on a resource itself; `None` for a secret.
+pub type OwnConfigs = BTreeMap<String, Option<String>>;
+
+/// Returns the topics that the client may describe, without the internal ones.
+pub async fn topics(cluster: &mut Cluster) -> Result<BTreeMap<String, Topic>, ToolError> {
+    let mut partitions = state::read_metadata(cluster, None).await?;
+    // A move ends when its new replicas are in sync.
+    if partitions.iter().any(|partition| !partition.lagging().is_empty()) {
+        match state::add_known_reassignments(cluster, &mut partitions).await {
+            // The owner of a few topics need not have rights on the cluster.
+            Err(error) if error.is(ErrorCode::ClusterAuthorizationFailed) => {}
+            result => result?,
+        }
+    }
+    let mut topics = BTreeMap::<String, Topic>::new();
+    for partition in partitions.iter().filter(|partition| !topic::is_internal(&partition.topic)) {
+        let topic = topics.entry(partition.topic.clone()).or_default();
+        topic.partitions += 1;
+        topic.replication_factors.insert(partition.target().len());
+    }
+    Ok(topics)
+}
+
+pub async fn configs(
+    cluster: &mut Cluster,
+    resources: Vec<Resource>,
+) -> Result<BTreeMap<Resource, OwnConfigs>, ToolError> {
+    let described = configs::describe_each(cluster, &resources, None).await?;
+    let mut all = BTreeMap::new();
+    for (resource, result) in resources.into_iter().zip(described) {
+        let mut own = OwnConfigs::new();
+        for config in result.map_err(|error| error.context(format!("the configuration of {resource}")))? {
+            if configs::is_set_on(&resource, &config) {
+                let is_secret = config.is_sensitive || keys::is_secret(&resource, &config.name);
+                own.insert(config.name.to_string(), config.value.filter(|_| !is_secret).map(|value| value.to_string()));
+            }
+        }
+        all.insert(resource, own);
+    }
+    Ok(all)
+}

@@ -1,0 +1,37 @@
+//! What `apply` and `export` know about configuration keys.
+
+use config::{Key, Scope};
+
+use crate::configs::{Resource, ResourceType};
+
+/// Returns the declaration of a key, which may have the prefix of a listener and of a SASL mechanism.
+pub fn declared(resource: &Resource, name: &str) -> Option<&'static Key> {
+    let of_broker = |name: &str| config::key(Scope::Broker, name).or(config::own_keys().find(|key| key.name == name));
+    match (resource.kind, name.strip_prefix("listener.name.")) {
+        (ResourceType::Topic, _) => config::key(Scope::Topic, name),
+        (ResourceType::Group, _) => config::key(Scope::Group, name),
+        (_, Some(rest)) => rest.match_indices('.').find_map(|(at, _)| of_broker(&rest[at + 1..])),
+        (_, None) => of_broker(name),
+    }
+}
+
+pub fn is_secret(resource: &Resource, name: &str) -> bool {
+    declared(resource, name).is_some_and(Key::is_sensitive)
+}
+
+/// Returns true if two values mean the same: a broker describes `0.50` as `0.5`.
+pub fn is_same(resource: &Resource, name: &str, a: &str, b: &str) -> bool {
+    let parse = |text| declared(resource, name)?.parse(text).ok();
+    a == b || matches!((parse(a), parse(b)), (Some(a), Some(b)) if a == b)
+}
+
+/// Returns true for the keys that a move sets while it runs.
+pub fn is_throttle(name: &str) -> bool {
+    name.contains(".replication.throttled.")
+}
+
+/// Returns true if `--prune` may remove a key. The controller sets `min.insync.replicas` of the brokers by itself, and
+/// refuses to remove it (KIP-966).
+pub fn is_prunable(resource: &Resource, name: &str) -> bool {
+    !(is_throttle(name) || resource.kind == ResourceType::Broker && name == "min.insync.replicas")
+}

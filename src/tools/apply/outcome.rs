@@ -1,0 +1,164 @@
+//! The output of `ottla apply`.
+
+use model::ErrorCode;
+use schemars::JsonSchema;
+use serde::Serialize;
+
+use super::keys;
+use super::step::{Difference, Step};
+use crate::configs::{self, Resource};
+use crate::error::{ErrorReport, ToolError};
+use crate::report::{Report, lines};
+use crate::{acl, quota};
+
+/// A step, and what has become of it.
+#[derive(Debug)]
+pub struct Outcome {
+    pub step: Step,
+    pub line: Option<usize>,
+    /// True if the change was sent, and not only checked.
+    pub is_sent: bool,
+    pub error: Option<ToolError>,
+}
+
+/// The output of `ottla apply`.
+#[derive(Debug, Serialize, JsonSchema)]
+pub struct Applied {
+    /// True if `--dry-run` was given, so nothing was changed.
+    is_dry_run: bool,
+    /// Empty if the cluster matched the file.
+    changes: Vec<AppliedChange>,
+}
+
+/// A difference between the file and the cluster.
+#[derive(Debug, Serialize, JsonSchema)]
+struct AppliedChange {
+    action: ChangeAction,
+    /// What is changed, such as `topic orders`.
+    resource: String,
+    /// The line of its entry in the file; null if it has none.
+    line: Option<usize>,
+    values: Vec<Difference>,
+    state: ChangeState,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    error: Option<ErrorReport>,
+}
+
+#[derive(Clone, Copy, Debug, Serialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+enum ChangeAction {
+    Create,
+    Update,
+    Delete,
+}
+
+/// A change is `unconfirmed` if it was sent, and no result came.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+enum ChangeState {
+    Planned,
+    Done,
+    Failed,
+    Unconfirmed,
+}
+
+impl Outcome {
+    pub fn is_done(&self) -> bool {
+        self.is_sent && self.error.is_none()
+    }
+
+    fn change(&self) -> AppliedChange {
+        let is_unanswered =
+            |error: &ToolError| matches!(error, ToolError::Connection(_)) || error.is(ErrorCode::RequestTimedOut);
+        let state = match &self.error {
+            None if self.is_sent => ChangeState::Done,
+            None => ChangeState::Planned,
+            Some(error) if self.is_sent && is_unanswered(error) => ChangeState::Unconfirmed,
+            Some(_) => ChangeState::Failed,
+        };
+        let (action, resource, values) = describe(&self.step);
+        let error = self.error.as_ref().map(ErrorReport::from);
+        AppliedChange { action, resource, line: self.line, values, state, error }
+    }
+}
+
+fn describe(step: &Step) -> (ChangeAction, String, Vec<Difference>) {
+    use ChangeAction::{Create, Delete, Update};
+    match step {
+        Step::CreateTopic { name, partitions, replication_factor, configs } => {
+            let mut values =
+                vec![number("partitions", None, *partitions), number("replication_factor", None, *replication_factor)];
+            values.retain(|value| value.new.is_some());
+            values.extend(without_secrets(&Resource::topic(name), configs));
+            (Create, format!("topic {name}"), values)
+        }
+        Step::AddPartitions { name, from, to } => {
+            (Update, format!("topic {name}"), vec![number("partitions", Some(from), Some(to))])
+        }
+        Step::DeleteTopic(name) => (Delete, format!("topic {name}"), Vec::new()),
+        Step::Configure(resource, changes) => (Update, resource.to_string(), without_secrets(resource, changes)),
+        Step::SetQuotas(entity, changes) => {
+            let values = changes.iter().map(|change| number(&change.key, change.old, change.new));
+            (Update, format!("quotas of {}", quota::describe(entity)), values.collect())
+        }
+        Step::AddAcl(acl) => (Create, format!("acl {}", acl::describe(acl)), Vec::new()),
+        Step::RemoveAcl(acl) => (Delete, format!("acl {}", acl::describe(acl)), Vec::new()),
+    }
+}
+
+fn number<T: ToString>(key: &str, old: Option<T>, new: Option<T>) -> Difference {
+    Difference { key: key.to_owned(), old: old.as_ref().map(T::to_string), new: new.as_ref().map(T::to_string) }
+}
+
+/// Hides the values of unknown keys, as Kafka does: they may be secrets.
+fn without_secrets(resource: &Resource, changes: &[Difference]) -> Vec<Difference> {
+    let mut changes = changes.to_vec();
+    for change in &mut changes {
+        if change.old.is_none() && keys::declared(resource, &change.key).is_none() {
+            change.new = Some("(hidden)".to_owned());
+        }
+    }
+    changes
+}
+
+pub fn report(outcomes: &[Outcome], is_dry_run: bool) -> Report {
+    let changes = Vec::from_iter(outcomes.iter().map(Outcome::change));
+    let has_failures = changes.iter().any(|change| change.error.is_some());
+    let done = outcomes.iter().filter(|outcome| outcome.is_done()).count();
+    let all = if changes.len() == 1 { "1 change".to_owned() } else { format!("{} changes", changes.len()) };
+    let summary = match (has_failures, is_dry_run) {
+        _ if changes.is_empty() => "nothing to do".to_owned(),
+        (false, true) => format!("{all} would be made (dry run)"),
+        (false, false) => format!("{all} made"),
+        (true, true) => "nothing would be changed, because of the errors (dry run)".to_owned(),
+        (true, false) => format!("{done} of {all} made"),
+    };
+    let text = lines(changes.iter().flat_map(|change| text(change, is_dry_run)).chain([summary]));
+    Report::new(text, &Applied { is_dry_run, changes }).failed_if(has_failures)
+}
+
+fn text(change: &AppliedChange, is_dry_run: bool) -> Vec<String> {
+    let sign = match change.action {
+        ChangeAction::Create => '+',
+        ChangeAction::Update => '~',
+        ChangeAction::Delete => '-',
+    };
+    let remark = match change.state {
+        ChangeState::Planned | ChangeState::Failed if !is_dry_run => " (not done)",
+        ChangeState::Unconfirmed => " (may be done)",
+        _ => "",
+    };
+    let mut text = vec![format!("{sign} {}{remark}", change.resource)];
+    let shown = |value: &Option<String>| configs::text(value.as_deref().or(Some("(not set)")));
+    for Difference { key, old, new } in &change.values {
+        text.push(match change.action {
+            ChangeAction::Create => format!("    {key}: {}", shown(new)),
+            _ => format!("    {key}: {} -> {}", shown(old), shown(new)),
+        });
+    }
+    if let Some(error) = &change.error {
+        let place = change.line.map(|line| format!(" in the entry on line {line}")).unwrap_or_default();
+        text.push(format!("    error{place}: {}", error.message));
+    }
+    text
+}

@@ -1,0 +1,45 @@
+//! What is left to write after `ottla produce` has failed.
+
+use client::producer::Delivery;
+use schemars::JsonSchema;
+use serde::Serialize;
+
+/// The lines that are not known to be written; all others are. A range is its first and its last line.
+#[derive(Debug, Serialize, JsonSchema)]
+#[schemars(rename = "UnwrittenLines")]
+pub struct Rest {
+    /// No line from this one on is written.
+    from_line: u64,
+    /// The earlier lines that are not written.
+    unwritten: Vec<[u64; 2]>,
+    /// The lines that were sent without a clear answer, and may be written.
+    unconfirmed: Vec<[u64; 2]>,
+}
+
+impl Rest {
+    pub fn of<E>(delivery: &Delivery<E>) -> Self {
+        let mut unwritten = ranges(&delivery.unwritten);
+        let from_line = match unwritten.pop_if(|[_, last]| *last == delivery.last_read) {
+            Some([first, _]) => first,
+            None => delivery.last_read + 1,
+        };
+        Self { from_line, unwritten, unconfirmed: ranges(&delivery.unconfirmed) }
+    }
+
+    /// Lists every line, however many: the command cannot be run again to find them out.
+    pub fn text(&self) -> String {
+        let mut text = String::new();
+        for (label, ranges) in [("perhaps written", &self.unconfirmed), ("not written", &self.unwritten)] {
+            let range =
+                |[first, last]: &[u64; 2]| if first == last { first.to_string() } else { format!("{first}-{last}") };
+            if !ranges.is_empty() {
+                text += &format!("{label}: lines {}\n", Vec::from_iter(ranges.iter().map(range)).join(","));
+            }
+        }
+        text + &format!("not written: everything from line {} on\n", self.from_line)
+    }
+}
+
+fn ranges(lines: &[u64]) -> Vec<[u64; 2]> {
+    lines.chunk_by(|a, b| a + 1 == *b).map(|run| [run[0], run[run.len() - 1]]).collect()
+}
