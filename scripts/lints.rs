@@ -10,7 +10,14 @@ use checks::{Need, Tally, need, paths, shell};
 const PYTHON: [&str; 2] = ["scripts/dist/python/ottla", "compat-tests/chart"];
 const PYTHON_TESTS: [&str; 1] = ["compat-tests/install"];
 /// The shell scripts that are linted, as git's patterns.
-const SHELL: [&str; 3] = ["compat-tests/install/*.sh", "scripts/dist/debian/DEBIAN/p*", "scripts/dist/*/completions/*"];
+const SHELL: [&str; 6] = [
+    "docker/kafka",
+    ":!docker/kafka/tools.txt",
+    "compat-tests/containers/*.sh",
+    "compat-tests/install/*.sh",
+    "scripts/dist/debian/DEBIAN/p*",
+    "scripts/dist/*/completions/*",
+];
 const MACOS: &str = "aarch64-apple-darwin";
 
 pub fn format() -> Result<Tally> {

@@ -1,6 +1,7 @@
 //! Checks Ottla's container image, which is a drop-in replacement for `apache/kafka` and `confluentinc/cp-kafka`.
 //! Testcontainers and a compose file written for Kafka must work without changes.
 
+mod compose_files;
 mod image;
 mod podman;
 
@@ -51,6 +52,7 @@ pub fn entries() -> Vec<Entry> {
         slow("container for Testcontainers in Node", node, Need::Node),
         slow("container for Testcontainers in Python", python, Need::Python),
         slow("container for a compose file with three nodes", compose, Need::Python),
+        slow("container for compose files with health checks", compose_files::check, Need::Compose),
     ]
 }
 

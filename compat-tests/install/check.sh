@@ -37,6 +37,7 @@ images_serve() { # TAG
     for image in "ottla:$1" "ottla-kafka:$1"; do
         id=$(podman run --detach --network none "$image")
         container_serves "$id"
+        [ "$(stat --format %u "/proc/$(podman inspect --format '{{.State.Pid}}' "$id")")" != 0 ]
         podman cp "$id:/etc/ssl/certs/ca-certificates.crt" - | grep -a 'BEGIN CERTIFICATE' > /dev/null
         podman cp "$id:/licenses/THIRD-PARTY-LICENSES.txt" - | grep -a 'jemalloc' > /dev/null
     done

@@ -29,6 +29,8 @@ pub enum Need {
     Cxx,
     Chromium,
     Podman,
+    /// Docker Compose; needs micromamba
+    Compose,
     /// The programs that make and shut down file systems
     FileSystems,
     /// A KDC, and what the feature `gssapi` is built with
@@ -80,6 +82,7 @@ impl Need {
                 ("iptables", "iptables"),
                 ("podman", "podman"),
                 ("runc", "runc"),
+                ("strip", "binutils"),
                 ("tar", "tar"),
                 ("/usr/lib/podman/aardvark-dns", "aardvark-dns"),
                 ("/usr/lib/podman/netavark", "netavark"),
@@ -91,20 +94,27 @@ impl Need {
                 ("/usr/sbin/kadmin.local", "krb5-admin-server"),
                 ("/usr/sbin/krb5kdc", "krb5-kdc"),
             ],
-            Self::CargoDeny | Self::Seaweedfs => &[],
+            Self::CargoDeny | Self::Compose | Self::Seaweedfs => &[],
             Self::Linters => &[("python3", "python3-venv")],
             Self::Packaging => &[("dpkg-deb", "dpkg"), ("musl-gcc", "musl-tools"), ("python3", "python3-venv")],
             Self::Debootstrap => &[("/usr/sbin/debootstrap", "debootstrap")],
             Self::Kubernetes => {
                 &[("ip", "iproute2"), ("openssl", "openssl"), ("python3", "python3"), ("unshare", "util-linux")]
             }
-            Self::Manual => &[("curl", "curl"), ("ip", "iproute2"), ("unshare", "util-linux")],
+            Self::Manual => &[
+                ("curl", "curl"),
+                ("ip", "iproute2"),
+                ("openssl", "openssl"),
+                ("python3", "python3-venv"),
+                ("unshare", "util-linux"),
+            ],
         }
     }
 
     fn environments(self) -> &'static [Environment] {
         match self {
             Self::Linters => &[environment::LINTERS, environment::PYTHON_LINTERS],
+            Self::Compose => &[environment::COMPOSE],
             Self::Packaging => &[environment::MATURIN],
             Self::Kubernetes => &[environment::KUBERNETES],
             Self::Seaweedfs => &[environment::SEAWEEDFS],

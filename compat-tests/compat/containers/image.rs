@@ -1,7 +1,7 @@
 //! Builds the container image's root filesystem as `docker/Dockerfile` does. This machine's shell and tools stand in
 //! for the base image, so no registry is needed.
 
-use std::os::unix::fs::symlink;
+use std::os::unix::fs::{chown, symlink};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -16,7 +16,7 @@ pub fn make(folder: &Path) -> Result<PathBuf> {
     for dir in ["bin", "etc", "tmp", "usr/bin", "usr/local/bin"] {
         std::fs::create_dir_all(root.join(dir))?;
     }
-    add(&root, &paths::ottla()?, "usr/local/bin/ottla")?;
+    add_ottla(&root, "usr/local/bin/ottla")?;
     add(&root, &which("bash")?, "bin/bash")?;
     let busybox = which("busybox")?;
     add(&root, &busybox, "bin/busybox")?;
@@ -32,6 +32,24 @@ pub fn make(folder: &Path) -> Result<PathBuf> {
     chmod.args(["1777", "tmp"]);
     run(chmod, &root)?;
     Ok(root)
+}
+
+/// Returns a new folder with the files of the image `ottla`.
+pub fn make_plain(folder: &Path) -> Result<PathBuf> {
+    let root = folder.join("plain");
+    std::fs::create_dir_all(root.join("data"))?;
+    chown(root.join("data"), Some(10001), Some(0))?;
+    std::fs::copy(paths::checkout()?.join("docker/server.properties"), root.join("server.properties"))?;
+    add_ottla(&root, "ottla")?;
+    Ok(root)
+}
+
+/// Adds the program without its symbols, because podman copies it for each container.
+fn add_ottla(root: &Path, to: &str) -> Result<()> {
+    add(root, &paths::ottla()?, to)?;
+    let mut strip = Command::new("strip");
+    strip.arg(to);
+    run(strip, root).map(drop)
 }
 
 /// Copies a program and the shared libraries that it needs.

@@ -28,6 +28,8 @@ events_logger = "file"
 /// A private podman environment. Dropping it removes all its containers.
 pub struct Podman {
     folder: PathBuf,
+    /// Podman does not clean up after a container if the path of its `runroot` has more than 50 characters.
+    _run_root: tempfile::TempDir,
 }
 
 /// A podman process that serves the Docker API. It is stopped when dropped.
@@ -46,11 +48,12 @@ impl DockerApi {
 impl Podman {
     /// Configures podman to store images and containers in `folder`.
     pub fn new(folder: &Path) -> Result<Self> {
-        let dir = folder.display();
-        let storage = format!("[storage]\ndriver = \"vfs\"\ngraphroot = \"{dir}/images\"\nrunroot = \"{dir}/run\"\n");
+        let run_root = tempfile::tempdir_in("/tmp")?;
+        let (dir, run) = (folder.display(), run_root.path().display());
+        let storage = format!("[storage]\ndriver = \"vfs\"\ngraphroot = \"{dir}/images\"\nrunroot = \"{run}\"\n");
         std::fs::write(folder.join("storage.conf"), storage)?;
         std::fs::write(folder.join("containers.conf"), CONFIG)?;
-        Ok(Self { folder: folder.to_owned() })
+        Ok(Self { folder: folder.to_owned(), _run_root: run_root })
     }
 
     pub fn folder(&self) -> &Path {
@@ -97,7 +100,8 @@ impl Podman {
         self.run(&["tag", IMAGE, &format!("{REPOSITORY}:7.9.1")]).map(drop)
     }
 
-    fn import_as(&self, root: &Path, name: &str, changes: &[&str]) -> Result<()> {
+    /// Makes an image of a root filesystem. `changes` are lines of a Dockerfile.
+    pub fn import_as(&self, root: &Path, name: &str, changes: &[&str]) -> Result<()> {
         let archive = self.folder.join("root.tar").display().to_string();
         let mut tar = Command::new("tar");
         tar.args(["--create", "--file", &archive, "."]);

@@ -51,6 +51,8 @@ pub const KUBERNETES: Environment = environment(
         "librdkafka=2.14.1",
     ],
 );
+/// Docker Compose, in a version that works with the API of Debian's podman.
+pub const COMPOSE: Environment = environment("compose", Registry::CondaForge, &["docker-compose=2.39.2"]);
 /// A server with the API of Amazon S3.
 pub const SEAWEEDFS: Environment = environment("seaweedfs", Registry::CondaForge, &["seaweedfs=4.18"]);
 /// A compiler with the standard library for macOS, where rustup cannot add that target.

@@ -1,0 +1,2 @@
+#!/bin/sh
+export KAFKA_BROKER_RACK=from-hook
