@@ -22,8 +22,12 @@ use crate::args::LogFormat;
 const LEVELS: &str = "info,openraft=off,apache_avro=off,object_store=off";
 
 /// Installs the logger. RUST_LOG sets one level, or levels by crate such as `info,storage=debug`.
-pub fn start(format: LogFormat) {
+///
+/// Under `ottla run`, RUST_LOG may be meant for the user's program. So it adds to the usual levels there: `shop=debug`
+/// would otherwise turn all of them off.
+pub fn start(format: LogFormat, is_under_run: bool) {
     let levels = std::env::var("RUST_LOG").ok().filter(|text| !text.is_empty());
+    let levels = levels.map(|text| if is_under_run { format!("{LEVELS},{text}") } else { text });
     let levels: Option<Targets> = levels.and_then(|text| text.parse().ok());
     let levels = levels.or_else(|| LEVELS.parse().ok()).unwrap_or_default();
     // Use colours only on a terminal, and only if NO_COLOR is unset or empty (https://no-color.org).

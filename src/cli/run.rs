@@ -3,31 +3,38 @@
 //! Each node is a process, so that a test can kill it. Nothing stays behind even after SIGKILL: a node exits when its
 //! connection to this process ends, and a janitor process then stops the command and removes the directory.
 
+mod access;
+mod apply;
+mod certificates;
 mod cluster;
 mod command;
 mod control;
 mod directory;
+mod environment;
 pub mod janitor;
 pub mod launcher;
 pub mod node;
 mod settings;
 mod topics;
+mod warnings;
 
 use std::ffi::OsString;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use anyhow::{Context, anyhow};
 use host::signals::Stop;
+use tools::{PROFILE_VARIABLE, SERVERS_VARIABLE};
 
 use crate::args::LogFormat;
 use crate::{Failure, serve};
+use access::Access;
 use cluster::Cluster;
 use command::End;
+use environment::Environment;
 use janitor::Janitor;
 use topics::Topic;
-
-/// The variable with the brokers' addresses.
-const BOOTSTRAP_SERVERS: &str = "KAFKA_BOOTSTRAP_SERVERS";
+use warnings::Warnings;
 
 /// The options of `ottla run`.
 #[derive(Debug, clap::Args)]
@@ -38,6 +45,15 @@ pub struct Run {
     /// Creates a topic before the command starts; may be repeated.
     #[arg(long = "topic", short, value_name = "NAME[:PARTITIONS]")]
     topics: Vec<Topic>,
+    /// Creates the topics, configs, ACLs and quotas of a file before the command starts, as `ottla apply` does.
+    #[arg(long, value_name = "FILE")]
+    apply: Option<PathBuf>,
+    #[command(flatten)]
+    access: Access,
+    /// Keeps the nodes' logs in a new folder in this directory. By default, they are kept in TMPDIR if the command or a
+    /// node fails.
+    #[arg(long, value_name = "DIRECTORY")]
+    logs: Option<PathBuf>,
     /// Sets a configuration key on all nodes; may be repeated.
     #[arg(long = "override", value_name = "KEY=VALUE")]
     pub overrides: Vec<String>,
@@ -57,36 +73,58 @@ pub struct Run {
 /// Starts the cluster, runs the command, and removes the cluster.
 pub fn run(args: &Run, log_format: LogFormat) -> Result<ExitCode, Failure> {
     let overrides = settings::overrides(&args.overrides)?;
+    if args.control && args.apply.as_deref() == Some(Path::new("-")) {
+        return Err(Failure::InvalidUsage(anyhow!("--control reads stdin, so --apply needs a file")));
+    }
+    if let Some(logs) = &args.logs {
+        let created = std::fs::create_dir_all(logs).with_context(|| format!("--logs {}", logs.display()));
+        created.map_err(Failure::InvalidUsage)?;
+    }
+    environment::warn_of_other_clusters();
     let runtime = host::task::runtime().context("the runtime cannot be started")?;
     let outcome = runtime.block_on(async {
         let mut stop = Stop::listen().context("signal handlers cannot be installed")?;
         // Locals are dropped in reverse order, so the janitor finishes after the nodes are gone.
         let janitor = Janitor::start()?;
-        let mut cluster = Cluster::prepare(janitor.directory(), args.nodes, args.console, &overrides)?;
-        tokio::select! {
-            biased;
-            signal = stop.requested() => return Ok(End::after(signal)),
-            started = cluster.start(&args.topics) => started?,
+        let mut cluster = Cluster::prepare(janitor.directory(), args.nodes, args.console, &args.access, &overrides)?;
+        let outcome = start_and_use(&mut cluster, args, janitor.directory(), log_format, &mut stop).await;
+        if args.logs.is_some() || cluster.has_failed || matches!(outcome, Ok(End::Failed(_))) {
+            let parent = args.logs.clone().unwrap_or_else(std::env::temp_dir);
+            match directory::keep_logs(cluster.nodes().map(|node| node.log.as_path()), &parent) {
+                Ok(folder) => tracing::info!("the nodes' logs are kept in {}", folder.display()),
+                Err(error) => tracing::warn!("the nodes' logs cannot be kept in {}: {error}", parent.display()),
+            }
         }
-        for (id, url) in cluster.nodes().filter_map(|node| Some((node.id, node.console_url()?))) {
-            tracing::info!("the console of node {id} is at {url}");
-        }
+        outcome
+    });
+    // Do not wait for a thread that reads stdin.
+    runtime.shutdown_background();
+    outcome.map(End::exit)
+}
+
+async fn start_and_use(
+    cluster: &mut Cluster,
+    args: &Run,
+    directory: &Path,
+    log_format: LogFormat,
+    stop: &mut Stop,
+) -> Result<End, Failure> {
+    let environment = Environment::prepare(directory, &cluster.bootstrap_servers(), &args.access)
+        .context("the client files cannot be written")?;
+    let warnings = tokio::select! {
+        biased;
+        signal = stop.requested() => return Ok(End::after(signal)),
+        started = start(cluster, args, directory) => started?,
+    };
+    let in_use = async {
         if !args.command.is_empty() {
-            let end =
-                command::run(&args.command, &cluster.bootstrap_servers(), janitor.directory(), log_format, &mut stop)
-                    .await?;
-            cluster.report_exits();
-            return Ok(end);
+            return command::run(&args.command, &environment, directory, log_format, stop).await;
         }
         let staying = async {
             if args.control {
-                return control::serve(&mut cluster).await;
+                return control::serve(cluster, &environment, &warnings).await;
             }
-            serve::print_ready(&format!("{BOOTSTRAP_SERVERS}={}", cluster.bootstrap_servers()));
-            for node in cluster.nodes() {
-                let (pid, log) = (node.pid().unwrap_or_default(), node.log.display());
-                tracing::info!("node {} is process {pid} on {}, and logs to {log}", node.id, node.address());
-            }
+            announce(cluster, &environment, &args.access);
             cluster.all_exited().await;
             Err(anyhow!("all nodes have exited"))
         };
@@ -96,8 +134,43 @@ pub fn run(args: &Run, log_format: LogFormat) -> Result<ExitCode, Failure> {
             outcome = staying => outcome?,
         }
         Ok(End::Code(ExitCode::SUCCESS))
-    });
-    // Do not wait for a thread that reads stdin.
-    runtime.shutdown_background();
-    outcome.map(End::exit)
+    };
+    let end = tokio::select! {
+        biased;
+        end = in_use => end,
+        never = warnings.follow() => match never {},
+    };
+    warnings.show();
+    cluster.report_exits();
+    Ok(end?)
+}
+
+async fn start(cluster: &mut Cluster, args: &Run, directory: &Path) -> Result<Warnings, Failure> {
+    cluster.start(&args.topics).await?;
+    let warnings = Warnings::open(cluster.nodes()).context("the nodes' logs cannot be read")?;
+    if let Some(file) = &args.apply {
+        apply::run(file, &cluster.plaintext_addresses(), directory, args.access.acls).await?;
+        warnings.show();
+    }
+    for (id, url) in cluster.nodes().filter_map(|node| Some((node.id, node.console_url()?))) {
+        tracing::info!("the console of node {id} is at {url}");
+    }
+    Ok(warnings)
+}
+
+/// Tells how to reach a cluster that has no command.
+fn announce(cluster: &Cluster, environment: &Environment, access: &Access) {
+    if std::env::var_os(PROFILE_VARIABLE).is_some_and(|name| !name.is_empty()) {
+        tracing::warn!(
+            "{PROFILE_VARIABLE} is set, and outranks {SERVERS_VARIABLE}: unset it where you use this cluster"
+        );
+    }
+    match access.is_secured() {
+        true => serve::print_ready(&environment.assignments().join("\n")),
+        false => serve::print_ready(&format!("{SERVERS_VARIABLE}={}", cluster.bootstrap_servers())),
+    }
+    for node in cluster.nodes() {
+        let (pid, log) = (node.pid().unwrap_or_default(), node.log.display());
+        tracing::info!("node {} is process {pid} on {}, and logs to {log}", node.id, node.address());
+    }
 }

@@ -9,6 +9,7 @@ use client::protocol::joined;
 use crate::error::ToolError;
 use crate::escapes::shell_word;
 use crate::options::Options;
+pub use settings::{PROFILE_VARIABLE, RUN_VARIABLE, SERVERS_VARIABLE};
 
 /// Connects to the cluster that the options, the profile or the environment name.
 ///

@@ -10,9 +10,10 @@ use config::Settings;
 use host::signals::Kind;
 use host::task::JoinSet;
 
+use super::access::{Access, User};
 use super::node::{self, Node};
-use super::settings;
 use super::topics::{self, Topic};
+use super::{certificates, settings};
 use crate::Failure;
 
 /// The time that nodes get to start, on however busy a machine.
@@ -22,6 +23,9 @@ const START_LIMIT: Duration = Duration::from_secs(120);
 pub(super) struct Cluster {
     id: String,
     nodes: Vec<Node>,
+    users: Vec<User>,
+    /// True once a node has exited without being asked to.
+    pub(super) has_failed: bool,
 }
 
 impl Cluster {
@@ -30,17 +34,24 @@ impl Cluster {
         directory: &Path,
         count: u8,
         has_console: bool,
+        access: &Access,
         overrides: &Settings,
     ) -> Result<Self, Failure> {
         let has_console = has_console
             || overrides.get(config::CONSOLE_ENABLE).is_some_and(|value| !value.eq_ignore_ascii_case("false"));
-        let nodes = (1..=count).map(|id| Node::new(directory, id, has_console)).collect::<Result<Vec<_>, _>>();
+        let nodes = (1..=count)
+            .map(|id| Node::new(directory, id, access.is_secured(), has_console))
+            .collect::<Result<Vec<_>, _>>();
         let nodes = nodes.context("there is no free port")?;
         let voters: Vec<SocketAddr> = nodes.iter().filter_map(Node::controller_address).collect();
         let mut settings = settings::of_cluster(count, &voters);
         settings.extend(overrides.clone());
+        settings.extend(access.settings(directory, overrides)?);
+        if access.tls {
+            certificates::write(directory).context("the certificates cannot be made")?;
+        }
         nodes.iter().try_for_each(|node| node.configure(settings.clone()))?;
-        Ok(Self { id: host::random::uuid().to_string(), nodes })
+        Ok(Self { id: host::random::uuid().to_string(), nodes, users: access.users.clone(), has_failed: false })
     }
 
     pub(super) fn nodes(&self) -> impl Iterator<Item = &Node> {
@@ -51,13 +62,17 @@ impl Cluster {
         self.nodes().map(|node| node.address().to_string()).collect::<Vec<_>>().join(",")
     }
 
+    pub(super) fn plaintext_addresses(&self) -> Vec<SocketAddr> {
+        self.nodes().map(Node::plaintext_address).collect()
+    }
+
     /// Starts all nodes and creates the topics. Returns when each broker knows the others, and the topics' leaders.
     pub(super) async fn start(&mut self, topics: &[Topic]) -> anyhow::Result<()> {
         let mut starting = JoinSet::new();
         for node in &mut self.nodes {
-            starting.spawn(node.spawn(&self.id)?);
+            starting.spawn(node.spawn(&self.id, &self.users)?);
         }
-        let brokers: Vec<SocketAddr> = self.nodes().map(Node::address).collect();
+        let brokers = self.plaintext_addresses();
         let ready = async {
             while let Some(started) = starting.join_next().await {
                 started??;
@@ -73,8 +88,8 @@ impl Cluster {
     /// Starts a node again, on its ports and with its data. Waits until it serves clients, unless it cannot do so
     /// because most controllers are down.
     pub(super) async fn start_node(&mut self, id: u8) -> anyhow::Result<()> {
-        let cluster_id = self.id.clone();
-        let ready = host::task::spawn(self.node(id)?.spawn(&cluster_id)?);
+        let (cluster_id, users) = (self.id.clone(), self.users.clone());
+        let ready = host::task::spawn(self.node(id)?.spawn(&cluster_id, &users)?);
         let voters: Vec<&Node> = self.nodes().filter(|node| node.controller_address().is_some()).collect();
         if voters.iter().filter(|node| node.pid().is_some()).count() * 2 <= voters.len() {
             return Ok(());
@@ -93,6 +108,7 @@ impl Cluster {
         let is_asked = |signal| [Kind::KILL, Kind::TERM].map(Kind::as_raw).contains(&signal);
         for node in &mut self.nodes {
             if let Some(status) = node.take_exit().filter(|it| !it.success() && !it.signal().is_some_and(is_asked)) {
+                self.has_failed = true;
                 tracing::warn!("node {} has failed ({status}): {}", node.id, node::tail(&node.log));
             }
         }

@@ -8,7 +8,8 @@ use std::process::{Command, ExitCode};
 use anyhow::Context;
 use host::signals::{self, Kind, Stop};
 
-use super::{BOOTSTRAP_SERVERS, launcher};
+use super::environment::Environment;
+use super::launcher;
 use crate::args::LogFormat;
 
 /// A shell adds this to the number of the signal that ended a command.
@@ -17,6 +18,8 @@ const SIGNALLED: i32 = 128;
 /// How `ottla run` ends, after it has cleaned up.
 pub(super) enum End {
     Code(ExitCode),
+    /// The command has run and failed, without being asked to stop.
+    Failed(ExitCode),
     /// By Ctrl-C. A shell abandons its script only if the program has died of the signal.
     Interrupted,
 }
@@ -33,7 +36,7 @@ impl End {
 
     pub(super) fn exit(self) -> ExitCode {
         match self {
-            Self::Code(code) => code,
+            Self::Code(code) | Self::Failed(code) => code,
             Self::Interrupted => {
                 // This process catches SIGINT, and a new program does not. If there is no shell, the code has to do.
                 let _ = Command::new("/bin/sh").args(["-c", "kill -INT $$"]).exec();
@@ -46,22 +49,25 @@ impl End {
 /// Runs the command to its end, which is reported as a shell would. Passes SIGTERM and SIGINT on.
 pub(super) async fn run(
     words: &[OsString],
-    bootstrap_servers: &str,
+    environment: &Environment,
     directory: &Path,
     log_format: LogFormat,
     stop: &mut Stop,
 ) -> anyhow::Result<End> {
-    let started = launcher::prepare(directory, words, log_format)
-        .and_then(|mut it| it.env(BOOTSTRAP_SERVERS, bootstrap_servers).spawn());
+    let started = launcher::prepare(directory, words, log_format).and_then(|mut command| {
+        environment.give_to(&mut command);
+        command.spawn()
+    });
     let mut process = started.context("the command cannot be started")?;
     let pid = process.id();
     let mut exited = std::pin::pin!(host::task::blocking(move || process.wait()));
-    let mut interrupts = 0;
+    let (mut interrupts, mut is_stopped) = (0, false);
     let status = loop {
         tokio::select! {
             biased;
             status = &mut exited => break status??,
             signal = stop.requested() => {
+                is_stopped = true;
                 interrupts += u32::from(kind(signal) == Kind::INT);
                 // The terminal has sent Ctrl-C to the command too, and many programs take a second one for "abort". A
                 // repeated signal is passed on, because it may not have come from the terminal.
@@ -72,10 +78,12 @@ pub(super) async fn run(
         }
     };
     launcher::withdraw(directory);
-    Ok(match status.signal() {
-        Some(signal) if signal == Kind::INT.as_raw() => End::Interrupted,
-        signal => End::Code(exit_code(status.code().unwrap_or_else(|| SIGNALLED + signal.unwrap_or(0)))),
-    })
+    if status.signal() == Some(Kind::INT.as_raw()) {
+        return Ok(End::Interrupted);
+    }
+    let code = exit_code(status.code().unwrap_or_else(|| SIGNALLED + status.signal().unwrap_or(0)));
+    let has_run = ![launcher::NOT_EXECUTABLE, launcher::NOT_FOUND].map(ExitCode::from).contains(&code);
+    Ok(if has_run && !status.success() && !is_stopped { End::Failed(code) } else { End::Code(code) })
 }
 
 fn kind(signal: &str) -> Kind {

@@ -7,13 +7,16 @@ use host::signals::Kind;
 use serde_json::json;
 
 use super::cluster::Cluster;
+use super::environment::Environment;
+use super::warnings::Warnings;
 
 /// Carries out the lines of stdin until it ends. Prints the cluster first, and after each line.
-pub(super) async fn serve(cluster: &mut Cluster) -> anyhow::Result<()> {
-    print(cluster, None)?;
+pub(super) async fn serve(cluster: &mut Cluster, environment: &Environment, warnings: &Warnings) -> anyhow::Result<()> {
+    print(cluster, environment, None)?;
     while let Some(line) = host::task::blocking(|| io::stdin().lines().next()).await? {
         let outcome = carry_out(cluster, &line.context("stdin cannot be read")?).await;
-        print(cluster, outcome.err())?;
+        warnings.show();
+        print(cluster, environment, outcome.err())?;
     }
     Ok(())
 }
@@ -27,7 +30,7 @@ async fn carry_out(cluster: &mut Cluster, line: &str) -> anyhow::Result<()> {
     }
 }
 
-fn print(cluster: &mut Cluster, error: Option<anyhow::Error>) -> anyhow::Result<()> {
+fn print(cluster: &mut Cluster, environment: &Environment, error: Option<anyhow::Error>) -> anyhow::Result<()> {
     cluster.report_exits();
     let nodes = cluster.nodes().map(|node| {
         json!({
@@ -41,6 +44,7 @@ fn print(cluster: &mut Cluster, error: Option<anyhow::Error>) -> anyhow::Result<
     let state = json!({
         "bootstrap_servers": cluster.bootstrap_servers(),
         "nodes": nodes.collect::<Vec<_>>(),
+        "environment": environment.0,
         "error": error.map(|error| format!("{error:#}")),
     });
     writeln!(io::stdout(), "{state}").context("stdout cannot be written")

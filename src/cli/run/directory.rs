@@ -36,6 +36,16 @@ pub(super) fn locked(path: &Path) -> io::Result<File> {
     Ok(file)
 }
 
+/// Copies the logs that exist into a new folder in `parent`, for this user only, and returns its path.
+pub(super) fn keep_logs<'a>(logs: impl Iterator<Item = &'a Path>, parent: &Path) -> io::Result<PathBuf> {
+    let folder = parent.join(format!("ottla-logs-{:016x}", u64::from_le_bytes(host::random::bytes())));
+    DirBuilder::new().mode(0o700).create(&folder)?;
+    for log in logs.filter(|log| log.exists()) {
+        std::fs::copy(log, folder.join(log.file_name().unwrap_or_default()))?;
+    }
+    Ok(folder)
+}
+
 /// Waits until no process uses the directory, and removes it.
 pub(super) fn remove(path: &Path) -> io::Result<()> {
     if !has_prefix(path) {

@@ -14,8 +14,8 @@ use crate::args::LogFormat;
 
 const PERMIT: &str = "command";
 /// A shell's exit codes for a command that is not executable, or does not exist.
-const NOT_EXECUTABLE: u8 = 126;
-const NOT_FOUND: u8 = 127;
+pub(super) const NOT_EXECUTABLE: u8 = 126;
+pub(super) const NOT_FOUND: u8 = 127;
 
 /// The arguments of `ottla run-launcher`.
 #[derive(Debug, clap::Args)]

@@ -16,6 +16,7 @@ use config::Settings;
 use host::net::ReservedPort;
 use host::signals::{self, Kind};
 
+use super::access::User;
 use super::{directory, settings};
 use crate::{Failure, serve};
 
@@ -30,6 +31,8 @@ pub struct Args {
     cluster_id: String,
     /// The settings as a JSON object.
     settings: PathBuf,
+    #[arg(long = "user")]
+    users: Vec<User>,
 }
 
 /// `ottla run-node`: formats and runs a node, and exits as soon as stdin ends.
@@ -41,8 +44,9 @@ pub fn main(args: &Args) -> Result<(), Failure> {
     .context("a thread cannot be started")?;
     let settings = host::fs::read(&args.settings).context("the settings cannot be read")?;
     let config = serve::resolve(serde_json::from_slice(&settings).context("the settings are damaged")?)?;
-    broker::format(&config, &args.cluster_id, FormatOptions { ignore_formatted: true, ..Default::default() })?;
-    serve::run(config, || {})
+    let users = args.users.iter().flat_map(User::credentials).collect();
+    broker::format(&config, &args.cluster_id, FormatOptions { ignore_formatted: true, users, ..Default::default() })?;
+    serve::run(config, None, || {})
 }
 
 /// A node, as `ottla run` sees it. Dropping it kills the process.
@@ -52,6 +56,8 @@ pub(super) struct Node {
     data: PathBuf,
     settings_file: PathBuf,
     broker: ReservedPort,
+    /// The listener with TLS or logins.
+    secured: Option<ReservedPort>,
     controller: Option<ReservedPort>,
     console: Option<ReservedPort>,
     process: Option<Child>,
@@ -59,7 +65,7 @@ pub(super) struct Node {
 
 impl Node {
     /// Reserves the node's ports.
-    pub(super) fn new(directory: &Path, id: u8, has_console: bool) -> io::Result<Self> {
+    pub(super) fn new(directory: &Path, id: u8, is_secured: bool, has_console: bool) -> io::Result<Self> {
         let data = directory.join(format!("node-{id}"));
         Ok(Self {
             id,
@@ -67,13 +73,19 @@ impl Node {
             settings_file: data.with_extension("json"),
             data,
             broker: ReservedPort::new()?,
+            secured: is_secured.then(ReservedPort::new).transpose()?,
             controller: (id <= settings::REPLICAS).then(ReservedPort::new).transpose()?,
             console: has_console.then(ReservedPort::new).transpose()?,
             process: None,
         })
     }
 
+    /// Returns the address for clients.
     pub(super) fn address(&self) -> SocketAddr {
+        self.secured.as_ref().unwrap_or(&self.broker).address()
+    }
+
+    pub(super) fn plaintext_address(&self) -> SocketAddr {
         self.broker.address()
     }
 
@@ -92,8 +104,9 @@ impl Node {
 
     /// Checks and stores the node's settings, given those of the cluster.
     pub(super) fn configure(&self, mut settings: Settings) -> Result<(), Failure> {
-        let console = self.console.as_ref().map(ReservedPort::address);
-        settings.extend(settings::of_node(self.id, &self.data, self.address(), self.controller_address(), console));
+        let [secured, controller, console] =
+            [&self.secured, &self.controller, &self.console].map(|port| port.as_ref().map(ReservedPort::address));
+        settings.extend(settings::of_node(self.id, &self.data, self.plaintext_address(), secured, controller, console));
         let json = serde_json::to_vec(&settings).context("the settings cannot be encoded")?;
         config::resolve_providers(&mut settings, &host::environment::ProcessEnvironment)?;
         config::NodeConfig::from_settings(settings)?;
@@ -104,11 +117,17 @@ impl Node {
     pub(super) fn spawn(
         &mut self,
         cluster_id: &str,
+        users: &[User],
     ) -> anyhow::Result<impl Future<Output = anyhow::Result<()>> + use<>> {
         ensure!(self.process.is_none(), "node {} is running already", self.id);
-        self.controller.iter_mut().chain(&mut self.console).chain([&mut self.broker]).for_each(ReservedPort::hand_over);
+        self.broker.hand_over();
+        [&mut self.secured, &mut self.controller, &mut self.console]
+            .into_iter()
+            .flatten()
+            .for_each(ReservedPort::hand_over);
         let mut command = Command::new(std::env::current_exe()?);
         command.arg("run-node").arg(cluster_id).arg(&self.settings_file);
+        command.args(users.iter().map(|user| format!("--user={}:{}", user.name, user.password)));
         // These variables are meant for the command, or for whoever started `ottla run`.
         command.env_remove("KAFKA_OPTS").env_remove(host::service::NOTIFY_SOCKET);
         // Leave the process group: after Ctrl-C, the command may still need its brokers.

@@ -60,13 +60,17 @@ pub(super) fn of_node(
     id: u8,
     data: &Path,
     broker: SocketAddr,
+    secured: Option<SocketAddr>,
     controller: Option<SocketAddr>,
     console: Option<SocketAddr>,
 ) -> Settings {
-    let (roles, listeners) = match controller {
+    let (roles, mut listeners) = match controller {
         Some(controller) => ("broker,controller", format!("PLAINTEXT://{broker},CONTROLLER://{controller}")),
         None => ("broker", format!("PLAINTEXT://{broker}")),
     };
+    if let Some(address) = secured {
+        listeners = format!("CLIENTS://{address},{listeners}");
+    }
     let mut settings = to_settings([
         ("node.id", id.to_string()),
         ("process.roles", roles.to_owned()),
@@ -80,6 +84,6 @@ pub(super) fn of_node(
     settings
 }
 
-fn to_settings<const N: usize>(pairs: [(&str, String); N]) -> Settings {
+pub(super) fn to_settings<const N: usize>(pairs: [(&str, String); N]) -> Settings {
     pairs.into_iter().map(|(key, value)| (key.to_owned(), value)).collect()
 }

@@ -7,6 +7,8 @@ use std::process::{Child, Command, Output, Stdio};
 use rustix::process::{Pid, Signal, kill_process, kill_process_group};
 use serde_json::Value;
 
+use super::shell::Shell;
+
 const OTTLA: &str = env!("CARGO_BIN_EXE_ottla");
 /// Writes a record to the topic `t`, and prints all its records.
 const ROUND_TRIP: &str = r#"echo "$$" | "$0" produce t -b "$KAFKA_BOOTSTRAP_SERVERS" >/dev/null &&
@@ -75,8 +77,9 @@ fn twenty_runs_at_once_have_a_cluster_each_and_leave_nothing() {
 #[test]
 fn the_exit_code_is_that_of_a_shell() {
     let place = Place::new();
-    assert_eq!(place.output("", Some("exit 7")), (Some(7), String::new()));
-    assert_eq!(place.output("", Some("kill -9 $$")).0, Some(137));
+    for (script, code) in [("exit 7", 7), ("kill -9 $$", 137)] {
+        assert_eq!(Place::new().spawn("", Some(script)).wait().unwrap().code(), Some(code));
+    }
     let (code, log) = place.output("--log-format json -- no-such-program", None);
     assert!(code == Some(127) && serde_json::from_str::<Value>(&log).is_ok(), "{code:?}: {log}");
     assert_eq!(place.output("-- /dev/null", None).0, Some(126));
@@ -87,6 +90,14 @@ fn the_exit_code_is_that_of_a_shell() {
 fn a_cluster_that_cannot_start_names_the_cause_and_runs_no_command() {
     for (options, code, cause) in [
         ("--topic a/b", 1, "--topic a/b"),
+        ("--user alice", 2, "NAME:PASSWORD"),
+        ("--user ../a:b", 2, "NAME must"),
+        ("--user ANONYMOUS:b", 2, "without a login"),
+        ("--user a:b --user a:c", 2, "twice"),
+        ("--acls", 2, "--user"),
+        ("--tls --override listener.name.clients.ssl.client.auth=required", 2, "chooses listener.name"),
+        ("--logs /dev/null/logs", 2, "--logs /dev/null/logs"),
+        ("--apply absent.yaml", 2, "absent.yaml"),
         ("--topic t:0", 2, "PARTITIONS"),
         ("--override log.dirs=data", 2, "log.dirs"),
         ("--override num.partitions=many", 2, "num.partitions"),
@@ -205,4 +216,91 @@ fn a_test_kills_and_starts_nodes_and_keeps_their_records() {
     assert_eq!(records(), 3);
     assert!(run.wait().unwrap().success());
     assert_eq!((place.processes(), place.files()), (Vec::new(), 0));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn inherited_settings_do_not_lead_the_command_to_another_cluster() {
+    let real = Shell::start(&[]).await;
+    real.ok("ottla topic create real");
+    real.until("ottla topic list", |topics| topics.contains("real"));
+    real.write(".config/ottla/prod.properties", &format!("bootstrap.servers={}", real.address()));
+    real.write(
+        "test",
+        r#"ottla topic delete sandbox
+        test -z "$KAFKA_SASL_PASSWORD"
+        grep "$KAFKA_BOOTSTRAP_SERVERS" "$KCAT_CONFIG"
+        OTTLA_PROFILE=prod ottla topic delete real 2>&1 | grep 'is set under'
+        ottla --profile prod topic describe real
+        KAFKA_BOOTSTRAP_SERVERS=$SHOP_BROKERS ottla topic describe real"#,
+    );
+    real.write("file.yaml", "topics: [{name: sandbox}]\n");
+    let inherited =
+        "OTTLA_PROFILE=prod KCAT_CONFIG=prod KAFKA_SASL_PASSWORD=prod SHOP_BROKERS=$KAFKA_BOOTSTRAP_SERVERS";
+    let output = real.ok(&format!("{inherited} ottla run --apply file.yaml -- sh -e test"));
+    assert!(output.contains("SHOP_BROKERS is set"), "{output}");
+    let output = real.ok("RUST_LOG=shop=debug ottla run --override num.partition=2 --control");
+    assert!(output.contains(r#""OTTLA_PROFILE":null"#) && output.contains("did you mean"), "{output}");
+    real.running.stop().await.unwrap();
+}
+
+#[test]
+fn the_warnings_of_the_nodes_are_shown_once() {
+    let options = "--nodes 4 --tls --override num.partition=2 --override metric.reporters=a";
+    let (_, output) = Place::new().output(options, Some("true"));
+    for (text, count) in
+        [("did you mean num.partitions", 1), ("metric.reporters", 1), ("fetching metadata", 0), ("private key", 0)]
+    {
+        assert_eq!(output.matches(text).count(), count, "{output}");
+    }
+}
+
+#[test]
+fn the_logs_stay_after_a_failure_or_on_request() {
+    let place = Place::new();
+    for (options, script) in [(String::new(), "false"), (format!("--logs {}", place.0.path().display()), "true")] {
+        let output = place.spawn(&options, Some(script)).wait_with_output().unwrap();
+        let stderr = String::from_utf8(output.stderr).unwrap();
+        let (_, folder) = stderr.trim_end().split_once("logs are kept in ").expect(&stderr);
+        assert!(std::fs::read_to_string(format!("{folder}/node-1.log")).unwrap().contains(" INFO "));
+        assert_eq!(std::fs::read_dir(folder).unwrap().count(), 1);
+    }
+    assert_eq!((place.processes(), place.files()), (Vec::new(), 2));
+}
+
+#[test]
+fn users_log_in_over_tls_with_the_rights_of_the_applied_file() {
+    let place = Place::new();
+    let options = r#"--nodes 3 --tls --user a:p"\ä:,= --user b:b --acls --override super.users=User:b --apply -"#;
+    let script = r#"set -e
+        scram='sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required username=b'
+        echo one | "$0" produce t
+        "$0" topic list -X sasl.mechanism=SCRAM-SHA-256 -X "$scram password=b;"
+        "$0" topic list -X sasl.mechanism=SCRAM-SHA-512 -X "$scram password=b;"
+        (! "$0" topic list -X sasl.mechanism=SCRAM-SHA-512 -X "$scram password=wrong;")
+        (! "$0" topic list -X security.protocol=SASL_PLAINTEXT)
+        (! "$0" topic delete t)
+        "$0" consume t --from beginning --until end --command-config "${OTTLA_RUN_CONFIG%/*}/b.properties""#;
+    let mut run = place.spawn(options, Some(script));
+    let file = "topics: [{name: t, partitions: 3}]\nacls: [{principal: 'User:a', topic: t, allow: [Write]}]";
+    writeln!(run.stdin.take().unwrap(), "{file}").unwrap();
+    let output = run.wait_with_output().unwrap();
+    assert!(output.status.success() && output.stdout.ends_with(b"one\n"), "{output:?}");
+    let stderr = String::from_utf8(output.stderr).unwrap();
+    for text in ["authentication failed", "handshake failed", "User:a is Denied"] {
+        assert!(stderr.lines().any(|line| line.contains("WARN node") && line.contains(text)), "{text}: {stderr}");
+    }
+}
+
+#[test]
+fn the_printed_variables_connect_to_a_cluster_with_only_tls_or_only_users() {
+    for options in ["--tls", "--user a:it's$x"] {
+        let place = Place::new();
+        let mut run = place.spawn(&format!("{options} --topic t"), None);
+        let mut script = "set -ae\n".to_owned();
+        let mut output = BufReader::new(run.stdout.take().unwrap());
+        while !script.contains("OTTLA_RUN_CONFIG") && output.read_line(&mut script).unwrap() > 0 {}
+        let client = Command::new("/bin/sh").args(["-c", &(script + ROUND_TRIP), OTTLA]).env_clear().output().unwrap();
+        kill_process(Pid::from_child(&run), Signal::TERM).unwrap();
+        assert!(run.wait().unwrap().success() && client.status.success(), "{client:?}");
+    }
 }
