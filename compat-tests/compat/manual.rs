@@ -3,6 +3,8 @@
 //! The fenced blocks of the pages form one bash script. A block marked `sh` is run. One marked
 //! `LANGUAGE title="NAME"` is written to the file NAME. Other blocks are only shown.
 
+use std::os::unix::fs::symlink;
+use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
@@ -11,6 +13,7 @@ use checks::{Need, Skipped};
 use super::harness::Harness;
 use super::{Entry, Tier};
 use crate::kit::cache::run;
+use crate::kit::go::go;
 use crate::kit::paths;
 
 /// The later pages continue with the cluster or the functions of the first.
@@ -19,37 +22,92 @@ const PAGES: [&str; 4] = ["docs/cluster.md", "docs/operations.md", "docs/recover
 const UNSHARE: [&str; 6] = ["--map-root-user", "--net", "--pid", "--fork", "--kill-child", "--mount-proc"];
 const LIMIT_SECONDS: &str = "900";
 
+/// The sections of `docs/testing.md`, each with its need and with words that show that its test has run.
+const RECIPES: [(&str, &[Need], &str); 4] = [
+    ("ottla run", &[Need::Kcat], "orders: 1 record"),
+    ("JUnit", &[Need::Java], "Tests run: 1, Failures: 0, Errors: 0, Skipped: 0"),
+    ("Go", &[Need::Go], "--- PASS"),
+    ("Jest", &[Need::Node], "1 passed, 1 total"),
+];
+/// The recipes promise to work without these options too.
+const SECURED: &str = "--tls --user alice:secret --topic";
+
 pub fn entries() -> Vec<Entry> {
-    vec![Entry::isolated("commands of the manual", check).tier(Tier::All).needs(&[Need::Kcat, Need::Manual])]
+    let mut entries = vec![
+        Entry::isolated("commands of the manual", |harness, name| pages(&harness.folder(name)?, &PAGES))
+            .needs(&[Need::Kcat, Need::Manual]),
+        Entry::isolated("recipe of the manual first login", |harness, name| {
+            pages(&harness.folder(name)?, &["docs/security.md"])
+        })
+        .needs(&[Need::Manual]),
+        Entry::isolated("recipe of the manual first application", first_application)
+            .needs(&[Need::Python, Need::Manual]),
+    ];
+    for (title, needs, _) in RECIPES {
+        entries.push(Entry::isolated(format!("recipe of the manual {title}"), recipe).needs(needs));
+    }
+    entries.into_iter().map(|entry| entry.tier(Tier::All)).collect()
 }
 
-fn check(harness: &Harness, name: &str) -> Result<String> {
-    let folder = harness.folder(name)?;
+/// Runs pages in a network of their own.
+fn pages(folder: &Path, pages: &[&str]) -> Result<String> {
     let mut probe = Command::new("unshare");
     probe.args(UNSHARE).arg("true");
-    run(probe, &folder).map_err(|error| Skipped(format!("this machine has no namespaces: {error:#}")))?;
+    run(probe, folder).map_err(|error| Skipped(format!("this machine has no namespaces: {error:#}")))?;
 
-    let mut script = "ip link set lo up\nPATH=$PWD/../bin:$PATH\n".to_owned();
+    let mut script = "ip link set lo up\n".to_owned();
     let mut count = 0;
-    for page in PAGES {
-        let blocks = blocks(&std::fs::read_to_string(paths::checkout()?.join(page))?)?;
+    for page in pages {
+        let blocks = blocks(&read(page)?)?;
         ensure!(!blocks.is_empty(), "{page} has no commands");
         count += blocks.len();
         script.extend(blocks);
     }
-    std::fs::write(folder.join("script.sh"), script)?;
-    ["bin", "run"].iter().try_for_each(|name| std::fs::create_dir(folder.join(name)))?;
-    std::os::unix::fs::symlink(std::path::absolute(paths::ottla()?)?, folder.join("bin/ottla"))?;
-    let mut bash = Command::new("timeout");
-    bash.args(["--signal=KILL", LIMIT_SECONDS, "unshare"]).args(UNSHARE).args([
-        "bash",
-        "-euxo",
-        "pipefail",
-        "../script.sh",
-    ]);
-    bash.env_remove("KAFKA_BOOTSTRAP_SERVERS");
-    run(bash, &folder.join("run"))?;
+    bash(folder, &[&["unshare"][..], &UNSHARE].concat(), &script)?;
     Ok(format!("{count} blocks"))
+}
+
+fn first_application(harness: &Harness, name: &str) -> Result<String> {
+    let (folder, page) = (harness.folder(name)?, "docs/first-application.md");
+    // The first block downloads the client, which it cannot do in the page's own network.
+    bash(&folder, &[], blocks(&read(page)?)?.first().context("the page has no commands")?)?;
+    pages(&folder, &[page])
+}
+
+fn recipe(harness: &Harness, name: &str) -> Result<String> {
+    let (title, _, proof) = RECIPES.into_iter().find(|(title, ..)| name.ends_with(title)).context("no such recipe")?;
+    let folder = harness.folder(name)?;
+    let page = read("docs/testing.md")?;
+    let section = page.split("\n## ").find(|section| section.lines().next() == Some(title));
+    let script = blocks(section.context("the page has no such section")?)?.concat();
+    let unsecured = script.lines().filter(|line| line.contains(SECURED)).map(|line| line.replace(SECURED, "--topic"));
+    let scripts: Vec<String> = [script.clone()].into_iter().chain(unsecured).collect();
+    for script in &scripts {
+        let output = bash(&folder, &[], script)?;
+        ensure!(output.contains(proof), "the output lacks {proof:?}:\n{output}");
+    }
+    Ok(format!("{} runs", scripts.len()))
+}
+
+fn read(page: &str) -> Result<String> {
+    Ok(std::fs::read_to_string(paths::checkout()?.join(page))?)
+}
+
+/// Runs a script under the command `wrapper`, with `ottla` in its PATH. Returns its stdout and stderr.
+fn bash(folder: &Path, wrapper: &[&str], script: &str) -> Result<String> {
+    if !folder.join("bin").exists() {
+        ["bin", "run"].iter().try_for_each(|name| std::fs::create_dir(folder.join(name)))?;
+        symlink(std::path::absolute(paths::ottla()?)?, folder.join("bin/ottla"))?;
+        let go = go()?;
+        if Path::new(go.get_program()).is_absolute() {
+            symlink(go.get_program(), folder.join("bin/go"))?;
+        }
+    }
+    std::fs::write(folder.join("script.sh"), format!("exec 2>&1\nPATH=$PWD/../bin:$PATH\n{script}"))?;
+    let mut bash = Command::new("timeout");
+    bash.args(["--signal=KILL", LIMIT_SECONDS]).args(wrapper).args(["bash", "-euxo", "pipefail", "../script.sh"]);
+    bash.env_remove("KAFKA_BOOTSTRAP_SERVERS").env_remove("OTTLA_PROFILE").env_remove("GOROOT");
+    run(bash, &folder.join("run"))
 }
 
 /// Returns the blocks of a page that are run or written, as shell commands.
@@ -60,7 +118,8 @@ pub fn blocks(page: &str) -> Result<Vec<String>> {
         if kind == "sh" {
             commands.push(format!("{text}\n"));
         } else if let Some(name) = kind.split_once(" title=").map(|(_, name)| name) {
-            commands.push(format!("cat > {name} <<'END_OF_FILE'\n{text}\nEND_OF_FILE\n"));
+            commands
+                .push(format!("mkdir -p \"$(dirname {name})\"\ncat > {name} <<'END_OF_FILE'\n{text}\nEND_OF_FILE\n"));
         }
     }
     Ok(commands)

@@ -68,7 +68,7 @@ fn worker_of_the_manual(harness: &Harness, name: &str) -> Result<String> {
     let (python, mut bash) = (PYTHON.command()?, Command::new("timeout"));
     bash.args(["--signal=KILL", "200", "bash", "-euo", "pipefail", "script.sh"]);
     bash.envs(python.get_envs().filter_map(|(key, value)| Some((key, value?))));
-    bash.env("KAFKA_BOOTSTRAP_SERVERS", broker.address());
+    bash.env("KAFKA_BOOTSTRAP_SERVERS", broker.address()).env_remove("OTTLA_PROFILE");
     let output = run(bash, &folder)?;
     let shown = page.split("\n```text\n").skip(1).flat_map(|block| block.lines().take_while(|line| *line != "```"));
     let shown: Vec<&str> = shown.collect();
