@@ -26,7 +26,7 @@ pub fn details(visit: &Visit<'_>) -> Markup {
     if let Some(mechanism) = visit.mechanism() {
         let module = if mechanism == "PLAIN" { "plain.PlainLoginModule" } else { "scram.ScramLoginModule" };
         text += &format!(
-            "sasl.mechanism={mechanism}\nsasl.jaas.config=org.apache.kafka.common.security.{module} required \
+            "sasl.mechanism={mechanism}\nsasl.jaas.config=org.apache.kafka.common.security.{module} required \\\n  \
              username=\"{}\" password=\"YOUR_PASSWORD\";\n",
             escaped(visit.user())
         );

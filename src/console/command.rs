@@ -76,8 +76,8 @@ impl Command {
         }
     }
 
-    /// Returns the command line, quoted for a shell.
-    fn line(&self, visit: &Visit<'_>) -> String {
+    /// Renders the command line, quoted for a shell. Each word has a box, so that no line ends within `--option`.
+    fn line(&self, visit: &Visit<'_>) -> Markup {
         let address = ["-b".to_owned(), visit.console.listener.address.clone()];
         let connection = address.into_iter().chain(visit.cluster.dialer().origin.clone());
         let mut words = self.words(false);
@@ -86,7 +86,6 @@ impl Command {
             Some((secret, shown)) if *secret == word => shown.clone(),
             _ => word,
         };
-        let words: Vec<String> = words.into_iter().map(|word| shell_word(&hide(word))).collect();
-        format!("ottla {}", words.join(" "))
+        html! { "ottla" @for word in words { " " kbd { (shell_word(&hide(word))) } } }
     }
 }

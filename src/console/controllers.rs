@@ -17,16 +17,18 @@ pub async fn page(visit: &mut Visit<'_>) -> Result<View, Failure> {
 
 fn content(quorum: &Quorum) -> Markup {
     let (observers, voters): (Vec<_>, Vec<_>) = quorum.nodes.iter().partition(|node| node.role == Role::Observer);
+    let problems = queries::quorum_problems(quorum, &str::to_owned);
     html! {
         @if quorum.leader < 0 {
             (layout::notice(Tone::Bad, html! { h2 { "No controller is active" } }))
         } @else {
-            (layout::notice(Tone::Good, html! {
+            (layout::notice(if problems.is_empty() { Tone::Good } else { Tone::Warn }, html! {
                 h2 { "Controller " (quorum.leader) " is active" }
                 p {
                     "Leader epoch " (quorum.leader_epoch) ". Metadata is committed up to offset "
                     (format::number(quorum.high_watermark)) "."
                 }
+                @for problem in &problems { p { strong { (problem.subject) } " " (problem.message) } }
             }))
         }
         (layout::card("Voters", table(&voters)))
@@ -48,4 +50,26 @@ fn table(nodes: &[&QuorumNode]) -> Markup {
         .wide()
         .number("Lag", |it| Some(it.lag), format::number)
         .all(nodes)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_voter_that_is_down_is_a_warning() {
+        for (lag_ms, tone) in [(Some(0), "notice good"), (Some(60_000), "notice warn")] {
+            let nodes =
+                vec![QuorumNode { id: 2, role: Role::Follower, log_end_offset: 9, lag: 0, lag_ms, directory_id: None }];
+            let quorum = Quorum {
+                leader: 1,
+                leader_epoch: 1,
+                high_watermark: 9,
+                nodes,
+                controllers: Default::default(),
+                troubles: None,
+            };
+            assert!(content(&quorum).0.contains(tone));
+        }
+    }
 }

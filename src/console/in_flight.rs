@@ -9,7 +9,11 @@ use crate::records::one::Place;
 
 /// Returns the key figures.
 pub fn figures(in_flight: &InFlight) -> [(&'static str, String); 2] {
-    let figure = |number| format::known(in_flight.is_complete.then_some(number), format::number);
+    let figure = |number| match (in_flight.is_complete, number) {
+        (true, _) => format::number(number),
+        (false, 0) => format::UNKNOWN.to_owned(),
+        (false, _) => format!("≥ {}", format::number(number)),
+    };
     [("In flight", figure(in_flight.records)), ("Redeliveries", figure(in_flight.redeliveries))]
 }
 
@@ -20,10 +24,9 @@ pub fn card(group: &DescribedGroup, in_flight: &InFlight) -> Markup {
         let name = member.map(|member| &member.client_id).or(range.member.as_ref());
         html! { span title=[&range.member] { (name.map_or(format::UNKNOWN, String::as_str)) } }
     };
-    let if_empty = match (in_flight.is_complete, group.members.is_empty()) {
-        (false, _) => "Not all leaders have reported.",
-        (true, true) => "Records that wait for another delivery are listed once the group has a worker.",
-        (true, false) => "The workers have finished all that they were given.",
+    let if_empty = match in_flight.is_complete {
+        true => "All delivered records are finished.",
+        false => "None are known. A leader lists those that came back only while a worker fetches from it.",
     };
     let table = Table::<RecordsInFlight>::new(if_empty)
         .text("Partition", |it| html! { (layout::topic_link(&it.topic)) " " span.tag { (it.partition) } })

@@ -188,7 +188,7 @@ async fn offsets_are_reset_only_after_confirmation() {
     let (_, page) = get(&console, request("/seek", &fields, None)).await;
     assert!(page.contains("<strong>2</strong>"), "{page}");
     let line = format!("ottla group seek -b {} --to-offset=2 -- 'billing &amp; co' orders", console.listener.address);
-    assert!(page.contains(&line), "{page}");
+    assert!(page.replace("<kbd>", "").replace("</kbd>", "").contains(&line), "{page}");
     let group = request("/group", &[("name", "billing & co")], None);
     assert_ne!(get(&console, group.clone()).await.0, StatusCode::OK, "the dry run should not create the group");
     assert!(send(&console, "/seek", &fields).await.contains("Done."));

@@ -108,7 +108,7 @@ impl SharePartition {
 
     /// Describes the records that were delivered and are not done with.
     pub fn report(&self, partition: &TopicPartition) -> InFlightReport {
-        let mut report = InFlightReport::default();
+        let mut report = InFlightReport { partitions: vec![partition.to_string()], ..InFlightReport::default() };
         for (range, record) in self.window.iter().filter(|(_, record)| record.deliveries > 0) {
             let (member, is_redelivery) = match &record.state {
                 State::Acknowledged | State::Archived => continue,

@@ -21,6 +21,8 @@ wire::schema! {
         redeliveries: i64, 0+;
         /// Those with the most deliveries.
         ranges: Vec<InFlightRange>, 0+;
+        /// The partitions that the report covers, as `TOPIC-PARTITION`: those that workers fetch from this leader.
+        partitions: Vec<String>, 0+;
     }
 
     /// Consecutive records in the same state.
@@ -55,6 +57,7 @@ impl InFlightReport {
     pub fn merge(&mut self, other: Self) {
         self.records = self.records.saturating_add(other.records);
         self.redeliveries = self.redeliveries.saturating_add(other.redeliveries);
+        self.partitions.extend(other.partitions);
         self.ranges.extend(other.ranges);
         self.ranges.sort_by_key(|range| std::cmp::Reverse(range.deliveries));
         self.ranges.truncate(MAX_RANGES);

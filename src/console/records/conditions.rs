@@ -20,9 +20,9 @@ pub fn fields(request: &Request, topic: &str) -> Markup {
     html! {
         (forms::hidden(&[("topic", topic)]))
         div.conditions {
-            (forms::field(request, "text", "Text", "in key, value or headers"))
+            (forms::field(request, "text", "Text", "anywhere"))
             (forms::field(request, "key", "Key", "exact match"))
-            (forms::field(request, "header", "Header", "name or name=value"))
+            (forms::field(request, "header", "Header", "name=value"))
             (forms::field(request, "field", "Field", "customer.id=7"))
         }
         (decoder_fields(request))

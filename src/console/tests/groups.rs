@@ -39,12 +39,35 @@ async fn a_share_group_has_start_offsets_and_lag() {
     let (_, page) = get(&console, request("/group", &[("name", "workers")], None)).await;
     for part in [
         "Start offset",
-        "Redeliveries</dt><dd>0<",
+        "Redeliveries</dt><dd>–<",
         ">4</td><td class=\"number\">3 h</td>",
         "Reset the offsets",
         "Delete the group",
     ] {
         assert!(page.contains(part), "{part}: {page}");
+    }
+    send(&console, "/seek", &[("group", "workers"), ("to", "latest")]).await;
+    let (_, page) = get(&console, request("/group", &[("name", "workers")], None)).await;
+    assert!(page.contains("Redeliveries</dt><dd>0<"), "{page}");
+    running.stop().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn records_in_flight_are_reported_only_to_those_who_may_describe_the_group() {
+    let partitions = [("share.coordinator.state.topic.num.partitions", "1"), ("offsets.topic.num.partitions", "1")];
+    let (_dir, running, console) = start(&[&SECURED[..], &partitions].concat()).await;
+    let mut root = connect_as(&console, "root").await;
+    write(&mut root, "jobs", &[("key", "value")]).await;
+    for line in
+        ["acl add --allow-principal=User:alice --operation=Read --topic=jobs", "group seek w jobs --to-latest --share"]
+    {
+        let words = Vec::from_iter(line.split(' ').map(str::to_owned));
+        assert!(!tools::queries::run(connect_as(&console, "root").await, &words).await.unwrap().has_failures());
+    }
+    let group = tools::queries::described_groups(&mut root, &["w".to_owned()]).await.unwrap().remove(0);
+    for (user, is_told) in [("root", true), ("alice", false)] {
+        let found = tools::queries::in_flight(&mut connect_as(&console, user).await, &group).await;
+        assert_eq!(found.unwrap().unwrap().is_complete, is_told, "{user}");
     }
     running.stop().await.unwrap();
 }

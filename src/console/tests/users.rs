@@ -96,7 +96,7 @@ async fn offered_commands_log_in_with_the_file_on_their_page() {
     write(&mut connect_as(&console, "root").await, "orders", &[("1", "first")]).await;
     for path in ["/delete-topic", "/export", "/clients"] {
         let (_, page) = as_user(&console, "root", request(path, &[("topic", "orders")], None)).await;
-        assert!(page.contains("--command-config client.properties") && !page.contains("secret"), "{page}");
+        assert!(page.contains("--command-config</kbd> <kbd>client.properties") && !page.contains("secret"), "{page}");
         let shown = page.split("client.properties</summary><pre>").nth(1).unwrap().split('<').next().unwrap();
         let file = dir.path().join("client.properties");
         std::fs::write(&file, shown.replace("&quot;", "\"").replace("YOUR_PASSWORD", "secret")).unwrap();

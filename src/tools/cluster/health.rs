@@ -1,7 +1,7 @@
 //! `ottla cluster health`.
 
 mod brokers;
-mod controllers;
+pub mod controllers;
 mod damage;
 mod probes;
 mod problem;

@@ -28,10 +28,10 @@ pub struct Quorum {
     pub nodes: Vec<QuorumNode>,
     /// The nodes that are known to be controllers. Apache Kafka names only the voters.
     #[serde(skip)]
-    pub(crate) controllers: Vec<i32>,
+    pub controllers: Vec<i32>,
     /// The lasting failures of the active controller.
     #[serde(skip)]
-    pub(crate) troubles: Option<NodeTroubles>,
+    pub troubles: Option<NodeTroubles>,
 }
 
 /// A node that replicates the metadata log.

@@ -165,11 +165,12 @@ pub async fn search<T>(
         let mut next: Offsets = reached.iter().zip(limits.values()).map(step).collect();
         let (from, to) = if search.is_forward { (&reached, &next) } else { (&next, &reached) };
         let mut fetcher = Fetcher::new(cluster, from.clone(), Some(to.clone()), false);
-        let (tally_before, mut is_cut_short) = (sieve.tally.clone(), false);
+        let (tally_before, mut cut_short) = (sieve.tally.clone(), BTreeSet::new());
         let mut visit = |record: ConsumedRecord<'_>| {
             // Decoding the records of one response may take longer than the whole search has.
-            is_cut_short |= sieve.tally.records.is_multiple_of(16) && monotonic() >= deadline;
-            if !is_cut_short && sieve.passes(&record.record) && matches.may_take(record.partition, record.offset) {
+            if sieve.tally.records.is_multiple_of(16) && monotonic() >= deadline {
+                cut_short.insert(record.partition);
+            } else if sieve.passes(&record.record) && matches.may_take(record.partition, record.offset) {
                 matches.add(search.copy(&record));
             }
         };
@@ -181,13 +182,14 @@ pub async fn search<T>(
         }
         cluster = fetcher.into_cluster();
         // Some records are undecided, so the window is read again: at once, or for the next page.
-        if is_cut_short || sieve.load_schemas(deadline).await {
+        if sieve.load_schemas(deadline).await {
             (sieve.tally, found.is_timed_out) = (tally_before, monotonic() >= deadline);
             continue;
         }
         // A window that was read only in part would leave a gap, so it does not count.
-        found.is_timed_out = !unread.is_empty();
-        next.extend(unread.into_keys().filter_map(|partition| Some((partition.clone(), *reached.get(&partition)?))));
+        cut_short.extend(unread.keys().map(|unread| unread.partition.0));
+        found.is_timed_out = !cut_short.is_empty();
+        next.extend(reached.into_iter().filter(|(read, _)| cut_short.contains(&read.partition.0)));
         (reached, window) = (next, window.saturating_mul(2));
         if matches.is_full() {
             break;

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use client::cluster::Cluster;
 use client::leaders;
 use kafka_protocol::messages::DescribeClusterRequest;
+use model::TopicPartition;
 use schemars::JsonSchema;
 use serde::Serialize;
 use share_state::in_flight::{InFlightQuery, InFlightRange, InFlightReport};
@@ -14,14 +15,14 @@ use super::describe::DescribedGroup;
 use crate::error::ToolError;
 use crate::report::Table;
 
-/// The unfinished deliveries of a share group. Leaders know them only while the group has workers.
+/// The unfinished deliveries of a share group.
 #[derive(Debug, Serialize, JsonSchema)]
 pub struct InFlight {
     /// The number of records that were delivered and are not finished.
     pub records: i64,
     /// How many of them are being delivered again, or wait for that.
     pub redeliveries: i64,
-    /// False if a leader has not reported, so that the numbers may be too low.
+    /// False if the numbers may be too low: a leader has not reported, or no worker fetches a partition that has lag.
     pub is_complete: bool,
     /// Up to 100 ranges of these records, those with the most deliveries first.
     pub ranges: Vec<RecordsInFlight>,
@@ -100,6 +101,11 @@ pub async fn in_flight(cluster: &mut Cluster, group: &DescribedGroup) -> Result<
         };
         cluster.missing().add_entries(format!("the records in flight on broker {id}"), &reason);
         is_complete = false;
+    }
+    // A leader loads the records that wait for another delivery only when a worker fetches from it.
+    let covered = BTreeSet::from_iter(all.partitions);
+    for offset in group.offsets.iter().filter(|offset| offset.lag != Some(0)) {
+        is_complete &= covered.contains(&TopicPartition::new(offset.topic.as_str(), offset.partition).to_string());
     }
     let ranges = all.ranges.into_iter().map(RecordsInFlight::from).collect();
     Ok(Some(InFlight { records: all.records, redeliveries: all.redeliveries, is_complete, ranges }))

@@ -187,7 +187,8 @@ async fn records_in_flight_are_listed_with_their_deliveries() {
             "deliveries": deliveries, "member": "slow"})
     };
     let ranges = [range(5, 6, 2), range(0, 4, 1)];
-    let expected = json!({"records": 7, "redeliveries": 2, "is_complete": true, "ranges": ranges});
+    // No worker fetches the other partitions.
+    let expected = json!({"records": 7, "redeliveries": 2, "is_complete": false, "ranges": ranges});
     assert_eq!(described["groups"][0]["in_flight"], expected);
     test.succeeds("group seek readers orders --to-earliest");
     test.fails("group describe readers --in-flight", 2, "not a share group");
