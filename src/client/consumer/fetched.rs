@@ -55,6 +55,10 @@ impl Fetched {
                 Err(BatchError::Truncated) => break,
                 batch => batch.map_err(|error| damaged(&partition, error))?,
             };
+            // A response may have megabytes beyond the range, which are not worth decompressing.
+            if batch.base_offset().0 >= range.end {
+                break;
+            }
             if aborted.contains(&batch) || batch.is_control() {
                 continue;
             }
@@ -135,6 +139,17 @@ mod tests {
     fn marker(producer: i64, commit: bool) -> Bytes {
         let marker = EndTransactionMarker { commit, coordinator_epoch: 0, timestamp: Timestamp(2) };
         marker.batch(ProducerId(producer), ProducerEpoch(0)).unwrap()
+    }
+
+    #[test]
+    fn batches_beyond_the_range_are_not_read() {
+        let mut records = [at(0, transactional(1, &["a"])), at(1, transactional(1, &["damaged"]))].concat();
+        *records.last_mut().unwrap() ^= 1;
+        for (end, is_ok) in [(1, true), (2, false)] {
+            let partition = TopicPartition::new("orders", 0);
+            let fetched = Fetched { partition, range: 0..end, records: records.clone().into(), aborted: Vec::new() };
+            assert_eq!(fetched.visit(&mut |_: ConsumedRecord<'_>| ()).is_ok(), is_ok);
+        }
     }
 
     #[test]
