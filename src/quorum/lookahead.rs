@@ -77,7 +77,8 @@ impl Lookahead {
         loop {
             let mut status = stored.borrow_and_update().clone();
             match *contact.borrow_and_update() {
-                Contact::Answering(leader, epoch) if (epoch, true) > (status.epoch, status.leader.is_some()) => {
+                // A candidate may have a higher epoch than the leader, for as long as its vote waits for the disk.
+                Contact::Answering(leader, epoch) if status.leader.is_none() || epoch > status.epoch => {
                     status = Status { leader: Some(leader), epoch, active: false, ..status };
                 }
                 Contact::Lost if !status.active => status.leader = None,

@@ -50,6 +50,17 @@ struct LeaderState {
     connection: Option<(Target, Connection)>,
 }
 
+impl LeaderState {
+    /// Only an epoch with a leader counts. A candidate whose disk hangs names one that the leader has not heard of.
+    fn learn(&mut self, leader: NodeId, epoch: LeaderEpoch) -> bool {
+        let before = (self.leader, self.epoch);
+        if epoch >= self.epoch {
+            (self.leader, self.epoch) = if leader.0 >= 0 { (Some(leader), epoch) } else { (None, self.epoch) };
+        }
+        (self.leader, self.epoch) != before
+    }
+}
+
 type Target = (String, u16);
 
 impl MetadataFetcher {
@@ -123,14 +134,7 @@ impl MetadataFetcher {
         if let (true, Some(address)) = (leader.0 >= 0, endpoint) {
             self.addresses.learn(leader, address);
         }
-        let mut state = self.state.lock();
-        if epoch < state.epoch {
-            return false;
-        }
-        let leader = (leader.0 >= 0).then_some(leader);
-        let changed = (state.leader, state.epoch) != (leader, epoch);
-        (state.leader, state.epoch) = (leader, epoch);
-        changed
+        self.state.lock().learn(leader, epoch)
     }
 
     fn request(&self, from: Offset, last_epoch: LeaderEpoch, max_bytes: usize) -> FetchRequest {
@@ -293,5 +297,19 @@ impl MetadataSource for MetadataFetcher {
                 }
             }
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_epoch_of_a_candidate_does_not_hide_the_leader() {
+        let mut state = LeaderState::default();
+        for (leader, epoch) in [(1, 2), (-1, 5), (1, 2), (3, 1)] {
+            state.learn(NodeId(leader), LeaderEpoch(epoch));
+        }
+        assert_eq!((state.leader, state.epoch), (Some(NodeId(1)), LeaderEpoch(2)));
     }
 }
