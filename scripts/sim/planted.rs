@@ -85,15 +85,15 @@ const BUGS: &[Bug] = &[
     Bug {
         name: "recovery-forgets-aborts",
         file: "src/storage/log/rebuild.rs",
-        sound: "segment.add_aborted(aborted)?;",
-        broken: "if !PLANTED { segment.add_aborted(aborted)?; }",
+        sound: "Some(ended) if ended.aborted =>",
+        broken: "Some(ended) if ended.aborted && !PLANTED =>",
         found_as: "read_committed gets an open or aborted record",
     },
     Bug {
         name: "recovery-forgets-producers",
         file: "src/storage/log/rebuild.rs",
-        sound: "&& let Some(aborted) = from_tier",
-        broken: "&& (!PLANTED || batch.is_transactional()) && let Some(aborted) = from_tier",
+        sound: "update_producers(producers, segment, &batch)?;",
+        broken: "if !PLANTED || batch.is_transactional() { update_producers(producers, segment, &batch)?; }",
         found_as: "is duplicated",
     },
     Bug {

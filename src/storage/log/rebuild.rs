@@ -61,7 +61,7 @@ impl LogLoader<'_> {
         if unsound != Unsound::All {
             return self.reindex(segment, None);
         }
-        let stored = self.load_producers(self.log_start, segment.base)?;
+        let stored = self.load_producers(before.first().map_or(segment.base, |first| first.base), segment.base)?;
         let replayed = self.replayed.take().filter(|replayed| replayed.end_offset() > stored.end_offset());
         let mut producers = replayed.unwrap_or(stored);
         self.doubt_producers(advance(&mut producers, before, segment.base, |_| Ok(()))?)?;

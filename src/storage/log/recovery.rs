@@ -449,9 +449,12 @@ impl<'a> LogLoader<'a> {
     /// Returns the producer state of the newest snapshot at or below `max_offset`.
     pub(super) fn load_producers(&mut self, start: Offset, max_offset: Offset) -> io::Result<Producers> {
         let expiration = self.options.config.producer_expiration_ms;
+        let had_first = self.snapshots.has_any(Offset(1), start.min(max_offset));
         let producers = self.snapshots.load(self.partition_dir, start, max_offset, self.now, expiration)?;
-        let has_none_from = |first: &Offset| self.snapshots.between(first.plus(-1), max_offset).next().is_none();
-        self.doubt_producers(self.tier_end.filter(has_none_from))?;
+        if !self.snapshots.has_any(self.tier_end.unwrap_or(Offset(0)), max_offset) {
+            // Only the tier or another replica knows the producers of the batches before the first segment.
+            self.doubt_producers(self.tier_end.or(had_first.then(|| start.plus(-1))))?;
+        }
         Ok(producers)
     }
 

@@ -33,6 +33,11 @@ impl Snapshots {
         range.into_iter().flatten().copied()
     }
 
+    /// Returns true if there is a snapshot in `from..=upto`.
+    pub(super) fn has_any(&self, from: Offset, upto: Offset) -> bool {
+        self.between(from.plus(-1), upto).next().is_some()
+    }
+
     /// Writes a snapshot, if the end offset of `producers` is above the latest snapshot (`takeSnapshot`). The next
     /// flush syncs it.
     pub(super) fn take(&mut self, partition_dir: &PartitionDir, producers: &Producers) -> io::Result<()> {

@@ -192,13 +192,13 @@ impl Log {
         if !segments.iter().any(|segment| segment.base == base) {
             return Ok(None);
         }
-        let mut producers = writer.snapshots.load(&self.partition_dir, self.start_offset(), base, now, i64::MAX)?;
+        let mut producers = self.stored_producers(&mut writer, base, now, i64::MAX)?;
         let lacking = self.first_base_if_lacks_tier(&producers);
         self.doubt_producers(lacking)?;
         if lacking.is_some() || self.producers_doubted_from().is_some_and(|from| from < base) {
             return Err(StorageError::Corrupt(format!("the producer state at offset {base} waits for its repair")));
         }
-        if writer.snapshots.between(base.plus(-1), base).next().is_some() {
+        if writer.snapshots.has_any(base, base) {
             return Ok(Some(host::fs::read(self.partition_dir.file(base, SNAPSHOT))?.into()));
         }
         drop(writer);

@@ -194,7 +194,7 @@ impl Log {
         let start = self.first_segment_base().min(self.start_offset());
         let expiration = self.config.load().producer_expiration_ms;
         writer.snapshots.remove(&self.partition_dir, |offset| offset > end || offset < start)?;
-        let mut producers = writer.snapshots.load(&self.partition_dir, start, end, now, expiration)?;
+        let mut producers = self.stored_producers(writer, end, now, expiration)?;
         let segments = self.segments.read().clone();
         self.doubt_producers(self.first_base_if_lacks_tier(&producers))?;
         self.doubt_producers(advance(&mut producers, &segments, end, |_| Ok(()))?)?;

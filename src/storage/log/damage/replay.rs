@@ -47,6 +47,20 @@ impl Log {
         Some(self.first_segment_base()).filter(|first| self.start_offset().max(producers.end_offset()) < *first)
     }
 
+    /// Returns the state from which a replay up to `upto` begins. Without a snapshot, the present state stands in for
+    /// that of the deleted batches.
+    pub(in crate::log) fn stored_producers(
+        &self,
+        writer: &mut Writer,
+        upto: Offset,
+        now: Timestamp,
+        expiration_ms: i64,
+    ) -> io::Result<Producers> {
+        let start = self.first_segment_base().min(self.start_offset());
+        let stored = writer.snapshots.load(&self.partition_dir, start, upto, now, expiration_ms)?;
+        Ok(if writer.snapshots.has_any(Offset(0), upto) { stored } else { self.producers_below(start) })
+    }
+
     /// Returns the offset at which [`Log::restore_producers`] needs the tier's producer state. Blocks on the disk.
     pub fn producers_needed_from_tier(&self, now: Timestamp) -> Result<Option<Offset>, StorageError> {
         let mut writer = self.writer.lock();
@@ -84,7 +98,7 @@ impl Log {
         let base = segments.first().map_or(end, |first| first.base);
         writer.snapshots.remove(dir, |offset| offset > from.min(base))?;
         let expiration_ms = self.config.load().producer_expiration_ms;
-        let mut producers = writer.snapshots.load(dir, self.first_segment_base(), base, now, expiration_ms)?;
+        let mut producers = self.stored_producers(&mut writer, base, now, expiration_ms)?;
         if let Some(earlier) = advance(&mut producers, &all, base, |_| Ok(()))? {
             return Ok(self.doubt_producers(Some(earlier))?);
         }

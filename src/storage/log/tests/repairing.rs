@@ -391,3 +391,22 @@ fn damage_that_appears_during_a_truncation_does_not_stop_it() {
         });
     }
 }
+
+#[test]
+fn the_producers_of_deleted_batches_survive_a_damaged_first_snapshot() {
+    for restart in [Restart::None, Restart::Killed] {
+        in_memory(|| {
+            let (good, mut log) = (filled("/good"), filled("/bad"));
+            log.increment_log_start_offset(Offset(14)).unwrap();
+            assert_eq!(log.enforce_retention(NOW).unwrap(), 2);
+            flip(&file(14, "snapshot"), 0);
+            if restart == Restart::Killed {
+                log = open("/bad", restart);
+                log.restore_producers(&good.producers_below(Offset(14)), None, NOW).unwrap();
+            }
+            heal(&log, &good).unwrap();
+            let retried = open("/bad", Restart::Killed).producers_below(Offset(14));
+            assert_eq!(Vec::from_iter(retried.last_offsets()), [Offset(4), Offset(11)], "{restart:?}");
+        });
+    }
+}
