@@ -68,20 +68,25 @@ pub fn properties(path: &Path) -> Result<Vec<(String, String)>, ToolError> {
     config::parse_properties(&text).map_err(|error| ToolError::file(path, error))
 }
 
-/// Decodes the `server.properties` of a node.
+/// Decodes the `server.properties` of a node. As in Apache Kafka, a byte-order mark hides the setting after it, which may
+/// never have been in force.
 ///
 /// # Errors
-/// The file is in UTF-16, or has a byte-order mark before a setting. Apache Kafka ignores that setting, so neither
-/// reading is safe: it may name the authorizer, or a retention time that was never in force.
+/// The file is in UTF-16, or the hidden setting restricts access or keeps data.
 pub fn server_properties(path: &Path, bytes: &[u8]) -> Result<String, ToolError> {
+    const PROTECTIVE: [&str; 5] = ["authorizer", "ssl.", "sasl.", "retention", "log.dir"];
     let text = decode_properties(path, without_mark(path, bytes)?);
     let first_line = text.split(['\r', '\n']).next().unwrap_or_default().trim();
-    if bytes.starts_with(BYTE_ORDER_MARK) && !first_line.is_empty() && !first_line.starts_with(['#', '!']) {
-        let reason = "line 1: a byte-order mark hides this setting from Apache Kafka: save the file without the mark \
-                      (BOM) to apply the setting, or delete the line";
+    if !bytes.starts_with(BYTE_ORDER_MARK) || first_line.is_empty() || first_line.starts_with(['#', '!']) {
+        return Ok(text);
+    }
+    let reason = "line 1: a byte-order mark hides this setting, as in Apache Kafka: save the file without the mark (BOM) \
+                  to apply the setting, or delete the line";
+    if first_line.split(['=', ':', ' ']).next().is_some_and(|key| PROTECTIVE.iter().any(|it| key.contains(it))) {
         return Err(ToolError::file(path, reason));
     }
-    Ok(text)
+    note(format!("warning: {}", ToolError::file(path, reason)));
+    Ok(BYTE_ORDER_MARK.iter().copied().map(char::from).chain(text.chars()).collect())
 }
 
 /// Decodes ISO 8859-1, so that a file means the same as to Java. Warns of a setting that is evidently in UTF-8.

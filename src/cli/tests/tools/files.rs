@@ -5,12 +5,14 @@ use super::shell::Shell;
 #[tokio::test(flavor = "multi_thread")]
 async fn a_byte_order_mark_is_no_data_and_utf_16_is_refused() {
     let shell = Shell::start(&[]).await;
-    shell.write("marked", "\u{feff}node.id=x\r\n");
+    shell.write("marked", "\u{feff}log.retention.ms=x\r\n");
     shell.ok("ottla produce t -f marked");
-    // Neither file has a valid node id, so no node starts.
+    // Neither file is valid, so no node starts.
     for line in ["check-config marked", "serve -c marked", "container --print --mounted marked"] {
         shell.fails(&format!("ottla {line}"), "line 1: a byte-order mark");
     }
+    shell.write("harmless", "\u{feff}num.partitions=x\n");
+    assert!(shell.ok("ottla check-config harmless").contains("line 1: a byte-order mark"));
     shell.fails(r"printf '\xef\xbb\xbf\r\n' | ottla user set alice", "the password is empty");
     assert!(shell.ok("echo client.id=é | ottla cluster id --command-config -").contains("line 1 is in UTF-8"));
     assert!(shell.ok("ottla cluster id --command-config /dev/null").contains("has no settings"));
@@ -20,6 +22,6 @@ async fn a_byte_order_mark_is_no_data_and_utf_16_is_refused() {
             shell.fails(&format!("ottla {line} wide"), "the file is in UTF-16");
         }
     }
-    assert_eq!(shell.ok("ottla consume t --from earliest --until end"), "node.id=x\n");
+    assert_eq!(shell.ok("ottla consume t --from earliest --until end"), "log.retention.ms=x\n");
     shell.running.stop().await.unwrap();
 }
