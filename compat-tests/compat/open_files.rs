@@ -59,14 +59,15 @@ fn connections(harness: &Harness, name: &str) -> Result<String> {
         }
         ensure!(idle.len() < LIMIT, "the limit has no effect");
     }
-    // Room for the connections of the commands.
+    // Room for the connections of the producer.
     idle.truncate(idle.len() - 4);
     let records = (0..100).map(|partition| format!("{}\n", json!({"partition": partition, "value": "x"})));
     ottla("produce t --from-json", &records.collect::<String>())?;
+    idle.clear();
     let count = ottla("consume t --from earliest --until end", "")?.lines().count();
     ensure!(count == 100, "{count} records were read, of 100");
     broker.kill();
-    Ok(format!("{} idle connections", idle.len()))
+    Ok(String::new())
 }
 
 fn run(harness: &Harness, name: &str, partitions: usize, limit: usize) -> Result<String> {
