@@ -14,6 +14,7 @@ use checks::Need;
 use super::harness::{Harness, Target};
 use super::{Entry, Tier, page};
 use crate::kit::broker::api_versions;
+use crate::kit::{Broker, Kind, Layout};
 use crate::recorded;
 use crate::schema::Schemas;
 
@@ -47,7 +48,7 @@ pub type Versions = BTreeMap<i16, (i16, i16)>;
 
 /// Checks that each advertised API has the same version range as in Apache Kafka, so that clients negotiate the same
 /// version with both.
-fn run(harness: &Harness, _: &str) -> Result<String> {
+fn run(harness: &Harness, name: &str) -> Result<String> {
     let (ours, theirs) = (advertised(harness.judged()?)?, advertised(harness.reference()?)?);
     let mut mismatches = Vec::new();
     for (key, range) in &ours {
@@ -61,7 +62,9 @@ fn run(harness: &Harness, _: &str) -> Result<String> {
     }
     let schemas = Schemas::kafka()?;
     if harness.options.page && harness.judges_ottla() {
-        page::replace("apis", &table::markdown(schemas, &ours, &theirs)?)?;
+        let layout = Layout::default().with("ottla.metrics.listener", "0");
+        let broker = Broker::start(Kind::Ottla, &harness.folder(name)?, layout)?;
+        page::replace("apis", &table::markdown(schemas, &versions_of(&broker.address())?, &theirs)?)?;
     }
     let mut missing = Vec::new();
     for (key, (low, high)) in theirs.iter().filter(|(key, _)| !ours.contains_key(key)) {

@@ -102,7 +102,7 @@ groups:
         annotations:
           summary: "A transaction on {{ $labels.instance }} does not end"
           description: >
-            Consumers of committed records wait for it. `kafka-transactions.sh find-hanging` names it.
+            Consumers of committed records wait for it. `ottla txn hanging` names it.
       - alert: RemoteCopiesFallBehind
         expr: min_over_time(kafka_server_brokertopicmetrics_remotecopylagsegments{topic!=""}[15m]) > 2
         for: 15m
