@@ -12,7 +12,7 @@ async fn a_byte_order_mark_is_no_data_and_utf_16_is_refused() {
         shell.fails(&format!("ottla {line}"), "line 1: a byte-order mark");
     }
     shell.write("harmless", "\u{feff}num.partitions=x\n");
-    assert!(shell.ok("ottla check-config harmless").contains("line 1: a byte-order mark"));
+    shell.fails("ottla check-config harmless", "warning: harmless: line 1: a byte-order mark");
     shell.fails(r"printf '\xef\xbb\xbf\r\n' | ottla user set alice", "the password is empty");
     assert!(shell.ok("echo client.id=é | ottla cluster id --command-config -").contains("line 1 is in UTF-8"));
     assert!(shell.ok("ottla cluster id --command-config /dev/null").contains("has no settings"));
@@ -24,4 +24,12 @@ async fn a_byte_order_mark_is_no_data_and_utf_16_is_refused() {
     }
     assert_eq!(shell.ok("ottla consume t --from earliest --until end"), "log.retention.ms=x\n");
     shell.running.stop().await.unwrap();
+}
+
+#[test]
+fn a_variable_from_a_file_has_no_mark_and_no_line_end() {
+    let resolve = include_str!("../../../../docker/kafka/bitnami/kafka-env.sh");
+    let file = r"exec < <(printf '\xef\xbb\xbfan id \r\n'); KAFKA_CLUSTER_ID_FILE=-";
+    let script = format!("{file}\n{resolve}\nprintenv KAFKA_CLUSTER_ID");
+    assert_eq!(std::process::Command::new("bash").args(["-c", &script]).output().unwrap().stdout, b"an id\n");
 }
