@@ -8,7 +8,6 @@ use host::clock::{Instant, monotonic, now};
 use host::troubles::{Held, Trouble};
 use model::Offset;
 use replication::follower::TopicIdPartition;
-use replication::producers::Producers;
 use storage::dirs::LogDir;
 use storage::log::{CleanError, Log, Mended, MendingStep, Search};
 use tracing::{info, warn};
@@ -127,14 +126,20 @@ impl Healing {
         let Some(from) = restorable_from(log) else { return Ok(()) };
         let own = log.clone();
         let tier_end = on_disk(move || Ok(own.producers_needed_from_tier(now())?)).await?;
-        let (mut elsewhere, start) = (Producers::default(), log.start_offset());
-        for node in self.others.of(partition.key()).into_iter().flatten().filter(|_| from < start || tier_end.is_some())
-        {
-            if let Ok(producers) = self.others.producers_below(node, partition.key(), start).await {
-                elsewhere = producers;
+        let (start, leads) = (log.start_offset(), partition.is_leader());
+        let asked = self.others.of(partition.key()).filter(|_| from < start || tier_end.is_some()).unwrap_or_default();
+        let mut answer = None;
+        for node in &asked {
+            answer = self.others.producers_below(*node, partition.key(), start).await.ok();
+            if answer.is_some() {
                 break;
             }
         }
+        // Only a leader cannot wait for the others: it takes no idempotent write meanwhile.
+        if answer.is_none() && !asked.is_empty() && !leads {
+            return Ok(());
+        }
+        let elsewhere = answer.unwrap_or_else(|| log.producers_below(start));
         let unreadable = |error| CleanError::Uncleanable(format!("the producer state is in remote storage: {error}"));
         let in_tier = match tier_end {
             Some(end) => Some(producers_in_tier(&self.remote, partition, &elsewhere, end).await.map_err(unreadable)?),
