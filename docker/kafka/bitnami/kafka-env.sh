@@ -5,6 +5,9 @@ for name in KAFKA_{MOUNTED_CONF_DIR,CLUSTER_ID,KRAFT_CLUSTER_ID,INITIAL_CONTROLL
     origin=${name}_FILE
     [[ -n ${!origin-} ]] || continue
     value=$(cat -- "${!origin}") || { echo "$origin cannot be read" >&2 && exit 2; }
+    # Editors add a byte-order mark, carriage returns and blanks, which would become part of an id or a path.
+    value=${value#$'\xef\xbb\xbf'}
+    value=${value%"${value##*[![:space:]]}"}
     export "$name=$value"
     unset "$origin"
 done

@@ -39,6 +39,8 @@ pub struct File {
     pub has_end_marker: bool,
     /// The last line, if it may end in the middle of a value.
     pub unfinished_line: Option<usize>,
+    /// The line on which the last entry starts, if the last section is a list.
+    pub last_entry: Option<usize>,
 }
 
 /// A resource of the file. Only a topic has partitions and replicas.
@@ -59,7 +61,11 @@ impl File {
             unfinished_line: (!text.ends_with(['\n', '}', ']', '"', '\''])).then(|| text.lines().count()),
             ..Self::default()
         };
+        if file.has_end_marker {
+            file.unfinished_line = None;
+        }
         for (section, node) in yaml::parse(text)?.entries()? {
+            file.last_entry = node.list().unwrap_or_default().last().map(|entry| entry.line);
             match section.as_str() {
                 "topics" => node.list()?.iter().try_for_each(|entry| file.add_topic(entry))?,
                 "groups" => node.list()?.iter().try_for_each(|entry| file.add_group(entry))?,

@@ -4,6 +4,15 @@ use config::{Key, Scope};
 
 use crate::configs::{Resource, ResourceType};
 
+/// The keys of a topic that decide which records are deleted.
+pub const RETENTION: [&str; 5] =
+    ["cleanup.policy", "retention.ms", "retention.bytes", "delete.retention.ms", "min.compaction.lag.ms"];
+
+/// Returns the key of [`RETENTION`] for which a key of the brokers is the default.
+pub fn retention_with_default(name: &str) -> Option<&'static str> {
+    RETENTION.into_iter().find(|key| config::topic_synonyms(key).iter().any(|(synonym, _)| *synonym == name))
+}
+
 /// Returns the declaration of a key, which may have the prefix of a listener and of a SASL mechanism.
 pub fn declared(resource: &Resource, name: &str) -> Option<&'static Key> {
     let of_broker = |name: &str| config::key(Scope::Broker, name).or(config::own_keys().find(|key| key.name == name));
@@ -19,9 +28,17 @@ pub fn is_secret(resource: &Resource, name: &str) -> bool {
     declared(resource, name).is_some_and(Key::is_sensitive)
 }
 
-/// Returns true if two values mean the same: a broker describes `0.50` as `0.5`.
+/// Returns true if two values mean the same: a broker describes `0.50` as `0.5`, and `EARLIEST` as `earliest`.
 pub fn is_same(resource: &Resource, name: &str, a: &str, b: &str) -> bool {
-    let parse = |text| declared(resource, name)?.parse(text).ok();
+    let scope = match resource.kind {
+        ResourceType::Topic => Scope::Topic,
+        ResourceType::Group => Scope::Group,
+        _ => Scope::Broker,
+    };
+    let parse = |text: &str| {
+        let stored = config::kafka_spelling(scope, name, text);
+        declared(resource, name)?.parse(stored.as_deref().unwrap_or(text)).ok()
+    };
     a == b || matches!((parse(a), parse(b)), (Some(a), Some(b)) if a == b)
 }
 

@@ -3,12 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use client::cluster::Cluster;
+use metadata::MetadataVersion;
+use model::Subnet;
 use model::acl::{Acl, AclOperation, AclPermissionType};
 
 use super::current::{self, OwnConfigs};
 use super::file::{Declared, File};
 use super::step::{Difference, Step};
 use super::{Prune, keys};
+use crate::cluster::features;
 use crate::configs::{Resource, ResourceType};
 use crate::connect::command_line;
 use crate::error::ToolError;
@@ -23,7 +26,9 @@ pub async fn plan(cluster: &mut Cluster, file: &File, prune: &[Prune]) -> Result
     let mut steps = resources(cluster, file, prune).await?;
     steps.extend(quotas(cluster, file, prune.contains(&Prune::Quotas)).await?);
     steps.extend(acls(cluster, file, prune.contains(&Prune::Acls)).await?);
+    let early = before_defaults(file, &steps)?;
     steps.sort_by_key(|(step, _)| match step {
+        Step::Configure(resource, _) if early.contains(resource) => -1,
         // New topics are validated against the defaults.
         Step::Configure(resource, _) if resource.kind == ResourceType::Broker => 0,
         Step::CreateTopic { .. } | Step::AddPartitions { .. } | Step::Configure(..) | Step::SetQuotas(..) => 1,
@@ -36,6 +41,36 @@ pub async fn plan(cluster: &mut Cluster, file: &File, prune: &[Prune]) -> Result
         Step::DeleteTopic(_) => 6,
     });
     Ok(steps)
+}
+
+/// Returns the topics whose retention must change before the defaults do, so that no state in between deletes records
+/// that both ends keep. Refuses a topic that would have a mix of both ends for a while.
+fn before_defaults(file: &File, steps: &[Planned]) -> Result<BTreeSet<Resource>, ToolError> {
+    let (mut defaults, mut topics) = (Vec::new(), BTreeSet::new());
+    for (step, _) in steps {
+        let Step::Configure(resource, changes) = step else { continue };
+        for change in changes {
+            match resource.kind {
+                ResourceType::Broker => defaults.extend(keys::retention_with_default(&change.key)),
+                ResourceType::Topic if keys::RETENTION.contains(&&*change.key) => _ = topics.insert(resource.clone()),
+                _ => {}
+            }
+        }
+    }
+    for topic in &topics {
+        let declared = &file.resources[topic];
+        if let Some(key) = defaults.iter().find(|key| !declared.configs.contains_key(**key)) {
+            let remedy = format!("give the topic its own {key} for this run");
+            let reason =
+                format!("the retention of {topic} and its default both change, which may delete records in between");
+            return refuse(declared.line, format!("{reason}; {remedy}"));
+        }
+    }
+    Ok(if defaults.is_empty() { BTreeSet::new() } else { topics })
+}
+
+fn refuse_cut_off<T>(line: usize) -> Result<T, ToolError> {
+    refuse(line, "the file may be cut off in this value; if it is whole, end it with a line break")
 }
 
 fn refuse<T>(line: usize, reason: impl std::fmt::Display) -> Result<T, ToolError> {
@@ -70,7 +105,7 @@ async fn resources(cluster: &mut Cluster, file: &File, prune: &[Prune]) -> Resul
         let declared = &file.resources[&resource];
         let mut changed = changes.iter().filter_map(|change| declared.configs.get(&change.key));
         if let Some((line, _)) = changed.find(|(line, _)| Some(*line) == file.unfinished_line) {
-            return refuse(*line, "the file may be cut off in this value; if it is whole, end it with a line break");
+            return refuse_cut_off(*line);
         }
         if !changes.is_empty() {
             steps.push((Step::Configure(resource, changes), Some(declared.line)));
@@ -156,6 +191,7 @@ async fn quotas(cluster: &mut Cluster, file: &File, prunes: bool) -> Result<Vec<
             }
         }
         if !changes.is_empty() {
+            line.map_or(Ok(()), |line| check_finished(file, line))?;
             steps.push((Step::SetQuotas(entity.clone(), changes), line));
         }
     }
@@ -173,7 +209,9 @@ async fn acls(cluster: &mut Cluster, file: &File, prunes: bool) -> Result<Vec<Pl
     let mut steps = Vec::new();
     for (acl, line) in &file.acls {
         if !others.remove(acl) {
+            check_finished(file, *line)?;
             check_new(acl, *line)?;
+            check_subnet(cluster, &acl.host, *line).await?;
             steps.push((Step::AddAcl(acl.clone()), Some(*line)));
         }
     }
@@ -181,6 +219,26 @@ async fn acls(cluster: &mut Cluster, file: &File, prunes: bool) -> Result<Vec<Pl
         steps.extend(others.into_iter().map(|acl| (Step::RemoveAcl(acl), None)));
     }
     Ok(steps)
+}
+
+/// Refuses the entry that starts on `line` if the file may be cut off in it.
+fn check_finished(file: &File, line: usize) -> Result<(), ToolError> {
+    file.unfinished_line.filter(|_| file.last_entry == Some(line)).map_or(Ok(()), refuse_cut_off)
+}
+
+/// CreateAcls has no dry run, and would add the ACLs that allow while it refuses one that denies.
+async fn check_subnet(cluster: &mut Cluster, host: &str, line: usize) -> Result<(), ToolError> {
+    if !host.contains('/') {
+        return Ok(());
+    }
+    if let Err(reason) = host.parse::<Subnet>() {
+        return refuse(line, format!("host {host:?} is no subnet: {reason}"));
+    }
+    let levels = features::finalized(cluster).await?;
+    if !levels.get("metadata.version").is_some_and(|level| MetadataVersion(*level).has_subnet_acls()) {
+        return refuse(line, "a subnet as host needs metadata.version 4.4-IV1");
+    }
+    Ok(())
 }
 
 /// Refuses an ACL that could have no effect. One that the cluster already has is not checked, so that any export applies.

@@ -26,9 +26,10 @@ async fn an_export_changes_nothing_on_its_cluster_and_makes_another_the_same() {
         "odd.yaml",
         r#"
 topics: [{name: 007, configs: {min.cleanable.dirty.ratio: 0.50, preallocate: FALSE}}, {name: "null"}]
+groups: [{name: loud, configs: {share.auto.offset.reset: EARLIEST}}]
 acls:
 - {principal: "User:CN=é, O=#\n", transactional_id: "*", host: "::1", deny: All}
-- {principal: User:no, cluster: true, allow: [Describe]}
+- {principal: User:no, cluster: true, host: 10.0.0.0/8, allow: [Describe]}
 quotas:
 - {user_defaults: true, client: "<default>", limits: {request_percentage: 12.5}}
 - {ip: 127.0.0.9, limits: {connection_creation_rate: 100}}
@@ -70,6 +71,22 @@ async fn nothing_is_deleted_unless_asked_for_and_a_mistake_changes_nothing() {
         ("topics:\n- name: a\n- {name: b, configs: {retention: 1}}\n...", "--prune topics", "on line 3"),
         ("topics: [{name: a}, {name: orders, partitions: 1}]", "", "cannot be removed"),
         ("topics: [{name: orders, replication_factor: 2}]", "", "ottla partition move"),
+        ("quotas:\n- user: alice\n  limits:\n    producer_byte_rate: 10", "", "line 4: the file may be cut off"),
+        (
+            "acls:\n- principal: User:a\n  allow: All\n  pattern: prefixed\n  topic: o",
+            "",
+            "line 5: the file may be cut",
+        ),
+        (
+            "acls: [{<<: &a {principal: User:a, topic: t}, allow: All}, {<<: *a, host: 10/8, deny: All}]",
+            "",
+            "no subnet",
+        ),
+        (
+            "broker_defaults: {log.retention.ms: 1}\ntopics: [{name: jobs, configs: {cleanup.policy: compact}}]",
+            "",
+            "its own retention.ms",
+        ),
         ("broker_defaults: {log.retention: 1}", "", "line 1: unknown key"),
         ("acls: [{principal: User:a, group: g, deny: Write}]", "", "has no operation WRITE"),
     ] {
@@ -81,6 +98,13 @@ async fn nothing_is_deleted_unless_asked_for_and_a_mistake_changes_nothing() {
     assert_eq!(shell.ok("ottla export"), grown);
     assert!(shell.ok(&format!("ottla apply cluster.yaml {PRUNE}")).ends_with("- topic extra\n4 changes made\n"));
     assert_eq!(shell.ok("ottla export"), before);
+
+    // The shorter default never applies to the topic.
+    shell.write(
+        "keep.yaml",
+        "broker_defaults: {log.retention.ms: 1}\ntopics: [{name: jobs, configs: {retention.ms: -1}}]",
+    );
+    assert!(shell.ok("ottla apply keep.yaml").starts_with("~ topic jobs\n"));
 
     // Each of these names is valid, but they collide.
     shell.write("late.yaml", "topics: [{name: a.b}, {name: a_b}]\n...\n");
