@@ -8,7 +8,9 @@ pub use crate::cluster::health::controllers::problems as quorum_problems;
 pub use crate::cluster::health::{Health, Problem, Severity, check as health};
 pub use crate::cluster::quorum::{Quorum, QuorumNode, Role, read as quorum};
 pub use crate::commands::{run, run_while_awaited};
-pub use crate::configs::{ComparedConfig, Resource, ResourceType as ConfigResourceType, compared as compared_configs};
+pub use crate::configs::{
+    ComparedConfig, Resource, ResourceType as ConfigResourceType, alter as alter_configs, compared as compared_configs,
+};
 pub use crate::connect::connect;
 pub use crate::consume::filter::Filter;
 pub use crate::consume::search::{Cursor, FoundHeader, FoundRecord, Origin, Outcome, Search, SearchResult, search};

@@ -20,6 +20,8 @@ pub struct Apply {
     client_file: Option<PathBuf>,
     /// The position of the inter-broker listener among the broker's listeners.
     listener: usize,
+    /// Its advertised host and port, if it has TLS: the certificate is for that name.
+    certified: Option<(String, u16)>,
 }
 
 impl Apply {
@@ -39,7 +41,11 @@ impl Apply {
             "{FILE} cannot connect to the listener {}: name a client properties file in {CLIENT_FILE}",
             listeners.inter_broker
         );
-        Ok(Some(Self { file, client_file, listener }))
+        let advertised = listeners.advertised.iter().find(|listener| listener.name == listeners.inter_broker);
+        let certified = advertised.filter(|_| protocol.has_tls());
+        let certified = certified
+            .and_then(|it| Some((it.host.clone().or_else(|| host::net::canonical_host_name().ok())?, it.port)));
+        Ok(Some(Self { file, client_file, listener, certified }))
     }
 
     /// Applies the file. `addresses` are those that the broker's listeners are bound to.
@@ -51,9 +57,16 @@ impl Apply {
         if address.ip().is_unspecified() {
             address.set_ip(Ipv4Addr::LOCALHOST.into());
         }
+        let address = match &self.certified {
+            Some((host, port)) => {
+                let port = if *port == 0 { address.port() } else { *port };
+                if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
+            }
+            None => address.to_string(),
+        };
         let started = host::clock::monotonic();
         loop {
-            let status = self.attempt(address).await.context("`ottla apply` cannot be run")?;
+            let status = self.attempt(&address).await.context("`ottla apply` cannot be run")?;
             if status.success() {
                 return Ok(());
             }
@@ -64,9 +77,9 @@ impl Apply {
         }
     }
 
-    async fn attempt(&self, address: SocketAddr) -> std::io::Result<ExitStatus> {
+    async fn attempt(&self, address: &str) -> std::io::Result<ExitStatus> {
         let mut command = Command::new(env::current_exe()?);
-        command.args(["apply", "--bootstrap-server", &address.to_string()]).env_remove("OTTLA_PROFILE");
+        command.args(["apply", "--bootstrap-server", address]).env_remove("OTTLA_PROFILE");
         if let Some(file) = &self.client_file {
             command.arg("--command-config").arg(file);
         }

@@ -11,6 +11,8 @@ use crate::args::Container;
 
 /// Bitnami's image takes this file as it is, by the link `/opt/bitnami/kafka`. Apache's overwrites it.
 const INSTALLED: &str = "/opt/kafka/config/server.properties";
+/// Where Bitnami's image looks for a mounted file by default.
+const BITNAMI: &str = "/bitnami/kafka/config/server.properties";
 /// Apache's image takes this file if it has no other settings.
 const FALLBACK: &str = "/etc/kafka/docker/server.properties";
 /// Files that the images' own start overwrites or passes over.
@@ -101,16 +103,19 @@ impl Mounts<'_> {
         Ok(inputs)
     }
 
-    /// Refuses to begin an empty node while Bitnami's volume holds the data of one.
+    /// Refuses to begin an empty node while Bitnami's volume holds the data of one, or while Bitnami's inputs lead away
+    /// from the data in another image's volume.
     ///
     /// # Errors
     /// That volume is formatted, and none of `log_dirs` is.
     pub fn check_no_data_is_left(&self, log_dirs: &[String]) -> Result<()> {
         let is_formatted = |dir: &str| self.has(Path::new(dir).join("meta.properties"));
+        let is_bitnami = self.has(BITNAMI) || self.has(INSTALLED) || log_dirs.iter().any(|dir| dir == bitnami::DATA);
+        let mut volumes = LOG_DIRS.into_iter().filter(|_| is_bitnami).chain([bitnami::DATA]);
+        let Some(volume) = volumes.find(|dir| is_formatted(dir)) else { return Ok(()) };
         ensure!(
-            !is_formatted(bitnami::DATA) || log_dirs.iter().any(|dir| is_formatted(dir)),
-            "{} holds a node's data, but log.dirs is {}, which has none: change log.dirs, or move the data",
-            bitnami::DATA,
+            log_dirs.iter().any(|dir| is_formatted(dir)),
+            "{volume} holds a node's data, but log.dirs is {}, which has none: change log.dirs, or move the data",
             log_dirs.join(",")
         );
         Ok(())
@@ -166,7 +171,6 @@ mod tests {
     use super::*;
 
     const APACHE: &str = "/mnt/shared/config/server.properties";
-    const BITNAMI: &str = "/bitnami/kafka/config/server.properties";
     const FOR_EVER: &str = "\u{feff}# Kept\nlog.retention.ms=-1\nprocess.roles=broker";
 
     fn root(files: &[(&str, &str)]) -> tempfile::TempDir {
@@ -221,6 +225,14 @@ mod tests {
                 assert!(said.contains(file), "{file} with {variable}: {said}");
             }
         }
+    }
+
+    #[test]
+    fn bitnamis_file_does_not_lead_away_from_the_data() {
+        let files = [("/var/lib/kafka/data/meta.properties", "node.id=1"), (BITNAMI, FOR_EVER)];
+        let check = |files, dir: &str| Mounts(root(files).path()).check_no_data_is_left(&[dir.to_owned()]);
+        assert!(check(&files, bitnami::DATA).is_err() && check(&files, "/elsewhere").is_err());
+        assert!(check(&files, "/var/lib/kafka/data").is_ok() && check(&files[..1], "/elsewhere").is_ok());
     }
 
     #[test]

@@ -49,8 +49,15 @@ impl Configs {
         if self.describe {
             return self.description().await;
         }
-        for command in self.changes()? {
-            command.run(&self.bootstrap).await?;
+        match kind {
+            "topic" => self.alter_resource(ConfigResourceType::Topic).await?,
+            "broker" => self.alter_resource(ConfigResourceType::Broker).await?,
+            "group" => self.alter_resource(ConfigResourceType::Group).await?,
+            _ => {
+                for command in self.client_changes()? {
+                    command.run(&self.bootstrap).await?;
+                }
+            }
         }
         Ok(match name {
             Some(name) => format!("Completed updating config for {kind} {name}.\n"),
@@ -74,7 +81,20 @@ impl Configs {
         Command::new(command).option(kind, name).flag(&format!("{kind}-defaults"), self.entity_default)
     }
 
-    fn changes(&self) -> Result<Vec<Command>> {
+    /// Makes all changes or none: half of them could be a retention that nobody has asked for.
+    async fn alter_resource(&self, kind: ConfigResourceType) -> Result<()> {
+        let name = self.entity().1.unwrap_or_default().to_owned();
+        let is_default = self.entity_default && kind == ConfigResourceType::Broker;
+        ensure!(is_default || !name.is_empty(), "--entity-name is missing or empty");
+        let added = self.add_config.as_deref().map(entries).transpose()?.unwrap_or_default();
+        let added = added.into_iter().map(|(key, value)| (key.to_owned(), Some(value.to_owned())));
+        let changes = Vec::from_iter(self.delete_config.iter().map(|key| (key.trim().to_owned(), None)).chain(added));
+        let mut cluster = wait_for(&self.bootstrap.options()).await?;
+        Ok(queries::alter_configs(&mut cluster, &Resource { kind, name }, &changes, false).await?)
+    }
+
+    /// Returns the commands that change quotas and passwords.
+    fn client_changes(&self) -> Result<Vec<Command>> {
         let (kind, name) = self.entity();
         let is_scram = |key: &str| kind == "user" && key.starts_with("SCRAM-");
         let (mut commands, mut added, mut deleted) = (Vec::new(), Vec::new(), Vec::new());
@@ -90,15 +110,11 @@ impl Configs {
                 false => deleted.push(key),
             }
         }
-        let (set, unset) = match kind {
-            "user" | "client" | "ip" => ("quota set", "quota remove"),
-            _ => ("config set", "config unset"),
-        };
         if !added.is_empty() {
-            commands.push(self.for_entity(set).operands(added));
+            commands.push(self.for_entity("quota set").operands(added));
         }
         if !deleted.is_empty() {
-            commands.push(self.for_entity(unset).operands(deleted));
+            commands.push(self.for_entity("quota remove").operands(deleted));
         }
         Ok(commands)
     }

@@ -32,8 +32,8 @@ pub async fn page(visit: &mut Visit<'_>) -> Result<View, Failure> {
     let source = source(visit, place).await?;
     let (record, to) = (&source.record, request.parameter("to").map_or(source.home.as_str(), str::trim));
     let written = match check(visit, record, to).await {
-        Ok(()) if super::is_confirmed(request) => write(visit, &source, to).await.map(Some),
-        checked => checked.map(|()| None),
+        Ok(partitions) if super::is_confirmed(request) => write(visit, &source, to, partitions).await.map(Some),
+        checked => checked.map(|_| None),
     };
     let back = place.link("/record", decoders);
     let form = html! {
@@ -89,8 +89,9 @@ async fn source(visit: &mut Visit<'_>, place: Place<'_>) -> Result<Source, Failu
             }
         }
     }
+    let home_partition = dead_letter::partition(&record);
     let record = dead_letter::unwrapped(record);
-    Ok(Source { topic: place.topic.to_owned(), record, schemas, home, home_partition: None, explanation })
+    Ok(Source { topic: place.topic.to_owned(), record, schemas, home, home_partition, explanation })
 }
 
 impl Source {
@@ -112,8 +113,8 @@ async fn original(visit: &mut Visit<'_>, place: Place<'_>) -> Result<Option<(Fou
     }
 }
 
-/// Fails for what would keep the record from being written as it is.
-async fn check(visit: &mut Visit<'_>, record: &FoundRecord, topic: &str) -> Result<(), ToolError> {
+/// Fails for what would keep the record from being written as it is. Returns the topic's number of partitions.
+async fn check(visit: &mut Visit<'_>, record: &FoundRecord, topic: &str) -> Result<i32, ToolError> {
     if record.headers.len() < record.header_count {
         return Err(ToolError::Usage("the record has too many headers for the console".to_owned()));
     }
@@ -127,13 +128,18 @@ async fn check(visit: &mut Visit<'_>, record: &FoundRecord, topic: &str) -> Resu
             format!("you need Write on the topic {topic}"),
         ));
     }
-    Ok(())
+    Ok(outline.topic.partitions.len() as i32)
 }
 
-async fn write<'a>(visit: &Visit<'_>, source: &Source, topic: &'a str) -> Result<Place<'a>, ToolError> {
+async fn write<'a>(
+    visit: &Visit<'_>,
+    source: &Source,
+    topic: &'a str,
+    partitions: i32,
+) -> Result<Place<'a>, ToolError> {
     let record = NewRecord {
         // Clients differ in how they partition keys, so a record returns to the partition that its producer chose.
-        partition: source.home_partition.filter(|_| topic == source.home),
+        partition: source.home_partition.filter(|index| topic == source.home && (0..partitions).contains(index)),
         key: source.record.key.as_deref(),
         value: source.record.value.as_deref(),
         headers: source.record.headers.iter().map(FoundHeader::borrowed).collect(),

@@ -6,18 +6,30 @@ use super::one::Place;
 
 /// The header with the original topic in the dead letters of share groups (KIP-1191).
 const SHARE_TOPIC: &str = "__dlq.errors.topic";
+/// The same for Spring, whose numbers are binary.
+const SPRING_TOPIC: &str = "kafka_dlt-original-topic";
 /// That header, and the prefix of all that describe the failure: for share groups, Kafka Connect, Kafka Streams and
 /// Spring.
 const CONVENTIONS: [(&str, &str); 4] = [
     (SHARE_TOPIC, "__dlq.errors."),
     ("__connect.errors.topic", "__connect.errors."),
     ("__streams.errors.topic", "__streams.errors."),
-    ("kafka_dlt-original-topic", "kafka_dlt-"),
+    (SPRING_TOPIC, "kafka_dlt-"),
 ];
 
 /// Returns the topic in which the record failed; `None` if it is no dead letter.
 pub fn topic(record: &FoundRecord) -> Option<&str> {
     CONVENTIONS.iter().find_map(|(name, _)| header(record, name))
+}
+
+/// Returns the partition in which the record failed.
+pub fn partition(letter: &FoundRecord) -> Option<i32> {
+    let (name, _) = CONVENTIONS.iter().find(|(name, _)| header(letter, name).is_some())?;
+    let number = name.replace("topic", "partition");
+    if *name == SPRING_TOPIC {
+        return Some(i32::from_be_bytes(bytes(letter, &number)?.try_into().ok()?));
+    }
+    header(letter, &number)?.parse().ok()
 }
 
 /// Returns where the record is that a share group has given up.
@@ -43,6 +55,9 @@ pub fn unwrapped(mut letter: FoundRecord) -> FoundRecord {
 }
 
 fn header<'a>(record: &'a FoundRecord, name: &str) -> Option<&'a str> {
-    let found = record.headers.iter().find(|header| header.name == name)?;
-    std::str::from_utf8(found.value.as_ref()?).ok()
+    std::str::from_utf8(bytes(record, name)?).ok()
+}
+
+fn bytes<'a>(record: &'a FoundRecord, name: &str) -> Option<&'a [u8]> {
+    record.headers.iter().find(|header| header.name == name)?.value.as_deref()
 }

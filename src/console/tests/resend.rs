@@ -39,5 +39,19 @@ async fn records_and_dead_letters_are_sent_again_as_they_were_first_written() {
     ]);
     let stored = exported(&console, &[("topic", "jobs")]).await;
     assert_eq!(Vec::from_iter(stored.iter().map(|it| json!([it["key"], it["value"], it["headers"]]))), expected);
+
+    // A letter returns to the partition of its record, if the topic still has that.
+    send(&console, "/create-topic", &[("topic", "wide"), ("partitions", "6")]).await;
+    for (offset, prefix, number, partition) in [
+        ("5", "__connect.errors.", "5", 5),
+        ("6", "__streams.errors.", "4", 4),
+        ("7", "kafka_dlt-original-", "\0\0\0\x03", 3),
+        ("8", "__connect.errors.", "6", 2),
+    ] {
+        let names = ["topic", "partition"].map(|name| format!("{prefix}{name}"));
+        put(cluster, "dlq", [Some(b"k"), Some(b"v")], &[(&names[0], "wide"), (&names[1], number)]).await;
+        let (_, page) = get(&console, form("/resend", &at("dlq", offset))).await;
+        assert!(page.contains(&format!("wide, partition {partition},")), "{page}");
+    }
     running.stop().await.unwrap();
 }

@@ -123,6 +123,9 @@ fn init_services_set_configurations_users_and_acls() {
           --delete-config segment.ms",
                 Ok("Completed updating config for topic t."),
             ),
+            ("kafka-configs $B --alter --topic t --delete-config segment.ms", Ok("Completed")),
+            ("kafka-configs $B --alter --topic t --add-config retention.ms=1 --delete-config retention.ms", Err("")),
+            ("kafka-configs $B --alter --broker '' --add-config log.retention.ms=1", Err("empty")),
             (
                 "kafka-configs $B --describe --entity-type topics; echo end",
                 Ok("are:\n  cleanup.policy=compact,delete sensitive=false\n  retention.ms=-1 sensitive=false\nend"),
@@ -176,6 +179,28 @@ fn the_console_clients_write_and_read() {
             ("kafka-console-producer $B --topic t --property ignore.error=true", Err("ignore.error is not supported")),
         ],
     );
+}
+
+#[test]
+fn a_container_applies_its_file_by_the_name_in_its_certificate() {
+    let trust = "ssl.truststore.type=PEM\nssl.truststore.location=ca.pem\n";
+    let setup = Setup::new(&format!(
+        "{trust}ssl.keystore.type=PEM\nssl.keystore.location=node.pem\ninter.broker.listener.name=SSL\n\
+         listeners=SSL://127.0.0.1:0,CONTROLLER://127.0.0.1:0\nadvertised.listeners=SSL://localhost:0\n\
+         listener.security.protocol.map=SSL:SSL,CONTROLLER:PLAINTEXT\n"
+    ));
+    let key = rcgen::KeyPair::generate().unwrap();
+    let certificate = rcgen::CertificateParams::new(["localhost".to_owned()]).unwrap().self_signed(&key).unwrap().pem();
+    setup.write("ca.pem", &certificate);
+    setup.write("node.pem", &(key.serialize_pem() + &certificate));
+    setup.write("client.properties", &format!("{trust}security.protocol=SSL\n"));
+    setup.write("good.yaml", "topics:\n  - name: orders\n");
+    let script = "kafka-storage format -t random -c server.properties --standalone
+        mkfifo out; export OTTLA_APPLY=good.yaml OTTLA_APPLY_CONFIG=client.properties
+        ottla container --config server.properties > out 2>&1 & trap 'kill -9 $!; wait' EXIT
+        sed '/is ready on/q; /is not applied/q' out";
+    let output = shell(&setup, script).unwrap();
+    assert!(output.contains("orders") && output.contains("is ready on"), "{output}");
 }
 
 #[test]
