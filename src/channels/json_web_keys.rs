@@ -175,7 +175,7 @@ impl KeySet {
             }
             None => self.source.endpoint.get().await.map_err(FetchError::Download)?,
         };
-        let document: Value = serde_json::from_str(&text)?;
+        let document: Value = serde_json::from_str(text.trim_start_matches('\u{feff}'))?;
         let keys = document.get("keys").and_then(Value::as_array).ok_or(FetchError::NoKeys)?;
         let usable = |key: &Value| {
             WebKey::parse(key).unwrap_or_else(|reason| {

@@ -31,12 +31,20 @@ impl CredentialsFile {
 
     fn read(&self) -> Result<AwsCredential, String> {
         let text = host::fs::read_to_string(&self.0).map_err(|error| error.to_string())?;
-        let pairs = config::parse_properties(&text).map_err(|error| format!("{}: {error}", self.0))?;
+        let pairs = config::parse_properties(text.trim_start_matches('\u{feff}'))
+            .map_err(|error| format!("{}: {error}", self.0))?;
         let value = |key: &str| {
             let named = |name: &str| pairs.iter().rfind(|pair| pair.0 == name).map(|pair| pair.1.trim().to_owned());
             named(&format!("rsm.config.storage.{key}")).or_else(|| named(key))
         };
         let required = |key: &str| value(key).ok_or_else(|| format!("{} has no {key}", self.0));
+        // These two go into headers.
+        let is_plain = |text: String| text.bytes().all(|byte| byte.is_ascii_graphic() && !b"\"'".contains(&byte));
+        if let Some(key) =
+            ["aws.access.key.id", "aws.session.token"].iter().find(|key| !value(key).is_none_or(is_plain))
+        {
+            return Err(format!("{}: {key} must be ASCII, without spaces or quotes", self.0));
+        }
         Ok(AwsCredential {
             key_id: required("aws.access.key.id")?,
             secret_key: required("aws.secret.access.key")?,
@@ -91,5 +99,25 @@ impl UnfinishedUploads {
             }
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_credentials_file_may_have_a_mark_but_no_stray_characters() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = CredentialsFile(dir.path().join("keys").display().to_string());
+        let token = |text: &str| {
+            let lines = format!("\u{feff}aws.session.token={text}\r\naws.access.key.id=a\r\naws.secret.access.key=b");
+            host::fs::replace(&file.0, lines.as_bytes()).unwrap();
+            file.read().map(|credential| credential.token)
+        };
+        assert_eq!(token("t"), Ok(Some("t".to_owned())));
+        for text in ["\"t\"", "\u{ff54}"] {
+            assert!(token(text).unwrap_err().contains("aws.session.token must be ASCII"));
+        }
     }
 }
