@@ -52,6 +52,7 @@ const COMMANDS: &[(&str, &str, [Expected; 2])] = &[
     ("config get --broker GOOD --broker BAD node.id", "broker GOOD", [Entries; 2]),
     ("config list", "retention.ms", [Entries, Details]),
     ("consume spread --from earliest --until end", "record", [Entries; 2]),
+    ("export", "retention.ms", [Complete; 2]),
     ("group describe", "LIVE", [Entries; 2]),
     ("group describe LIVE --events", "LIVE", [Details; 2]),
     ("group describe LOST LIVE", "LIVE", [Entries; 2]),
