@@ -453,7 +453,8 @@ impl<'a> LogLoader<'a> {
         let producers = self.snapshots.load(self.partition_dir, start, max_offset, self.now, expiration)?;
         if !self.snapshots.has_any(self.tier_end.unwrap_or(Offset(0)), max_offset) {
             // Only the tier or another replica knows the producers of the batches before the first segment.
-            self.doubt_producers(self.tier_end.or(had_first.then(|| start.plus(-1))))?;
+            let deleted = (had_first && self.options.config.is_replicated).then(|| start.plus(-1));
+            self.doubt_producers(self.tier_end.or(deleted))?;
         }
         Ok(producers)
     }
