@@ -32,10 +32,26 @@ pub use record::{Header, Headers, Payload, Record, Records, payload};
 
 /// Returns the CRC-32C (Castagnoli) of `bytes`, the checksum used in record batches and producer snapshots.
 pub fn crc32c(bytes: &[u8]) -> u32 {
-    ::crc32c::crc32c(bytes)
+    crc_fast::crc32_iscsi(bytes)
 }
 
 /// Computes a checksum incrementally: `crc` is the checksum of the previous pieces, or 0 for the first piece.
 pub fn crc32c_append(crc: u32, piece: &[u8]) -> u32 {
-    ::crc32c::crc32c_append(crc, piece)
+    let mut digest = crc_fast::Digest::new_with_init_state(crc_fast::CrcAlgorithm::Crc32Iscsi, u64::from(!crc));
+    digest.update(piece);
+    digest.finalize() as u32
+}
+
+#[cfg(test)]
+mod checksum_tests {
+    #[test]
+    fn checksums_of_any_length_and_split_equal_those_of_another_library() {
+        let bytes: Vec<u8> = (0..70_000u32).map(|n| (n.wrapping_mul(2_654_435_761) >> 24) as u8).collect();
+        for len in (0..600).chain([4095, 16_001, 69_990]) {
+            let whole = &bytes[len % 9..][..len];
+            let (first, second) = whole.split_at(len / 3);
+            assert_eq!(super::crc32c(whole), ::crc32c::crc32c(whole));
+            assert_eq!(super::crc32c_append(super::crc32c_append(0, first), second), ::crc32c::crc32c(whole));
+        }
+    }
 }

@@ -147,7 +147,7 @@ impl<'a> Batch<'a> {
 
     /// Checks that the checksum matches the bytes (CRC-32C over everything from the attributes on).
     pub fn check_crc(&self) -> Result<(), BatchError> {
-        let (stored, computed) = (self.crc(), crc32c::crc32c(&self.0[ATTRIBUTES_AT..]));
+        let (stored, computed) = (self.crc(), super::crc32c(&self.0[ATTRIBUTES_AT..]));
         if stored == computed { Ok(()) } else { Err(BatchError::Crc { stored, computed }) }
     }
 
