@@ -25,8 +25,9 @@ use super::cpu_bound::HeldPermit;
 const TICK: Duration = Duration::from_millis(4);
 /// The watchdog sleeps after this many ticks without a call.
 const IDLE_TICKS: u32 = 8;
-/// Offers that were taken back stay queued. A thread is released to discard them after this many calls.
-const STALE_OFFERS: u64 = 4096;
+/// Offers that were taken back stay queued. A thread is released to discard them after this many calls. Workers
+/// compete with it for the queue, so thousands at once would delay a request by a millisecond.
+const STALE_OFFERS: u64 = 128;
 
 thread_local! {
     /// Set on the threads of a [`Runtime`].
@@ -342,7 +343,7 @@ mod tests {
         Runtime::new(2, 3).unwrap().block_on(async {
             let count = |task: u64| async move {
                 let mut sum = 0;
-                for call in 0..3 * STALE_OFFERS {
+                for call in 0..100 * STALE_OFFERS {
                     sum += may_block(|| may_block(|| 1));
                     if call % 1000 == task {
                         cpu_bound(async { may_block(thread::yield_now) }).await;
@@ -351,7 +352,7 @@ mod tests {
                 sum
             };
             for task in (0..8).map(|task| spawn(count(task))).collect::<Vec<_>>() {
-                assert_eq!(task.await.unwrap(), 3 * STALE_OFFERS);
+                assert_eq!(task.await.unwrap(), 100 * STALE_OFFERS);
             }
         });
     }
