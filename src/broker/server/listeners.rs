@@ -49,10 +49,12 @@ async fn bind_all(
         });
     }
     let socket = &config.socket;
+    // A fixed size turns off the kernel's autotuning, and Kafka's default splits a large request into many calls.
+    let if_set = |key: &str, bytes: i32| if config.settings().contains_key(key) { bytes } else { -1 };
     let options = SocketOptions {
         listen_backlog: socket.listen_backlog_size,
-        send_buffer_bytes: socket.send_buffer_bytes,
-        receive_buffer_bytes: socket.receive_buffer_bytes,
+        send_buffer_bytes: if_set("socket.send.buffer.bytes", socket.send_buffer_bytes),
+        receive_buffer_bytes: if_set("socket.receive.buffer.bytes", socket.receive_buffer_bytes),
     };
     Ok(BoundListeners::bind(&specs, options, limits)?)
 }
