@@ -9,6 +9,7 @@ mod portable;
 
 use std::fs::File;
 use std::io::{self, IoSlice};
+use std::ops::Range;
 
 use tokio::net::TcpStream;
 
@@ -44,6 +45,11 @@ pub(crate) enum Durable {
 /// Writes a file or directory to the storage medium.
 pub(crate) fn sync(file: &File, durable: Durable) -> io::Result<()> {
     either!(sync(file, durable))
+}
+
+/// Starts to write a range of a file to the disk, if the system can.
+pub(crate) fn start_write_back(file: &File, bytes: Range<u64>) -> io::Result<()> {
+    either!(start_write_back(file, bytes))
 }
 
 /// Reads from the page cache. Returns `None` if the read would block. Where the system cannot tell, it blocks.

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::task::Poll;
 
 use model::{ErrorCode, Offset, ProducerId};
-use storage::log::{AbortedTxn, Boundary, ReadError, StorageError};
+use storage::log::{AbortedTxn, Boundary, ReadError, ReadSize, StorageError};
 
 pub use self::batches::Batches;
 use self::remote::{RemoteFetch, RemoteReads};
@@ -23,10 +23,8 @@ use crate::throttles::Throttles;
 pub struct Wanted {
     /// From the first offset to the log end offset, the high watermark or the last stable offset.
     pub offsets: Range<Offset>,
-    /// The limit for the size of the batches.
-    pub max_bytes: usize,
-    /// True if the first batch may exceed the limit.
-    pub min_one_batch: bool,
+    /// How much.
+    pub size: ReadSize,
     /// True if the aborted transactions are needed.
     pub with_aborted: bool,
     /// Who gets the batches.
@@ -158,8 +156,8 @@ impl Reads {
     }
 
     fn read_remote(&self, partition: &Arc<Partition>, wanted: &Wanted) -> Read {
-        let Wanted { offsets: Range { start: from, end: upto }, max_bytes, min_one_batch, with_aborted, purpose } =
-            *wanted;
+        let Wanted { offsets: Range { start: from, end: upto }, size, with_aborted, purpose } = *wanted;
+        let ReadSize { max_bytes, min_one_batch, .. } = size;
         if purpose == Purpose::Follower {
             return Read::Failed(ErrorCode::OffsetMovedToTieredStorage.into());
         }

@@ -159,6 +159,11 @@ impl Shape {
             ("log.flush.offset.checkpoint.interval.ms", dice.pick(&[3_000, if has_rot { 8_000 } else { 60_000 }])),
             ("leader.imbalance.check.interval.seconds", dice.pick(&[5, 300])),
         ];
+        settings.push(("ottla.log.write.back.bytes", dice.pick(&[512, 4_096])));
+        // Without checks on the way out, all readers go on from their bookmarks.
+        if !has_rot && dice.one_in(2) {
+            settings.push(("ottla.read.check.max.bytes.per.second", 0));
+        }
         if crashes == Crashes::AnyWithSyncs || (crashes == Crashes::Never && dice.one_in(2)) {
             settings.push(("log.flush.interval.messages", 1));
         }

@@ -5,6 +5,8 @@ use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 
 use host::task::Turns;
 
+use crate::log::WriteBack;
+
 /// A write that has lasted for this many milliseconds makes its disk count as slow.
 const SLOW_MS: i64 = 500;
 /// A write that has lasted for this many milliseconds makes its disk count as stalled.
@@ -17,6 +19,8 @@ pub struct Disk {
     pub writes: Arc<Turns>,
     /// A task takes one of these before a read that may miss the page cache.
     pub reads: Arc<Turns>,
+    /// The appended records that should go to the disk now.
+    pub write_back: WriteBack,
     /// A log may have failed, or have files to remove or a cleaner checkpoint to write.
     pub(crate) has_chores: Hint,
     /// A log may have sealed segments to flush.
@@ -33,7 +37,17 @@ impl Default for Disk {
     fn default() -> Self {
         let (has_chores, has_unflushed, has_new_high_watermarks, has_new_starts, has_damage) = Default::default();
         let (writes, reads) = (Turns::new(Turns::per_disk()), Turns::new(Turns::per_disk()));
-        Self { writes, reads, has_chores, has_unflushed, has_new_high_watermarks, has_new_starts, has_damage }
+        let write_back = WriteBack::default();
+        Self {
+            writes,
+            reads,
+            write_back,
+            has_chores,
+            has_unflushed,
+            has_new_high_watermarks,
+            has_new_starts,
+            has_damage,
+        }
     }
 }
 

@@ -38,6 +38,7 @@ impl Housekeeping {
     /// Starts the tasks. They stop once the work in progress is done.
     pub fn start(self, tasks: &Essential) -> Vec<Worker> {
         let logs = self.replicas.logs.clone();
+        let part_bytes = self.replicas.metadata.config().logs.write_back_bytes.unsigned_abs();
         let mut watches: Vec<_> = logs.dirs().cloned().map(Handovers::new).collect();
         let task = Worker::essential(tasks, "housekeeping", |stop| async move {
             // These wait for other nodes, so each has its own loop.
@@ -64,7 +65,9 @@ impl Housekeeping {
             }
         });
         let of_dir = |dir: &Arc<LogDir>| {
+            dir.disk().write_back.set_part_bytes(part_bytes);
             [
+                Worker::essential(tasks, "write-back", |stop| write_back(logs.clone(), dir.clone(), stop)),
                 Worker::essential(tasks, "log maintenance", |stop| maintain(logs.clone(), dir.clone(), stop)),
                 Worker::essential(tasks, "flushes of sealed segments", |stop| flush(logs.clone(), dir.clone(), stop)),
             ]
@@ -145,6 +148,21 @@ async fn flush(logs: Arc<LogManager>, dir: Arc<LogDir>, stop: StopSignal) {
             && let Err(error) = host::task::blocking(move || logs.flush_sealed_in(&dir)).await
         {
             error!(%error, "sealed segments could not be flushed");
+        }
+    }
+}
+
+/// Sends the records of busy partitions to the disk.
+async fn write_back(logs: Arc<LogManager>, dir: Arc<LogDir>, stop: StopSignal) {
+    loop {
+        tokio::select! {
+            biased;
+            () = stop.wait() => return,
+            () = dir.disk().write_back.until_due() => {}
+        }
+        let (logs, dir) = (logs.clone(), dir.clone());
+        if let Err(error) = host::task::background(move || logs.write_back_in(&dir)).await {
+            error!(%error, "records could not be written back");
         }
     }
 }

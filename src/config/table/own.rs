@@ -19,6 +19,8 @@ keys! {
         "Memory for the batches and indexes that are read from remote storage.";
     "ottla.remote.storage.timeout.ms" Int "10000" at_least(1), Low ReadOnly,
         "Time for which a request to remote storage may make no progress. An upload gets more, and its completion 30 times as much.";
+    "ottla.log.write.back.bytes" Long "2097152" at_least(0), Low ReadOnly,
+        "Whenever a segment has grown by this much, the system is asked to write that part to the disk. This is no sync. 0 leaves the time to the system.";
     "ottla.scrub.interval.ms" Long "604800000" at_least(0), Medium ReadOnly,
         "Time over which the scrubber reads all segments of a log directory, to find damage. 0 turns it off.";
     "ottla.scrub.max.bytes.per.second" Long "16777216" at_least(65_536), Low ReadOnly,

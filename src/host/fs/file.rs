@@ -2,6 +2,7 @@
 
 use std::cell::Cell;
 use std::io::{self, ErrorKind, IoSlice};
+use std::ops::Range;
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
@@ -190,6 +191,13 @@ impl File {
         }
         record(|| Change::Write(file, begin, joined(slices)));
         Ok(())
+    }
+
+    /// Starts to write a range to the disk, where the system can do that. Waits only while the disk's queue is full.
+    /// Nothing becomes durable, and the range stays in the page cache.
+    pub fn start_write_back(&self, bytes: Range<u64>) -> io::Result<()> {
+        let file = real_or!(Handle, &self.0, file => file.start_write_back());
+        may_block(|| os::start_write_back(file, bytes))
     }
 
     /// Makes the content durable, along with the metadata needed to read it (fdatasync).

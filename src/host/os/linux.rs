@@ -2,6 +2,8 @@
 
 use std::fs::File;
 use std::io::{self, IoSlice, IoSliceMut};
+use std::ops::Range;
+use std::os::fd::{AsFd, BorrowedFd};
 use std::time::Duration;
 
 use model::Timestamp;
@@ -19,6 +21,26 @@ pub(super) fn sync(file: &File, durable: Durable) -> io::Result<()> {
     match durable {
         Durable::Data => file.sync_data(),
         Durable::All => file.sync_all(),
+    }
+}
+
+#[expect(unsafe_code, reason = "rustix lacks this call, which takes no pointer")]
+unsafe extern "C" {
+    safe fn sync_file_range(file: BorrowedFd<'_>, offset: i64, len: i64, flags: u32) -> i32;
+}
+
+pub(super) fn start_write_back(file: &File, bytes: Range<u64>) -> io::Result<()> {
+    /// Without a flag that waits: it would take a write error away from the next sync.
+    const SYNC_FILE_RANGE_WRITE: u32 = 2;
+    let (offset, len) = (bytes.start.cast_signed(), (bytes.end - bytes.start).cast_signed());
+    if sync_file_range(file.as_fd(), offset, len, SYNC_FILE_RANGE_WRITE) == 0 {
+        return Ok(());
+    }
+    let error = io::Error::last_os_error();
+    match Errno::from_io_error(&error) {
+        Some(Errno::IO | Errno::NOSPC | Errno::DQUOT | Errno::ROFS) => Err(error),
+        // The file system or a sandbox refuses the call, so the kernel chooses the time.
+        _ => Ok(()),
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::fs::File;
 use std::io::{self, ErrorKind, IoSlice};
+use std::ops::Range;
 use std::time::Duration;
 
 use rustix::io::{Errno, retry_on_intr};
@@ -25,6 +26,10 @@ pub(super) fn sync(file: &File, _: Durable) -> io::Result<()> {
         Err(error) if is_refused(&error) => Ok(retry_on_intr(|| rustix::fs::fsync(file))?),
         result => result,
     }
+}
+
+pub(super) fn start_write_back(_: &File, _: Range<u64>) -> io::Result<()> {
+    Ok(())
 }
 
 pub(super) fn read_cached_at(file: &File, buffer: &mut [u8], position: u64) -> io::Result<Option<usize>> {

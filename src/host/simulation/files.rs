@@ -272,6 +272,11 @@ impl OpenFile {
         result
     }
 
+    /// Only waits or fails: a power cut may keep any of the unsynced pages anyway.
+    pub(crate) fn start_write_back(&self) -> io::Result<()> {
+        self.files.disk_for("write back", &self.path)?.check(&self.path, |faults| faults.write_errors)
+    }
+
     pub(crate) fn sync(&self) -> io::Result<()> {
         self.files.sync(&self.path, self.inode)
     }

@@ -24,7 +24,7 @@ pub(super) fn read(log: &Log, wanted: &Wanted, checks: &ReadChecks) -> Result<Op
         (ReadChecks::None, Purpose::Consumer) => false,
     };
     let read = || {
-        let slice = log.read_with(wanted.offsets.clone(), wanted.max_bytes, wanted.min_one_batch, should_check)?;
+        let slice = log.read_on(wanted.offsets.clone(), wanted.size, should_check)?;
         if slice.len == 0 {
             return Ok(None);
         }

@@ -11,6 +11,7 @@ use replication::AppendOrigin;
 use replication::producers::{BatchCheck, ProducerError};
 use replication::validate::{BatchInfo, Validated};
 
+use super::positions::Mark;
 use super::{AppendError, Log, LogEnd, StorageError, Writer};
 
 /// Length of the batch prefix that a leader rewrites: the base offset, the batch length and the leader epoch. The magic
@@ -212,6 +213,7 @@ impl Log {
         // The first unstable offset is published by now. Otherwise a follower's fetch could advance the high watermark
         // first, which would move the last stable offset into an open transaction.
         *self.log_end.write() = LogEnd { end, base: active.base, size: position + bytes };
+        self.disk.write_back.note_append(&active, position..position + bytes);
         self.assert_invariants(writer);
         Ok(self.appended(first.base, last.last(), append_time))
     }
@@ -227,6 +229,7 @@ impl Log {
                 writer.bytes_since_index = 0;
             }
             position += batch.info.len as u64;
+            active.mark_end(Mark { offset: batch.last().plus(1), position });
             writer.bytes_since_index += batch.info.len as u64;
             if let Some(ended) = self.change_producers(|producers| producers.append(&batch.info, batch.base))
                 && ended.aborted

@@ -92,6 +92,11 @@ impl Log {
         Ok(due.len())
     }
 
+    /// Returns false if [`Log::files_to_remove`] is known to be 0. Waits for no write.
+    pub(crate) fn may_have_files_to_remove(&self) -> bool {
+        self.writer.try_lock().is_none_or(|writer| writer.deleted_files.len() > 0)
+    }
+
     /// The number of files that were renamed to `.deleted` but are not removed yet.
     pub fn files_to_remove(&self) -> usize {
         self.writer.lock().deleted_files.len()

@@ -1,7 +1,7 @@
 //! Finds the byte range of a segment file that a read returns. Uses only the indexes and a few batch headers, unless
 //! the batches are to be checked.
 
-use std::cell::{Cell, OnceCell};
+use std::cell::Cell;
 use std::io;
 use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
@@ -129,7 +129,7 @@ impl Log {
     }
 
     /// As [`Log::read`]. If the segment is suspect, or if `should_check` says so, reads the batches to check them.
-    pub fn read_with(
+    pub(super) fn read_with(
         &self,
         offsets: Range<Offset>,
         max_bytes: usize,
@@ -137,10 +137,9 @@ impl Log {
         should_check: impl Fn(&Slice) -> bool,
     ) -> Result<Slice, ReadError> {
         self.check_online()?;
-        let (culprit, is_checked) = (Cell::new(None), OnceCell::new());
-        let should_check = |slice: &Slice| *is_checked.get_or_init(|| should_check(slice));
+        let culprit = Cell::new(None);
         let slice =
-            self.retry_if_corrupt(|| self.plan(offsets.clone(), max_bytes, min_one_batch, should_check, &culprit));
+            self.retry_if_corrupt(|| self.plan(offsets.clone(), max_bytes, min_one_batch, &should_check, &culprit));
         self.check_retained(offsets.start)?;
         if let (Err(ReadError::Storage(StorageError::Corrupt(_))), Some(base)) = (&slice, culprit.get()) {
             self.segment_with(base).inspect(|(segment, _)| self.suspect(segment));
@@ -377,13 +376,19 @@ impl Log {
 }
 
 /// Returns the file position just after the last batch that lies entirely below `upto`.
-fn position_of(segment: &Segment, file: &File, upto: Offset, size: u64) -> io::Result<u64> {
+pub(super) fn position_of(segment: &Segment, file: &File, upto: Offset, size: u64) -> io::Result<u64> {
     Ok(segment.find(file, upto, size)?.map_or(size, |header| header.position))
 }
 
 /// Finds the last batch that ends at or before `max`. Returns its end position, and the offset after it. `from`, `max`
 /// and `limit` are file positions; only the batches between `from` and `limit` are considered.
-fn whole_batches(segment: &Segment, file: &File, from: u64, max: u64, limit: u64) -> io::Result<(u64, Offset)> {
+pub(super) fn whole_batches(
+    segment: &Segment,
+    file: &File,
+    from: u64,
+    max: u64,
+    limit: u64,
+) -> io::Result<(u64, Offset)> {
     let boundary = segment.boundary_before(max)?.max(from);
     match whole_batches_from(boundary, segment, file, max, limit) {
         // Retry without the index, in case only the index is corrupt.

@@ -15,6 +15,7 @@ use super::files::{self, INDEX, LOG, PartitionDir, TIME_INDEX, TXN_INDEX};
 use super::index::{Entry, Index};
 use super::offset_index::OffsetEntry;
 use super::open_files::CachedFile;
+use super::positions::Positions;
 use super::scan::{BatchHeader, BatchHeaders};
 use super::segment_files::SegmentFiles;
 use super::time_index::TimeEntry;
@@ -44,6 +45,7 @@ pub(super) struct Segment {
     /// The largest timestamp of the first batch, read on first use; `UNKNOWN` until then.
     first_timestamp: AtomicI64,
     pub(super) condition: Mutex<Condition>,
+    pub(super) positions: Mutex<Positions>,
 }
 
 const UNKNOWN: i64 = i64::MIN;
@@ -139,6 +141,7 @@ impl Segment {
             created: now,
             first_timestamp: AtomicI64::new(UNKNOWN),
             condition: Mutex::default(),
+            positions: Mutex::default(),
         }
     }
 
@@ -164,6 +167,11 @@ impl Segment {
     /// Returns whether the `.log` file is open.
     pub(super) fn is_open(&self) -> bool {
         self.file.get().is_some()
+    }
+
+    /// Returns the `.log` file if it is open.
+    pub(super) fn file_if_open(&self) -> Option<Arc<File>> {
+        self.file.get()
     }
 
     /// Returns the `.log` file, and keeps it open while there is room.
@@ -493,6 +501,7 @@ impl Segment {
         if self.has_txns.load(Ordering::Acquire) {
             is_sound &= unless_corrupt(txn_index::truncate(&self.path(TXN_INDEX), end))?.is_some();
         }
+        self.positions.lock().clear();
         file.set_len(size)?;
         self.set_size(size);
         let last = self.times.read().last();

@@ -11,6 +11,7 @@ mod kit;
 mod model;
 mod power;
 mod reading;
+mod reading_on;
 mod recovering;
 mod repairing;
 mod retaining;

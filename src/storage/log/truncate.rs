@@ -112,6 +112,8 @@ impl Log {
         }
         active.set_missing_from(None);
         *self.log_end.write() = LogEnd { end, base: active.base, size: active.size() };
+        // Again, for the reads that have seen the old log end.
+        active.positions.lock().clear();
         // Lower the high watermark again: a concurrent `set_high_watermark` may have raised it up to the old log end
         // offset.
         self.high_watermark.fetch_min(end.0, Ordering::AcqRel);

@@ -64,11 +64,8 @@ impl LogManager {
         if directory.changed.swap(false, Ordering::AcqRel) && dir.watch(host::fs::sync_dir(dir.path())).is_err() {
             return self.take_logs_offline(dir);
         }
-        if has_chores {
-            let lowered = self.logs_in(dir).into_iter().filter(|(_, it, _)| it.log.take_cleaner_checkpoint_lowered());
-            if lowered.count() > 0 {
-                let _ = self.write_checkpoint(dir, checkpoints::CLEANED);
-            }
+        if has_chores && !self.logs_in(dir, Log::take_cleaner_checkpoint_lowered).is_empty() {
+            let _ = self.write_checkpoint(dir, checkpoints::CLEANED);
         }
         self.write_checkpoints_if_stale(directory);
         if due(&mut schedule.retention, config.retention_check_ms) {
@@ -114,16 +111,21 @@ impl LogManager {
             return;
         }
         let mut risen = Vec::new();
-        for (at, hosted, _) in self.logs_in(dir) {
-            if hosted.log.stored_start_offset() < hosted.log.start_offset() {
-                match hosted.log.prepare_start() {
-                    Ok(prepared) => risen.push((hosted.log, prepared)),
-                    Err(error) => self.handle_error(&at, &hosted, &error),
-                }
+        for (at, hosted, _) in self.logs_in(dir, |log| log.stored_start_offset() < log.start_offset()) {
+            match hosted.log.prepare_start() {
+                Ok(prepared) => risen.push((hosted.log, prepared)),
+                Err(error) => self.handle_error(&at, &hosted, &error),
             }
         }
         if !risen.is_empty() && self.write_checkpoint(dir, checkpoints::LOG_START).is_ok() {
             risen.into_iter().for_each(|(log, prepared)| log.set_stored_start(prepared));
+        }
+    }
+
+    /// Starts to write what is due in a log directory's [`WriteBack`](crate::log::WriteBack). Blocks on the disk.
+    pub fn write_back_in(&self, dir: &Arc<LogDir>) {
+        if dir.watch(dir.disk().write_back.start_due()).is_err() {
+            self.take_logs_offline(dir);
         }
     }
 
@@ -137,7 +139,7 @@ impl LogManager {
     /// overloading the disk when many segments roll at once.
     pub fn flush_sealed_in(&self, dir: &Arc<LogDir>) {
         if dir.disk().has_unflushed.take() {
-            self.for_each_log(dir, |log, _| {
+            self.for_logs(dir, Log::has_unflushed_segments, |log, _| {
                 log.flush_sealed()?;
                 // A truncation during the flush makes it void.
                 if log.has_unflushed_segments() {
@@ -160,18 +162,28 @@ impl LogManager {
         }
     }
 
-    /// Returns the logs of a directory, each with whether it is a future log.
-    fn logs_in(&self, dir: &Arc<LogDir>) -> Vec<(TopicPartition, Hosted, bool)> {
+    /// Returns the logs of a directory that are `wanted`, each with whether it is a future log. `wanted` must not wait.
+    fn logs_in(&self, dir: &Arc<LogDir>, wanted: impl Fn(&Log) -> bool) -> Vec<(TopicPartition, Hosted, bool)> {
         let (logs, future_logs) = (self.logs.read(), self.future_logs.read());
         let all = logs.iter().map(|it| (it, false)).chain(future_logs.iter().map(|it| (it, true)));
-        let here = all.filter(|((_, hosted), _)| Arc::ptr_eq(&hosted.dir, dir));
+        let here = all.filter(|((_, hosted), _)| Arc::ptr_eq(&hosted.dir, dir) && wanted(&hosted.log));
         here.map(|((at, hosted), is_future)| (at.clone(), hosted.clone(), is_future)).collect()
     }
 
     /// Calls `work` for each log in a directory, while it is online; the second argument of `work` is true for future
     /// logs. A disk failure takes the directory offline.
     fn for_each_log(&self, dir: &Arc<LogDir>, work: impl Fn(&Log, bool) -> Result<(), StorageError>) {
-        for (partition, hosted, is_future) in self.logs_in(dir).iter().take_while(|_| dir.is_online()) {
+        self.for_logs(dir, |_| true, work);
+    }
+
+    /// As [`LogManager::for_each_log`], for the logs that are `wanted`.
+    fn for_logs(
+        &self,
+        dir: &Arc<LogDir>,
+        wanted: fn(&Log) -> bool,
+        work: impl Fn(&Log, bool) -> Result<(), StorageError>,
+    ) {
+        for (partition, hosted, is_future) in self.logs_in(dir, wanted).iter().take_while(|_| dir.is_online()) {
             if let Err(error) = work(&hosted.log, *is_future) {
                 self.handle_error(partition, hosted, &error);
             }
@@ -179,7 +191,7 @@ impl LogManager {
     }
 
     fn remove_deleted_segments(&self, dir: &Arc<LogDir>, now: Timestamp) {
-        self.for_each_log(dir, |log, _| {
+        self.for_logs(dir, Log::may_have_files_to_remove, |log, _| {
             let removed = log.remove_due_files(now);
             if log.files_to_remove() > 0 {
                 dir.disk().has_chores.set();
@@ -208,7 +220,9 @@ impl LogManager {
     }
 
     fn take_offline_if_failed(&self, dir: &Arc<LogDir>) {
-        if let Some(reason) = self.logs_in(dir).iter().find_map(|(_, hosted, _)| hosted.log.disk_failure()) {
+        if let Some(reason) =
+            self.logs_in(dir, Log::is_offline).iter().find_map(|(_, hosted, _)| hosted.log.disk_failure())
+        {
             dir.fail(reason);
         }
         self.take_logs_offline(dir);

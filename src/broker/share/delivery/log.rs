@@ -55,7 +55,8 @@ pub fn locate(
     replicas.partitions.led(replica.topic_id, replica.id.partition)?;
     let end = if committed_only { replica.log().last_stable_offset() } else { replica.log().high_watermark() };
     let (with_aborted, purpose) = (committed_only, Purpose::Consumer);
-    let wanted = Wanted { offsets: offsets.start..end, max_bytes, min_one_batch: true, with_aborted, purpose };
+    let size = storage::log::ReadSize { max_bytes, min_bytes: max_bytes, min_one_batch: true };
+    let wanted = Wanted { offsets: offsets.start..end, size, with_aborted, purpose };
     replica.metrics.fetch_requests.increment();
     let Records { batches, aborted, next_offset } = match replicas.reads.read(replica, &wanted) {
         Read::Batches(records) => records,

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use model::{ErrorCode, LeaderEpoch, Offset};
 use replication::leader::FollowerFetch;
-use storage::log::{Log, ReadError};
+use storage::log::{Log, ReadError, ReadSize};
 
 use super::{FetchParams, FetchPartition, FetchResult, Found, PartitionRead, Reader};
 use crate::manager::ReplicaManager;
@@ -122,9 +122,12 @@ impl ReplicaManager {
             Err(error) => return Err(self.reads.failure(partition, &error)),
         }
         let (from, own_max) = (requested.fetch_offset, requested.max_bytes.max(0) as usize);
-        let (max_bytes, with_aborted, purpose) =
-            (max_bytes.min(own_max), params.committed_only, params.reader.purpose());
-        let wanted = Wanted { offsets: from..end, max_bytes, min_one_batch, with_aborted, purpose };
+        let wanted = Wanted {
+            offsets: from..end,
+            size: ReadSize { max_bytes: max_bytes.min(own_max), min_bytes: params.min_bytes, min_one_batch },
+            with_aborted: params.committed_only,
+            purpose: params.reader.purpose(),
+        };
         let (size, next_offset, read) = match self.reads.read(partition, &wanted) {
             Read::Batches(records) => {
                 (records.batches.size(), records.next_offset.unwrap_or(from), Found::Batches(records))

@@ -181,3 +181,17 @@ fn a_preallocated_segment_is_trimmed_after_preallocation_is_switched_off() {
         assert_eq!(host::fs::metadata_len(dir.path().join("00000000000000000000.log")).unwrap(), log.size());
     }
 }
+
+#[test]
+fn complete_parts_are_written_back_once_and_count_as_unsynced() {
+    let dir = tempfile::tempdir().unwrap();
+    let log = unclean(&dir, crate::log::LogConfig::default());
+    let write_back = &log.disk().write_back;
+    write_back.set_part_bytes(4096);
+    for len in [3000, 3000, 100, 10_000] {
+        append(&log, &[&"x".repeat(len)]);
+    }
+    assert_eq!(write_back.due(), [0..4096, 4096..log.size() / 4096 * 4096]);
+    write_back.start_due().unwrap();
+    assert_eq!((write_back.due().len(), log.recovery_point()), (0, Offset(0)));
+}

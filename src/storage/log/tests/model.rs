@@ -5,7 +5,7 @@ use model::{LeaderEpoch, Offset};
 use proptest::prelude::*;
 
 use super::kit::*;
-use crate::log::{Log, LogConfig, OpenOptions};
+use crate::log::{Log, LogConfig, OpenOptions, ReadSize};
 
 #[derive(Clone, Debug)]
 enum Step {
@@ -61,6 +61,7 @@ struct World {
     epoch: i32,
     start: i64,
     end: i64,
+    readers: [Offset; 4],
 }
 
 impl World {
@@ -68,7 +69,7 @@ impl World {
         let dir = tempfile::tempdir().unwrap();
         let log = unclean(&dir, small());
         let (records, batches, epochs) = Default::default();
-        Self { dir, log, records, batches, epochs, epoch: 0, start: 0, end: 0 }
+        Self { dir, log, records, batches, epochs, epoch: 0, start: 0, end: 0, readers: [Offset(0); 4] }
     }
 
     fn write(&mut self, base: i64, values: Vec<String>) {
@@ -155,6 +156,26 @@ impl World {
             Step::ReadUpTo(from, back, max) => self.read_up_to(from, back, max),
         }
         self.check();
+        self.read_on();
+    }
+
+    /// Has readers of several sizes go on, and compares their slices with those that the files give.
+    fn read_on(&mut self) {
+        for (from, (max_bytes, unread)) in self.readers.iter_mut().zip([(100, 0), (700, 3), (5000, 0), (5000, 7)]) {
+            // A reader beyond the end waits, so that its bookmark meets the records after a truncation.
+            *from = Offset(self.start).max(*from);
+            let upto = Offset(self.end - unread);
+            if *from >= upto {
+                continue;
+            }
+            let size = ReadSize { max_bytes, min_bytes: 1, min_one_batch: true };
+            let slice = self.log.read_on(*from..upto, size, |_| false).unwrap();
+            let expected = self.log.read(*from, max_bytes, upto, true).unwrap();
+            assert_eq!(slice.read_all().unwrap(), expected.read_all().unwrap(), "{slice:?} {expected:?}");
+            assert_eq!(slice.ends_at_roll, expected.ends_at_roll);
+            assert!(slice.next_offset <= expected.next_offset);
+            *from = slice.next_offset;
+        }
     }
 
     fn read_up_to(&self, from: i64, back: i64, max: usize) {

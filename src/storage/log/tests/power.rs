@@ -99,6 +99,7 @@ impl World {
         };
         let assigned = |partition: &TopicPartition| self.assigned.get(partition).copied();
         logs.load(|topic| config_of(topic.as_str()), is_stray, assigned, self.now).unwrap();
+        logs.dirs().for_each(|dir| dir.disk().write_back.set_part_bytes(512));
         self.logs = Some(logs);
     }
 
@@ -128,6 +129,7 @@ impl World {
         self.name = name;
         let partition = TopicPartition::new(name, 0);
         let logs = self.logs.take().unwrap();
+        logs.dirs().for_each(|dir| logs.write_back_in(dir));
         // Favour writes right after a deletion or truncation, when stale checkpoints are most dangerous.
         let step = match self.last {
             Some((20, _)) | Some((13..16, 0)) => self.dice.below(11),

@@ -1,0 +1,135 @@
+//! The boundaries between a segment's batches that are known without reading it: some from its appends, and those at
+//! which reads have ended. The offset index cannot serve, because it lacks the first offset of its batches.
+
+use std::collections::VecDeque;
+use std::sync::{Arc, Weak};
+
+use host::sync::Mutex;
+use host::system::PerProcess;
+use model::Offset;
+
+use super::segment::Segment;
+
+/// Each appended boundary lies less than this many bytes after one that is kept.
+pub(super) const SPACING: u64 = 64 << 10;
+/// The number of newest boundaries that are all kept. The high watermark is usually among them.
+const NEWEST: usize = 32;
+/// The number of different offsets at which readers of one segment can go on.
+const BOOKMARKS: usize = 16;
+/// Spaced boundaries are counted and forgotten in blocks of this many.
+const BLOCK: usize = 16;
+/// The blocks of all segments: 4 MiB, for the last 16 GiB or more that were appended.
+const MAX_BLOCKS: usize = 16 << 10;
+
+/// The owner of each block, oldest first.
+static BLOCKS: PerProcess<Mutex<VecDeque<Weak<Segment>>>> = PerProcess::new(Mutex::default);
+
+/// A position between two batches. The batches before it end below `offset`, and no later one does.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Mark {
+    pub(super) offset: Offset,
+    pub(super) position: u64,
+}
+
+/// The known boundaries of one segment.
+#[derive(Debug, Default)]
+pub(super) struct Positions {
+    spaced: VecDeque<Mark>,
+    newest: VecDeque<Mark>,
+    /// The ends of reads, each with the number of readers that have yet to go on from there.
+    bookmarks: VecDeque<(Mark, u32)>,
+    /// Changes with each truncation.
+    version: u64,
+}
+
+impl Segment {
+    /// Notes the end of an appended batch.
+    pub(super) fn mark_end(self: &Arc<Self>, end: Mark) {
+        let fills_block = self.positions.lock().push(end);
+        if !fills_block {
+            return;
+        }
+        let oldest = {
+            let blocks = BLOCKS.get();
+            let mut blocks = blocks.lock();
+            let oldest = if blocks.len() < MAX_BLOCKS { None } else { blocks.pop_front() };
+            blocks.push_back(Arc::downgrade(self));
+            oldest
+        };
+        if let Some(segment) = oldest.and_then(|segment| segment.upgrade()) {
+            segment.positions.lock().forget_block();
+        }
+    }
+}
+
+impl Positions {
+    /// Returns true if `end` completes a block.
+    fn push(&mut self, end: Mark) -> bool {
+        if self.newest.len() == NEWEST {
+            self.newest.pop_front();
+        }
+        self.newest.push_back(end);
+        if end.position < self.spaced.back().map_or(0, |last| last.position) + SPACING {
+            return false;
+        }
+        self.spaced.push_back(end);
+        self.spaced.len().is_multiple_of(BLOCK)
+    }
+
+    fn forget_block(&mut self) {
+        self.spaced.drain(..BLOCK.min(self.spaced.len()));
+        if self.spaced.len() < self.spaced.capacity() / 2 {
+            self.spaced.shrink_to_fit();
+        }
+    }
+
+    /// Forgets all, and refuses the bookmarks of the reads in progress.
+    pub(super) fn clear(&mut self) {
+        *self = Self { version: self.version + 1, ..Self::default() };
+    }
+
+    /// Returns the value for [`Positions::leave_bookmark`]. Take it before the read.
+    pub(super) fn version(&self) -> u64 {
+        self.version
+    }
+
+    /// Returns the position of `offset`, if one of the newest batches ends just before it.
+    pub(super) fn of(&self, offset: Offset) -> Option<u64> {
+        self.newest.iter().rfind(|mark| mark.offset == offset).map(|mark| mark.position)
+    }
+
+    /// Returns the last boundary at or before `position`. With `may_fall_short`, it may be one that is up to
+    /// [`SPACING`] bytes before that.
+    pub(super) fn floor(&self, position: u64, may_fall_short: bool) -> Option<Mark> {
+        let floor = |marks: &VecDeque<Mark>| {
+            marks.get(marks.partition_point(|mark| mark.position <= position).checked_sub(1)?).copied()
+        };
+        floor(&self.newest).or_else(|| floor(&self.spaced).filter(|_| may_fall_short))
+    }
+
+    /// Lets one more reader go on at `end`.
+    pub(super) fn leave_bookmark(&mut self, end: Mark, version: u64) {
+        if version != self.version {
+            return;
+        }
+        if let Some((_, readers)) = self.bookmarks.iter_mut().find(|(mark, _)| *mark == end) {
+            *readers = readers.saturating_add(1);
+            return;
+        }
+        if self.bookmarks.len() == BOOKMARKS {
+            self.bookmarks.pop_front();
+        }
+        self.bookmarks.push_back((end, 1));
+    }
+
+    /// Returns the position at which a read has ended before `offset`, once for each such read.
+    pub(super) fn take_bookmark(&mut self, offset: Offset) -> Option<u64> {
+        let at = self.bookmarks.iter().position(|(mark, _)| mark.offset == offset)?;
+        let (Mark { position, .. }, ref mut readers) = *self.bookmarks.get_mut(at)?;
+        *readers -= 1;
+        if *readers == 0 {
+            self.bookmarks.remove(at);
+        }
+        Some(position)
+    }
+}

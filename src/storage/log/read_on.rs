@@ -1,0 +1,112 @@
+//! Plans the read of someone who goes on where a read has ended, from [`Positions`](super::positions::Positions).
+//!
+//! A bookmark serves once. A reader who gets damage asks for the same offset again, and that read looks at the file.
+
+use std::cell::OnceCell;
+use std::ops::Range;
+use std::sync::Arc;
+
+use model::Offset;
+
+use super::damage::Condition;
+use super::positions::{Mark, SPACING};
+use super::read::{position_of, whole_batches};
+use super::segment::Segment;
+use super::{Log, ReadError, Slice};
+
+/// How much a read may return.
+#[derive(Clone, Copy, Debug)]
+pub struct ReadSize {
+    /// The limit for the size of the batches.
+    pub max_bytes: usize,
+    /// A reader that gets less than this waits for more (`fetch.min.bytes`).
+    pub min_bytes: usize,
+    /// True if the first batch may exceed the limit.
+    pub min_one_batch: bool,
+}
+
+impl ReadSize {
+    /// Returns true if the reader hardly notices a slice that is [`SPACING`] bytes shorter than it could be.
+    fn may_fall_short(self) -> bool {
+        self.max_bytes as u64 >= 8 * SPACING && self.min_bytes <= self.max_bytes / 4
+    }
+}
+
+impl Log {
+    /// As [`Log::read`], for a reader that will go on after the slice. A large slice may be up to 64 KiB shorter than
+    /// its limit permits. If the segment is suspect, or if `should_check` says so, reads the batches to check them.
+    pub fn read_on(
+        &self,
+        offsets: Range<Offset>,
+        size: ReadSize,
+        should_check: impl Fn(&Slice) -> bool,
+    ) -> Result<Slice, ReadError> {
+        let is_checked = OnceCell::new();
+        let should_check = |slice: &Slice| *is_checked.get_or_init(|| should_check(slice));
+        let from_file = || self.read_with(offsets.clone(), size.max_bytes, size.min_one_batch, should_check);
+        if offsets.is_empty() {
+            return from_file();
+        }
+        let Some((segment, _)) = self.segment_with(offsets.start) else { return from_file() };
+        let version = segment.positions.lock().version();
+        let slice = match self.plan_from_bookmark(&segment, offsets.clone(), size) {
+            Some(slice) if !should_check(&slice) => slice,
+            _ => from_file()?,
+        };
+        let is_of_segment = slice.file.as_ref().zip(segment.file_if_open()).is_some_and(|(a, b)| Arc::ptr_eq(a, &b));
+        if is_of_segment && !slice.ends_at_roll {
+            let end = Mark { offset: slice.next_offset, position: slice.position + u64::from(slice.len) };
+            segment.positions.lock().leave_bookmark(end, version);
+        }
+        Ok(slice)
+    }
+
+    /// Returns `None` if there is no bookmark, or anything else than a healthy segment with batches that fit.
+    fn plan_from_bookmark(&self, segment: &Arc<Segment>, offsets: Range<Offset>, size: ReadSize) -> Option<Slice> {
+        let Range { start: from, end: upto } = offsets;
+        let position = segment.positions.lock().take_bookmark(from)?;
+        let log_end = *self.log_end.read();
+        let (current, next_base) = self.segment_with(from)?;
+        if !Arc::ptr_eq(segment, &current) || *segment.condition.lock() != Condition::default() {
+            return None;
+        }
+        let file = self.file_of(segment, log_end.base).ok()?;
+        let is_active = segment.base == log_end.base;
+        let segment_end = match is_active {
+            true => Mark { offset: log_end.end, position: log_end.size },
+            false => Mark { offset: next_base?, position: segment.size() },
+        };
+        let max = position + (size.max_bytes as u64).min(i32::MAX as u64);
+        let (known_limit, known_cut) = {
+            let positions = segment.positions.lock();
+            (positions.of(upto), positions.floor(max, size.may_fall_short()))
+        };
+        let limit = if upto >= segment_end.offset {
+            segment_end
+        } else {
+            let position = known_limit.or_else(|| position_of(segment, &file, upto, segment_end.position).ok())?;
+            Mark { offset: upto, position }
+        };
+        let end = match known_cut {
+            _ if limit.position <= max => limit,
+            Some(cut) => cut,
+            None => {
+                let (position, offset) = whole_batches(segment, &file, position, max, limit.position).ok()?;
+                Mark { offset, position }
+            }
+        };
+        let is_sound = position < end.position && from < end.offset && end.offset <= limit.offset;
+        if !is_sound || from < self.local_start_offset() || self.is_offline() {
+            return None;
+        }
+        Some(Slice {
+            file: Some(file),
+            position,
+            len: u32::try_from(end.position - position).ok()?,
+            first_batch_larger_than_max: false,
+            ends_at_roll: !is_active && end == segment_end && end.offset < upto.min(log_end.end),
+            from,
+            next_offset: end.offset,
+        })
+    }
+}

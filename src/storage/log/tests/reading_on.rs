@@ -1,0 +1,84 @@
+//! Reads that go on where another has ended.
+
+use model::Offset;
+
+use super::kit::*;
+use crate::log::{Log, LogConfig, ReadError, ReadSize, Slice};
+
+const MIB: usize = 1 << 20;
+
+fn read_on(log: &Log, from: Offset, min_bytes: usize) -> Result<Slice, ReadError> {
+    let size = ReadSize { max_bytes: MIB, min_bytes, min_one_batch: true };
+    log.read_on(from..log.end_offset().plus(-2), size, |_| false)
+}
+
+/// Returns a log of 5 MB, and the offset after the first read.
+fn begun(dir: &tempfile::TempDir) -> (Log, Offset) {
+    let (log, value) = (unclean(dir, LogConfig::default()), "x".repeat(10_000));
+    for _ in 0..500 {
+        append(&log, &[&value]);
+    }
+    let next = read_on(&log, Offset(0), 1).unwrap().next_offset;
+    (log, next)
+}
+
+/// Empties the files behind the log's back, so that any look at them fails.
+fn empty_files(dir: &tempfile::TempDir) {
+    for suffix in ["log", "index"] {
+        host::fs::File::open_rw(dir.path().join(format!("{:020}.{suffix}", 0))).unwrap().set_len(0).unwrap();
+    }
+}
+
+#[test]
+fn a_reader_that_goes_on_needs_no_file() {
+    let dir = tempfile::tempdir().unwrap();
+    let (log, mut from) = begun(&dir);
+    let batch_bytes = log.size() / 500;
+    empty_files(&dir);
+    while from < Offset(498) {
+        let slice = read_on(&log, from, 1).unwrap();
+        assert_eq!(slice.position, from.0 as u64 * batch_bytes);
+        from = slice.next_offset;
+        assert_eq!(slice.position + u64::from(slice.len), from.0 as u64 * batch_bytes);
+        assert!(from == Offset(498) || (MIB - 80_000..=MIB).contains(&(slice.len as usize)), "{slice:?}");
+    }
+    assert_eq!(from, Offset(498));
+}
+
+#[test]
+fn a_repeated_read_finds_the_damage() {
+    let dir = tempfile::tempdir().unwrap();
+    let (log, from) = begun(&dir);
+    empty_files(&dir);
+    read_on(&log, from, 1).unwrap();
+    read_on(&log, from, 1).unwrap_err();
+}
+
+#[test]
+fn a_checked_read_finds_the_damage_at_once() {
+    let dir = tempfile::tempdir().unwrap();
+    let (log, from) = begun(&dir);
+    empty_files(&dir);
+    let size = ReadSize { max_bytes: MIB, min_bytes: 1, min_one_batch: true };
+    log.read_on(from..log.end_offset(), size, |_| true).unwrap_err();
+}
+
+#[test]
+fn a_reader_that_waits_for_much_gets_all_that_fits() {
+    let dir = tempfile::tempdir().unwrap();
+    let (log, from) = begun(&dir);
+    let all = log.read(from, MIB, log.end_offset(), true).unwrap();
+    assert_eq!(read_on(&log, from, MIB - 20_000).unwrap().len, all.len);
+}
+
+#[test]
+fn a_truncation_voids_the_bookmarks() {
+    let dir = tempfile::tempdir().unwrap();
+    let (log, from) = begun(&dir);
+    log.truncate_to(Offset(10), NOW).unwrap();
+    for _ in 0..200 {
+        append(&log, &[&"y".repeat(20_000)]);
+    }
+    let expected = log.read(from, MIB, log.end_offset(), true).unwrap();
+    assert_eq!(read_on(&log, from, 1).unwrap().position, expected.position);
+}

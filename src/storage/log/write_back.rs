@@ -1,0 +1,77 @@
+//! Sends the records of busy partitions to the disk as they come. Left to itself, the kernel gathers gigabytes, and
+//! then stops all writers while it catches up; so does the sync of a whole segment after a roll.
+//!
+//! This is only advice to the kernel. No acknowledgement, recovery point or read depends on it.
+
+use std::collections::VecDeque;
+use std::io;
+use std::ops::Range;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, Weak};
+
+use host::sync::Mutex;
+use tokio::sync::Notify;
+
+use super::segment::Segment;
+
+/// The most parts that wait for a disk. Further ones are left to the kernel.
+const MAX_DUE: usize = 4096;
+/// The most parts in one call of [`WriteBack::start_due`], so that its caller can stop.
+const AT_ONCE: usize = 16;
+
+/// The parts of one log directory's segments that are complete, and not yet on their way to the disk.
+#[derive(Debug, Default)]
+pub struct WriteBack {
+    /// 0 while nobody starts the parts.
+    part_bytes: AtomicU64,
+    due: Mutex<VecDeque<(Weak<Segment>, Range<u64>)>>,
+    has_due: Notify,
+}
+
+impl WriteBack {
+    /// Sets `ottla.log.write.back.bytes`.
+    pub fn set_part_bytes(&self, bytes: u64) {
+        self.part_bytes.store(bytes, Relaxed);
+    }
+
+    /// Queues the parts that an append to `bytes` has completed.
+    pub(super) fn note_append(&self, segment: &Arc<Segment>, bytes: Range<u64>) {
+        let part @ 1.. = self.part_bytes.load(Relaxed) else { return };
+        let complete = bytes.start / part * part..bytes.end / part * part;
+        if complete.is_empty() {
+            return;
+        }
+        let mut due = self.due.lock();
+        if due.len() < MAX_DUE {
+            due.push_back((Arc::downgrade(segment), complete));
+        }
+        drop(due);
+        self.has_due.notify_one();
+    }
+
+    /// Waits until a part is due. Cancel-safe.
+    pub async fn until_due(&self) {
+        while self.due.lock().is_empty() {
+            self.has_due.notified().await;
+        }
+    }
+
+    /// Starts to write the oldest parts. Blocks while the disk is busy.
+    ///
+    /// # Errors
+    /// The disk has failed or is full.
+    pub fn start_due(&self) -> io::Result<()> {
+        for (segment, bytes) in std::iter::from_fn(|| self.due.lock().pop_front()).take(AT_ONCE) {
+            // A segment whose file was closed is not busy.
+            if let Some(file) = segment.upgrade().and_then(|segment| segment.file_if_open()) {
+                file.start_write_back(bytes)?;
+            }
+        }
+        Ok(())
+    }
+
+    #[cfg(test)]
+    pub(super) fn due(&self) -> Vec<Range<u64>> {
+        self.due.lock().iter().map(|(_, bytes)| bytes.clone()).collect()
+    }
+}
