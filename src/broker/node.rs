@@ -1,12 +1,14 @@
 //! The broker as its request handlers see it (`KafkaApis`).
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 
 use config::NodeConfig;
 use controller_server::{Controllers, is_forwardable};
+use host::sync::Mutex;
 use host::task::BoxFuture;
 use model::NodeId;
-use replicas::{DelayedFetchLimit, MetadataCache, Published, ReplicaManager};
+use replicas::{Alarm, DelayedFetchLimit, MetadataCache, Published, ReplicaManager};
 use replication::fetch_sessions::FetchSessions;
 use requests::admission::LONG_REQUEST_ENTRIES;
 use requests::own_requests::handle_own;
@@ -43,6 +45,8 @@ pub struct Node {
 pub struct Fetches {
     /// The fetch sessions (KIP-227).
     pub sessions: FetchSessions,
+    /// The alarms of the followers' sessions, by session id.
+    pub alarms: Mutex<BTreeMap<i32, Arc<Alarm>>>,
     /// The limit on fetches that are parked while they wait for records.
     pub delayed_limit: DelayedFetchLimit,
 }
@@ -109,7 +113,7 @@ impl Node {
                 quotas: QuotaManagers::new(&config, &metadata.published().image),
                 controllers: connector.controllers.clone(),
                 metrics: Arc::default(),
-                fetches: Fetches { sessions, delayed_limit: DelayedFetchLimit::default() },
+                fetches: Fetches { sessions, alarms: Mutex::default(), delayed_limit: DelayedFetchLimit::default() },
                 admission: Admissions::default(),
                 metadata,
                 replicas,

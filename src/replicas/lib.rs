@@ -45,6 +45,6 @@ pub use metrics::ReplicaMetrics;
 pub use move_progress::MoveProgress;
 pub use partition::{LeaderAppend, LeaderAppendError, Partition};
 pub use partitions::Partitions;
-pub use purgatory::{DelayedFetchLimit, FetchIsolation, Watchers};
+pub use purgatory::{Alarm, DelayedFetchLimit, FetchIsolation, Watchers};
 pub use start_error::StartError;
 pub use unfit::UnfitLeaders;

@@ -5,6 +5,7 @@ mod future_replica;
 mod health;
 mod invariants;
 mod queries;
+mod rest;
 mod role_lock;
 mod standing;
 #[cfg(test)]
@@ -27,7 +28,7 @@ use storage::log::{AppendError, Log, LogAppendInfo, StorageError};
 use telemetry::TopicMetrics;
 
 use crate::brokers::Brokers;
-use crate::purgatory::{DelayedFetches, Watchers};
+use crate::purgatory::{Alarms, DelayedFetches, Watchers};
 pub use following::{FetchedRecords, FollowerError};
 pub use future_replica::{FutureReplica, ReplaceLogError};
 use role_lock::RoleLock;
@@ -59,6 +60,8 @@ pub struct Partition {
     pub share_fetches: Watchers,
     /// Fetches of followers, parked until enough records are appended, committed or not.
     pub follower_fetches: DelayedFetches,
+    /// The followers' fetch sessions in which this partition rests.
+    alarms: Alarms,
     /// The task that moves this replica to another log directory, parked until records are appended.
     pub log_dir_move: Watchers,
     /// Coordinator writes and acks=all produce requests, parked until the high watermark passes their records or the
@@ -142,6 +145,7 @@ impl Partition {
             consumer_fetches: DelayedFetches::default(),
             share_fetches: Watchers::default(),
             follower_fetches: DelayedFetches::default(),
+            alarms: Alarms::default(),
             log_dir_move: Watchers::default(),
             delayed_produces: Watchers::default(),
             delayed_deletes: Watchers::default(),
@@ -195,6 +199,7 @@ impl Partition {
             // Do not wait for appends, which may go on within an epoch.
             let _ = self.decide(|leader, _| Ok(update(leader, leadership)));
             self.delayed_deletes.wake();
+            self.end_rests();
             return Ok(());
         }
         let Some(mut role) = self.role.try_write(self.role_patience()) else {
@@ -228,6 +233,7 @@ impl Partition {
         drop(role);
         // Wake DeleteRecords requests: they may be waiting for a replica that has just been removed from the partition.
         self.delayed_deletes.wake();
+        self.end_rests();
         Ok(())
     }
 
@@ -333,6 +339,7 @@ impl Partition {
         drop(leader);
         self.apply_effects(&log, &effects);
         self.follower_fetches.on_new_records(&log);
+        self.end_rests();
         self.log_dir_move.wake();
         if !acks_all {
             // Either a handover sees this offset, or the check below sees the handover.
@@ -438,7 +445,7 @@ impl Partition {
     /// Wakes all requests and tasks that are parked on this partition.
     pub fn wake(&self) {
         self.consumer_fetches.wake();
-        self.follower_fetches.wake();
+        self.wake_followers();
         Watchers::wake_each(&[&self.log_dir_move, &self.delayed_produces, &self.delayed_deletes, &self.share_fetches]);
     }
 

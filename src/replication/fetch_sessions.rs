@@ -11,6 +11,7 @@
 //!    [`FetchSessions::finish_throttled`] instead.
 
 mod cache;
+mod rest;
 mod session;
 #[cfg(test)]
 mod tests;
@@ -21,6 +22,7 @@ use model::{ErrorCode, LeaderEpoch, Offset, PartitionIndex, Timestamp, TopicId, 
 use parking_lot::Mutex;
 
 use cache::Cache;
+pub use rest::Quiet;
 
 /// The session epoch of a request that opens a session.
 pub const INITIAL_EPOCH: i32 = 0;
@@ -95,8 +97,8 @@ enum Kind {
 }
 
 impl FetchContext {
-    /// Returns the partitions to fetch, in read order. An incremental fetch reads all partitions of the session. Any
-    /// other fetch reads the partitions in the request.
+    /// Returns the partitions to fetch, in read order. An incremental fetch reads all partitions of the session that
+    /// do not [rest](FetchSessions::rest). Any other fetch reads the partitions in the request.
     pub fn partitions(&self) -> &[(PartitionKey, SessionPartition)] {
         &self.partitions
     }
@@ -243,9 +245,9 @@ impl FetchSessions {
         }
         session.epoch = next_epoch(epoch);
         let kind = Kind::Incremental { session_id, next_epoch: session.epoch };
-        let partitions = session.partitions();
+        let (partitions, size) = (session.partitions(), session.len());
         drop(session);
-        self.cache.lock().touch(session_id, partitions.len(), now);
+        self.cache.lock().touch(session_id, size, now);
         Ok(FetchContext { kind, partitions })
     }
 

@@ -91,7 +91,7 @@ async fn fetch(local: Weak<LocalReplicas>, leader: Arc<LeaderFetcher>) {
             biased;
             outcome = round_trip => Some(outcome),
             // Interrupt the long poll, so that a newly added partition is fetched at once.
-            () = leader.changed.notified(), if !is_short_poll => None,
+            () = many_added(&leader), if !is_short_poll => None,
         };
         is_interrupted = outcome.is_none();
         match outcome {
@@ -129,6 +129,14 @@ async fn fetch(local: Weak<LocalReplicas>, leader: Arc<LeaderFetcher>) {
                 leader.fetcher.lock().restart_session();
             }
         }
+    }
+}
+
+/// Waits until enough partitions are added to interrupt a fetch.
+async fn many_added(leader: &LeaderFetcher) {
+    leader.changed.notified().await;
+    while !leader.fetcher.lock().is_worth_a_new_session() {
+        leader.changed.notified().await;
     }
 }
 

@@ -53,6 +53,7 @@ impl ReplicaManager {
         let _turn = partition.write_turn().await.ok_or(ErrorCode::NotLeaderOrFollower)?;
         partition.delete_records(delete_offset)?.map_err(|error| self.partitions.read_failed(&partition, &error))?;
         partition.consumer_fetches.wake();
+        partition.end_rests();
         Ok((partition, delete_offset))
     }
 

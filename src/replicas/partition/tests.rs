@@ -5,12 +5,13 @@ use metadata::Image;
 use metadata::records::RegisterBrokerRecord;
 use model::batch::{BatchBuilder, BatchSettings};
 use model::{BrokerEpoch, PartitionEpoch, PartitionIndex};
+use replication::fetch_sessions::{PartitionKey, Quiet, SessionPartition, TopicKey};
 use replication::validate::validate;
 use storage::log::{LogConfig, OpenOptions};
 use tokio::sync::Notify;
 
 use super::*;
-use crate::purgatory::{DelayedFetch, FetchIsolation};
+use crate::purgatory::{Alarm, DelayedFetch, FetchIsolation};
 
 const EPOCH: LeaderEpoch = LeaderEpoch(3);
 
@@ -176,4 +177,64 @@ fn a_follower_starts_again_only_if_the_leader_has_deleted_all_that_it_has() {
     };
     assert_eq!(append(Offset(0)), (false, 0, 1));
     assert_eq!(append(Offset(1)), (true, 1, 3));
+}
+
+impl Case {
+    fn with_follower_in_sync() -> Self {
+        let case = Self::new();
+        let leadership = PartitionLeadership { isr: vec![NodeId(1), NodeId(2)], ..leadership(8, &[1, 2]) };
+        case.partition.become_leader(NodeId(1), leadership, 60_000).unwrap();
+        case
+    }
+
+    /// Lets the partition rest for broker 2, which fetches from `offset` and was told this high watermark.
+    fn rest(&self, offset: i64, high_watermark: i64) -> Option<Arc<Alarm>> {
+        let quiet = Quiet {
+            key: PartitionKey { topic: TopicKey::Id(self.partition.topic_id), partition: PartitionIndex(0) },
+            fetch: SessionPartition {
+                fetch_offset: Offset(offset),
+                max_bytes: 100,
+                leader_epoch: Some(EPOCH),
+                last_fetched_epoch: None,
+                log_start_offset: Offset(0),
+            },
+            high_watermark: Offset(high_watermark),
+            log_start_offset: Offset(0),
+        };
+        Some(Arc::default()).filter(|alarm| self.partition.begin_rest(NodeId(2), BrokerEpoch(-1), &quiet, alarm))
+    }
+}
+
+#[test]
+fn a_partition_rests_only_for_a_follower_with_nothing_to_learn() {
+    assert!(Case::new().rest(0, 0).is_none(), "the follower is not in the ISR");
+    let case = Case::with_follower_in_sync();
+    case.append();
+    assert!(case.rest(0, 0).is_none(), "the follower lacks a record");
+    assert!(case.rest(1, 1).is_none(), "no read has compared the logs");
+    assert_eq!(case.partition.log().high_watermark(), Offset(0));
+    case.fetch(1).unwrap();
+    assert!(case.rest(1, 0).is_none(), "the follower lacks the high watermark");
+    assert!(case.rest(1, 1).is_some());
+}
+
+#[test]
+fn appends_and_new_metadata_end_a_rest() {
+    let changes: [fn(&Case); 4] = [
+        |case| _ = case.append(),
+        |case| case.partition.become_leader(NodeId(1), leadership(9, &[1, 2]), 60_000).unwrap(),
+        |case| {
+            let next = PartitionLeadership { leader_epoch: LeaderEpoch(4), ..leadership(9, &[1, 2]) };
+            case.partition.become_leader(NodeId(1), next, 60_000).unwrap();
+        },
+        |case| case.partition.become_follower(LeaderEpoch(4)),
+    ];
+    for change in changes {
+        let case = Case::with_follower_in_sync();
+        let alarm = case.rest(0, 0).unwrap();
+        assert_eq!(alarm.take(), []);
+        change(&case);
+        assert_eq!(alarm.take(), [case.partition.key()]);
+        assert!(case.rest(0, 0).is_none());
+    }
 }

@@ -139,6 +139,7 @@ async fn raise_start(Leadership { tier, partition, .. }: &Leadership, start: Off
         return Err(failed(ErrorCode::ReplicaNotAvailable));
     }
     partition.consumer_fetches.wake();
+    partition.end_rests();
     info!(partition = %partition.id, %start, "raised the log start offset past expired remote segments");
     Ok(())
 }

@@ -1,11 +1,14 @@
 //! One fetch session, with its partitions in the order in which they are read (`FetchSession`).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use indexmap::IndexMap;
-use model::{ErrorCode, Offset, TopicId, TopicName};
+use model::{ErrorCode, Offset, Timestamp, TopicId, TopicName};
 
-use super::{INITIAL_EPOCH, PartitionKey, PartitionStatus, SessionPartition, TopicKey, next_epoch};
+use super::{INITIAL_EPOCH, PartitionKey, PartitionStatus, Quiet, SessionPartition, TopicKey, next_epoch};
+
+/// A partition is quiet when it was in none of this many requests and responses.
+const QUIET_FETCHES: u8 = 3;
 
 /// A fetch session. A partition that returned records moves to the end of the read order, so that the response size
 /// limit does not starve the other partitions.
@@ -14,7 +17,11 @@ pub(super) struct FetchSession {
     /// The session epoch of the next request.
     pub(super) epoch: i32,
     pub(super) uses_topic_ids: bool,
+    /// The partitions that each fetch reads.
     by_position: BTreeMap<u64, CachedPartition>,
+    /// The others, each with the end of its rest.
+    resting: BTreeMap<u64, (CachedPartition, Timestamp)>,
+    rest_ends: BTreeSet<(Timestamp, u64)>,
     position_of: BTreeMap<PartitionKey, u64>,
     next_position: u64,
 }
@@ -29,6 +36,8 @@ struct CachedPartition {
     high_watermark: Offset,
     /// The log start offset in the last response, or -1.
     log_start_offset: Offset,
+    /// The number of fetches since it was last in a request or a response.
+    quiet_fetches: u8,
 }
 
 impl CachedPartition {
@@ -57,6 +66,8 @@ impl FetchSession {
             epoch: next_epoch(INITIAL_EPOCH),
             uses_topic_ids,
             by_position: BTreeMap::new(),
+            resting: BTreeMap::new(),
+            rest_ends: BTreeSet::new(),
             position_of: BTreeMap::new(),
             next_position: 0,
         };
@@ -72,11 +83,11 @@ impl FetchSession {
     }
 
     pub(super) fn len(&self) -> usize {
-        self.by_position.len()
+        self.position_of.len()
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.by_position.is_empty()
+        self.position_of.is_empty()
     }
 
     pub(super) fn contains(&self, key: &PartitionKey) -> bool {
@@ -85,6 +96,7 @@ impl FetchSession {
 
     /// Adds or updates `partitions`, then removes the forgotten ones.
     pub(super) fn update(&mut self, partitions: &[(PartitionKey, SessionPartition)], forgotten: &[PartitionKey]) {
+        self.rouse(partitions.iter().map(|(key, _)| key).chain(forgotten));
         for (key, fetch) in partitions {
             match self.position_of.get(key).and_then(|position| self.by_position.get_mut(position)) {
                 Some(cached) => {
@@ -93,6 +105,7 @@ impl FetchSession {
                         cached.high_watermark = Offset::NONE;
                     }
                     cached.fetch = *fetch;
+                    cached.quiet_fetches = 0;
                 }
                 None => self.push_back(CachedPartition {
                     key: key.clone(),
@@ -100,6 +113,7 @@ impl FetchSession {
                     name: None,
                     high_watermark: Offset::NONE,
                     log_start_offset: Offset::NONE,
+                    quiet_fetches: 0,
                 }),
             }
         }
@@ -124,7 +138,7 @@ impl FetchSession {
         self.by_position.get(self.position_of.get(key)?)?.name.as_ref()
     }
 
-    /// Returns all partitions, in order.
+    /// Returns the partitions that do not rest, in order.
     pub(super) fn partitions(&self) -> Vec<(PartitionKey, SessionPartition)> {
         self.by_position.values().map(|cached| (cached.key.clone(), cached.fetch)).collect()
     }
@@ -143,12 +157,56 @@ impl FetchSession {
             || status.diverging
             || failed;
         cached.note_sent(status);
+        cached.quiet_fetches = if must { 0 } else { cached.quiet_fetches.saturating_add(1) };
         if status.has_records
             && let Some(cached) = self.by_position.remove(&position)
         {
             self.push_back(cached);
         }
         must
+    }
+
+    /// Returns the partitions that could rest. The first one never does: a fetch without partitions does not wait.
+    pub(super) fn quiet(&self) -> Vec<Quiet> {
+        let quiet = self.by_position.values().skip(1).filter(|cached| cached.quiet_fetches >= QUIET_FETCHES);
+        let describe = |cached: &CachedPartition| Quiet {
+            key: cached.key.clone(),
+            fetch: cached.fetch,
+            high_watermark: cached.high_watermark,
+            log_start_offset: cached.log_start_offset,
+        };
+        quiet.map(describe).collect()
+    }
+
+    pub(super) fn rest(&mut self, key: &PartitionKey, until: Timestamp) {
+        if let Some((position, cached)) = self.position_of.get(key).and_then(|at| self.by_position.remove_entry(at)) {
+            self.resting.insert(position, (cached, until));
+            self.rest_ends.insert((until, position));
+        }
+    }
+
+    /// Ends the rest of partitions that have changed. Each is read before it can rest again.
+    pub(super) fn rouse<'k>(&mut self, keys: impl IntoIterator<Item = &'k PartitionKey>) {
+        if self.resting.is_empty() {
+            return;
+        }
+        for key in keys {
+            let resting = self.position_of.get(key).and_then(|at| self.resting.remove_entry(at));
+            if let Some((position, (cached, until))) = resting {
+                self.rest_ends.remove(&(until, position));
+                self.by_position.insert(position, CachedPartition { quiet_fetches: 0, ..cached });
+            }
+        }
+    }
+
+    /// Ends the rests that are over at `now`, and another one if all partitions rest.
+    pub(super) fn end_rests(&mut self, now: Timestamp) {
+        while let Some(&(until, position)) = self.rest_ends.first()
+            && (until <= now || self.by_position.is_empty())
+        {
+            self.rest_ends.pop_first();
+            self.by_position.extend(self.resting.remove(&position).map(|(cached, _)| (position, cached)));
+        }
     }
 
     fn push_back(&mut self, cached: CachedPartition) {

@@ -275,3 +275,41 @@ fn a_follower_gets_the_offsets_again_in_a_new_leader_epoch() {
     });
     assert_eq!(included, [[false, true, false], [false; 3]]);
 }
+
+/// Plays one fetch of session 7 at the time `now`, in which quiet partitions rest for 100 ms. Returns what it has read.
+fn fetch_with_rests(sessions: &FetchSessions, request: SessionRequest, changed: &[i32], now: i64) -> Vec<i32> {
+    let mut context = sessions.begin(request, NOW).unwrap();
+    let changed: Vec<_> = changed.iter().map(|index| key("t", *index)).collect();
+    sessions.rest(&mut context, &changed, Timestamp(now), |_| (now < 100).then_some(Timestamp(now + 100)));
+    sessions.finish(&context, &statuses(&context, |_| UNCHANGED), NOW, || 7);
+    to_read(&context).into_iter().map(|(index, _)| index).collect()
+}
+
+fn with_resting_partitions() -> FetchSessions {
+    let sessions = with_session();
+    for epoch in 1..=3 {
+        assert_eq!(fetch_with_rests(&sessions, request(7, epoch, &[], &[]), &[], 0), [0, 1, 2]);
+    }
+    assert_eq!(fetch_with_rests(&sessions, request(7, 4, &[], &[]), &[], 0), [0]);
+    assert_eq!(sessions.size_of(7), 3);
+    sessions
+}
+
+#[test]
+fn a_rest_ends_with_a_change_a_request_or_its_time() {
+    let next = |partitions, changed, now| {
+        fetch_with_rests(&with_resting_partitions(), request(7, 5, partitions, &[]), changed, now)
+    };
+    assert_eq!(next(&[], &[], 99), [0]);
+    assert_eq!(next(&[], &[2], 0), [0, 2]);
+    assert_eq!(next(&[(1, 6)], &[], 0), [0, 1]);
+    assert_eq!(next(&[], &[], 100), [0, 1, 2]);
+}
+
+#[test]
+fn a_fetch_keeps_one_partition_and_no_forgotten_one() {
+    let sessions = with_resting_partitions();
+    assert_eq!(fetch_with_rests(&sessions, request(7, 5, &[], &[0, 1]), &[1], 0), [2]);
+    assert_eq!(fetch_with_rests(&sessions, request(7, 6, &[], &[]), &[], 100), [2]);
+    assert_eq!(sessions.size_of(7), 1);
+}

@@ -170,6 +170,13 @@ impl Fetcher {
         self.session.on_response(status)
     }
 
+    /// Returns true if the changes since the last request justify giving it up. The new session lists all partitions
+    /// again, so a few changes among thousands wait for the response instead.
+    pub fn is_worth_a_new_session(&self) -> bool {
+        const CHEAP: usize = 2_000;
+        self.sent.len() <= CHEAP + 4 * self.changed.len()
+    }
+
     /// Makes the next request open a new session. Needed when the last request got no response: the leader may or may
     /// not have received that request.
     pub fn restart_session(&mut self) {

@@ -314,3 +314,17 @@ fn a_log_starts_over_if_its_uncommitted_tail_is_below_the_start_of_the_leader() 
         assert_eq!(respond(&mut follow(&log), &log, 10), FollowerStep::Append);
     }
 }
+
+#[test]
+fn a_few_new_partitions_do_not_restart_a_large_session() {
+    let (mut fetcher, log) = (Fetcher::default(), log_with(&[(3, 0)], 10));
+    let mut is_worth_with = |added: std::ops::Range<i32>| {
+        added.for_each(|index| _ = fetcher.add(key(index), LeaderEpoch(9), &log));
+        let is_worth = fetcher.is_worth_a_new_session();
+        fetcher.request(Timestamp(0)).unwrap();
+        fetcher.on_response(session(77)).unwrap();
+        is_worth
+    };
+    let additions = [0..1_000, 1_000..1_001, 1_001..10_000, 10_000..10_300, 10_300..15_000];
+    assert_eq!(additions.map(&mut is_worth_with), [true, true, true, false, true]);
+}

@@ -1,6 +1,8 @@
 //! Fetch v4 to v18: takes the partitions from the fetch session, plans the reads, waits for `min_bytes`, and responds
 //! with slices of the log files (KIP-227, KIP-516).
 
+mod resting;
+
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
@@ -93,7 +95,7 @@ impl Node {
         // A follower whose partitions have changed opens a new session, even if its previous fetch is still parked in
         // the purgatory. Detect this case, so that the parked fetch can be woken below.
         let replaces_session = replica_id >= 0 && request.session_id != 0 && request.session_epoch == INITIAL_EPOCH;
-        let session =
+        let mut session =
             match self.fetches.sessions.begin(session_request(context, request, replica_id), host::clock::now()) {
                 Ok(session) => session,
                 Err(error) => {
@@ -102,15 +104,17 @@ impl Node {
                     return HandlerResponse::Chunks(fetch::encode(context, response));
                 }
             };
-        let mut partitions: Vec<FetchPartition> =
-            session.partitions().iter().map(|(key, requested)| self.fetch_partition(key, requested)).collect();
-        self.authorize_fetch(context, &session, &mut partitions, !matches!(params.reader, Reader::Consumer { .. }));
+        let alarm = self.alarm_of(&session, &params);
+        if let Some(alarm) = &alarm {
+            self.update_rests(context, &mut session, params.reader, alarm);
+        }
+        let mut partitions = self.partitions_to_read(context, &session, &params);
         self.resolve_topic_names(session.session_id());
         if replaces_session {
             let hosted_partitions = partitions
                 .iter()
                 .filter_map(|partition| self.replicas.partitions.get(partition.topic, partition.index));
-            hosted_partitions.for_each(|partition| partition.follower_fetches.wake());
+            hosted_partitions.for_each(|partition| partition.wake_followers());
         }
         let mut fetched = self.replicas.read_now(&partitions, &params);
         self.replace_stale_topic_ids(&session, &mut fetched);
@@ -130,9 +134,7 @@ impl Node {
         let Some(node) = self.me() else { return HandlerResponse::Close };
         let context = context.clone();
         HandlerResponse::Later(Box::pin(async move {
-            let session_id = if replica_id >= 0 { session.session_id() } else { 0 };
-            let is_replaced = || session_id != 0 && !node.fetches.sessions.has(session_id);
-            let mut fetched = node.replicas.read_when_ready(&partitions, &params, is_replaced).await;
+            let mut fetched = node.wait_for_records(&context, (&mut session, &mut partitions), &params, alarm).await;
             drop(permit);
             // At this point, UNKNOWN_TOPIC_ID means that the topic was deleted while the fetch was parked. Report
             // UNKNOWN_TOPIC_OR_PARTITION instead.
@@ -162,6 +164,18 @@ impl Node {
             min_bytes: request.min_bytes.clamp(0, max_bytes) as usize,
             max_wait_ms: request.max_wait_ms.max(0) as u64,
         }
+    }
+
+    fn partitions_to_read(
+        &self,
+        context: &Context,
+        session: &fetch_sessions::FetchContext,
+        params: &FetchParams,
+    ) -> Vec<FetchPartition> {
+        let mut partitions: Vec<FetchPartition> =
+            session.partitions().iter().map(|(key, requested)| self.fetch_partition(key, requested)).collect();
+        self.authorize_fetch(context, session, &mut partitions, !matches!(params.reader, Reader::Consumer { .. }));
+        partitions
     }
 
     fn fetch_partition(&self, key: &PartitionKey, requested: &fetch_sessions::SessionPartition) -> FetchPartition {
