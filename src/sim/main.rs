@@ -20,6 +20,7 @@ mod plan;
 mod rare;
 mod rot;
 mod run;
+mod scale;
 mod search;
 mod shrink;
 mod siege;
@@ -41,6 +42,15 @@ use crate::search::Search;
 fn main() -> ExitCode {
     let options = Options::parse();
     logs::log_panics();
+    if let Some(brokers) = options.scale {
+        return match scale::measure(brokers) {
+            Ok(()) => ExitCode::SUCCESS,
+            Err(reason) => {
+                println!("{reason}");
+                ExitCode::FAILURE
+            }
+        };
+    }
     let tries = options.shrink.unwrap_or(if options.trace.is_some() { 0 } else { 20 });
     let found = match options.seed {
         Some(seed) => {

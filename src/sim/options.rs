@@ -26,6 +26,9 @@ pub struct Options {
     /// Plays only this seed, and prints its plan
     #[arg(long, value_name = "S", conflicts_with_all = ["seeds", "minutes", "jobs", "keep_going", "until"])]
     pub seed: Option<u64>,
+    /// Instead, measures what a broker's death and return cost a cluster of this many brokers, with 1,000 partitions each
+    #[arg(long, value_name = "BROKERS", exclusive = true, value_parser = clap::value_parser!(i32).range(4..=200))]
+    pub scale: Option<i32>,
     /// Leaves out the faults and clients with these numbers in the plan
     #[arg(long, value_name = "N,...", value_delimiter = ',', requires = "seed")]
     pub without: Vec<usize>,
