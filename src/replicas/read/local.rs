@@ -16,15 +16,16 @@ pub fn in_turn<T>(log: &Log, read: impl FnOnce() -> T) -> T {
 }
 
 pub(super) fn read(log: &Log, wanted: &Wanted, checks: &ReadChecks) -> Result<Option<Records>, ReadError> {
+    let now = host::clock::now();
     let should_check = |slice: &Slice| match (checks, wanted.purpose) {
         (ReadChecks::All, _) | (_, Purpose::Repair) => true,
-        _ if log.is_fresh(slice.from, host::clock::now()) => false,
+        _ if log.is_fresh(slice.from, now) => false,
         (_, Purpose::Follower) => true,
         (ReadChecks::Within(rate), Purpose::Consumer) => rate.try_take(slice.len as usize),
         (ReadChecks::None, Purpose::Consumer) => false,
     };
     let read = || {
-        let slice = log.read_on(wanted.offsets.clone(), wanted.size, should_check)?;
+        let slice = log.read_on(wanted.offsets.clone(), wanted.size, now, should_check)?;
         if slice.len == 0 {
             return Ok(None);
         }

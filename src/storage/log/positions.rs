@@ -83,6 +83,12 @@ impl Positions {
         }
     }
 
+    /// Frees what only the end of a log needs.
+    pub(super) fn seal(&mut self) {
+        self.newest = VecDeque::new();
+        self.spaced.shrink_to_fit();
+    }
+
     /// Forgets all, and refuses the bookmarks of the reads in progress.
     pub(super) fn clear(&mut self) {
         *self = Self { version: self.version + 1, ..Self::default() };

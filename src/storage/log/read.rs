@@ -389,22 +389,41 @@ pub(super) fn whole_batches(
     max: u64,
     limit: u64,
 ) -> io::Result<(u64, Offset)> {
-    let boundary = segment.boundary_before(max)?.max(from);
-    match whole_batches_from(boundary, segment, file, max, limit) {
-        // Retry without the index, in case only the index is corrupt.
-        Err(error) if is_corruption(&error) && boundary > from => whole_batches_from(from, segment, file, max, limit),
-        found => found,
+    let without_index = |limit| Ok(cut_at(max, segment.headers(file, from, limit))?.boundary());
+    let Some(entry) = segment.indexed_before(max)?.filter(|entry| entry.position > from) else {
+        return without_index(limit);
+    };
+    match cut_at(max, segment.headers(file, entry.position, limit)) {
+        // Retry, in case only the index is corrupt.
+        Err(error) if is_corruption(&error) => without_index(limit),
+        // No checksum covers this batch's base offset, and the index does not confirm it.
+        Ok(Cut::Before(next)) if next.last_offset != entry.last_offset => without_index(next.position),
+        cut => Ok(cut?.boundary()),
     }
 }
 
-fn whole_batches_from(from: u64, segment: &Segment, file: &File, max: u64, limit: u64) -> io::Result<(u64, Offset)> {
-    let mut headers = segment.headers(file, from, limit);
-    let mut end = None;
+/// The end of a slice, by the header that it is known from.
+enum Cut {
+    After(BatchHeader),
+    Before(BatchHeader),
+}
+
+impl Cut {
+    fn boundary(&self) -> (u64, Offset) {
+        match self {
+            Self::After(last) => (last.end(), last.last_offset.plus(1)),
+            Self::Before(next) => (next.position, next.base_offset),
+        }
+    }
+}
+
+fn cut_at(max: u64, mut headers: BatchHeaders<'_>) -> io::Result<Cut> {
+    let mut cut = None;
     while let Some(header) = headers.next()? {
         if header.end() > max {
-            return Ok(end.unwrap_or((header.position, header.base_offset)));
+            return Ok(cut.unwrap_or(Cut::Before(header)));
         }
-        end = Some((header.end(), header.last_offset.plus(1)));
+        cut = Some(Cut::After(header));
     }
-    end.ok_or_else(|| io::ErrorKind::UnexpectedEof.into())
+    cut.ok_or_else(|| io::ErrorKind::UnexpectedEof.into())
 }

@@ -1,12 +1,13 @@
 //! Plans the read of someone who goes on where a read has ended, from [`Positions`](super::positions::Positions).
 //!
 //! A bookmark serves once. A reader who gets damage asks for the same offset again, and that read looks at the file.
+//! No reader notices a wrong base offset, so those eight bytes are compared, unless they were just written.
 
 use std::cell::OnceCell;
 use std::ops::Range;
 use std::sync::Arc;
 
-use model::Offset;
+use model::{Offset, Timestamp};
 
 use super::damage::Condition;
 use super::positions::{Mark, SPACING};
@@ -39,6 +40,7 @@ impl Log {
         &self,
         offsets: Range<Offset>,
         size: ReadSize,
+        now: Timestamp,
         should_check: impl Fn(&Slice) -> bool,
     ) -> Result<Slice, ReadError> {
         let is_checked = OnceCell::new();
@@ -50,7 +52,9 @@ impl Log {
         let Some((segment, _)) = self.segment_with(offsets.start) else { return from_file() };
         let version = segment.positions.lock().version();
         let slice = match self.plan_from_bookmark(&segment, offsets.clone(), size) {
-            Some(slice) if !should_check(&slice) => slice,
+            Some(slice) if !should_check(&slice) && (self.is_fresh(slice.from, now) || begins_as_planned(&slice)) => {
+                slice
+            }
             _ => from_file()?,
         };
         let is_of_segment = slice.file.as_ref().zip(segment.file_if_open()).is_some_and(|(a, b)| Arc::ptr_eq(a, &b));
@@ -109,4 +113,11 @@ impl Log {
             next_offset: end.offset,
         })
     }
+}
+
+/// Returns true if the page cache has the first batch, with the base offset that was asked for.
+fn begins_as_planned(slice: &Slice) -> bool {
+    let mut base = [0; 8];
+    let read = slice.file.as_ref().map(|file| file.read_cached_at(&mut base, slice.position));
+    matches!(read, Some(Ok(Some(8)))) && i64::from_be_bytes(base) == slice.from.0
 }

@@ -98,6 +98,7 @@ impl Log {
         let end = self.end_offset();
         *self.log_end.write() = LogEnd { end, base, size: 0 };
         self.assert_invariants(writer);
+        old.positions.lock().seal();
         self.keep_open(old);
         self.disk.note_change();
         tracing::debug!(dir = %self.dir().display(), %base, "rolled a new segment");

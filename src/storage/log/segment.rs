@@ -380,9 +380,12 @@ impl Segment {
 
     /// Returns the start of a batch at or shortly before `position`.
     pub(super) fn boundary_before(&self, position: u64) -> io::Result<u64> {
-        let open = || self.open(INDEX);
-        let entry = self.offsets.read().floor(open, |entry| entry.position <= position)?;
-        Ok(entry.map_or(0, |entry| entry.position))
+        Ok(self.indexed_before(position)?.map_or(0, |entry| entry.position))
+    }
+
+    /// Returns the index entry of a batch that starts at or shortly before `position`.
+    pub(super) fn indexed_before(&self, position: u64) -> io::Result<Option<OffsetEntry>> {
+        self.offsets.read().floor(|| self.open(INDEX), |entry| entry.position <= position)
     }
 
     /// The last entry of the offset index.

@@ -169,7 +169,7 @@ impl World {
                 continue;
             }
             let size = ReadSize { max_bytes, min_bytes: 1, min_one_batch: true };
-            let slice = self.log.read_on(*from..upto, size, |_| false).unwrap();
+            let slice = self.log.read_on(*from..upto, size, NOW, |_| false).unwrap();
             let expected = self.log.read(*from, max_bytes, upto, true).unwrap();
             assert_eq!(slice.read_all().unwrap(), expected.read_all().unwrap(), "{slice:?} {expected:?}");
             assert_eq!(slice.ends_at_roll, expected.ends_at_roll);

@@ -9,7 +9,7 @@ const MIB: usize = 1 << 20;
 
 fn read_on(log: &Log, from: Offset, min_bytes: usize) -> Result<Slice, ReadError> {
     let size = ReadSize { max_bytes: MIB, min_bytes, min_one_batch: true };
-    log.read_on(from..log.end_offset().plus(-2), size, |_| false)
+    log.read_on(from..log.end_offset().plus(-2), size, NOW, |_| false)
 }
 
 /// Returns a log of 5 MB, and the offset after the first read.
@@ -60,7 +60,7 @@ fn a_checked_read_finds_the_damage_at_once() {
     let (log, from) = begun(&dir);
     empty_files(&dir);
     let size = ReadSize { max_bytes: MIB, min_bytes: 1, min_one_batch: true };
-    log.read_on(from..log.end_offset(), size, |_| true).unwrap_err();
+    log.read_on(from..log.end_offset(), size, NOW, |_| true).unwrap_err();
 }
 
 #[test]
@@ -81,4 +81,28 @@ fn a_truncation_voids_the_bookmarks() {
     }
     let expected = log.read(from, MIB, log.end_offset(), true).unwrap();
     assert_eq!(read_on(&log, from, 1).unwrap().position, expected.position);
+}
+
+/// Gives the batch with one record at `offset` another base offset.
+fn misplace(log: &Log, offset: Offset, base: i64) {
+    let slice = log.read(offset, 1, log.end_offset(), true).unwrap();
+    slice.file.unwrap().write_all_at(&base.to_be_bytes(), slice.position).unwrap();
+}
+
+#[test]
+fn a_reader_that_goes_on_does_not_jump_to_a_wrong_base_offset() {
+    let dir = tempfile::tempdir().unwrap();
+    let (log, from) = begun(&dir);
+    misplace(&log, from, from.0 + 16);
+    let size = ReadSize { max_bytes: MIB, min_bytes: 1, min_one_batch: true };
+    log.read_on(from..log.end_offset(), size, NOW.plus_ms(1_000), |_| false).unwrap_err();
+}
+
+#[test]
+fn a_wrong_base_offset_after_a_slice_misleads_no_other_reader() {
+    let dir = tempfile::tempdir().unwrap();
+    let (log, after_slice) = begun(&dir);
+    misplace(&log, after_slice, 4);
+    assert_eq!(read_on(&log, Offset(0), 1).unwrap().next_offset, after_slice);
+    assert_eq!(read_on(&log, Offset(4), 1).unwrap().position, 4 * (log.size() / 500));
 }
