@@ -90,8 +90,8 @@ async fn fetch(local: Weak<LocalReplicas>, leader: Arc<LeaderFetcher>) {
         let outcome = tokio::select! {
             biased;
             outcome = round_trip => Some(outcome),
-            // Interrupt the long poll, so that a newly added partition is fetched at once.
-            () = many_added(&leader), if !is_short_poll => None,
+            // Interrupt the long poll, so that a newly added partition is fetched soon.
+            () = interruption(&leader), if !is_short_poll => None,
         };
         is_interrupted = outcome.is_none();
         match outcome {
@@ -132,12 +132,17 @@ async fn fetch(local: Weak<LocalReplicas>, leader: Arc<LeaderFetcher>) {
     }
 }
 
-/// Waits until enough partitions are added to interrupt a fetch.
-async fn many_added(leader: &LeaderFetcher) {
+/// Waits until added partitions should interrupt a fetch.
+async fn interruption(leader: &LeaderFetcher) {
+    /// A fetch with the default of `replica.fetch.wait.max.ms` ends by itself within this time.
+    const PATIENCE: Duration = Duration::from_millis(700);
     leader.changed.notified().await;
-    while !leader.fetcher.lock().is_worth_a_new_session() {
-        leader.changed.notified().await;
-    }
+    let many_added = async {
+        while !leader.fetcher.lock().is_worth_a_new_session() {
+            leader.changed.notified().await;
+        }
+    };
+    let _ = host::task::timeout(PATIENCE, many_added).await;
 }
 
 /// Waits until partitions are added, or until the node's uptime reaches `wake`.
