@@ -13,7 +13,7 @@ use model::{DirectoryId, ErrorCode, PartitionIndex, TopicId};
 use replication::alter_log_dirs::AssignedDirectory;
 use storage::manager::LogManager;
 
-use crate::controller_link::ControllerLink;
+use crate::controller_link::{ControllerLink, MAX_PARTITIONS};
 use crate::metadata_cache::MetadataCache;
 use crate::partition::{Partition, Standing};
 
@@ -80,7 +80,14 @@ impl Assignments {
 
     /// Reports all pending directory assignments: replicas whose directory differs from the one in the metadata.
     pub async fn send(&self) {
-        let replicas = std::mem::take(&mut *self.pending.lock());
+        let requests = self.pending.lock().len().div_ceil(MAX_PARTITIONS);
+        for _ in 0..requests {
+            self.send_some().await;
+        }
+    }
+
+    async fn send_some(&self) {
+        let replicas = Vec::from_iter(std::iter::from_fn(|| self.pending.lock().pop_first()).take(MAX_PARTITIONS));
         if replicas.is_empty() {
             return;
         }

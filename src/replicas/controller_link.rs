@@ -7,6 +7,10 @@ use kafka_protocol::messages::{
     AlterPartitionRequest, AlterPartitionResponse, AssignReplicasToDirsRequest, AssignReplicasToDirsResponse,
 };
 
+/// The most partitions in one request. The controller refuses a request with 250,000 elements however often it is sent,
+/// and does nothing else while it decides on one.
+pub(crate) const MAX_PARTITIONS: usize = 2_000;
+
 /// The way to the active controller. A request is sent once; after an error, it may still have been executed.
 pub trait ControllerLink: Send + Sync {
     /// Proposes changes of ISRs.

@@ -18,7 +18,7 @@ use model::{ErrorCode, LeaderEpoch, NodeId, PartitionEpoch, PartitionIndex, Topi
 use replication::leader::{FollowerFetch, IsrChange, IsrChangeResult};
 use tokio::sync::Notify;
 
-use crate::controller_link::ControllerLink;
+use crate::controller_link::{ControllerLink, MAX_PARTITIONS};
 use crate::metadata_cache::MetadataCache;
 use crate::metrics::ReplicaMetrics;
 use crate::partition::Partition;
@@ -82,7 +82,11 @@ impl IsrManager {
 
     async fn next(&self) -> Vec<UnsentIsrChange> {
         loop {
-            let unsent = std::mem::take(&mut *self.unsent.lock());
+            let unsent: Vec<_> = {
+                let mut all = self.unsent.lock();
+                let rest = if all.len() > MAX_PARTITIONS { all.split_off(MAX_PARTITIONS) } else { Vec::new() };
+                std::mem::replace(&mut all, rest)
+            };
             if !unsent.is_empty() {
                 return unsent;
             }

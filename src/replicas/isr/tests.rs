@@ -130,3 +130,20 @@ async fn newer_metadata_overrides_a_late_response() {
     assert!(case.fetch(2), "broker 2 should be proposed again: the newer metadata removed it from the ISR");
     assert_eq!(case.send(|| case.altered(10, &[1, 2])).await, (9, vec![1, 2], 0));
 }
+
+#[tokio::test]
+async fn the_changes_of_a_large_broker_go_in_requests_that_the_controller_takes() {
+    let case = Case::new();
+    assert!(case.fetch(2));
+    let manager = &case.broker.replicas.isr;
+    let (topic, _, change) = manager.next().await.remove(0);
+    manager.unsent.lock().extend((0..70_000).map(|index| (topic, PartitionIndex(index), change.clone())));
+    let mut sent = Vec::new();
+    while case.has_unsent() {
+        let changes = manager.next().await;
+        // A partition and its three replicas are four elements.
+        assert!(4 * changes.len() < 250_000);
+        sent.extend(changes.into_iter().map(|(_, index, _)| index.0));
+    }
+    assert!(sent.into_iter().eq(0..70_000));
+}

@@ -198,3 +198,13 @@ fn a_follower_outside_the_isr_counts_only_once_it_has_dropped_what_the_leader_ha
     });
     assert_eq!(known_start, [Offset::NONE, Offset(2)]);
 }
+
+#[tokio::test]
+async fn many_directory_assignments_go_in_several_requests() {
+    let (broker, id) = (TestBroker::new(), host::random::uuid());
+    (0..4_500).for_each(|index| broker.replicas.assignments.add(id, model::PartitionIndex(index), id));
+    broker.replicas.assignments.send().await;
+    let requests = broker.controller.assignments.lock();
+    let sizes = Vec::from_iter(requests.iter().map(|request| request.directories[0].topics[0].partitions.len()));
+    assert_eq!(sizes, [2_000, 2_000, 500]);
+}
