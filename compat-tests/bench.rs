@@ -5,6 +5,7 @@ mod beside;
 pub mod commits;
 pub mod compaction;
 pub mod contender;
+mod crowd;
 pub mod floor;
 mod java_tools;
 mod latency;
@@ -17,6 +18,7 @@ mod scale;
 mod share_groups;
 mod sheet;
 pub mod stall;
+mod sustained;
 mod three;
 mod throttled;
 pub mod throughput;
@@ -31,6 +33,7 @@ use checks::Tally;
 use checks::options::Bench;
 
 use crate::kit::Scratch;
+use crate::kit::process::{machine_cpu, stolen_cpu};
 pub use contender::Contender;
 use rows::{Plan, Row};
 use sheet::Sheet;
@@ -66,8 +69,11 @@ pub fn bench(options: &Bench) -> Result<bool> {
     let contenders = options.against.iter().map(|name| Contender::read(name)).collect::<Result<Vec<_>>>()?;
     let scratch = Scratch::new("bench")?;
     let mut sheet = Sheet::default();
+    let before = (stolen_cpu()?, machine_cpu()?);
     let outcome = rows::run(scratch.path(), &plan, &rows, &contenders, &mut sheet);
-    show(&sheet.markdown());
+    let stolen = (stolen_cpu()? - before.0).div_duration_f64(machine_cpu()? - before.1) * 100.0;
+    let noise = format!("A hypervisor withheld {stolen:.0} % of the CPU time that the run asked for.");
+    show(&format!("{}\n{noise}", sheet.markdown()));
     let json = match &options.json {
         Some(path) => path.clone(),
         None => crate::kit::paths::checkout()?.join("target/bench.json"),
@@ -80,7 +86,12 @@ pub fn bench(options: &Bench) -> Result<bool> {
     outcome?;
     if options.page {
         let arguments: Vec<String> = std::env::args().skip(1).collect();
-        page::write(&crate::kit::paths::checkout()?.join("docs"), &sheet, &format!("cargo x {}", arguments.join(" ")))?;
+        page::write(
+            &crate::kit::paths::checkout()?.join("docs"),
+            &sheet,
+            &format!("cargo x {}", arguments.join(" ")),
+            &noise,
+        )?;
     }
     let missed = sheet.missed();
     if !options.assert {

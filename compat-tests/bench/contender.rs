@@ -11,7 +11,7 @@ use crate::kit::broker::{Kind, Node, api_versions};
 use crate::kit::process::Process;
 use crate::kit::{Layout, Stopwatch, metrics, paths};
 
-const TIMEOUT: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(600);
 const SCRAPE_INTERVAL: Duration = Duration::from_secs(5);
 
 /// A broker to measure.

@@ -159,7 +159,7 @@ fn produce(frame: &mut [u8], logs: &Logs, dir: &Path) -> Result<Vec<u8>> {
 
 fn append(log: &Mutex<Log>, batch: &mut [u8]) -> Result<i64> {
     let stored_crc = u32::from_be_bytes(*batch.get(17..).and_then(<[u8]>::first_chunk).context("no CRC")?);
-    ensure!(batch.get(21..).map(crc32c::crc32c) == Some(stored_crc), "the batch has a wrong CRC");
+    ensure!(batch.get(21..).map(model::batch::crc32c) == Some(stored_crc), "the batch has a wrong CRC");
     let last_offset_delta =
         i32::from_be_bytes(*batch.get(23..).and_then(<[u8]>::first_chunk).context("no last offset delta")?);
     let mut log = lock(log);

@@ -43,7 +43,8 @@ pub fn consume(address: &str, topic: &str, records: u64, properties: &Path) -> R
 
 fn run(main: &str, args: &[&str]) -> Result<String> {
     let mut java = jars::ensure()?.java(1024, "ERROR");
-    let process_output = java.arg(main).args(args).output()?;
+    // As in `kafka-run-class.sh`, all compilers run: without the last one, the tool is the limit.
+    let process_output = java.arg("-XX:TieredStopAtLevel=4").arg(main).args(args).output()?;
     let output = String::from_utf8_lossy(&process_output.stdout).into_owned();
     ensure!(
         process_output.status.success(),

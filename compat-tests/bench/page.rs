@@ -1,62 +1,92 @@
-//! Writes the results as the manual's page on performance, with its plots.
+//! Writes the results into the manual. The reference page has a section for each workload, which a run replaces if it
+//! has measured that workload. The page on performance takes its tables and plots from there.
 
+mod plot;
+
+use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::path::Path;
 
 use anyhow::{Context, Result};
-use plotters::prelude::{
-    BLACK, ChartBuilder, Color, IntoDrawingArea, IntoFont, IntoSegmentedCoord, PathElement, RGBColor, Rectangle,
-    SVGBackend, SegmentValue, Text, WHITE,
-};
 
 use super::Contender;
-use super::sheet::{Line, Sheet, Unit};
+use super::sheet::{Line, Sheet};
 use crate::kit::jars::Release;
 
-const INTRODUCTION: &str = include_str!("page.md");
-const BETTER: RGBColor = RGBColor(0x1b, 0x7f, 0x79);
-const WORSE: RGBColor = RGBColor(0xc2, 0x57, 0x1a);
+const SECTION: &str = "\n## ";
+/// In a row of `performance.md`, the words are followed by a comment with the title of the row that has its figures.
+const TITLE: (&str, &str) = (" <!-- ", " --> |");
 
-/// The file, the caption and the unit of each plot.
-const PLOTS: [(&str, &str, Unit); 2] = [
-    ("cpu", "CPU for each GiB, relative to Apache Kafka (shorter is better)", Unit::CpuSecondsPerGib),
-    ("throughput", "Throughput, relative to Apache Kafka (longer is better)", Unit::MegabytesPerSecond),
+/// The file and the caption of each plot, and the unit of the rows in it.
+const PLOTS: [(&str, &str, &str); 2] = [
+    ("cpu", "CPU for each GiB, relative to Apache Kafka (shorter is better)", "CPU s/GiB"),
+    ("waits", "Waits, relative to Apache Kafka (shorter is better)", "ms"),
 ];
 
-/// Writes `performance.md` and the folder `performance` in `docs`. `command` is what was run.
+/// Updates the pages and the plots in `docs`. `command` is what was run, and `noise` what has disturbed it.
 ///
 /// # Errors
-/// A file cannot be written, or the machine cannot be described.
-pub fn write(docs: &Path, sheet: &Sheet, command: &str) -> Result<()> {
-    let mut text = INTRODUCTION.replace("{command}", command).replace("{machine}", &machine()?);
-    std::fs::create_dir_all(docs.join("performance"))?;
+/// A page cannot be read or written, or the machine cannot be described.
+pub fn write(docs: &Path, sheet: &Sheet, command: &str, noise: &str) -> Result<()> {
+    let (reference_path, page_path) = (docs.join("reference/bench.md"), docs.join("performance.md"));
+    let method = format!("    {command}\n\n{}\n{noise}", machine()?);
+    let reference = with_sections(&std::fs::read_to_string(&reference_path)?, sheet, &method)?;
+    std::fs::write(reference_path, &reference)?;
+    let (page, mut updated) = (std::fs::read_to_string(&page_path)?, String::new());
+    let mut ratios: BTreeMap<&str, Vec<(&str, f64)>> = BTreeMap::new();
+    for line in page.lines() {
+        let Some((words, title, [unit, ottla, kafka, ratio])) = figures_for(line, &reference) else {
+            writeln!(updated, "{line}")?;
+            continue;
+        };
+        writeln!(updated, "| {words}{}{title}{} {unit} | {ottla} | {kafka} | {ratio} |", TITLE.0, TITLE.1)?;
+        ratios.entry(unit).or_default().extend(ratio.parse().map(|ratio| (words, ratio)));
+    }
     for (name, caption, unit) in PLOTS {
-        let lines = sheet.lines.iter().filter(|line| line.unit == unit);
-        let ratios: Vec<_> = lines.filter_map(|line| Some((&*line.title, line.ratio(Contender::Kafka)?))).collect();
-        plot(&docs.join(format!("performance/{name}.svg")), caption, &ratios, unit == Unit::MegabytesPerSecond)?;
-        writeln!(text, "\n![{caption}](performance/{name}.svg)")?;
-    }
-    let mut workloads: Vec<&str> = Vec::new();
-    for line in &sheet.lines {
-        if !workloads.contains(&line.workload) {
-            workloads.push(line.workload);
+        if let Some(ratios) = ratios.get(unit) {
+            plot::plot(&docs.join(format!("performance/{name}.svg")), caption, ratios)?;
         }
     }
-    for workload in workloads {
-        let lines: Vec<_> = sheet.lines.iter().filter(|line| line.workload == workload).collect();
-        let has_floor = lines.iter().any(|line| line.samples.contains_key(&Contender::Floor));
-        let (floor, floor_rule) = if has_floor { (" floor |", "---:|") } else { ("", "") };
-        writeln!(text, "\n## `{workload}`\n\n| | unit | Ottla | Kafka |{floor} ratio | aim |")?;
-        writeln!(text, "|---|---|---:|---:|{floor_rule}---:|---|")?;
-        for line in lines {
-            let (ottla, kafka) = (figure(line, Contender::Ottla), figure(line, Contender::Kafka));
-            let floor = if has_floor { format!(" {} |", figure(line, Contender::Floor)) } else { String::new() };
-            let ratio = line.ratio(Contender::Kafka).map_or("-".to_owned(), rounded);
-            let (title, unit, aim) = (&line.title, line.unit.text(), line.verdict().to_lowercase());
-            writeln!(text, "| {title} | {unit} | {ottla} | {kafka} |{floor} {ratio} | {aim} |")?;
+    Ok(std::fs::write(page_path, updated)?)
+}
+
+/// Returns the words and the title of a row of `performance.md`, with the unit, the medians and the ratio for it.
+fn figures_for<'a>(line: &'a str, reference: &'a str) -> Option<(&'a str, &'a str, [&'a str; 4])> {
+    let (words, rest) = line.strip_prefix("| ")?.split_once(TITLE.0)?;
+    let (title, _) = rest.split_once(TITLE.1)?;
+    let row = reference.lines().find_map(|row| row.strip_prefix(&format!("| {title} | "))?.strip_suffix(" |"))?;
+    let cells = row.split(" | ").map(|cell| cell.split_once(" (").map_or(cell, |(median, _)| median));
+    let [unit, ottla, kafka, .., ratio] = cells.collect::<Vec<_>>()[..] else { return None };
+    Some((words, title, [unit, ottla, kafka, ratio]))
+}
+
+/// Returns the reference page with a new section for each workload of the sheet.
+fn with_sections(page: &str, sheet: &Sheet, method: &str) -> Result<String> {
+    let mut sections: Vec<String> = page.split(SECTION).map(str::to_owned).collect();
+    let mut workloads: BTreeMap<&str, Vec<&Line>> = BTreeMap::new();
+    sheet.lines.iter().for_each(|line| workloads.entry(line.workload).or_default().push(line));
+    for (workload, lines) in workloads {
+        let heading = format!("`{workload}`\n");
+        let section = format!("{heading}\n{method}\n\n{}", table(&lines)?);
+        match sections.iter_mut().find(|old| old.starts_with(&heading)) {
+            Some(old) => *old = section,
+            None => sections.push(section),
         }
     }
-    Ok(std::fs::write(docs.join("performance.md"), text)?)
+    Ok(sections.join(SECTION))
+}
+
+fn table(lines: &[&Line]) -> Result<String> {
+    let has_floor = lines.iter().any(|line| line.samples.contains_key(&Contender::Floor));
+    let (floor, floor_rule) = if has_floor { (" floor |", "---:|") } else { ("", "") };
+    let mut text = format!("| | unit | Ottla | Kafka |{floor} ratio |\n|---|---|---:|---:|{floor_rule}---:|\n");
+    for line in lines {
+        let (ottla, kafka) = (figure(line, Contender::Ottla), figure(line, Contender::Kafka));
+        let floor = if has_floor { format!(" {} |", figure(line, Contender::Floor)) } else { String::new() };
+        let ratio = line.ratio(Contender::Kafka).map_or("-".to_owned(), rounded);
+        writeln!(text, "| {} | {} | {ottla} | {kafka} |{floor} {ratio} |", line.title, line.unit.text())?;
+    }
+    Ok(text)
 }
 
 /// Returns the median, with the lowest and the highest sample if there are several.
@@ -91,7 +121,7 @@ fn machine() -> Result<String> {
         anyhow::Ok(String::from_utf8_lossy(&output.stdout).lines().next().unwrap_or_default().to_owned())
     };
     Ok(format!(
-        "- {} cores ({}), {:.0} GiB of memory, Linux {}\n- {}; Apache Kafka {} on {}",
+        "{} cores ({}), {:.0} GiB of memory, Linux {};\n{}; Apache Kafka {} on {}.",
         std::thread::available_parallelism()?,
         field("/proc/cpuinfo", "model name")?,
         memory_kib / f64::from(1 << 20),
@@ -102,49 +132,23 @@ fn machine() -> Result<String> {
     ))
 }
 
-/// Draws a bar for each ratio, and a line at 1.
-fn plot(path: &Path, caption: &str, ratios: &[(&str, f64)], is_more_better: bool) -> Result<()> {
-    let count = ratios.len();
-    let area = SVGBackend::new(path, (1000, 80 + 26 * u32::try_from(count)?)).into_drawing_area();
-    area.fill(&WHITE)?;
-    let end = ratios.iter().map(|(_, ratio)| *ratio).fold(1.0, f64::max) * 1.12;
-    let mut chart = ChartBuilder::on(&area)
-        .caption(caption, ("sans-serif", 22))
-        .margin(10)
-        .x_label_area_size(24)
-        .y_label_area_size(540)
-        .build_cartesian_2d(0.0..end, (0..count.saturating_sub(1)).into_segmented())?;
-    let title = |row: &SegmentValue<usize>| {
-        match row {
-            SegmentValue::CenterOf(row) => ratios.iter().rev().nth(*row).map_or("", |(title, _)| title),
-            _ => "",
-        }
-        .trim_end_matches(", CPU")
-        .to_owned()
-    };
-    let font = ("sans-serif", 16).into_font();
-    chart.configure_mesh().disable_mesh().y_labels(count).y_label_formatter(&title).label_style(font.clone()).draw()?;
-    for (row, (_, ratio)) in ratios.iter().rev().enumerate() {
-        let color = if (*ratio >= 1.0) == is_more_better { BETTER } else { WORSE };
-        let corners = [(0.0, SegmentValue::Exact(row)), (*ratio, SegmentValue::Exact(row + 1))];
-        let mut bar = Rectangle::new(corners, color.filled());
-        bar.set_margin(4, 4, 0, 0);
-        chart.draw_series([bar])?;
-        let style = font.color(&BLACK).pos(plotters::style::text_anchor::Pos {
-            h_pos: plotters::style::text_anchor::HPos::Left,
-            v_pos: plotters::style::text_anchor::VPos::Center,
-        });
-        chart.draw_series([Text::new(rounded(*ratio), (ratio + end / 100.0, SegmentValue::CenterOf(row)), style)])?;
-    }
-    chart
-        .draw_series([PathElement::new([(1.0, SegmentValue::Exact(0)), (1.0, SegmentValue::Last)], BLACK.mix(0.4))])?;
-    Ok(area.present()?)
-}
-
 #[cfg(test)]
 mod tests {
-    use super::super::sheet::Aim;
+    use super::super::sheet::{Aim, Unit};
     use super::*;
+
+    #[test]
+    fn a_run_replaces_only_its_own_sections() {
+        let mut sheet = Sheet::default();
+        sheet.begin("load-1");
+        for (contender, sample) in [(Contender::Ottla, 1.0), (Contender::Ottla, 3.0), (Contender::Kafka, 8.0)] {
+            sheet.add("produce", Unit::Mib, Aim::AtMost(1.0), contender, sample);
+        }
+        let page = with_sections("# Bench\n\n## `load-12`\nkept\n\n## `load-1`\nstale\n", &sheet, "how").unwrap();
+        assert!(page.starts_with("# Bench\n\n## `load-12`\nkept\n\n## `load-1`\n\nhow\n") && !page.contains("stale"));
+        let figures = figures_for("| taking records <!-- produce --> | old |", &page);
+        assert_eq!(figures, Some(("taking records", "produce", ["MiB", "2.0", "8.0", "0.25"])));
+    }
 
     #[test]
     fn a_figure_has_its_spread() {

@@ -31,12 +31,22 @@ pub fn rounds(dir: &Path, plan: &Plan, contenders: &[Contender], sheet: &mut She
     three::rounds(dir, plan.rounds, contenders, |cluster| cluster.measure(plan, sheet))
 }
 
+/// As [`rounds`], for the throughput of large batches.
+///
+/// # Errors
+/// The same as for [`rounds`].
+pub fn load_rounds(dir: &Path, plan: &Plan, contenders: &[Contender], sheet: &mut Sheet) -> Result<()> {
+    three::rounds(dir, plan.rounds, contenders, |cluster| {
+        cluster.load("warm", &Plan { mib: plan.mib.min(256), ..*plan }, &mut Sheet::default())?;
+        cluster.load("load", plan, sheet)
+    })
+}
+
 impl Three {
     fn measure(&self, plan: &Plan, sheet: &mut Sheet) -> Result<()> {
         let warm_up = Plan { mib: plan.mib.min(256), seconds: plan.seconds.min(2), ..*plan };
         self.load("warm", &warm_up, &mut Sheet::default())?;
         self.latency("warm-latency", None, &warm_up, &mut Sheet::default())?;
-        self.load("load", plan, sheet)?;
         self.latency("latency", None, plan, sheet)?;
         self.fill_one_replica("copied", plan)?;
         self.latency("beside", Some("copied"), plan, sheet)?;

@@ -11,10 +11,11 @@ use super::contender::{Contender, Running, Site};
 use super::latency::Pace;
 use super::sheet::{Aim, Sheet, Unit};
 use super::{
-    beside, compaction, java_tools, latency, members, offsets, replicated, scale, share_groups, stall, throttled,
-    throughput, tiers, tls, transactions, waiting, wide,
+    beside, compaction, crowd, java_tools, latency, members, offsets, replicated, scale, share_groups, stall,
+    sustained, throttled, throughput, tiers, tls, transactions, waiting, wide,
 };
 use crate::kit::Stopwatch;
+use crate::kit::process::used_cpu;
 use crate::pause;
 use crate::raw::{Connection, admin, frames};
 
@@ -24,7 +25,7 @@ pub const NOT_MORE: Aim = Aim::AtMost(1.0);
 const A_TENTH: Aim = Aim::AtMost(0.1);
 pub const A_TWENTIETH: Aim = Aim::AtMost(0.05);
 pub const A_QUARTER: Aim = Aim::AtMost(0.25);
-const A_FIFTH: Aim = Aim::AtMost(0.2);
+pub const A_FIFTH: Aim = Aim::AtMost(0.2);
 const THRICE: Aim = Aim::AtLeast(3.0);
 /// Number of clients in the measurement of concurrent offset commits.
 const MANY: usize = 32;
@@ -54,7 +55,7 @@ pub struct Plan {
     pub offsets: usize,
     /// Number of keys in a compacted log.
     pub keys: u64,
-    /// Number of partitions in the `scale` row.
+    /// Number of partitions in the rows `scale` and `crowd`.
     pub scale: i32,
 }
 
@@ -88,10 +89,13 @@ pub enum Row {
     Beside,
     Tiers,
     Scale,
+    ReplicatedLoad,
+    Sustained,
+    Crowd,
 }
 
 impl Row {
-    pub const ALL: [Self; 23] = [
+    pub const ALL: [Self; 26] = [
         Self::One,
         Self::Twelve,
         Self::Slow,
@@ -115,6 +119,9 @@ impl Row {
         Self::Beside,
         Self::Tiers,
         Self::Scale,
+        Self::ReplicatedLoad,
+        Self::Sustained,
+        Self::Crowd,
     ];
 
     pub fn name(self) -> &'static str {
@@ -142,9 +149,28 @@ impl Row {
             Self::Beside => "beside",
             Self::Tiers => "tiers",
             Self::Scale => "scale",
+            Self::ReplicatedLoad => "replicated-load",
+            Self::Sustained => "sustained",
+            Self::Crowd => "crowd",
         }
     }
 }
+
+type Rounds = fn(&Path, &Plan, &[Contender], &mut Sheet) -> Result<()>;
+
+/// The rows that start their own brokers, and play their own rounds.
+const IN_ROUNDS: [(Row, Rounds); 10] = [
+    (Row::Tls, tls::rounds),
+    (Row::ReplicatedLoad, replicated::load_rounds),
+    (Row::Replicated, replicated::rounds),
+    (Row::Wide, wide::rounds),
+    (Row::Stall, stall::rounds),
+    (Row::Beside, beside::rounds),
+    (Row::Tiers, tiers::rounds),
+    (Row::Scale, scale::rounds),
+    (Row::Crowd, crowd::rounds),
+    (Row::Sustained, sustained::rounds),
+];
 
 /// Runs these rows for these contenders.
 ///
@@ -152,19 +178,8 @@ impl Row {
 /// A contender fails. The run then stops, because that contender's figures would be meaningless.
 pub fn run(dir: &Path, plan: &Plan, rows: &[Row], contenders: &[Contender], sheet: &mut Sheet) -> Result<()> {
     // These rows start their own brokers. The other rows share one process per contender.
-    let standalone = [
-        Row::Tls,
-        Row::Start,
-        Row::Groups,
-        Row::Offsets,
-        Row::Compaction,
-        Row::Replicated,
-        Row::Wide,
-        Row::Stall,
-        Row::Beside,
-        Row::Tiers,
-        Row::Scale,
-    ];
+    let mut standalone = vec![Row::Start, Row::Groups, Row::Offsets, Row::Compaction];
+    standalone.extend(IN_ROUNDS.map(|(row, _)| row));
     let load_rows: Vec<Row> = rows.iter().copied().filter(|row| !standalone.contains(row)).collect();
     if !load_rows.is_empty() {
         under_load(dir, plan, &load_rows, contenders, sheet)?;
@@ -191,10 +206,7 @@ pub fn run(dir: &Path, plan: &Plan, rows: &[Row], contenders: &[Contender], shee
                 .with_context(|| contender.text())?;
         }
     }
-    let in_rounds = [Row::Tls, Row::Replicated, Row::Wide, Row::Stall, Row::Beside, Row::Tiers, Row::Scale];
-    let rounds =
-        [tls::rounds, replicated::rounds, wide::rounds, stall::rounds, beside::rounds, tiers::rounds, scale::rounds];
-    for (row, rounds) in in_rounds.into_iter().zip(rounds).filter(|(row, _)| rows.contains(row)) {
+    for (row, rounds) in IN_ROUNDS.into_iter().filter(|(row, _)| rows.contains(row)) {
         sheet.begin(row.name());
         rounds(&dir.join(row.name()), plan, &brokers, sheet)?;
     }
@@ -295,7 +307,7 @@ fn one(it: &Running, row: Row, plan: &Plan, round: &str, sheet: &mut Sheet) -> R
         // Generate load here, so that "memory after load" is meaningful even if no other row is selected.
         Row::Memory => memory_load(it, plan, &topic, has_topics)?,
         Row::Tls | Row::Start | Row::Groups | Row::Offsets | Row::Compaction | Row::Replicated | Row::Wide => (),
-        Row::Stall | Row::Beside | Row::Tiers | Row::Scale => (),
+        Row::Stall | Row::Beside | Row::Tiers | Row::Scale | Row::ReplicatedLoad | Row::Sustained | Row::Crowd => (),
         Row::Throttled => {
             let (alone, beside) = throttled::measure(&it.address(), &topic, plan.seconds)?;
             let title = "quiet client beside a throttled one, p99";
@@ -363,22 +375,24 @@ fn memory_load(it: &Running, plan: &Plan, topic: &str, has_topics: bool) -> Resu
 }
 
 fn load(it: &Running, topic: &str, partitions: i32, bytes: u64, sheet: &mut Sheet) -> Result<()> {
-    let mut report = |what: &str, (took, bytes): (Duration, u64), cpu: Duration| {
-        let (contender, bytes) = (it.site.name, bytes as f64);
+    let cpu = || anyhow::Ok((it.process.cpu()?, used_cpu()?));
+    let mut measure = |what: &str, work: &dyn Fn() -> Result<(Duration, u64)>| {
+        let before = cpu()?;
+        let (took, bytes) = work()?;
+        // The write-back counts, whichever thread does it.
+        rustix::fs::sync();
+        let (after, contender) = (cpu()?, it.site.name);
         let title = format!("{what}, {partitions} partition{}", if partitions == 1 { "" } else { "s" });
-        sheet.add(&title, Unit::MegabytesPerSecond, NOT_WORSE, contender, bytes / 1e6 / took.as_secs_f64());
-        let cpu = cpu.as_secs_f64() / (bytes / GIB);
-        sheet.add(&format!("{title}, CPU"), Unit::CpuSecondsPerGib, A_FIFTH, contender, cpu);
+        sheet.add(&title, Unit::MegabytesPerSecond, NOT_WORSE, contender, bytes as f64 / 1e6 / took.as_secs_f64());
+        for (whose, aim, cpu) in [("", A_FIFTH, after.0 - before.0), (" of the machine", NOT_MORE, after.1 - before.1)]
+        {
+            let cpu = cpu.as_secs_f64() / (bytes as f64 / GIB);
+            sheet.add(&format!("{title}, CPU{whose}"), Unit::CpuSecondsPerGib, aim, contender, cpu);
+        }
+        anyhow::Ok(bytes)
     };
-    let before = it.process.cpu()?;
-    let produced = throughput::produce(&it.address(), topic, partitions, bytes)?;
-    let between = it.process.cpu()?;
-    report("produce", produced, between - before);
-    rustix::fs::sync();
-    let between = it.process.cpu()?;
-    let consumed = throughput::consume(&it.address(), topic, partitions, produced.1)?;
-    report("consume", consumed, it.process.cpu()? - between);
-    Ok(())
+    let produced = measure("produce", &|| throughput::produce(&it.address(), topic, partitions, bytes))?;
+    measure("consume", &|| throughput::consume(&it.address(), topic, partitions, produced)).map(drop)
 }
 
 fn percentiles(it: &Running, topic: &str, rate: u64, seconds: u64, sheet: &mut Sheet) -> Result<()> {

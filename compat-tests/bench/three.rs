@@ -85,6 +85,14 @@ impl Three {
         Ok(())
     }
 
+    /// Shuts one node down (SIGTERM).
+    ///
+    /// # Errors
+    /// The node is not running, or does not exit in time.
+    pub fn stop(&mut self, id: i32) -> Result<()> {
+        self.nodes.remove(&id).with_context(|| format!("node {id} is down"))?.stop().map(drop)
+    }
+
     /// Kills all nodes at once (SIGKILL).
     pub fn kill_all(&mut self) {
         std::mem::take(&mut self.nodes).into_values().for_each(|it| drop(it.kill()));

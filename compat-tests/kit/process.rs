@@ -192,10 +192,30 @@ pub fn cpu(pid: u32) -> Result<Duration> {
 /// # Errors
 /// `/proc/stat` is malformed.
 pub fn machine_cpu() -> Result<Duration> {
+    Ok(used_cpu()? + stolen_cpu()?)
+}
+
+/// Returns the CPU time of all processes and the kernel so far.
+///
+/// # Errors
+/// `/proc/stat` is malformed.
+pub fn used_cpu() -> Result<Duration> {
+    machine_time(&[0, 1, 2, 5, 6])
+}
+
+/// Returns the time for which the hypervisor has kept the machine's processors waiting.
+///
+/// # Errors
+/// `/proc/stat` is malformed.
+pub fn stolen_cpu() -> Result<Duration> {
+    machine_time(&[7])
+}
+
+/// Sums some of the fields user, nice, system, idle, iowait, irq, softirq and steal.
+fn machine_time(fields: &[usize]) -> Result<Duration> {
     let stat = std::fs::read_to_string("/proc/stat")?;
     let all = stat.lines().next().context("/proc/stat is empty")?.split_whitespace().skip(1);
-    // The fields are user, nice, system, idle, iowait, irq, softirq and steal. Sum all but idle and iowait.
-    let spent = all.take(8).enumerate().filter(|(at, _)| !matches!(at, 3 | 4));
+    let spent = all.enumerate().filter(|(at, _)| fields.contains(at));
     Ok(ticks(spent.map(|(_, field)| field.parse::<u64>()).sum::<Result<u64, _>>()?))
 }
 

@@ -132,10 +132,10 @@ pub struct Bench {
     /// The number of partitions in the benchmark `wide`, a multiple of 100
     #[arg(long, value_name = "N")]
     pub wide: Option<i32>,
-    /// The number of partitions in the benchmark `scale`, a multiple of 10,000 [default: 10000]
+    /// The number of partitions in the benchmarks `scale` and `crowd`, a multiple of 10,000 [default: 10000]
     #[arg(long, value_name = "N")]
     pub scale: Option<i32>,
-    /// Writes the results as docs/performance.md
+    /// Updates the tables that it has measured in docs/reference/bench.md, and the figures of docs/performance.md
     #[arg(long)]
     pub page: bool,
     /// Fails if a target is missed; without --only, also runs `compat --tight`
