@@ -109,8 +109,8 @@ const ALLOWED: &[(&str, &[&str])] = &[
     (
         "sim",
         &[
-            "broker", "client", "config", "history", "host", "metadata", "model", "quorum", "replicas", "seed",
-            "tiering", "wire",
+            "broker", "checks", "client", "config", "history", "host", "metadata", "model", "quorum", "replicas",
+            "seed", "tiering", "wire",
         ],
     ),
     ("history", &[]),

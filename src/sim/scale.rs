@@ -4,6 +4,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use broker::{FormatOptions, Probe, Running};
+use checks::Stopwatch;
 use client::protocol::topic_name;
 use client::{ChannelBuilder, Connection};
 use config::NodeConfig;
@@ -149,13 +150,11 @@ struct Work {
 }
 
 impl Work {
-    #[allow(clippy::disallowed_methods, reason = "the simulated clock stands still during a step")]
     fn add_tick(&mut self, world: &World, controller: &Machine) {
-        let (mut last, mut steps) = (std::time::Instant::now(), controller.steps());
+        let (mut watch, mut steps) = (Stopwatch::start(), controller.steps());
         world.run_until(TICK, || {
-            let now = std::time::Instant::now();
-            *(if controller.steps() > steps { &mut self.controller } else { &mut self.others }) += now - last;
-            (last, steps) = (now, controller.steps());
+            *(if controller.steps() > steps { &mut self.controller } else { &mut self.others }) += watch.elapsed();
+            (watch, steps) = (Stopwatch::start(), controller.steps());
             false
         });
     }
