@@ -9,6 +9,7 @@
 //! segment, and the next startup finds it again. No read passes over a hole. A [`Filling`] closes it.
 
 pub(super) mod aborted;
+mod ahead;
 mod aside;
 mod at_load;
 mod check;
@@ -20,6 +21,7 @@ mod replay;
 mod survey;
 pub(super) mod surviving;
 mod walk;
+mod window;
 
 use std::io;
 use std::ops::Range;

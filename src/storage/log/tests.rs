@@ -8,6 +8,7 @@ mod damage;
 mod diverging;
 mod keyed;
 mod kit;
+mod misdirected;
 mod model;
 mod power;
 mod reading;

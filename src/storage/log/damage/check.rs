@@ -8,7 +8,8 @@ use model::{LeaderEpoch, Offset, Timestamp};
 use replication::producers::Producers;
 
 use super::survey::Survey;
-use super::walk::{Expected, Window};
+use super::walk::Expected;
+use super::window::Window;
 use crate::log::error::unless_corrupt;
 use crate::log::files::{self, LOG, SNAPSHOT};
 use crate::log::rebuild::{advance, starts_with_old_message};

@@ -7,7 +7,8 @@ use std::sync::Arc;
 use host::fs::File;
 use model::Offset;
 
-use super::walk::{Walk, Window};
+use super::walk::Walk;
+use super::window::Window;
 use crate::log::error::{corrupt, unless_corrupt};
 use crate::log::segment::Segment;
 use crate::log::{Log, Slice};
@@ -45,8 +46,15 @@ impl Log {
         let mut walk =
             Walk::new(Window::new(Some(file.clone()), size), self.expected_upto(end), bytes.start, segment.base);
         walk.window.wanted_end = bytes.end;
-        let mut before = segment.headers(file, segment.boundary_before(bytes.start.saturating_sub(1))?, bytes.start);
+        let first = segment.boundary_before(bytes.start.saturating_sub(1))?;
+        let mut before = segment.headers(file, first, bytes.start);
         while let Some(header) = before.next()? {
+            let gap = walk.next..header.base_offset;
+            // What lies before an indexed batch has not been read.
+            let is_gap = !gap.is_empty() && (first == 0 || header.position > first);
+            if is_gap && walk.ahead.disproves(gap, header.position)?.is_some_and(|end| end > bytes.start) {
+                return Ok((bytes.start, walk.next));
+            }
             (walk.next, walk.epoch) = (header.last_offset.plus(1), header.leader_epoch);
         }
         let mut good = (walk.position, walk.next);

@@ -13,7 +13,8 @@ use replication::producers::Producers;
 use replication::validate::BatchInfo;
 
 use super::Damage;
-use super::walk::{Walk, Window};
+use super::walk::Walk;
+use super::window::Window;
 use crate::log::error::corrupt;
 use crate::log::files::PartitionDir;
 use crate::log::rebuild::advance;

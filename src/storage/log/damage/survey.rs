@@ -11,7 +11,8 @@ use replication::producers::Producers;
 use replication::validate::BatchInfo;
 
 use super::aborted::AbortedCheck;
-use super::walk::{Expected, Found, Walk, Window, mended};
+use super::walk::{Expected, Found, Walk, mended};
+use super::window::Window;
 use crate::log::AbortedTxn;
 use crate::log::error::{corrupt, unless_corrupt};
 use crate::log::offset_index::OffsetEntry;

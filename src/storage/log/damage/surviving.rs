@@ -10,7 +10,8 @@ use model::batch::Batch;
 use replication::epochs::EpochCache;
 
 use super::at_load::may_be_unwritten;
-use super::walk::{Expected, Found, Walk, Window, mended};
+use super::walk::{Expected, Found, Walk, mended};
+use super::window::Window;
 
 /// The stored offsets below which damage is no torn write.
 #[derive(Clone, Copy)]

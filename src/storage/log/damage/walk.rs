@@ -5,19 +5,13 @@
 
 use std::io;
 use std::ops::Range;
-use std::sync::Arc;
 
-use host::fs::{File, UNCACHED_ALIGNMENT};
-use model::batch::{Batch, HEADER_LENGTH, LEADER_EPOCH_AT, LOG_OVERHEAD, patch_base_offset_and_epoch};
+use model::batch::{HEADER_LENGTH, LOG_OVERHEAD, patch_base_offset_and_epoch};
 use model::{LeaderEpoch, Offset};
 use replication::epochs::EpochCache;
 
-/// The size of a read, in bytes.
-const READ_BYTES: u64 = 256 << 10;
-/// The size up to which damaged bytes are tried as one batch with a wrong length.
-const MAX_MENDED_BYTES: u64 = 16 << 20;
-const MAGIC_AT: usize = LEADER_EPOCH_AT + 4;
-const HEADER: u64 = HEADER_LENGTH as u64;
+use super::ahead::Ahead;
+use super::window::{HEADER, Intact, MAGIC_AT, MAX_MENDED_BYTES, Window};
 
 /// What the batches of a segment are compared with.
 #[derive(Clone)]
@@ -45,15 +39,6 @@ pub(super) enum Found {
     Garbage(Range<u64>),
 }
 
-/// The fields of a batch whose checksum is right.
-#[derive(Clone, Copy)]
-struct Intact {
-    base: Offset,
-    width: i64,
-    epoch: LeaderEpoch,
-    end_position: u64,
-}
-
 pub(super) struct Walk {
     pub(super) window: Window,
     pub(super) expected: Expected,
@@ -65,11 +50,13 @@ pub(super) struct Walk {
     is_after_garbage: bool,
     /// True if that garbage was no batch with a right checksum, so the damage may reach into the next header.
     is_after_noise: bool,
+    pub(super) ahead: Ahead,
 }
 
 impl Walk {
     pub(super) fn new(window: Window, expected: Expected, position: u64, next: Offset) -> Self {
         Self {
+            ahead: Ahead::new(window.twin()),
             window,
             expected,
             position,
@@ -82,7 +69,7 @@ impl Walk {
 
     /// Returns the next batch if it is intact, and otherwise `None`.
     pub(super) fn next_intact(&mut self) -> io::Result<Option<Range<u64>>> {
-        let Some(batch) = self.intact_at(self.position)? else { return Ok(None) };
+        let Some(batch) = self.window.intact_at(self.position)? else { return Ok(None) };
         let Found::Batch(bytes) = self.judge(batch)? else { return Ok(None) };
         Ok(Some(bytes))
     }
@@ -93,7 +80,7 @@ impl Walk {
         if position >= self.window.size {
             return Ok(None);
         }
-        if let Some(batch) = self.intact_at(position)? {
+        if let Some(batch) = self.window.intact_at(position)? {
             return self.judge(batch).map(Some);
         }
         let end = self.resume_after(position, starts)?;
@@ -127,12 +114,13 @@ impl Walk {
 
     /// Returns the base offset of a batch that does not follow on the last one, or else where the doubtful bytes end.
     fn place(&mut self, batch: Intact, last_base: Offset) -> io::Result<Result<Offset, u64>> {
-        let (after, is_last) = (self.intact_at(batch.end_position)?, batch.end_position == self.window.size);
+        let (after, is_last) = (self.window.intact_at(batch.end_position)?, batch.end_position == self.window.size);
         let after_base = if is_last { self.expected.end } else { after.map(|after| after.base) };
         let (is_dense, end_without_gap) = (self.expected.is_dense, self.next.plus(batch.width));
         let is_doubtful = std::mem::take(&mut self.is_after_noise) && self.expected.is_replicated;
-        // Any other difference may come from a write of another batch to the wrong place.
-        let has_flipped = (batch.base.0 ^ self.next.0).count_ones() == 1 || !(0..=last_base.0).contains(&batch.base.0);
+        // The batch may also be another one, written to the wrong place. One sign of a flip must do if it is the only copy.
+        let signs = [(batch.base.0 ^ self.next.0).count_ones() == 1, !(0..=last_base.0).contains(&batch.base.0)];
+        let has_flipped = if self.expected.is_replicated { signs == [true; 2] } else { signs.contains(&true) };
         if is_dense && after_base == Some(end_without_gap) && self.next <= last_base && !self.is_after_garbage {
             return Ok(if has_flipped { Ok(self.next) } else { Err(batch.end_position) });
         }
@@ -153,7 +141,8 @@ impl Walk {
             None if is_last && (end_without_gap..end).contains(&self.expected.boundary) && !self.is_after_garbage => {
                 Err(batch.end_position)
             }
-            _ => Ok(batch.base),
+            _ if self.is_after_garbage => Ok(batch.base),
+            _ => self.ahead.disproves(self.next..batch.base, self.position)?.map_or(Ok(batch.base), Err),
         })
     }
 
@@ -165,7 +154,7 @@ impl Walk {
         if cached == batch.epoch || batch.epoch == LeaderEpoch::NONE {
             return Ok(batch.epoch);
         }
-        let after = self.intact_at(batch.end_position)?;
+        let after = self.window.intact_at(batch.end_position)?;
         let dissents =
             |epoch, offset| epoch == batch.epoch && self.expected.epochs.epoch_for_offset(offset) != Some(epoch);
         let is_seconded =
@@ -184,47 +173,24 @@ impl Walk {
         Found::Garbage(std::mem::replace(&mut self.position, end)..end)
     }
 
-    fn intact_at(&mut self, position: u64) -> io::Result<Option<Intact>> {
-        let Some(end) = self.window.end_of_batch(position)? else { return Ok(None) };
-        if end - position > MAX_MENDED_BYTES && !self.window.has_right_checksum(position..end)? {
-            return Ok(None);
-        }
-        Ok(intact(self.window.bytes(position..end)?, end))
-    }
-
     /// Tries `bytes` as one batch whose length or magic byte is wrong.
     fn with_length(&mut self, bytes: Range<u64>) -> io::Result<Option<Intact>> {
         if !(HEADER..=MAX_MENDED_BYTES).contains(&(bytes.end - bytes.start)) {
             return Ok(None);
         }
-        Ok(intact(&framed(self.window.bytes(bytes.clone())?), bytes.end))
+        Ok(Intact::of(&framed(self.window.bytes(bytes.clone())?), bytes.end))
     }
 
     /// Returns the position of the first batch after the damaged one at `position`, or the end of the segment.
     fn resume_after(&mut self, position: u64, starts: &[u64]) -> io::Result<u64> {
         let declared = self.window.end_of_batch(position)?;
-        let mut at = position + 1;
-        while at + HEADER <= self.window.size {
-            let offsets = self.next.0..self.offset_limit().0;
-            let is_header = |header: &[u8]| {
-                header[MAGIC_AT] == 2
-                    && header.first_chunk().is_some_and(|it| offsets.contains(&i64::from_be_bytes(*it)))
-            };
-            let bytes = self.window.bytes(at..at + READ_BYTES / 4)?;
-            let Some(skipped) = bytes.windows(MAGIC_AT + 1).position(is_header) else {
-                at += READ_BYTES / 4 - MAGIC_AT as u64;
-                continue;
-            };
-            at += skipped as u64;
+        let (mut from, offsets) = (position + 1, self.next..self.offset_limit());
+        while let Some((at, _)) = self.window.search(from..self.window.size, &offsets)? {
             // The value of a record may look like a batch.
-            if self.intact_at(at)?.is_some()
-                && (Some(at) == declared
-                    || self.leads_to_start(at, starts)?
-                    || self.with_length(position..at)?.is_some())
-            {
+            if Some(at) == declared || self.leads_to_start(at, starts)? || self.with_length(position..at)?.is_some() {
                 return Ok(at);
             }
-            at += 1;
+            from = at + 1;
         }
         Ok(self.window.size)
     }
@@ -237,12 +203,6 @@ impl Walk {
         }
         Ok(true)
     }
-}
-
-fn intact(bytes: &[u8], end_position: u64) -> Option<Intact> {
-    let batch = Batch::first(bytes).ok().filter(|it| it.last_offset_delta() >= 0 && it.check_crc().is_ok())?;
-    let width = i64::from(batch.last_offset_delta()) + 1;
-    Some(Intact { base: batch.base_offset(), width, epoch: batch.leader_epoch(), end_position })
 }
 
 /// Returns `bytes` with the length and the magic byte of one batch.
@@ -262,73 +222,4 @@ pub(super) fn mended(bytes: &[u8], base: Offset, epoch: LeaderEpoch) -> Vec<u8> 
         patch_base_offset_and_epoch(&mut batch, base, epoch);
     }
     batch
-}
-
-/// Buffered reads of a segment, aligned as [`File::bypass_cache`] needs them.
-pub(super) struct Window {
-    /// `None` if the file is gone.
-    file: Option<Arc<File>>,
-    /// The size that the segment should have.
-    pub(super) size: u64,
-    /// Nothing is read ahead beyond this position.
-    pub(super) wanted_end: u64,
-    buffer: Vec<u8>,
-    /// The part of `buffer` that has the file's bytes from `buffered_from` on.
-    filled: Range<usize>,
-    buffered_from: u64,
-}
-
-impl Window {
-    pub(super) fn new(file: Option<Arc<File>>, size: u64) -> Self {
-        Self { file, size, wanted_end: size, buffer: Vec::new(), filled: 0..0, buffered_from: 0 }
-    }
-
-    /// Returns the bytes at `positions`; fewer if the file ends before.
-    pub(super) fn bytes(&mut self, positions: Range<u64>) -> io::Result<&[u8]> {
-        let (start, end) = (positions.start, positions.end.min(self.size).max(positions.start));
-        if start < self.buffered_from || end > self.buffered_from + self.filled.len() as u64 {
-            self.fill(start..end.max(self.wanted_end.min(start + READ_BYTES)))?;
-        }
-        let filled = &self.buffer[self.filled.clone()];
-        let within = |position: u64| ((position - self.buffered_from) as usize).min(filled.len());
-        Ok(&filled[within(start)..within(end)])
-    }
-
-    fn fill(&mut self, positions: Range<u64>) -> io::Result<()> {
-        self.buffered_from = positions.start - positions.start % UNCACHED_ALIGNMENT as u64;
-        let needed = (positions.end - self.buffered_from) as usize;
-        let len = needed.next_multiple_of(UNCACHED_ALIGNMENT);
-        if self.buffer.len() < len + UNCACHED_ALIGNMENT {
-            self.buffer = vec![0; len + 2 * UNCACHED_ALIGNMENT];
-        }
-        let start = self.buffer.as_ptr().addr().wrapping_neg() % UNCACHED_ALIGNMENT;
-        self.filled = start..start;
-        while let Some(file) = self.file.as_ref().filter(|_| self.filled.len() < needed) {
-            let position = self.buffered_from + self.filled.len() as u64;
-            let read = file.read_at(&mut self.buffer[self.filled.end..start + len], position)?;
-            self.filled.end += read;
-            if read == 0 || (self.filled.len() < needed && position + read as u64 >= file.len()?) {
-                break;
-            }
-        }
-        Ok(())
-    }
-
-    /// Returns where the batch at `position` claims to end, if that is possible.
-    pub(super) fn end_of_batch(&mut self, position: u64) -> io::Result<Option<u64>> {
-        let head = self.bytes(position..position + HEADER)?;
-        let length = head.get(8..).and_then(<[u8]>::first_chunk).map_or(0, |length| u32::from_be_bytes(*length));
-        let end = position + LOG_OVERHEAD as u64 + u64::from(length);
-        Ok((position + HEADER..=self.size).contains(&end).then_some(end))
-    }
-
-    /// Checks a batch in pieces, so that a damaged length reserves no memory.
-    fn has_right_checksum(&mut self, batch: Range<u64>) -> io::Result<bool> {
-        let covered = batch.start + MAGIC_AT as u64 + 5;
-        let (stored, mut computed) = (self.bytes(covered - 4..covered)?.to_vec(), 0);
-        for at in (covered..batch.end).step_by(READ_BYTES as usize) {
-            computed = model::batch::crc32c_append(computed, self.bytes(at..batch.end.min(at + READ_BYTES))?);
-        }
-        Ok(stored == computed.to_be_bytes())
-    }
 }

@@ -1,0 +1,140 @@
+//! Reads batches from a segment in which any byte may be wrong.
+
+use std::io;
+use std::ops::Range;
+use std::sync::Arc;
+
+use host::fs::{File, UNCACHED_ALIGNMENT};
+use model::batch::{Batch, HEADER_LENGTH, LEADER_EPOCH_AT, LOG_OVERHEAD};
+use model::{LeaderEpoch, Offset};
+
+/// The size of a read, in bytes.
+const READ_BYTES: u64 = 256 << 10;
+/// The size up to which damaged bytes are tried as one batch with a wrong length.
+pub(super) const MAX_MENDED_BYTES: u64 = 16 << 20;
+pub(super) const MAGIC_AT: usize = LEADER_EPOCH_AT + 4;
+pub(super) const HEADER: u64 = HEADER_LENGTH as u64;
+
+/// The fields of a batch whose checksum is right.
+#[derive(Clone, Copy)]
+pub(super) struct Intact {
+    pub(super) base: Offset,
+    pub(super) width: i64,
+    pub(super) epoch: LeaderEpoch,
+    pub(super) end_position: u64,
+}
+
+impl Intact {
+    pub(super) fn of(bytes: &[u8], end_position: u64) -> Option<Self> {
+        let batch = Batch::first(bytes).ok().filter(|it| it.last_offset_delta() >= 0 && it.check_crc().is_ok())?;
+        let width = i64::from(batch.last_offset_delta()) + 1;
+        Some(Self { base: batch.base_offset(), width, epoch: batch.leader_epoch(), end_position })
+    }
+}
+
+/// Buffered reads of a segment, aligned as [`File::bypass_cache`] needs them.
+pub(super) struct Window {
+    /// `None` if the file is gone.
+    file: Option<Arc<File>>,
+    /// The size that the segment should have.
+    pub(super) size: u64,
+    /// Nothing is read ahead beyond this position.
+    pub(super) wanted_end: u64,
+    buffer: Vec<u8>,
+    /// The part of `buffer` that has the file's bytes from `buffered_from` on.
+    filled: Range<usize>,
+    buffered_from: u64,
+}
+
+impl Window {
+    pub(super) fn new(file: Option<Arc<File>>, size: u64) -> Self {
+        Self { file, size, wanted_end: size, buffer: Vec::new(), filled: 0..0, buffered_from: 0 }
+    }
+
+    /// Returns another window on the same file.
+    pub(super) fn twin(&self) -> Self {
+        Self::new(self.file.clone(), self.size)
+    }
+
+    /// Returns the bytes at `positions`; fewer if the file ends before.
+    pub(super) fn bytes(&mut self, positions: Range<u64>) -> io::Result<&[u8]> {
+        let (start, end) = (positions.start, positions.end.min(self.size).max(positions.start));
+        if start < self.buffered_from || end > self.buffered_from + self.filled.len() as u64 {
+            self.fill(start..end.max(self.wanted_end.min(start + READ_BYTES)))?;
+        }
+        let filled = &self.buffer[self.filled.clone()];
+        let within = |position: u64| ((position - self.buffered_from) as usize).min(filled.len());
+        Ok(&filled[within(start)..within(end)])
+    }
+
+    fn fill(&mut self, positions: Range<u64>) -> io::Result<()> {
+        self.buffered_from = positions.start - positions.start % UNCACHED_ALIGNMENT as u64;
+        let needed = (positions.end - self.buffered_from) as usize;
+        let len = needed.next_multiple_of(UNCACHED_ALIGNMENT);
+        if self.buffer.len() < len + UNCACHED_ALIGNMENT {
+            self.buffer = vec![0; len + 2 * UNCACHED_ALIGNMENT];
+        }
+        let start = self.buffer.as_ptr().addr().wrapping_neg() % UNCACHED_ALIGNMENT;
+        self.filled = start..start;
+        while let Some(file) = self.file.as_ref().filter(|_| self.filled.len() < needed) {
+            let position = self.buffered_from + self.filled.len() as u64;
+            let read = file.read_at(&mut self.buffer[self.filled.end..start + len], position)?;
+            self.filled.end += read;
+            if read == 0 || (self.filled.len() < needed && position + read as u64 >= file.len()?) {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns where the batch at `position` claims to end, if that is possible.
+    pub(super) fn end_of_batch(&mut self, position: u64) -> io::Result<Option<u64>> {
+        let head = self.bytes(position..position + HEADER)?;
+        let length = head.get(8..).and_then(<[u8]>::first_chunk).map_or(0, |length| u32::from_be_bytes(*length));
+        let end = position + LOG_OVERHEAD as u64 + u64::from(length);
+        Ok((position + HEADER..=self.size).contains(&end).then_some(end))
+    }
+
+    pub(super) fn intact_at(&mut self, position: u64) -> io::Result<Option<Intact>> {
+        let Some(end) = self.end_of_batch(position)? else { return Ok(None) };
+        if end - position > MAX_MENDED_BYTES && !self.has_right_checksum(position..end)? {
+            return Ok(None);
+        }
+        Ok(Intact::of(self.bytes(position..end)?, end))
+    }
+
+    /// Returns the first intact batch that begins within `positions` and `offsets`, and its position.
+    pub(super) fn search(
+        &mut self,
+        positions: Range<u64>,
+        offsets: &Range<Offset>,
+    ) -> io::Result<Option<(u64, Intact)>> {
+        let is_header = |header: &[u8]| {
+            header[MAGIC_AT] == 2
+                && header.first_chunk().is_some_and(|it| offsets.contains(&Offset(i64::from_be_bytes(*it))))
+        };
+        let mut at = positions.start;
+        while at < positions.end && at + HEADER <= self.size {
+            let Some(skipped) = self.bytes(at..at + READ_BYTES / 4)?.windows(MAGIC_AT + 1).position(is_header) else {
+                at += READ_BYTES / 4 - MAGIC_AT as u64;
+                continue;
+            };
+            at += skipped as u64;
+            if let Some(batch) = self.intact_at(at)?.filter(|_| at < positions.end) {
+                return Ok(Some((at, batch)));
+            }
+            at += 1;
+        }
+        Ok(None)
+    }
+
+    /// Checks a batch in pieces, so that a damaged length reserves no memory.
+    fn has_right_checksum(&mut self, batch: Range<u64>) -> io::Result<bool> {
+        let covered = batch.start + MAGIC_AT as u64 + 5;
+        let (stored, mut computed) = (self.bytes(covered - 4..covered)?.to_vec(), 0);
+        for at in (covered..batch.end).step_by(READ_BYTES as usize) {
+            computed = model::batch::crc32c_append(computed, self.bytes(at..batch.end.min(at + READ_BYTES))?);
+        }
+        Ok(stored == computed.to_be_bytes())
+    }
+}
