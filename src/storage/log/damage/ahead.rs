@@ -18,6 +18,8 @@ const MAX_NOISE: u64 = 2 << 20;
 /// A run of intact batches with rising offsets, which is read ahead of a walk.
 pub(super) struct Ahead {
     window: Window,
+    /// True if doubtful batches can be fetched again.
+    is_replicated: bool,
     /// The position after the run.
     end: u64,
     /// The offsets of its last batch.
@@ -35,8 +37,8 @@ enum Stop {
 }
 
 impl Ahead {
-    pub(super) fn new(window: Window) -> Self {
-        Self { window, end: 0, last: Offset(0)..Offset(0), stop: Stop::NotYet }
+    pub(super) fn new(window: Window, is_replicated: bool) -> Self {
+        Self { window, is_replicated, end: 0, last: Offset(0)..Offset(0), stop: Stop::NotYet }
     }
 
     /// If the batches from `position` on only feign the `gap` before them, returns where the doubtful bytes end.
@@ -49,7 +51,7 @@ impl Ahead {
             self.read_upto(position + 2 * REACH, gap.start)?;
         }
         let Stop::FallsBack(at, rival) = self.stop else { return Ok(None) };
-        if rival.base == gap.end {
+        if rival.base == gap.end && self.is_replicated {
             return self.end_of_repetition(rival);
         }
         if !gap.contains(&rival.base) {

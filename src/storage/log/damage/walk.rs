@@ -56,7 +56,7 @@ pub(super) struct Walk {
 impl Walk {
     pub(super) fn new(window: Window, expected: Expected, position: u64, next: Offset) -> Self {
         Self {
-            ahead: Ahead::new(window.twin()),
+            ahead: Ahead::new(window.twin(), expected.is_replicated),
             window,
             expected,
             position,
@@ -141,7 +141,6 @@ impl Walk {
             None if is_last && (end_without_gap..end).contains(&self.expected.boundary) && !self.is_after_garbage => {
                 Err(batch.end_position)
             }
-            _ if self.is_after_garbage => Ok(batch.base),
             _ => self.ahead.disproves(self.next..batch.base, self.position)?.map_or(Ok(batch.base), Err),
         })
     }

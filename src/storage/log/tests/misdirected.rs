@@ -24,8 +24,8 @@ struct Stored {
 }
 
 /// Returns a log with one sealed segment, which has a gap before each of the batches `after_gaps`.
-fn filled(after_gaps: &[usize]) -> (Arc<Log>, Vec<Stored>) {
-    let config = LogConfig { is_replicated: true, compact: !after_gaps.is_empty(), ..LogConfig::default() };
+fn filled(after_gaps: &[usize], is_replicated: bool) -> (Arc<Log>, Vec<Stored>) {
+    let config = LogConfig { is_replicated, compact: !after_gaps.is_empty(), ..LogConfig::default() };
     let log = Log::open(OpenOptions::new("/log", config), NOW).unwrap();
     let (mut stored, mut position) = (Vec::new(), 0);
     for (index, values) in VALUES.into_iter().enumerate() {
@@ -63,11 +63,12 @@ fn mend(log: &Arc<Log>, stored: &[Stored]) -> Vec<usize> {
     (0..stored.len()).filter(|at| holes.iter().any(|hole| hole.offsets.contains(&stored[*at].offsets.start))).collect()
 }
 
-/// Copies `count` batches and `more` bytes from batch `from` to batch `to`. Returns what has gone wrong.
-fn misdirect(after_gaps: &[usize], [from, to, count, more]: [usize; 4]) -> Option<String> {
-    let (log, stored) = filled(after_gaps);
-    let (file, start) = (fs::read(FILE).unwrap(), stored[to].position);
-    let source = stored[from].position..stored.get(from + count)?.position + more;
+/// Copies `count` batches and `more` bytes from batch `from` to batch `to`, without the first `skipped` bytes.
+/// Returns what has gone wrong.
+fn misdirect(after_gaps: &[usize], [from, to, skipped, count, more]: [usize; 5]) -> Option<String> {
+    let (log, stored) = filled(after_gaps, true);
+    let (file, start) = (fs::read(FILE).unwrap(), stored[to].position + skipped);
+    let source = stored[from].position + skipped..stored.get(from + count)?.position + more;
     if source.start.abs_diff(start) < source.len() || start + source.len() > file.len() {
         return None;
     }
@@ -84,8 +85,8 @@ fn misdirect(after_gaps: &[usize], [from, to, count, more]: [usize; 4]) -> Optio
 
 fn assert_becomes_holes(after_gaps: &[usize]) {
     let places = (0..VALUES.len()).flat_map(|from| (0..VALUES.len()).map(move |to| (from, to)));
-    let lengths = [(1, 0), (1, 13), (1, 40), (2, 0), (2, 13), (2, 40), (3, 0)];
-    let writes = places.flat_map(|(from, to)| lengths.map(|(count, more)| [from, to, count, more]));
+    let lengths = [(0, 1, 0), (0, 1, 13), (0, 1, 40), (0, 2, 0), (0, 2, 13), (0, 2, 40), (0, 3, 0), (30, 3, 0)];
+    let writes = places.flat_map(|(from, to)| lengths.map(|(skipped, count, more)| [from, to, skipped, count, more]));
     let faults = Vec::from_iter(writes.filter_map(|write| {
         let world = World::new(seed::get());
         world.add_machine("node").inspect(|| misdirect(after_gaps, write)).map(|fault| format!("{write:?}: {fault}"))
@@ -101,4 +102,15 @@ fn overwritten_batches_become_a_hole() {
 #[test]
 fn overwritten_batches_of_a_compacted_log_become_a_hole() {
     assert_becomes_holes(&[2, 5, 6, 8]);
+}
+
+#[test]
+fn the_only_replica_keeps_batches_that_it_has_twice() {
+    let world = World::new(seed::get());
+    world.add_machine("node").inspect(|| {
+        let (log, stored) = filled(&[4], false);
+        let copy = [&*stored[4].bytes, &stored[5].bytes].concat();
+        fs::File::open_rw(FILE).unwrap().write_all_at(&copy, stored[6].position as u64).unwrap();
+        assert_eq!(mend(&log, &stored), [6, 7]);
+    });
 }
