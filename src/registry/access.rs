@@ -1,0 +1,58 @@
+//! Which of Kafka's ACLs a subject or a context needs. Apache Kafka could not read ACLs with a new resource type.
+
+use crate::request::Turn;
+use crate::{Code, Result, Subject};
+
+/// An operation of Kafka's ACLs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Access {
+    /// Read versions and settings.
+    Describe,
+    /// Register a version.
+    Write,
+    /// Delete versions.
+    Delete,
+    /// Change a config or a mode.
+    AlterConfigs,
+}
+
+/// A resource of Kafka's ACLs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Resource<'a> {
+    /// A topic name. No such topic needs to exist.
+    Topic(&'a str),
+    /// The cluster.
+    Cluster,
+}
+
+/// The sender of a request.
+pub trait Caller {
+    /// Returns true if the caller has a right. `is_attempt` is false if the answer only filters a list.
+    fn may(&self, access: Access, resource: Resource<'_>, is_attempt: bool) -> bool;
+
+    /// Returns false once the request has used up its time.
+    fn has_time(&self) -> bool;
+}
+
+fn resource(subject: &Subject) -> Resource<'_> {
+    if subject.is_context() {
+        return Resource::Cluster;
+    }
+    let name = subject.as_str();
+    Resource::Topic(name.strip_suffix("-value").or(name.strip_suffix("-key")).unwrap_or(name))
+}
+
+impl Turn<'_> {
+    pub(crate) fn sees(&self, subject: &Subject) -> bool {
+        self.caller.may(Access::Describe, resource(subject), false)
+    }
+
+    pub(crate) fn require(&self, access: Access, subject: &Subject) -> Result<()> {
+        let on = match resource(subject) {
+            resource if self.caller.may(access, resource, true) => return Ok(()),
+            Resource::Topic(name) => format!("the topic {name}"),
+            Resource::Cluster => "the cluster".to_owned(),
+        };
+        Err(Code::Denied.with(format!("{subject}: this needs the right {access:?} on {on}")))
+    }
+}

@@ -1,0 +1,176 @@
+//! Resolves references, and parses schemas with them.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use schemas::{Dependency, Format, Schema};
+
+use crate::reads::Wanted;
+use crate::request::Turn;
+use crate::{Access, Code, Content, Guid, Result, State, Subject, Version};
+
+/// The number of schemas that one may use, directly or not.
+const MAX_DEPENDENCIES: usize = 1_000;
+/// The length of a chain of references.
+const MAX_DEPTH: usize = 100;
+
+/// The costly results of a request's earlier decisions.
+#[derive(Default)]
+pub struct Memo {
+    /// The request's schema, by the guids of its content and its dependencies, and whether it was read leniently.
+    parsed: Option<(Vec<Guid>, bool, Arc<Parsed>)>,
+    /// The versions that it can read (true), or that can read it (false).
+    pub(crate) compatible: BTreeSet<(Guid, bool)>,
+}
+
+pub(crate) struct Parsed {
+    pub(crate) schema: Schema,
+    likeness: Guid,
+}
+
+/// The schema of a request, in the form in which it would be stored.
+pub(crate) struct Candidate {
+    pub(crate) content: Content,
+    pub(crate) parsed: Arc<Parsed>,
+}
+
+#[derive(Default)]
+struct Dependencies<'a> {
+    in_order: Vec<Dependency<'a>>,
+    guids: Vec<Guid>,
+    names: BTreeSet<&'a str>,
+}
+
+impl<'a> Dependencies<'a> {
+    fn of(state: &'a State, subject: &Subject, content: &'a Content) -> Result<Self> {
+        let mut found = Self::default();
+        found.add(state, subject, content, 0)?;
+        Ok(found)
+    }
+
+    fn add(&mut self, state: &'a State, subject: &Subject, content: &'a Content, depth: usize) -> Result<()> {
+        for reference in &content.references {
+            if !self.names.insert(&reference.name) {
+                continue;
+            }
+            if depth == MAX_DEPTH || self.names.len() > MAX_DEPENDENCIES {
+                let limits = format!("a schema may use {MAX_DEPENDENCIES} others, in chains of up to {MAX_DEPTH}");
+                return Err(Code::TooLarge.with(limits));
+            }
+            let target = subject.sibling(&reference.subject);
+            let version =
+                state.version(&target, reference.version).ok_or_else(|| dangling(&target, reference.version))?;
+            self.add(state, &target, &version.content, depth + 1)?;
+            self.in_order.push(Dependency { name: &reference.name, text: &version.content.text });
+            self.guids.push(version.guid);
+        }
+        Ok(())
+    }
+}
+
+fn dangling(target: &Subject, number: i32) -> crate::Error {
+    Code::InvalidSchema.with(format!("Invalid reference: {target} has no version {number}"))
+}
+
+fn format(content: &Content) -> Result<Format> {
+    let unknown =
+        || Code::InvalidSchema.with(format!("the schemaType {} is not AVRO, JSON or PROTOBUF", content.format));
+    Format::from_name(&content.format).ok_or_else(unknown)
+}
+
+/// An Avro schema is found with and without `normalize`; the others only in the spelling that was registered.
+fn likeness(schema: &Schema) -> Result<Guid> {
+    Ok(if schema.format() == Format::Avro {
+        Guid::of_text(&schema.normalized()?)
+    } else {
+        Guid::of_text(schema.text())
+    })
+}
+
+impl State {
+    /// Parses a stored version with its references.
+    ///
+    /// # Errors
+    /// It is invalid or too large, as one from another registry may be.
+    pub fn parse(&self, version: &Version) -> Result<Schema> {
+        let dependencies = Dependencies::of(self, &version.subject, &version.content)?;
+        Ok(Schema::parse_stored(format(&version.content)?, &version.content.text, &dependencies.in_order)?)
+    }
+}
+
+impl<'a> Turn<'a> {
+    fn check_time(&self) -> Result<()> {
+        if self.caller.has_time() {
+            Ok(())
+        } else {
+            Err(Code::Timeout.with("the subject's versions take too long to check"))
+        }
+    }
+
+    pub(crate) fn parse_stored(&self, version: &Version) -> Result<Schema> {
+        self.check_time()?;
+        let Version { subject, number, .. } = version;
+        self.state
+            .parse(version)
+            .map_err(|error| error.code.with(format!("{subject}, version {number}: {}", error.message)))
+    }
+
+    /// Parses the schema of a request. With `is_lenient`, it may be all that a stored one may be.
+    pub(crate) fn candidate(&mut self, subject: &Subject, mut content: Content, is_lenient: bool) -> Result<Candidate> {
+        self.check_time()?;
+        if content.text.trim().is_empty() {
+            return Err(Code::InvalidSchema.with("Invalid schema: it is empty"));
+        }
+        for reference in &mut content.references {
+            let target = subject.sibling(&reference.subject);
+            self.require(Access::Describe, &target)?;
+            let wanted = if reference.version == -1 { Wanted::Latest } else { Wanted::Number(reference.version) };
+            reference.version =
+                self.find(&target, wanted, is_lenient).ok_or_else(|| dangling(&target, reference.version))?.number;
+        }
+        let Dependencies { in_order, mut guids, .. } = Dependencies::of(self.state, subject, &content)?;
+        guids.push(content.guid());
+        let parsed = match &self.memo.parsed {
+            // What is valid as a new schema is also valid as a stored one.
+            Some((known, was_lenient, parsed)) if *known == guids && (is_lenient || !was_lenient) => parsed.clone(),
+            _ => {
+                let parse = if is_lenient { Schema::parse_stored } else { Schema::parse };
+                let schema = parse(format(&content)?, &content.text, &in_order)?;
+                let parsed = Arc::new(Parsed { likeness: likeness(&schema)?, schema });
+                *self.memo = Memo { parsed: Some((guids, is_lenient, parsed.clone())), ..Memo::default() };
+                parsed
+            }
+        };
+        if self.request.flag("normalize") || self.state.config(subject).normalizes() {
+            content.text = parsed.schema.normalized()?;
+            content.references.sort();
+            content.references.dedup();
+        } else {
+            content.text = parsed.schema.text().to_owned();
+        }
+        Ok(Candidate { content, parsed })
+    }
+
+    /// Returns the latest of `versions` that is the candidate, or else another spelling of it.
+    pub(crate) fn matching_version(
+        &self,
+        versions: &[&'a Version],
+        candidate: &Candidate,
+    ) -> Result<Option<&'a Version>> {
+        let Candidate { content, parsed } = candidate;
+        let guid = content.guid();
+        if let Some(same) = versions.iter().rfind(|version| version.guid == guid && version.content == *content) {
+            return Ok(Some(same));
+        }
+        let wanted =
+            if parsed.schema.format() == Format::Avro { parsed.likeness } else { Guid::of_text(&content.text) };
+        for version in versions.iter().rev().filter(|version| version.content.has_frame_of(content)) {
+            self.check_time()?;
+            let compute = || self.state.parse(version).and_then(|schema| likeness(&schema)).unwrap_or(version.guid);
+            if *version.likeness.get_or_init(compute) == wanted {
+                return Ok(Some(version));
+            }
+        }
+        Ok(None)
+    }
+}

@@ -1,0 +1,192 @@
+//! Registers, imports and looks up schemas.
+
+use serde_json::{Value, json};
+
+use crate::content::{check_size, int, merged, metadata, rule_set};
+use crate::reads::no_subject;
+use crate::record::Key;
+use crate::request::Turn;
+use crate::settings::IMPORT;
+use crate::{Access, Code, Content, Error, Object, Result, Subject, Version};
+
+/// The highest ids of all contexts must fit into one record.
+const MAX_CONTEXTS: usize = 1_000;
+
+/// The id and the version that a request asks for.
+#[derive(Clone, Copy)]
+struct Asked {
+    id: Option<i32>,
+    number: Option<i32>,
+}
+
+impl Asked {
+    fn read(body: &Object) -> Result<Self> {
+        for name in ["schemaTagsToAdd", "schemaTagsToRemove", "propagateSchemaTags"] {
+            if body.get(name).is_some_and(|value| ![json!(null), json!([]), json!(false)].contains(value)) {
+                return Err(Error::unsupported(name));
+            }
+        }
+        let positive = |name: &str| match body.get(name).filter(|value| !value.is_null()).map(int) {
+            Some(None) => Err(Code::BadRequest.with(format!("{name} must be a number of 32 bits"))),
+            number => Ok(number.flatten().filter(|number| *number > 0)),
+        };
+        Ok(Self { id: positive("id")?, number: positive("version")? })
+    }
+
+    fn fits(self, version: &Version) -> bool {
+        self.id.is_none_or(|id| id == version.id) && self.number.is_none_or(|number| number == version.number)
+    }
+}
+
+impl Turn<'_> {
+    pub(crate) fn look_up(&mut self, subject: &Subject) -> Result<Value> {
+        self.require(Access::Describe, subject)?;
+        let (content, mut failure) = (Content::take(&mut self.request.body()?)?, no_subject(subject));
+        for namesake in self.namesakes(subject) {
+            let versions = self.listed(&namesake);
+            if versions.is_empty() {
+                continue;
+            }
+            let error = match self.candidate(&namesake, content.clone(), true) {
+                Ok(candidate) => match self.matching_version(&versions, &candidate)? {
+                    Some(same) if same.content == candidate.content => return self.show(same, &["ts", "deleted"]),
+                    Some(alike) => return self.show(alike, &[]),
+                    None => Code::NoSchema.with("Schema not found"),
+                },
+                Err(error) if error.code == Code::Timeout => return Err(error),
+                Err(error) => error,
+            };
+            if namesake == *subject {
+                failure = error;
+            }
+        }
+        Err(failure)
+    }
+
+    pub(crate) fn register(&mut self, subject: &Subject) -> Result<Value> {
+        subject.check()?;
+        self.require(Access::Write, subject)?;
+        let mut body = self.request.body()?;
+        let (mut content, asked) = (Content::take(&mut body)?, Asked::read(&body)?);
+        if let Some(latest) = self.state.live(subject).next_back().filter(|_| content.text.trim().is_empty()) {
+            let latest = latest.content.clone();
+            content = Content {
+                metadata: content.metadata.or(latest.metadata),
+                rules: content.rules.or(latest.rules),
+                ..latest
+            };
+        }
+        let version = match asked.id {
+            Some(id) if self.state.mode(subject) == IMPORT => self.import(subject, content, id, asked)?,
+            _ => self.evolve(subject, content, asked)?,
+        };
+        self.show(&version, &["subject", "ts", "deleted"])
+    }
+
+    /// Returns the version that has this schema, which is a new one if there is none.
+    fn evolve(&mut self, subject: &Subject, content: Content, asked: Asked) -> Result<Version> {
+        let live = Vec::from_iter(self.state.live(subject));
+        let fitting = Vec::from_iter(live.iter().copied().filter(|version| asked.fits(version)));
+        // A producer must still find a version that only an older registry would have taken.
+        let (mut candidate, validity) = match self.candidate(subject, content.clone(), false) {
+            Ok(candidate) => (candidate, Ok(())),
+            Err(error) if live.is_empty() || error.code != Code::InvalidSchema => return Err(error),
+            Err(error) => (self.candidate(subject, content, true)?, Err(error)),
+        };
+        if let Some(version) = self.matching_version(&fitting, &candidate)? {
+            return Ok(version.clone());
+        }
+        self.inherit(subject, &mut candidate.content)?;
+        if let Some(version) = self.matching_version(&fitting, &candidate)? {
+            return Ok(version.clone());
+        }
+        validity?;
+        self.check_writable(subject)?;
+        if asked.id.is_some() {
+            return Err(Code::NotPermitted.with(format!("{subject} is not in the mode IMPORT, so it takes no id")));
+        }
+        if self.state.mode(subject) == IMPORT {
+            return Err(Code::NotPermitted.with(format!("{subject} is in the mode IMPORT, so a schema needs an id")));
+        }
+        let number = self.next_number(subject)?;
+        if asked.number.is_some_and(|asked| asked != number) {
+            return Err(Code::InvalidSchema.with(format!("{subject}: the next version is {number}")));
+        }
+        let problems = self.problems(subject, &live, &candidate)?;
+        if !problems.is_empty() {
+            let (level, problems) = (self.state.config(subject).level(), problems.join("; "));
+            return Err(
+                Code::Incompatible.with(format!("{subject} is {level}, and the schema is incompatible: {problems}"))
+            );
+        }
+        let id = self.id_for(subject, &candidate.content)?;
+        let is_replaced = |old: &&Version| old.is_deleted && old.id == id && self.state.referrers(old).next().is_none();
+        self.records.extend(self.state.versions(subject).filter(is_replaced).map(|old| old.key().tombstone()));
+        self.add(Version::new(subject.clone(), number, id, candidate.content))
+    }
+
+    fn import(&mut self, subject: &Subject, content: Content, id: i32, asked: Asked) -> Result<Version> {
+        self.require(Access::AlterConfigs, &subject.context())?;
+        let candidate = self.candidate(subject, content, true)?;
+        let content = match self.state.with_id(&subject.context(), id).next() {
+            None => candidate.content,
+            Some(holder) if self.matching_version(&[holder], &candidate)?.is_some() => holder.content.clone(),
+            Some(_) => return Err(Code::NotPermitted.with(format!("the id {id} belongs to another schema"))),
+        };
+        if let Some(version) = self.state.live(subject).rfind(|version| asked.fits(version)) {
+            return Ok(version.clone());
+        }
+        let number = asked.number.map_or_else(|| self.next_number(subject), Ok)?;
+        if self.state.version(subject, number).is_some_and(|version| version.id != id) {
+            let advice = "delete it permanently first";
+            return Err(Code::NotPermitted.with(format!("{subject} has another schema as version {number}; {advice}")));
+        }
+        self.add(Version::new(subject.clone(), number, id, content))
+    }
+
+    /// Gives a schema the metadata and rules of the latest version if it has none, and those of the config.
+    pub(crate) fn inherit(&self, subject: &Subject, content: &mut Content) -> Result<()> {
+        let (config, latest) = (self.state.config(subject), self.state.live(subject).next_back());
+        let own = content.metadata.take().or_else(|| latest?.content.metadata.clone());
+        let (below, above) = (metadata(config.get("defaultMetadata"))?, metadata(config.get("overrideMetadata"))?);
+        content.metadata = merged(merged(below, own), above);
+        let own = content.rules.take().or_else(|| latest?.content.rules.clone());
+        let (below, above) = (rule_set(config.get("defaultRuleSet"))?, rule_set(config.get("overrideRuleSet"))?);
+        content.rules = merged(merged(below, own), above);
+        Ok(())
+    }
+
+    fn next_number(&self, subject: &Subject) -> Result<i32> {
+        let last = self.state.versions(subject).next_back().map_or(0, |version| version.number);
+        let last = last.max(self.state.unreadable.get(subject).copied().unwrap_or(0));
+        last.checked_add(1).ok_or_else(|| Code::NotPermitted.with(format!("{subject} has used up its versions")))
+    }
+
+    fn id_for(&self, subject: &Subject, content: &Content) -> Result<i32> {
+        let context = subject.context();
+        if let Some(same) = self.state.with_guid_in(context.clone(), content.guid()).find(|it| it.content == *content) {
+            return Ok(same.id);
+        }
+        let next = self.state.upkeep.highest_id(&context).checked_add(1);
+        next.ok_or_else(|| Code::NotPermitted.with(format!("{context} has used up its ids")))
+    }
+
+    fn add(&mut self, version: Version) -> Result<Version> {
+        version.content.metadata.iter().try_for_each(|metadata| check_size("metadata", metadata))?;
+        version.content.rules.iter().try_for_each(|rules| check_size("a rule set", rules))?;
+        // MD5 collisions can be made on purpose.
+        if self.state.with_guid(version.guid).next().is_some_and(|other| other.content.text != version.content.text) {
+            return Err(Code::InvalidSchema.with(format!("the guid {} belongs to another schema", version.guid)));
+        }
+        let (context, upkeep) = (version.subject.context(), &self.state.upkeep);
+        if !context.is_in_default_context() && !self.state.contexts.contains(&context) {
+            if upkeep.highest_id(&context) == 0 && upkeep.context_count() >= MAX_CONTEXTS {
+                return Err(Code::NotPermitted.with(format!("a registry may have {MAX_CONTEXTS} contexts")));
+            }
+            let value = json!({"tenant": "default", "context": context.context_name()});
+            self.records.push(Key::Context(context).with(value));
+        }
+        self.records.push(version.record());
+        Ok(version)
+    }
+}

@@ -1,0 +1,164 @@
+//! An HTTP request, and the decision on it.
+
+use percent_encoding::percent_decode_str;
+use serde_json::Value;
+
+use crate::{Caller, Code, Error, Memo, Object, Record, Result, State, Subject};
+
+/// Query parameters of Confluent's registry that would change an answer, and are left out.
+const UNSUPPORTED: [&str; 5] = ["findTags", "ruleType", "resourceType", "associationType", "lifecycle"];
+
+const MAX_LIST_BYTES: usize = 32 << 20;
+
+/// A request to the REST API.
+#[derive(Debug)]
+pub struct Request {
+    pub(crate) method: String,
+    /// The decoded path, after any `/contexts/NAME`.
+    pub(crate) path: Vec<String>,
+    /// That context.
+    pub(crate) context: Option<Subject>,
+    parameters: Vec<(String, String)>,
+    body: Vec<u8>,
+}
+
+/// What to do about a request that succeeds.
+#[derive(Debug)]
+pub struct Decision {
+    /// The records that must be committed before the answer is sent.
+    pub records: Vec<Record>,
+    /// The body of the answer.
+    pub answer: String,
+}
+
+/// One decision in the making.
+pub(crate) struct Turn<'a> {
+    pub(crate) state: &'a State,
+    pub(crate) request: &'a Request,
+    pub(crate) caller: &'a dyn Caller,
+    pub(crate) memo: &'a mut Memo,
+    pub(crate) records: Vec<Record>,
+}
+
+impl Request {
+    /// Reads the path and the query in `target`. The body is read by [`Self::decide`].
+    ///
+    /// # Errors
+    /// The path is not UTF-8, or a parameter is not supported.
+    pub fn parse(method: &str, target: &str, body: &[u8]) -> Result<Self> {
+        let (path, query) = target.split_once('?').unwrap_or((target, ""));
+        let segments = path.trim_start_matches('/').split_terminator('/');
+        let path: Result<Vec<String>, _> =
+            segments.map(|it| percent_decode_str(it).decode_utf8().map(Into::into)).collect();
+        let mut path = path.map_err(|_| Code::BadRequest.with("the path is not UTF-8"))?;
+        let mut context = None;
+        if path.len() > 2 && path[0] == "contexts" {
+            context = Some(Subject::of_context(&path[1]));
+            path.drain(..2);
+        }
+        let parameters = form_urlencoded::parse(query.as_bytes()).into_owned().collect();
+        let request = Self { method: method.to_owned(), path, context, parameters, body: body.to_vec() };
+        // Serializers ask for associations with these parameters, and go on only after a 404.
+        if !matches!(request.path.first().map(String::as_str), Some("schemas" | "subjects")) {
+            return Ok(request);
+        }
+        match UNSUPPORTED.into_iter().find(|name| request.parameter(name).is_some()) {
+            Some(name) => Err(Error::unsupported(&format!("the parameter {name}"))),
+            None if request.flag("aliases") => Err(Error::unsupported("the parameter aliases")),
+            None => Ok(request),
+        }
+    }
+
+    /// Returns true if this asks for the schema of an id or a guid, and no later state can find another one for it.
+    fn names_one_schema(&self, state: &State) -> bool {
+        let path = Vec::from_iter(self.path.iter().map(String::as_str));
+        let id = match path[..] {
+            ["schemas", "guids", _] => return true,
+            ["schemas", "ids", id] | ["schemas", "ids", id, "schema"] => id.parse().ok(),
+            _ => return false,
+        };
+        match self.parameter("subject").map(|name| self.subject(name)) {
+            // An unqualified subject is searched in all contexts, where a later version may be the better match.
+            Some(subject) if subject.is_in_default_context() => state.versions(&subject).any(|it| Some(it.id) == id),
+            _ => true,
+        }
+    }
+
+    /// Returns true if a success from `state` is better than none, even if it is behind: serializers wait for these.
+    pub fn may_be_stale(&self, state: &State) -> bool {
+        let path = Vec::from_iter(self.path.iter().map(String::as_str));
+        match (self.method.as_str(), &path[..]) {
+            ("POST", ["subjects", ..]) | ("GET", ["subjects", _, "versions", _] | ["subjects", _, "metadata"]) => true,
+            _ => self.names_one_schema(state),
+        }
+    }
+
+    /// Returns true if a schema that `state` has for this request is also that of all later states, and costs little.
+    pub fn is_settled_in(&self, state: &State) -> bool {
+        self.names_one_schema(state) && self.parameter("format").is_none() && !self.flag("fetchMaxId")
+    }
+
+    /// Decides on the request. Pass the same `memo` to decide again on a later state, so that schemas are not parsed
+    /// and compared anew.
+    ///
+    /// # Errors
+    /// The request is refused, and nothing is to be written.
+    pub fn decide(&self, state: &State, caller: &dyn Caller, memo: &mut Memo) -> Result<Decision> {
+        let mut turn = Turn { state, request: self, caller, memo, records: Vec::new() };
+        let (answer, mut records) = (turn.route()?, turn.records);
+        if records.iter().any(|record| record.value.is_none()) {
+            let mut after = state.clone();
+            for record in &records {
+                after.replay(&record.key, record.value.as_deref(), 0);
+            }
+            records.extend(after.upkeep());
+        }
+        Ok(Decision { records, answer })
+    }
+
+    pub(crate) fn subject(&self, text: &str) -> Subject {
+        self.context.clone().unwrap_or_default().sibling(text)
+    }
+
+    pub(crate) fn parameters(&self, name: &'static str) -> impl Iterator<Item = &str> {
+        self.parameters.iter().filter(move |(key, _)| key == name).map(|(_, value)| value.as_str())
+    }
+
+    pub(crate) fn parameter(&self, name: &'static str) -> Option<&str> {
+        self.parameters(name).find(|value| !value.is_empty())
+    }
+
+    pub(crate) fn flag(&self, name: &'static str) -> bool {
+        self.parameter(name).is_some_and(|value| value.eq_ignore_ascii_case("true"))
+    }
+
+    /// Returns the part of a list that `offset` and `limit` select.
+    pub(crate) fn page<T>(&self, items: impl IntoIterator<Item = T>, show: impl Fn(T) -> Value) -> Result<String> {
+        let number = |name| match self.parameter(name).map(str::parse::<i64>) {
+            None => Ok(None),
+            Some(Ok(number)) => Ok(usize::try_from(number).ok().filter(|number| *number > 0)),
+            Some(Err(_)) => Err(Code::BadRequest.with(format!("{name} must be a number"))),
+        };
+        let page = items.into_iter().skip(number("offset")?.unwrap_or(0)).take(number("limit")?.unwrap_or(usize::MAX));
+        let mut list = String::from("[");
+        for item in page {
+            list += if list.len() > 1 { "," } else { "" };
+            list += &show(item).to_string();
+            if list.len() > MAX_LIST_BYTES {
+                return Err(
+                    Code::TooLarge.with(format!("the list exceeds {MAX_LIST_BYTES} bytes; use offset and limit"))
+                );
+            }
+        }
+        Ok(list + "]")
+    }
+
+    pub(crate) fn body(&self) -> Result<Object> {
+        let body = self.body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&self.body);
+        if body.trim_ascii().is_empty() {
+            return Err(Code::Unprocessable.with("the request needs a JSON object as its body"));
+        }
+        serde_json::from_slice(body)
+            .map_err(|error| Code::BadRequest.with(format!("the body is no JSON object: {error}")))
+    }
+}

@@ -1,0 +1,199 @@
+//! What the records of `_schemas` add up to. Schemas are not parsed or judged here: what was stored is served.
+
+use std::sync::Arc;
+
+use serde_json::Value;
+
+use crate::content::int;
+use crate::index::{Index, Map};
+use crate::record::{Key, salvage_id};
+use crate::upkeep::Upkeep;
+use crate::{Guid, Object, Subject, Version};
+
+type Place = (Subject, i32);
+
+/// The state of a registry. Clones are cheap.
+#[derive(Clone, Default)]
+pub struct State {
+    by_subject: Index<Subject, i32>,
+    /// The second part of these two keys is the context.
+    by_id: Index<(i32, Subject), Place>,
+    by_guid: Index<(Guid, Subject), (i32, Place)>,
+    referrers: Index<Place, Place>,
+    pub(crate) configs: Map<Subject, Object>,
+    pub(crate) modes: Map<Subject, String>,
+    /// All but the default context.
+    pub(crate) contexts: rpds::RedBlackTreeSetSync<Subject>,
+    /// The highest version of each subject whose record cannot be read. A new version must not replace that record.
+    pub(crate) unreadable: Map<Subject, i32>,
+    pub(crate) upkeep: Upkeep,
+}
+
+impl State {
+    /// Applies a record. Returns false if it cannot be read; an id that it may hold is then taken all the same.
+    pub fn replay(&mut self, key_bytes: &[u8], value: Option<&[u8]>, timestamp: i64) -> bool {
+        let Some(key) = Key::decode(key_bytes) else {
+            self.upkeep.note_id(&Subject::default(), value.and_then(salvage_id).unwrap_or(0));
+            return false;
+        };
+        if key == Key::Other {
+            return true;
+        }
+        self.upkeep.note_spelling(&key, key_bytes, value.is_some());
+        let Some(value) = value else {
+            self.remove(&key);
+            return true;
+        };
+        let is_read = serde_json::from_slice(value).is_ok_and(|members| self.put(&key, members, timestamp).is_some());
+        if let (false, Key::Schema(subject, number)) = (is_read, &key) {
+            self.unreadable.insert_mut(subject.clone(), *self.unreadable.get(subject).unwrap_or(number).max(number));
+            let context = subject.context();
+            let id = salvage_id(value).unwrap_or(self.upkeep.highest_id(&context).saturating_add(1));
+            self.upkeep.note_id(&context, id);
+        }
+        is_read
+    }
+
+    fn put(&mut self, key: &Key, mut members: Object, timestamp: i64) -> Option<()> {
+        match key {
+            Key::Schema(subject, number) => self.insert(Version::decode(subject.clone(), *number, members, timestamp)?),
+            Key::Config(scope) => {
+                members
+                    .retain(|name, member| !["subject", "offset", "ts"].contains(&name.as_str()) && !member.is_null());
+                self.configs.insert_mut(scope.clone(), members);
+            }
+            Key::Mode(scope) => {
+                self.modes.insert_mut(scope.clone(), members.get("mode").and_then(Value::as_str)?.into())
+            }
+            Key::Context(context) => self.add_context(context),
+            Key::DeleteSubject(subject) => {
+                let last = int(members.get("version")?)?;
+                for version in self.clone().live(subject).take_while(|version| version.number <= last) {
+                    self.insert(Version { is_deleted: true, ..version.clone() });
+                }
+            }
+            Key::ClearSubject(scope) => {
+                for version in self.clone().versions_under(scope).filter(|version| version.is_deleted) {
+                    self.remove(&version.key());
+                }
+            }
+            Key::HighestIds => self.upkeep.read_highest_ids(&members)?,
+            Key::Other => {}
+        }
+        Some(())
+    }
+
+    fn remove(&mut self, key: &Key) {
+        match key {
+            Key::Schema(subject, number) => {
+                if let Some(version) = self.by_subject.get(subject, number).cloned() {
+                    self.index(&version, None);
+                }
+            }
+            Key::Config(scope) => _ = self.configs.remove_mut(scope),
+            Key::Mode(scope) => _ = self.modes.remove_mut(scope),
+            Key::Context(context) => _ = self.contexts.remove_mut(context),
+            Key::HighestIds => self.upkeep.forget_stored_ids(),
+            Key::DeleteSubject(_) | Key::ClearSubject(_) | Key::Other => {}
+        }
+    }
+
+    fn insert(&mut self, version: Version) {
+        let (context, version) = (version.subject.context(), Arc::new(version));
+        self.remove(&version.key());
+        self.add_context(&context);
+        self.upkeep.note_id(&context, version.id);
+        self.index(&version, Some(&version));
+    }
+
+    fn add_context(&mut self, context: &Subject) {
+        if !context.is_in_default_context() {
+            self.contexts.insert_mut(context.clone());
+        }
+    }
+
+    fn index(&mut self, version: &Version, entry: Option<&Arc<Version>>) {
+        let (context, place) = (version.subject.context(), (version.subject.clone(), version.number));
+        for reference in &version.content.references {
+            self.referrers.set((context.sibling(&reference.subject), reference.version), place.clone(), entry);
+        }
+        self.by_subject.set(version.subject.clone(), version.number, entry);
+        self.by_id.set((version.id, context.clone()), place.clone(), entry);
+        self.by_guid.set((version.guid, context), (version.id, place), entry);
+    }
+
+    /// Returns an empty state in which the ids of this one stay taken, to replay a log that has lost records.
+    pub fn emptied(&self) -> Self {
+        Self { upkeep: self.upkeep.only_ids(), ..Self::default() }
+    }
+
+    /// Returns the number of subjects, with the soft-deleted ones.
+    pub fn subject_count(&self) -> usize {
+        self.by_subject.len()
+    }
+
+    /// Returns the number of ids that have a schema.
+    pub fn schema_count(&self) -> usize {
+        self.by_id.len()
+    }
+
+    /// Returns a version, also a soft-deleted one.
+    pub fn version(&self, subject: &Subject, number: i32) -> Option<&Version> {
+        self.by_subject.get(subject, &number).map(Arc::as_ref)
+    }
+
+    /// Returns the versions of a subject in order, with the soft-deleted ones.
+    pub fn versions<'a>(&'a self, subject: &Subject) -> impl DoubleEndedIterator<Item = &'a Version> + use<'a> {
+        self.by_subject.all(subject)
+    }
+
+    /// Returns the versions of a subject that are not deleted.
+    pub fn live<'a>(&'a self, subject: &Subject) -> impl DoubleEndedIterator<Item = &'a Version> + use<'a> {
+        self.versions(subject).filter(|version| !version.is_deleted)
+    }
+
+    /// Returns the versions of a context that have an id.
+    pub fn with_id<'a>(&'a self, context: &Subject, id: i32) -> impl Iterator<Item = &'a Version> + use<'a> {
+        self.by_id.all(&(id, context.clone()))
+    }
+
+    /// Returns the versions of all contexts that have a guid, the default context first.
+    pub fn with_guid(&self, guid: Guid) -> impl Iterator<Item = &Version> {
+        let keys = self.by_guid.keys_from((guid, Subject::default())).take_while(move |key| key.0 == guid);
+        keys.flat_map(|key| self.by_guid.all(key))
+    }
+
+    /// Returns the versions of a context that have a guid, the highest id first.
+    pub(crate) fn with_guid_in<'a>(
+        &'a self,
+        context: Subject,
+        guid: Guid,
+    ) -> impl Iterator<Item = &'a Version> + use<'a> {
+        self.by_guid.all(&(guid, context)).rev()
+    }
+
+    pub(crate) fn referrers<'a>(&'a self, version: &Version) -> impl Iterator<Item = &'a Version> + use<'a> {
+        self.referrers.all(&(version.subject.clone(), version.number))
+    }
+
+    /// Returns the subjects whose full names begin with `prefix`.
+    pub(crate) fn subjects(&self, prefix: Subject) -> impl Iterator<Item = &Subject> {
+        self.by_subject
+            .keys_from(prefix.clone())
+            .take_while(move |subject| subject.as_str().starts_with(prefix.as_str()))
+    }
+
+    /// Returns the versions of a subject, a context or the global context.
+    pub(crate) fn versions_under(&self, scope: &Subject) -> impl Iterator<Item = &Version> {
+        let prefix = if *scope == Subject::global() { Subject::default() } else { scope.clone() };
+        self.subjects(prefix).filter(|subject| scope.covers(subject)).flat_map(|subject| self.versions(subject))
+    }
+
+    /// Returns the subject that `subject` is an alias of, or else `subject`.
+    pub fn unaliased(&self, subject: Subject) -> Subject {
+        match self.configs.get(&subject).and_then(|config| config.get("alias")?.as_str()) {
+            None | Some("") => subject,
+            Some(target) => subject.sibling(target),
+        }
+    }
+}

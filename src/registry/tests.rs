@@ -1,0 +1,97 @@
+//! Tests of the registry as a whole.
+
+mod recorded;
+mod rights;
+mod stored;
+
+use serde_json::{Value, json};
+
+use crate::{Access, Caller, Memo, Record, Request, Resource, State};
+
+/// A caller with all rights, or with those listed.
+#[derive(Default)]
+struct User(Option<Vec<(Access, Resource<'static>)>>);
+
+impl Caller for User {
+    fn may(&self, access: Access, resource: Resource<'_>, _: bool) -> bool {
+        self.0.as_ref().is_none_or(|rights| rights.contains(&(access, resource)))
+    }
+
+    fn has_time(&self) -> bool {
+        true
+    }
+}
+
+#[derive(Default)]
+struct Registry {
+    state: State,
+    log: Vec<Record>,
+    user: User,
+}
+
+impl Registry {
+    fn append(&mut self, records: impl IntoIterator<Item = Record>) {
+        for record in records {
+            self.state.replay(&record.key, record.value.as_deref(), 1);
+            self.log.push(record);
+        }
+    }
+
+    fn plant(&mut self, key: &str, value: Option<&str>) {
+        self.append([Record { key: key.into(), value: value.map(Into::into) }]);
+    }
+
+    fn call(&mut self, method: &str, target: &str, body: &Value) -> (u16, Value) {
+        let body = match body {
+            Value::Null => String::new(),
+            Value::String(text) => text.clone(),
+            other => other.to_string(),
+        };
+        let request = Request::parse(method, target, body.as_bytes());
+        let (status, text) = match request.and_then(|it| it.decide(&self.state, &self.user, &mut Memo::default())) {
+            Ok(decision) => {
+                self.append(decision.records);
+                (200, decision.answer)
+            }
+            Err(error) => (error.status(), error.body()),
+        };
+        (status, serde_json::from_str(&text).unwrap_or(text.into()))
+    }
+
+    fn get(&mut self, target: &str) -> Value {
+        self.call("GET", target, &Value::Null).1
+    }
+
+    fn register(&mut self, subject: &str, name: &str) -> Value {
+        self.call("POST", &format!("/subjects/{subject}/versions"), &fixed(name)).1
+    }
+
+    fn purge(&mut self, subject: &str) {
+        for query in ["", "?permanent=true"] {
+            assert_eq!(self.call("DELETE", &format!("/subjects/{subject}{query}"), &Value::Null).0, 200);
+        }
+    }
+
+    /// Compacts the log, drops its tombstones, and starts anew from what is left.
+    fn compact_and_restart(&mut self) {
+        let (mut log, mut seen) = (std::mem::take(self).log, std::collections::BTreeSet::new());
+        log.reverse();
+        log.retain(|record| seen.insert(record.key.clone()) && record.value.is_some());
+        self.append(log.into_iter().rev());
+    }
+}
+
+fn fixed(name: &str) -> Value {
+    json!({"schema": json!({"type": "fixed", "name": name, "size": 1}).to_string()})
+}
+
+#[test]
+fn what_is_left_out_is_refused_by_name() {
+    for (target, code, name) in [
+        ("/associations/resources/-/t?resourceType=topic&associationType=value", 404, "associations"),
+        ("/schemas?ruleType=CEL", 422, "ruleType"),
+    ] {
+        let answer = Registry::default().get(target);
+        assert!(answer["error_code"] == code && answer["message"].as_str().unwrap().ends_with(name), "{answer}");
+    }
+}

@@ -1,0 +1,44 @@
+//! The URIs in `$id` and `$ref` (RFC 3986). They are only names.
+
+pub fn split_fragment(uri: &str) -> (&str, &str) {
+    uri.split_once('#').unwrap_or((uri, ""))
+}
+
+/// Resolves a URI without a fragment against a base, which may itself be relative.
+pub fn join(base: &str, uri: &str) -> String {
+    if uri.is_empty() {
+        return base.to_owned();
+    }
+    if uri.split_once(':').is_some_and(|(scheme, _)| !scheme.contains('/')) {
+        return uri.to_owned();
+    }
+    let (host, path) = match base.split_once("://") {
+        Some((scheme, _)) if uri.starts_with("//") => return format!("{scheme}:{uri}"),
+        Some((scheme, rest)) => base.split_at(scheme.len() + 3 + rest.find('/').unwrap_or(rest.len())),
+        None => ("", base),
+    };
+    let folder = if uri.starts_with('/') { "" } else { &path[..path.rfind('/').unwrap_or(0)] };
+    let mut segments = Vec::new();
+    for segment in folder.split('/').chain(uri.split('/')) {
+        match segment {
+            "" | "." => {}
+            ".." if segments.last().is_some_and(|last| *last != "..") => segments.truncate(segments.len() - 1),
+            _ => segments.push(segment),
+        }
+    }
+    format!("{host}/{}{}", segments.join("/"), if uri.ends_with('/') { "/" } else { "" })
+}
+
+pub fn percent_decode(text: &str) -> String {
+    let mut parts = text.split('%');
+    let mut bytes = parts.next().unwrap_or_default().as_bytes().to_vec();
+    for part in parts {
+        let (byte, rest) = match part.get(..2).map(|digits| u8::from_str_radix(digits, 16)) {
+            Some(Ok(byte)) => (byte, &part[2..]),
+            _ => (b'%', part),
+        };
+        bytes.push(byte);
+        bytes.extend(rest.bytes());
+    }
+    String::from_utf8_lossy(&bytes).into_owned()
+}

@@ -1,0 +1,190 @@
+//! Parses, prints, normalizes and compares the schemas of a schema registry: Avro, Protobuf and JSON Schema.
+//!
+//! [`Schema::parse`] takes what a client sent. [`Schema::text`] is what Confluent Schema Registry stores for it, and so
+//! decides whether two schemas are the same. [`Schema::problems_reading`] is one direction of a compatibility check.
+//! Every call is bounded in work, memory and stack, and nothing is downloaded.
+
+mod avro;
+mod comparison;
+mod json;
+mod json_schema;
+mod limits;
+mod protobuf;
+#[cfg(test)]
+mod tests;
+
+use limits::{Budget, check_size};
+pub use limits::{MAX_DEPTH, MAX_PROBLEMS, MAX_PROTOBUF_DEPTH, MAX_STEPS, MAX_TEXT_BYTES, MAX_TOTAL_BYTES};
+
+type Result<T, E = Invalid> = std::result::Result<T, E>;
+
+/// The language of a schema (`schemaType`).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Format {
+    /// Apache Avro.
+    Avro,
+    /// JSON Schema, from draft 4 to 2020-12.
+    Json,
+    /// Protocol Buffers, proto2 and proto3.
+    Protobuf,
+}
+
+impl Format {
+    /// Returns the name in the registry's API.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Avro => "AVRO",
+            Self::Json => "JSON",
+            Self::Protobuf => "PROTOBUF",
+        }
+    }
+
+    /// Returns the format with exactly this name.
+    pub fn from_name(name: &str) -> Option<Self> {
+        [Self::Avro, Self::Json, Self::Protobuf].into_iter().find(|format| format.name() == name)
+    }
+}
+
+/// A registered schema that another one refers to.
+#[derive(Clone, Copy, Debug)]
+pub struct Dependency<'a> {
+    /// The name of the Avro type, the path of the Protobuf import, or the URI in a `$ref`.
+    pub name: &'a str,
+    /// The stored text.
+    pub text: &'a str,
+}
+
+/// Why a schema is refused.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Invalid {
+    /// The schema breaks a rule of its format.
+    #[error("{0}")]
+    Malformed(String),
+    /// The schema, or the work on it, exceeds a limit.
+    #[error("{0}")]
+    TooLarge(String),
+}
+
+impl Invalid {
+    fn within(self, place: &str) -> Self {
+        match self {
+            Self::Malformed(reason) => malformed!("{}: {reason}", limits::brief(place)),
+            Self::TooLarge(_) => self,
+        }
+    }
+}
+
+macro_rules! malformed {
+    ($($format:tt)*) => { $crate::Invalid::Malformed($crate::limits::shortened(format!($($format)*))) };
+}
+use malformed;
+
+/// Stored schemas were accepted once, perhaps by a registry that checked less.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Origin {
+    New,
+    Stored,
+}
+
+/// A parsed schema, with those that it refers to.
+#[derive(Debug)]
+pub struct Schema {
+    text: String,
+    parsed: Parsed,
+}
+
+#[derive(Debug)]
+enum Parsed {
+    Avro(avro::Schema),
+    Json(json_schema::Schema),
+    Protobuf(protobuf::Schema),
+}
+
+impl Schema {
+    /// Parses a new schema. Protobuf may also be a `FileDescriptorProto` in base64. `dependencies` has all transitive
+    /// references, each after those that it refers to.
+    pub fn parse(format: Format, text: &str, dependencies: &[Dependency<'_>]) -> Result<Self> {
+        check_size("the schema", text.len(), MAX_TEXT_BYTES)?;
+        let schema = Self::read(format, text, dependencies, Origin::New)?;
+        check_size("the printed schema", schema.text.len(), MAX_TEXT_BYTES)?;
+        // Printing can move a definition to a deeper place. No text is stored that cannot be read again.
+        if schema.text == text { Ok(schema) } else { Self::parse_stored(format, &schema.text, dependencies) }
+    }
+
+    /// Parses a registered schema. Avro's names and defaults are not checked, and a `$ref` or a Protobuf type that
+    /// cannot be resolved is compared by its name.
+    pub fn parse_stored(format: Format, text: &str, dependencies: &[Dependency<'_>]) -> Result<Self> {
+        Self::read(format, text, dependencies, Origin::Stored)
+    }
+
+    fn read(format: Format, text: &str, dependencies: &[Dependency<'_>], origin: Origin) -> Result<Self> {
+        check_total(text, dependencies)?;
+        let budget = &Budget::default();
+        let (text, parsed) = match format {
+            Format::Avro => {
+                let schema = avro::parse(text, dependencies, origin, budget)?;
+                (avro::print(&schema, avro::Style::Stored)?, Parsed::Avro(schema))
+            }
+            Format::Json => {
+                let document = json::parse(text, json::Dialect::JsonSchema, budget)?;
+                (document.to_text(), Parsed::Json(json_schema::compile(&document, dependencies, origin, budget)?))
+            }
+            Format::Protobuf => {
+                let schema = protobuf::Schema::parse(text, dependencies, origin, budget)?;
+                (schema.text()?, Parsed::Protobuf(schema))
+            }
+        };
+        Ok(Self { text, parsed })
+    }
+
+    /// Returns the schema's language.
+    pub fn format(&self) -> Format {
+        match self.parsed {
+            Parsed::Avro(_) => Format::Avro,
+            Parsed::Json(_) => Format::Json,
+            Parsed::Protobuf(_) => Format::Protobuf,
+        }
+    }
+
+    /// Returns the text that a registry stores.
+    pub fn text(&self) -> &str {
+        &self.text
+    }
+
+    /// Returns the text that a registry stores with `normalize=true`.
+    pub fn normalized(&self) -> Result<String> {
+        match &self.parsed {
+            Parsed::Avro(schema) => avro::print(schema, avro::Style::Normalized),
+            Parsed::Json(_) => {
+                Ok(json::parse(&self.text, json::Dialect::JsonSchema, &Budget::default())?.sorted().to_text())
+            }
+            Parsed::Protobuf(schema) => schema.normalized(),
+        }
+    }
+
+    /// Returns the text for `format=serialized` (Protobuf) or `format=resolved` (Avro); `None` for any other word.
+    pub fn formatted(&self, format: &str) -> Result<Option<String>> {
+        match (&self.parsed, format) {
+            (Parsed::Avro(schema), "resolved") => avro::print(schema, avro::Style::Resolved).map(Some),
+            (Parsed::Protobuf(schema), "serialized") => schema.serialized().map(Some),
+            _ => Ok(None),
+        }
+    }
+
+    /// Says why `self` cannot read what was written with `writer`; under BACKWARD, `self` is the new schema. Each of
+    /// at most [`MAX_PROBLEMS`] names a path and a reason. Fails only if the comparison exceeds a limit.
+    pub fn problems_reading(&self, writer: &Schema) -> Result<Vec<String>> {
+        let problems = match (&self.parsed, &writer.parsed) {
+            (Parsed::Avro(reader), Parsed::Avro(writer)) => avro::compare(reader, writer)?,
+            (Parsed::Json(reader), Parsed::Json(writer)) => json_schema::compare(reader, writer)?,
+            (Parsed::Protobuf(reader), Parsed::Protobuf(writer)) => protobuf::compare(reader, writer)?,
+            _ => comparison::Problems::mismatch(self.format().name(), writer.format().name()),
+        };
+        Ok(problems.into_messages())
+    }
+}
+
+fn check_total(text: &str, dependencies: &[Dependency<'_>]) -> Result<()> {
+    let others: usize = dependencies.iter().map(|other| other.name.len() + other.text.len()).sum();
+    check_size("the schema with its references", text.len() + others, MAX_TOTAL_BYTES)
+}

@@ -1,0 +1,101 @@
+//! Protobuf schemas, as text and as a `FileDescriptorProto`.
+//!
+//! A registry keeps what a compiler discards, such as the spelling of names and the order of options, and accepts some
+//! files that a compiler refuses. So this module has a syntax tree of its own.
+
+mod builtin;
+mod compatibility;
+mod decode;
+mod encode;
+mod index;
+mod lexer;
+mod link;
+mod normalize;
+mod options;
+mod parser;
+mod printer;
+mod tree;
+mod validate;
+mod wire;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+
+use crate::limits::Budget;
+use crate::{Dependency, Origin, Result, malformed};
+pub use compatibility::compare;
+use index::Index;
+use tree::File;
+
+#[derive(Debug)]
+pub struct Schema {
+    file: File,
+    /// The files that it imports, directly or not.
+    imported: Vec<File>,
+}
+
+impl Schema {
+    pub fn parse(text: &str, dependencies: &[Dependency<'_>], origin: Origin, budget: &Budget) -> Result<Self> {
+        let mut file = read(text, budget)?;
+        let mut imported = imports(&file, dependencies, budget)?;
+        link::link(&mut file, &mut imported, budget)?;
+        let mut schema = Self { file, imported };
+        if let Some(bytes) = descriptor(text) {
+            // Options can be read only once their definitions are known. What counts is the text that will be stored.
+            let text = printer::print(&decode::file(&bytes, &Index::new(&schema), budget)?)?;
+            schema.file = parser::parse(&text, budget)?;
+            link::link(&mut schema.file, &mut schema.imported, budget)?;
+        }
+        if origin == Origin::New {
+            validate::file(&schema.file)?;
+        }
+        Ok(schema)
+    }
+
+    pub fn text(&self) -> Result<String> {
+        printer::print(&self.file)
+    }
+
+    pub fn normalized(&self) -> Result<String> {
+        printer::print(&normalize::file(self.file.clone()))
+    }
+
+    pub fn serialized(&self) -> Result<String> {
+        Ok(STANDARD.encode(encode::file(&self.file, &Index::new(self), &Budget::default())?))
+    }
+}
+
+/// No text is valid base64: every statement has a `;` or a `{`.
+fn descriptor(text: &str) -> Option<Vec<u8>> {
+    STANDARD.decode(text.trim()).ok().filter(|bytes| !bytes.is_empty())
+}
+
+fn read(text: &str, budget: &Budget) -> Result<File> {
+    let file = match descriptor(text) {
+        Some(bytes) => decode::file(&bytes, &Index::default(), budget)?,
+        None => parser::parse(text, budget)?,
+    };
+    if file == File::default() { Err(malformed!("the schema is empty")) } else { Ok(file) }
+}
+
+/// An import that is missing matters only if one of its types is used.
+fn imports(file: &File, dependencies: &[Dependency<'_>], budget: &Budget) -> Result<Vec<File>> {
+    let texts: BTreeMap<_, _> = dependencies.iter().map(|dependency| (dependency.name, dependency.text)).collect();
+    let (mut files, mut seen, mut waiting) = (Vec::new(), BTreeSet::new(), file.imports.clone());
+    while let Some(import) = waiting.pop() {
+        if !seen.insert(import.path.clone()) {
+            continue;
+        }
+        let file = match texts.get(import.path.as_str()) {
+            Some(text) => Some(read(text, budget).map_err(|error| error.within(&import.path))?),
+            None => builtin::file(&import.path),
+        };
+        if let Some(file) = file {
+            waiting.extend_from_slice(&file.imports);
+            files.push(file);
+        }
+    }
+    Ok(files)
+}

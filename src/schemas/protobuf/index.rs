@@ -1,0 +1,38 @@
+//! The definitions of a schema and its imports, by their full names.
+
+use std::collections::BTreeMap;
+
+use super::tree::{Enum, Field, Message, Scope};
+use super::{Schema, builtin};
+
+#[derive(Default)]
+pub struct Index<'a> {
+    pub messages: BTreeMap<&'a str, &'a Message>,
+    pub enums: BTreeMap<&'a str, &'a Enum>,
+    /// By the message that they extend.
+    pub extensions: BTreeMap<&'a str, BTreeMap<String, &'a Field>>,
+}
+
+impl<'a> Index<'a> {
+    pub fn new(schema: &'a Schema) -> Self {
+        let mut index = Self::default();
+        for file in builtin::DESCRIPTOR.iter().chain(&schema.imported).chain([&schema.file]) {
+            index.add(&file.scope);
+        }
+        index
+    }
+
+    fn add(&mut self, scope: &'a Scope) {
+        for message in &scope.messages {
+            self.messages.insert(&message.scope.full_name, message);
+            self.add(&message.scope);
+        }
+        for enumeration in &scope.enums {
+            self.enums.insert(&enumeration.full_name, enumeration);
+        }
+        for extend in &scope.extends {
+            let fields = extend.fields.iter().map(|field| (format!("{}.{}", scope.full_name, field.name), field));
+            self.extensions.entry(&extend.message.full_name).or_default().extend(fields);
+        }
+    }
+}
