@@ -20,6 +20,7 @@ mod describe_acls;
 pub mod describe_configs;
 mod describe_delegation_tokens;
 mod file_slice;
+mod http_login;
 pub mod list_response;
 pub mod loggers;
 pub mod own_requests;
@@ -36,6 +37,7 @@ pub use delegation_tokens::{DelegationTokens, may_request_tokens};
 pub use describe_acls::describe_acls;
 pub use describe_delegation_tokens::describe_delegation_tokens;
 pub use file_slice::FileSlice;
+pub use http_login::http_login;
 pub use list_response::ListResponse;
 pub use scram_credentials::describe_user_scram_credentials;
 

@@ -44,6 +44,19 @@ impl ServerTls {
         let connection = ServerConnection::new(self.0.current().await).map_err(io::Error::other)?;
         stream::handshake(stream, connection.into()).await
     }
+
+    /// As [`Self::accept`], for a protocol library such as an HTTP server. Also returns the client's certificate.
+    ///
+    /// # Errors
+    /// As for [`Self::accept`].
+    pub async fn accept_io(
+        &self,
+        stream: Stream,
+    ) -> io::Result<(impl tokio::io::AsyncRead + tokio::io::AsyncWrite + Send + Unpin + use<>, Option<Vec<u8>>)> {
+        let stream = tokio_rustls::TlsAcceptor::from(self.0.current().await).accept(stream.into_io()).await?;
+        let certificate = stream.get_ref().1.peer_certificates().and_then(<[_]>::first).map(|it| it.to_vec());
+        Ok((stream, certificate))
+    }
 }
 
 /// Checks that other nodes would trust a listener that has no trust store (compare `SslEngineValidator`). Otherwise a

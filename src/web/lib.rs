@@ -1,6 +1,7 @@
 //! The HTTP server of a node, for metrics, health checks and the console. Implement [`Pages`], bind a
 //! [`host::net::Listener`], and pass both to [`serve`].
 
+pub mod api;
 mod forms;
 #[cfg(test)]
 mod tests;
@@ -20,6 +21,7 @@ use bytes::Bytes;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use host::net::{Listener, Stream};
+use host::task::BoxFuture;
 use http_body_util::Full;
 use hyper::body::Incoming;
 use hyper::header::{
@@ -200,7 +202,12 @@ fn credentials(header: &str) -> Option<Credentials> {
 
 /// Accepts connections and answers their requests, until the future is dropped.
 pub async fn serve(listener: Arc<Listener>, pages: Arc<dyn Pages>) {
-    let slots = Arc::new(Semaphore::new(MAX_CONNECTIONS));
+    let serve = |stream| -> BoxFuture<'static, ()> { Box::pin(serve_connection(stream, pages.clone())) };
+    accept(&listener, [MAX_CONNECTIONS, MAX_CONNECTIONS_PER_ADDRESS], &serve).await;
+}
+
+async fn accept(listener: &Listener, [in_all, per_address]: [usize; 2], serve: &api::ServeConnection<'_>) {
+    let slots = Arc::new(Semaphore::new(in_all));
     let mut connections = host::task::JoinSet::new();
     let mut addresses = BTreeMap::<IpAddr, Weak<()>>::new();
     loop {
@@ -211,12 +218,12 @@ pub async fn serve(listener: Arc<Listener>, pages: Arc<dyn Pages>) {
             Ok(stream) => {
                 addresses.retain(|_, open| open.strong_count() > 0);
                 let open = addresses.entry(stream.peer_addr().ip()).or_default();
-                if open.strong_count() >= MAX_CONNECTIONS_PER_ADDRESS {
+                if open.strong_count() >= per_address {
                     continue;
                 }
                 let address_slot = open.upgrade().unwrap_or_default();
                 *open = Arc::downgrade(&address_slot);
-                let served = serve_connection(stream, pages.clone());
+                let served = serve(stream);
                 connections.spawn(async move {
                     let _ = host::task::timeout(CONNECTION_TIMEOUT, served).await;
                     drop((slot, address_slot));
