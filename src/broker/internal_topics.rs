@@ -1,5 +1,6 @@
 //! The partitions, replicas and configuration of each internal topic.
 
+pub mod controller;
 mod warnings;
 
 use config::NodeConfig;
@@ -57,6 +58,18 @@ fn definition(config: &NodeConfig, topic: InternalTopic) -> (i32, i16, Vec<(&'st
             ];
             (config.num_partitions, config.replication_factor, configs)
         }
+        InternalTopic::Schemas => {
+            let factor = config.groups.offsets_topic_replication_factor;
+            let mut configs = vec![
+                ("cleanup.policy", "compact".to_owned()),
+                // A lost record would free its id for another schema.
+                ("flush.messages", "1".to_owned()),
+                ("unclean.leader.election.enable", "false".to_owned()),
+                ("max.message.bytes", (8 << 20).to_string()),
+            ];
+            configs.extend((factor > 2).then(|| ("min.insync.replicas", "2".to_owned())));
+            (1, factor, configs)
+        }
     }
 }
 
@@ -89,7 +102,8 @@ pub fn creatable(config: &NodeConfig, topic: InternalTopic) -> CreatableTopic {
 
 /// Returns the replication factors up to which the controller may add replicas.
 pub fn wanted_replicas(config: &NodeConfig) -> Vec<WantedReplicas> {
-    let topics = InternalTopic::ALL.into_iter().filter(|_| config.healing.add_internal_replicas);
+    let is_used = |topic: &InternalTopic| *topic != InternalTopic::Schemas || config.registry.is_some();
+    let topics = InternalTopic::with_schemas().filter(|topic| config.healing.add_internal_replicas && is_used(topic));
     let wanted = |topic: InternalTopic| WantedReplicas {
         name: topic.name().to_owned(),
         replicas: definition(config, topic).1,

@@ -21,6 +21,7 @@ mod peers;
 #[cfg(feature = "probe")]
 mod probe;
 mod remote_log_metadata;
+mod schema_registry;
 mod security;
 mod server;
 mod share;

@@ -20,6 +20,7 @@ use crate::client_quotas::QuotaManagers;
 use crate::groups::GroupCoordinators;
 use crate::metrics::BrokerMetrics;
 use crate::peers::{Connector, OwnHandler};
+use crate::schema_registry::SchemaRegistry;
 use crate::security::Security;
 use crate::share::Share;
 use crate::transactions::TransactionCoordinators;
@@ -32,6 +33,8 @@ pub struct Node {
     pub groups: Arc<GroupCoordinators>,
     pub transactions: Arc<TransactionCoordinators>,
     pub share: Arc<Share>,
+    /// `None` if the schema registry is off.
+    pub registry: Option<Arc<SchemaRegistry>>,
     pub security: Arc<Security>,
     pub quotas: Arc<QuotaManagers>,
     /// The channel to the active controller.
@@ -98,6 +101,9 @@ impl Node {
     pub fn new(replicas: Arc<ReplicaManager>, security: Security, connector: &Connector) -> Arc<Self> {
         let (metadata, config) = (replicas.metadata.clone(), replicas.metadata.config());
         let sessions = FetchSessions::new(usize::try_from(config.fetch.session_cache_slots).unwrap_or(0));
+        let security = Arc::new(security);
+        let registry =
+            config.registry.clone().map(|config| SchemaRegistry::new(config, connector, &replicas, &security));
         Arc::new_cyclic(|me: &Weak<Self>| {
             let share = Arc::new(Share::new(connector, replicas.clone(), me));
             Self {
@@ -109,7 +115,8 @@ impl Node {
                 )),
                 share,
                 transactions: Arc::new(TransactionCoordinators::new(connector, me.clone(), me.clone())),
-                security: Arc::new(security),
+                registry,
+                security,
                 quotas: QuotaManagers::new(&config, &metadata.published().image),
                 controllers: connector.controllers.clone(),
                 metrics: Arc::default(),

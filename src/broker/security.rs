@@ -54,6 +54,13 @@ impl Security {
         self.metadata.with_image(|image| Authorization::new(self.authorizer.as_ref(), image, context))
     }
 
+    /// Returns the permissions of a client of the schema registry. The audit log names the API that forwards its requests.
+    pub fn registry_authorization(&self, session: &Session) -> Authorization {
+        let authorizer = self.authorizer.as_ref();
+        self.metadata
+            .with_image(|image| Authorization::of_session(authorizer, image, session, wire::ApiKey::DescribeCluster))
+    }
+
     /// Returns true if a client may fetch as a follower. Used only to give follower fetches priority. A denial here is
     /// logged only at trace level. The fetch handler authorizes the fetch again, and logs a denial as usual.
     pub fn may_replicate(&self, context: &Context) -> bool {

@@ -5,7 +5,6 @@ use std::fmt;
 use model::SecurityProtocol;
 
 use crate::ConfigError;
-use crate::node::METRICS_LISTENER;
 
 const VOTERS: &str = "controller.quorum.voters";
 const BOOTSTRAP: &str = "controller.quorum.bootstrap.servers";
@@ -75,11 +74,11 @@ pub fn bootstrap_server(entry: &str) -> Result<HostPort, ConfigError> {
     Ok(HostPort { host, port: port.parse().map_err(|_| failed("port"))? })
 }
 
-/// Parses `ottla.metrics.listener`: `HOST:PORT`, `:PORT` for all interfaces, or a bare `PORT` for loopback.
+/// Parses the address of an HTTP server: `HOST:PORT`, `:PORT` for all interfaces, or a bare `PORT` for loopback.
 ///
 /// # Errors
 /// [`ConfigError::Rule`] with the expected format.
-pub fn metrics_listener(value: &str) -> Result<HostPort, ConfigError> {
+pub fn http_listener(key: &str, value: &str) -> Result<HostPort, ConfigError> {
     let value = value.trim();
     let parsed = match value.parse() {
         Ok(port) => Some(HostPort { host: "127.0.0.1".to_owned(), port }),
@@ -88,7 +87,7 @@ pub fn metrics_listener(value: &str) -> Result<HostPort, ConfigError> {
             Some(HostPort { host, port: port.parse().ok()? })
         }),
     };
-    parsed.ok_or_else(|| ConfigError::Rule(format!("{METRICS_LISTENER}: {value} is neither HOST:PORT nor a port")))
+    parsed.ok_or_else(|| ConfigError::Rule(format!("{key}: {value} is neither HOST:PORT nor a port")))
 }
 
 /// Splits an address into host and port (`Utils.getHost`, `Utils.getPort`). Removes a leading `scheme://`, and any

@@ -59,6 +59,8 @@ pub struct NodeConfig {
     pub console_enable: bool,
     /// `ottla.schema.registry.url`: where the console finds the schemas of Avro values.
     pub schema_registry_url: Option<String>,
+    /// The built-in schema registry; `None` if it is off.
+    pub registry: Option<crate::RegistryConfig>,
     /// `ottla.metrics.naming`: the metric naming scheme.
     pub metrics_naming: Option<String>,
     /// `max.connections.per.ip.overrides`.
@@ -194,6 +196,7 @@ impl NodeConfig {
             logs: ServerLogsConfig::read(r)?,
             remote: RemoteLogConfig::read(r)?,
             remote_store: None,
+            registry: None,
             remote_metadata: RemoteMetadataConfig::read(r)?,
             healing: crate::sections::HealingConfig::read(r)?,
             fetch: FetchConfig::read(r)?,
@@ -212,6 +215,7 @@ impl NodeConfig {
         };
         rules::check(&node)?;
         node.remote_store = RemoteStoreConfig::read(&node)?;
+        node.registry = crate::RegistryConfig::read(&node)?;
         Ok(node)
     }
 
@@ -298,7 +302,7 @@ fn add_consistent<'a>(bound: &Listeners, layers: &mut Layers, configs: &[Dynamic
 fn metrics_listener(resolved: &Resolved) -> Result<Option<HostPort>, ConfigError> {
     let default = console_enable(resolved)?.then_some(DEFAULT_METRICS_PORT);
     let value = resolved.raw.get(METRICS_LISTENER).map(String::as_str).or(default);
-    value.map(address::metrics_listener).transpose()
+    value.map(|value| address::http_listener(METRICS_LISTENER, value)).transpose()
 }
 
 fn console_enable(resolved: &Resolved) -> Result<bool, ConfigError> {

@@ -157,6 +157,7 @@ impl Controller {
             Scope::Topic => {
                 TopicName::check(&resource.name)
                     .map_err(|why| ApiError::new(ErrorCode::InvalidTopicException, why.to_string()))?;
+                crate::schemas_topic::guard_configs(image, &resource.name, wanted)?;
                 config::validate_topic_configs(&node, current, wanted)
             }
             Scope::Broker if resource.name == self.config.node_id.to_string() => {

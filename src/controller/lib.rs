@@ -42,6 +42,7 @@ mod reassignment;
 mod recovery;
 mod registration;
 mod reply;
+mod schemas_topic;
 mod scram;
 mod sessions;
 #[cfg(test)]
@@ -66,6 +67,7 @@ pub use partition_quota::has_partition_quotas;
 pub use reassignment::list_reassignments;
 pub use recovery::REPORTS_FEATURE;
 pub use reply::*;
+pub use schemas_topic::{REGISTRY_FEATURE, broker_with_registry};
 pub use scram::scram_record;
 pub use topics::batch_too_large;
 pub use unreachable::{BrokerUnreachable, Evidence};

@@ -41,9 +41,11 @@ impl Controller {
         }
         self.missing_replicas.next_check = now + CHECK_MS;
         let (dead, mut targets, mut changes) = (self.dead_brokers(image, now), None, Vec::new());
-        let internal = InternalTopic::ALL.into_iter().filter_map(|topic| image.topic(topic.name()));
-        let others =
-            image.topics().take_while(|_| !dead.is_empty()).filter(|it| InternalTopic::named(&it.name).is_none());
+        let internal = InternalTopic::with_schemas().filter_map(|topic| image.topic(topic.name()));
+        let others = image
+            .topics()
+            .take_while(|_| !dead.is_empty())
+            .filter(|it| InternalTopic::named_or_schemas(&it.name).is_none());
         for topic in internal.chain(others) {
             let wanted = self.wanted_replicas(image, topic);
             for (index, partition) in topic.partitions.iter().filter(|(_, it)| it.leader != NodeId::NONE) {
@@ -76,7 +78,8 @@ impl Controller {
 
     /// Returns the replication factor that all running brokers are configured with at least; 0 if one has not said.
     fn wanted_replicas(&self, image: &Image, topic: &Topic) -> usize {
-        let Some(topic) = InternalTopic::named(&topic.name).filter(|_| self.config.node.healing.add_internal_replicas)
+        let Some(topic) =
+            InternalTopic::named_or_schemas(&topic.name).filter(|_| self.config.node.healing.add_internal_replicas)
         else {
             return 0;
         };

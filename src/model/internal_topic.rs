@@ -11,11 +11,23 @@ pub enum InternalTopic {
     ShareState,
     /// The segments in remote storage.
     RemoteLogMetadata,
+    /// The schema registry. Without one in the brokers, it is a topic like any other.
+    Schemas,
 }
 
 impl InternalTopic {
-    /// All of them.
+    /// Those of Apache Kafka.
     pub const ALL: [Self; 4] = [Self::Offsets, Self::Transactions, Self::ShareState, Self::RemoteLogMetadata];
+
+    /// Returns [`Self::ALL`] and [`Self::Schemas`].
+    pub fn with_schemas() -> impl Iterator<Item = Self> {
+        Self::ALL.into_iter().chain([Self::Schemas])
+    }
+
+    /// As [`Self::named`], but also finds [`Self::Schemas`].
+    pub fn named_or_schemas(name: &str) -> Option<Self> {
+        Self::with_schemas().find(|topic| topic.name() == name)
+    }
 
     /// Returns the name.
     pub const fn name(self) -> &'static str {
@@ -24,16 +36,17 @@ impl InternalTopic {
             Self::Transactions => "__transaction_state",
             Self::ShareState => "__share_group_state",
             Self::RemoteLogMetadata => "__remote_log_metadata",
+            Self::Schemas => "_schemas",
         }
     }
 
-    /// Returns the topic with this name.
+    /// Returns the one of [`Self::ALL`] with this name.
     pub fn named(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|topic| topic.name() == name)
     }
 
     /// Returns true if only coordinators write to it. Kafka's protocol calls only those topics internal.
     pub fn has_coordinators(self) -> bool {
-        self != Self::RemoteLogMetadata
+        !matches!(self, Self::RemoteLogMetadata | Self::Schemas)
     }
 }

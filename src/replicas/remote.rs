@@ -35,6 +35,8 @@ use crate::partition::Partition;
 use crate::partitions::Partitions;
 pub use error::{LinkError, MetadataError};
 pub use link::ClusterLink;
+pub use metadata_partition::Position;
+pub use metadata_reader::{Bound, MetadataReader, Read, Source};
 use status::Activity;
 pub use status::RemoteStatus;
 use tier::{Tier, highest_offset};

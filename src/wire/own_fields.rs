@@ -4,6 +4,7 @@
 //! ignores the empty field, and other clients ignore tags that they do not know.
 
 mod healing;
+mod registry;
 mod troubles;
 
 use std::collections::BTreeMap;
@@ -12,6 +13,7 @@ use bytes::{Bytes, BytesMut};
 use model::Timestamp;
 
 pub use self::healing::*;
+pub use self::registry::*;
 pub use self::troubles::*;
 use crate::schema;
 use crate::schema::Message;

@@ -34,6 +34,10 @@ pub fn registration_request(
     cluster_id: &str,
     registration: BrokerRegistration,
 ) -> BrokerRegistrationRequest {
+    let mut abilities = own_fields::request::<BrokerState>();
+    if metadata.config().registry.is_some() {
+        abilities.extend(own_fields::request::<own_fields::RegistryCall>());
+    }
     let features = quorum::SUPPORTED.iter().map(|feature| {
         Feature::default()
             .with_name(text(feature.name))
@@ -57,7 +61,7 @@ pub fn registration_request(
         .with_rack(text_or_null(metadata.config().server.rack.clone()))
         .with_log_dirs(registration.log_dirs.into_iter().map(|dir| dir.0).collect())
         .with_previous_broker_epoch(registration.previous_epoch.0)
-        .with_unknown_tagged_fields(own_fields::request::<BrokerState>())
+        .with_unknown_tagged_fields(abilities)
 }
 
 /// Registers this incarnation of the broker. On return the published metadata includes the registration, and

@@ -27,6 +27,7 @@ use crate::metrics::BrokerSources;
 use crate::node::Node;
 use crate::peers::Connector;
 use crate::remote_log_metadata::TierLink;
+use crate::schema_registry::RegistryListener;
 use crate::security::Security;
 
 /// What a broker is made from.
@@ -54,6 +55,7 @@ pub struct RunningBroker {
     cleaner: Cleaner,
     isr_changes: Worker,
     tiering: Option<Worker>,
+    registry: Option<Worker>,
 }
 
 impl RunningBroker {
@@ -70,6 +72,10 @@ impl RunningBroker {
         let replicas = Arc::new(ReplicaManager::new(metadata.clone(), logs.clone(), link, channel.clone()));
         let connector = Connector { metadata: metadata.clone(), controllers: controllers.clone(), channel };
         let node = Node::new(replicas.clone(), Security::new(metadata.clone(), listener_tls), &connector);
+        let registry = match &node.registry {
+            Some(registry) => Some(RegistryListener::bind(registry.clone()).await?),
+            None => None,
+        };
         if let Some(store) = RemoteStore::open(&metadata.config())? {
             tracing::info!(location = store.location(), "tiered storage is on");
             replicas.remote.attach(store, Arc::new(TierLink::new(&connector, Arc::<Node>::downgrade(&node))));
@@ -132,6 +138,7 @@ impl RunningBroker {
             cleaner,
             isr_changes,
             tiering: replicas.remote.start(),
+            registry: registry.map(RegistryListener::start),
         })
     }
 
@@ -151,6 +158,9 @@ impl RunningBroker {
     pub async fn stop(self) {
         if self.node.config().server.controlled_shutdown_enable {
             self.lifecycle.shut_down().await;
+        }
+        if let Some(registry) = self.registry {
+            registry.cancel().await;
         }
         Worker::stop_all(self.tiering).await;
         self.server.stop(GRACE).await;

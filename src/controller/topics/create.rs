@@ -71,6 +71,9 @@ impl Controller {
             true => self.placed(image, topic, random)?,
             false => assigned(image, topic)?,
         };
+        if partitions.len() > 1 || topic.configs.is_empty() {
+            crate::schemas_topic::guard(image, &topic.name, "must have one partition and cleanup.policy=compact")?;
+        }
         self.partition_quota.take(image, partitions.len())?;
         let created = CreatedTopic {
             id: topic.id,

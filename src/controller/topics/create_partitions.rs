@@ -47,6 +47,7 @@ fn new_partitions(
             request.topic
         ));
     }
+    crate::schemas_topic::guard(image, &request.topic, "must have one partition")?;
     let additional = (wanted - current as i64) as usize;
     if let Some(given) = request.assignments.as_ref().filter(|given| given.len() != additional) {
         return Err(assignment::invalid(format!(

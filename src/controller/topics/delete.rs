@@ -46,8 +46,11 @@ impl Controller {
             };
             let outcome = match outcome.result {
                 Ok(()) if !deleted.contains(&outcome.id) => {
-                    let partitions = image.topic_by_id(outcome.id).map_or(0, |topic| topic.partitions.size());
-                    DeleteTopicResult { result: self.partition_quota.take(image, partitions), ..outcome }
+                    let found = image.topic_by_id(outcome.id);
+                    let (name, partitions) = found.map_or(("", 0), |it| (it.name.as_str(), it.partitions.size()));
+                    let result = crate::schemas_topic::guard(image, name, "cannot be deleted")
+                        .and_then(|()| self.partition_quota.take(image, partitions));
+                    DeleteTopicResult { result, ..outcome }
                 }
                 _ => outcome,
             };

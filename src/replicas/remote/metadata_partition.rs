@@ -15,7 +15,8 @@ const MAX_DECOMPRESSED_BYTES: usize = 64 << 20;
 
 /// Where a read of a metadata partition goes on.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Position {
+pub struct Position {
+    /// The next offset.
     pub offset: Offset,
     /// The leader epoch of the batch before `offset`. It shows whether an unclean election has replaced that batch.
     pub last_epoch: Option<LeaderEpoch>,

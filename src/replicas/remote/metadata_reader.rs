@@ -1,4 +1,4 @@
-//! Reads the committed records of `__remote_log_metadata`: from the log if this broker leads, else as a consumer.
+//! Reads the committed records of an internal topic: from the log if this broker leads, else as a consumer.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,9 +10,8 @@ use kafka_protocol::messages::fetch_response::PartitionData;
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::{BrokerId, FetchRequest, ListOffsetsRequest};
 use kafka_protocol::protocol::StrBytes;
-use model::{ErrorCode, LeaderEpoch, NodeId, Offset, PartitionIndex, TopicId};
+use model::{ErrorCode, InternalTopic, LeaderEpoch, NodeId, Offset, PartitionIndex, TopicId};
 use storage::log::ReadError;
-use tiering::METADATA_TOPIC;
 use wire::client::ClientRequest;
 
 use super::error::{LinkError, PartitionError};
@@ -26,38 +25,56 @@ const READ_BYTES: usize = 1 << 20;
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A partition of the topic, as the cluster's metadata has it.
-#[derive(Clone, Copy)]
-pub(super) struct Source {
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub struct Source {
+    /// The topic.
     pub topic_id: TopicId,
+    /// The partition.
     pub index: PartitionIndex,
+    /// Its leader.
     pub leader: NodeId,
+    /// Its leader epoch.
     pub leader_epoch: LeaderEpoch,
 }
 
 /// The limits of the committed records.
 #[derive(Clone, Copy)]
-pub(super) enum Bound {
+pub enum Bound {
+    /// The log start offset.
     Start = -2,
+    /// The high watermark.
     End = -1,
 }
 
-pub(super) enum Read {
+/// The result of a read.
+pub enum Read {
+    /// The next batches. The last may be incomplete.
     Batches(Bytes),
     /// The log no longer has the position, or has other records before it.
     Diverged,
+    /// Nothing was read.
     Failed(PartitionError),
 }
 
-pub(super) struct MetadataReader {
+/// Reads one topic.
+pub struct MetadataReader {
+    topic: InternalTopic,
     metadata: Arc<MetadataCache>,
     partitions: Arc<Partitions>,
     pool: Pool,
 }
 
 impl MetadataReader {
-    pub fn new(metadata: Arc<MetadataCache>, partitions: Arc<Partitions>, channel: ChannelBuilder) -> Self {
-        let pool = Pool::new(format!("broker-{}-remote-log-metadata", metadata.id()), channel);
-        Self { metadata, partitions, pool }
+    /// Creates a reader, which has connections of its own.
+    pub fn new(
+        topic: InternalTopic,
+        metadata: Arc<MetadataCache>,
+        partitions: Arc<Partitions>,
+        channel: ChannelBuilder,
+    ) -> Self {
+        let name = topic.name().trim_start_matches('_').replace('_', "-");
+        let pool = Pool::new(format!("broker-{}-{name}", metadata.id()), channel);
+        Self { topic, metadata, partitions, pool }
     }
 
     /// Returns an offset of the partition. The end is above every write that was acknowledged before (KIP-207).
@@ -74,7 +91,7 @@ impl MetadataReader {
             .with_partition_index(source.index.0)
             .with_current_leader_epoch(source.leader_epoch.0)
             .with_timestamp(bound as i64);
-        let topic = ListOffsetsTopic::default().with_name(StrBytes::from_static_str(METADATA_TOPIC).into());
+        let topic = ListOffsetsTopic::default().with_name(StrBytes::from_static_str(self.topic.name()).into());
         let request = ListOffsetsRequest::default()
             .with_replica_id(BrokerId(-1))
             .with_topics(vec![topic.with_partitions(vec![partition])]);

@@ -45,7 +45,8 @@ impl MetadataTopic {
         link: Arc<dyn ClusterLink>,
         channel: ChannelBuilder,
     ) -> Self {
-        let reader = MetadataReader::new(metadata.clone(), partitions, channel);
+        let reader =
+            MetadataReader::new(model::InternalTopic::RemoteLogMetadata, metadata.clone(), partitions, channel);
         Self { metadata, link, reader, read: Mutex::default(), creation_failure: Mutex::default() }
     }
 

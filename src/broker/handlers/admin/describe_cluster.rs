@@ -72,6 +72,13 @@ impl Handle<DescribeClusterRequest> for Node {
                 own_fields::insert(&mut response.unknown_tagged_fields, &report);
             }
         }
+        if let Some(registry) = &self.registry
+            && let Some(call) = own_fields::get(&request.unknown_tagged_fields)
+            && *context.session().listener == *self.config().listeners.inter_broker
+            && self.authorization(context).cluster(AclOperation::ClusterAction)
+        {
+            own_fields::insert(&mut response.unknown_tagged_fields, &registry.answer_forwarded(call).await);
+        }
         response.into()
     }
 }

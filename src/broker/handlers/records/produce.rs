@@ -221,6 +221,13 @@ impl Node {
         if partition.id.topic.is_internal() && context.client_id() != "__admin_client" {
             return Err(ErrorCode::InvalidTopicException.into());
         }
+        if partition.id.topic.as_str() == model::InternalTopic::Schemas.name()
+            && (self.registry.is_some() || self.metadata.with_image(controller::broker_with_registry).is_some())
+        {
+            let message =
+                "only the built-in schema registry writes to this topic: a second writer could give an id twice";
+            return Err(ProduceError { message: Some(message.to_owned()), ..ErrorCode::InvalidTopicException.into() });
+        }
         let params = AppendParams { acks_all: acks == -1, allows_zstd: context.knows_zstd(), transaction };
         let append_result = self.replicas.append(&turn, &partition, &data.records.unwrap_or_default(), params)?;
         Ok((partition, append_result))

@@ -1,7 +1,7 @@
 //! BrokerRegistration v0 to v4: registers a broker's new incarnation, and returns its broker epoch (KIP-631, KIP-858,
 //! KIP-966).
 
-use controller::{Event, REPORTS_FEATURE, RegisterBroker, Reply};
+use controller::{Event, REGISTRY_FEATURE, REPORTS_FEATURE, RegisterBroker, Reply};
 use kafka_protocol::messages::{BrokerRegistrationRequest, BrokerRegistrationResponse};
 use metadata::records::{BrokerEndpoint, BrokerFeature};
 use model::acl::AclOperation;
@@ -45,12 +45,14 @@ impl Handle<BrokerRegistrationRequest> for ControllerNode {
         // Added here, so that a controller of Apache Kafka never meets the feature in a request.
         let reports = own_fields::is_requested::<BrokerState>(&request.unknown_tagged_fields)
             .then(|| BrokerFeature { name: REPORTS_FEATURE.to_owned(), ..BrokerFeature::default() });
+        let registry = own_fields::is_requested::<own_fields::RegistryCall>(&request.unknown_tagged_fields)
+            .then(|| BrokerFeature { name: REGISTRY_FEATURE.to_owned(), ..BrokerFeature::default() });
         let registration = RegisterBroker {
             broker: NodeId(request.broker_id.0),
             cluster_id: ClusterId(request.cluster_id.to_string()),
             incarnation: Uuid::from(request.incarnation_id),
             endpoints: endpoints.collect(),
-            features: features.chain(reports).collect(),
+            features: features.chain(reports).chain(registry).collect(),
             rack: owned_or_none(request.rack),
             log_dirs: request.log_dirs.into_iter().map(Uuid::from).collect(),
             previous_epoch: BrokerEpoch(request.previous_broker_epoch),

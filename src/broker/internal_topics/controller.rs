@@ -1,0 +1,58 @@
+//! What the users of internal topics ask of the active controller.
+
+use config::NodeConfig;
+use controller_server::Controllers;
+use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData};
+use kafka_protocol::messages::{CreateTopicsRequest, DescribeQuorumRequest};
+use model::{ApiError, CLUSTER_METADATA, ErrorCode, InternalTopic};
+use replicas::remote::LinkError;
+use requests::text::text;
+
+/// Creates a topic, unless it exists.
+pub async fn create(controllers: &Controllers, node: &NodeConfig, topic: InternalTopic) -> Result<(), LinkError> {
+    let topic = super::creatable(node, topic);
+    let request = CreateTopicsRequest::default().with_timeout_ms(node.server.request_timeout_ms);
+    let response = controllers.call(request.with_topics(vec![topic])).await;
+    let response = response.map_err(no_controller)?;
+    let result = response.topics.first();
+    check(result.map(|it| it.error_code)).map_err(|code| {
+        let message = result.and_then(|it| it.error_message.as_deref()).map(str::to_owned);
+        LinkError::Refused(ApiError { code, message })
+    })
+}
+
+/// Waits until this broker has published all cluster metadata that was committed before the call.
+pub async fn catch_up(controllers: &Controllers) -> Result<(), LinkError> {
+    let end = committed_end(controllers).await?;
+    let mut is_current = false;
+    let has_caught_up = |published: model::Offset| {
+        is_current = published.0 >= end;
+        is_current
+    };
+    controllers.until_published(has_caught_up).await;
+    if is_current { Ok(()) } else { Err(LinkError::Behind) }
+}
+
+/// Returns the end of the committed cluster metadata.
+async fn committed_end(controllers: &Controllers) -> Result<i64, LinkError> {
+    let topic = TopicData::default().with_topic_name(text(CLUSTER_METADATA).into());
+    let topic = topic.with_partitions(vec![PartitionData::default()]);
+    let response = controllers.call(DescribeQuorumRequest::default().with_topics(vec![topic])).await;
+    let response = response.map_err(no_controller)?;
+    check(Some(response.error_code))?;
+    let partition = response.topics.first().and_then(|topic| topic.partitions.first());
+    check(partition.map(|it| it.error_code))?;
+    let end = partition.map(|it| it.high_watermark).filter(|end| *end > 0);
+    end.ok_or(LinkError::Behind)
+}
+
+fn no_controller(error: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> LinkError {
+    LinkError::Controller(std::io::Error::other(error).into())
+}
+
+pub fn check(code: Option<i16>) -> Result<(), ErrorCode> {
+    match code.and_then(ErrorCode::from_code).unwrap_or(ErrorCode::UnknownServerError) {
+        ErrorCode::None | ErrorCode::TopicAlreadyExists => Ok(()),
+        error => Err(error),
+    }
+}

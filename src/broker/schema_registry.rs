@@ -1,0 +1,198 @@
+//! Runs the schema registry. Each broker answers from its [`SchemasCopy`] of `_schemas`. A request that needs records goes to
+//! that partition's leader, which decides on it again at the end of its log.
+
+mod copy;
+mod http;
+mod job;
+mod writer;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use client::{Address, Pool};
+use config::RegistryConfig;
+use host::task::BoxFuture;
+use host::troubles::Trouble;
+use kafka_protocol::messages::DescribeClusterRequest;
+use model::InternalTopic;
+use registry::{Code, Error};
+use replicas::ReplicaManager;
+use replicas::remote::Source;
+use tokio::sync::Semaphore;
+use wire::own_fields::{self, RegistryAnswer, RegistryCall};
+
+use self::copy::SchemasCopy;
+pub use self::http::RegistryListener;
+use self::job::{Failure, Job, success};
+use self::writer::Writer;
+use crate::internal_topics::controller;
+use crate::peers::Connector;
+use crate::security::Security;
+
+const TOPIC: &str = InternalTopic::Schemas.name();
+/// The time for which a request is tried.
+const TIMEOUT: Duration = Duration::from_secs(10);
+/// The time after which a request is answered from what this broker has, if that is a success.
+const STALE_AFTER: Duration = Duration::from_secs(2);
+const RETRY_PAUSE: Duration = Duration::from_millis(20);
+const FOLLOW_INTERVAL: Duration = Duration::from_millis(500);
+/// The number of requests that are decided on at once, each on a thread.
+const MAX_DECIDING: usize = 16;
+/// The number of requests that are tried at once. Each may hold parsed schemas, and a connection to the leader.
+const MAX_TRYING: usize = 32;
+
+/// The schema registry of one broker.
+pub struct SchemaRegistry {
+    config: RegistryConfig,
+    connector: Connector,
+    security: Arc<Security>,
+    copy: SchemasCopy,
+    writer: Writer,
+    leaders: Pool,
+    deciding: Arc<Semaphore>,
+    trying: Semaphore,
+}
+
+impl SchemaRegistry {
+    pub fn new(
+        config: RegistryConfig,
+        connector: &Connector,
+        replicas: &ReplicaManager,
+        security: &Arc<Security>,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            config,
+            connector: connector.clone(),
+            security: security.clone(),
+            copy: SchemasCopy::new(connector, replicas.partitions.clone()),
+            writer: Writer::new(replicas.partitions.clone()),
+            leaders: connector.pool("schema-registry"),
+            deciding: Arc::new(Semaphore::new(MAX_DECIDING)),
+            trying: Semaphore::new(MAX_TRYING),
+        })
+    }
+
+    /// Answers a client. Waits through a change of the leader.
+    async fn answer(&self, call: RegistryCall) -> Result<RegistryAnswer, Failure> {
+        let job = Job::new(call, &self.security, self.deciding.clone())?;
+        if let Some(answer) = self.copy.loaded().and_then(|view| job.settled_answer(&view.state)) {
+            return Ok(answer);
+        }
+        let retried = async {
+            let _permit = self.trying.acquire().await;
+            loop {
+                match self.attempt(&job, false).await {
+                    Err(Failure(answer)) if answer.is_retriable && job.has_time_left() => {
+                        host::task::sleep(RETRY_PAUSE).await
+                    }
+                    result => return result,
+                }
+            }
+        };
+        let stale = async {
+            host::task::sleep(STALE_AFTER).await;
+            let decision = job.decide(self.copy.loaded().filter(|view| job.may_be_stale(view))?.state).await.ok()?;
+            decision.records.is_empty().then(|| success(decision.answer))
+        };
+        tokio::select! {
+            biased;
+            result = retried => result,
+            Some(answer) = stale => Ok(answer),
+            () = host::task::sleep(2 * TIMEOUT) => Err(Code::Timeout.with(format!("the leader of {TOPIC} does not answer")).into()),
+        }
+    }
+
+    /// Answers another broker, which takes this one for the leader.
+    pub fn answer_forwarded(&self, call: RegistryCall) -> BoxFuture<'_, RegistryAnswer> {
+        Box::pin(async move {
+            let answered = async { self.attempt(&Job::new(call, &self.security, self.deciding.clone())?, true).await };
+            answered.await.unwrap_or_else(|failure| failure.0)
+        })
+    }
+
+    async fn attempt(&self, job: &Arc<Job>, is_forwarded: bool) -> Result<RegistryAnswer, Failure> {
+        let mut view = self.copy.current().await?;
+        let mut decided = job.decide(view.state.clone()).await;
+        // A broker that was cut off may know only a former leader, or not know of the topic.
+        let is_missing = matches!(decided, Err(Error { code: Code::NoSubject | Code::NoVersion | Code::NoSchema, .. }));
+        if is_missing || view.source.is_none() {
+            controller::catch_up(&self.connector.controllers).await.map_err(Failure::unavailable)?;
+            view = self.copy.current().await?;
+            decided = job.decide(view.state.clone()).await;
+        }
+        let decision = decided?;
+        if decision.records.is_empty() {
+            return Ok(success(decision.answer));
+        }
+        let Connector { metadata, controllers, .. } = &self.connector;
+        let Some(source) = view.source else {
+            controller::create(controllers, &metadata.config(), InternalTopic::Schemas)
+                .await
+                .map_err(Failure::unavailable)?;
+            return Err(Failure::unavailable("it is being created"));
+        };
+        self.copy.check_policy()?;
+        let answer = if source.leader == metadata.id() {
+            let end = self.writer.at_end(&self.copy).await?;
+            let decision = if end.view.is_same(&view) { decision } else { job.decide(end.view.state.clone()).await? };
+            end.append(&decision.records, job.is_repeatable()).await?;
+            success(decision.answer)
+        } else if is_forwarded {
+            return Err(Failure::unavailable("its leader has changed"));
+        } else {
+            self.forward(job, source).await?
+        };
+        // Settled answers come from the copy as it is, and a client should see its own delete.
+        if !job.is_repeatable() {
+            let _ = host::task::timeout(STALE_AFTER, self.copy.current()).await;
+        }
+        Ok(answer)
+    }
+
+    async fn forward(&self, job: &Job, source: Source) -> Result<RegistryAnswer, Failure> {
+        let (metadata, node) = (&self.connector.metadata, source.leader);
+        let address = metadata.address_of(node, &metadata.config().listeners.inter_broker);
+        let (host, port) = address.ok_or_else(|| Failure::unavailable("it has no leader"))?;
+        let request = DescribeClusterRequest::default().with_unknown_tagged_fields(own_fields::with(&job.call));
+        let (address, failed) = (Address { node, host, port }, |cause: &str| -> Error {
+            Code::Forwarding.with(format!("broker {node}, which leads {TOPIC}, {cause}"))
+        });
+        let response = tokio::select! {
+            biased;
+            response = self.leaders.call(&address, &request, TIMEOUT) => response.map_err(|error| format!("cannot be reached: {error}")),
+            () = self.copy.until_replaced(source) => Err("was replaced".to_owned()),
+        };
+        let response = response.map_err(|cause| Failure::undecided(failed(&cause), job.is_repeatable()))?;
+        match own_fields::get::<RegistryAnswer>(&response.unknown_tagged_fields) {
+            Some(answer) if answer.is_retriable => Err(Failure(answer)),
+            Some(answer) => Ok(answer),
+            None => Err(failed("has no schema registry, or this broker lacks the right ClusterAction").into()),
+        }
+    }
+
+    /// Keeps the copy up to date, so that it can answer while the topic has no leader. Never returns.
+    async fn follow(&self) {
+        let mut healthy_at = host::clock::monotonic();
+        loop {
+            match self.follow_once().await {
+                Ok(()) => healthy_at = host::clock::monotonic(),
+                Err(failure) if healthy_at.plus(STALE_AFTER) < host::clock::monotonic() => {
+                    Trouble::Coordinator.recurs(TOPIC, failure.message(), 10 * FOLLOW_INTERVAL);
+                }
+                Err(_) => {}
+            }
+            host::task::sleep(FOLLOW_INTERVAL).await;
+        }
+    }
+
+    async fn follow_once(&self) -> Result<(), Failure> {
+        let view = self.copy.current().await?;
+        let Some(source) = view.source else { return Ok(()) };
+        self.copy.check_policy()?;
+        if source.leader == self.connector.metadata.id() && !view.state.upkeep().is_empty() {
+            let end = self.writer.at_end(&self.copy).await?;
+            end.append(&end.view.state.upkeep(), true).await?;
+        }
+        Ok(())
+    }
+}

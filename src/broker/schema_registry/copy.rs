@@ -1,0 +1,163 @@
+//! The committed records of `_schemas`, as far as this broker has read them.
+
+use std::sync::Arc;
+
+use host::clock::{Instant, monotonic};
+use host::sync::Mutex;
+use metadata::{ConfigResource, Image};
+use model::batch::{BatchError, Batches, payload};
+use model::{InternalTopic, Offset, PartitionIndex};
+use registry::{Code, Error, State};
+use replicas::Partitions;
+use replicas::remote::{Bound, MetadataReader, Position, Read, Source};
+
+use super::TOPIC;
+use super::job::Failure;
+use crate::peers::Connector;
+
+const MAX_DECOMPRESSED_BYTES: usize = 64 << 20;
+/// A copy that has not reached the leader for so long is read anew: compaction may have removed tombstones.
+const MAX_AGE_MS: u64 = 600_000;
+
+/// The state at one position of the log.
+#[derive(Clone, Default)]
+pub struct View {
+    pub state: State,
+    pub position: Position,
+    /// The leader that has confirmed the position; `None` while the topic does not exist.
+    pub source: Option<Source>,
+    /// The time at which the position was last known to be the end.
+    current_at: Option<Instant>,
+}
+
+impl View {
+    pub fn is_same(&self, other: &Self) -> bool {
+        (self.source, self.position) == (other.source, other.position)
+    }
+
+    fn emptied(&self, offset: Offset) -> Self {
+        Self { state: self.state.emptied(), position: Position { offset, last_epoch: None }, ..Self::default() }
+    }
+
+    pub fn is_outdated(&self) -> bool {
+        self.current_at.is_some_and(|at| at.elapsed_ms() > MAX_AGE_MS)
+    }
+
+    fn replay(mut self, bytes: &[u8]) -> Result<Self, BatchError> {
+        for batch in Batches::new(bytes).map_while(Result::ok) {
+            if batch.last_offset() < self.position.offset {
+                continue;
+            }
+            batch.check_crc()?;
+            for record in payload(&batch, MAX_DECOMPRESSED_BYTES)?.records().filter(|_| !batch.is_control()) {
+                let record = record?;
+                let time = batch.timestamp_of(record.timestamp_delta);
+                if !self.state.replay(record.key.unwrap_or_default(), record.value, time.0) {
+                    let offset = batch.base_offset().plus(record.offset_delta.into());
+                    tracing::warn!(%offset, "skipping a record of {TOPIC} that cannot be read");
+                }
+            }
+            self.position = Position { offset: batch.next_offset(), last_epoch: Some(batch.leader_epoch()) };
+        }
+        Ok(self)
+    }
+}
+
+pub struct SchemasCopy {
+    connector: Connector,
+    reader: MetadataReader,
+    /// The latest view that has reached the end of the log.
+    loaded: Mutex<Option<View>>,
+    /// The view that reads go on from.
+    reading: tokio::sync::Mutex<View>,
+}
+
+impl SchemasCopy {
+    pub fn new(connector: &Connector, partitions: Arc<Partitions>) -> Self {
+        let Connector { metadata, channel, .. } = connector.clone();
+        let reader = MetadataReader::new(InternalTopic::Schemas, metadata, partitions, channel);
+        Self { connector: connector.clone(), reader, loaded: Mutex::default(), reading: tokio::sync::Mutex::default() }
+    }
+
+    /// Returns a view that may be behind.
+    pub fn loaded(&self) -> Option<View> {
+        self.loaded.lock().clone()
+    }
+
+    /// Returns a view with all that the leader had acknowledged before the call.
+    pub async fn current(&self) -> Result<View, Failure> {
+        let Some(source) = self.connector.metadata.with_image(source)? else { return Ok(View::default()) };
+        tokio::select! {
+            biased;
+            view = self.read_to_end(source) => view,
+            () = self.until_replaced(source) => Err(Failure::unavailable("its leader has changed")),
+        }
+    }
+
+    pub async fn until_replaced(&self, known: Source) {
+        self.connector.controllers.until_applied(|image| source(image) != Ok(Some(known))).await;
+    }
+
+    async fn read_to_end(&self, source: Source) -> Result<View, Failure> {
+        let end = self.reader.offset(source, Bound::End).await.map_err(Failure::unavailable)?;
+        let mut view = self.reading.lock().await;
+        // A former leader lacks what has been read from its successor.
+        if self.connector.metadata.with_image(self::source)? != Some(source) {
+            return Err(Failure::unavailable("its leader has changed"));
+        }
+        if view.is_outdated() || view.source.is_some_and(|known| known.topic_id != source.topic_id) {
+            *view = view.emptied(Offset(0));
+        }
+        while view.source != Some(source) || view.position.offset < end {
+            let next = self.read_on(view.clone(), source).await?;
+            if next.is_same(&view) {
+                return Err(Failure::unavailable(format!("nothing can be read at offset {}", view.position.offset)));
+            }
+            *view = next;
+        }
+        view.current_at = Some(monotonic());
+        *self.loaded.lock() = Some(view.clone());
+        Ok(view.clone())
+    }
+
+    async fn read_on(&self, view: View, source: Source) -> Result<View, Failure> {
+        let view = match self.reader.read(&[(source, view.position)]).await.pop() {
+            Some(Read::Batches(bytes)) => {
+                let replayed = host::task::blocking(move || view.replay(&bytes)).await;
+                replayed.map_err(Failure::unavailable)?.map_err(Failure::unavailable)?
+            }
+            Some(Read::Diverged) => {
+                if view.position.last_epoch.is_some() {
+                    tracing::warn!("{TOPIC} has lost records; reading it again from its start");
+                }
+                view.emptied(self.reader.offset(source, Bound::Start).await.map_err(Failure::unavailable)?)
+            }
+            Some(Read::Failed(error)) => return Err(Failure::unavailable(error)),
+            None => return Err(Failure::unavailable("an empty response")),
+        };
+        Ok(View { source: Some(source), ..view })
+    }
+
+    /// Refuses a topic from which retention could delete schemas.
+    pub fn check_policy(&self) -> Result<(), Error> {
+        let published = self.connector.metadata.published();
+        match published.image.config(&ConfigResource::topic(TOPIC)).and_then(|configs| configs.get("cleanup.policy")) {
+            Some(policy) if policy.trim() == "compact" => Ok(()),
+            _ => {
+                Err(Code::Store.with(format!("set cleanup.policy=compact on the topic {TOPIC}: it could lose schemas")))
+            }
+        }
+    }
+}
+
+fn source(image: &Image) -> Result<Option<Source>, Error> {
+    let (Some(topic), index) = (image.topic(TOPIC), PartitionIndex(0)) else { return Ok(None) };
+    match (topic.partitions.get(&index), topic.partitions.size()) {
+        (Some(only), 1) => {
+            Ok(Some(Source { topic_id: topic.id, index, leader: only.leader, leader_epoch: only.leader_epoch }))
+        }
+        (_, count) => {
+            Err(Code::Store.with(format!("the topic {TOPIC} has {count} partitions, and a registry needs one")))
+        }
+    }
+}

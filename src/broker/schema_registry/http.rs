@@ -1,0 +1,191 @@
+//! The registry's listener, with the TLS and the logins of one of the broker's.
+
+use std::io;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::Context;
+use bytes::Bytes;
+use channels::principal_of_certificate;
+use host::clock::{Instant, monotonic};
+use host::net::{Listener, SocketOptions, Stream};
+use host::sync::Mutex;
+use host::task::{BoxFuture, Worker};
+use registry::{Code, Error};
+use tls::ServerTls;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use web::api::{Api, BodyError, Io, Request};
+use web::{Credentials, Page, StatusCode};
+use wire::own_fields::{RegistryAnswer, RegistryCall};
+
+use super::job::Failure;
+use super::{SchemaRegistry, TIMEOUT};
+
+const CONTENT_TYPE: &str = "application/vnd.schemaregistry.v1+json";
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
+const MAX_BODY_BYTES: usize = 4 << 20;
+/// Bodies above this size, or of an unknown one, are in memory only [`MAX_LARGE_BODIES`] at a time.
+const LARGE_BODY_BYTES: u64 = 32 << 10;
+const MAX_LARGE_BODIES: usize = 16;
+/// The limit for all large answers that clients have not read yet.
+const MAX_UNSENT_BYTES: usize = 256 << 20;
+/// The time for which a connection's password is not checked again. SCRAM takes milliseconds.
+const LOGIN_MS: u64 = 5_000;
+
+pub struct RegistryListener {
+    registry: Arc<SchemaRegistry>,
+    socket: Listener,
+    tls: Option<ServerTls>,
+    large_bodies: Semaphore,
+    unsent_bytes: Arc<Semaphore>,
+}
+
+/// An answer that counts against [`MAX_UNSENT_BYTES`].
+struct Unsent {
+    body: Bytes,
+    _permit: OwnedSemaphorePermit,
+}
+
+impl AsRef<[u8]> for Unsent {
+    fn as_ref(&self) -> &[u8] {
+        &self.body
+    }
+}
+
+fn busy() -> Error {
+    Code::Timeout.with("the registry is busy with large requests or answers; try again")
+}
+
+impl RegistryListener {
+    pub async fn bind(registry: Arc<SchemaRegistry>) -> anyhow::Result<Self> {
+        let config::RegistryConfig { address, listener, protocol } = &registry.config;
+        let bound = async {
+            let addresses = host::net::resolve(&address.host, address.port).await?;
+            Listener::bind(*addresses.first().ok_or(io::ErrorKind::NotFound)?, SocketOptions::default())
+        };
+        let socket = bound.await.with_context(|| format!("{}: {address}", config::REGISTRY_LISTENER))?;
+        let shared = registry.connector.metadata.shared_config();
+        let tls = protocol.has_tls().then(|| ServerTls::new(shared, listener)).transpose()?;
+        let scheme = if tls.is_some() { "https" } else { "http" };
+        tracing::info!("the schema registry is served on {scheme}://{}", socket.local_addr()?);
+        Ok(Self {
+            registry,
+            socket,
+            tls,
+            large_bodies: Semaphore::new(MAX_LARGE_BODIES),
+            unsent_bytes: Arc::new(Semaphore::new(MAX_UNSENT_BYTES)),
+        })
+    }
+
+    fn charged(&self, answer: RegistryAnswer) -> RegistryAnswer {
+        let bytes = u32::try_from(answer.body.len()).unwrap_or(u32::MAX);
+        if u64::from(bytes) <= LARGE_BODY_BYTES {
+            return answer;
+        }
+        match self.unsent_bytes.clone().try_acquire_many_owned(bytes) {
+            Ok(_permit) => RegistryAnswer { body: Bytes::from_owner(Unsent { body: answer.body, _permit }), ..answer },
+            Err(_) => Failure::from(busy()).0,
+        }
+    }
+
+    pub fn start(self) -> Worker {
+        let listener = Arc::new(self);
+        Worker::restarted("schema registry", move |_| listener.clone().run())
+    }
+
+    async fn run(self: Arc<Self>) {
+        // A task of its own, because a write to a stalled disk holds up its whole task.
+        let (mut following, registry) = (host::task::JoinSet::new(), self.registry.clone());
+        following.spawn(async move { host::task::restart_on_panic("schema registry", || registry.follow()).await });
+        web::api::accept(&self.socket, &|stream| Box::pin(self.clone().serve(stream))).await;
+    }
+
+    async fn serve(self: Arc<Self>, stream: Stream) {
+        let address = stream.peer_addr().ip();
+        let (io, certificate): (Box<dyn Io>, _) = match &self.tls {
+            None => (Box::new(stream.into_io()), None),
+            Some(tls) => match host::task::timeout(HANDSHAKE_TIMEOUT, tls.accept_io(stream)).await {
+                Ok(Ok((io, certificate))) => (Box::new(io), certificate),
+                Ok(Err(error)) => return tracing::debug!(%address, %error, "a TLS handshake failed"),
+                Err(_) => return,
+            },
+        };
+        web::api::answer(io, &Connection { listener: self, address, certificate, login: Mutex::default() }).await;
+    }
+}
+
+struct Connection {
+    listener: Arc<RegistryListener>,
+    address: IpAddr,
+    certificate: Option<Vec<u8>>,
+    /// The last password that was right, and when it was checked.
+    login: Mutex<Option<(Credentials, Instant)>>,
+}
+
+impl Api for Connection {
+    fn respond(&self, request: Request) -> BoxFuture<'_, Page> {
+        Box::pin(async {
+            let answer = self.listener.charged(self.answer(request).await.unwrap_or_else(|failure| failure.0));
+            let status = u16::try_from(answer.status).ok().and_then(|status| StatusCode::from_u16(status).ok());
+            Page::new(status.unwrap_or(StatusCode::INTERNAL_SERVER_ERROR), CONTENT_TYPE, answer.body)
+        })
+    }
+}
+
+impl Connection {
+    async fn answer(&self, request: Request) -> Result<RegistryAnswer, Failure> {
+        let user = self.user(request.credentials(), request.bearer_token()).await?;
+        if request.may_be_forged() {
+            return Err(Code::WrongMediaType
+                .with(format!("a browser must send the Content-Type {CONTENT_TYPE}"))
+                .into());
+        }
+        let _permit = match request.length() {
+            Some(..=LARGE_BODY_BYTES) => None,
+            _ => Some(host::task::timeout(TIMEOUT, self.listener.large_bodies.acquire()).await.map_err(|_| busy())?),
+        };
+        let (method, target, address) =
+            (request.method().to_owned(), request.target().to_owned(), self.address.to_string());
+        let body = request.body(MAX_BODY_BYTES).await.map_err(|error| match error {
+            BodyError::TooLarge => Code::TooLarge.with(format!("a request may have {MAX_BODY_BYTES} bytes")),
+            BodyError::Incomplete => Code::BadRequest.with("the body has not arrived in time"),
+        })?;
+        self.listener
+            .registry
+            .answer(RegistryCall { method, target, body, user, address, ..RegistryCall::default() })
+            .await
+    }
+
+    /// Returns the name that the client would have on the broker's listener.
+    async fn user(&self, credentials: Option<Credentials>, token: Option<&str>) -> Result<String, Error> {
+        let SchemaRegistry { config, connector, security, .. } = &*self.listener.registry;
+        let node = connector.metadata.config();
+        let refuse = |reason: &str| {
+            tracing::info!(peer = %self.address, reason, "authentication failed at the schema registry");
+            Code::Unauthenticated.with(reason)
+        };
+        if !config.protocol.has_sasl() {
+            let Some(certificate) = &self.certificate else { return Ok("ANONYMOUS".to_owned()) };
+            let name = principal_of_certificate(&security.logins.mapper(&node, &config.listener), certificate).ok();
+            let is_disputed = node.is_disputed(&config.listener, config::Login::Certificate);
+            return name.filter(|_| !is_disputed).ok_or_else(|| refuse("the certificate gives no principal"));
+        }
+        let sasl = security.logins.sasl(&node, &config.listener);
+        let Some(credentials) = credentials else {
+            let token =
+                token.ok_or_else(|| Code::Unauthenticated.with("log in with Basic or Bearer authentication"))?;
+            return requests::http_login(sasl, security.clone(), None, token)
+                .await
+                .ok_or_else(|| refuse("the token is invalid"));
+        };
+        if self.login.lock().as_ref().is_some_and(|(known, at)| *known == credentials && at.elapsed_ms() < LOGIN_MS) {
+            return Ok(credentials.user);
+        }
+        let user = requests::http_login(sasl, security.clone(), Some(&credentials.user), &credentials.password).await;
+        let user =
+            user.filter(|user| *user == credentials.user).ok_or_else(|| refuse("the user or the password is wrong"))?;
+        *self.login.lock() = Some((credentials, monotonic()));
+        Ok(user)
+    }
+}

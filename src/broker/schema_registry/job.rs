@@ -1,0 +1,122 @@
+//! One request to the schema registry, through all its attempts.
+
+use std::fmt::Display;
+use std::sync::Arc;
+
+use host::clock::{Instant, monotonic};
+use host::sync::Mutex;
+use model::SecurityProtocol;
+use model::acl::{AclOperation, CLUSTER, ResourceType};
+use registry::{Access, Caller, Code, Decision, Error, Memo, Request, Resource, State};
+use requests::Authorization;
+use tokio::sync::Semaphore;
+use wire::Session;
+use wire::own_fields::{RegistryAnswer, RegistryCall};
+
+use super::copy::View;
+use super::{TIMEOUT, TOPIC};
+use crate::security::Security;
+
+/// The answer to a request that has failed.
+pub struct Failure(pub RegistryAnswer);
+
+impl From<Error> for Failure {
+    fn from(error: Error) -> Self {
+        Self(RegistryAnswer { status: error.status().into(), body: error.body().into(), ..RegistryAnswer::default() })
+    }
+}
+
+impl Failure {
+    /// Nothing was written, and the cause may pass.
+    pub fn unavailable(cause: impl Display) -> Self {
+        let Self(answer) = Code::NoLeader.with(format!("the topic {TOPIC} is not available: {cause}")).into();
+        Self(RegistryAnswer { is_retriable: true, ..answer })
+    }
+
+    /// The records may have been written.
+    pub fn undecided(error: Error, is_retriable: bool) -> Self {
+        let Self(answer) = error.code.with(format!("{}; the change may still take effect", error.message)).into();
+        Self(RegistryAnswer { is_retriable, ..answer })
+    }
+
+    pub fn message(&self) -> String {
+        Error::message_in(&self.0.body)
+    }
+}
+
+pub fn success(body: String) -> RegistryAnswer {
+    RegistryAnswer { status: 200, body: body.into(), ..RegistryAnswer::default() }
+}
+
+pub struct Job {
+    pub call: RegistryCall,
+    request: Request,
+    rights: Authorization,
+    deadline: Instant,
+    memo: Mutex<Memo>,
+    deciding: Arc<Semaphore>,
+}
+
+impl Job {
+    pub fn new(call: RegistryCall, security: &Security, deciding: Arc<Semaphore>) -> Result<Arc<Self>, Error> {
+        let request = Request::parse(&call.method, &call.target, &call.body)?;
+        let address = call.address.parse().map_err(|_| Code::BadRequest.with("the client has no IP address"))?;
+        let mut session = Session::new(address, "".into(), SecurityProtocol::Plaintext);
+        session.principal.name.clone_from(&call.user);
+        let (rights, deadline) = (security.registry_authorization(&session), monotonic().plus(TIMEOUT));
+        Ok(Arc::new(Self { call, request, rights, deadline, memo: Mutex::default(), deciding }))
+    }
+
+    /// A second delete of `latest` would hit another version.
+    pub fn is_repeatable(&self) -> bool {
+        self.call.method != "DELETE"
+    }
+
+    /// Returns true if a success from a copy that may be behind is better than none.
+    pub fn may_be_stale(&self, view: &View) -> bool {
+        // A producer must not be given ids for ever that may have been deleted since.
+        self.request.may_be_stale(&view.state) && !(self.call.method == "POST" && view.is_outdated())
+    }
+
+    /// Leaves the last attempt the time to fail for its own reason.
+    pub fn has_time_left(&self) -> bool {
+        monotonic().plus(TIMEOUT / 10) < self.deadline
+    }
+
+    /// Returns the answer if it needs neither the leader nor a thread.
+    pub fn settled_answer(&self, state: &State) -> Option<RegistryAnswer> {
+        if !self.request.is_settled_in(state) {
+            return None;
+        }
+        Some(success(self.request.decide(state, self, &mut Memo::default()).ok()?.answer))
+    }
+
+    pub async fn decide(self: &Arc<Self>, state: State) -> Result<Decision, Error> {
+        let (job, permit) = (self.clone(), self.deciding.clone().acquire_owned().await);
+        let decided = host::task::blocking(move || {
+            let _permit = permit;
+            job.request.decide(&state, &*job, &mut job.memo.lock())
+        });
+        decided.await.map_err(|error| Code::Store.with(error.to_string()))?
+    }
+}
+
+impl Caller for Job {
+    fn may(&self, access: Access, resource: Resource<'_>, is_attempt: bool) -> bool {
+        let operation = match access {
+            Access::Describe => AclOperation::Describe,
+            Access::Write => AclOperation::Write,
+            Access::Delete => AclOperation::Delete,
+            Access::AlterConfigs => AclOperation::AlterConfigs,
+        };
+        let (kind, name) = match resource {
+            Resource::Topic(name) => (ResourceType::Topic, name),
+            Resource::Cluster => (ResourceType::Cluster, CLUSTER),
+        };
+        if is_attempt { self.rights.allows(operation, kind, name) } else { self.rights.lists(operation, kind, name) }
+    }
+
+    fn has_time(&self) -> bool {
+        monotonic() < self.deadline
+    }
+}

@@ -1,0 +1,40 @@
+//! Writes to the schema registry, on their way to the leader of `_schemas`.
+
+use bytes::Bytes;
+
+use super::OwnField;
+use crate::schema;
+
+schema! {
+    /// An HTTP request, in a DescribeCluster request. An empty one in a broker's registration says that it takes them.
+    message RegistryCall versions 0-0, flexible 0+ {
+        /// The method.
+        method: String, 0+;
+        /// The path and the query.
+        target: String, 0+;
+        /// The body.
+        body: Bytes, 0+;
+        /// The name of the client's principal.
+        user: String, 0+;
+        /// The client's IP address.
+        address: String, 0+;
+    }
+
+    /// The HTTP response.
+    message RegistryAnswer versions 0-0, flexible 0+ {
+        /// The status.
+        status: i32, 0+;
+        /// The body.
+        body: Bytes, 0+;
+        /// True if the request has failed for now, and may be sent again.
+        is_retriable: bool, 0+;
+    }
+}
+
+impl OwnField for RegistryCall {
+    const TAG: i32 = 0x4fb0;
+}
+
+impl OwnField for RegistryAnswer {
+    const TAG: i32 = RegistryCall::TAG;
+}
