@@ -27,6 +27,9 @@ pub struct Args {
     /// Serves the web console, on the same address as the metrics.
     #[arg(long)]
     pub console: bool,
+    /// Serves a schema registry on this address; `--registry` alone means 127.0.0.1:8081.
+    #[arg(long, value_name = "HOST:PORT", num_args = 0..=1, require_equals = true, default_missing_value = "8081")]
+    pub registry: Option<String>,
     /// The format of log lines on stderr. RUST_LOG sets the log level.
     #[arg(long, value_enum, default_value_t, global = true)]
     pub log_format: LogFormat,
@@ -100,6 +103,9 @@ pub struct Serve {
     /// Serves the web console, on the same address as the metrics.
     #[arg(long)]
     pub console: bool,
+    /// Serves a schema registry on this address; `--registry` alone means 127.0.0.1:8081.
+    #[arg(long, value_name = "HOST:PORT", num_args = 0..=1, require_equals = true, default_missing_value = "8081")]
+    pub registry: Option<String>,
 }
 
 /// Formats the log directories of a node.

@@ -61,14 +61,18 @@ fn main() -> ExitCode {
     );
     logging::start(args.log_format, is_under_run);
     let outcome = match args.command {
-        None => serve::serve(None, &with_pages(args.overrides, args.metrics, args.console)),
+        None => serve::serve(None, &with_pages(args.overrides, args.metrics, args.console, args.registry)),
         Some(Command::Serve(serve)) => {
             let overrides = args.overrides.into_iter().chain(serve.overrides).collect();
             let (metrics, console) = (serve.metrics.or(args.metrics), serve.console || args.console);
-            serve::serve(serve.config.as_deref(), &with_pages(overrides, metrics, console))
+            serve::serve(
+                serve.config.as_deref(),
+                &with_pages(overrides, metrics, console, serve.registry.or(args.registry)),
+            )
         }
         Some(Command::Run(mut run)) => {
-            run.overrides.splice(0..0, with_pages(args.overrides, args.metrics, args.console));
+            run.registry |= args.registry.is_some();
+            run.overrides.splice(0..0, with_pages(args.overrides, args.metrics, args.console, None));
             match run::run(&run, args.log_format) {
                 Ok(code) => return code,
                 Err(failure) => Err(failure),
@@ -80,7 +84,7 @@ fn main() -> ExitCode {
         Some(Command::Format(format)) => format::format(format),
         Some(Command::Metadata(command)) => command.run(),
         Some(Command::Container(container)) => {
-            container::container(&container, &with_pages(args.overrides, args.metrics, args.console))
+            container::container(&container, &with_pages(args.overrides, args.metrics, args.console, args.registry))
         }
         Some(Command::Tool(tool)) => return tool.run(serve::check, quorum::recovery::verify),
         Some(Command::KafkaScript { words }) => kafka_tools::script(&words),
@@ -100,8 +104,14 @@ fn main() -> ExitCode {
     }
 }
 
-/// Appends the configuration overrides that `--metrics` and `--console` imply.
-fn with_pages(mut overrides: Vec<String>, metrics: Option<String>, console: bool) -> Vec<String> {
+/// Appends the configuration overrides that `--metrics`, `--console` and `--registry` imply.
+fn with_pages(
+    mut overrides: Vec<String>,
+    metrics: Option<String>,
+    console: bool,
+    registry: Option<String>,
+) -> Vec<String> {
+    overrides.extend(registry.map(|address| format!("{}={address}", config::REGISTRY_LISTENER)));
     overrides.extend(metrics.map(|address| format!("{}={address}", config::METRICS_LISTENER)));
     overrides.extend(console.then(|| format!("{}=true", config::CONSOLE_ENABLE)));
     overrides

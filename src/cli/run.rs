@@ -60,6 +60,9 @@ pub struct Run {
     /// Serves the web console and the metrics of each node on a free port.
     #[arg(long)]
     console: bool,
+    /// Serves a schema registry on each node. The command finds the first in SCHEMA_REGISTRY_URL.
+    #[arg(long)]
+    pub registry: bool,
     /// Takes the lines `kill ID`, `stop ID` and `start ID` on stdin until it ends, and prints the cluster as one line
     /// of JSON at the start and after each.
     #[arg(long, conflicts_with = "command")]
@@ -86,7 +89,8 @@ pub fn run(args: &Run, log_format: LogFormat) -> Result<ExitCode, Failure> {
         let mut stop = Stop::listen().context("signal handlers cannot be installed")?;
         // Locals are dropped in reverse order, so the janitor finishes after the nodes are gone.
         let janitor = Janitor::start()?;
-        let mut cluster = Cluster::prepare(janitor.directory(), args.nodes, args.console, &args.access, &overrides)?;
+        let mut cluster =
+            Cluster::prepare(janitor.directory(), args.nodes, args.console, args.registry, &args.access, &overrides)?;
         let outcome = start_and_use(&mut cluster, args, janitor.directory(), log_format, &mut stop).await;
         if args.logs.is_some() || cluster.has_failed || matches!(outcome, Ok(End::Failed(_))) {
             let parent = args.logs.clone().unwrap_or_else(std::env::temp_dir);
@@ -109,8 +113,11 @@ async fn start_and_use(
     log_format: LogFormat,
     stop: &mut Stop,
 ) -> Result<End, Failure> {
-    let environment = Environment::prepare(directory, &cluster.bootstrap_servers(), &args.access)
+    let mut environment = Environment::prepare(directory, &cluster.bootstrap_servers(), &args.access)
         .context("the client files cannot be written")?;
+    if let Some(url) = cluster.nodes().find_map(|node| node.registry_url()) {
+        environment.0.insert("SCHEMA_REGISTRY_URL", Some(url));
+    }
     let warnings = tokio::select! {
         biased;
         signal = stop.requested() => return Ok(End::after(signal)),

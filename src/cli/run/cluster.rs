@@ -34,13 +34,14 @@ impl Cluster {
         directory: &Path,
         count: u8,
         has_console: bool,
+        has_registry: bool,
         access: &Access,
         overrides: &Settings,
     ) -> Result<Self, Failure> {
         let has_console = has_console
             || overrides.get(config::CONSOLE_ENABLE).is_some_and(|value| !value.eq_ignore_ascii_case("false"));
         let nodes = (1..=count)
-            .map(|id| Node::new(directory, id, access.is_secured(), has_console))
+            .map(|id| Node::new(directory, id, access, has_console, has_registry))
             .collect::<Result<Vec<_>, _>>();
         let nodes = nodes.context("there is no free port")?;
         let voters: Vec<SocketAddr> = nodes.iter().filter_map(Node::controller_address).collect();

@@ -39,6 +39,7 @@ fn print(cluster: &mut Cluster, environment: &Environment, error: Option<anyhow:
             "pid": node.pid(),
             "log": node.log.to_string_lossy(),
             "console": node.console_url(),
+            "registry": node.registry_url(),
         })
     });
     let state = json!({

@@ -60,12 +60,20 @@ pub(super) struct Node {
     secured: Option<ReservedPort>,
     controller: Option<ReservedPort>,
     console: Option<ReservedPort>,
+    registry: Option<ReservedPort>,
+    has_tls: bool,
     process: Option<Child>,
 }
 
 impl Node {
     /// Reserves the node's ports.
-    pub(super) fn new(directory: &Path, id: u8, is_secured: bool, has_console: bool) -> io::Result<Self> {
+    pub(super) fn new(
+        directory: &Path,
+        id: u8,
+        access: &super::Access,
+        has_console: bool,
+        has_registry: bool,
+    ) -> io::Result<Self> {
         let data = directory.join(format!("node-{id}"));
         Ok(Self {
             id,
@@ -73,9 +81,11 @@ impl Node {
             settings_file: data.with_extension("json"),
             data,
             broker: ReservedPort::new()?,
-            secured: is_secured.then(ReservedPort::new).transpose()?,
+            secured: access.is_secured().then(ReservedPort::new).transpose()?,
             controller: (id <= settings::REPLICAS).then(ReservedPort::new).transpose()?,
             console: has_console.then(ReservedPort::new).transpose()?,
+            registry: has_registry.then(ReservedPort::new).transpose()?,
+            has_tls: access.tls,
             process: None,
         })
     }
@@ -97,6 +107,11 @@ impl Node {
         self.console.as_ref().map(|port| format!("http://{}/", port.address()))
     }
 
+    pub(super) fn registry_url(&self) -> Option<String> {
+        let scheme = if self.has_tls { "https" } else { "http" };
+        self.registry.as_ref().map(|port| format!("{scheme}://{}", port.address()))
+    }
+
     /// Returns the process id, unless the node is known to be down.
     pub(super) fn pid(&self) -> Option<u32> {
         self.process.as_ref().map(Child::id)
@@ -107,6 +122,11 @@ impl Node {
         let [secured, controller, console] =
             [&self.secured, &self.controller, &self.console].map(|port| port.as_ref().map(ReservedPort::address));
         settings.extend(settings::of_node(self.id, &self.data, self.plaintext_address(), secured, controller, console));
+        if let Some(port) = &self.registry {
+            settings.insert(config::REGISTRY_LISTENER.to_owned(), port.address().to_string());
+            let listener = if secured.is_some() { "CLIENTS" } else { "none" };
+            settings.entry(config::REGISTRY_SECURITY.to_owned()).or_insert(listener.to_owned());
+        }
         let json = serde_json::to_vec(&settings).context("the settings cannot be encoded")?;
         config::resolve_providers(&mut settings, &host::environment::ProcessEnvironment)?;
         config::NodeConfig::from_settings(settings)?;
@@ -121,7 +141,7 @@ impl Node {
     ) -> anyhow::Result<impl Future<Output = anyhow::Result<()>> + use<>> {
         ensure!(self.process.is_none(), "node {} is running already", self.id);
         self.broker.hand_over();
-        [&mut self.secured, &mut self.controller, &mut self.console]
+        [&mut self.secured, &mut self.controller, &mut self.console, &mut self.registry]
             .into_iter()
             .flatten()
             .for_each(ReservedPort::hand_over);

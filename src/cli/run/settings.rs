@@ -23,6 +23,7 @@ const FIXED: &[&str] = &[
     "node.id",
     "process.roles",
     config::METRICS_LISTENER,
+    config::REGISTRY_LISTENER,
 ];
 
 /// The most controllers, and the most replicas by default.

@@ -15,6 +15,7 @@ mod password;
 mod produce;
 mod records;
 mod recovery;
+mod registry;
 mod routes;
 mod run;
 mod share_groups;
