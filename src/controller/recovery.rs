@@ -70,11 +70,15 @@ impl Reports {
         let has_heard_all = logs.len() == partition.replicas.len();
         // An empty log may be a new disk. One that a power cut has shortened is as good as any, once all are there.
         let is_unwritten = has_heard_all && logs.iter().all(|(_, log)| log.end == Offset(0));
-        let is_witness = |log: &LogSummary| is_unwritten || (log.end > Offset(0) && (has_heard_all || !log.was_cut));
+        let is_witness = |log: &LogSummary| match log.end {
+            Offset(0) => is_unwritten || (has_heard_all && log.was_emptied),
+            _ => has_heard_all || !log.was_cut,
+        };
+        let is_whole = |log: &LogSummary| !log.was_cut && !log.was_emptied;
         let witnesses = Vec::from_iter(logs.iter().filter(|(_, log)| is_witness(log)).map(|(id, _)| *id));
-        let empty = logs.iter().filter(|(_, log)| log.end == Offset(0) && !log.was_cut).count();
+        let empty = logs.iter().filter(|(_, log)| log.end == Offset(0) && is_whole(log)).count();
         let is_all_empty = empty == logs.len();
-        let is_uncommitted = logs.iter().all(|(_, log)| log.high_watermark == Offset(0) && !log.was_cut);
+        let is_uncommitted = logs.iter().all(|(_, log)| log.high_watermark == Offset(0) && is_whole(log));
         // An empty last leader may have lost only this log, unless another is empty too, and none knows of a commit.
         let was_never_filled = empty > 1 && (is_all_empty || (has_heard_all && is_uncommitted));
         let is_believed = |id: &NodeId| witnesses.contains(id) || was_never_filled;
@@ -88,7 +92,7 @@ impl Reports {
         let log_of = |id: NodeId| logs.iter().find(|it| it.0 == id && witnesses.contains(&id)).map(|it| it.1);
         let has_all = has_all
             || last_leader.and_then(log_of).zip(log_of(leader)).is_some_and(|(last, best)| {
-                !last.was_cut
+                is_whole(last)
                     && best.keeps_of(last) == last.end
                     && logs.iter().all(|it| it.1.high_watermark <= last.end)
             });

@@ -18,6 +18,8 @@ pub struct LogSummary {
     pub epochs: Vec<(LeaderEpoch, Offset)>,
     /// True if the replica knows that it has lost committed records at its end.
     pub was_cut: bool,
+    /// True if the log is empty because its records were set aside. So its disk is not a new one.
+    pub was_emptied: bool,
 }
 
 impl LogSummary {
@@ -73,7 +75,7 @@ mod tests {
     fn log(epochs: &[(i32, i64)], high_watermark: i64, end: i64) -> LogSummary {
         let epochs = Vec::from_iter(epochs.iter().map(|(epoch, start)| (LeaderEpoch(*epoch), Offset(*start))));
         let start = epochs.first().map_or(Offset(end), |(_, start)| *start);
-        LogSummary { start, high_watermark: Offset(high_watermark), end: Offset(end), epochs, was_cut: false }
+        LogSummary { start, high_watermark: Offset(high_watermark), end: Offset(end), epochs, ..LogSummary::default() }
     }
 
     fn best(logs: &[LogSummary], last_leader: i32) -> (i32, bool) {

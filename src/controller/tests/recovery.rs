@@ -20,8 +20,11 @@ fn restart(script: &mut Script, broker: i32, directory: u8, is_clean: bool) {
 
 fn report(script: &mut Script, broker: i32, committed: i64, end: i64) {
     let epochs = Vec::from_iter((end > 0).then_some((LeaderEpoch(0), Offset(0))));
-    let log =
-        LogSummary { start: Offset(0), high_watermark: Offset(committed), end: Offset(end), epochs, was_cut: false };
+    let log = LogSummary { high_watermark: Offset(committed), end: Offset(end), epochs, ..LogSummary::default() };
+    report_log(script, broker, log);
+}
+
+fn report_log(script: &mut Script, broker: i32, log: LogSummary) {
     let report = BrokerReport {
         broker: NodeId(broker),
         epoch: heartbeat(script, broker).epoch,
@@ -70,4 +73,22 @@ fn replicas_that_the_first_records_never_reached_are_no_lost_disks() {
         }
         assert_eq!(partition(script.shard.latest(), "t", 0).leader, leader);
     }
+}
+
+#[test]
+fn replicas_that_damage_has_emptied_wait_for_the_one_with_the_records() {
+    let script = &mut cluster(3);
+    send(script, "", create_with_min_isr_2(1, &[(0, &[1, 2, 3])]));
+    (1..=3).rev().for_each(|broker| fence(script, broker));
+    pass_seconds(script, 20, &[]);
+    (1..=3).for_each(|broker| restart(script, broker, 100 + broker as u8, false));
+    for broker in [1, 3, 1, 3] {
+        send_heartbeat(script, broker);
+        report_log(script, broker, LogSummary { was_emptied: true, ..LogSummary::default() });
+        pass_seconds(script, 20, &[1, 3]);
+    }
+    assert_eq!(partition(script.shard.latest(), "t", 0).leader, NodeId::NONE);
+    send_heartbeat(script, 2);
+    report(script, 2, 5, 5);
+    assert_eq!(partition(script.shard.latest(), "t", 0).leader, NodeId(2));
 }

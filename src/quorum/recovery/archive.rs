@@ -86,6 +86,6 @@ impl SalvagedLog {
     pub(super) fn summary(&self) -> LogSummary {
         let epochs = self.epochs.iter().map(|start| (start.epoch, start.offset)).collect();
         let (high_watermark, was_cut) = (self.high_watermark.min(self.end), self.end < self.high_watermark);
-        LogSummary { start: self.start, high_watermark, end: self.end, epochs, was_cut }
+        LogSummary { start: self.start, high_watermark, end: self.end, epochs, was_cut, was_emptied: false }
     }
 }

@@ -74,6 +74,7 @@ fn extent(partition: &Partition) -> LogExtent {
         end,
         epochs: epochs.split_off(epochs.len().saturating_sub(MAX_EPOCHS)),
         was_cut: log.was_cut(),
+        was_emptied: log.was_emptied(),
         ..Default::default()
     }
 }

@@ -80,6 +80,8 @@ schema! {
         epochs: Vec<EpochStart>, 0+;
         /// True if the log was opened without records that it had taken for committed.
         was_cut: bool, 0+;
+        /// True if the log is empty because its records were set aside.
+        was_emptied: bool, 0+, tag 0;
     }
 
     /// The start of a leader epoch.
@@ -175,9 +177,9 @@ impl PartitionId {
 impl LogExtent {
     /// Returns what an election compares.
     pub fn summary(&self) -> model::LogSummary {
-        let Self { start, high_watermark, end, was_cut, .. } = *self;
+        let Self { start, high_watermark, end, was_cut, was_emptied, .. } = *self;
         let epochs = self.epochs.iter().map(|it| (it.epoch, it.start)).collect();
-        model::LogSummary { start, high_watermark, end, epochs, was_cut }
+        model::LogSummary { start, high_watermark, end, epochs, was_cut, was_emptied }
     }
 }
 

@@ -4,7 +4,7 @@ use std::io;
 use std::ops::Range;
 
 use host::fs::{DirEntryInfo, File};
-use model::Timestamp;
+use model::{Offset, Timestamp};
 
 use super::Damage;
 use super::survey::STEP_BYTES;
@@ -95,6 +95,12 @@ impl Log {
     /// Returns the files that were set aside.
     pub fn files_set_aside(&self) -> Vec<SetAside> {
         self.damage.set_aside.lock().clone()
+    }
+
+    /// Returns true if the log ends at offset 0, and what it began with was set aside.
+    pub fn was_emptied(&self) -> bool {
+        let is_first = |file: &SetAside| files::parse(&file.name).is_some_and(|(base, _)| base == Offset(0));
+        self.end_offset() == Offset(0) && self.damage.set_aside.lock().iter().any(is_first)
     }
 
     /// Removes one of [`Log::files_set_aside`]. Blocks on the disk.
