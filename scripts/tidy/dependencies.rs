@@ -19,7 +19,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("quotas", &["model"]),
     ("controller", &["model", "machine", "metadata", "config", "quotas", "security"]),
     ("groups", &["model", "machine", "wire", "java_regex"]),
-    ("registry", &["schemas"]),
+    ("registry", &["model", "schemas"]),
     ("replication", &["model"]),
     ("share", &["model", "share_state"]),
     ("security", &["model", "metadata", "java_regex"]),

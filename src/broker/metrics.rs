@@ -43,6 +43,7 @@ use wire::{ApiKey, Context};
 use crate::groups::GroupCoordinators;
 use crate::lifecycle::BrokerLifecycle;
 use crate::peers::Connector;
+use crate::schema_registry::SchemaRegistry;
 use crate::share::Share;
 use groups::Groups;
 pub use groups::end_offsets;
@@ -91,6 +92,7 @@ pub struct BrokerSources {
     pub metrics: Arc<BrokerMetrics>,
     pub lifecycle: Arc<BrokerLifecycle>,
     pub connector: Connector,
+    pub registry: Option<Arc<SchemaRegistry>>,
 }
 
 /// The parts of a node that its metrics are read from.
@@ -225,6 +227,7 @@ impl NodePages {
             replicas::write(&mut page, &broker.replicas);
             remote_storage::write(&mut page, &broker.replicas);
             groups.write(&mut page);
+            broker.registry.iter().for_each(|registry| registry.write_metrics(&mut page));
             broker.share.delivery.write_metrics(&mut page);
             broker.metrics.clients.write(&mut page, host::clock::uptime());
             page.into_text()

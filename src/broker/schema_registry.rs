@@ -4,6 +4,8 @@
 mod copy;
 mod http;
 mod job;
+mod metrics;
+mod validation;
 mod writer;
 
 use std::sync::Arc;
@@ -24,6 +26,9 @@ use wire::own_fields::{self, RegistryAnswer, RegistryCall};
 use self::copy::SchemasCopy;
 pub use self::http::RegistryListener;
 use self::job::{Failure, Job, success};
+use self::metrics::RegistryMetrics;
+use self::validation::Admitted;
+pub use self::validation::check_schemas;
 use self::writer::Writer;
 use crate::internal_topics::controller;
 use crate::peers::Connector;
@@ -41,6 +46,12 @@ const MAX_DECIDING: usize = 16;
 /// The number of requests that are tried at once. Each may hold parsed schemas, and a connection to the leader.
 const MAX_TRYING: usize = 32;
 
+const MAX_BODY_BYTES: usize = 4 << 20;
+
+fn too_large() -> Error {
+    Code::TooLarge.with(format!("a request may have {MAX_BODY_BYTES} bytes"))
+}
+
 /// The schema registry of one broker.
 pub struct SchemaRegistry {
     config: RegistryConfig,
@@ -51,6 +62,8 @@ pub struct SchemaRegistry {
     leaders: Pool,
     deciding: Arc<Semaphore>,
     trying: Semaphore,
+    admitted: Admitted,
+    metrics: RegistryMetrics,
 }
 
 impl SchemaRegistry {
@@ -69,6 +82,8 @@ impl SchemaRegistry {
             leaders: connector.pool("schema-registry"),
             deciding: Arc::new(Semaphore::new(MAX_DECIDING)),
             trying: Semaphore::new(MAX_TRYING),
+            admitted: Admitted::default(),
+            metrics: RegistryMetrics::default(),
         })
     }
 
@@ -102,6 +117,16 @@ impl SchemaRegistry {
         }
     }
 
+    /// Answers a client of one of the broker's own listeners, with the rights that it has there.
+    pub fn answer_tool(&self, call: RegistryCall, session: &wire::Session) -> BoxFuture<'_, RegistryAnswer> {
+        let call = RegistryCall { user: session.principal.name.clone(), address: session.peer.to_string(), ..call };
+        Box::pin(async move {
+            let is_large = call.target.len() + call.body.len() > MAX_BODY_BYTES;
+            let answered = if is_large { Err(too_large().into()) } else { self.answer(call).await };
+            self.metrics.counted(answered.unwrap_or_else(|failure| failure.0))
+        })
+    }
+
     /// Answers another broker, which takes this one for the leader.
     pub fn answer_forwarded(&self, call: RegistryCall) -> BoxFuture<'_, RegistryAnswer> {
         Box::pin(async move {
@@ -113,11 +138,9 @@ impl SchemaRegistry {
     async fn attempt(&self, job: &Arc<Job>, is_forwarded: bool) -> Result<RegistryAnswer, Failure> {
         let mut view = self.copy.current().await?;
         let mut decided = job.decide(view.state.clone()).await;
-        // A broker that was cut off may know only a former leader, or not know of the topic.
         let is_missing = matches!(decided, Err(Error { code: Code::NoSubject | Code::NoVersion | Code::NoSchema, .. }));
         if is_missing || view.source.is_none() {
-            controller::catch_up(&self.connector.controllers).await.map_err(Failure::unavailable)?;
-            view = self.copy.current().await?;
+            view = self.copy.confirmed().await?;
             decided = job.decide(view.state.clone()).await;
         }
         let decision = decided?;

@@ -70,6 +70,9 @@ fn main() -> ExitCode {
                 &with_pages(overrides, metrics, console, serve.registry.or(args.registry)),
             )
         }
+        Some(Command::Run(_)) if args.registry.as_deref().is_some_and(|address| address != "8081") => Err(
+            Failure::InvalidUsage(anyhow::anyhow!("`ottla run` chooses the registry's ports: leave the address out")),
+        ),
         Some(Command::Run(mut run)) => {
             run.registry |= args.registry.is_some();
             run.overrides.splice(0..0, with_pages(args.overrides, args.metrics, args.console, None));

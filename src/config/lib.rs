@@ -54,7 +54,7 @@ pub use node::{CONSOLE_ENABLE, METRICS_LISTENER, METRICS_NAMING, NodeConfig};
 pub use offset_reset::OffsetReset;
 pub use properties::{decode_properties, java_properties, parse_override, parse_properties};
 pub use providers::{Environment, resolve_dynamic, resolve_providers};
-pub use registry::{REGISTRY_LISTENER, REGISTRY_SECURITY, RegistryConfig};
+pub use registry::{REGISTRY_LISTENER, REGISTRY_SECURITY, RegistryConfig, SCHEMA_VALIDATION};
 pub use remote::{
     AIVEN_STORAGE_MANAGER, Bucket, REMOTE_STORAGE_OPTIONS, REMOTE_STORAGE_URL, RemoteMetadataConfig, RemoteStoreConfig,
     StoreCompression, StoreLocation, StoreService, is_valid_key,
@@ -66,7 +66,7 @@ pub use sections::{
 };
 pub use spelling::kafka_spelling;
 pub use synonyms::{group_synonym, topic_synonyms};
-pub use table::{dynamic_only, key, keys, own_keys};
+pub use table::{dynamic_only, is_own_topic_key, key, keys, own_keys};
 pub use topic::TopicConfig;
 pub use validate::{
     bounded_group_value, valid_overrides, validate_broker_configs, validate_broker_dynamic, validate_client_metrics,

@@ -8,6 +8,8 @@ use crate::{ConfigError, HostPort, NodeConfig, address};
 pub const REGISTRY_LISTENER: &str = "ottla.schema.registry.listener";
 /// The key for the listener whose TLS and logins the registry has.
 pub const REGISTRY_SECURITY: &str = "ottla.schema.registry.security";
+/// The topic keys that make a topic demand a registered schema.
+pub const SCHEMA_VALIDATION: [&str; 2] = ["confluent.key.schema.validation", "confluent.value.schema.validation"];
 
 /// Where and to whom a broker serves the schema registry.
 #[derive(Clone, Debug, PartialEq, Eq)]

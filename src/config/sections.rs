@@ -305,5 +305,9 @@ sections! {
         remote_copy_lag_bytes: i64 = "remote.copy.lag.bytes",
         remote_log_copy_disable: bool = "remote.log.copy.disable",
         remote_log_delete_on_disable: bool = "remote.log.delete.on.disable",
+        key_schema_validation: bool = "confluent.key.schema.validation",
+        value_schema_validation: bool = "confluent.value.schema.validation",
+        key_subject_name_strategy: String = "confluent.key.subject.name.strategy",
+        value_subject_name_strategy: String = "confluent.value.subject.name.strategy",
     }
 }

@@ -18,6 +18,7 @@ mod metadata_log;
 mod metrics;
 mod oauth;
 mod own;
+mod own_topic;
 mod quorum;
 mod quotas;
 mod remote_storage;
@@ -56,7 +57,7 @@ static BROKER: &[&[Key]] = &[
     txn_verification::ROWS,
 ];
 
-static TOPIC: &[&[Key]] = &[topic::ROWS];
+static TOPIC: &[&[Key]] = &[topic::ROWS, own_topic::ROWS];
 static GROUP: &[&[Key]] = &[group::ROWS];
 static CLIENT_METRICS: &[&[Key]] = &[client_metrics::ROWS];
 
@@ -80,6 +81,11 @@ pub fn dynamic_only() -> impl Iterator<Item = &'static Key> {
 /// Returns the broker keys that Apache Kafka 4.4 lacks. [`key`] does not find them.
 pub fn own_keys() -> impl Iterator<Item = &'static Key> {
     own::ROWS.iter()
+}
+
+/// Returns true for a topic key that Apache Kafka 4.4 lacks.
+pub fn is_own_topic_key(name: &str) -> bool {
+    own_topic::ROWS.iter().any(|key| key.name == name)
 }
 
 /// Returns the key with this name. For [`Scope::Broker`], the [`dynamic_only`] keys are searched too.

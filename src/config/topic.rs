@@ -3,6 +3,8 @@
 
 use std::ops::Deref;
 
+use model::{SchemaDemand, SubjectStrategy};
+
 use crate::layers::{Resolved, Settings};
 pub use crate::sections::TopicValues;
 use crate::synonyms::topic_synonyms;
@@ -46,6 +48,19 @@ impl TopicConfig {
             log_append_time: values.message_timestamp_type == "LogAppendTime",
             values,
         })
+    }
+
+    /// Returns the parts of a record that must have a registered schema.
+    pub fn schema_demand(&self) -> SchemaDemand {
+        let strategy = |class: &str| match class.rsplit('.').next() {
+            Some("RecordNameStrategy") => SubjectStrategy::Record,
+            Some("TopicRecordNameStrategy") => SubjectStrategy::TopicRecord,
+            _ => SubjectStrategy::Topic,
+        };
+        SchemaDemand {
+            key: self.key_schema_validation.then(|| strategy(&self.key_subject_name_strategy)),
+            value: self.value_schema_validation.then(|| strategy(&self.value_subject_name_strategy)),
+        }
     }
 
     /// Returns the maximum segment size in bytes: `internal.segment.bytes` if it is set, otherwise `segment.bytes`.

@@ -158,6 +158,7 @@ impl Controller {
                 TopicName::check(&resource.name)
                     .map_err(|why| ApiError::new(ErrorCode::InvalidTopicException, why.to_string()))?;
                 crate::schemas_topic::guard_configs(image, &resource.name, wanted)?;
+                crate::schemas_topic::check_validation(image, current, wanted)?;
                 config::validate_topic_configs(&node, current, wanted)
             }
             Scope::Broker if resource.name == self.config.node_id.to_string() => {

@@ -1,7 +1,7 @@
-//! Guards the topic `_schemas` while a registered broker has the schema registry on.
+//! The rules for topics that follow from which brokers have the schema registry on.
 
 use metadata::Image;
-use model::{InternalTopic, NodeId};
+use model::{ErrorCode, InternalTopic, NodeId};
 
 use crate::ApiError;
 use crate::topics::policy;
@@ -16,6 +16,27 @@ const MIN_DELETE_RETENTION_MS: i64 = 3_600_000;
 pub fn broker_with_registry(image: &Image) -> Option<NodeId> {
     let mut brokers = image.brokers.values();
     Some(brokers.find(|broker| broker.features.iter().any(|it| it.name == REGISTRY_FEATURE))?.broker_id)
+}
+
+/// Refuses to make a topic demand a schema while some broker could not check it.
+pub(crate) fn check_validation(image: &Image, old: &config::Settings, new: &config::Settings) -> Result<(), ApiError> {
+    let is_on = |configs: &config::Settings, key: &str| {
+        configs.get(key).is_some_and(|it| it.trim().eq_ignore_ascii_case("true"))
+    };
+    let Some(key) = config::SCHEMA_VALIDATION.into_iter().find(|key| is_on(new, key) && !is_on(old, key)) else {
+        return Ok(());
+    };
+    match image.brokers.values().find(|broker| broker.features.iter().all(|it| it.name != REGISTRY_FEATURE)) {
+        Some(broker) => Err(ApiError::new(
+            ErrorCode::InvalidConfig,
+            format!(
+                "{key} needs {} on all brokers, and broker {} lacks it.",
+                config::REGISTRY_LISTENER,
+                broker.broker_id
+            ),
+        )),
+        None => Ok(()),
+    }
 }
 
 /// Refuses configs under which the registry could lose a schema or a delete.

@@ -13,6 +13,7 @@ mod internal_topic;
 pub mod java_order;
 mod log_summary;
 mod numbers;
+mod schema_demand;
 mod security;
 mod subnet;
 mod text;
@@ -28,6 +29,7 @@ pub use numbers::{
     BrokerEpoch, LeaderEpoch, NodeId, Offset, PartitionEpoch, PartitionIndex, ProducerEpoch, ProducerId,
     ProducerIdAndEpoch, Sequence, Timestamp,
 };
+pub use schema_demand::{SchemaDemand, SubjectStrategy};
 pub use security::{KafkaPrincipal, SecurityProtocol};
 pub use subnet::{InvalidSubnet, Subnet};
 pub use text::{cut, java_trim};

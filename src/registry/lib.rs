@@ -22,6 +22,7 @@ mod subject;
 #[cfg(test)]
 mod tests;
 mod upkeep;
+mod validation;
 
 pub use access::{Access, Caller, Resource};
 pub use content::{Content, Guid, Reference, Version};
@@ -31,6 +32,7 @@ pub use record::Record;
 pub use request::{Decision, Request};
 pub use state::State;
 pub use subject::Subject;
+pub use validation::Claim;
 
 type Object = serde_json::Map<String, serde_json::Value>;
 type Result<T, E = Error> = std::result::Result<T, E>;

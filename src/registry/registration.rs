@@ -101,6 +101,7 @@ impl Turn<'_> {
             return Ok(version.clone());
         }
         validity?;
+        self.state.config(subject).check_supported()?;
         self.check_writable(subject)?;
         if asked.id.is_some() {
             return Err(Code::NotPermitted.with(format!("{subject} is not in the mode IMPORT, so it takes no id")));

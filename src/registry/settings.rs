@@ -37,6 +37,14 @@ impl<'a> Config<'a> {
         self.get("normalize") == true
     }
 
+    /// Refuses a config of another registry that asks for checks which are not made here.
+    pub(crate) fn check_supported(self) -> Result<()> {
+        match ["validateFields", "validateRules"].into_iter().find(|name| self.get(name) == true) {
+            Some(name) => Err(Error::unsupported(&format!("the stored config {name}=true"))),
+            None => Ok(()),
+        }
+    }
+
     fn shown(self) -> Value {
         let mut shown = Value::from(self.0.cloned().unwrap_or_default());
         shown[LEVEL] = self.level().into();

@@ -75,6 +75,7 @@ impl State {
             Key::ClearSubject(scope) => {
                 for version in self.clone().versions_under(scope).filter(|version| version.is_deleted) {
                     self.remove(&version.key());
+                    self.upkeep.note_cleared(version.key());
                 }
             }
             Key::HighestIds => self.upkeep.read_highest_ids(&members)?,
@@ -155,6 +156,11 @@ impl State {
     /// Returns the versions of a context that have an id.
     pub fn with_id<'a>(&'a self, context: &Subject, id: i32) -> impl Iterator<Item = &'a Version> + use<'a> {
         self.by_id.all(&(id, context.clone()))
+    }
+
+    pub(crate) fn with_id_anywhere(&self, id: i32) -> impl Iterator<Item = &Version> {
+        let keys = self.by_id.keys_from((id, Subject::default())).take_while(move |key| key.0 == id);
+        keys.flat_map(|key| self.by_id.all(key))
     }
 
     /// Returns the versions of all contexts that have a guid, the default context first.

@@ -3,6 +3,7 @@
 mod recorded;
 mod rights;
 mod stored;
+mod validation;
 
 use serde_json::{Value, json};
 

@@ -23,6 +23,8 @@ pub(crate) struct Upkeep {
     spellings: Map<Key, Vec<Vec<u8>>>,
     /// The deleted keys among them.
     leftovers: rpds::RedBlackTreeSetSync<Key>,
+    /// The versions that a CLEAR_SUBJECT has removed, and that have no tombstone yet.
+    cleared: rpds::RedBlackTreeSetSync<Key>,
 }
 
 impl Upkeep {
@@ -59,7 +61,12 @@ impl Upkeep {
         Self { highest_ids: self.highest_ids.clone(), ..Self::default() }
     }
 
+    pub(crate) fn note_cleared(&mut self, key: Key) {
+        self.cleared.insert_mut(key);
+    }
+
     pub(crate) fn note_spelling(&mut self, key: &Key, bytes: &[u8], has_value: bool) {
+        self.cleared.remove_mut(key);
         if key.encode() != bytes {
             let mut spellings = self.spellings.get(key).cloned().unwrap_or_default();
             spellings.retain(|spelling| spelling != bytes);
@@ -81,9 +88,10 @@ impl Upkeep {
 impl State {
     /// Returns records that are due although no request asks for them. They change no answer.
     pub fn upkeep(&self) -> Vec<Record> {
-        let Upkeep { highest_ids, stored_ids, spellings, leftovers } = &self.upkeep;
+        let Upkeep { highest_ids, stored_ids, spellings, leftovers, cleared } = &self.upkeep;
         let keys = leftovers.iter().take(MAX_LEFTOVERS).filter_map(|key| spellings.get(key)).flatten();
         let mut records = Vec::from_iter(keys.map(|key| Record { key: key.clone(), value: None }));
+        records.extend(cleared.iter().take(MAX_LEFTOVERS).map(Key::tombstone));
         let is_kept =
             |(context, id)| stored_ids.get(context) == Some(id) || self.with_id(context, *id).next().is_some();
         if !highest_ids.iter().all(is_kept) {

@@ -106,6 +106,7 @@ impl TopicSettings {
             max_decompressed_record_bytes: topic.max_decompressed_message_bytes.max(0) as usize,
             zstd_allowed: true,
             origin: AppendOrigin::Client,
+            schemas: topic.schema_demand(),
         };
         let throttled = ThrottledReplicas {
             leader: Throttled::of(&topic.leader_replication_throttled_replicas, node.node_id),

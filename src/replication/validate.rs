@@ -11,7 +11,7 @@ mod tests;
 
 use bytes::Bytes;
 use model::batch::{Compression, TimestampType};
-use model::{ErrorCode, Timestamp, TransactionCheck};
+use model::{ErrorCode, SchemaDemand, Timestamp, TransactionCheck};
 
 pub use info::BatchInfo;
 
@@ -69,6 +69,8 @@ pub struct Rules {
     pub zstd_allowed: bool,
     /// The source of the append.
     pub origin: AppendOrigin,
+    /// What the schema registry checks before the append.
+    pub schemas: SchemaDemand,
 }
 
 impl Default for Rules {
@@ -85,6 +87,7 @@ impl Default for Rules {
             max_decompressed_record_bytes: usize::MAX,
             zstd_allowed: true,
             origin: AppendOrigin::Client,
+            schemas: SchemaDemand::default(),
         }
     }
 }

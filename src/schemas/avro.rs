@@ -64,6 +64,15 @@ struct Field {
     properties: Properties,
 }
 
+impl Schema {
+    pub fn has_record_name(&self, name: &str) -> bool {
+        match self.root {
+            Type::Named(index) => self.definitions[index].name.full == name,
+            _ => self.root.keyword() == name,
+        }
+    }
+}
+
 impl Type {
     /// Returns the branches of a union, or else the type itself.
     fn branches(&self) -> &[Type] {

@@ -146,6 +146,16 @@ impl Schema {
         }
     }
 
+    /// Returns true if a record can be of the type with this full name. For JSON Schema that is the `title`.
+    pub fn has_record_name(&self, name: &str) -> bool {
+        match &self.parsed {
+            Parsed::Avro(schema) => schema.has_record_name(name),
+            Parsed::Json(_) => json::parse(&self.text, json::Dialect::JsonSchema, &Budget::default())
+                .is_ok_and(|document| document.get_str("title") == Some(name)),
+            Parsed::Protobuf(schema) => schema.has_record_name(name),
+        }
+    }
+
     /// Returns the text that a registry stores.
     pub fn text(&self) -> &str {
         &self.text

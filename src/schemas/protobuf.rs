@@ -54,6 +54,14 @@ impl Schema {
         Ok(schema)
     }
 
+    pub fn has_record_name(&self, name: &str) -> bool {
+        fn defines(scope: &tree::Scope, name: &str) -> bool {
+            let mut inner = scope.messages.iter().map(|message| &message.scope);
+            inner.any(|it| it.full_name.strip_prefix('.') == Some(name) || defines(it, name))
+        }
+        defines(&self.file.scope, name)
+    }
+
     pub fn text(&self) -> Result<String> {
         printer::print(&self.file)
     }

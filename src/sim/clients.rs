@@ -11,6 +11,7 @@ mod leader_acks;
 mod outcomes;
 mod producer;
 mod progress;
+mod registrar;
 mod session;
 mod share_member;
 mod transactional;
@@ -56,6 +57,8 @@ pub enum Role {
     ShareMember,
     Administrator,
     Trimmer,
+    /// A client of the schema registry.
+    Registrar,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -81,6 +84,7 @@ pub struct Clients {
     /// `None` without members.
     share_group: Mutex<Option<share_member::Record>>,
     topics: Mutex<admin::Topics>,
+    schema_ids: Mutex<registrar::Ids>,
 }
 
 #[derive(Default)]
@@ -118,6 +122,7 @@ impl Role {
         roles.extend((shape.has_store || shape.cleanup.compacts).then_some(Self::LateConsumer));
         roles.extend(shape.cleanup.is_trimmed.then_some(Self::Trimmer));
         roles.extend((shape.crashes == Crashes::Never || dice.one_in(4)).then_some(Self::LeaderAcksProducer));
+        roles.extend([Self::Registrar; 2].into_iter().filter(|_| shape.has_registry));
         roles
     }
 }
@@ -137,6 +142,7 @@ impl Clients {
             groups: Mutex::default(),
             share_group: Mutex::default(),
             topics: Mutex::default(),
+            schema_ids: Mutex::default(),
         })
     }
 
@@ -159,6 +165,7 @@ impl Clients {
             Role::LateConsumer if self.shape.outcast.is_some() => self.start_consumer(machine, seed, siege::PEACE_MS),
             Role::LateConsumer => self.start_consumer(machine, seed, STORM_MS),
             Role::Trimmer => self.spawn(machine, name, seed, trimmer::run),
+            Role::Registrar => self.spawn(machine, name, seed, registrar::run),
             Role::ClassicMember => self.spawn(machine, name, seed, classic_member::run),
             Role::ConsumerMember => self.spawn(machine, name, seed, consumer_member::run),
             Role::ShareMember => self.spawn(machine, name, seed, share_member::run),

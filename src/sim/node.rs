@@ -113,6 +113,7 @@ fn config(id: i32, shape: &Shape) -> String {
     for topic in ["offsets.topic", "transaction.state.log", "share.coordinator.state.topic"] {
         lines.push(format!("{topic}.num.partitions={INTERNAL_PARTITIONS}"));
     }
+    lines.extend(shape.has_registry.then(|| format!("{}={}:8081", config::REGISTRY_LISTENER, host_of(id))));
     if shape.has_racks {
         lines.push(format!("broker.rack={}", rack_of(id)));
         lines.push("replica.selector.class=org.apache.kafka.common.replica.RackAwareReplicaSelector".to_owned());

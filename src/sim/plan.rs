@@ -46,6 +46,8 @@ pub struct Shape {
     pub log_dirs: Vec<&'static str>,
     /// True if the nodes have tiered storage.
     pub has_store: bool,
+    /// True if the brokers serve the schema registry.
+    pub has_registry: bool,
     /// The number of partitions of [`TOPIC`].
     pub partitions: i32,
     /// How [`TOPIC`] loses records.
@@ -90,7 +92,7 @@ pub struct Plan {
 impl Plan {
     pub fn draw(seed: u64) -> Self {
         let mut dice = Dice::new(seed);
-        let shape = Shape::draw(&mut dice);
+        let shape = Shape::draw(&mut dice, seed.is_multiple_of(4));
         let roles = Role::draw_all(&mut dice, &shape);
         let mut parts: Vec<_> = roles.into_iter().map(|role| Part::Client { role, seed: dice.next_u64() }).collect();
         parts.extend(faults::draw(&mut dice, &shape).into_iter().map(Part::Fault));
@@ -110,6 +112,7 @@ impl Plan {
         let mut subjects = vec!["all".to_owned()];
         subjects.extend(partitions(TOPIC, self.shape.partitions));
         subjects.extend(internal.into_iter().flat_map(|topic| partitions(topic, INTERNAL_PARTITIONS)));
+        subjects.extend(partitions("_schemas", self.shape.has_registry.into()));
         subjects.extend(self.shape.nodes().into_iter().map(host_of));
         subjects.extend(clients.map(|(number, _)| format!("client{number}")));
         subjects
@@ -123,7 +126,7 @@ impl Plan {
 }
 
 impl Shape {
-    fn draw(dice: &mut Dice) -> Self {
+    fn draw(dice: &mut Dice, has_registry: bool) -> Self {
         let layouts: [(&[i32], &[i32]); 6] = [
             (&[1, 2, 3], &[1, 2, 3]),
             (&[1, 2, 3], &[1, 2, 3]),
@@ -186,6 +189,7 @@ impl Shape {
             has_dynamic_quorum: dice.one_in(2),
             log_dirs: LOG_DIRS[..dice.pick(&[1, 1, 2])].to_vec(),
             has_store,
+            has_registry,
             partitions: dice.within(1..=3) as i32,
             cleanup: Cleanup::draw(dice, has_store),
             has_racks: dice.one_in(3),

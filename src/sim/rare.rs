@@ -83,5 +83,6 @@ events! {
     LateOffsetCommit "a late commit replaces a newer offset";
     MemberFenced "a group member is expelled";
     PartitionHandedOver "a partition passes to another group member";
+    SchemaDeleted "a schema is deleted for good";
     Redelivery "a share group delivers a record again";
 }

@@ -357,6 +357,11 @@ metrics! {
         "Failures of this node that have lasted for ten seconds, by kind. `ottla cluster health` gives their causes.";
     Gauge NON_VOTING_CONTROLLERS "ottla_non_voting_controllers"
         "Controllers that follow the active one as observers. Only the active controller reports it.";
+    Gauge REGISTRY_SUBJECTS "ottla_schema_registry_subjects" "Subjects in this broker's copy of the schema registry, with the soft-deleted ones.";
+    Gauge REGISTRY_SCHEMAS "ottla_schema_registry_schemas" "Schema ids in this broker's copy of the schema registry.";
+    Counter REGISTRY_REQUESTS "ottla_schema_registry_requests_total" "Requests of clients to the schema registry, by the class of their status.";
+    Counter REGISTRY_REFUSED_BATCHES "ottla_schema_registry_refused_batches_total"
+        "Batches that were refused because a record lacked the schema that its topic demands.";
     Gauge DAMAGED_REPLICAS "ottla_damaged_replicas" "Replicas with damage that is not repaired yet.";
     Gauge LOST_OFFSETS "ottla_lost_offsets" "Offsets of this broker's replicas of which no good copy is left.";
     Counter REPAIRS "ottla_repairs_total" "Damaged segments and missing stretches of records that were repaired.";

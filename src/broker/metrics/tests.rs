@@ -66,8 +66,8 @@ async fn share_groups_are_counted_by_state() {
 #[tokio::test(flavor = "multi_thread")]
 async fn every_metric_is_reported_and_the_traffic_counted() {
     let dir = tempfile::tempdir().unwrap();
-    let running =
-        start(1, &dir, &[share_fetches::SETTINGS, &[("ottla.metrics.listener", "127.0.0.1:0")]].concat()).await;
+    let listeners = [config::METRICS_LISTENER, config::REGISTRY_LISTENER].map(|key| (key, "127.0.0.1:0"));
+    let running = start(1, &dir, &[share_fetches::SETTINGS, &listeners].concat()).await;
     let mut client = TestClient::connect(running.addresses()[0]).await;
     create_orders(&mut client, 2).await;
     let mut batch = BatchBuilder::new(BatchSettings::default());

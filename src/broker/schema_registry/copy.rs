@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use config::{Scope, TopicConfig, valid_overrides};
 use host::clock::{Instant, monotonic};
 use host::sync::Mutex;
 use metadata::{ConfigResource, Image};
@@ -13,6 +14,7 @@ use replicas::remote::{Bound, MetadataReader, Position, Read, Source};
 
 use super::TOPIC;
 use super::job::Failure;
+use crate::internal_topics::controller;
 use crate::peers::Connector;
 
 const MAX_DECOMPRESSED_BYTES: usize = 64 << 20;
@@ -94,6 +96,12 @@ impl SchemasCopy {
         }
     }
 
+    /// Like [`Self::current`], also on a broker that was cut off, and knows only a former leader or no topic.
+    pub async fn confirmed(&self) -> Result<View, Failure> {
+        controller::catch_up(&self.connector.controllers).await.map_err(Failure::unavailable)?;
+        self.current().await
+    }
+
     pub async fn until_replaced(&self, known: Source) {
         self.connector.controllers.until_applied(|image| source(image) != Ok(Some(known))).await;
     }
@@ -138,15 +146,20 @@ impl SchemasCopy {
         Ok(View { source: Some(source), ..view })
     }
 
-    /// Refuses a topic from which retention could delete schemas.
+    /// Refuses a topic from which retention or an election could take schemas.
     pub fn check_policy(&self) -> Result<(), Error> {
         let published = self.connector.metadata.published();
-        match published.image.config(&ConfigResource::topic(TOPIC)).and_then(|configs| configs.get("cleanup.policy")) {
-            Some(policy) if policy.trim() == "compact" => Ok(()),
-            _ => {
-                Err(Code::Store.with(format!("set cleanup.policy=compact on the topic {TOPIC}: it could lose schemas")))
-            }
-        }
+        let own = published.image.config(&ConfigResource::topic(TOPIC)).into_iter().flatten();
+        let own: config::Settings = own.map(|(key, value)| (key.clone(), value.clone())).collect();
+        let effective = TopicConfig::new(&self.connector.metadata.config(), &valid_overrides(Scope::Topic, &own));
+        let needed = if own.get("cleanup.policy").is_none_or(|policy| policy.trim() != "compact") {
+            "cleanup.policy=compact"
+        } else if effective.is_ok_and(|topic| topic.unclean_leader_election_enable) {
+            "unclean.leader.election.enable=false"
+        } else {
+            return Ok(());
+        };
+        Err(Code::Store.with(format!("set {needed} on the topic {TOPIC}: it could lose schemas")))
     }
 }
 

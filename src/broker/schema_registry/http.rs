@@ -20,11 +20,10 @@ use web::{Credentials, Page, StatusCode};
 use wire::own_fields::{RegistryAnswer, RegistryCall};
 
 use super::job::Failure;
-use super::{SchemaRegistry, TIMEOUT};
+use super::{MAX_BODY_BYTES, SchemaRegistry, TIMEOUT, too_large};
 
 const CONTENT_TYPE: &str = "application/vnd.schemaregistry.v1+json";
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
-const MAX_BODY_BYTES: usize = 4 << 20;
 /// Bodies above this size, or of an unknown one, are in memory only [`MAX_LARGE_BODIES`] at a time.
 const LARGE_BODY_BYTES: u64 = 32 << 10;
 const MAX_LARGE_BODIES: usize = 16;
@@ -127,6 +126,7 @@ impl Api for Connection {
     fn respond(&self, request: Request) -> BoxFuture<'_, Page> {
         Box::pin(async {
             let answer = self.listener.charged(self.answer(request).await.unwrap_or_else(|failure| failure.0));
+            let answer = self.listener.registry.metrics.counted(answer);
             let status = u16::try_from(answer.status).ok().and_then(|status| StatusCode::from_u16(status).ok());
             Page::new(status.unwrap_or(StatusCode::INTERNAL_SERVER_ERROR), CONTENT_TYPE, answer.body)
         })
@@ -148,7 +148,7 @@ impl Connection {
         let (method, target, address) =
             (request.method().to_owned(), request.target().to_owned(), self.address.to_string());
         let body = request.body(MAX_BODY_BYTES).await.map_err(|error| match error {
-            BodyError::TooLarge => Code::TooLarge.with(format!("a request may have {MAX_BODY_BYTES} bytes")),
+            BodyError::TooLarge => too_large(),
             BodyError::Incomplete => Code::BadRequest.with("the body has not arrived in time"),
         })?;
         self.listener

@@ -151,6 +151,7 @@ impl RunningBroker {
             metrics: self.node.metrics.clone(),
             lifecycle: self.lifecycle.clone(),
             connector: self.connector.clone(),
+            registry: self.node.registry.clone(),
         })
     }
 

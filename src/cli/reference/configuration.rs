@@ -15,10 +15,12 @@ restriction or endanger data. A node acts on all other keys.
 
 pub(super) fn page() -> String {
     let mut out = HEAD.to_owned();
+    let (own_of_topics, of_topics) = config::keys(Scope::Topic).partition(|key| config::is_own_topic_key(key.name));
     for (title, mut keys) in [
         ("Nodes", config::keys(Scope::Broker).chain(config::dynamic_only()).collect::<Vec<_>>()),
         ("Nodes: keys that Apache Kafka 4.4 lacks", config::own_keys().collect()),
-        ("Topics", config::keys(Scope::Topic).collect()),
+        ("Topics", of_topics),
+        ("Topics: keys that Apache Kafka 4.4 lacks", own_of_topics),
         ("Groups", config::keys(Scope::Group).collect()),
         ("Client metrics subscriptions", config::keys(Scope::ClientMetrics).collect()),
     ] {

@@ -24,7 +24,7 @@ fn row(scope: &str, key: &Key) -> String {
 fn every_key_matches_apache_kafkas_declaration() {
     let broker = keys(Scope::Broker).map(|k| row("broker", k));
     let dynamic = dynamic_only().map(|k| row("broker-dynamic", k));
-    let topic = keys(Scope::Topic).map(|k| row("topic", k));
+    let topic = keys(Scope::Topic).filter(|k| !config::is_own_topic_key(k.name)).map(|k| row("topic", k));
     let group = keys(Scope::Group).map(|k| row("group", k));
     let metrics = keys(Scope::ClientMetrics).map(|k| row("client-metrics", k));
     let ours: Vec<String> = broker.chain(dynamic).chain(topic).chain(group).chain(metrics).collect();

@@ -107,3 +107,28 @@ fn a_copy_that_is_behind_does_not_guess_the_context_of_an_id() {
         assert_eq!([request.is_settled_in(&registry.state), request.may_be_stale(&registry.state)], [is_sure; 2]);
     }
 }
+
+#[test]
+fn a_version_that_another_registry_has_cleared_does_not_return() {
+    let mut registry = Registry::default();
+    registry.register("s", "A");
+    let delete = r#"{"keytype":"DELETE_SUBJECT","subject":"s","magic":0}"#;
+    registry.plant(delete, Some(r#"{"subject":"s","version":1}"#));
+    registry.plant(r#"{"keytype":"CLEAR_SUBJECT","subject":"s","magic":0}"#, Some(r#"{"subject":"s"}"#));
+    registry.append(registry.state.upkeep());
+    assert!(registry.state.upkeep().is_empty());
+    registry.plant(delete, Some(r#"{"subject":"s","version":1}"#));
+    registry.compact_and_restart();
+    assert_eq!(registry.get("/subjects?deleted=true"), json!([]));
+}
+
+#[test]
+fn a_stored_config_that_cannot_be_honoured_stops_only_new_versions() {
+    let mut registry = Registry::default();
+    registry.register("s", "A");
+    registry.plant(r#"{"keytype":"CONFIG","magic":0}"#, Some(r#"{"validateFields":true}"#));
+    assert_eq!(registry.register("s", "A")["id"], 1);
+    assert!(registry.register("t", "B")["message"].as_str().unwrap().contains("validateFields"));
+    registry.call("PUT", "/config", &json!({"validateFields": false}));
+    assert_eq!(registry.register("t", "B")["id"], 2);
+}

@@ -96,7 +96,13 @@ fn check_setting(name: &str, value: &str, startup_check: StartupCheck) -> Result
 pub fn of_topic(overrides: &Settings) -> Vec<(Severity, String)> {
     let valid = config::valid_overrides(Scope::Topic, overrides);
     let finding = |(name, value): (&String, &String)| {
-        if valid.contains_key(name) {
+        if config::SCHEMA_VALIDATION.contains(&name.as_str()) && value.eq_ignore_ascii_case("true") {
+            let message = format!(
+                "{name}: Ottla takes no records for it without {}, and Apache Kafka takes all records",
+                config::REGISTRY_LISTENER
+            );
+            Some((Severity::Note, message))
+        } else if valid.contains_key(name) {
             let line = config::without_effect([(Scope::Topic, name.as_str(), value.as_str())])?;
             Some((Severity::Note, format!("no effect: {line}")))
         } else {
@@ -165,6 +171,14 @@ mod tests {
         assert_eq!(of(true, "storage", "x.Own"), [Severity::Obstacle]);
         assert_eq!(of(true, "metadata", "x.Own"), [Severity::Obstacle]);
         assert_eq!(of(false, "storage", "x.Own"), []);
+    }
+
+    #[test]
+    fn a_topic_that_demands_a_schema_is_named() {
+        expect![[r#"
+            Note: confluent.value.schema.validation: Ottla takes no records for it without ottla.schema.registry.listener, and Apache Kafka takes all records
+        "#]]
+        .assert_eq(&shown(of_topic(&pairs("confluent.key.schema.validation=false confluent.value.schema.validation=true"))));
     }
 
     #[test]

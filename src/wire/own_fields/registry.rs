@@ -1,4 +1,4 @@
-//! Writes to the schema registry, on their way to the leader of `_schemas`.
+//! Requests to the schema registry over Kafka's protocol: those of the tools, and writes on their way to the leader.
 
 use bytes::Bytes;
 
@@ -16,7 +16,7 @@ schema! {
         body: Bytes, 0+;
         /// The name of the client's principal.
         user: String, 0+;
-        /// The client's IP address.
+        /// The client's IP address. Empty if the sender asks for itself; `user` is then ignored.
         address: String, 0+;
     }
 

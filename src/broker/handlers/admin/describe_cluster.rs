@@ -73,11 +73,16 @@ impl Handle<DescribeClusterRequest> for Node {
             }
         }
         if let Some(registry) = &self.registry
-            && let Some(call) = own_fields::get(&request.unknown_tagged_fields)
-            && *context.session().listener == *self.config().listeners.inter_broker
-            && self.authorization(context).cluster(AclOperation::ClusterAction)
+            && let Some(call) = own_fields::get::<own_fields::RegistryCall>(&request.unknown_tagged_fields)
         {
-            own_fields::insert(&mut response.unknown_tagged_fields, &registry.answer_forwarded(call).await);
+            let fields = &mut response.unknown_tagged_fields;
+            if call.address.is_empty() {
+                own_fields::insert(fields, &registry.answer_tool(call, context.session()).await);
+            } else if *context.session().listener == *self.config().listeners.inter_broker
+                && self.authorization(context).cluster(AclOperation::ClusterAction)
+            {
+                own_fields::insert(fields, &registry.answer_forwarded(call).await);
+            }
         }
         response.into()
     }

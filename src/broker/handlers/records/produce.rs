@@ -30,6 +30,7 @@ use storage::log::LogAppendInfo;
 use wire::{Context, Handle, HandlerResponse, SequenceRange};
 
 use crate::node::Node;
+use crate::schema_registry::check_schemas;
 use traffic::RequestTraffic;
 use transaction::VerifiedPartitions;
 
@@ -88,6 +89,13 @@ impl Handle<ProduceRequest> for Node {
                         let key = (&topic.name, topic.topic_id, index);
                         let topic_id = resolved.as_ref().map(|(_, id)| *id).map_err(|error| *error);
                         let led = topic_id.and_then(|id| self.replicas.partitions.led(id, PartitionIndex(index)));
+                        let schemas = match &led {
+                            Ok(led) if !led.rules.load().schemas.is_none() => {
+                                let records = partition.records.as_deref().unwrap_or_default();
+                                Box::pin(check_schemas(self.registry.as_deref(), led, records)).await
+                            }
+                            _ => Ok(()),
+                        };
                         let turn = match &led {
                             Ok(led) => led.write_turn().await,
                             Err(_) => None,
@@ -96,6 +104,7 @@ impl Handle<ProduceRequest> for Node {
                             topic_id?;
                             let transaction = verified.take(at)?;
                             let led = (led?, turn.ok_or(ErrorCode::NotLeaderOrFollower)?);
+                            schemas?;
                             self.append(context, led, acks, partition, transaction)
                         })
                     }

@@ -174,3 +174,29 @@ fn a_user_needs_a_password_and_the_rights_on_the_topic() {
         assert_eq!(bob.call(&format!("DELETE /subjects/own-{part}"), "").0, 403);
     }
 }
+
+#[test]
+fn a_topic_takes_only_records_with_a_schema_of_its_subject() {
+    let cluster = Cluster::start("--nodes 2");
+    let client = cluster.clients("").remove(0);
+    cluster.shell("$0 topic create t -p 2 --config confluent.value.schema.validation=true");
+    let produce = |value: &str| {
+        cluster.shell(&format!("for p in 0 1; do printf '{value}' | $0 produce t -p $p || exit; done; echo taken"))
+    };
+    let refuses = |value: &str, reason: &str| {
+        let output = produce(value);
+        assert!(output.contains(reason) && !output.contains("taken"), "{output}");
+    };
+    refuses("plain", "has no schema id");
+    refuses(r"\0\0\0\0\2x", "not registered under the subject t-value");
+    assert_eq!([&client.register("other").1["id"], &client.register("t").1["id"]], [1, 2]);
+    assert!(produce(r"\0\0\0\0\2x").contains("taken"));
+    refuses(r"\0\0\0\0\2x\n\0\0\0\0\1x", "schema id 1,");
+}
+
+#[test]
+fn no_topic_can_demand_a_schema_without_a_registry() {
+    let create = "topic create t --config confluent.key.schema.validation=true".split(' ');
+    let output = Command::new(OTTLA).args(["run", "--", OTTLA]).args(create).output().unwrap();
+    assert!(String::from_utf8_lossy(&output.stderr).contains("needs ottla.schema.registry.listener"), "{output:?}");
+}

@@ -1,0 +1,134 @@
+//! Checks a producer's records against what their topic demands.
+
+use std::collections::BTreeSet;
+use std::ops::ControlFlow;
+
+use host::sync::Mutex;
+use model::batch::{Batch, BatchError, payload};
+use model::{ErrorCode, TopicId};
+use registry::Claim;
+use replicas::Partition;
+use replicas::append::ProduceError;
+use replication::validate::{Rules, ValidationError};
+
+use super::copy::View;
+use super::job::Failure;
+use super::{STALE_AFTER, SchemaRegistry};
+
+const MAX_ADMITTED: usize = 100_000;
+/// The number of different ids that a batch may have.
+const MAX_CLAIMS: usize = 10_000;
+/// The number of records that a refusal names.
+const MAX_NAMED: usize = 1_000;
+
+/// The claims that one view bears out.
+#[derive(Default)]
+pub struct Admitted(Mutex<(View, BTreeSet<(TopicId, Claim)>)>);
+
+impl Admitted {
+    /// Removes the claims that `view` bears out.
+    async fn sift(&self, view: View, partition: &Partition, claims: &mut BTreeSet<Claim>) -> Result<(), Failure> {
+        if let (known, admitted) = &*self.0.lock()
+            && known.is_same(&view)
+        {
+            claims.retain(|claim| !admitted.contains(&(partition.topic_id, *claim)));
+        }
+        if !claims.iter().any(|claim| claim.has_id()) {
+            return Ok(());
+        }
+        let (state, topic, open) = (view.state.clone(), partition.id.topic.clone(), claims.clone());
+        let sifted = host::task::blocking(move || open.into_iter().partition(|claim| state.admits(&topic, *claim)));
+        let (good, bad): (BTreeSet<_>, _) = sifted.await.map_err(Failure::unavailable)?;
+        *claims = bad;
+        let mut kept = self.0.lock();
+        if !kept.0.is_same(&view) || kept.1.len() > MAX_ADMITTED {
+            *kept = (view, BTreeSet::new());
+        }
+        kept.1.extend(good.into_iter().map(|claim| (partition.topic_id, claim)));
+        Ok(())
+    }
+}
+
+fn refusal(error: ErrorCode, message: String) -> ProduceError {
+    ProduceError { message: Some(message), ..error.into() }
+}
+
+/// All clients retry this error, and know that nothing was written.
+fn undecided(cause: &str) -> ProduceError {
+    refusal(ErrorCode::NotEnoughReplicas, format!("the topic demands a schema, which cannot be checked: {cause}"))
+}
+
+/// Visits the claims of the first batch, each with the index of its record. The append refuses a second batch.
+fn visit_claims(
+    records: &[u8],
+    rules: &Rules,
+    mut visit: impl FnMut(i32, Claim) -> ControlFlow<()>,
+) -> Result<(), BatchError> {
+    let batch = Batch::first(records)?;
+    batch.check_crc()?;
+    for (index, record) in (0..).zip(payload(&batch, rules.max_decompressed_bytes)?.records()) {
+        if Claim::all_of(&record?, rules.schemas).try_for_each(|claim| visit(index, claim)).is_break() {
+            break;
+        }
+    }
+    Ok(())
+}
+
+fn go_on_if(condition: bool) -> ControlFlow<()> {
+    if condition { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+}
+
+/// Refuses a batch in which a record lacks the id of a schema that is registered for the topic.
+pub async fn check_schemas(
+    registry: Option<&SchemaRegistry>,
+    partition: &Partition,
+    records: &[u8],
+) -> Result<(), ProduceError> {
+    let registry = registry.ok_or_else(|| undecided(&format!("its leader has no {}", config::REGISTRY_LISTENER)))?;
+    let (rules, mut claims) = (partition.rules.load_full(), BTreeSet::new());
+    if records.len() > rules.max_message_bytes {
+        return Err(ErrorCode::MessageTooLarge.into());
+    }
+    let unreadable = |error: BatchError| {
+        let message = error.to_string();
+        refusal(ValidationError::from(error).code, message)
+    };
+    visit_claims(records, &rules, |_, claim| {
+        claims.insert(claim);
+        go_on_if(claims.len() <= MAX_CLAIMS)
+    })
+    .map_err(unreadable)?;
+    if claims.len() > MAX_CLAIMS {
+        return Err(refusal(ErrorCode::InvalidRecord, format!("a batch may have {MAX_CLAIMS} different schema ids")));
+    }
+    let sifted = host::task::timeout(STALE_AFTER, registry.sift(partition, &mut claims)).await;
+    sifted.map_err(|_| undecided("the registry does not answer"))?.map_err(|failure| undecided(&failure.message()))?;
+    let Some(first) = claims.first() else { return Ok(()) };
+    let mut error = refusal(ErrorCode::InvalidRecord, first.refusal(&partition.id.topic));
+    visit_claims(records, &rules, |index, claim| {
+        if claims.contains(&claim) && error.records.last().is_none_or(|(last, _)| *last != index) {
+            error.records.push((index, Some(claim.refusal(&partition.id.topic))));
+        }
+        go_on_if(error.records.len() < MAX_NAMED)
+    })
+    .map_err(unreadable)?;
+    registry.metrics.refused_batches.increment();
+    Err(error)
+}
+
+impl SchemaRegistry {
+    /// Leaves the claims that are false. Asks the leader before it says so of an id.
+    async fn sift(&self, partition: &Partition, claims: &mut BTreeSet<Claim>) -> Result<(), Failure> {
+        let is_open = |claims: &BTreeSet<Claim>| claims.iter().any(|claim| claim.has_id());
+        if let Some(view) = self.copy.loaded().filter(|view| !view.is_outdated()) {
+            self.admitted.sift(view, partition, claims).await?;
+        }
+        if is_open(claims) {
+            self.admitted.sift(self.copy.current().await?, partition, claims).await?;
+        }
+        if is_open(claims) {
+            self.admitted.sift(self.copy.confirmed().await?, partition, claims).await?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,104 @@
+//! Decides whether a record names a schema that is registered for its topic. The bytes behind the id are not read.
+
+use model::batch::Record;
+use model::{SchemaDemand, SubjectStrategy};
+
+use crate::{Guid, State, Subject, Version};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Part {
+    Key,
+    Value,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum SchemaId {
+    Number(i32),
+    Guid(Guid),
+}
+
+/// The schema that a key or a value says it has.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Claim {
+    part: Part,
+    strategy: SubjectStrategy,
+    id: Option<SchemaId>,
+}
+
+impl SchemaId {
+    fn read(bytes: &[u8]) -> Option<Self> {
+        match bytes.split_first()? {
+            (0, rest) => Some(Self::Number(i32::from_be_bytes(*rest.first_chunk()?))),
+            (1, rest) => Some(Self::Guid(Guid(u128::from_be_bytes(*rest.first_chunk()?)))),
+            _ => None,
+        }
+    }
+}
+
+impl Claim {
+    /// Returns what must be checked of a record. A null needs no schema. As in deserializers, a header comes first.
+    pub fn all_of(record: &Record<'_>, demand: SchemaDemand) -> impl Iterator<Item = Self> + use<> {
+        let claim = |part, strategy: Option<SubjectStrategy>, bytes: Option<&[u8]>, header: &[u8]| {
+            let (strategy, bytes) = (strategy?, bytes?);
+            let in_header = record.headers.iter().filter(|it| it.key == header).last().and_then(|it| it.value);
+            Some(Self { part, strategy, id: SchemaId::read(in_header.unwrap_or(bytes)) })
+        };
+        let key = claim(Part::Key, demand.key, record.key, b"__key_schema_id");
+        key.into_iter().chain(claim(Part::Value, demand.value, record.value, b"__value_schema_id"))
+    }
+
+    /// Returns false if no state can admit it.
+    pub fn has_id(self) -> bool {
+        self.id.is_some()
+    }
+
+    /// Says why the claim is refused.
+    pub fn refusal(self, topic: &str) -> String {
+        let part = self.part_name();
+        let id = match self.id {
+            Some(SchemaId::Number(number)) => number.to_string(),
+            Some(SchemaId::Guid(guid)) => guid.to_string(),
+            None => return format!("the {part} has no schema id, and {topic} has confluent.{part}.schema.validation"),
+        };
+        let subject = match self.strategy {
+            SubjectStrategy::Topic => format!("{topic}-{part}"),
+            SubjectStrategy::Record => "with its record's name".to_owned(),
+            SubjectStrategy::TopicRecord => format!("{topic}-NAME, with its record's name"),
+        };
+        format!("the {part} has the schema id {id}, which is not registered under the subject {subject}")
+    }
+
+    fn part_name(self) -> &'static str {
+        match self.part {
+            Part::Key => "key",
+            Part::Value => "value",
+        }
+    }
+}
+
+impl State {
+    /// Returns true if a version that is not deleted bears out the claim, in any context. May parse its schema.
+    pub fn admits(&self, topic: &str, claim: Claim) -> bool {
+        let mut versions = match claim.id {
+            Some(SchemaId::Number(id)) => Vec::from_iter(self.with_id_anywhere(id)),
+            Some(SchemaId::Guid(guid)) => Vec::from_iter(self.with_guid(guid)),
+            None => return false,
+        };
+        versions.retain(|version| !version.is_deleted);
+        let prefix = match claim.strategy {
+            SubjectStrategy::Record => String::new(),
+            SubjectStrategy::TopicRecord => format!("{topic}-"),
+            SubjectStrategy::Topic => {
+                let name = format!("{topic}-{}", claim.part_name());
+                let is_meant =
+                    |it: &Subject| [Subject::new(&name), it.sibling(&name)].map(|own| self.unaliased(own)).contains(it);
+                return versions.iter().any(|version| is_meant(&version.subject));
+            }
+        };
+        let is_named_after_record = |same: &[&Version]| {
+            let mut names = same.iter().filter_map(|version| version.subject.name().strip_prefix(&prefix)).peekable();
+            names.peek().is_some() && self.parse(same[0]).is_ok_and(|it| names.any(|name| it.has_record_name(name)))
+        };
+        versions.chunk_by(|a, b| a.guid == b.guid).any(is_named_after_record)
+    }
+}
