@@ -17,7 +17,24 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("config", &["model", "java_regex"]),
     ("metadata", &["model", "wire"]),
     ("quotas", &["model"]),
-    ("controller", &["model", "machine", "metadata", "config", "quotas", "security"]),
+    ("controller", &["model", "machine", "metadata", "config", "quotas", "security", "mirroring"]),
+    ("mirroring", &["config", "java_regex", "metadata", "model"]),
+    (
+        "mirrors",
+        &[
+            "channels",
+            "client",
+            "config",
+            "host",
+            "metadata",
+            "mirroring",
+            "model",
+            "replicas",
+            "replication",
+            "storage",
+            "telemetry",
+        ],
+    ),
     ("groups", &["model", "machine", "wire", "java_regex"]),
     ("registry", &["model", "schemas"]),
     ("replication", &["model"]),
@@ -48,6 +65,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     (
         "replicas",
         &[
+            "mirroring",
             "model",
             "wire",
             "metadata",
@@ -67,6 +85,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     (
         "tools",
         &[
+            "mirroring",
             "model",
             "wire",
             "metadata",
@@ -111,8 +130,20 @@ const ALLOWED: &[(&str, &[&str])] = &[
     (
         "sim",
         &[
-            "broker", "checks", "client", "config", "history", "host", "metadata", "model", "quorum", "replicas",
-            "seed", "tiering", "wire",
+            "broker",
+            "checks",
+            "client",
+            "config",
+            "history",
+            "host",
+            "metadata",
+            "model",
+            "quorum",
+            "replicas",
+            "seed",
+            "tiering",
+            "wire",
+            "mirroring",
         ],
     ),
     ("history", &[]),
@@ -131,6 +162,8 @@ const ALLOWED_IN_TESTS: &[(&str, &[&str])] = &[
 ];
 
 const ALL_BELOW_BROKER: &[&str] = &[
+    "mirroring",
+    "mirrors",
     "java_regex",
     "registry",
     "remote_storage",
@@ -164,6 +197,7 @@ const ALL_BELOW_BROKER: &[&str] = &[
 ];
 
 const ALL_BELOW_CONTROLLER_SERVER: &[&str] = &[
+    "mirroring",
     "model",
     "wire",
     "metadata",
@@ -184,6 +218,7 @@ const ALL_BELOW_CONTROLLER_SERVER: &[&str] = &[
 /// Crates without I/O: data types and decision logic. No crate in [`EFFECTS`] may be among their direct or transitive
 /// dependencies.
 pub const PURE: &[&str] = &[
+    "mirroring",
     "telemetry",
     "model",
     "wire",

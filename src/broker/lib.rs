@@ -14,6 +14,7 @@ mod handlers;
 mod internal_topics;
 mod lifecycle;
 mod metrics;
+mod mirror_link;
 mod node;
 #[cfg(test)]
 mod node_tests;

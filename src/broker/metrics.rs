@@ -93,6 +93,7 @@ pub struct BrokerSources {
     pub lifecycle: Arc<BrokerLifecycle>,
     pub connector: Connector,
     pub registry: Option<Arc<SchemaRegistry>>,
+    pub mirrors: Arc<mirrors::Mirrors>,
 }
 
 /// The parts of a node that its metrics are read from.
@@ -227,6 +228,7 @@ impl NodePages {
             replicas::write(&mut page, &broker.replicas);
             remote_storage::write(&mut page, &broker.replicas);
             groups.write(&mut page);
+            broker.mirrors.write_metrics(&mut page);
             broker.registry.iter().for_each(|registry| registry.write_metrics(&mut page));
             broker.share.delivery.write_metrics(&mut page);
             broker.metrics.clients.write(&mut page, host::clock::uptime());

@@ -7,6 +7,7 @@ use config::NodeConfig;
 use controller_server::{Controllers, is_forwardable};
 use host::sync::Mutex;
 use host::task::BoxFuture;
+use mirrors::Mirrors;
 use model::NodeId;
 use replicas::{Alarm, DelayedFetchLimit, MetadataCache, Published, ReplicaManager};
 use replication::fetch_sessions::FetchSessions;
@@ -19,6 +20,7 @@ use wire::{ApiKey, ApiRequestHandler, Context, Handle, ServeResult, ThrottleTime
 use crate::client_quotas::QuotaManagers;
 use crate::groups::GroupCoordinators;
 use crate::metrics::BrokerMetrics;
+use crate::mirror_link::MirrorLink;
 use crate::peers::{Connector, OwnHandler};
 use crate::schema_registry::SchemaRegistry;
 use crate::security::Security;
@@ -35,6 +37,7 @@ pub struct Node {
     pub share: Arc<Share>,
     /// `None` if the schema registry is off.
     pub registry: Option<Arc<SchemaRegistry>>,
+    pub mirrors: Arc<Mirrors>,
     pub security: Arc<Security>,
     pub quotas: Arc<QuotaManagers>,
     /// The channel to the active controller.
@@ -104,6 +107,8 @@ impl Node {
         let security = Arc::new(security);
         let registry =
             config.registry.clone().map(|config| SchemaRegistry::new(config, connector, &replicas, &security));
+        let mirrors =
+            Mirrors::new(&replicas, connector.channel.clone(), Box::new(MirrorLink(connector.controllers.clone())));
         Arc::new_cyclic(|me: &Weak<Self>| {
             let share = Arc::new(Share::new(connector, replicas.clone(), me));
             Self {
@@ -116,6 +121,7 @@ impl Node {
                 share,
                 transactions: Arc::new(TransactionCoordinators::new(connector, me.clone(), me.clone())),
                 registry,
+                mirrors,
                 security,
                 quotas: QuotaManagers::new(&config, &metadata.published().image),
                 controllers: connector.controllers.clone(),

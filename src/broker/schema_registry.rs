@@ -154,6 +154,9 @@ impl SchemaRegistry {
                 .map_err(Failure::unavailable)?;
             return Err(Failure::unavailable("it is being created"));
         };
+        if self.is_mirrored() {
+            return Err(Code::NotPermitted.with(format!("a mirror copies {TOPIC}, so the registry only reads")).into());
+        }
         self.copy.check_policy()?;
         let answer = if source.leader == metadata.id() {
             let end = self.writer.at_end(&self.copy).await?;
@@ -170,6 +173,12 @@ impl SchemaRegistry {
             let _ = host::task::timeout(STALE_AFTER, self.copy.current()).await;
         }
         Ok(answer)
+    }
+
+    fn is_mirrored(&self) -> bool {
+        self.connector
+            .metadata
+            .with_image(|image| mirroring::Tag::of(image, TOPIC).is_some_and(|it| !it.state.has_ended()))
     }
 
     async fn forward(&self, job: &Job, source: Source) -> Result<RegistryAnswer, Failure> {
@@ -210,7 +219,7 @@ impl SchemaRegistry {
 
     async fn follow_once(&self) -> Result<(), Failure> {
         let view = self.copy.current().await?;
-        let Some(source) = view.source else { return Ok(()) };
+        let Some(source) = view.source.filter(|_| !self.is_mirrored()) else { return Ok(()) };
         self.copy.check_policy()?;
         if source.leader == self.connector.metadata.id() && !view.state.upkeep().is_empty() {
             let end = self.writer.at_end(&self.copy).await?;

@@ -6,10 +6,11 @@
 //! - [`JsonWebKeys`] caches the keys that verify OAUTHBEARER tokens.
 //!
 //! For the connections that a node opens:
-//! - [`inter_broker_channel`] and [`controller_channel`] lead to other nodes, and [`client_channel`] leads a command
-//!   to a cluster.
+//! - [`inter_broker_channel`] and [`controller_channel`] lead to other nodes, and [`channel_of_client`] leads a
+//!   command or a mirror to a cluster.
 //! - [`UserListener`] leads to the node itself, on behalf of the web console's users.
 
+mod client_settings;
 mod error;
 mod json_web_keys;
 mod login_settings;
@@ -19,10 +20,11 @@ mod sasl_listener;
 mod token_login;
 mod user_listener;
 
+pub use client_settings::channel_of_client;
 pub use error::{SaslProblem, SettingsError};
 pub use json_web_keys::{JsonWebKeys, KeySource};
 pub use login_settings::LoginSettings;
-pub use outbound::{client_channel, controller_channel, inter_broker_channel};
+pub use outbound::{controller_channel, inter_broker_channel};
 pub use principal::{CertificateError, MappingRulesError, principal_mapper, principal_of_certificate};
 pub use sasl_listener::{KerberosRules, SaslListener, TokenRules};
 pub use user_listener::UserListener;

@@ -35,7 +35,7 @@ pub fn inter_broker_channel(shared_config: &SharedConfig) -> Result<ChannelBuild
 ///
 /// # Errors
 /// As for [`inter_broker_channel`], or the login module has no credentials.
-pub fn client_channel(shared_config: &SharedConfig) -> Result<ChannelBuilder, SettingsError> {
+pub(crate) fn client_channel(shared_config: &SharedConfig) -> Result<ChannelBuilder, SettingsError> {
     let config = shared_config.load_full();
     let listener = &config.listeners.inter_broker;
     channel(shared_config, listener, login(&config, listener, INTER_BROKER_MECHANISM)?)

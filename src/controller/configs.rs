@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use config::Scope;
 use metadata::records::ConfigRecord;
 use metadata::{ConfigResource, Image, MetadataVersion, ResourceType};
+use mirroring::is_state_key;
 use model::{ErrorCode, NodeId, TopicName};
 
 use request::{once, parse, repeated, scope, unknown_type};
@@ -21,7 +22,7 @@ use crate::{
 
 pub(crate) const MIN_ISR: &str = "min.insync.replicas";
 const CORDONED: &str = "cordoned.log.dirs";
-const LONGEST_VALUE: usize = i16::MAX as usize;
+pub(crate) const LONGEST_VALUE: usize = i16::MAX as usize;
 /// The maximum number of bytes that one request may write as resource names. Each changed key gets its own record, and
 /// each record repeats the resource name, so a name counts once per key.
 const MAX_NAME_BYTES: usize = 8 << 20;
@@ -64,7 +65,7 @@ impl Controller {
                 .and_then(|()| parse(resource, &sets))
                 .and_then(|changes| check_broker_name(resource).map(|()| changes))
                 .and_then(|mut changes| {
-                    for (key, _) in image.config(resource).into_iter().flatten() {
+                    for (key, _) in image.config(resource).into_iter().flatten().filter(|(key, _)| !is_state_key(key)) {
                         changes.entry(key).or_insert(ConfigOperation::Delete);
                     }
                     self.alter_resource(image, resource, &changes, false)
@@ -85,6 +86,9 @@ impl Controller {
         changes: &BTreeMap<&str, ConfigOperation<'_>>,
         is_new: bool,
     ) -> Result<Vec<ConfigRecord>, ApiError> {
+        if let Some(key) = changes.keys().find(|key| is_state_key(key)) {
+            return Err(ApiError::new(ErrorCode::InvalidConfig, format!("Only `ottla mirror` changes {key}.")));
+        }
         let current = to_settings(image.config(resource));
         let mut wanted = current.clone();
         // Ignore stored keys that this version of Ottla does not support (`SupportedConfigChecker`). Otherwise one such
@@ -240,7 +244,7 @@ fn kafka_spelling(resource: &ConfigResource, key: &str, value: &str) -> Option<S
     config::kafka_spelling(scope(resource.kind)?, key, value)
 }
 
-fn config_record(resource: &ConfigResource, key: &str, value: Option<String>) -> ConfigRecord {
+pub(crate) fn config_record(resource: &ConfigResource, key: &str, value: Option<String>) -> ConfigRecord {
     let (resource_type, resource_name) = (resource.kind.0, resource.name.clone());
     ConfigRecord { resource_type, resource_name, name: key.to_owned(), value, ..Default::default() }
 }

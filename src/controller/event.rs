@@ -39,6 +39,8 @@ pub enum Event {
     BrokerHeartbeat(BrokerHeartbeat),
     /// What a broker of Ottla adds to its heartbeat.
     BrokerReport(BrokerReport),
+    /// Changes a mirror or its topics.
+    ChangeMirror(crate::ChangeMirror),
     /// Evidence that a broker's process has ended, though its session has not expired.
     BrokerUnreachable(BrokerUnreachable),
     /// Fences a broker, whatever the state of its session.

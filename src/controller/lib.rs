@@ -32,6 +32,7 @@ mod event;
 mod features;
 mod invariants;
 mod isr;
+mod mirrors;
 mod missing_replicas;
 mod partition_change;
 mod partition_quota;
@@ -62,6 +63,7 @@ pub use configs::{altered_configs, check_logins_unchanged};
 pub use delegation_tokens::{ChangeDelegationToken, CreateDelegationToken};
 pub use event::*;
 pub use features::invalid_feature_update;
+pub use mirrors::{ChangeMirror, MIRRORS_FEATURE};
 pub use model::ApiError;
 pub use partition_quota::has_partition_quotas;
 pub use reassignment::list_reassignments;
@@ -172,6 +174,7 @@ impl Controller {
             Event::BrokerHeartbeat(request) => self.broker_heartbeat(image, at, request),
             Event::BrokerUnreachable(report) => self.broker_unreachable(image, at, report),
             Event::BrokerReport(report) => self.broker_report(image, at, report),
+            Event::ChangeMirror(request) => self.change_mirror(image, request),
             Event::FenceBroker(broker) => self.fence_broker(image, broker),
             Event::UnregisterBroker(broker) => self.unregister_broker(image, broker),
             Event::AlterPartition(request) => self.alter_partition(image, request),

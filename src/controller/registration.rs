@@ -100,6 +100,7 @@ impl Controller {
                 format!("Expected cluster ID {expected}, but got cluster ID {}", request.cluster_id),
             ));
         }
+        crate::mirrors::check_broker(image, &request.features)?;
         let existing = image.brokers.get(&request.broker);
         let other = existing.filter(|it| it.incarnation_id != request.incarnation);
         if self.sessions.is_valid(request.broker) && other.is_some_and(|it| !self.replaces_ended_process(it, request)) {

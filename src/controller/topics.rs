@@ -8,6 +8,7 @@ mod delete;
 use model::ErrorCode;
 
 use crate::ApiError;
+pub(crate) use create_partitions::new_partitions;
 
 /// The maximum number of partitions in one CreateTopics request, so that its records fit into one batch.
 const MAX_PARTITIONS: i64 = 10_000;

@@ -117,6 +117,10 @@ impl History {
         match record {
             Record::Partition(record) => {
                 let Some(topic) = before.topic_by_id(record.topic_id) else { return };
+                // A mirror raises the leader epoch in this way.
+                if topic.partitions.contains_key(&record.partition_id) {
+                    return;
+                }
                 self.add(Reason::Known(Cause::Created), || ChangedPartition {
                     topic: topic.name.clone(),
                     partition: record.partition_id,

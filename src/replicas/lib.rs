@@ -43,7 +43,7 @@ pub use manager::{ReplicaManager, append, delayed_produce, delete_records, fetch
 pub use metadata_cache::{BrokerAddress, MetadataCache, Published};
 pub use metrics::ReplicaMetrics;
 pub use move_progress::MoveProgress;
-pub use partition::{LeaderAppend, LeaderAppendError, Partition};
+pub use partition::{Copied, LeaderAppend, LeaderAppendError, Partition};
 pub use partitions::Partitions;
 pub use purgatory::{Alarm, DelayedFetchLimit, FetchIsolation, Watchers};
 pub use start_error::StartError;

@@ -4,6 +4,7 @@ mod following;
 mod future_replica;
 mod health;
 mod invariants;
+mod mirrored;
 mod queries;
 mod rest;
 mod role_lock;
@@ -23,7 +24,7 @@ use replication::follower::TopicIdPartition;
 use replication::leader::{
     FollowerFetch, IsrChange, IsrChangeResult, IsrConfig, Leader, LeaderEffects, PartitionLeadership,
 };
-use replication::validate::{Rules, Validated};
+use replication::validate::{Rules, Validated, Writers};
 use storage::log::{AppendError, Log, LogAppendInfo, StorageError};
 use telemetry::TopicMetrics;
 
@@ -31,6 +32,7 @@ use crate::brokers::Brokers;
 use crate::purgatory::{Alarms, DelayedFetches, Watchers};
 pub use following::{FetchedRecords, FollowerError};
 pub use future_replica::{FutureReplica, ReplaceLogError};
+pub use mirrored::Copied;
 use role_lock::RoleLock;
 pub use standing::Standing;
 
@@ -309,7 +311,7 @@ impl Partition {
     ///
     /// # Errors
     /// NOT_LEADER_OR_FOLLOWER if this broker is not the leader, or if a given `epoch` is not the current leader epoch;
-    /// NOT_ENOUGH_REPLICAS; and the errors of the log.
+    /// NOT_ENOUGH_REPLICAS; POLICY_VIOLATION if a mirror copies the partition; and the errors of the log.
     pub fn append(
         &self,
         _turn: &Turn,
@@ -325,6 +327,11 @@ impl Partition {
         let current = self.leader_epoch();
         if self.refuses_writes(acks_all) || epoch.is_some_and(|epoch| epoch != current) {
             return Err(LeaderAppendError::Rejected(ErrorCode::NotLeaderOrFollower));
+        }
+        match self.writers() {
+            Writers::Clients => {}
+            Writers::Mirror => return Err(LeaderAppendError::Rejected(ErrorCode::PolicyViolation)),
+            Writers::EndingMirror => return Err(LeaderAppendError::Rejected(ErrorCode::NotEnoughReplicas)),
         }
         if acks_all {
             leader.lock().check_min_isr().map_err(LeaderAppendError::Rejected)?;

@@ -3,9 +3,10 @@
 use config::{NodeConfig, Scope, TopicConfig, valid_overrides};
 use host::troubles::Trouble;
 use metadata::{ConfigResource, Image};
+use mirroring::{State, Tag};
 use model::batch::{Compression, TimestampType};
 use replication::throttle::Throttled;
-use replication::validate::{AppendOrigin, Rules, TargetCompression};
+use replication::validate::{AppendOrigin, Rules, TargetCompression, Writers};
 use storage::log::{LogConfig, TierConfig};
 
 use crate::throttles::ThrottledReplicas;
@@ -42,6 +43,11 @@ impl TopicSettings {
             Trouble::Config.begin(format_args!("{IGNORED} {topic}"), &error);
             TopicConfig::new(node, &valid_overrides(Scope::Topic, &overrides))
         });
+        let writers = match Tag::of(image, topic).map(|tag| tag.state) {
+            None | Some(State::Stopped) => Writers::Clients,
+            Some(State::Mirroring | State::Paused) => Writers::Mirror,
+            Some(State::Stopping) => Writers::EndingMirror,
+        };
         match config {
             Ok(mut config) => {
                 let is_tiered = node.logs.remote_storage_enable
@@ -53,11 +59,12 @@ impl TopicSettings {
                 let mut settings = Self::from_config(node, &config, is_tiered);
                 let ends = image.topic(topic).into_iter().flat_map(|it| [it.partitions.first(), it.partitions.last()]);
                 settings.log.is_replicated = ends.flatten().any(|(_, partition)| partition.replicas.len() > 1);
+                settings.rules.writers = writers;
                 settings
             }
             Err(_) => Self {
                 log: LogConfig::default(),
-                rules: Rules::default(),
+                rules: Rules { writers, ..Rules::default() },
                 min_insync_replicas: 1,
                 throttled: ThrottledReplicas::default(),
             },
@@ -107,6 +114,7 @@ impl TopicSettings {
             zstd_allowed: true,
             origin: AppendOrigin::Client,
             schemas: topic.schema_demand(),
+            writers: Writers::Clients,
         };
         let throttled = ThrottledReplicas {
             leader: Throttled::of(&topic.leader_replication_throttled_replicas, node.node_id),

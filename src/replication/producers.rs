@@ -221,6 +221,10 @@ impl Producers {
         let last_offset = first_offset.plus(i64::from(batch.last_offset_delta));
         self.end_offset = last_offset.plus(1);
         if !batch.has_producer() {
+            // A mirror ends with such a batch. The ids before it are another cluster's, and this one gives them too.
+            if batch.is_control {
+                self.producers.retain(|_, entry| entry.transaction.is_some());
+            }
             return None;
         }
         let id = batch.producer_id;

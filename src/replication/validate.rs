@@ -71,6 +71,19 @@ pub struct Rules {
     pub origin: AppendOrigin,
     /// What the schema registry checks before the append.
     pub schemas: SchemaDemand,
+    /// Who may write.
+    pub writers: Writers,
+}
+
+/// Who may write to a partition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Writers {
+    /// Producers and coordinators.
+    Clients,
+    /// Only the mirror that copies it.
+    Mirror,
+    /// Only the mirror that is ending its copy. Clients should retry.
+    EndingMirror,
 }
 
 impl Default for Rules {
@@ -88,6 +101,7 @@ impl Default for Rules {
             zstd_allowed: true,
             origin: AppendOrigin::Client,
             schemas: SchemaDemand::default(),
+            writers: Writers::Clients,
         }
     }
 }

@@ -357,6 +357,10 @@ metrics! {
         "Failures of this node that have lasted for ten seconds, by kind. `ottla cluster health` gives their causes.";
     Gauge NON_VOTING_CONTROLLERS "ottla_non_voting_controllers"
         "Controllers that follow the active one as observers. Only the active controller reports it.";
+    Gauge MIRROR_LAG_RECORDS "ottla_mirror_lag_records" "Offsets of the source that the mirrored partitions which this broker leads still lack.";
+    Gauge MIRROR_LAG_SECONDS "ottla_mirror_lag_seconds" "The longest time since one of them was known to have all that its source has. Paused ones do not count.";
+    Gauge MIRROR_FAILED_PARTITIONS "ottla_mirror_failed_partitions" "Mirrored partitions that cannot go on, because they no longer fit their source.";
+    Counter MIRROR_BYTES "ottla_mirror_bytes_total" "Bytes that this broker has fetched from the sources of mirrors.";
     Gauge REGISTRY_SUBJECTS "ottla_schema_registry_subjects" "Subjects in this broker's copy of the schema registry, with the soft-deleted ones.";
     Gauge REGISTRY_SCHEMAS "ottla_schema_registry_schemas" "Schema ids in this broker's copy of the schema registry.";
     Counter REGISTRY_REQUESTS "ottla_schema_registry_requests_total" "Requests of clients to the schema registry, by the class of their status.";

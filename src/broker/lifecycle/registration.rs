@@ -35,6 +35,7 @@ pub fn registration_request(
     registration: BrokerRegistration,
 ) -> BrokerRegistrationRequest {
     let mut abilities = own_fields::request::<BrokerState>();
+    abilities.insert(mirroring::TAG, bytes::Bytes::new());
     if metadata.config().registry.is_some() {
         abilities.extend(own_fields::request::<own_fields::RegistryCall>());
     }

@@ -87,7 +87,8 @@ async fn every_metric_is_reported_and_the_traffic_counted() {
         value(&with_queue, "kafka_server_sharegroupmetrics_recordacknowledgements_total{ackType=\"Reject\"}"),
         1.0
     );
-    for metric in metrics::ALL {
+    // Those of mirrors need a second cluster.
+    for metric in metrics::ALL.iter().filter(|metric| !metric.source.starts_with("ottla_mirror_")) {
         assert!(
             with_queue.contains(&format!("\n# TYPE {} ", metric.name(Naming::Strimzi))),
             "{} is not reported",

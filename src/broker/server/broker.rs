@@ -56,6 +56,7 @@ pub struct RunningBroker {
     isr_changes: Worker,
     tiering: Option<Worker>,
     registry: Option<Worker>,
+    mirrors: Worker,
 }
 
 impl RunningBroker {
@@ -126,6 +127,7 @@ impl RunningBroker {
         lifecycle.unfence().await;
         let server = listening.serve(Arc::new(Service(node.clone())));
         Ok(Self {
+            mirrors: node.mirrors.start(),
             node,
             server,
             lifecycle,
@@ -152,6 +154,7 @@ impl RunningBroker {
             lifecycle: self.lifecycle.clone(),
             connector: self.connector.clone(),
             registry: self.node.registry.clone(),
+            mirrors: self.node.mirrors.clone(),
         })
     }
 
@@ -163,6 +166,7 @@ impl RunningBroker {
         if let Some(registry) = self.registry {
             registry.cancel().await;
         }
+        self.mirrors.cancel().await;
         Worker::stop_all(self.tiering).await;
         self.server.stop(GRACE).await;
         self.cleaner.stop().await;

@@ -17,6 +17,8 @@ keys! {
         "The address on which a broker serves the built-in schema registry, as HOST:PORT or as a port on 127.0.0.1.";
     "ottla.schema.registry.security" String null any(), Medium ReadOnly,
         "The listener whose TLS and logins the schema registry has, or none. Needed if a broker has several listeners, and not all are PLAINTEXT.";
+    "ottla.mirror.secret" Password null any(), Medium ReadOnly,
+        "At least 32 random characters, the same on all brokers. Mirrors store their passwords and private keys encrypted with it.";
     "ottla.remote.storage.url" String null any(), Medium ReadOnly,
         "Where tiered storage keeps segments: s3://BUCKET/PREFIX, az://CONTAINER/PREFIX, gs://BUCKET/PREFIX or file:///PATH. The keys ottla.remote.storage.options.* hold the store's endpoint and credentials.";
     "ottla.remote.storage.cache.bytes" Long "134217728" at_least(16_777_216), Low ReadOnly,

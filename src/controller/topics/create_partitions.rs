@@ -17,7 +17,8 @@ impl Controller {
         let mut results: Vec<_> = duplicates.iter().map(|name| ((*name).to_owned(), Err(duplicate()))).collect();
         for topic in request.topics.iter().filter(|topic| !duplicates.contains(topic.topic.as_str())) {
             let room = MAX_RECORDS.saturating_sub(records.len());
-            let result = new_partitions(image, topic, room, &mut random, &mut self.partition_quota)
+            let result = crate::mirrors::check_growth(image, &topic.topic)
+                .and_then(|()| new_partitions(image, topic, room, &mut random, &mut self.partition_quota))
                 .map(|new| records.extend(new.into_iter().map(Record::from)));
             results.push((topic.topic.clone(), result));
         }
@@ -28,7 +29,7 @@ impl Controller {
     }
 }
 
-fn new_partitions(
+pub(crate) fn new_partitions(
     image: &Image,
     request: &NewPartitions,
     room: usize,

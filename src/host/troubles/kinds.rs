@@ -60,6 +60,7 @@ troubles! {
     Move "move" DEGRADED "sees no progress in the moves to broker",
         "see that it runs, and that the throttle exceeds what producers write, or run `ottla partition move --cancel`";
     DirectoryMove "directory_move" DEGRADED "cannot move between its disks", RETRIES;
+    Mirror "mirror" DEGRADED "cannot copy all of the mirror", "see `ottla mirror describe`, and docs/mirrors.md";
     Compaction "compaction" DEGRADED "cannot compact", RETRIES;
     Uncleanable "uncleanable" DEGRADED "has given up compacting", "remove the cause, then restart the broker";
     Cleanup "cleanup" DEGRADED "cannot delete", RETRIES;

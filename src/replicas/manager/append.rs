@@ -92,6 +92,10 @@ impl ReplicaManager {
             LeaderAppendError::Rejected(error @ ErrorCode::NotEnoughReplicas) => {
                 ProduceError { log_start_offset, ..error.into() }
             }
+            LeaderAppendError::Rejected(error @ ErrorCode::PolicyViolation) => {
+                let message = "a mirror copies this topic: it is read-only until `ottla mirror promote` or `failover`";
+                ProduceError { message: Some(message.to_owned()), ..error.into() }
+            }
             LeaderAppendError::Rejected(error) => error.into(),
             LeaderAppendError::Log(AppendError::Producer(error)) => {
                 ProduceError { log_start_offset, ..error.code().into() }

@@ -147,6 +147,12 @@ impl Log {
         if let Some(gap) = gap.filter(|_| self.is_dense()) {
             self.change_gaps(|gaps| gaps.add_empty(gap)).map_err(|error| self.fail(error))?;
         }
+        // A mirror's batches have the lower epochs of their source. They replace an epoch that has no record.
+        if placed.first().is_some_and(|first| Some(first.info.leader_epoch) < self.latest_epoch())
+            && self.epochs.write().truncate_from_end(end)
+        {
+            self.epochs_unwritten.store(true, Ordering::Release);
+        }
         let at = placed.last().map_or(0, |last| last.info.at + last.info.len);
         let slices = [IoSlice::new(bytes.get(..at).unwrap_or_default())];
         let appended = self.write(&mut writer, &slices, &placed, None, Timestamp::NONE, now)?;

@@ -84,6 +84,11 @@ impl Handle<DescribeClusterRequest> for Node {
                 own_fields::insert(fields, &registry.answer_forwarded(call).await);
             }
         }
+        if request.unknown_tagged_fields.contains_key(&mirroring::TAG) {
+            let rights = self.authorization(context);
+            let may = |operation| rights.cluster(operation);
+            response.unknown_tagged_fields.extend(self.mirrors.answer(&request.unknown_tagged_fields, &may).await);
+        }
         response.into()
     }
 }

@@ -7,6 +7,7 @@ use kafka_protocol::messages::offset_commit_request::OffsetCommitRequestTopic;
 use kafka_protocol::messages::offset_commit_response::{OffsetCommitResponsePartition, OffsetCommitResponseTopic};
 use kafka_protocol::messages::{OffsetCommitResponse, TopicName};
 use metadata::{Image, Topic};
+use mirroring::Tag;
 use model::acl::AclOperation;
 use model::{ErrorCode, LeaderEpoch, Offset, PartitionIndex, TopicId};
 use requests::Authorization;
@@ -31,6 +32,14 @@ impl Handle<OffsetCommit> for Node {
         }
         let (requested, topics) = existing_topics(&self.published().image, &rights, request.topics, by_id, &mut errors);
         if topics.is_empty() {
+            return merge_topics(errors).into();
+        }
+        // A late commit of a mirror would set back a group that has gone on here.
+        let is_mirrored = |topic: &CommitTopic| {
+            self.metadata.with_image(|image| Tag::of(image, &topic.name).is_some_and(|tag| !tag.state.has_ended()))
+        };
+        if request.unknown_tagged_fields.contains_key(&mirroring::TAG) && !topics.iter().all(is_mirrored) {
+            errors.extend(to_response(requested, by_id, Err(ErrorCode::PolicyViolation)));
             return merge_topics(errors).into();
         }
         let commit = groups::OffsetCommit {

@@ -52,6 +52,6 @@ impl Node {
     ) -> Result<(LeaderEpoch, Offset), ErrorCode> {
         let partition = self.replicas.partitions.replica_by_name(topic, PartitionIndex(index))?;
         partition.check_leads(current_epoch)?;
-        Ok(partition.log().end_offset_for_epoch(LeaderEpoch(requested_epoch)))
+        Ok(partition.end_offset_for_epoch(LeaderEpoch(requested_epoch)))
     }
 }

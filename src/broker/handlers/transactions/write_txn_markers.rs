@@ -107,6 +107,13 @@ impl Node {
         now: Timestamp,
         pending: &mut PendingMarkers,
     ) -> ErrorCode {
+        // A mirrored partition has refused the transaction's records, so it needs no marker.
+        let is_mirrored = || partition.writers() == replication::validate::Writers::Mirror;
+        if is_mirrored() {
+            let is_current = Box::pin(crate::internal_topics::controller::catch_up(&self.controllers)).await.is_ok();
+            let is_sure = is_current && is_mirrored() && partition.is_leader();
+            return if is_sure { ErrorCode::None } else { ErrorCode::NotLeaderOrFollower };
+        }
         let Some(turn) = partition.write_turn().await else { return ErrorCode::NotLeaderOrFollower };
         match partition.append(&turn, batch, None, true, now) {
             Ok(append) => match append.acknowledged {

@@ -1,7 +1,7 @@
 //! BrokerRegistration v0 to v4: registers a broker's new incarnation, and returns its broker epoch (KIP-631, KIP-858,
 //! KIP-966).
 
-use controller::{Event, REGISTRY_FEATURE, REPORTS_FEATURE, RegisterBroker, Reply};
+use controller::{Event, MIRRORS_FEATURE, REGISTRY_FEATURE, REPORTS_FEATURE, RegisterBroker, Reply};
 use kafka_protocol::messages::{BrokerRegistrationRequest, BrokerRegistrationResponse};
 use metadata::records::{BrokerEndpoint, BrokerFeature};
 use model::acl::AclOperation;
@@ -47,12 +47,16 @@ impl Handle<BrokerRegistrationRequest> for ControllerNode {
             .then(|| BrokerFeature { name: REPORTS_FEATURE.to_owned(), ..BrokerFeature::default() });
         let registry = own_fields::is_requested::<own_fields::RegistryCall>(&request.unknown_tagged_fields)
             .then(|| BrokerFeature { name: REGISTRY_FEATURE.to_owned(), ..BrokerFeature::default() });
+        let mirrors = request
+            .unknown_tagged_fields
+            .contains_key(&mirroring::TAG)
+            .then(|| BrokerFeature { name: MIRRORS_FEATURE.to_owned(), ..BrokerFeature::default() });
         let registration = RegisterBroker {
             broker: NodeId(request.broker_id.0),
             cluster_id: ClusterId(request.cluster_id.to_string()),
             incarnation: Uuid::from(request.incarnation_id),
             endpoints: endpoints.collect(),
-            features: features.chain(reports).chain(registry).collect(),
+            features: features.chain(reports).chain(registry).chain(mirrors).collect(),
             rack: owned_or_none(request.rack),
             log_dirs: request.log_dirs.into_iter().map(Uuid::from).collect(),
             previous_epoch: BrokerEpoch(request.previous_broker_epoch),

@@ -198,7 +198,7 @@ fn diverging(partition: &Partition, requested: &FetchPartition) -> Result<Option
     if requested.last_fetched_epoch < 0 {
         return Ok(None);
     }
-    let (epoch, end) = partition.log().end_offset_for_epoch(LeaderEpoch(requested.last_fetched_epoch));
+    let (epoch, end) = partition.end_offset_for_epoch(LeaderEpoch(requested.last_fetched_epoch));
     let start = partition.log().start_offset();
     if requested.fetch_offset < start {
         return Err(ReadFailure::BelowLogStart(start));

@@ -1,0 +1,200 @@
+//! The state of mirrors and of their topics.
+
+mod topics;
+
+use metadata::records::{BrokerFeature, PartitionRecord, ProducerIdsRecord};
+use metadata::{ConfigResource, Image, Record};
+use mirroring::{Change, Changed, Definition, Refusal, State, Tag};
+use model::{BrokerEpoch, ErrorCode, LeaderEpoch, NodeId, PartitionEpoch, PartitionIndex, ProducerId, TopicId};
+
+use crate::configs::{LONGEST_VALUE, config_record};
+use crate::topics::policy;
+use crate::{ApiError, Controller, Decision, Reply};
+
+/// Marks the registration of a broker that runs mirrors.
+pub const MIRRORS_FEATURE: &str = "ottla.mirrors";
+
+/// How far a leader epoch is raised above the source's, so that not each election there needs a change here.
+const EPOCH_LEAD: i32 = 10;
+/// The same for the next producer id.
+const PRODUCER_ID_LEAD: i64 = 1_000_000_000;
+
+/// A change that a broker asks for.
+#[derive(Clone, Debug, PartialEq)]
+pub struct ChangeMirror {
+    /// The broker.
+    pub broker: NodeId,
+    /// Its epoch.
+    pub epoch: BrokerEpoch,
+    /// The change.
+    pub change: Change,
+    /// An id for each topic that may be created.
+    pub topic_ids: Vec<TopicId>,
+}
+
+impl Controller {
+    pub(crate) fn change_mirror(&mut self, image: &Image, request: ChangeMirror) -> Decision {
+        let mut failures = Changed::new();
+        // A topic must not exist without its tag.
+        let atomic = matches!(request.change, Change::Copy { .. });
+        match self.mirror_records(image, request, &mut failures) {
+            Ok(records) => Decision { records, reply: Reply::ChangeMirror(Ok(failures)), atomic },
+            Err(refusal) => Decision::reply(Reply::ChangeMirror(Err(refusal))),
+        }
+    }
+
+    fn mirror_records(
+        &mut self,
+        image: &Image,
+        request: ChangeMirror,
+        failures: &mut Changed,
+    ) -> Result<Vec<Record>, Refusal> {
+        let ChangeMirror { broker, epoch, change, topic_ids } = request;
+        crate::brokers::check_epoch(image, broker, epoch)?;
+        match change {
+            Change::Define { mirror, definition, replaces } => define(image, &mirror, *definition, replaces),
+            Change::Delete { mirror } => delete(image, &mirror),
+            Change::Copy { mirror, topics } => self.copy_topics(image, &mirror, topics.iter().zip(topic_ids), failures),
+            Change::Move { mirror, topics, to } => move_to(image, &mirror, &topics, to),
+            Change::Open { mirror, topics } => {
+                Ok(topics.iter().filter_map(|(name, epochs)| open(image, &mirror, name, epochs)).collect())
+            }
+            Change::Raise { mirror, epochs, producer_id } => {
+                let mut records = Vec::from_iter(epochs.iter().filter_map(|it| raise_epoch(image, &mirror, it)));
+                if (image.next_producer_id.map_or(0, |id| id.0)..i64::MAX / 2).contains(&producer_id) {
+                    let next_producer_id = ProducerId(producer_id + PRODUCER_ID_LEAD);
+                    records.push(
+                        ProducerIdsRecord {
+                            broker_id: broker,
+                            broker_epoch: epoch,
+                            next_producer_id,
+                            ..Default::default()
+                        }
+                        .into(),
+                    );
+                }
+                Ok(records)
+            }
+        }
+    }
+}
+
+fn runs_mirrors(features: &[BrokerFeature]) -> bool {
+    features.iter().any(|feature| feature.name == MIRRORS_FEATURE)
+}
+
+/// Refuses a broker that would let producers write to a copy.
+pub(crate) fn check_broker(image: &Image, features: &[BrokerFeature]) -> Result<(), ApiError> {
+    match Definition::names(image).next().filter(|_| !runs_mirrors(features)) {
+        Some(name) => Err(ApiError::new(
+            ErrorCode::UnsupportedVersion,
+            format!("The broker cannot run the mirror {name}. Stop and delete that first."),
+        )),
+        None => Ok(()),
+    }
+}
+
+/// Refuses more partitions than the source has.
+pub(crate) fn check_growth(image: &Image, topic: &str) -> Result<(), ApiError> {
+    match Tag::of(image, topic).filter(|tag| tag.state != State::Stopped) {
+        Some(tag) => Err(policy(&format!("The mirror {} copies {topic}: add partitions at its source.", tag.mirror))),
+        None => Ok(()),
+    }
+}
+
+fn definition_record(name: &str, definition: Option<&Definition>) -> Record {
+    config_record(
+        &Definition::resource(),
+        &format!("{}{name}", Definition::PREFIX),
+        definition.map(Definition::to_text),
+    )
+    .into()
+}
+
+fn tag_record(topic: &str, tag: Option<Tag<'_>>) -> Record {
+    config_record(&ConfigResource::topic(topic), Tag::KEY, tag.map(|tag| tag.to_string())).into()
+}
+
+fn define(image: &Image, name: &str, mut definition: Definition, replaces: bool) -> Result<Vec<Record>, Refusal> {
+    mirroring::check_name(name)?;
+    if let Some(broker) = image.brokers.values().find(|broker| !runs_mirrors(&broker.features)) {
+        let id = broker.broker_id;
+        return Err(Refusal::invalid(format!(
+            "broker {id} has not registered as one that runs mirrors: upgrade it, or restart it if the controllers were upgraded after it"
+        )));
+    }
+    if definition.to_text().len() > LONGEST_VALUE {
+        return Err(Refusal::invalid(format!(
+            "a mirror's settings may have {LONGEST_VALUE} bytes: trust only the source's own authority"
+        )));
+    }
+    match Definition::of(image, name) {
+        Ok(old) if old == definition => return Ok(vec![]),
+        Ok(_) if !replaces => {
+            return Err(Refusal::invalid(format!("the mirror {name} exists; --replace gives it new settings")));
+        }
+        Ok(old) if old.source_cluster_id != definition.source_cluster_id => {
+            let (old, new) = (old.source_cluster_id, definition.source_cluster_id);
+            return Err(Refusal::invalid(format!("the mirror {name} copies the cluster {old}, and this is {new}")));
+        }
+        Ok(old) => definition.state = old.state,
+        Err(_) => {}
+    }
+    Ok(vec![definition_record(name, Some(&definition))])
+}
+
+fn delete(image: &Image, name: &str) -> Result<Vec<Record>, Refusal> {
+    if Definition::names(image).all(|known| known != name) {
+        Definition::of(image, name)?;
+    }
+    let topics = Tag::all_of(image, name);
+    if let Some((topic, tag)) = topics.iter().find(|(_, tag)| tag.state != State::Stopped) {
+        let (topic, state) = (&topic.name, tag.state.name());
+        return Err(Refusal::invalid(format!(
+            "the topic {topic} is {state}: run `ottla mirror promote` or `failover` first"
+        )));
+    }
+    Ok(topics.iter().map(|(topic, _)| tag_record(&topic.name, None)).chain([definition_record(name, None)]).collect())
+}
+
+fn move_to(image: &Image, name: &str, names: &[String], to: State) -> Result<Vec<Record>, Refusal> {
+    let (definition, to, mut records) = (Definition::of(image, name)?, to.min(State::Stopping), Vec::new());
+    let ended = |what: &str| Err(Refusal::invalid(format!("{what} has stopped, and cannot be mirrored again")));
+    let state = if to.has_ended() { State::Stopped } else { to };
+    if names.is_empty() && definition.state != state {
+        if definition.state.has_ended() {
+            return ended(name);
+        }
+        records.push(definition_record(name, Some(&Definition { state, ..definition })));
+    }
+    for (topic, tag) in Definition::topics(image, name, names)? {
+        if tag.state.has_ended() && !to.has_ended() && !names.is_empty() {
+            return ended(&topic.name);
+        }
+        if !tag.state.has_ended() && tag.state != to {
+            records.push(tag_record(&topic.name, Some(Tag { state: to, ..tag })));
+        }
+    }
+    Ok(records)
+}
+
+/// A later leader seals again, and would then forget the first new producers.
+fn open(image: &Image, mirror: &str, name: &str, sealed_in: &[i32]) -> Option<Record> {
+    let tag = Tag::of(image, name).filter(|tag| tag.mirror == mirror && tag.state == State::Stopping)?;
+    let epochs = image.topic(name)?.partitions.values().map(|partition| &partition.leader_epoch.0);
+    epochs.eq(sealed_in).then(|| tag_record(name, Some(Tag { state: State::Stopped, ..tag })))
+}
+
+/// A PartitionChangeRecord could add only one.
+fn raise_epoch(image: &Image, mirror: &str, (name, index, above): &(String, i32, i32)) -> Option<Record> {
+    Tag::of(image, name).filter(|tag| tag.mirror == mirror && !tag.state.has_ended())?;
+    let (topic, partition_id) = (image.topic(name)?, PartitionIndex(*index));
+    let partition = topic.partitions.get(&partition_id)?;
+    (partition.leader_epoch.0..i32::MAX / 2).contains(above).then_some(())?;
+    let (leader_epoch, partition_epoch) =
+        (LeaderEpoch(above + EPOCH_LEAD), PartitionEpoch(partition.partition_epoch.0 + 1));
+    Some(
+        PartitionRecord { topic_id: topic.id, partition_id, leader_epoch, partition_epoch, ..partition.to_record() }
+            .into(),
+    )
+}

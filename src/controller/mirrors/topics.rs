@@ -1,0 +1,92 @@
+//! Creates and changes the topics of a mirror, by the rules for those of clients.
+
+use metadata::{ConfigResource, Image, Record};
+use mirroring::{Changed, Definition, Refusal, State, Tag, TopicCopy};
+use model::TopicId;
+
+use super::tag_record;
+use crate::configs::ConfigOperation;
+use crate::draft::Draft;
+use crate::placement::Random;
+use crate::topics::{MAX_RECORDS, new_partitions, policy};
+use crate::{ApiError, Controller, CreateTopics, NewPartitions, NewTopic, Reply};
+
+/// The number of partitions that a topic gains at once.
+const STEP: i32 = 2_000;
+
+impl Controller {
+    pub(super) fn copy_topics<'a>(
+        &mut self,
+        image: &Image,
+        mirror: &str,
+        topics: impl Iterator<Item = (&'a TopicCopy, TopicId)>,
+        failures: &mut Changed,
+    ) -> Result<Vec<Record>, Refusal> {
+        let (takes_new, mut draft) = (Definition::of(image, mirror)?.state == State::Mirroring, Draft::new(image));
+        for (topic, id) in topics {
+            let (image, records) = draft.next_step();
+            if records.len() > MAX_RECORDS / 2 {
+                break;
+            }
+            let (source_id, seed) = (topic.source_id.parse().unwrap_or_default(), id.0.as_u64_pair().1);
+            let result = match Tag::of(image, &topic.name).filter(|tag| tag.mirror == mirror) {
+                Some(tag) if tag.state == State::Mirroring && !tag.is_replaced_by(source_id) => {
+                    self.change_copy(image, topic, seed)
+                }
+                None if takes_new => self.create_copy(image, topic, id, seed).map(|mut records| {
+                    records.push(tag_record(&topic.name, Some(Tag { mirror, state: State::Mirroring, source_id })));
+                    records
+                }),
+                _ => Err(policy("it is not being mirrored")),
+            };
+            match result {
+                Ok(more) => records.extend(more),
+                Err(error) => failures.push((topic.name.clone(), Refusal::from(error).message)),
+            }
+        }
+        Ok(draft.into_records())
+    }
+
+    fn create_copy(
+        &mut self,
+        image: &Image,
+        topic: &TopicCopy,
+        id: TopicId,
+        seed: u64,
+    ) -> Result<Vec<Record>, ApiError> {
+        let new = NewTopic {
+            name: topic.name.clone(),
+            id,
+            partitions: topic.partitions.min(STEP),
+            replication_factor: topic.replication_factor,
+            assignments: vec![],
+            configs: topic.configs.clone().into_iter().filter(|(_, value)| value.is_some()).collect(),
+            describable: false,
+        };
+        let decision = self.create_topics(image, CreateTopics { topics: vec![new], validate_only: false, seed });
+        if let Reply::CreateTopics(results) = decision.reply {
+            results?.into_iter().try_for_each(|it| it.result.map(drop))?;
+        }
+        Ok(decision.records)
+    }
+
+    fn change_copy(&mut self, image: &Image, topic: &TopicCopy, seed: u64) -> Result<Vec<Record>, ApiError> {
+        // Partitions come first: a config that is refused here must not keep records from being copied.
+        let current = image.topic(&topic.name).map_or(0, |it| it.partitions.size() as i32);
+        if topic.partitions > current {
+            let wanted = NewPartitions {
+                topic: topic.name.clone(),
+                count: topic.partitions.min(current + STEP),
+                assignments: None,
+            };
+            let new = new_partitions(image, &wanted, MAX_RECORDS, &mut Random::new(seed), &mut self.partition_quota)?;
+            return Ok(new.into_iter().map(Record::from).collect());
+        }
+        let changes = topic
+            .configs
+            .iter()
+            .map(|(key, value)| (key.as_str(), value.as_deref().map_or(ConfigOperation::Delete, ConfigOperation::Set)));
+        let records = self.alter_resource(image, &ConfigResource::topic(&topic.name), &changes.collect(), false)?;
+        Ok(self.with_cleared_elr(image, records))
+    }
+}

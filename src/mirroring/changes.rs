@@ -1,0 +1,44 @@
+//! What brokers ask of the controller, in an AllocateProducerIds request. Each change can be repeated.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use crate::{Definition, State};
+
+/// A change to the metadata. Its first field is the name of the mirror.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[allow(missing_docs)] // Each variant explains its fields.
+pub enum Change {
+    /// Creates a mirror, or with `replaces` gives one new settings.
+    Define { mirror: String, definition: Box<Definition>, replaces: bool },
+    /// Forgets a mirror whose topics have all stopped.
+    Delete { mirror: String },
+    /// Creates topics, or changes their partitions and configs, as far as one batch of records goes.
+    Copy { mirror: String, topics: Vec<TopicCopy> },
+    /// Raises the leader epochs of partitions, and the next producer id, above these.
+    Raise { mirror: String, epochs: Vec<(String, i32, i32)>, producer_id: i64 },
+    /// Pauses, resumes or begins to stop `topics`; if that is empty, all of them and the mirror.
+    Move { mirror: String, topics: Vec<String>, to: State },
+    /// Opens topics that are stopping, if their partitions are still in the leader epochs in which they were sealed.
+    Open { mirror: String, topics: Vec<(String, Vec<i32>)> },
+}
+
+/// The topics that could not be changed, each with the reason.
+pub type Changed = Vec<(String, String)>;
+
+/// A topic as it should be.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TopicCopy {
+    /// The name.
+    pub name: String,
+    /// The id at the source.
+    pub source_id: String,
+    /// The number of partitions.
+    pub partitions: i32,
+    /// Only for a new topic.
+    pub replication_factor: i16,
+    /// The configs to set or to remove.
+    pub configs: BTreeMap<String, Option<String>>,
+}

@@ -1,0 +1,77 @@
+//! Which configs of a topic follow the source.
+
+use std::collections::BTreeMap;
+
+use config::{NodeConfig, Scope, Settings};
+use model::InternalTopic;
+
+/// The starts of the keys that concern a cluster's own replicas and disks.
+const LOCAL: [&str; 7] = ["min.insync.", "unclean.", "leader.", "follower.", "flush.", "preallocate", "internal."];
+/// These are copied once, if this cluster has tiered storage.
+const TIERS: [&str; 2] = ["remote.", "local."];
+/// These are copied even from the source's defaults. Another default would delete records, or refuse them.
+const VITAL: [&str; 7] = [
+    "cleanup.policy",
+    "retention.ms",
+    "retention.bytes",
+    "delete.retention.ms",
+    "min.compaction.lag.ms",
+    "max.message.bytes",
+    "message.timestamp.type",
+];
+
+/// The effective configs of a topic at the source, each with true if the topic itself sets it.
+pub type SourceConfigs = BTreeMap<String, (String, bool)>;
+
+/// Returns the configs to set or remove. `current` has the topic's own configs here, unless it is new. `defaults` has
+/// those that it would inherit.
+pub fn config_changes(
+    node: &NodeConfig,
+    defaults: &Settings,
+    topic: &str,
+    source: &SourceConfigs,
+    current: Option<&Settings>,
+) -> BTreeMap<String, Option<String>> {
+    let mut changes = BTreeMap::new();
+    for key in config::keys(Scope::Topic) {
+        let is_among = |starts: &[&str]| starts.iter().any(|start| key.name.starts_with(start));
+        if is_among(&LOCAL)
+            || (is_among(&TIERS) && (current.is_some() || !node.logs.remote_storage_enable))
+            || (config::is_own_topic_key(key.name) && node.registry.is_none())
+        {
+            continue;
+        }
+        let Some((text, is_own)) = source.get(key.name) else { continue };
+        let Ok(value) = key.parse(text).map(|value| value.to_string()) else { continue };
+        let is_vital = VITAL.contains(&key.name) && defaults.get(key.name) != Some(&value);
+        let (wanted, now) = ((*is_own || is_vital).then_some(value), current.and_then(|configs| configs.get(key.name)));
+        if wanted.as_ref() != now {
+            changes.insert(key.name.to_owned(), wanted);
+        }
+    }
+    if current.is_none() && topic == InternalTopic::Schemas.name() {
+        let safe = [("flush.messages", "1"), ("unclean.leader.election.enable", "false")];
+        changes.extend(safe.map(|(key, value)| (key.to_owned(), Some(value.to_owned()))));
+    }
+    changes
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_copy_keeps_records_as_long_as_the_source_and_has_its_own_replicas() {
+        let node = NodeConfig::from_settings(config::preset::single_node()).unwrap();
+        let pairs = |text: &str| Settings::from_iter(config::parse_properties(&text.replace(' ', "\n")).unwrap());
+        let own = pairs("min.insync.replicas=3 compression.type=lz4 segment.bytes=100 remote.storage.enable=true");
+        let inherited = pairs("retention.ms=-1 retention.bytes=-1 segment.ms=5");
+        let source = [(own, true), (inherited, false)].into_iter();
+        let source = source.flat_map(|(all, is_own)| all.into_iter().map(move |(key, value)| (key, (value, is_own))));
+        let (defaults, current) = (pairs("retention.ms=7 retention.bytes=-1"), pairs("segment.ms=9 flush.ms=1"));
+        assert_eq!(
+            format!("{:?}", config_changes(&node, &defaults, "t", &source.collect(), Some(&current))),
+            r#"{"compression.type": Some("lz4"), "retention.ms": Some("-1"), "segment.ms": None}"#
+        );
+    }
+}

@@ -1,0 +1,185 @@
+//! What a mirror copies, and from where.
+
+use std::collections::BTreeMap;
+
+use java_regex::re2::{Alphabet, Pattern};
+use metadata::{ConfigResource, Image, ResourceType, Topic};
+use model::ErrorCode;
+use serde::{Deserialize, Serialize};
+
+use crate::{Refusal, State, Tag};
+
+const MAX_NAME_BYTES: usize = 100;
+const MAX_PATTERNS: usize = 100;
+
+/// The choices of a mirror's creator.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Settings {
+    /// The source's brokers, as `HOST:PORT,...`.
+    pub source: String,
+    /// The topics to copy. Kafka's internal topics are never among them.
+    pub topics: Selection,
+    /// The groups whose offsets are copied.
+    pub groups: Selection,
+    /// True if the ACLs of those topics and groups are added here.
+    pub copies_acls: bool,
+    /// The limit for each broker.
+    pub max_bytes_per_second: Option<u64>,
+    /// By default, the higher of this cluster's default and the source's, as far as there are brokers.
+    pub replication_factor: Option<i16>,
+    /// The pause between two looks at the source's topics and groups.
+    pub refresh_ms: u64,
+}
+
+/// Regular expressions that must match whole names.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Selection {
+    /// Empty for all names.
+    pub include: Vec<String>,
+    /// These win.
+    pub exclude: Vec<String>,
+}
+
+/// A compiled [`Selection`].
+pub struct Filter {
+    include: Vec<Pattern>,
+    exclude: Vec<Pattern>,
+}
+
+/// A mirror, stored as JSON in the cluster-wide broker config [`Definition::PREFIX`] and its name.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Definition {
+    /// What was asked for.
+    pub settings: Settings,
+    /// The source's cluster id. Another cluster at its address is not copied.
+    pub source_cluster_id: String,
+    /// The client's settings for TLS and SASL, without the secrets.
+    pub client: BTreeMap<String, String>,
+    /// The secrets, encrypted; empty if there are none.
+    pub sealed: String,
+    /// Never [`State::Stopping`].
+    pub state: State,
+}
+
+/// Checks the name of a new mirror.
+///
+/// # Errors
+/// It is empty, too long, or has other characters than a topic's name may.
+pub fn check_name(name: &str) -> Result<(), Refusal> {
+    if (1..=MAX_NAME_BYTES).contains(&name.len())
+        && name.chars().all(|c| c.is_ascii_alphanumeric() || "._-".contains(c))
+    {
+        return Ok(());
+    }
+    Err(Refusal::invalid(format!(
+        "a mirror's name has 1 to {MAX_NAME_BYTES} letters, digits, dots, dashes or underscores"
+    )))
+}
+
+impl Settings {
+    /// Checks the numbers.
+    ///
+    /// # Errors
+    /// One is out of range.
+    pub fn check(&self) -> Result<(), Refusal> {
+        let fault = if !(100..=3_600_000).contains(&self.refresh_ms) {
+            "the refresh interval must be between 100 ms and an hour"
+        } else if self.max_bytes_per_second.is_some_and(|limit| limit < 1_024) {
+            "the throttle must be at least 1 KiB a second"
+        } else if self.replication_factor.is_some_and(|factor| factor < 1) {
+            "the replication factor must be at least 1"
+        } else {
+            return Ok(());
+        };
+        Err(Refusal::invalid(fault))
+    }
+}
+
+impl Selection {
+    /// Compiles the patterns.
+    ///
+    /// # Errors
+    /// One is invalid, or there are too many.
+    pub fn filter(&self) -> Result<Filter, Refusal> {
+        if self.include.len() + self.exclude.len() > MAX_PATTERNS {
+            return Err(Refusal::invalid(format!("there may be {MAX_PATTERNS} patterns; join names with |")));
+        }
+        let one = |text: &String| {
+            Pattern::new(text, Alphabet::Unicode)
+                .map_err(|why| Refusal::invalid(format!("{text} is no regular expression: {why}")))
+        };
+        let all = |texts: &[String]| texts.iter().map(one).collect::<Result<_, _>>();
+        Ok(Filter { include: all(&self.include)?, exclude: all(&self.exclude)? })
+    }
+}
+
+impl Filter {
+    /// Returns true if the name is selected.
+    pub fn takes(&self, name: &str) -> bool {
+        let matches = |patterns: &[Pattern]| patterns.iter().any(|pattern| pattern.matches(name));
+        (self.include.is_empty() || matches(&self.include)) && !matches(&self.exclude)
+    }
+}
+
+impl Definition {
+    /// The start of the config's name.
+    pub const PREFIX: &str = "ottla.mirrors.";
+
+    /// Returns the resource that has the configs.
+    pub fn resource() -> ConfigResource {
+        ConfigResource::new(ResourceType::BROKER, "")
+    }
+
+    /// Returns the names of all mirrors.
+    pub fn names(image: &Image) -> impl Iterator<Item = &str> {
+        image.config(&Self::resource()).into_iter().flatten().filter_map(|(key, _)| key.strip_prefix(Self::PREFIX))
+    }
+
+    /// Returns a mirror.
+    ///
+    /// # Errors
+    /// It does not exist, or cannot be read.
+    pub fn of(image: &Image, name: &str) -> Result<Self, Refusal> {
+        let text = image.config(&Self::resource()).and_then(|configs| configs.get(&format!("{}{name}", Self::PREFIX)));
+        let text =
+            text.ok_or_else(|| Refusal::new(ErrorCode::ResourceNotFound, format!("there is no mirror {name}")))?;
+        serde_json::from_str(text)
+            .map_err(|error| Refusal::invalid(format!("the mirror {name} cannot be read: {error}")))
+    }
+
+    /// Returns the named topics of a mirror, or all if none is named.
+    ///
+    /// # Errors
+    /// One is not a topic of the mirror.
+    pub fn topics<'a>(image: &'a Image, mirror: &str, names: &[String]) -> Result<Vec<(&'a Topic, Tag<'a>)>, Refusal> {
+        let find = |name: &String| {
+            let found = image.topic(name).zip(Tag::of(image, name)).filter(|(_, tag)| tag.mirror == mirror);
+            found.ok_or_else(|| Refusal::invalid(format!("the mirror {mirror} has no topic {name}")))
+        };
+        if names.is_empty() { Ok(Tag::all_of(image, mirror)) } else { names.iter().map(find).collect() }
+    }
+
+    /// Returns the config's value.
+    pub fn to_text(&self) -> String {
+        serde_json::to_string(self).unwrap_or_default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn patterns_match_whole_names_and_exclusions_win() {
+        let filter =
+            Selection { include: vec!["a.*".into(), "b".into()], exclude: vec!["ax".into()] }.filter().unwrap();
+        assert_eq!(["a", "ax", "axe", "b", "ba"].map(|name| filter.takes(name)), [true, false, true, true, false]);
+        assert!(Selection { include: vec!["*".into()], exclude: vec![] }.filter().is_err());
+    }
+
+    #[test]
+    fn the_stored_form_stays_readable() {
+        let text = r#"{"settings":{"source":"a:1","topics":{"include":[],"exclude":["x"]},"groups":{"include":[],"exclude":[]},"copies_acls":false,"max_bytes_per_second":null,"replication_factor":3,"refresh_ms":5000},"source_cluster_id":"c","client":{},"sealed":"","state":"paused"}"#;
+        assert_eq!(serde_json::from_str::<Definition>(text).unwrap().to_text(), text);
+    }
+}

@@ -1,0 +1,67 @@
+//! Messages travel as JSON in a tagged field (KIP-482), which Apache Kafka ignores.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use model::{ApiError, ErrorCode};
+use serde::{Deserialize, Serialize};
+
+use crate::{Answer, Change, Changed, Order};
+
+/// The tag. An empty field in a broker's registration says that it runs mirrors.
+pub const TAG: i32 = 0x4fc0;
+
+/// The tagged fields of a request or a response.
+pub type Fields = BTreeMap<i32, Bytes>;
+
+/// What a field can hold.
+pub trait Message: Sized {
+    /// Returns fields that consist of this message.
+    fn to_fields(&self) -> Fields;
+
+    /// Returns `None` if there is no such field, or this release cannot read it.
+    fn from_fields(fields: &Fields) -> Option<Self>;
+}
+
+macro_rules! messages {
+    ($($message:ty),*) => {$(
+        impl Message for $message {
+            fn to_fields(&self) -> Fields {
+                serde_json::to_vec(self).into_iter().map(|json| (TAG, json.into())).collect()
+            }
+
+            fn from_fields(fields: &Fields) -> Option<Self> {
+                serde_json::from_slice(fields.get(&TAG)?).ok()
+            }
+        }
+    )*};
+}
+
+messages!(Order, Result<Answer, Refusal>, Change, Result<Changed, Refusal>);
+
+/// The reason why an order or a change has failed.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Refusal {
+    /// One of Kafka's error codes.
+    pub code: i16,
+    /// The cause in words.
+    pub message: String,
+}
+
+impl Refusal {
+    /// Returns a refusal with this code.
+    pub fn new(code: ErrorCode, message: impl Into<String>) -> Self {
+        Self { code: code.code(), message: message.into() }
+    }
+
+    /// Refuses what no retry can help.
+    pub fn invalid(message: impl Into<String>) -> Self {
+        Self::new(ErrorCode::InvalidRequest, message)
+    }
+}
+
+impl From<ApiError> for Refusal {
+    fn from(error: ApiError) -> Self {
+        Self::new(error.code, error.message.unwrap_or_else(|| error.code.name().to_owned()))
+    }
+}

@@ -1,0 +1,28 @@
+//! The decisions of mirrors, which copy topics from another cluster with their offsets.
+//!
+//! A mirror's [`Definition`] and the [`Tag`] of each of its topics are configs in the metadata, so Apache Kafka can read
+//! it. The tools send an [`Order`] to a broker, and brokers send a [`Change`] to the controller.
+
+mod changes;
+mod configs;
+mod definition;
+mod field;
+mod offsets;
+mod orders;
+mod tag;
+
+pub use changes::{Change, Changed, TopicCopy};
+pub use configs::{SourceConfigs, config_changes};
+pub use definition::{Definition, Filter, Selection, Settings, check_name};
+pub use field::{Fields, Message, Refusal, TAG};
+pub use offsets::offset_to_commit;
+pub use orders::{Answer, MirrorStatus, Order, PartitionStatus, Plan, PlannedTopic, Progress, TopicStatus};
+pub use tag::{State, Tag};
+
+/// The `client.id` of a mirror, at its source and at its own cluster.
+pub const CLIENT_ID: &str = "ottla-mirror";
+
+/// Returns true for a config that holds the state of a mirror.
+pub fn is_state_key(key: &str) -> bool {
+    key == Tag::KEY || key.starts_with(Definition::PREFIX)
+}

@@ -1,0 +1,165 @@
+//! What the tools ask of a broker, in a DescribeCluster request.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use crate::{Settings, State};
+
+/// An order. Empty `topics` stand for the whole mirror. There is no `Debug`, because one has passwords.
+#[derive(Clone, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[allow(missing_docs)] // Each variant explains its fields.
+pub enum Order {
+    /// Creates a mirror, or with `replaces` gives one new settings, and gives an [`Answer::Plan`]. `client` has a Kafka
+    /// client's settings for TLS and SASL, which must name no file.
+    Create {
+        mirror: String,
+        settings: Box<Settings>,
+        client: BTreeMap<String, String>,
+        replaces: bool,
+        is_dry_run: bool,
+    },
+    /// Gives [`Answer::Mirrors`]. With `is_local`, the broker asks no other.
+    Describe { mirror: Option<String>, is_local: bool },
+    /// Stops copying for now.
+    Pause { mirror: String, topics: Vec<String> },
+    /// Copies again.
+    Resume { mirror: String, topics: Vec<String> },
+    /// Tries once to begin the stop without a loss. Gives [`Answer::Waiting`] or [`Answer::Elsewhere`] if it has not.
+    Promote { mirror: String, topics: Vec<String> },
+    /// Begins the stop without asking the source. The cluster then opens the topics by itself.
+    Failover { mirror: String, topics: Vec<String> },
+    /// Forgets a mirror whose topics have all stopped or were deleted.
+    Delete { mirror: String },
+}
+
+/// The answer to an [`Order`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Answer {
+    /// The order was carried out, with these warnings.
+    Done(Vec<String>),
+    /// What a mirror copies.
+    Plan(Plan),
+    /// The state of mirrors.
+    Mirrors(Vec<MirrorStatus>),
+    /// Repeat the order: these things are still in its way.
+    Waiting(Vec<String>),
+    /// Send the order to this broker.
+    Elsewhere(i32),
+}
+
+/// What a mirror finds at its source.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Plan {
+    /// The source's cluster id.
+    pub source_cluster_id: String,
+    /// The selected topics that the login may see.
+    pub topics: Vec<PlannedTopic>,
+    /// The same for groups.
+    pub groups: Vec<String>,
+    /// What fails, apart from single topics.
+    pub problems: Vec<String>,
+}
+
+/// A topic at the source.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PlannedTopic {
+    /// The name.
+    pub name: String,
+    /// The number of partitions.
+    pub partitions: usize,
+    /// Why it cannot be copied.
+    pub problem: Option<String>,
+}
+
+/// A mirror.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MirrorStatus {
+    /// The name.
+    pub name: String,
+    /// Its settings.
+    pub settings: Settings,
+    /// The source's cluster id.
+    pub source_cluster_id: String,
+    /// Whether it takes on new topics.
+    pub state: State,
+    /// Its topics, by name.
+    pub topics: Vec<TopicStatus>,
+    /// What fails, apart from single partitions.
+    pub problems: Vec<String>,
+    /// The time since the offsets of all groups were last copied, if that is known.
+    pub offsets_age_ms: Option<u64>,
+}
+
+/// A mirrored topic.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TopicStatus {
+    /// The name.
+    pub name: String,
+    /// The state.
+    pub state: State,
+    /// By index; `None` if no leader has answered.
+    pub partitions: Vec<Option<PartitionStatus>>,
+}
+
+/// A mirrored partition, as its leader sees it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PartitionStatus {
+    /// The leader.
+    pub leader: i32,
+    /// Its epoch.
+    pub leader_epoch: i32,
+    /// The log start offset.
+    pub start: i64,
+    /// The offset up to which all in-sync replicas have the copy.
+    pub end: i64,
+    /// True if they also have the end of the mirror, from this leader epoch.
+    pub is_sealed: bool,
+    /// The time since the copy was known to have all that the source has, or else since this leader began.
+    pub lag_ms: u64,
+    /// What this leader has seen.
+    pub progress: Progress,
+}
+
+/// What the leader of a mirrored partition keeps in memory.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Progress {
+    /// The source's high watermark, when it last answered.
+    pub source_end: Option<i64>,
+    /// Why nothing is being copied.
+    pub problem: Option<String>,
+    /// True if the copy no longer fits the source.
+    pub has_failed: bool,
+    /// The end of the log before the stop added its markers.
+    pub copied_end: Option<i64>,
+    /// The number of open transactions that the stop has aborted.
+    pub aborted_transactions: usize,
+}
+
+impl PartitionStatus {
+    /// Returns the number of offsets that the copy lacks, if that is known.
+    pub fn lag(&self) -> Option<i64> {
+        self.progress.source_end.map(|end| end.saturating_sub(self.progress.copied_end.unwrap_or(self.end)).max(0))
+    }
+}
+
+impl MirrorStatus {
+    /// Adds what another broker knows.
+    pub fn merge(&mut self, other: Self) {
+        for theirs in other.topics {
+            let Ok(at) = self.topics.binary_search_by(|topic| topic.name.cmp(&theirs.name)) else { continue };
+            for (ours, theirs) in self.topics[at].partitions.iter_mut().zip(theirs.partitions) {
+                let epoch = |status: &Option<PartitionStatus>| status.as_ref().map(|it| it.leader_epoch);
+                if epoch(&theirs) > epoch(ours) {
+                    *ours = theirs;
+                }
+            }
+        }
+        self.problems.extend(other.problems);
+        self.problems.sort();
+        self.problems.dedup();
+        self.offsets_age_ms = self.offsets_age_ms.into_iter().chain(other.offsets_age_ms).min();
+    }
+}

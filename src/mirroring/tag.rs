@@ -1,0 +1,84 @@
+//! The topic config that ties a topic to its mirror.
+
+use std::fmt;
+
+use metadata::{Image, Topic};
+use model::TopicId;
+use serde::{Deserialize, Serialize};
+
+/// The state of a mirrored topic. That of a mirror says whether it takes on new topics.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum State {
+    /// It is being copied.
+    Mirroring,
+    /// It is not being copied, and takes no writes.
+    Paused,
+    /// Its leaders are aborting open transactions, and making the replicas forget the source's producers.
+    Stopping,
+    /// It is an ordinary topic.
+    Stopped,
+}
+
+impl State {
+    /// Returns the word that is stored and shown.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Mirroring => "mirroring",
+            Self::Paused => "paused",
+            Self::Stopping => "stopping",
+            Self::Stopped => "stopped",
+        }
+    }
+
+    /// Returns true if nothing is ever copied again.
+    pub fn has_ended(self) -> bool {
+        self >= Self::Stopping
+    }
+}
+
+/// The value of [`Tag::KEY`], stored as `MIRROR,STATE,SOURCE_TOPIC_ID`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Tag<'a> {
+    /// The name of the mirror.
+    pub mirror: &'a str,
+    /// The state of the topic.
+    pub state: State,
+    /// The id of the topic at the source; zero if that has no ids.
+    pub source_id: TopicId,
+}
+
+impl<'a> Tag<'a> {
+    /// The name of the topic config.
+    pub const KEY: &'static str = "ottla.mirror";
+
+    /// Returns the tag of a topic. A state of a later release counts as paused.
+    pub fn of(image: &'a Image, topic: &str) -> Option<Self> {
+        let mut parts = image.topic_config(topic, Self::KEY)?.split(',');
+        let (mirror, state) = (parts.next()?, parts.next());
+        let state = [State::Mirroring, State::Stopping, State::Stopped].into_iter().find(|it| Some(it.name()) == state);
+        let source_id = parts.next().and_then(|id| id.parse().ok()).unwrap_or_default();
+        Some(Self { mirror, state: state.unwrap_or(State::Paused), source_id })
+    }
+
+    /// Returns the topics of all mirrors.
+    pub fn all(image: &'a Image) -> impl Iterator<Item = (&'a Topic, Self)> {
+        image.topics().filter_map(|topic| Some((topic, Self::of(image, &topic.name)?)))
+    }
+
+    /// Returns the topics of one mirror.
+    pub fn all_of(image: &'a Image, mirror: &str) -> Vec<(&'a Topic, Self)> {
+        Self::all(image).filter(|(_, tag)| tag.mirror == mirror).collect()
+    }
+
+    /// Returns true if the source's topic with this id is known to be another one.
+    pub fn is_replaced_by(self, id: TopicId) -> bool {
+        !self.source_id.is_zero() && !id.is_zero() && id != self.source_id
+    }
+}
+
+impl fmt::Display for Tag<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{},{},{}", self.mirror, self.state.name(), self.source_id)
+    }
+}

@@ -1,0 +1,168 @@
+//! Gives each mirrored partition that this broker leads to the fetcher for its leader at the source.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use client::cluster::{Address, Cluster};
+use host::clock::{Instant, monotonic};
+use host::task::{JoinSet, restart_on_panic, sleep};
+use host::troubles::{Held, Trouble};
+use metadata::Image;
+use mirroring::{Change, State, Tag};
+use model::{LeaderEpoch, TopicName};
+use replicas::Partition;
+use tokio::sync::watch;
+
+use crate::fetcher::{self, Assignment, Route, Shared};
+use crate::source::{Listing, Obstacle};
+use crate::{Mirror, RETRY_PAUSE, Result};
+
+/// The longest pause between two lookups while a partition is not being copied.
+const MAX_PAUSE: Duration = Duration::from_secs(1);
+/// The same while all are. A frozen leader gives no error.
+const MAX_AGE: Duration = Duration::from_secs(10);
+
+/// A partition that this broker leads.
+pub struct Led<'a> {
+    pub partition: Arc<Partition>,
+    /// The leader epoch in the metadata that has the tag.
+    pub epoch: LeaderEpoch,
+    pub tag: Tag<'a>,
+}
+
+struct Running {
+    address: Address,
+    assignment: watch::Sender<Arc<Assignment>>,
+    _task: JoinSet<()>,
+}
+
+struct Copier {
+    mirror: Mirror,
+    source: Option<Cluster>,
+    shared: Arc<Shared>,
+    /// By the id of the source's broker.
+    fetchers: BTreeMap<i32, Running>,
+    trouble: Option<Held>,
+}
+
+impl Mirror {
+    /// Returns the partitions in this state that the metadata has this broker lead, and whose logs are open.
+    pub(crate) fn led<'a>(&self, image: &'a Image, state: State) -> Vec<Led<'a>> {
+        let (me, mut led) = (self.all.metadata.id(), Vec::new());
+        for (topic, tag) in Tag::all_of(image, &self.name).into_iter().filter(|(_, tag)| tag.state == state) {
+            for (index, registered) in topic.partitions.iter().filter(|(_, it)| it.leader == me) {
+                let partition = self.all.partitions.get(topic.id, *index);
+                led.extend(partition.map(|partition| Led { partition, epoch: registered.leader_epoch, tag }));
+            }
+        }
+        led
+    }
+}
+
+pub async fn run(mirror: Mirror) {
+    let (all, shared) = (mirror.all.clone(), Arc::new(Shared::default()));
+    let mut copier = Copier { mirror, source: None, shared: shared.clone(), fetchers: BTreeMap::new(), trouble: None };
+    let mut pause = RETRY_PAUSE / 4;
+    loop {
+        let published = all.metadata.published();
+        let is_hindered = copier.round(&published.image).await;
+        pause = if is_hindered { MAX_PAUSE.min(2 * pause) } else { RETRY_PAUSE / 4 };
+        sleep(pause).await;
+        tokio::select! {
+            biased;
+            () = shared.is_stale.notified() => {}
+            () = all.until_newer(&published) => {}
+            () = sleep(if is_hindered { Duration::ZERO } else { MAX_AGE.min(2 * copier.mirror.refresh()) }) => {}
+        }
+    }
+}
+
+impl Copier {
+    /// Returns true if some partition has a problem that may pass.
+    async fn round(&mut self, image: &Image) -> bool {
+        let (led, notes) = (self.mirror.led(image, State::Mirroring), self.mirror.notes.clone());
+        if led.is_empty() {
+            self.fetchers.clear();
+            self.source = None;
+        } else if let Err(error) = self.assign(image, &led).await {
+            let (problem, limit_ms) = (error.to_string(), MAX_PAUSE.as_secs() * 1_000);
+            for key in led.iter().map(|it| it.partition.key()) {
+                if notes.with(key, |note| note.progress.source_end.is_none() || note.lag_ms() > limit_ms) {
+                    notes.hinder(key, &problem);
+                }
+            }
+        }
+        let (metadata, mut known) = (&self.mirror.all.metadata, notes.partitions.lock());
+        known.retain(|key, _| metadata.leader_of(key.0, key.1).is_some_and(|(leader, _)| leader == metadata.id()));
+        let mut progress =
+            led.iter().filter_map(|it| Some((&it.partition.id, &known.get(&it.partition.key())?.progress)));
+        match progress.clone().find_map(|(id, it)| Some(format!("{id}: {}", it.problem.as_ref()?))) {
+            Some(cause) => Trouble::Mirror.keep(&mut self.trouble, &self.mirror.name, cause),
+            None => self.trouble = None,
+        }
+        progress.any(|(_, it)| it.problem.is_some() && !it.has_failed)
+    }
+
+    async fn assign(&mut self, image: &Image, led: &[Led<'_>]) -> Result<()> {
+        let names: BTreeSet<TopicName> = led.iter().map(|it| it.partition.id.topic.clone()).collect();
+        let (asked_at, source) = (monotonic(), self.mirror.source(&mut self.source).await?);
+        let listing = self.mirror.list(source, Some(names.into_iter().collect())).await?;
+        let (seen_epochs, producer_id) = self.shared.take_highest();
+        let (mut routes, mut epochs) = (BTreeMap::<i32, Vec<Route>>::new(), Vec::new());
+        for one in led {
+            let (key, id) = (one.partition.key(), &one.partition.id);
+            match route(&listing, one) {
+                Ok((leader, route)) => {
+                    match seen_epochs.get(&key).map_or(route.source_epoch, |it| route.source_epoch.max(*it)) {
+                        highest if highest.0.max(0) >= one.epoch.0 => {
+                            epochs.push((id.topic.to_string(), id.partition.0, highest.0.max(0)))
+                        }
+                        _ => routes.entry(leader).or_default().push(route),
+                    }
+                }
+                Err(Obstacle::Passing(problem)) => self.mirror.notes.hinder(key, &problem),
+                Err(Obstacle::Lasting(problem)) => self.mirror.notes.fail(&one.partition, &problem),
+            }
+        }
+        self.hand_over(&listing, routes, asked_at);
+        if !epochs.is_empty() || producer_id >= image.next_producer_id.map_or(0, |id| id.0) {
+            self.mirror.all.change(Change::Raise { mirror: self.mirror.name.clone(), epochs, producer_id }).await?;
+        }
+        Ok(())
+    }
+
+    fn hand_over(&mut self, listing: &Listing, routes: BTreeMap<i32, Vec<Route>>, asked_at: Instant) {
+        self.fetchers
+            .retain(|id, running| routes.contains_key(id) && listing.brokers.get(id) == Some(&running.address));
+        for (id, routes) in routes {
+            let assignment = Arc::new(Assignment {
+                asked_at,
+                routes: routes.into_iter().map(|it| (it.partition.key(), it)).collect(),
+            });
+            if let Some(running) = self.fetchers.get(&id) {
+                running.assignment.send_replace(assignment);
+            } else if let Some((address, source)) = listing.brokers.get(&id).zip(self.source.as_ref()) {
+                let (assignment, assignments) = watch::channel(assignment);
+                let (mirror, shared, dialer) = (self.mirror.clone(), self.shared.clone(), source.dialer().clone());
+                let (job, mut _task) =
+                    (fetcher::Job { mirror, shared, dialer, address: address.clone(), assignments }, JoinSet::new());
+                _task.spawn(restart_on_panic("mirror fetcher", move || fetcher::run(job.clone())));
+                self.fetchers.insert(id, Running { address: address.clone(), assignment, _task });
+            }
+        }
+    }
+}
+
+fn route(listing: &Listing, led: &Led<'_>) -> Result<(i32, Route), Obstacle> {
+    let (id, no_leader) = (&led.partition.id, || Obstacle::Passing("it has no leader at the source".to_owned()));
+    let topic = listing.original(&id.topic, led.tag)?;
+    let at =
+        topic.partitions.binary_search_by_key(&id.partition.0, |it| it.partition_index).map_err(|_| no_leader())?;
+    let (leader, source_epoch) = (topic.partitions[at].leader_id.0, LeaderEpoch(topic.partitions[at].leader_epoch));
+    listing.brokers.get(&leader).ok_or_else(no_leader)?;
+    Ok((
+        leader,
+        Route { partition: led.partition.clone(), epoch: led.epoch, source_id: topic.topic_id.into(), source_epoch },
+    ))
+}

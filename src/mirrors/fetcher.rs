@@ -1,0 +1,313 @@
+//! Fetches from one broker of the source, as a consumer with a fetch session, and appends.
+//!
+//! After any error, a partition rests until the copier has looked at the source again. So a topic that was created anew
+//! is noticed, even if the source's fetches have only names.
+
+mod requests;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use client::cluster::{Address, Dialer};
+use client::{ClientError, Connection};
+use host::clock::{Instant, monotonic};
+use host::sync::Mutex;
+use kafka_protocol::messages::fetch_response::PartitionData;
+use model::batch::{BatchError, Batches};
+use model::{ErrorCode, LeaderEpoch, Offset, TopicId};
+use replicas::delayed_produce::{DelayedProduce, wait_for_isr};
+use replicas::{Copied, LeaderAppendError, Partition};
+use replication::follower::{FetchRequestData, Fetcher, SessionStatus, TopicIdPartition as Key};
+use storage::log::AppendError;
+use tokio::sync::{Notify, watch};
+
+use crate::source::Obstacle;
+use crate::{Mirror, Result, TIMEOUT};
+use requests::Position;
+
+/// How long an append waits for the followers to get the one before. A first copy must not run away from them.
+const PATIENCE: Duration = Duration::from_secs(1);
+
+/// A partition here and at the source.
+#[derive(Clone)]
+pub struct Route {
+    pub partition: Arc<Partition>,
+    pub epoch: LeaderEpoch,
+    pub source_id: TopicId,
+    pub source_epoch: LeaderEpoch,
+}
+
+pub struct Assignment {
+    /// When the source was asked for its leaders.
+    pub asked_at: Instant,
+    pub routes: BTreeMap<Key, Route>,
+}
+
+/// What the fetchers of a mirror share with each other and with their copier.
+#[derive(Default)]
+pub struct Shared {
+    pub is_stale: Notify,
+    /// The leader epochs of batches that were too high to be appended.
+    epochs: Mutex<BTreeMap<Key, LeaderEpoch>>,
+    highest_producer_id: Mutex<Option<i64>>,
+    /// When the throttle has paid for what was fetched.
+    free_at: Mutex<Option<Instant>>,
+}
+
+impl Shared {
+    pub fn take_highest(&self) -> (BTreeMap<Key, LeaderEpoch>, i64) {
+        (std::mem::take(&mut *self.epochs.lock()), self.highest_producer_id.lock().unwrap_or(-1))
+    }
+}
+
+#[derive(Clone)]
+pub struct Job {
+    pub mirror: Mirror,
+    pub shared: Arc<Shared>,
+    pub dialer: Dialer,
+    pub address: Address,
+    pub assignments: watch::Receiver<Arc<Assignment>>,
+}
+
+struct Task {
+    job: Job,
+    session: Fetcher,
+    topics: requests::Topics,
+    active: BTreeMap<Key, (Route, Position)>,
+    /// Since when a partition rests.
+    resting: BTreeMap<Key, Instant>,
+    heard_at: Arc<Mutex<Instant>>,
+    unreplicated: Vec<DelayedProduce<()>>,
+}
+
+pub async fn run(mut job: Job) {
+    job.assignments.mark_changed();
+    let (session, topics, active, resting, unreplicated) = Default::default();
+    let mut task =
+        Task { job, session, topics, active, resting, heard_at: Arc::new(Mutex::new(monotonic())), unreplicated };
+    let mut connection = None;
+    loop {
+        if task.job.assignments.has_changed().unwrap_or(false) {
+            task.take_assignment();
+        }
+        let Some(request) = task.session.request(host::clock::uptime()) else {
+            if task.job.assignments.changed().await.is_err() {
+                return;
+            }
+            task.take_assignment();
+            continue;
+        };
+        if let Err(error) = task.fetch(&mut connection, &request).await {
+            connection = None;
+            task.session.restart_session();
+            let obstacle = Obstacle::Passing(error.to_string());
+            Vec::from_iter(task.active.keys().copied()).into_iter().for_each(|key| task.rest(key, &obstacle));
+        }
+    }
+}
+
+impl Task {
+    fn take_assignment(&mut self) {
+        let assignment = self.job.assignments.borrow_and_update().clone();
+        let epochs = |route: &Route| (route.epoch, route.source_epoch);
+        let outdated = self
+            .active
+            .iter()
+            .filter(|(key, (route, _))| assignment.routes.get(key).map(epochs) != Some(epochs(route)));
+        for key in Vec::from_iter(outdated.map(|(key, _)| *key)) {
+            self.remove(key);
+        }
+        self.resting.retain(|_, since| *since >= assignment.asked_at);
+        for (key, route) in &assignment.routes {
+            if !self.active.contains_key(key) && !self.resting.contains_key(key) {
+                self.add(route.clone(), Position::of(&route.partition.log()));
+            }
+        }
+    }
+
+    /// Begins a new session too: only its first response lists a partition of which the source has no news.
+    fn add(&mut self, route: Route, position: Position) {
+        let key = route.partition.key();
+        self.topics.add(&route);
+        self.session.remove(key);
+        let _ = self.session.add(key, route.source_epoch, &position);
+        self.session.restart_session();
+        self.active.insert(key, (route, position));
+    }
+
+    fn remove(&mut self, key: Key) -> Option<Route> {
+        self.session.remove(key);
+        self.job.mirror.notes.with(key, |note| note.freeze_if_shared(&self.heard_at));
+        self.active.remove(&key).map(|(route, _)| route)
+    }
+
+    fn rest(&mut self, key: Key, obstacle: &Obstacle) {
+        let Some(route) = self.remove(key) else { return };
+        let since = match obstacle {
+            Obstacle::Passing(problem) => {
+                self.job.mirror.notes.hinder(key, problem);
+                monotonic()
+            }
+            Obstacle::Lasting(problem) => {
+                self.job.mirror.notes.fail(&route.partition, problem);
+                monotonic().plus(TIMEOUT)
+            }
+        };
+        self.resting.insert(key, since);
+        self.job.shared.is_stale.notify_one();
+    }
+
+    async fn fetch(&mut self, slot: &mut Option<Connection>, request: &FetchRequestData) -> Result<()> {
+        let connection = match slot {
+            Some(connection) => connection,
+            None => slot.insert(self.job.dialer.connect(&self.job.address, TIMEOUT).await?),
+        };
+        let limit = self.job.mirror.definition.settings.max_bytes_per_second;
+        let request = self.topics.fetch(connection, request, limit);
+        let response = connection.call_with_idle_timeout(&request, 3 * TIMEOUT).await;
+        let response = response.map_err(|error| ClientError::Connection(format!("{}: {error}", self.job.address)))?;
+        let (heard_at, throttled_ms) = (monotonic(), u64::try_from(response.throttle_time_ms).unwrap_or(0));
+        let error = ErrorCode::from_code(response.error_code).unwrap_or(ErrorCode::UnknownServerError);
+        if self.session.on_response(SessionStatus { error, session_id: response.session_id }).is_err() {
+            return if request.session_epoch > 0 { Ok(()) } else { client::error::check(response.error_code, None) };
+        }
+        wait_for_isr(std::mem::take(&mut self.unreplicated), PATIENCE, |(), _| {}).await;
+        let (mut outside, mut bytes) = (Vec::new(), 0);
+        for (key, data) in self.topics.partitions(response) {
+            bytes += data.records.as_ref().map_or(0, |records| records.len() as u64);
+            if data.error_code == ErrorCode::OffsetOutOfRange.code() {
+                outside.extend(self.active.get(&key).cloned());
+            } else if let Err(obstacle) = self.append(key, &data).await {
+                self.rest(key, &obstacle);
+            }
+        }
+        self.realign(connection, outside).await?;
+        self.job.mirror.notes.bytes.add(bytes);
+        if throttled_ms == 0 {
+            *self.heard_at.lock() = heard_at;
+        }
+        let free_at = limit.filter(|_| bytes > 0).map(|limit| {
+            let mut free_at = self.job.shared.free_at.lock();
+            let from = free_at.map_or(heard_at, |at| at.max(heard_at));
+            *free_at.insert(from.plus(Duration::from_micros(bytes * 1_000_000 / limit)))
+        });
+        if free_at.is_some() || throttled_ms > 0 {
+            host::task::sleep_until(free_at.unwrap_or(heard_at).max(heard_at.plus_ms(throttled_ms))).await;
+        }
+        Ok(())
+    }
+
+    async fn append(&mut self, key: Key, data: &PartitionData) -> Result<(), Obstacle> {
+        let Some((route, position)) = self.active.get(&key).cloned() else { return Ok(()) };
+        let (partition, bytes) = (&route.partition, data.records.as_deref().unwrap_or_default());
+        if data.error_code != 0 {
+            return Err(Obstacle::of_code(data.error_code));
+        }
+        if data.diverging_epoch.epoch >= 0 {
+            return Err(diverged());
+        }
+        self.check_batches(&route, bytes)?;
+        // An empty response may only be full. The first batch decides where the log starts.
+        if !bytes.is_empty() || (position.from != position.log_end && data.high_watermark <= position.from.0) {
+            let _turn = partition.write_turn().await.ok_or_else(|| self.explain(partition, None))?;
+            let copied = Copied { end: position.log_end, from: position.from, bytes };
+            let append = partition.append_copied(route.epoch, &copied, host::clock::now());
+            let append = append.map_err(|error| self.explain(partition, Some(error)))?;
+            self.unreplicated
+                .extend(append.acknowledged.is_none().then(|| DelayedProduce::new((), partition.clone(), &append)));
+            let next = Position::of(&partition.log());
+            self.session
+                .update(key, route.source_epoch, Offset::NONE, |it| it.appended(next.from, next.last_epoch, next.from));
+            self.active.insert(key, (route.clone(), next));
+        }
+        let log = partition.log();
+        let start = Offset(data.log_start_offset).min(log.high_watermark());
+        if start > log.start_offset()
+            && let Some(_turn) = partition.write_turn().await
+            && partition.writers() == replication::validate::Writers::Mirror
+            && let Ok(Ok(())) = partition.delete_records(start)
+        {
+            partition.wake_followers();
+        }
+        self.job
+            .mirror
+            .notes
+            .with(key, |note| note.on_copied(log.end_offset(), Offset(data.high_watermark), &self.heard_at));
+        Ok(())
+    }
+
+    /// Tells the copier of leader epochs and producer ids that this cluster must stay above.
+    fn check_batches(&self, route: &Route, bytes: &[u8]) -> Result<(), Obstacle> {
+        let (shared, batches) = (&self.job.shared, || Batches::new(bytes).map_while(Result::ok));
+        let producer_id = batches().map(|batch| batch.producer_id().0).filter(|id| *id < i64::MAX / 2).max();
+        let mut highest = shared.highest_producer_id.lock();
+        if producer_id > *highest {
+            *highest = producer_id;
+            if producer_id
+                >= Some(self.job.mirror.all.metadata.with_image(|image| image.next_producer_id.map_or(0, |id| id.0)))
+            {
+                shared.is_stale.notify_one();
+            }
+        }
+        drop(highest);
+        match batches().map(|batch| batch.leader_epoch()).max() {
+            // No checksum covers it.
+            Some(epoch) if route.source_epoch.0 >= 0 && epoch > route.source_epoch => Err(Obstacle::Passing(format!(
+                "the source sends a batch of leader epoch {epoch}, which it has not reached"
+            ))),
+            Some(epoch) if epoch >= route.epoch => {
+                shared.epochs.lock().insert(route.partition.key(), epoch);
+                Err(Obstacle::Passing(format!("its leader epoch is being raised above {epoch}")))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn explain(&self, partition: &Partition, error: Option<LeaderAppendError>) -> Obstacle {
+        match error {
+            None | Some(LeaderAppendError::Rejected(_)) => Obstacle::Passing("its leader here is changing".to_owned()),
+            Some(LeaderAppendError::Log(AppendError::OutOfOrder { .. })) => diverged(),
+            Some(LeaderAppendError::Log(AppendError::Batch(BatchError::Magic(0 | 1)))) => {
+                Obstacle::Lasting("the source has records in a format from before Apache Kafka 0.11".to_owned())
+            }
+            Some(LeaderAppendError::Log(AppendError::Storage(error))) => {
+                self.job.mirror.all.partitions.storage_failed(&partition.id, &error);
+                Obstacle::Passing(format!("its log here cannot be written: {error}"))
+            }
+            Some(LeaderAppendError::Log(error)) => {
+                Obstacle::Passing(format!("the source sends a damaged batch: {error}"))
+            }
+        }
+    }
+
+    /// Handles partitions whose next offset the source does not have. Only a new copy may skip to its log's start.
+    async fn realign(&mut self, connection: &mut Connection, outside: Vec<(Route, Position)>) -> Result<()> {
+        if outside.is_empty() {
+            return Ok(());
+        }
+        let starts = requests::starts(connection, &outside).await?;
+        for (route, position) in outside {
+            let obstacle =
+                match starts.get(&route.partition.id).copied().unwrap_or(Err(ErrorCode::UnknownServerError.code())) {
+                    Err(code) => Obstacle::of_code(code),
+                    Ok(start) if start <= position.from => diverged(),
+                    Ok(from) if position.log_end == Offset(0) => {
+                        self.add(route, Position { from, ..position });
+                        continue;
+                    }
+                    Ok(start) => Obstacle::Lasting(format!(
+                        "the source has deleted the offsets {} to {} before they were copied",
+                        position.log_end,
+                        start.plus(-1)
+                    )),
+                };
+            self.rest(route.partition.key(), &obstacle);
+        }
+        Ok(())
+    }
+}
+
+fn diverged() -> Obstacle {
+    Obstacle::Lasting("the logs have diverged: the source has lost records that the copy has".to_owned())
+}

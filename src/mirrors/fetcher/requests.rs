@@ -1,0 +1,161 @@
+//! A fetcher's requests to the source, which knows a topic by its name or by an id of its own.
+
+use std::collections::BTreeMap;
+
+use client::protocol::topic_name;
+use client::{Connection, leaders};
+use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ForgottenTopic};
+use kafka_protocol::messages::fetch_response::PartitionData;
+use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
+use kafka_protocol::messages::{FetchRequest, FetchResponse, ListOffsetsRequest};
+use kafka_protocol::protocol::Request;
+use model::{LeaderEpoch, Offset, PartitionIndex, TopicId, TopicName, TopicPartition};
+use replication::follower::{FetchRequestData, LogView, TopicIdPartition};
+use storage::log::Log;
+
+use super::Route;
+use crate::{Result, TIMEOUT};
+
+const MAX_WAIT_MS: i32 = 500;
+const MAX_BYTES: u64 = 16 << 20;
+const MAX_PARTITION_BYTES: i32 = 4 << 20;
+/// From this version on, the source compares the last leader epoch (KIP-595).
+const WITH_LAST_EPOCH: i16 = 12;
+
+/// Where a copy goes on.
+#[derive(Clone, Copy)]
+pub struct Position {
+    /// The end of the log.
+    pub log_end: Offset,
+    /// The offset to fetch.
+    pub from: Offset,
+    pub last_epoch: Option<LeaderEpoch>,
+}
+
+impl Position {
+    pub fn of(log: &Log) -> Self {
+        let end = log.end_offset();
+        Self { log_end: end, from: end, last_epoch: log.epoch_at(end.plus(-1)) }
+    }
+}
+
+/// To the session it is a log that is never truncated.
+impl LogView for Position {
+    fn start(&self) -> Offset {
+        Offset::NONE
+    }
+
+    fn end(&self) -> Offset {
+        self.from
+    }
+
+    fn high_watermark(&self) -> Offset {
+        self.from
+    }
+
+    fn latest_epoch(&self) -> Option<LeaderEpoch> {
+        self.last_epoch
+    }
+
+    fn end_of_epoch(&self, epoch: LeaderEpoch) -> (LeaderEpoch, Offset) {
+        (epoch, self.from)
+    }
+}
+
+/// Translates between the ids of topics here, and their names and ids at the source.
+#[derive(Default)]
+pub struct Topics {
+    at_source: BTreeMap<TopicId, (kafka_protocol::messages::TopicName, TopicId)>,
+    by_name: BTreeMap<TopicName, TopicId>,
+    by_source_id: BTreeMap<TopicId, TopicId>,
+}
+
+impl Topics {
+    pub fn add(&mut self, route: &Route) {
+        let (name, id) = (&route.partition.id.topic, route.partition.topic_id);
+        self.at_source.insert(id, (topic_name(name), route.source_id));
+        self.by_name.insert(name.clone(), id);
+        self.by_source_id.insert(route.source_id, id);
+    }
+
+    pub fn fetch(
+        &self,
+        connection: &Connection,
+        request: &FetchRequestData,
+        bytes_per_second: Option<u64>,
+    ) -> FetchRequest {
+        let compares = connection.serves(FetchRequest::KEY, WITH_LAST_EPOCH);
+        let topics = request.partitions.chunk_by(|a, b| a.0.0 == b.0.0).filter_map(|same| {
+            let (name, id) = self.at_source.get(&same.first()?.0.0)?;
+            let partitions = same.iter().map(|((_, index), wanted)| {
+                FetchPartition::default()
+                    .with_partition(index.0)
+                    .with_fetch_offset(wanted.fetch_offset.0)
+                    .with_current_leader_epoch(wanted.leader_epoch.0)
+                    .with_last_fetched_epoch(wanted.last_fetched_epoch.filter(|_| compares).map_or(-1, |it| it.0))
+                    .with_partition_max_bytes(MAX_PARTITION_BYTES)
+            });
+            Some(
+                FetchTopic::default()
+                    .with_topic(name.clone())
+                    .with_topic_id(id.0)
+                    .with_partitions(partitions.collect()),
+            )
+        });
+        let forgotten = request.forgotten.iter().filter_map(|(topic, index)| {
+            let (name, id) = self.at_source.get(topic)?;
+            Some(ForgottenTopic::default().with_topic(name.clone()).with_topic_id(id.0).with_partitions(vec![index.0]))
+        });
+        FetchRequest::default()
+            .with_replica_id((-1).into())
+            .with_max_wait_ms(MAX_WAIT_MS)
+            .with_min_bytes(1)
+            .with_max_bytes(bytes_per_second.map_or(MAX_BYTES, |rate| MAX_BYTES.min(rate / 4)) as i32)
+            .with_session_id(request.session_id)
+            .with_session_epoch(request.epoch)
+            .with_topics(topics.collect())
+            .with_forgotten_topics_data(forgotten.collect())
+    }
+
+    pub fn partitions(&self, response: FetchResponse) -> Vec<(TopicIdPartition, PartitionData)> {
+        let mut found = Vec::new();
+        for topic in response.responses {
+            let id = match topic.topic.as_str() {
+                "" => self.by_source_id.get(&TopicId::from(topic.topic_id)),
+                name => self.by_name.get(&TopicName::from(name)),
+            };
+            found.extend(
+                topic.partitions.into_iter().filter_map(|it| Some(((*id?, PartitionIndex(it.partition_index)), it))),
+            );
+        }
+        found
+    }
+}
+
+/// Returns the source's log start offsets, or error codes.
+pub async fn starts(
+    connection: &mut Connection,
+    of: &[(Route, Position)],
+) -> Result<BTreeMap<TopicPartition, Result<Offset, i16>>> {
+    let mut topics = BTreeMap::<&TopicName, Vec<_>>::new();
+    for (Route { partition, source_epoch, .. }, _) in of {
+        let asked = ListOffsetsPartition::default().with_partition_index(partition.id.partition.0);
+        topics
+            .entry(&partition.id.topic)
+            .or_default()
+            .push(asked.with_current_leader_epoch(source_epoch.0).with_timestamp(leaders::EARLIEST));
+    }
+    let topics = topics
+        .into_iter()
+        .map(|(name, all)| ListOffsetsTopic::default().with_name(topic_name(name)).with_partitions(all))
+        .collect();
+    let request = ListOffsetsRequest::default().with_replica_id((-1).into()).with_topics(topics);
+    let mut starts = BTreeMap::new();
+    for topic in client::cluster::call(connection, &request, TIMEOUT).await?.topics {
+        for it in topic.partitions {
+            let start = if it.error_code == 0 { Ok(Offset(it.offset)) } else { Err(it.error_code) };
+            starts.insert(TopicPartition::new(topic.name.as_str(), it.partition_index), start);
+        }
+    }
+    Ok(starts)
+}

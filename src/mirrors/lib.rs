@@ -1,0 +1,173 @@
+//! Runs mirrors on one broker. `mirroring` has their state and their messages.
+//!
+//! | task | runs on | does |
+//! |---|---|---|
+//! | `copier` | each broker | finds the source's leaders for the partitions that it leads |
+//! | `fetcher` | each broker, for each of those leaders | fetches and appends |
+//! | `steward` | one broker | copies topics, configs, offsets and ACLs |
+//! | `stop` | each broker | seals the partitions of topics that are stopping; the steward then opens them |
+
+mod acls;
+mod copier;
+mod fetcher;
+mod groups;
+mod notes;
+mod orders;
+mod promotion;
+mod secrets;
+mod source;
+mod status;
+mod steward;
+mod stop;
+mod topics;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use client::cluster::{Address, Cluster, Dialer};
+use client::{ChannelBuilder, ClientError, Pool};
+use host::task::{BoxFuture, JoinSet, Worker, restart_on_panic};
+use kafka_protocol::messages::{AllocateProducerIdsRequest, AllocateProducerIdsResponse};
+use mirroring::{CLIENT_ID, Change, Changed, Definition, Message, Refusal};
+use model::{ErrorCode, NodeId};
+use replicas::{MetadataCache, Partitions, Published, ReplicaManager};
+
+use notes::Notes;
+
+/// The limit for a request, at the source or here.
+const TIMEOUT: Duration = Duration::from_secs(10);
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
+
+type Result<T, E = ClientError> = std::result::Result<T, E>;
+
+/// The way to the active controller, and to its metadata.
+pub trait Link: Send + Sync {
+    /// Sends a request once.
+    fn call(&self, request: AllocateProducerIdsRequest) -> BoxFuture<'_, Result<AllocateProducerIdsResponse>>;
+
+    /// Waits until this broker has published all that was committed before the call.
+    fn catch_up(&self) -> BoxFuture<'_, Result<()>>;
+
+    /// Waits until there is a mirror.
+    fn until_any_mirror(&self) -> BoxFuture<'_, ()>;
+
+    /// Waits for some seconds at most, and checks `condition` whenever metadata was published.
+    fn until_published<'a>(&'a self, condition: &'a (dyn Fn() -> bool + Sync)) -> BoxFuture<'a, ()>;
+}
+
+/// The mirrors of one broker.
+pub struct Mirrors {
+    metadata: Arc<MetadataCache>,
+    partitions: Arc<Partitions>,
+    /// For connections to the brokers of this cluster.
+    channel: ChannelBuilder,
+    peers: Pool,
+    link: Box<dyn Link>,
+    notes: Notes,
+}
+
+/// One mirror with one definition.
+#[derive(Clone)]
+struct Mirror {
+    all: Arc<Mirrors>,
+    name: String,
+    definition: Arc<Definition>,
+    notes: Arc<notes::OfMirror>,
+}
+
+fn refused(refusal: Refusal) -> ClientError {
+    ClientError::Kafka { code: refusal.code, message: Some(refusal.message) }
+}
+
+impl Mirrors {
+    /// Starts no task.
+    pub fn new(replicas: &ReplicaManager, channel: ChannelBuilder, link: Box<dyn Link>) -> Arc<Self> {
+        let (metadata, partitions) = (replicas.metadata.clone(), replicas.partitions.clone());
+        let peers = Pool::new(CLIENT_ID.to_owned(), channel.clone());
+        Arc::new(Self { metadata, partitions, channel, peers, link, notes: Notes::default() })
+    }
+
+    /// Runs the mirrors that the metadata has, until the worker is cancelled.
+    pub fn start(self: &Arc<Self>) -> Worker {
+        let mirrors = self.clone();
+        Worker::restarted("mirrors", move |_| mirrors.clone().supervise())
+    }
+
+    async fn supervise(self: Arc<Self>) {
+        let mut running = BTreeMap::<String, (Arc<Definition>, JoinSet<()>)>::new();
+        loop {
+            if running.is_empty() {
+                self.link.until_any_mirror().await;
+            }
+            let published = self.metadata.published();
+            let mut before = std::mem::take(&mut running);
+            for mirror in Definition::names(&published.image).filter_map(|name| self.mirror(name).ok()) {
+                let same = before.remove(&mirror.name).filter(|(definition, _)| *definition == mirror.definition);
+                running
+                    .insert(mirror.name.clone(), same.unwrap_or_else(|| (mirror.definition.clone(), mirror.start())));
+            }
+            drop(before);
+            self.notes.keep_only(|name| running.contains_key(name));
+            self.until_newer(&published).await;
+        }
+    }
+
+    fn mirror(self: &Arc<Self>, name: &str) -> Result<Mirror> {
+        let definition = Arc::new(self.metadata.with_image(|image| Definition::of(image, name)).map_err(refused)?);
+        Ok(Mirror { all: self.clone(), name: name.to_owned(), definition, notes: self.notes.of(name) })
+    }
+
+    async fn until_newer(&self, known: &Published) {
+        self.link.until_published(&|| self.metadata.published().offset != known.offset).await;
+    }
+
+    /// Returns the broker that does what must be done only once.
+    fn steward(&self) -> NodeId {
+        self.metadata.any_alive_broker()
+    }
+
+    fn is_steward(&self) -> bool {
+        self.steward() == self.metadata.id()
+    }
+
+    /// Has the controller make a change, and waits until this broker has it.
+    async fn change(&self, change: Change) -> Result<Changed> {
+        let request = AllocateProducerIdsRequest::default()
+            .with_broker_id(self.metadata.id().0.into())
+            .with_broker_epoch(self.metadata.epoch().0)
+            .with_unknown_tagged_fields(change.to_fields());
+        let response = self.link.call(request).await?;
+        client::error::check(response.error_code, Some("the controller"))?;
+        let too_old =
+            || ClientError::kafka(ErrorCode::UnsupportedVersion, "the controllers do not know mirrors: upgrade them");
+        let result = Result::<Changed, Refusal>::from_fields(&response.unknown_tagged_fields).ok_or_else(too_old)?;
+        let failures = result.map_err(refused)?;
+        self.link.catch_up().await.map(|()| failures)
+    }
+
+    /// Connects to this cluster as a client, with the broker's login.
+    async fn own_cluster(&self) -> Result<Cluster> {
+        let address = self.metadata.address_of(self.metadata.id(), &self.metadata.config().listeners.inter_broker);
+        let dialer = Dialer { client_id: CLIENT_ID.to_owned(), ..Dialer::new(self.channel.clone()) };
+        Cluster::start(Vec::from_iter(address.map(|(host, port)| Address { host, port })), dialer, TIMEOUT).await
+    }
+}
+
+impl Mirror {
+    fn start(&self) -> JoinSet<()> {
+        type Task = fn(Mirror) -> BoxFuture<'static, ()>;
+        let all: [Task; 3] =
+            [|it| Box::pin(copier::run(it)), |it| Box::pin(steward::run(it)), |it| Box::pin(stop::run(it))];
+        let mut tasks = JoinSet::new();
+        for task in all {
+            let mirror = self.clone();
+            tasks.spawn(restart_on_panic("mirror", move || task(mirror.clone())));
+        }
+        tasks
+    }
+
+    fn refresh(&self) -> Duration {
+        Duration::from_millis(self.definition.settings.refresh_ms)
+    }
+}

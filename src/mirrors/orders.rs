@@ -1,0 +1,139 @@
+//! Carries out the orders of the tools.
+
+use std::sync::Arc;
+
+use client::ClientError;
+use host::task::BoxFuture;
+use mirroring::{Answer, Change, Definition, Fields, Message, Order, Plan, Refusal, Settings, State};
+use model::ErrorCode;
+use model::acl::AclOperation;
+
+use crate::{Mirror, Mirrors, Result, acls, refused, secrets};
+
+impl Mirrors {
+    /// Answers the order among the tagged fields of a request. `may` says whether its sender has a right on the cluster.
+    pub fn answer<'a>(
+        self: &'a Arc<Self>,
+        fields: &'a Fields,
+        may: &'a (dyn Fn(AclOperation) -> bool + Sync),
+    ) -> BoxFuture<'a, Fields> {
+        Box::pin(async move {
+            let result = async { self.carry_out(permitted(fields, may)?).await }.await;
+            let result = result.map_err(|error| match error {
+                ClientError::Kafka { code, message } => {
+                    Refusal { code, message: message.unwrap_or_else(|| client::error::name(code)) }
+                }
+                ClientError::Connection(message) => Refusal::new(ErrorCode::NetworkException, message),
+                ClientError::Invalid(message) => Refusal::invalid(message),
+                ClientError::Login(message) => Refusal::invalid(format!("the source refuses the login: {message}")),
+            });
+            result.to_fields()
+        })
+    }
+
+    async fn carry_out(self: &Arc<Self>, order: Order) -> Result<Answer> {
+        let change = match order {
+            Order::Describe { mirror, is_local } => {
+                if !is_local {
+                    // It should show what another broker has just confirmed, but must work without a controller.
+                    let _ = host::task::timeout(crate::TIMEOUT / 10, self.link.catch_up()).await;
+                }
+                let mut all = Vec::new();
+                for mirror in mirror.map_or_else(|| Ok(self.all()), |name| self.mirror(&name).map(|it| vec![it]))? {
+                    all.push(if is_local { mirror.local_status() } else { mirror.status().await });
+                }
+                return Ok(Answer::Mirrors(all));
+            }
+            Order::Create { mirror, settings, client, replaces, is_dry_run } => {
+                let (definition, plan) = self.plan(&mirror, *settings, client).await?;
+                if !is_dry_run {
+                    self.change(Change::Define { mirror, definition: Box::new(definition), replaces }).await?;
+                }
+                return Ok(Answer::Plan(plan));
+            }
+            Order::Promote { mirror, topics } => {
+                self.link.catch_up().await?;
+                if !self.is_steward() {
+                    return Ok(Answer::Elsewhere(self.steward().0));
+                }
+                return match self.mirror(&mirror)?.promote(topics).await {
+                    Err(error) if error.is_transient() => Ok(Answer::Waiting(vec![error.to_string()])),
+                    result => result,
+                };
+            }
+            Order::Pause { mirror, topics } => Change::Move { mirror, topics, to: State::Paused },
+            Order::Resume { mirror, topics } => Change::Move { mirror, topics, to: State::Mirroring },
+            Order::Failover { mirror, topics } => Change::Move { mirror, topics, to: State::Stopping },
+            Order::Delete { mirror } => Change::Delete { mirror },
+        };
+        self.change(change).await.map(|_| Answer::Done(vec![]))
+    }
+
+    async fn plan(
+        self: &Arc<Self>,
+        name: &str,
+        settings: Settings,
+        client: config::Settings,
+    ) -> Result<(Definition, Plan)> {
+        mirroring::check_name(name)
+            .and(settings.check())
+            .and(settings.topics.filter())
+            .and(settings.groups.filter())
+            .map_err(refused)?;
+        let (source_cluster_id, sealed) = Default::default();
+        let mut definition = Definition {
+            settings,
+            source_cluster_id,
+            client: config::Settings::new(),
+            sealed,
+            state: State::Mirroring,
+        };
+        secrets::seal(&self.metadata.config(), &mut definition, client)?;
+        let mirror = Mirror {
+            all: self.clone(),
+            name: name.to_owned(),
+            definition: Arc::new(definition.clone()),
+            notes: Arc::default(),
+        };
+        let mut slot = None;
+        let source = mirror.source(&mut slot).await.map_err(|error| match error {
+            ClientError::Connection(cause) => {
+                ClientError::Invalid(format!("broker {} cannot reach the source: {cause}", self.metadata.id()))
+            }
+            other => other,
+        })?;
+        let listing = mirror.list(source, None).await?;
+        if listing.cluster_id == self.metadata.cluster_id() {
+            return Err(ClientError::Invalid(format!("the source has this cluster's own id, {}", listing.cluster_id)));
+        }
+        definition.source_cluster_id.clone_from(&listing.cluster_id);
+        let topics = mirror.survey(source, &listing, true).await?.topics;
+        let mut plan = Plan { source_cluster_id: listing.cluster_id, topics, ..Plan::default() };
+        match mirror.groups(source).await {
+            Ok(groups) => plan.groups = groups.iter().map(|(_, group)| group.group_id.to_string()).collect(),
+            Err(error) => plan.problems.push(format!("groups: {error}")),
+        }
+        if definition.settings.copies_acls
+            && let Err(error) = acls::all_of(source).await
+        {
+            plan.problems.push(format!("ACLs: {error}"));
+        }
+        Ok((definition, plan))
+    }
+}
+
+fn permitted(fields: &Fields, may: &(dyn Fn(AclOperation) -> bool + Sync)) -> Result<Order> {
+    let require = |right| match may(right) {
+        true => Ok(()),
+        false => Err(ClientError::kafka(
+            ErrorCode::ClusterAuthorizationFailed,
+            format!("this needs the right {right:?} on the cluster"),
+        )),
+    };
+    require(AclOperation::Describe)?;
+    match Order::from_fields(fields) {
+        Some(order @ Order::Describe { .. }) => Ok(order),
+        Some(order) => require(AclOperation::Alter).map(|()| order),
+        None => Err(ClientError::kafka(ErrorCode::UnsupportedVersion, "the broker does not know this order")),
+    }
+}

@@ -1,0 +1,99 @@
+//! The connection to a mirror's source.
+
+use std::collections::BTreeMap;
+
+use client::cluster::{Address, Cluster, Dialer};
+use client::protocol::topic_name;
+use client::{ClientError, leaders};
+use kafka_protocol::messages::MetadataRequest;
+use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
+use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
+use mirroring::{CLIENT_ID, Tag};
+use model::{ErrorCode, TopicName};
+
+use crate::{Mirror, Result, TIMEOUT, secrets};
+
+/// What the source says of itself.
+pub struct Listing {
+    pub cluster_id: String,
+    pub brokers: BTreeMap<i32, Address>,
+    pub topics: BTreeMap<TopicName, MetadataResponseTopic>,
+}
+
+/// Why a partition is not being copied.
+#[derive(Clone)]
+pub enum Obstacle {
+    /// It may pass.
+    Passing(String),
+    /// The copy no longer fits the source.
+    Lasting(String),
+}
+
+impl Obstacle {
+    pub fn of_code(code: i16) -> Self {
+        Self::Passing(format!("the source answers {}", client::error::name(code)))
+    }
+
+    pub fn text(&self) -> &str {
+        let (Self::Passing(text) | Self::Lasting(text)) = self;
+        text
+    }
+}
+
+impl Listing {
+    /// Returns the topic that the one with this tag is a copy of.
+    pub fn original(&self, name: &TopicName, tag: Tag<'_>) -> Result<&MetadataResponseTopic, Obstacle> {
+        match self.topics.get(name).filter(|topic| topic.error_code != ErrorCode::UnknownTopicOrPartition.code()) {
+            None => Err(Obstacle::Lasting("the source no longer has the topic".to_owned())),
+            Some(topic) if topic.error_code != 0 => Err(Obstacle::of_code(topic.error_code)),
+            Some(topic) if tag.is_replaced_by(topic.topic_id.into()) => {
+                Err(Obstacle::Lasting("the topic was deleted at the source, and created again".to_owned()))
+            }
+            Some(topic) => Ok(topic),
+        }
+    }
+}
+
+impl Mirror {
+    /// Returns the client in `slot`, which is connected first if there is none.
+    pub(crate) async fn source<'a>(&self, slot: &'a mut Option<Cluster>) -> Result<&'a mut Cluster> {
+        if let Some(cluster) = slot {
+            return Ok(cluster);
+        }
+        let addresses =
+            Address::parse_list(&self.definition.settings.source).map_err(|it| ClientError::Invalid(it.to_string()))?;
+        let client = secrets::open(&self.all.metadata.config(), &self.definition)?;
+        let channel = host::task::may_block(|| channels::channel_of_client(client)).map_err(ClientError::Invalid)?;
+        let dialer = Dialer { client_id: CLIENT_ID.to_owned(), ..Dialer::new(channel) };
+        Ok(slot.insert(Cluster::start(addresses, dialer, TIMEOUT).await?))
+    }
+
+    /// Lists these topics, or else all with the login's rights on them. Refuses another cluster than the mirror's.
+    pub(crate) async fn list(&self, source: &mut Cluster, topics: Option<Vec<TopicName>>) -> Result<Listing> {
+        let named = |name: &TopicName| MetadataRequestTopic::default().with_name(Some(topic_name(name)));
+        let request = MetadataRequest::default()
+            .with_include_topic_authorized_operations(topics.is_none())
+            .with_topics(topics.map(|names| names.iter().map(named).collect()))
+            .with_allow_auto_topic_creation(false);
+        let response = source.metadata(&request).await?;
+        let (cluster_id, expected) =
+            (response.cluster_id.unwrap_or_default().to_string(), &self.definition.source_cluster_id);
+        if !expected.is_empty() && cluster_id != *expected {
+            return Err(ClientError::Invalid(format!(
+                "the source's address leads to the cluster {cluster_id}, not to {expected}"
+            )));
+        }
+        // A broker of a cluster with ZooKeeper knows nothing until its controller has called.
+        if response.brokers.is_empty() {
+            return Err(ClientError::Connection("the source has no running broker".to_owned()));
+        }
+        let brokers = response.brokers.iter().filter_map(|broker| {
+            Some((broker.node_id.0, Address { host: broker.host.to_string(), port: broker.port.try_into().ok()? }))
+        });
+        let topics = response.topics.into_iter().map(|mut topic| {
+            topic.partitions.sort_by_key(|partition| partition.partition_index);
+            (leaders::name(&topic), topic)
+        });
+        Ok(Listing { cluster_id, brokers: brokers.collect(), topics: topics.collect() })
+    }
+}

@@ -1,0 +1,114 @@
+//! How far a mirror has got: on this broker, on all, and as metrics.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use kafka_protocol::messages::DescribeClusterRequest;
+use mirroring::{Answer, Definition, Message, MirrorStatus, Order, PartitionStatus, Refusal, State, Tag, TopicStatus};
+use replicas::{BrokerAddress, Partition};
+use telemetry::{Page, metrics};
+
+use crate::{Mirror, Mirrors};
+
+/// A broker answers from its memory.
+const PEER_TIMEOUT: Duration = Duration::from_secs(2);
+
+impl Mirror {
+    /// Returns what this broker knows.
+    pub(crate) fn local_status(&self) -> MirrorStatus {
+        let published = self.all.metadata.published();
+        let mut topics = Vec::from_iter(Tag::all_of(&published.image, &self.name).into_iter().map(|(topic, tag)| {
+            let partitions =
+                topic.partitions.keys().map(|index| self.status_of(&*self.all.partitions.get(topic.id, *index)?));
+            TopicStatus { name: topic.name.to_string(), state: tag.state, partitions: partitions.collect() }
+        }));
+        topics.sort_by(|a, b| a.name.cmp(&b.name));
+        let Definition { settings, source_cluster_id, state, .. } = &*self.definition;
+        MirrorStatus {
+            name: self.name.clone(),
+            settings: settings.clone(),
+            source_cluster_id: source_cluster_id.clone(),
+            state: *state,
+            topics,
+            problems: self.notes.problems.lock().clone(),
+            offsets_age_ms: self.notes.offsets_copied_at.lock().map(|at| at.elapsed_ms()),
+        }
+    }
+
+    fn status_of(&self, partition: &Partition) -> Option<PartitionStatus> {
+        let (epoch, end) = (partition.leader_epoch(), partition.replicated_end()?);
+        Some(self.notes.with(partition.key(), |note| PartitionStatus {
+            leader: self.all.metadata.id().0,
+            leader_epoch: epoch.0,
+            start: partition.log().start_offset().min(end).0,
+            end: end.0,
+            is_sealed: note.sealed.is_some_and(|(sealed_in, sealed_end)| sealed_in == epoch && sealed_end <= end),
+            lag_ms: note.lag_ms(),
+            progress: note.progress.clone(),
+        }))
+    }
+
+    /// Returns what all brokers know that answer.
+    pub(crate) async fn status(&self) -> MirrorStatus {
+        let metadata = &self.all.metadata;
+        let mut others = metadata.alive_brokers(&metadata.config().listeners.inter_broker);
+        others.retain(|broker| broker.node != metadata.id());
+        let answers = join_all(others.into_iter().map(|broker| self.status_at(broker))).await;
+        let mut status = self.local_status();
+        for answer in answers {
+            match answer {
+                Ok(theirs) => theirs.into_iter().for_each(|other| status.merge(other)),
+                Err(problem) => status.problems.push(problem),
+            }
+        }
+        status
+    }
+
+    async fn status_at(
+        &self,
+        BrokerAddress { node, host, port, .. }: BrokerAddress,
+    ) -> Result<Vec<MirrorStatus>, String> {
+        let order = Order::Describe { mirror: Some(self.name.clone()), is_local: true };
+        let request = DescribeClusterRequest::default().with_unknown_tagged_fields(order.to_fields());
+        let response =
+            self.all.peers.call(&client::Address { node, host, port: port as u16 }, &request, PEER_TIMEOUT).await;
+        let response = response.map_err(|error| format!("broker {node} does not answer: {error}"))?;
+        match Result::<Answer, Refusal>::from_fields(&response.unknown_tagged_fields) {
+            Some(Ok(Answer::Mirrors(all))) => Ok(all),
+            Some(Err(refusal)) => Err(format!("broker {node}: {}", refusal.message)),
+            _ => Err(format!("broker {node} runs no mirrors")),
+        }
+    }
+}
+
+impl Mirrors {
+    pub(crate) fn all(self: &Arc<Self>) -> Vec<Mirror> {
+        Definition::names(&self.metadata.published().image).filter_map(|name| self.mirror(name).ok()).collect()
+    }
+
+    /// Writes the metrics of the partitions that this broker leads.
+    pub fn write_metrics(self: &Arc<Self>, page: &mut Page) {
+        let rows = Vec::from_iter(self.all().into_iter().map(|mirror| {
+            let topics = mirror.local_status().topics.into_iter().filter(|topic| topic.state == State::Mirroring);
+            let led = Vec::from_iter(topics.flat_map(|topic| topic.partitions).flatten());
+            let values = [
+                led.iter().filter_map(PartitionStatus::lag).fold(0, i64::saturating_add) as f64,
+                led.iter().map(|it| it.lag_ms).max().unwrap_or(0) as f64 / 1_000.0,
+                led.iter().filter(|it| it.progress.has_failed).count() as f64,
+                mirror.notes.bytes.get() as f64,
+            ];
+            (mirror.name, values)
+        }));
+        let all = [
+            &metrics::MIRROR_LAG_RECORDS,
+            &metrics::MIRROR_LAG_SECONDS,
+            &metrics::MIRROR_FAILED_PARTITIONS,
+            &metrics::MIRROR_BYTES,
+        ];
+        for (column, metric) in all.into_iter().enumerate() {
+            let mut family = page.family(metric);
+            rows.iter().for_each(|(name, values)| family.add(&[("mirror", name)], values[column]));
+        }
+    }
+}

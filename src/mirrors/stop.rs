@@ -1,0 +1,61 @@
+//! Takes topics from stopping to stopped. After a crash, the next leader seals again.
+
+use host::task::sleep;
+use mirroring::{Change, State, Tag};
+use replicas::LeaderAppendError;
+use storage::log::AppendError;
+
+use crate::copier::Led;
+use crate::{Mirror, RETRY_PAUSE, Result};
+
+pub async fn run(mirror: Mirror) {
+    loop {
+        let published = mirror.all.metadata.published();
+        if Tag::all_of(&published.image, &mirror.name).iter().all(|(_, tag)| tag.state != State::Stopping) {
+            mirror.all.until_newer(&published).await;
+            continue;
+        }
+        for led in mirror.led(&published.image, State::Stopping) {
+            seal(&mirror, &led).await;
+        }
+        if mirror.all.is_steward()
+            && let Err(error) = open(&mirror).await
+        {
+            tracing::debug!(mirror = mirror.name, %error, "the mirror's topics cannot be opened yet");
+        }
+        sleep(RETRY_PAUSE).await;
+    }
+}
+
+/// Seals once in each leader epoch: the topic may be opened at any time after that.
+async fn seal(mirror: &Mirror, Led { partition, epoch, .. }: &Led<'_>) {
+    let (key, _sealing) = (partition.key(), mirror.notes.sealing.lock().await);
+    if mirror.notes.with(key, |note| note.sealed.is_some_and(|(sealed_in, _)| sealed_in == *epoch)) {
+        return;
+    }
+    let Some(_turn) = partition.write_turn().await else { return };
+    match partition.seal_copy(*epoch, host::clock::now()) {
+        Ok((append, aborted)) => mirror.notes.with(key, |note| {
+            note.sealed = Some((*epoch, append.appended.last_offset.plus(1)));
+            note.progress.copied_end.get_or_insert(append.appended.first_offset.0);
+            note.progress.aborted_transactions += aborted;
+        }),
+        Err(LeaderAppendError::Log(AppendError::Storage(error))) => {
+            mirror.all.partitions.storage_failed(&partition.id, &error);
+            mirror.notes.hinder(key, &format!("its log cannot be written: {error}"));
+        }
+        Err(_) => mirror.notes.hinder(key, "its leader is changing, or repairing its log"),
+    }
+}
+
+async fn open(mirror: &Mirror) -> Result<()> {
+    let stopping = mirror.status().await.topics.into_iter().filter(|topic| topic.state == State::Stopping);
+    let topics = Vec::from_iter(stopping.filter_map(|topic| {
+        let epochs = topic.partitions.into_iter().map(|it| it.filter(|it| it.is_sealed).map(|it| it.leader_epoch));
+        Some((topic.name, epochs.collect::<Option<_>>()?))
+    }));
+    if !topics.is_empty() {
+        mirror.all.change(Change::Open { mirror: mirror.name.clone(), topics }).await?;
+    }
+    Ok(())
+}

@@ -1,0 +1,137 @@
+//! Makes the topics here follow those of the source. No topic is ever deleted.
+
+use std::collections::BTreeMap;
+
+use client::cluster::Cluster;
+use client::protocol::string;
+use config::{ConfigSource, Resource, Settings};
+use kafka_protocol::messages::DescribeConfigsRequest;
+use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
+use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
+use metadata::{ConfigResource, Image, ResourceType};
+use mirroring::{Change, PlannedTopic, SourceConfigs, State, Tag, TopicCopy, config_changes};
+use model::acl::AclOperation;
+use model::{ErrorCode, InternalTopic, TopicId, TopicName};
+
+use crate::source::Listing;
+use crate::{Mirror, Result, refused};
+
+/// The number of topics in one request.
+const CHUNK: usize = 200;
+
+/// The differences between the source's topics and those here.
+#[derive(Default)]
+pub struct Survey {
+    pub topics: Vec<PlannedTopic>,
+    pub changes: Vec<TopicCopy>,
+}
+
+impl Mirror {
+    /// With `is_thorough`, also compares the configs of topics that are here and complete.
+    pub(crate) async fn survey(&self, source: &mut Cluster, listing: &Listing, is_thorough: bool) -> Result<Survey> {
+        let (published, node) = (self.all.metadata.published(), self.all.metadata.config());
+        let (image, filter) = (&published.image, self.definition.settings.topics.filter().map_err(refused)?);
+        let mut selected = Vec::from_iter(&listing.topics);
+        selected.retain(|(name, topic)| match Tag::of(image, name).filter(|tag| tag.mirror == self.name) {
+            Some(tag) => {
+                let has_grown = image.topic(name).is_some_and(|here| here.partitions.size() < topic.partitions.len());
+                tag.state == State::Mirroring && listing.original(name, tag).is_ok() && (is_thorough || has_grown)
+            }
+            None => {
+                self.definition.state == State::Mirroring && InternalTopic::named(name).is_none() && filter.takes(name)
+            }
+        });
+        let defaults = config::describe(&node, Resource::Topic(&Settings::new())).unwrap_or_default();
+        let defaults: Settings = defaults.into_iter().filter_map(|it| Some((it.name, it.value?))).collect();
+        let mut survey = Survey::default();
+        for chunk in selected.chunks(CHUNK) {
+            let names = chunk.iter().map(|(name, _)| (*name).clone()).collect();
+            let mut described = configs_of(source, names).await?;
+            for (name, topic) in chunk {
+                let configs = described
+                    .remove(name.as_str())
+                    .unwrap_or_else(|| Err("the source does not describe it".to_owned()));
+                let (configs, partitions) = (self.check(image, name, topic).and(configs), topic.partitions.len());
+                survey.topics.push(PlannedTopic {
+                    name: name.to_string(),
+                    partitions,
+                    problem: configs.as_ref().err().cloned(),
+                });
+                let Ok(configs) = configs else { continue };
+                let current = image.config(&ConfigResource::topic(name));
+                let current: Option<Settings> =
+                    current.map(|all| all.iter().map(|(key, value)| (key.clone(), value.clone())).collect());
+                let configs = config_changes(&node, &defaults, name, &configs, current.as_ref());
+                if !configs.is_empty() || image.topic(name).is_none_or(|here| here.partitions.size() < partitions) {
+                    let at_source = topic.partitions.iter().map(|it| it.replica_nodes.len()).min().unwrap_or(1);
+                    let usual =
+                        at_source.max(node.topics.default_replication_factor as usize).min(image.brokers.size());
+                    survey.changes.push(TopicCopy {
+                        name: name.to_string(),
+                        source_id: TopicId::from(topic.topic_id).to_string(),
+                        partitions: partitions as i32,
+                        replication_factor: self.definition.settings.replication_factor.unwrap_or(usual as i16),
+                        configs,
+                    });
+                }
+            }
+        }
+        Ok(survey)
+    }
+
+    fn check(&self, image: &Image, name: &TopicName, topic: &MetadataResponseTopic) -> Result<(), String> {
+        let rights = topic.topic_authorized_operations;
+        if topic.error_code != 0 {
+            Err(format!("the source answers {}", client::error::name(topic.error_code)))
+        } else if image.topic(name).is_some() && Tag::of(image, name).is_none_or(|tag| tag.mirror != self.name) {
+            Err("another topic here has that name: delete it, or exclude the name".to_owned())
+        } else if rights > 0 && rights & (1 << AclOperation::Read as i32) == 0 {
+            Err("the login lacks the right Read on it".to_owned())
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Has the controller make the changes. Returns the topics with problems, and true if anything has changed.
+    pub(crate) async fn apply(&self, source: &mut Cluster, survey: Survey) -> Result<(Vec<(String, String)>, bool)> {
+        let mut problems = Vec::from_iter(survey.topics.into_iter().filter_map(|it| Some((it.name, it.problem?))));
+        let mut has_changed = false;
+        for chunk in survey.changes.chunks(CHUNK) {
+            // The configs were read by name. Those of a new topic, such as a short retention, must not reach this copy.
+            let names = chunk.iter().map(|topic| topic.name.as_str().into()).collect();
+            let (listing, mut topics) = (self.list(source, Some(names)).await?, chunk.to_vec());
+            topics.retain(|it| {
+                let now = listing.topics.get(&TopicName::from(it.name.as_str()));
+                now.is_some_and(|now| now.error_code == 0 && TopicId::from(now.topic_id).to_string() == it.source_id)
+            });
+            let failures = self.all.change(Change::Copy { mirror: self.name.clone(), topics }).await?;
+            has_changed |= failures.len() < chunk.len();
+            problems.extend(failures);
+        }
+        Ok((problems, has_changed))
+    }
+}
+
+async fn configs_of(
+    source: &mut Cluster,
+    names: Vec<TopicName>,
+) -> Result<BTreeMap<String, Result<SourceConfigs, String>>> {
+    let all_keys =
+        DescribeConfigsResource::default().with_resource_type(ResourceType::TOPIC.0).with_configuration_keys(None);
+    let resources = names.iter().map(|name| all_keys.clone().with_resource_name(string(name))).collect();
+    let response = source.call(&DescribeConfigsRequest::default().with_resources(resources)).await?;
+    let described = response.results.into_iter().map(|result| {
+        let entries = result.configs.into_iter().filter_map(|it| {
+            Some((it.name.to_string(), (it.value?.to_string(), it.config_source == ConfigSource::Topic.code())))
+        });
+        let configs = match ErrorCode::from_code(result.error_code) {
+            Some(ErrorCode::None) => Ok(entries.collect()),
+            Some(ErrorCode::TopicAuthorizationFailed) => {
+                Err("the login lacks the right DescribeConfigs on it".to_owned())
+            }
+            _ => Err(format!("its configs cannot be read: {}", client::error::name(result.error_code))),
+        };
+        (result.resource_name.to_string(), configs)
+    });
+    Ok(described.collect())
+}

@@ -1,0 +1,140 @@
+//! Changes to the log of a leader that copies another cluster.
+//!
+//! The batches keep the source's leader epochs, which are all below this partition's. So the first batch of this
+//! cluster's own begins an epoch that no replica has copied.
+
+use model::batch::{
+    Batch, BatchBuilder, BatchError, BatchSettings, ControlRecordType, EndTransactionMarker, LEADER_EPOCH_AT,
+};
+use model::{ErrorCode, LeaderEpoch, Offset, Timestamp};
+use replication::validate::Writers;
+use storage::log::{AppendError, Log, LogAppendInfo};
+
+use super::{LeaderAppend, LeaderAppendError, Partition, Role};
+
+/// The control record after which a log forgets its producers. Clients and Apache Kafka skip it.
+const END_OF_MIRROR: ControlRecordType = ControlRecordType::Unknown(0x4f6d);
+
+/// What the source has sent for one partition.
+pub struct Copied<'a> {
+    /// The end of this log when the fetch was sent.
+    pub end: Offset,
+    /// The offset that was fetched. It is higher only if this log is empty, and the source's begins there.
+    pub from: Offset,
+    /// Record batches; the last one may be incomplete.
+    pub bytes: &'a [u8],
+}
+
+impl Partition {
+    /// Appends the source's batches unchanged, as the leader of `epoch`.
+    ///
+    /// # Errors
+    /// The leader, the log or the topic's state has changed since the fetch, or the log refuses the first batch.
+    pub fn append_copied(
+        &self,
+        epoch: LeaderEpoch,
+        copied: &Copied<'_>,
+        now: Timestamp,
+    ) -> Result<LeaderAppend, LeaderAppendError> {
+        self.as_mirror(epoch, Writers::Mirror, copied.end, |log| {
+            // The source's log may start within a batch.
+            let first = Batch::first(copied.bytes).ok().filter(|batch| batch.last_offset() >= copied.from);
+            let start = first.map_or(copied.from, |batch| batch.base_offset().clamp(Offset(0), copied.from));
+            if log.start_offset() == copied.end && start != copied.end {
+                if let Some(batch) = first {
+                    batch.check_crc()?;
+                }
+                log.start_over(log.producers_below(start), now)?;
+            }
+            log.append_as_follower(copied.bytes, LeaderEpoch(epoch.0 - 1), now)
+        })
+    }
+
+    /// Ends the copy: aborts its open transactions, and has all replicas forget its producers. Returns also the number
+    /// of those transactions. A log that never had a record stays empty.
+    ///
+    /// # Errors
+    /// The leader, the log or the topic's state has changed, the producers are not known yet, or the disk has failed.
+    pub fn seal_copy(&self, epoch: LeaderEpoch, now: Timestamp) -> Result<(LeaderAppend, usize), LeaderAppendError> {
+        if self.log().producers_doubted_from().is_some() {
+            return Err(LeaderAppendError::Rejected(ErrorCode::KafkaStorageError));
+        }
+        let (end, mut aborted) = (self.log().end_offset(), 0);
+        let append = self.as_mirror(epoch, Writers::EndingMirror, end, |log| {
+            let (batches, mut bytes) = (last_batches(log, now)?, Vec::new());
+            aborted = batches.len() - 1;
+            for (offset, batch) in (end.0..).zip(batches).filter(|_| end > Offset(0)) {
+                let (length, rest) = (&batch[8..LEADER_EPOCH_AT], &batch[LEADER_EPOCH_AT + 4..]);
+                bytes.extend([&offset.to_be_bytes()[..], length, &epoch.0.to_be_bytes(), rest].concat());
+            }
+            log.append_as_follower(&bytes, epoch, now)
+        })?;
+        Ok((append, aborted))
+    }
+
+    /// Returns the offset that all in-sync replicas have reached, if this broker leads. The log's high watermark is
+    /// ahead of it while followers have not moved to the source's log start offset.
+    pub fn replicated_end(&self) -> Option<Offset> {
+        match &*self.role.read() {
+            Role::Leader { leader, .. } if !self.is_suspended() => Some(leader.lock().high_watermark()),
+            _ => None,
+        }
+    }
+
+    /// As [`Log::end_offset_for_epoch`]. The log of a mirror lacks its leader's epoch, which begins at its end.
+    pub fn end_offset_for_epoch(&self, epoch: LeaderEpoch) -> (LeaderEpoch, Offset) {
+        let log = self.log();
+        let found = log.end_offset_for_epoch(epoch);
+        if found.1 != Offset::NONE
+            || self.writers() == Writers::Clients
+            || !(0..=self.leader_epoch().0).contains(&epoch.0)
+        {
+            return found;
+        }
+        log.latest_epoch().map_or((epoch, log.end_offset()), |latest| log.end_offset_for_epoch(latest.min(epoch)))
+    }
+
+    /// Returns who may write.
+    pub fn writers(&self) -> Writers {
+        self.rules.load().writers
+    }
+
+    fn as_mirror(
+        &self,
+        epoch: LeaderEpoch,
+        writers: Writers,
+        end: Offset,
+        write: impl FnOnce(&Log) -> Result<LogAppendInfo, AppendError>,
+    ) -> Result<LeaderAppend, LeaderAppendError> {
+        let stale = Err(LeaderAppendError::Rejected(ErrorCode::NotLeaderOrFollower));
+        let (_fetching, role) = (self.fetching.lock(), self.role.hold());
+        let (Role::Leader { leader, leader_term, .. }, log) = (&*role, self.log()) else { return stale };
+        if (self.leader_epoch(), self.writers(), log.end_offset()) != (epoch, writers, end) || self.refuses_writes(true)
+        {
+            return stale;
+        }
+        let appended = write(&log).map_err(LeaderAppendError::Log)?;
+        let (end, mut leader) = (log.end_offset(), leader.lock());
+        let mut effects = leader.on_appended(end, host::clock::uptime(), &*self.brokers);
+        // A log that has started over has a lower one.
+        effects.high_watermark = Some(leader.high_watermark());
+        let acknowledged = leader.check_min_isr().err().map(Err).or(leader.acknowledged(end));
+        drop(leader);
+        self.apply_effects(&log, &effects);
+        self.wake_followers();
+        self.log_dir_move.wake();
+        Ok(LeaderAppend { appended, acknowledged, leader_term: *leader_term })
+    }
+}
+
+fn last_batches(log: &Log, timestamp: Timestamp) -> Result<Vec<bytes::Bytes>, BatchError> {
+    let open = log.active_producers().into_iter().filter(|producer| producer.transaction_start != Offset::NONE);
+    let aborts = open.map(|it| {
+        EndTransactionMarker { commit: false, coordinator_epoch: it.coordinator_epoch.max(0), timestamp }
+            .batch(it.producer_id, it.producer_epoch)
+    });
+    let mut last = BatchBuilder::new(BatchSettings { is_control: true, ..BatchSettings::default() });
+    // As long as a marker's value, for readers that take each control record for one.
+    last.append(Some(&END_OF_MIRROR.key()), Some(&[0; 6]), &[], timestamp);
+    aborts.chain([last.build()]).collect()
+}
