@@ -74,6 +74,17 @@ impl Verdicts {
         Ok(None)
     }
 
+    pub fn has(&self, pair: Pair) -> bool {
+        self.first_problems.contains_key(&pair)
+    }
+
+    /// Keeps only the problems, which rest on no assumption.
+    pub fn forget_compatible(&mut self) {
+        for pair in self.compatible.drain(..) {
+            self.first_problems.remove(&pair);
+        }
+    }
+
     pub fn finish(&mut self, pair: Pair, problems: &Problems) {
         let Some(problem) = problems.0.first() else { return };
         // The verdicts since this pair was begun may rest on its being compatible.

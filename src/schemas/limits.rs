@@ -8,7 +8,7 @@ use crate::{Invalid, Result};
 pub const MAX_TEXT_BYTES: usize = 1 << 20;
 /// The maximum size of a schema together with all that it refers to.
 pub const MAX_TOTAL_BYTES: usize = 4 << 20;
-/// The maximum nesting of JSON, and of types through names and `$ref`.
+/// The maximum nesting of JSON, and of Avro's types through names; the longest chain of bare `$ref`s.
 pub const MAX_DEPTH: usize = 200;
 /// The maximum nesting of Protobuf definitions and option values.
 pub const MAX_PROTOBUF_DEPTH: usize = 32;
@@ -38,6 +38,11 @@ impl Budget {
     /// Pays for a node of a tree.
     pub fn node(&self) -> Result<()> {
         self.spend(16)
+    }
+
+    /// Pays for a Protobuf message, whose lists take a kilobyte or more once they have an item.
+    pub fn message(&self) -> Result<()> {
+        self.spend(192)
     }
 }
 

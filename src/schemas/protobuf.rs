@@ -10,6 +10,7 @@ mod encode;
 mod index;
 mod lexer;
 mod link;
+mod maps;
 mod normalize;
 mod options;
 mod parser;
@@ -21,10 +22,10 @@ mod wire;
 use std::collections::{BTreeMap, BTreeSet};
 
 use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
+use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD};
 
-use crate::limits::Budget;
-use crate::{Dependency, Origin, Result, malformed};
+use crate::limits::{Budget, check_size};
+use crate::{Dependency, MAX_TEXT_BYTES, Origin, Result, malformed};
 pub use compatibility::compare;
 use index::Index;
 use tree::File;
@@ -63,11 +64,14 @@ impl Schema {
     }
 
     pub fn text(&self) -> Result<String> {
-        printer::print(&self.file)
+        printer::print(&maps::restored(&self.file))
     }
 
     pub fn normalized(&self) -> Result<String> {
-        printer::print(&normalize::file(self.file.clone()))
+        let text = printer::print(&normalize::file(maps::restored(&self.file)))?;
+        // Full names make the text longer, and it is stored as it is.
+        check_size("the normalized schema", text.len(), MAX_TEXT_BYTES)?;
+        Ok(text)
     }
 
     pub fn serialized(&self) -> Result<String> {
@@ -77,7 +81,7 @@ impl Schema {
 
 /// No text is valid base64: every statement has a `;` or a `{`.
 fn descriptor(text: &str) -> Option<Vec<u8>> {
-    STANDARD.decode(text.trim()).ok().filter(|bytes| !bytes.is_empty())
+    STANDARD_NO_PAD.decode(text.trim().trim_end_matches('=')).ok().filter(|bytes| !bytes.is_empty())
 }
 
 fn read(text: &str, budget: &Budget) -> Result<File> {

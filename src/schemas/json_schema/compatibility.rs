@@ -3,26 +3,39 @@
 //! As in Confluent's registry, constraints are compared with those of the same kind, so some harmless changes are
 //! refused: from `const` to `enum`, or from a list of types to `oneOf`.
 
+use std::collections::BTreeSet;
 use std::mem::{discriminant, swap};
 
 use super::patterns::Patterns;
 use super::{Id, Node, Schema};
+use crate::Result;
 use crate::comparison::{Problems, Verdicts};
-use crate::limits::{Budget, deeper};
-use crate::{MAX_DEPTH, Result};
+use crate::limits::Budget;
+
+/// The number of pairs that are being compared at once, each on the stack.
+const MAX_OPEN_PAIRS: usize = 100;
 
 pub fn compare(reader: &Schema, writer: &Schema) -> Result<Problems> {
-    let (verdicts, reverse_verdicts, patterns, budget) = Default::default();
-    let mut comparison = Comparison { reader, writer, verdicts, reverse_verdicts, patterns, budget, depth: 0 };
-    comparison.schemas(reader.root, writer.root)
+    let (is_reversed, verdicts, postponed, patterns, budget) = Default::default();
+    let mut comparison = Comparison { reader, writer, is_reversed, verdicts, postponed, patterns, budget, depth: 0 };
+    loop {
+        let problems = comparison.schemas(reader.root, writer.root)?;
+        if !problems.is_empty() || comparison.confirm_postponed()? {
+            return Ok(problems);
+        }
+        comparison.verdicts.forget_compatible();
+    }
 }
 
 pub struct Comparison<'a> {
     reader: &'a Schema,
     writer: &'a Schema,
+    /// True under a `not`, where reader and writer change places.
+    is_reversed: bool,
     verdicts: Verdicts,
-    /// The verdicts under a `not`, where reader and writer change places.
-    reverse_verdicts: Verdicts,
+    /// The pairs that were too deep for the stack, with `is_reversed`. They count as compatible for now. Definitions
+    /// that refer to each other make long paths even in a flat schema.
+    postponed: BTreeSet<(Id, Id, bool)>,
     pub patterns: Patterns<'a>,
     pub budget: Budget,
     depth: usize,
@@ -44,10 +57,17 @@ impl Comparison<'_> {
         if !has_subschemas && !reading.is_combination() && !written.is_combination() {
             return self.leaves(reading, written);
         }
-        if let Some(known) = self.verdicts.begin((reader, writer), &self.budget)? {
+        // Both directions share the verdicts, because those of one may rest on those of the other.
+        let pair = (2 * reader + usize::from(self.is_reversed), writer);
+        if self.depth == MAX_OPEN_PAIRS && !self.verdicts.has(pair) {
+            self.budget.node()?;
+            self.postponed.insert((reader, writer, self.is_reversed));
+            return Ok(Problems::default());
+        }
+        if let Some(known) = self.verdicts.begin(pair, &self.budget)? {
             return Ok(known);
         }
-        self.depth = deeper(self.depth, MAX_DEPTH)?;
+        self.depth += 1;
         let problems = match (reading, written) {
             (Node::Object(reader), Node::Object(writer)) => self.objects(reader, writer),
             (Node::Array(reader), Node::Array(writer)) => self.arrays(reader, writer),
@@ -55,8 +75,18 @@ impl Comparison<'_> {
             _ => self.combinations(reader, writer),
         }?;
         self.depth -= 1;
-        self.verdicts.finish((reader, writer), &problems);
+        self.verdicts.finish(pair, &problems);
         Ok(problems)
+    }
+
+    /// Returns false if a postponed pair has a problem. The comparison must then start again, knowing of it.
+    fn confirm_postponed(&mut self) -> Result<bool> {
+        let mut is_confirmed = true;
+        while let Some((reader, writer, is_reversed)) = self.postponed.pop_first() {
+            let problems = if is_reversed { self.negations(writer, reader) } else { self.schemas(reader, writer) }?;
+            is_confirmed &= problems.is_empty();
+        }
+        Ok(is_confirmed)
     }
 
     fn leaves(&self, reader: &Node, writer: &Node) -> Result<Problems> {
@@ -92,7 +122,7 @@ impl Comparison<'_> {
 
     fn change_places(&mut self) {
         swap(&mut self.reader, &mut self.writer);
-        swap(&mut self.verdicts, &mut self.reverse_verdicts);
+        self.is_reversed = !self.is_reversed;
     }
 
     fn combinations(&mut self, reader: Id, writer: Id) -> Result<Problems> {
@@ -158,8 +188,8 @@ impl Comparison<'_> {
     }
 }
 
-/// A subschema usually keeps its position from one version to the next, so the search starts there.
+/// A subschema usually stays near its position from one version to the next, so the search spreads from there.
 fn starting_at(position: usize, ids: &[Id]) -> impl Iterator<Item = Id> {
     let (before, after) = ids.split_at(position.min(ids.len()));
-    after.iter().chain(before).copied()
+    (0..ids.len()).flat_map(|distance| [after.get(distance), before.iter().nth_back(distance)]).flatten().copied()
 }

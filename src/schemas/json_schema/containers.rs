@@ -66,12 +66,29 @@ impl<'a> Comparison<'a> {
     fn property(&mut self, name: &str, reader: &'a Object, writer: &'a Object) -> Result<Problems> {
         let mut problems = Problems::default();
         let written = self.schemas_of(name, writer)?;
-        for schema in self.schemas_of(name, reader)? {
+        for schema in [self.schemas_of(name, reader)?, self.added_patterns(name, reader, writer)?].concat() {
             for written in &written {
                 problems.add(self.schemas(schema, *written)?);
             }
         }
         Ok(if written == [ANYTHING] && !problems.is_empty() { Problems::of(ADDED_TO_OPEN_MODEL) } else { problems })
+    }
+
+    /// Returns the schemas of the patterns that only the reader has, and that also apply to one of its own properties.
+    fn added_patterns(&mut self, name: &str, reader: &'a Object, writer: &Object) -> Result<Vec<Id>> {
+        let mut schemas = Vec::new();
+        if !reader.properties.contains_key(name) {
+            return Ok(schemas);
+        }
+        for (pattern, schema) in &reader.patterns {
+            self.budget.text(pattern)?;
+            if !writer.patterns.contains_key(pattern)
+                && self.patterns.matches(pattern, name, &self.budget)? == Some(true)
+            {
+                schemas.push(*schema);
+            }
+        }
+        Ok(schemas)
     }
 
     /// Returns the schemas that may apply to a property. A pattern that cannot be evaluated may match or not.

@@ -63,7 +63,7 @@ impl<'a> References<'a> {
         }
         for (key, value) in members {
             match (key.as_str(), value) {
-                ("enum" | "const" | "default" | "examples", _) => {}
+                ("enum" | "const" | "default" | "examples", _) => self.index_value(value, &scope),
                 (
                     "properties" | "patternProperties" | "definitions" | "$defs" | "dependencies" | "dependentSchemas",
                     Json::Object(named),
@@ -73,6 +73,18 @@ impl<'a> References<'a> {
         }
         self.scopes.insert(json, scope);
         Ok(())
+    }
+
+    /// A value defines no `$id`. But under an unknown keyword, a member such as `default` may be a schema's name.
+    fn index_value(&mut self, json: &'a Json, scope: &Scope<'a>) {
+        match json {
+            Json::Array(items) => items.iter().for_each(|item| self.index_value(item, scope)),
+            Json::Object(members) => {
+                members.values().for_each(|member| self.index_value(member, scope));
+                self.scopes.insert(json, scope.clone());
+            }
+            _ => {}
+        }
     }
 
     pub fn is_modern(&self, json: &Json) -> bool {

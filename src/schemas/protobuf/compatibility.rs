@@ -1,6 +1,6 @@
 //! Compares messages of the same name, and in them fields of the same number.
 //!
-//! As in Confluent's registry, the type of a field is not compared when it moves into or out of a oneof.
+//! As in Confluent's registry, the type of a field is not compared when it moves between a oneof and the plain fields.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -90,10 +90,23 @@ impl<'a> Comparison<'a> {
         };
         let (mut problems, mut written_oneofs, plain) =
             (Problems::default(), by_name(writer), by_number(&writer.fields));
+        let mut in_oneofs = BTreeMap::new();
+        for (index, oneof) in writer.oneofs.iter().enumerate() {
+            in_oneofs.extend(oneof.fields.iter().map(|field| (field.number, (index, field))));
+        }
         for (name, fields) in by_name(reader) {
             let written = written_oneofs.remove(name).unwrap_or_default();
-            let moved = fields.keys().filter(|number| plain.contains_key(number) && !written.contains_key(number));
-            if moved.count() > usize::from(written.is_empty()) {
+            // The writer's other oneofs and plain fields that this oneof has taken fields from.
+            let (mut merged, mut moved) = (BTreeSet::new(), 0);
+            for (number, field) in fields.iter().filter(|(number, _)| !written.contains_key(number)) {
+                if let Some((index, written)) = in_oneofs.get(number) {
+                    merged.insert(index);
+                    problems.add_under(&field.name, self.fields(field, written)?);
+                } else if plain.contains_key(number) {
+                    moved += 1;
+                }
+            }
+            if merged.len() + moved > usize::from(written.is_empty()) {
                 problems.report(name, "the reader's oneof has fields that the writer can set together");
             }
             for (number, written) in written {

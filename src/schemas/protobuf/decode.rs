@@ -1,6 +1,4 @@
 //! Reads a `FileDescriptorProto`. The numbers are those of the fields in `google/protobuf/descriptor.proto`.
-//!
-//! The entries of maps stay messages, because the sender counts them in the message indexes of its records.
 
 use prost_reflect::prost::encoding::WireType;
 
@@ -76,6 +74,7 @@ impl Decoder<'_> {
     }
 
     fn message(&self, record: &Record, depth: usize) -> Result<Message> {
+        self.options.budget.message()?;
         let mut message = Message {
             name: name(record)?,
             reserved: reserved(ranges(record, 9, 1)?, record.strings(10)?),

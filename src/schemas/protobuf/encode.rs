@@ -15,7 +15,8 @@ use crate::Result;
 use crate::limits::Budget;
 
 pub fn file(file: &File, index: &Index, budget: &Budget) -> Result<Vec<u8>> {
-    let encoder = Encoder { options: Options { index, budget }, is_proto3: file.is_proto3() };
+    let is_linked = file.types().iter().all(|of| of.written == of.full_name);
+    let encoder = Encoder { options: Options { index, budget }, is_proto3: file.is_proto3(), is_linked };
     let mut out = Builder::named("default");
     if !file.package.is_empty() {
         out.string(2, &file.package);
@@ -41,6 +42,9 @@ pub fn file(file: &File, index: &Index, budget: &Budget) -> Result<Vec<u8>> {
 struct Encoder<'a> {
     options: Options<'a>,
     is_proto3: bool,
+    /// True if all types have their full names, as in a file that was sent as a descriptor or normalized. Its maps then
+    /// get a `type`, without which Confluent's JavaScript client misreads them.
+    is_linked: bool,
 }
 
 impl Encoder<'_> {
@@ -95,6 +99,7 @@ impl Encoder<'_> {
             if self.is_proto3 && field.label == Some(Label::Optional) {
                 let mut name = format!("_{}", field.name);
                 while !names.insert(name.clone()) {
+                    self.options.budget.spend(name.len())?;
                     name.insert(0, 'X');
                 }
                 out.record(8, oneof_declaration(&name, Builder::default()));
@@ -113,7 +118,12 @@ impl Encoder<'_> {
             out.number(4, label as i32);
         }
         match field.of.kind {
-            _ if field.map_key.is_some() => out.string(6, &field.entry_name()),
+            _ if field.map_key.is_some() => {
+                if self.is_linked {
+                    out.number(5, TYPE_MESSAGE);
+                }
+                out.string(6, &field.entry_name());
+            }
             Kind::Scalar(code) => out.number(5, code),
             Kind::Unknown => out.string(6, &field.of.written),
             Kind::Message | Kind::Enum => {

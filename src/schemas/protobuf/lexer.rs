@@ -78,16 +78,26 @@ impl<'a> Lexer<'a> {
         Ok(!self.take(end))
     }
 
-    pub fn identifier(&mut self) -> Result<String> {
-        self.budget.node()?;
-        let word = self.peek();
-        if is_identifier(word) { Ok(self.advance(word.len()).to_owned()) } else { Err(self.expected("a name")) }
+    pub fn budget(&self) -> &Budget {
+        self.budget
     }
 
+    pub fn identifier(&mut self) -> Result<String> {
+        self.budget.node()?;
+        self.name_part().map(str::to_owned)
+    }
+
+    fn name_part(&mut self) -> Result<&'a str> {
+        let word = self.peek();
+        if is_identifier(word) { Ok(self.advance(word.len())) } else { Err(self.expected("a name")) }
+    }
+
+    /// A full name costs no more than a short one, so that a normal form can be read again.
     pub fn dotted_name(&mut self) -> Result<String> {
-        let mut name = if self.peek() == "." { String::new() } else { self.identifier()? };
+        self.budget.node()?;
+        let mut name = if self.peek() == "." { String::new() } else { self.name_part()?.to_owned() };
         while self.take(".") {
-            name = name + "." + &self.identifier()?;
+            name = name + "." + self.name_part()?;
         }
         Ok(name)
     }
@@ -154,16 +164,24 @@ pub fn literal(text: &str) -> Option<(Vec<u8>, usize)> {
             b'\\' if matches!(rest, [b'0'..=b'7', ..]) => bytes.push(digits(&mut rest, 8, 3)? as u8),
             b'\\' => match *rest.split_off_first()? {
                 b'x' | b'X' => bytes.push(digits(&mut rest, 16, 2)? as u8),
-                letter @ (b'u' | b'U') => {
-                    let character = char::from_u32(digits(&mut rest, 16, if letter == b'u' { 4 } else { 8 })?)?;
-                    bytes.extend(character.to_string().bytes());
-                }
+                b'u' => bytes.extend(utf16(&mut rest)?.bytes()),
+                b'U' => bytes.extend(char::from_u32(digits(&mut rest, 16, 8)?)?.to_string().bytes()),
                 // These stand for the bytes from 7 to 13.
                 letter => bytes.push("abtnvfr".find(char::from(letter)).map_or(letter, |index| 7 + index as u8)),
             },
             byte => bytes.push(byte),
         }
     }
+}
+
+/// Reads the digits of a `\u`, and the second half if they start a surrogate pair.
+fn utf16(rest: &mut &[u8]) -> Option<String> {
+    let mut units = vec![digits(rest, 16, 4)? as u16];
+    if (0xD800..0xDC00).contains(&units[0]) {
+        *rest = rest.strip_prefix(b"\\u")?;
+        units.push(digits(rest, 16, 4)? as u16);
+    }
+    String::from_utf16(&units).ok()
 }
 
 fn digits(rest: &mut &[u8], radix: u32, most: usize) -> Option<u32> {

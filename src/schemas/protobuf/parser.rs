@@ -64,6 +64,7 @@ fn definition(input: &mut Lexer, scope: &mut Scope, depth: usize) -> Result<bool
 
 fn message(input: &mut Lexer, name: String, depth: usize) -> Result<Message> {
     let depth = deeper(depth, MAX_PROTOBUF_DEPTH)?;
+    input.budget().message()?;
     let mut message = Message { name, ..Message::default() };
     input.expect("{")?;
     while input.has_statement("}")? {

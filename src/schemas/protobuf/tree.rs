@@ -169,6 +169,24 @@ pub enum Value {
 }
 
 impl File {
+    /// Returns every use of a type, except as the key of a map.
+    pub fn types(&self) -> Vec<&Type> {
+        let methods = self.services.iter().flat_map(|service| &service.methods);
+        let mut types: Vec<_> = methods.flat_map(|method| [&method.request.of, &method.response.of]).collect();
+        let mut scopes = vec![&self.scope];
+        while let Some(scope) = scopes.pop() {
+            for message in &scope.messages {
+                types.extend(message.all_fields().map(|field| &field.of));
+                scopes.push(&message.scope);
+            }
+            for extend in &scope.extends {
+                types.push(&extend.message);
+                types.extend(extend.fields.iter().map(|field| &field.of));
+            }
+        }
+        types
+    }
+
     pub fn is_proto3(&self) -> bool {
         self.syntax.as_deref() == Some("proto3")
     }

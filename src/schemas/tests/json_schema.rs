@@ -28,6 +28,10 @@ pub const WIDENINGS: &[[&str; 2]] = &[
             "$ref":"#/x","maxLength":1,"x":{"minLength":1}}"##,
         r##"{"$ref":"#/x","maxLength":1,"x":{"minLength":1}}"##,
     ],
+    [
+        r##"{"items":{"$ref":"#"},"maxItems":1}"##,
+        r##"{"$ref":"#/components/default","components":{"default":{"items":{"$ref":"#"}}}}"##,
+    ],
 ];
 
 #[test]
@@ -74,4 +78,23 @@ fn malformed_schemas_are_refused() {
     for text in ["", "1", "{} x", r#"{"a":1,}"#, r#"{"a":01}"#, r##"{"$ref":"#"}"##, r#"{"properties":{"a":1}}"#] {
         assert!(Schema::parse(Json, text, &[]).is_err(), "{text}");
     }
+}
+
+#[test]
+fn a_failed_assumption_is_also_forgotten_under_a_not() {
+    let schema = |first, of| {
+        let [not_a, not_b] = ["a", "b"].map(|name| format!(r##"{{"not":{{"$ref":"#/{name}"}}}}"##));
+        format!(r#"{{"items":[{first},{not_b}],"a":{{"items":[{not_b},{{"type":"{of}"}}]}},"b":{not_a}}}"#)
+    };
+    let reader = schema(r##"{"anyOf":[{"$ref":"#/a"},true]}"##, "null");
+    let found = problems(Json, &reader, &schema(r##"{"$ref":"#/a"}"##, "string"));
+    assert_eq!(found, ["/1: the reader's 'not' excludes more values"]);
+}
+
+#[test]
+fn a_new_pattern_also_constrains_declared_properties() {
+    let schema = |more| format!(r#"{{"properties":{{"a":{{"type":"string"}}}},"additionalProperties":false{more}}}"#);
+    let found = |more| problems(Json, &schema(more), &schema("")).len();
+    assert_eq!(found(r#","patternProperties":{"^a":{"maxLength":1}}"#), 1);
+    assert_eq!(found(r#","patternProperties":{"^b":{"maxLength":1}}"#), 0);
 }

@@ -71,9 +71,7 @@ fn nesting_is_bounded() {
 
 #[test]
 fn nesting_through_names_is_bounded() {
-    for link in ["NEXT", r#"{"properties":{"a":NEXT}}"#, r#"{"anyOf":[NEXT,false]}"#, r#"{"items":NEXT}"#] {
-        assert!(is_too_large(Json, json_chain(link, 1000, "true")), "{link}");
-    }
+    assert!(is_too_large(Json, json_chain("NEXT", 1000, "true")));
     assert!(is_too_large(Avro, avro_chain(100, r#""int""#)));
     assert!(is_too_large(Avro, record("R", &[r#""R","default":{}"#])));
     let chain = avro_chain(1000, r#""int""#);
@@ -105,4 +103,43 @@ fn work_and_memory_are_bounded() {
     assert!(is_too_large(Avro, record(&format!("{long}.R"), &[&records])));
     let messages = list(1000, |n| format!("message M{n} {{}}")).replace(',', "");
     assert!(is_too_large(Protobuf, format!("package {long}; {messages}")));
+}
+
+#[test]
+fn json_definitions_are_compared_to_the_end_of_a_long_path() {
+    let reversing = r#"{"not":{"items":{"not":NEXT}}}"#;
+    for link in [r#"{"properties":{"a":NEXT}}"#, r#"{"anyOf":[NEXT,false]}"#, r#"{"items":NEXT}"#, reversing] {
+        let [narrow, wide] = [r#"{"type":"integer"}"#, r#"{"type":"number"}"#].map(|last| json_chain(link, 300, last));
+        assert!(problems(Json, &wide, &narrow).is_empty(), "{link}");
+        assert!(!problems(Json, &narrow, &wide).is_empty(), "{link}");
+        assert!(!is_too_large(Json, wide), "{link}");
+    }
+}
+
+#[test]
+fn a_choice_that_is_removed_from_a_long_list_is_found() {
+    let choices =
+        |first| format!(r#"{{"oneOf":[{}]}}"#, list(1000 - first, |n| format!(r#"{{"required":["{}"]}}"#, first + n)));
+    assert_eq!(problems(Json, &choices(1), &choices(0)).len(), 1);
+}
+
+#[test]
+fn a_normal_form_is_no_larger_than_a_schema() {
+    let fields = list(2000, |n| format!("optional M f{n} = {};", n + 1)).replace(',', "");
+    let schema = parse(Protobuf, &format!("package {}; message M {{ {fields} }}", "p".repeat(600)));
+    assert!(matches!(schema.normalized(), Err(Invalid::TooLarge(_))));
+}
+
+#[test]
+fn repeated_names_in_a_stored_file_take_bounded_work_and_memory() {
+    let stored = |text: String| Schema::parse_stored(Protobuf, &text, &[]);
+    let fields = stored(format!("syntax = 'proto3'; message M {{ {} }}", "optional bool a = 1;".repeat(1000)));
+    assert!(matches!(fields.unwrap().formatted("serialized"), Err(Invalid::TooLarge(_))));
+    assert!(matches!(stored("message M { message M {} }".repeat(50_000)), Err(Invalid::TooLarge(_))));
+}
+
+#[test]
+fn a_stored_file_may_have_many_long_names() {
+    let field = format!("optional {}.M f = 1;", ".p".repeat(1000));
+    assert!(Schema::parse_stored(Protobuf, &format!("message M {{ {} }}", field.repeat(700)), &[]).is_ok());
 }

@@ -1,3 +1,8 @@
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use prost_reflect::prost::Message as _;
+use prost_reflect::prost_types::FileDescriptorProto;
+
 use super::{parse, parse_with, problems};
 use crate::Format::Protobuf;
 use crate::Schema;
@@ -26,12 +31,14 @@ fn a_text_and_its_descriptors_have_the_same_normal_form() {
 }
 
 #[test]
-fn the_messages_of_a_descriptor_keep_their_indexes() {
+fn entries_become_maps_unless_that_changes_the_index_of_a_message() {
     let schema = parse(Protobuf, FILES[0][1]);
     let nested: Vec<_> = schema.text().lines().filter_map(|line| line.strip_prefix("  message ")).collect();
-    assert_eq!(nested, ["Line {", "LinesBySkuEntry {", "StatesEntry {"]);
+    assert_eq!(nested, ["Line {"]);
+    assert_eq!(schema.text().matches("  map<").count(), 2);
     let entry = "message AEntry { option map_entry = true; bool key = 1; bool value = 2; }";
     let schema = parse(Protobuf, &proto3(&format!("message M {{ repeated AEntry a = 1; {entry} message In {{}} }}")));
+    assert!(schema.text().contains("message AEntry"));
     assert!(schema.normalized().unwrap().contains("message AEntry"));
 }
 
@@ -52,6 +59,9 @@ fn fields_are_compared_by_their_encoding() {
         ("map<string, bool> a = 1;", "map<int32, bool> a = 1;", false),
         ("oneof o { bool a = 1; bool b = 2; }", "oneof o { bool a = 1; }", true),
         ("oneof o { string a = 1; }", "oneof o { bool a = 1; }", false),
+        ("oneof p { bool a = 1; bool b = 2; }", "oneof o { bool a = 1; bool b = 2; }", true),
+        ("oneof p { string a = 1; }", "oneof o { bool a = 1; }", false),
+        ("oneof o { bool a = 1; bool b = 2; }", "oneof o { bool a = 1; } oneof p { bool b = 2; }", false),
         ("", "message In {}", false),
     ] {
         let [reader, writer] = [reader, writer].map(|body| proto3(&format!("message M {{ {body} }}")));
@@ -69,4 +79,25 @@ fn a_refusal_names_the_place() {
     ] {
         assert_eq!(Schema::parse(Protobuf, &proto3(body), &[]).unwrap_err().to_string(), reason);
     }
+}
+
+#[test]
+fn a_string_may_have_a_surrogate_pair() {
+    assert_eq!(parse(Protobuf, r"option a = '\ud83d\ude00\u00e9';").text().trim(), "option a = \"\u{1f600}\u{e9}\";");
+    assert!(Schema::parse(Protobuf, r"option a = '\ud83d';", &[]).is_err());
+}
+
+#[test]
+fn a_descriptor_needs_no_padding() {
+    assert_eq!(parse(Protobuf, "IgMKAU0").text(), parse(Protobuf, "IgMKAU0=").text());
+}
+
+#[test]
+fn the_maps_of_a_descriptor_are_served_with_their_type() {
+    let served = parse(Protobuf, FILES[0][1]).formatted("serialized").unwrap().unwrap();
+    let file = FileDescriptorProto::decode(&STANDARD.decode(served).unwrap()[..]).unwrap();
+    let fields = file.message_type.iter().flat_map(|message| &message.field);
+    let maps: Vec<_> =
+        fields.filter(|field| field.type_name().ends_with("Entry")).map(|field| field.r#type().as_str_name()).collect();
+    assert_eq!(maps, ["TYPE_MESSAGE"; 2]);
 }

@@ -1,0 +1,40 @@
+//! Spells as `map<K, V>` what a descriptor has as a list of entries. Compilers refuse the option `map_entry` in a text.
+
+use std::collections::BTreeMap;
+
+use super::tree::{File, Kind, Label, Message, Type};
+
+/// How often each type is named.
+type Uses<'a> = BTreeMap<&'a str, usize>;
+
+pub fn restored(file: &File) -> File {
+    let mut uses = Uses::new();
+    for of in file.types() {
+        *uses.entry(&of.full_name).or_default() += 1;
+    }
+    let mut file = file.clone();
+    file.scope.messages.iter_mut().for_each(|message| restore(message, &uses));
+    file
+}
+
+/// An entry stays if a nested message follows it, because the sender counts it in the message indexes of its records.
+fn restore(message: &mut Message, uses: &Uses) {
+    let lists = message.fields.iter_mut().filter(|field| field.label == Some(Label::Repeated) && field.group.is_none());
+    let mut lists: BTreeMap<_, _> = lists.map(|field| (field.of.full_name.clone(), field)).collect();
+    message.scope.messages.iter_mut().for_each(|inner| restore(inner, uses));
+    for inner in message.scope.messages.iter_mut().rev().filter(|inner| !inner.is_implied) {
+        if let Some((key @ Type { kind: Kind::Scalar(_), .. }, value)) = inner.as_map_entry()
+            && inner.scope.messages.is_empty()
+            && inner.scope.enums.is_empty()
+            && inner.scope.extends.is_empty()
+            && inner.oneofs.is_empty()
+            && uses.get(inner.scope.full_name.as_str()) == Some(&1)
+            && let Some(field) = lists.remove(&inner.scope.full_name)
+        {
+            (field.label, field.map_key, field.of) = (None, Some(Box::new(key.clone())), value.clone());
+            inner.is_implied = true;
+        } else {
+            break;
+        }
+    }
+}
