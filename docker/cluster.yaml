@@ -1,5 +1,6 @@
 # Three nodes, each broker and controller: docker compose -f docker/cluster.yaml up
 # From this machine: 127.0.0.1:9092, 9094, 9096. From other containers: ottla-1:19092, and so on.
+# If the variable OTTLA_REGISTRY is set, they serve a schema registry at 127.0.0.1:8081, 8082 and 8083.
 # Kill one and see the others go on: docker compose -f docker/cluster.yaml kill ottla-2
 x-node: &node
   build:
@@ -13,7 +14,7 @@ x-format: &format
   command: ["format", "--cluster-id", "b3R0bGEtb24tdGhyZWUtMQ", "--config", "/server.properties", "--ignore-formatted"]
 x-serve: &serve
   <<: *node
-  command: ["serve", "--config", "/server.properties"]
+  command: serve --config /server.properties ${OTTLA_REGISTRY:+--registry=:8081}
   restart: unless-stopped
   healthcheck:
     test: ["CMD", "/ottla", "cluster", "quorum", "-b", "127.0.0.1:19092", "--timeout", "3s"]
@@ -26,19 +27,19 @@ services:
   ottla-1:
     <<: *serve
     depends_on: { format-1: { condition: service_completed_successfully } }
-    ports: ["9092:9092"]
+    ports: ["9092:9092", "127.0.0.1:${OTTLA_REGISTRY:+8081}:8081"]
     volumes: ["data-1:/data"]
     configs: [{ source: node-1, target: /server.properties }]
   ottla-2:
     <<: *serve
     depends_on: { format-2: { condition: service_completed_successfully } }
-    ports: ["9094:9094"]
+    ports: ["9094:9094", "127.0.0.1:${OTTLA_REGISTRY:+8082}:8081"]
     volumes: ["data-2:/data"]
     configs: [{ source: node-2, target: /server.properties }]
   ottla-3:
     <<: *serve
     depends_on: { format-3: { condition: service_completed_successfully } }
-    ports: ["9096:9096"]
+    ports: ["9096:9096", "127.0.0.1:${OTTLA_REGISTRY:+8083}:8081"]
     volumes: ["data-3:/data"]
     configs: [{ source: node-3, target: /server.properties }]
 volumes:

@@ -2,25 +2,28 @@
 #   localhost:9092          for programs on this machine
 #   ottla:19092             for other services, with `depends_on: { ottla: { condition: service_healthy } }`
 #   http://localhost:9404   the console
+#   http://localhost:8081   the schema registry, if the variable OTTLA_REGISTRY is set
 services:
   ottla:
     build:
       context: ..
       dockerfile: docker/Dockerfile
     image: ottla:0.2.0
-    command:
-      - serve
-      - --config=/server.properties
-      - --override=listeners=PLAINTEXT://:9092,INTERNAL://:19092,CONTROLLER://127.0.0.1:9093
-      - --override=advertised.listeners=PLAINTEXT://localhost:9092,INTERNAL://ottla:19092
-      - --override=listener.security.protocol.map=PLAINTEXT:PLAINTEXT,INTERNAL:PLAINTEXT,CONTROLLER:PLAINTEXT
-      - --override=inter.broker.listener.name=INTERNAL
-      - --metrics=:9404
-      - --console
+    command: >-
+      serve
+      --config=/server.properties
+      --override=listeners=PLAINTEXT://:9092,INTERNAL://:19092,CONTROLLER://127.0.0.1:9093
+      --override=advertised.listeners=PLAINTEXT://localhost:9092,INTERNAL://ottla:19092
+      --override=listener.security.protocol.map=PLAINTEXT:PLAINTEXT,INTERNAL:PLAINTEXT,CONTROLLER:PLAINTEXT
+      --override=inter.broker.listener.name=INTERNAL
+      --metrics=:9404
+      --console
+      ${OTTLA_REGISTRY:+--registry=:8081}
     ports:
       - "9092:9092"
-      # The console has no login here, so only this machine gets it.
+      # The console and the registry have no login here, so only this machine gets them.
       - "127.0.0.1:9404:9404"
+      - "127.0.0.1:${OTTLA_REGISTRY:+8081}:8081"
     volumes:
       - ./server.properties:/server.properties:ro
       - data:/data

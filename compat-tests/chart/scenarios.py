@@ -8,6 +8,7 @@ from certificates import Authority
 from control_plane import helm, kubectl
 from kcat import kcat
 from kubelet import Kubelet
+from registry_client import Registry
 from release import CHART, IMAGE, Release
 from support import expect, refused, run, wait
 from traffic import TOPIC, Traffic
@@ -35,6 +36,8 @@ def bad_values(_: Kubelet) -> None:
         (f"{anonymous},external.host=a,external.type=NodePort,external.sourceRanges={{a}}", "does not restrict"),
         ("acls.enabled=true", "need scram.enabled"),
         ("acls.superUsers={alice}", "needs acls.enabled"),
+        ("schemaRegistry.port=80", "port"),
+        (r"schemaRegistry.enabled=true,config.ottla\.schema\.registry\.security=none", "the chart decides it"),
         (r"config.node\.id=7", "cannot set node.id"),
         (r"config.metadata\.log\.dir=/other", "cannot set metadata.log.dir"),
         (r"config.offsets\.topic\.replication\.factor=4", "the number of brokers is 3"),
@@ -201,6 +204,35 @@ def external(kubelet: Kubelet) -> None:
     release.uninstall()
 
 
+def schema_registry(kubelet: Kubelet) -> None:
+    """An upgrade turns the registry on, in a cluster with TLS, SCRAM and ACLs."""
+    release, authority = Release(kubelet, "registry", "secure.yaml"), Authority()
+    release.put_secret("ottla-tls", authority.issue("ottla", [release.bootstrap, f"*.{release.domain}"]))
+    release.put_secret("alice", {"password": PASSWORD})
+    release.put_secret("bob", {"other": "secret"})
+
+    def ports() -> set[int]:
+        slices = release.objects("endpointslices", "--selector=kubernetes.io/service-name=ottla")
+        return {port["port"] for found in slices.values() for port in found["ports"] or []}
+
+    release.apply()
+    release.wait_for_nodes([0, 1, 2])
+    expect("the Service's ports", ports(), {9092})
+    service = Registry(release.bootstrap, authority)
+    refused("Connection refused", service.register, "orders-value", None)
+
+    release.apply("--set=schemaRegistry.enabled=true")
+    release.wait_for_nodes([0, 1, 2])
+    wait("the registry's port", lambda: ports() == {8081, 9092})
+    wait("the Job", lambda: [job["status"].get("succeeded") for job in release.objects("jobs").values()] == [1])
+    refused("status 401", service.register, "orders-value", None)
+    refused("status 403", service.register, "orders-value", "bob:secret")
+    for node in [0, 1, 2]:
+        broker = Registry(f"ottla-broker-{node}.{release.domain}", authority)
+        expect("id", broker.register(f"topic-{node}-value", f"alice:{PASSWORD}"), node + 1)
+    release.uninstall()
+
+
 def no_zone(kubelet: Kubelet) -> None:
     def expect_stop(host: str, reason: str) -> None:
         release = Release(kubelet, host)
@@ -217,5 +249,6 @@ def no_zone(kubelet: Kubelet) -> None:
 
 
 SCENARIOS: dict[str, Callable[[Kubelet], None]] = {
-    scenario.__name__: scenario for scenario in [bad_values, default, dedicated, secure, single, external, no_zone]
+    scenario.__name__: scenario
+    for scenario in [bad_values, default, dedicated, secure, single, external, schema_registry, no_zone]
 }

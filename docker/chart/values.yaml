@@ -89,6 +89,10 @@ external:
   # Without scram.enabled, whoever reaches this listener may do everything. Set this to accept that.
   allowAnonymous: false
 
+schemaRegistry:
+  # Brokers serve a schema registry on port 8081 of the clients' Service, with the clients' TLS, logins and ACLs.
+  enabled: false
+
 serviceMonitor:
   # Needs the Prometheus Operator.
   enabled: false

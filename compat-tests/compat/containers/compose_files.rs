@@ -50,6 +50,7 @@ fn play(podman: &Podman, api: &DockerApi, file: &Path) -> Result<()> {
     let compose = |args: &[&str]| {
         let mut command = COMPOSE.command("docker-compose", &["--project-name", &project, "--file"])?;
         command.arg(file).args(args).env("DOCKER_HOST", api.address()).env("VERSION", VERSION);
+        command.env("OTTLA_REGISTRY", if project == "ottla" { "1" } else { "" });
         anyhow::Ok(command)
     };
     let up = compose(&["up", "--detach", "--no-build", "--pull=never"])?;

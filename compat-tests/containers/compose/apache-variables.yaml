@@ -1,4 +1,4 @@
-# One node, an init service and a consumer group.
+# One node, an init service, a consumer group and the schema registry.
 services:
   kafka:
     image: apache/kafka:4.3.1
@@ -10,6 +10,7 @@ services:
       KAFKA_LISTENERS: PLAINTEXT://:9092,CONTROLLER://:9093
       KAFKA_ADVERTISED_LISTENERS: PLAINTEXT://kafka:9092
       KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR: 1
+      KAFKA_OTTLA_SCHEMA_REGISTRY_LISTENER: ":8081"
     healthcheck:
       test: /opt/kafka/bin/kafka-cluster.sh cluster-id --bootstrap-server localhost:9092 || exit 1
       interval: 1s
@@ -32,3 +33,4 @@ services:
           --from-beginning --max-messages 1 | grep -x hello
         /opt/kafka/bin/kafka-topics.sh --bootstrap-server kafka:9092 --describe --topic orders | grep 'PartitionCount: 3'
         /opt/kafka/bin/kafka-consumer-groups.sh --bootstrap-server kafka:9092 --list | grep -x shop
+        wget -q -O - http://kafka:8081/schemas/types | grep AVRO

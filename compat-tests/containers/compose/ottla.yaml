@@ -17,6 +17,8 @@ services:
         kafka-console-consumer.sh --bootstrap-server ottla:19092 --topic orders --group shop \
           --from-beginning --max-messages 1 | grep -x hello
         wget -q -O - --header 'Host: localhost:9404' http://ottla:9404/topics | grep -c orders
+        wget -q -O - --header 'Content-Type: application/json' --post-data '{"schema": "\"string\""}' \
+          http://ottla:8081/subjects/orders-value/versions | grep '"id":1'
         test "$$(stat -c %u /data/orders-0)" = 10001
 volumes:
   data:

@@ -79,6 +79,10 @@ listener.security.protocol.map: CLIENT:{{ $client }},INTERNAL:{{ $internal }},CO
 # Not the volume's root, which belongs to root and may hold lost+found.
 log.dirs: /data/logs
 ottla.metrics.listener: "{{ if $values.ipv6 }}[::]{{ end }}:9404"
+{{- if and ($values.schemaRegistry).enabled .pool.isBroker }}
+ottla.schema.registry.listener: "{{ if $values.ipv6 }}[::]{{ end }}:8081"
+ottla.schema.registry.security: CLIENT
+{{- end }}
 {{- if and $values.racks.enabled .pool.isBroker }}
 broker.rack: ${env:ZONE}
 {{- end }}

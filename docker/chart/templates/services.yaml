@@ -33,3 +33,7 @@ spec:
     app.kubernetes.io/component: broker
   ports:
     - { name: tcp-client, port: 9092 }
+    {{- if (.Values.schemaRegistry).enabled }}
+    # By name, so that an update that turns the registry on sends no requests to the pods without it.
+    - { name: tcp-registry, port: 8081, targetPort: registry }
+    {{- end }}

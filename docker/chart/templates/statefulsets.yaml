@@ -80,6 +80,9 @@ spec:
             {{- if ($.Values.external).enabled }}
             - { name: external, containerPort: 9095 }
             {{- end }}
+            {{- if ($.Values.schemaRegistry).enabled }}
+            - { name: registry, containerPort: 8081 }
+            {{- end }}
             {{- end }}
             {{- if $pool.voters }}
             - { name: controller, containerPort: 9093 }
