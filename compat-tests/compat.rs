@@ -35,6 +35,7 @@ mod schemas;
 mod script;
 mod scripts;
 mod secure_cluster;
+mod serializers;
 mod stalls;
 mod start;
 mod state;

@@ -31,7 +31,7 @@ pub fn entries(part: SystemPart, options: &Options) -> Result<Vec<Entry>> {
             vec![compaction::entries(), groups::entries(), queues::entries(), applications::entries()]
         }
         SystemPart::Suites | SystemPart::Librdkafka | SystemPart::LibrdkafkaVariants => vec![suites::entries(part)?],
-        SystemPart::Clients => vec![clients::entries(options)],
+        SystemPart::Clients => vec![clients::entries(options), serializers::entries()],
         // The other parts judge only Ottla.
         _ if options.against != Kind::Ottla => Vec::new(),
         SystemPart::Crashes => vec![faults::entries(faults::CRASHES)],

@@ -52,6 +52,8 @@ const GO: &[File] = &[
     ("kgo/main.go", include_str!("../../clients/go/kgo/main.go")),
     ("kgo/share.go", include_str!("../../clients/go/kgo/share.go")),
     ("sarama/main.go", include_str!("../../clients/go/sarama/main.go")),
+    ("serializers/formats.go", include_str!("../../clients/go/serializers/formats.go")),
+    ("serializers/main.go", include_str!("../../clients/go/serializers/main.go")),
 ];
 
 const RUST: &[File] = &[
@@ -144,7 +146,7 @@ impl Program {
             Self::Go(_) => cached("clients-go", GO, |dir| {
                 std::fs::create_dir(dir.join("bin"))?;
                 let mut go = go()?;
-                go.args(["build", "-mod=readonly", "-o", "bin/", "./kafka-go", "./kgo", "./sarama"]).env("GOFLAGS", "");
+                go.args(["build", "-mod=readonly", "-o", "bin/", "./..."]).env("GOFLAGS", "");
                 run(go, dir).map(drop)
             }),
             Self::Rust(_) => cached("clients-rust", RUST, rust),
