@@ -32,5 +32,6 @@ pub use distinguished_name::{distinguished_name, subject_alternative_names};
 pub use error::TlsError;
 pub use reload::SharedConfig;
 pub use server::{ServerTls, check_default_trust};
+pub use stores::inline::inline_stores;
 pub use stores::warn_once;
 pub use stream::{ReadHalf, TlsStream, WriteHalf};

@@ -1,6 +1,7 @@
 //! Key stores and trust stores (`DefaultSslEngineFactory`): PEM files and values, PKCS#12, JKS and JCEKS files.
 
 mod encrypted_key;
+pub(crate) mod inline;
 mod jks;
 mod p12;
 mod pem;
@@ -19,12 +20,20 @@ const WRONG_PASSWORD: &str = "it was tampered with, or the password is incorrect
 
 /// Loads this node's private keys and their certificate chains; `None` if no key store is configured.
 pub(crate) fn own_keys(settings: &dyn SslSettings) -> Result<Option<OwnKeys>, TlsError> {
+    read_keys(settings, OwnKeys::new)
+}
+
+/// Reads the key store. `choose` returns what it makes of the entries, and its reasons for skipping some.
+fn read_keys<T>(
+    settings: &dyn SslSettings,
+    choose: impl Fn(Vec<Result<KeyEntry, String>>) -> Result<(T, Vec<String>), String>,
+) -> Result<Option<T>, TlsError> {
     let is_pem = settings.text("ssl.keystore.type") == Some("PEM");
     let (location, password) = (settings.text("ssl.keystore.location"), settings.text("ssl.keystore.password"));
     let key_password = settings.text("ssl.key.password");
     let (key, chain) = (settings.text("ssl.keystore.key"), settings.text("ssl.keystore.certificate.chain"));
     let usable = |source: &str, entries: Result<Vec<_>, String>| {
-        let (keys, skipped) = entries.and_then(OwnKeys::new).map_err(|why| settings.unusable(source, why))?;
+        let (keys, skipped) = entries.and_then(&choose).map_err(|why| settings.unusable(source, why))?;
         for reason in skipped {
             warn_once(format!("{source}: an entry of the key store is skipped: {reason}"));
         }
