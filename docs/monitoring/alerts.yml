@@ -131,3 +131,17 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.consumergroup }} falls behind on {{ $labels.topic }}: {{ $value }} records"
+      - alert: MirrorFallsBehind
+        expr: ottla_mirror_lag_seconds > 60
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The mirror {{ $labels.mirror }} on {{ $labels.instance }} is {{ $value }} s behind its source"
+          description: A failover would lose the records of that time. `ottla mirror describe` shows the topics.
+      - alert: MirrorHasFailed
+        expr: ottla_mirror_failed_partitions > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value }} partitions of the mirror {{ $labels.mirror }} on {{ $labels.instance }} cannot go on"
+          description: Their copies do not fit the source, and are kept. `ottla mirror describe` says why.

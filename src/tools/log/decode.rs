@@ -3,7 +3,10 @@
 use std::path::Path;
 
 use model::CLUSTER_METADATA;
-use model::batch::{Batch, ControlRecord, Record};
+use model::batch::{Batch, ControlRecord, ControlRecordType, Record};
+
+/// The control record at which replicas forget the producers of a mirror's source.
+const END_OF_MIRROR: ControlRecordType = ControlRecordType::Unknown(0x4f6d);
 
 /// The kind of records in a segment, which depends on its topic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,7 +35,8 @@ impl Content {
     /// Describes a record; `None` if it is client data or cannot be decoded.
     pub fn describe(self, batch: &Batch<'_>, record: &Record<'_>) -> Option<String> {
         if batch.is_control() {
-            return ControlRecord::of(record).ok().map(|control| format!("{:?}", control.kind));
+            let kind = ControlRecord::of(record).ok()?.kind;
+            return Some(if kind == END_OF_MIRROR { "EndOfMirror".to_owned() } else { format!("{kind:?}") });
         }
         match self {
             Self::Metadata => {
