@@ -58,7 +58,9 @@ pub fn status(error: &ToolError) -> StatusCode {
                 | E::GroupAuthorizationFailed
                 | E::TransactionalIdAuthorizationFailed,
             ) => StatusCode::FORBIDDEN,
-            Some(E::UnknownTopicOrPartition | E::GroupIdNotFound | E::TransactionalIdNotFound) => StatusCode::NOT_FOUND,
+            Some(
+                E::UnknownTopicOrPartition | E::GroupIdNotFound | E::TransactionalIdNotFound | E::ResourceNotFound,
+            ) => StatusCode::NOT_FOUND,
             Some(E::UnknownServerError) | None => StatusCode::BAD_GATEWAY,
             _ if error.is_transient() => StatusCode::BAD_GATEWAY,
             _ => StatusCode::BAD_REQUEST,

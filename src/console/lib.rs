@@ -27,6 +27,7 @@ mod quotas;
 mod records;
 mod replication;
 mod routes;
+mod schemas;
 #[cfg(test)]
 mod tests;
 mod topic;
@@ -41,12 +42,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use channels::UserListener;
-use decoding::SchemaRegistry;
 use parking_lot::Mutex;
 use telemetry::activity::Activity;
 use telemetry::clients::ClientReport;
 use tokio::sync::Semaphore;
-use tools::queries::ToolError;
+use tools::queries::{RegistryClient, ToolError};
 use web::{Page, PageFuture, Request, StatusCode};
 
 pub use changes::Changes;
@@ -69,13 +69,15 @@ const MAX_PAGES: usize = 32;
 const MAX_SEARCHES: usize = 4;
 /// The maximum time that a request waits for one of the [`MAX_PAGES`].
 const MAX_WAIT: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(9);
 
 /// The console of a broker.
 pub struct Console {
     listener: UserListener,
     node_id: i32,
     cluster_id: String,
-    schemas: SchemaRegistry,
+    /// The registry of `ottla.schema.registry.url`, which all users share.
+    registry: Option<RegistryClient>,
     clients: Option<Clients>,
     changes: Option<Changes>,
     activity: Arc<Mutex<Activity>>,
@@ -91,20 +93,20 @@ pub struct Console {
 pub type Clients = Arc<dyn Fn() -> Vec<ClientReport> + Send + Sync>;
 
 impl Console {
-    /// Creates the console of a node. Its users log in to `listener`. `schema_registry` is the URL of the registry used
-    /// to decode keys and values.
+    /// Creates the console of a node. Its users log in to `listener`. `schema_registry` is the URL of a registry to use
+    /// instead of the cluster's own.
     pub fn new(listener: UserListener, node_id: i32, cluster_id: &str, schema_registry: Option<String>) -> Self {
         Self {
             listener,
             node_id,
             cluster_id: cluster_id.to_owned(),
-            schemas: SchemaRegistry::new(schema_registry),
+            registry: schema_registry.map(|url| RegistryClient::at(&url, TIMEOUT)),
             clients: None,
             changes: None,
             activity: Arc::default(),
             sessions: Sessions::new(),
             balancing: actions::Balancing::default(),
-            timeout: Duration::from_secs(9),
+            timeout: TIMEOUT,
             pages: Semaphore::new(MAX_PAGES),
             searches: Semaphore::new(MAX_SEARCHES),
         }

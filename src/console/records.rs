@@ -3,15 +3,15 @@
 pub mod conditions;
 pub mod dead_letter;
 pub mod export;
-mod highlight;
+pub mod highlight;
 pub mod one;
 
 use std::time::Duration;
 
-use decoding::{Decoder, Schemas};
+use decoding::{Decoder, Schemas, Stored};
 use maud::{Markup, html};
 use tools::queries::{
-    self, Cursor, Decoders, Filter, FoundRecord, Origin, Outcome, Position, Search, SearchResult, ToolError,
+    self, Cursor, Decoders, Filter, FoundRecord, Origin, Outcome, Position, Search, SearchResult, Side, ToolError,
     TopicOutline,
 };
 use web::{Request, StatusCode};
@@ -139,7 +139,7 @@ fn newest(visit: &Visit<'_>, partitions: &str) -> Result<Search, ToolError> {
         since: Cursor::default(),
         filter: Filter::default(),
         decoders: conditions::decoders(visit.request)?,
-        registry: visit.console.schemas.clone(),
+        registry: visit.registry().schemas(partitions.split(':').next().unwrap_or_default()),
         limit: LIMIT,
         max_field_bytes: decoding::SHORT_BYTES,
         max_headers: LISTED_HEADERS,
@@ -180,13 +180,13 @@ async fn run(visit: &mut Visit<'_>, search: &Search) -> Result<(SearchResult, Sc
     }
     let mut ids = Vec::new();
     for record in &found.records {
-        for (bytes, decoder) in [(&record.key, search.decoders.key), (&record.value, search.decoders.value)] {
-            if let (Some((id, _)), Decoder::Auto) = (bytes.as_deref().and_then(decoding::schema_id), decoder) {
+        for (side, decoder) in [(Side::Key, search.decoders.key), (Side::Value, search.decoders.value)] {
+            if let (Some((id, _)), Decoder::Auto) = (record.stored(side).and_then(Stored::split), decoder) {
                 ids.push(id);
             }
         }
     }
-    let schemas = visit.console.schemas.get(ids).await;
+    let schemas = search.registry.get(ids).await;
     Ok((found, schemas))
 }
 
@@ -219,11 +219,11 @@ fn table(topic: &str, records: &[FoundRecord], decoders: Decoders, schemas: &Sch
         let place = one::Place { topic, partition: record.partition, offset: record.offset };
         html! { a.name href=(place.link("/record", decoders)) { (format::number(record.offset)) } }
     };
-    let key = |record: &FoundRecord| match &record.key {
+    let key = |record: &FoundRecord| match record.stored(Side::Key) {
         Some(key) => values::short(key, decoders.key, schemas),
         None => values::mark("no key"),
     };
-    let value = |record: &FoundRecord| match &record.value {
+    let value = |record: &FoundRecord| match record.stored(Side::Value) {
         Some(value) => highlight::highlighted(values::short(value, decoders.value, schemas)),
         None => null_value(record),
     };

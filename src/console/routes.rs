@@ -6,8 +6,8 @@ use crate::failure::Failure;
 use crate::layout::View;
 use crate::visit::Visit;
 use crate::{
-    access, actions, changes, clients, configs, controllers, groups, overview, quotas, records, replication, topic,
-    topics, transactions, users,
+    access, actions, changes, clients, configs, controllers, groups, overview, quotas, records, replication, schemas,
+    topic, topics, transactions, users,
 };
 
 /// What a path returns.
@@ -31,6 +31,8 @@ pub async fn content(visit: &mut Visit<'_>) -> Option<Result<Content, Failure>> 
         "/record" => records::one::page(visit).await,
         "/value" => return Some(records::one::value(visit).await),
         "/export" => return Some(records::export::page(visit).await),
+        "/schemas" => schemas::list(visit).await,
+        "/schema" => schemas::subject::page(visit).await,
         "/groups" => groups::list(visit).await,
         "/group" => groups::page(visit).await,
         "/transactions" => transactions::page(visit).await,

@@ -5,7 +5,10 @@ mod groups;
 mod records;
 mod replication;
 mod resend;
+mod schemas;
 mod search;
+#[path = "../broker/test_port.rs"]
+mod test_port;
 mod users;
 
 use std::io::{Read, Write};
@@ -304,7 +307,7 @@ async fn avro_values_are_searched_and_shown_with_a_schema_from_the_registry() {
         String::from_utf8_lossy(&request[..length]).into_owned()
     });
     let (_dir, running, console) = start(&[]).await;
-    let console = Console { schemas: SchemaRegistry::new(Some(url)), ..console };
+    let console = Console { registry: Some(RegistryClient::at(&url, console.timeout)), ..console };
     let mut cluster = connect(&console).await;
     let records = [("a", "\0\0\0\0\u{7}\u{2}\u{2}a\u{6}\0"), ("b", "\0\0\0\0\u{7}\0"), ("c", r#"{"a":3}"#)];
     write(&mut cluster, "orders", &records).await;
@@ -314,7 +317,7 @@ async fn avro_values_are_searched_and_shown_with_a_schema_from_the_registry() {
         assert!(page.contains("schema 7</span> {&quot;a&quot;:3}") && page.contains("2 records of 3 read"), "{page}");
     }
     assert_eq!(exported(&console, &[("topic", "orders")]).await[0]["decoded_value"]["a"], 3);
-    let console = Console { schemas: SchemaRegistry::new(None), ..console };
+    let console = Console { registry: None, ..console };
     let (_, page) = get(&console, request("/records", &[("topic", "orders"), ("text", "3")], None)).await;
     assert!(page.contains("Only the stored bytes of 2 records were searched: schema 7"), "{page}");
     let requested = registry.unwrap().join().unwrap();

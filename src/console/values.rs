@@ -1,14 +1,14 @@
 //! Renders record keys, values and headers. The `decoding` crate turns them into text.
 
-use decoding::{Decoder, Schemas};
+use decoding::{Decoder, Schemas, Stored};
 use maud::{Markup, html};
 
 /// Renders the start of a key or value for a list. It needs the first `decoding::SHORT_BYTES`.
-pub fn short(bytes: &[u8], decoder: Decoder, schemas: &Schemas) -> Markup {
-    if bytes.is_empty() {
+pub fn short(stored: Stored<'_>, decoder: Decoder, schemas: &Schemas) -> Markup {
+    if stored.bytes.is_empty() && stored.header.is_none() {
         return mark("empty");
     }
-    let shown = decoder.short(bytes, schemas);
+    let shown = decoder.short(stored, schemas);
     html! {
         @if decoder != Decoder::Auto && shown.problem.is_some() {
             span.mark title=[&shown.problem] { "not " (decoder.name()) } " "
@@ -19,11 +19,11 @@ pub fn short(bytes: &[u8], decoder: Decoder, schemas: &Schemas) -> Markup {
 }
 
 /// Renders a key or value for a record's own page. It needs the first `decoding::LONG_BYTES`.
-pub fn long(bytes: &[u8], decoder: Decoder, schemas: &Schemas) -> Markup {
-    if bytes.is_empty() {
+pub fn long(stored: Stored<'_>, decoder: Decoder, schemas: &Schemas) -> Markup {
+    if stored.bytes.is_empty() && stored.header.is_none() {
         return mark("empty");
     }
-    let shown = decoder.long(bytes, schemas);
+    let shown = decoder.long(stored, schemas);
     html! {
         @if let Some(problem) = shown.problem { span.quiet { (problem) } "\n" }
         (shown.text)
@@ -31,10 +31,10 @@ pub fn long(bytes: &[u8], decoder: Decoder, schemas: &Schemas) -> Markup {
 }
 
 /// Renders the name or value of a header with [`short`] or [`long`]. Neither ever names a schema.
-pub fn header(bytes: Option<&[u8]>, render: fn(&[u8], Decoder, &Schemas) -> Markup) -> Markup {
+pub fn header(bytes: Option<&[u8]>, render: fn(Stored<'_>, Decoder, &Schemas) -> Markup) -> Markup {
     let Some(bytes) = bytes else { return mark("no value") };
     let decoder = if decoding::schema_id(bytes).is_some() { Decoder::Hex } else { Decoder::Auto };
-    render(bytes, decoder, &Schemas::new())
+    render(bytes.into(), decoder, &Schemas::new())
 }
 
 /// Renders a remark in the place of data, in a shape that no data can have.

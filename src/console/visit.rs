@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use model::acl::AclOperation;
 use model::{ErrorCode, TopicPartition};
-use tools::queries::{self, Address, Cluster, Dialer, Extent, Report, Rights, ToolError};
+use tools::queries::{self, Address, Cluster, Dialer, Extent, RegistryClient, Report, Rights, ToolError};
 use web::{Credentials, Request};
 
 use crate::failure::Failure;
@@ -54,6 +54,12 @@ impl<'a> Visit<'a> {
         let mut cluster = connect(self.console, &self.login, self.console.timeout).await?;
         cluster.accept_partial_results();
         Ok(cluster)
+    }
+
+    /// Returns a client for the schema registry. The cluster's own is asked in the user's name, and nothing that it
+    /// answers outlasts the page.
+    pub fn registry(&self) -> RegistryClient {
+        self.console.registry.clone().unwrap_or_else(|| RegistryClient::new(None, &self.cluster))
     }
 
     /// Runs an `ottla` command that changes nothing.

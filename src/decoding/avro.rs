@@ -14,10 +14,11 @@ use crate::output::{DecodeError, Output, Written, take_at_most};
 pub use schema::Schema;
 
 /// The maximum length of a decimal, whose conversion to digits takes quadratic time. This is room for 2,400 digits.
-const MAX_DECIMAL_BYTES: usize = 1_024;
+pub const MAX_DECIMAL_BYTES: usize = 1_024;
 /// A decimal with more places than this is written with an exponent.
 const MAX_PLACES: i64 = 100;
-const NANOS_PER_SECOND: i64 = 1_000_000_000;
+pub const DURATION_UNITS: [&str; 3] = ["months", "days", "milliseconds"];
+pub const NANOS_PER_SECOND: i64 = 1_000_000_000;
 
 pub fn write(schema: &Schema, bytes: &[u8], out: &mut Output) -> Written {
     let mut decoder = Decoder { schema, input: Input(bytes), out };
@@ -120,7 +121,7 @@ fn scalar(schema: &Type, input: &mut Input<'_>, out: &mut Output) -> Written {
         }
         Type::Duration(_) => {
             out.open("{")?;
-            for unit in ["months", "days", "milliseconds"] {
+            for unit in DURATION_UNITS {
                 out.key(unit)?;
                 out.plain(u32::from_le_bytes(input.array()?))?;
             }
@@ -156,11 +157,7 @@ fn decimal(unscaled: &[u8], scale: i64, out: &mut Output) -> Written {
 
 /// Writes a date or time as in ISO 8601, or as its number if the calendar does not reach that far.
 fn time(schema: &Type, number: i64, out: &mut Output) -> Written {
-    let per_second = match schema {
-        Type::TimeMillis | Type::TimestampMillis | Type::LocalTimestampMillis => 1_000,
-        Type::TimeMicros | Type::TimestampMicros | Type::LocalTimestampMicros => 1_000_000,
-        _ => NANOS_PER_SECOND,
-    };
+    let per_second = units_per_second(schema);
     let seconds = number.div_euclid(per_second);
     let nanos = (number.rem_euclid(per_second) * (NANOS_PER_SECOND / per_second)) as u32;
     let instant = DateTime::from_timestamp(seconds, nanos);
@@ -181,6 +178,15 @@ fn time(schema: &Type, number: i64, out: &mut Output) -> Written {
     match text {
         Some(text) => out.string(&text),
         None => out.plain(number),
+    }
+}
+
+/// Returns the resolution of a time or a timestamp.
+pub fn units_per_second(schema: &Type) -> i64 {
+    match schema {
+        Type::TimeMillis | Type::TimestampMillis | Type::LocalTimestampMillis => 1_000,
+        Type::TimeMicros | Type::TimestampMicros | Type::LocalTimestampMicros => 1_000_000,
+        _ => NANOS_PER_SECOND,
     }
 }
 

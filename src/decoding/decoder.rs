@@ -4,7 +4,7 @@ use std::str::FromStr;
 
 use crate::output::{DecodeError, Output, Written};
 use crate::registry::Lookup;
-use crate::{SchemaError, json, schema_id};
+use crate::{SchemaError, SchemaId, Stored, json, schema_id};
 
 /// How to read keys or values. Numbers are big-endian, as Kafka's serializers write them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -22,6 +22,8 @@ pub enum Decoder {
     Float,
     /// Two hexadecimal digits for each byte.
     Hex,
+    /// As it is stored, even if it names a schema.
+    Raw,
 }
 
 /// Why a key or value was not decoded.
@@ -29,10 +31,10 @@ pub enum Decoder {
 pub enum Undecoded {
     /// The schema with this id is not available.
     #[error("schema {0} cannot be used: {1}")]
-    Schema(i32, SchemaError),
+    Schema(SchemaId, SchemaError),
     /// The bytes do not fit the schema with this id.
     #[error("with schema {0}, {1}")]
-    Payload(i32, DecodeError),
+    Payload(SchemaId, DecodeError),
     /// The bytes do not fit the chosen decoder.
     #[error("{0}")]
     Unfit(DecodeError),
@@ -40,7 +42,7 @@ pub enum Undecoded {
 
 impl Decoder {
     /// All decoders.
-    pub const ALL: [Self; 6] = [Self::Auto, Self::Text, Self::Json, Self::Int, Self::Float, Self::Hex];
+    pub const ALL: [Self; 7] = [Self::Auto, Self::Text, Self::Json, Self::Int, Self::Float, Self::Hex, Self::Raw];
 
     /// Returns the name by which users choose it.
     pub fn name(self) -> &'static str {
@@ -51,6 +53,7 @@ impl Decoder {
             Self::Int => "int",
             Self::Float => "float",
             Self::Hex => "hex",
+            Self::Raw => "raw",
         }
     }
 
@@ -65,25 +68,25 @@ impl Decoder {
     /// The bytes are not what the decoder reads, their schema is missing, or the text would exceed `max_bytes`.
     pub fn decode(
         self,
-        bytes: &[u8],
+        stored: Stored<'_>,
         max_bytes: usize,
-        schema: impl FnOnce(i32) -> Lookup,
+        schema: impl FnOnce(SchemaId) -> Lookup,
     ) -> Result<Option<String>, Undecoded> {
         let mut out = Output::new(max_bytes);
-        if let Some(written) = self.write(bytes, true, &mut out) {
+        if let Some(written) = self.write(stored.bytes, true, &mut out) {
             written.map_err(Undecoded::Unfit)?;
             return Ok(Some(out.into_text()));
         }
-        let Some((id, payload)) = schema_id(bytes) else { return Ok(None) };
+        let Some((id, payload)) = stored.split().filter(|_| self == Self::Auto) else { return Ok(None) };
         let schema = schema(id).map_err(|error| Undecoded::Schema(id, error))?;
-        schema.write(payload, true, &mut out).map_err(|error| Undecoded::Payload(id, error))?;
+        schema.write(&payload, true, &mut out).map_err(|error| Undecoded::Payload(id, error))?;
         Ok(Some(out.into_text()))
     }
 
-    /// Writes a key or value; unless `is_whole`, `bytes` may be only its start. `Auto` writes nothing by itself.
+    /// Writes a key or value; unless `is_whole`, `bytes` may be only its start. `Auto` and `Raw` write nothing.
     pub(crate) fn write(self, bytes: &[u8], is_whole: bool, out: &mut Output) -> Option<Written> {
         Some(match self {
-            Self::Auto => return None,
+            Self::Auto | Self::Raw => return None,
             Self::Text => text(bytes, out),
             Self::Json => {
                 let payload = schema_id(bytes).map_or(bytes, |(_, payload)| payload);

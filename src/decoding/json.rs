@@ -49,6 +49,19 @@ pub fn without_spaces(text: &str) -> String {
     tokens(text).collect()
 }
 
+/// Returns the text of a member of a valid JSON object.
+pub fn member(object: &str, name: &str) -> Option<String> {
+    let (quoted, mut depth) = (format!("\"{name}\""), 0);
+    let mut tokens = tokens(object).map(|token| {
+        let outer = depth;
+        depth += i32::from(matches!(token, "{" | "[")) - i32::from(matches!(token, "}" | "]"));
+        (outer, token)
+    });
+    let mut previous = "";
+    tokens.find(|(depth, token)| std::mem::replace(&mut previous, token) == quoted && (*depth, *token) == (1, ":"))?;
+    Some(tokens.take_while(|token| !matches!(token, (1, "," | "}"))).map(|(_, token)| token).collect())
+}
+
 /// Splits JSON into punctuation, strings, numbers and words.
 pub fn tokens(mut text: &str) -> impl Iterator<Item = &str> {
     let is_punctuation = |byte: u8| b"{}[],:".contains(&byte);

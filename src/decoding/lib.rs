@@ -2,15 +2,17 @@
 //!
 //! [`Decoder::decode`] turns a whole value into one line. A serializer for a schema registry writes a zero byte and a
 //! [`schema_id`] before each value; its [`Schema`] comes from the [`SchemaRegistry`]. [`Decoder::short`] and
-//! [`Decoder::long`] decode for a page, and fall back to text or hexadecimal. A [`Field`] searches the result.
+//! [`Decoder::long`] decode for a page, and fall back to text or hexadecimal. A [`Field`] searches the result. An
+//! [`Encoder`] goes the other way, for `ottla produce`.
 //!
 //! Producers choose both records and schemas, and the console runs inside a broker, so everything here is bounded.
-//! Libraries parse the schemas, after these were reduced to what decoding needs, within a `SchemaBudget`. Values are
-//! written as JSON while they are read, and never built in memory: the limit on the output then also bounds memory and
+//! Libraries parse the schemas, after these were reduced to what decoding needs, within a `SchemaBudget`. Decoded values
+//! are written as JSON while they are read, and never built in memory: the limit on the output then also bounds memory and
 //! time, and the start of a long value can be shown without reading the rest.
 
 mod avro;
 mod decoder;
+mod encoder;
 mod field;
 mod json;
 mod output;
@@ -18,13 +20,17 @@ mod protobuf;
 mod registry;
 mod schema;
 mod shown;
+mod stored;
+pub mod subject;
 #[cfg(test)]
 mod tests;
 
 pub use decoder::{Decoder, Undecoded};
+pub use encoder::{EncodeError, Encoder};
 pub use field::{Field, is_value};
-pub use json::without_spaces;
+pub use json::{indented, member, without_spaces};
 pub use output::DecodeError;
 pub use registry::{Lookup, SchemaRegistry, Schemas};
-pub use schema::{MAX_DECODED_BYTES, Schema, SchemaError, schema_id};
+pub use schema::{MAX_DECODED_BYTES, Schema, SchemaError};
 pub use shown::{LONG_BYTES, SHORT_BYTES, Shown, is_binary};
+pub use stored::{SchemaId, Stored, schema_id};

@@ -5,7 +5,7 @@ use std::fmt::{Display, Write as _};
 use chrono::{DateTime, SecondsFormat, Utc};
 
 /// The maximum nesting depth of a value, which bounds the decoders' stack. Protobuf's own parsers have the same limit.
-const MAX_DEPTH: usize = 100;
+pub const MAX_DEPTH: usize = 100;
 
 /// Why a value was not decoded to its end.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -9,13 +9,14 @@ use std::time::Duration;
 use host::clock::{Instant, monotonic};
 
 use crate::schema::{Schema, SchemaError};
+use crate::{Encoder, SchemaId};
 
 /// The maximum number of cached schemas.
 const MAX_SCHEMAS: usize = 1_000;
 /// The maximum memory for cached schemas.
 const MAX_CACHED_BYTES: usize = 64 << 20;
 /// The maximum number of schemas loaded for one page of the console.
-const MAX_LOADS: usize = 10;
+const MAX_LOADS: usize = 100;
 /// The timeout for loading all schemas of one page.
 const TIMEOUT: Duration = Duration::from_secs(3);
 /// The backoff after a lookup fails or times out, in milliseconds.
@@ -25,38 +26,71 @@ const RETRY_MS: u64 = 60_000;
 pub type Lookup = Result<Arc<Schema>, SchemaError>;
 
 /// The schemas of the values on a page, by schema id.
-pub type Schemas = BTreeMap<i32, Lookup>;
+pub type Schemas = BTreeMap<SchemaId, Lookup>;
+
+type Fetch = dyn Fn(&str) -> Result<Option<String>, SchemaError> + Send + Sync;
 
 /// A schema registry. Clones share their cache.
 #[derive(Clone)]
 pub struct SchemaRegistry {
-    /// The address, which may contain a password; `None` if there is no registry.
-    url: Option<Arc<str>>,
+    fetch: Arc<Fetch>,
+    /// The topic whose subjects say which context an id is in.
+    topic: Option<Arc<str>>,
     cache: Arc<Mutex<Cache>>,
 }
 
 #[derive(Default)]
 struct Cache {
     /// The result of each lookup, with its time.
-    entries: BTreeMap<i32, (Lookup, Instant)>,
+    entries: BTreeMap<SchemaId, (Lookup, Instant)>,
     /// The ids of the entries, the oldest first.
-    order: VecDeque<i32>,
+    order: VecDeque<SchemaId>,
     /// When a page last waited for the registry in vain.
     silent_since: Option<Instant>,
+    /// True once the cluster has answered that it has no registry.
+    is_absent: bool,
 }
 
 impl SchemaRegistry {
     /// Creates a client for the registry at this address, such as `http://user:password@registry:8081`.
-    pub fn new(url: Option<String>) -> Self {
-        Self { url: url.map(|url| url.trim_end_matches('/').into()), cache: Arc::default() }
+    pub fn at(url: &str) -> Self {
+        let url = url.trim_end_matches('/').to_owned();
+        let fetch = move |path: &str| {
+            let warn = |error: &String| tracing::warn!("a request to the schema registry failed: {error}");
+            tls::https::fetch_if_exists(&format!("{url}{path}")).inspect_err(warn).map_err(SchemaError::Unavailable)
+        };
+        Self { fetch: Arc::new(fetch), topic: None, cache: Arc::default() }
+    }
+
+    /// Creates a client for the records of one topic. `fetch` blocks, and returns the document at a path, if it exists.
+    pub fn for_topic(
+        topic: &str,
+        fetch: impl Fn(&str) -> Result<Option<String>, SchemaError> + Send + Sync + 'static,
+    ) -> Self {
+        Self { fetch: Arc::new(fetch), topic: Some(topic.into()), cache: Arc::default() }
+    }
+
+    /// Returns the encoder for a version of a subject, by default the latest. `message` chooses a Protobuf message.
+    ///
+    /// # Errors
+    /// The schema cannot be downloaded or used.
+    pub async fn encoder(
+        &self,
+        subject: &str,
+        version: Option<i32>,
+        message: Option<&str>,
+    ) -> Result<Encoder, SchemaError> {
+        let (fetch, subject, message) = (self.fetch.clone(), subject.to_owned(), message.map(str::to_owned));
+        let load = host::task::blocking(move || download::encoder(&subject, version, message.as_deref(), &*fetch));
+        load.await.map_err(SchemaError::invalid)?
     }
 
     /// Looks up the schemas for a page, which waits only briefly for them. Without a registry, the result is empty.
-    pub async fn get(&self, ids: impl IntoIterator<Item = i32>) -> Schemas {
+    pub async fn get(&self, ids: impl IntoIterator<Item = SchemaId>) -> Schemas {
         let (mut found, mut loads, deadline) = (Schemas::new(), 0, monotonic().plus(TIMEOUT));
         let timed_out = || Err(SchemaError::Unavailable("it timed out".to_owned()));
         for id in ids {
-            if self.url.is_none() || found.contains_key(&id) {
+            if found.contains_key(&id) {
                 continue;
             }
             let (cached, silent_since) = {
@@ -66,12 +100,11 @@ impl SchemaRegistry {
             let lookup = match cached {
                 Some(lookup) => lookup,
                 None if silent_since.is_some_and(|since| since.elapsed_ms() < RETRY_MS) => timed_out(),
-                None if loads == MAX_LOADS => continue,
+                None if loads == MAX_LOADS || bytes(found.values()) > MAX_CACHED_BYTES => continue,
                 None => {
                     loads += 1;
                     let registry = self.clone();
-                    let warn = move |error: &SchemaError| tracing::warn!("schema {id} cannot be used: {error}");
-                    let load = host::task::blocking(move || registry.load(id).inspect_err(warn));
+                    let load = host::task::blocking(move || registry.load(id));
                     // A load that takes too long for this page goes on, and fills the cache for the next one.
                     match host::task::timeout_at(deadline, load).await {
                         Ok(lookup) => lookup.unwrap_or_else(|panic| Err(SchemaError::invalid(panic))),
@@ -83,7 +116,9 @@ impl SchemaRegistry {
                     }
                 }
             };
-            found.insert(id, lookup);
+            if !matches!(lookup, Err(SchemaError::NoRegistry)) {
+                found.insert(id, lookup);
+            }
         }
         found
     }
@@ -92,12 +127,11 @@ impl SchemaRegistry {
     ///
     /// # Errors
     /// The lookup fails, or has failed within the last minute.
-    pub fn load(&self, id: i32) -> Result<Arc<Schema>, SchemaError> {
+    pub fn load(&self, id: SchemaId) -> Result<Arc<Schema>, SchemaError> {
         if let Some(lookup) = self.cache().get(id) {
             return lookup;
         }
-        let url = self.url.as_deref().ok_or(SchemaError::NoRegistry)?;
-        let lookup = download::schema(id, &|path| tls::https::fetch_if_exists(&format!("{url}{path}"))).map(Arc::new);
+        let lookup = download::schema(id, self.topic.as_deref(), &*self.fetch).map(Arc::new);
         self.cache().insert(id, lookup.clone());
         lookup
     }
@@ -106,10 +140,7 @@ impl SchemaRegistry {
     ///
     /// # Errors
     /// The schema is not in the cache, or its lookup has failed within the last minute.
-    pub fn cached(&self, id: i32) -> Lookup {
-        if self.url.is_none() {
-            return Err(SchemaError::NoRegistry);
-        }
+    pub fn cached(&self, id: SchemaId) -> Lookup {
         self.cache().get(id).unwrap_or(Err(SchemaError::NotLoaded))
     }
 
@@ -125,22 +156,28 @@ impl std::fmt::Debug for SchemaRegistry {
 }
 
 impl Cache {
-    fn get(&self, id: i32) -> Option<Lookup> {
+    fn get(&self, id: SchemaId) -> Option<Lookup> {
+        if self.is_absent {
+            return Some(Err(SchemaError::NoRegistry));
+        }
         let (lookup, time) = self.entries.get(&id)?;
         (lookup.is_ok() || time.elapsed_ms() < RETRY_MS).then(|| lookup.clone())
     }
 
-    fn insert(&mut self, id: i32, lookup: Lookup) {
+    fn insert(&mut self, id: SchemaId, lookup: Lookup) {
+        self.is_absent = self.entries.is_empty() && matches!(lookup, Err(SchemaError::NoRegistry));
         if self.entries.insert(id, (lookup, monotonic())).is_none() {
             self.order.push_back(id);
         }
-        while self.entries.len() > MAX_SCHEMAS || self.bytes() > MAX_CACHED_BYTES {
+        while self.entries.len() > MAX_SCHEMAS
+            || bytes(self.entries.values().map(|(lookup, _)| lookup)) > MAX_CACHED_BYTES
+        {
             let Some(oldest) = self.order.pop_front() else { break };
             self.entries.remove(&oldest);
         }
     }
+}
 
-    fn bytes(&self) -> usize {
-        self.entries.values().filter_map(|(lookup, _)| lookup.as_ref().ok()).map(|schema| schema.bytes()).sum()
-    }
+fn bytes<'a>(lookups: impl Iterator<Item = &'a Lookup>) -> usize {
+    lookups.flatten().map(|schema| schema.bytes()).sum()
 }

@@ -1,4 +1,4 @@
-//! A schema of any type, and the prefix by which a value names it.
+//! A schema of any type.
 
 use crate::output::{Output, Written};
 use crate::{avro, json, protobuf};
@@ -30,7 +30,7 @@ pub enum SchemaError {
     /// The registry cannot be reached, or refuses the request.
     #[error("the request to the schema registry failed: {0}")]
     Unavailable(String),
-    /// The user has not named a registry.
+    /// The user has not named a registry, and the cluster has none.
     #[error("no schema registry is configured")]
     NoRegistry,
     /// The schema was not downloaded within the limits of a page.
@@ -42,6 +42,9 @@ pub enum SchemaError {
     /// The schema cannot be parsed.
     #[error("it is invalid: {0}")]
     Invalid(String),
+    /// The schema is valid, but cannot be used for encoding as it was asked.
+    #[error("{0}")]
+    Unsuitable(String),
     /// The schema exceeds a limit.
     #[error("it is too large: {0}")]
     TooLarge(&'static str),
@@ -55,7 +58,7 @@ impl SchemaError {
 }
 
 /// The text of a schema that another one refers to.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Reference {
     /// The name of the Avro type, or the path of the Protobuf import.
     pub name: String,
@@ -121,10 +124,4 @@ impl Schema {
     pub(crate) fn bytes(&self) -> usize {
         self.bytes
     }
-}
-
-/// Splits a key or value into schema id and payload; `None` if it does not start with a zero byte and an id.
-pub fn schema_id(bytes: &[u8]) -> Option<(i32, &[u8])> {
-    let ([0, id @ ..], payload) = bytes.split_first_chunk::<5>()? else { return None };
-    Some((i32::from_be_bytes(*id), payload)).filter(|(id, _)| *id > 0)
 }

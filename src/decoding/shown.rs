@@ -2,7 +2,7 @@
 
 use crate::output::{DecodeError, Output, is_printable, utf8};
 use crate::registry::Schemas;
-use crate::{Decoder, json, schema_id};
+use crate::{Decoder, SchemaId, Stored, json, schema_id};
 
 /// [`Decoder::short`] reads this many bytes, so its callers need not keep more of a key or value.
 pub const SHORT_BYTES: usize = 4 << 10;
@@ -20,7 +20,7 @@ const LONG_TEXT_BYTES: usize = 1 << 20;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Shown {
     /// The schema that the value names.
-    pub schema_id: Option<i32>,
+    pub schema_id: Option<SchemaId>,
     /// The text, which ends with `…` if there is more.
     pub text: String,
     /// Why the value was not decoded with that schema or the chosen decoder, or not completely.
@@ -29,29 +29,31 @@ pub struct Shown {
 
 impl Decoder {
     /// Returns the start of a key or value, for a list.
-    pub fn short(self, bytes: &[u8], schemas: &Schemas) -> Shown {
-        match self.show(start(bytes, SHORT_BYTES), SHORT_TEXT_BYTES) {
-            None => short(bytes, schemas),
+    pub fn short(self, stored: Stored<'_>, schemas: &Schemas) -> Shown {
+        let schemas = if self == Self::Raw { &Schemas::new() } else { schemas };
+        match self.show(start(stored.bytes, SHORT_BYTES), SHORT_TEXT_BYTES) {
+            None => short(stored, schemas),
             Some(Ok((text, is_all))) => marked(Shown { text, ..Shown::default() }, is_all),
-            Some(Err(error)) => unfit(short(bytes, schemas), &error),
+            Some(Err(error)) => unfit(short(stored, schemas), &error),
         }
     }
 
     /// Returns a key or value for a record's own page.
-    pub fn long(self, bytes: &[u8], schemas: &Schemas) -> Shown {
-        match self.show(start(bytes, LONG_BYTES), LONG_TEXT_BYTES) {
-            None => long(bytes, schemas),
+    pub fn long(self, stored: Stored<'_>, schemas: &Schemas) -> Shown {
+        let schemas = if self == Self::Raw { &Schemas::new() } else { schemas };
+        match self.show(start(stored.bytes, LONG_BYTES), LONG_TEXT_BYTES) {
+            None => long(stored, schemas),
             Some(Ok((mut text, is_all))) => {
                 if self == Self::Json {
                     text = json::indented(&text, LONG_TEXT_BYTES).unwrap_or(text);
                 }
                 marked(Shown { text, ..Shown::default() }, is_all)
             }
-            Some(Err(error)) => unfit(long(bytes, schemas), &error),
+            Some(Err(error)) => unfit(long(stored, schemas), &error),
         }
     }
 
-    /// Returns the text of any decoder but `Auto`, and whether it is all.
+    /// Returns the text of any decoder but `Auto` and `Raw`, and whether it is all.
     fn show(self, (bytes, is_whole): (&[u8], bool), max_bytes: usize) -> Option<Result<(String, bool), DecodeError>> {
         let mut out = Output::new(max_bytes);
         Some(match self.write(bytes, is_whole, &mut out)? {
@@ -72,9 +74,10 @@ pub fn is_binary(bytes: &[u8]) -> bool {
 }
 
 /// Returns the start of a key or value in the form that suits it best.
-pub fn short(bytes: &[u8], schemas: &Schemas) -> Shown {
+pub fn short<'a>(stored: impl Into<Stored<'a>>, schemas: &Schemas) -> Shown {
+    let Stored { bytes, header } = stored.into();
     let (bytes, is_whole) = start(bytes, SHORT_BYTES);
-    let undecoded = match decode(bytes, is_whole, schemas, SHORT_TEXT_BYTES) {
+    let undecoded = match decode(Stored { bytes, header }, is_whole, schemas, SHORT_TEXT_BYTES) {
         Ok((shown, is_all)) => return marked(shown, is_all),
         Err(undecoded) => undecoded,
     };
@@ -82,16 +85,19 @@ pub fn short(bytes: &[u8], schemas: &Schemas) -> Shown {
         let shown = &text[..text.floor_char_boundary(SHORT_TEXT_BYTES)];
         return marked(Shown { text: shown.to_owned(), ..undecoded }, shown.len() == bytes.len());
     }
-    let payload = schema_id(bytes).filter(|_| undecoded.schema_id.is_some()).map_or(bytes, |(_, payload)| payload);
+    let payload = schema_id(bytes)
+        .filter(|_| matches!(undecoded.schema_id, Some(SchemaId::Number(_))))
+        .map_or(bytes, |(_, payload)| payload);
     let text = hexadecimal(&payload[..payload.len().min(SHORT_BINARY_BYTES)]);
     marked(Shown { text, ..undecoded }, payload.len() <= SHORT_BINARY_BYTES)
 }
 
 /// Returns a key or value for a record's own page: as indented JSON, as text, or as lines of hexadecimal.
-pub fn long(bytes: &[u8], schemas: &Schemas) -> Shown {
+pub fn long<'a>(stored: impl Into<Stored<'a>>, schemas: &Schemas) -> Shown {
+    let Stored { bytes, header } = stored.into();
     let (bytes, is_whole) = start(bytes, LONG_BYTES);
     let indented = |text: &str| json::indented(text, LONG_TEXT_BYTES).unwrap_or_else(|| text.to_owned());
-    let undecoded = match decode(bytes, is_whole, schemas, LONG_TEXT_BYTES) {
+    let undecoded = match decode(Stored { bytes, header }, is_whole, schemas, LONG_TEXT_BYTES) {
         Ok((shown, is_all)) => return marked(Shown { text: indented(&shown.text), ..shown }, is_all),
         Err(undecoded) => undecoded,
     };
@@ -110,8 +116,8 @@ fn start(bytes: &[u8], length: usize) -> (&[u8], bool) {
 }
 
 /// Decodes a value with the schema that it names, and says whether the text is all of it. The error has no text.
-fn decode(bytes: &[u8], is_whole: bool, schemas: &Schemas, max_bytes: usize) -> Result<(Shown, bool), Shown> {
-    let (id, payload) = schema_id(bytes).ok_or_else(Shown::default)?;
+fn decode(stored: Stored<'_>, is_whole: bool, schemas: &Schemas, max_bytes: usize) -> Result<(Shown, bool), Shown> {
+    let (id, payload) = stored.split().ok_or_else(Shown::default)?;
     let shown = |text, problem| Shown { schema_id: Some(id), text, problem };
     let schema = match schemas.get(&id) {
         Some(Ok(schema)) => schema,
@@ -119,7 +125,7 @@ fn decode(bytes: &[u8], is_whole: bool, schemas: &Schemas, max_bytes: usize) -> 
         None => return Err(shown(String::new(), None)),
     };
     let mut out = Output::new(max_bytes);
-    let is_all = match schema.write(payload, is_whole, &mut out) {
+    let is_all = match schema.write(&payload, is_whole, &mut out) {
         Ok(()) => true,
         Err(DecodeError::TooLarge) => false,
         Err(DecodeError::Truncated) if !is_whole => false,

@@ -1,6 +1,7 @@
 //! Values are encoded by the libraries, or by hand from the specifications.
 
 mod avro;
+mod encoder;
 mod protobuf;
 mod registry;
 
@@ -9,7 +10,7 @@ use std::sync::Arc;
 use crate::output::Output;
 use crate::schema::Reference;
 use crate::shown::{long, short};
-use crate::{DecodeError, Decoder, Field, LONG_BYTES, MAX_DECODED_BYTES, Schema, SchemaError, Schemas};
+use crate::{DecodeError, Decoder, Field, LONG_BYTES, MAX_DECODED_BYTES, Schema, SchemaError, SchemaId, Schemas};
 
 impl Schema {
     /// Decodes the bytes after the schema id.
@@ -25,7 +26,7 @@ fn references(texts: &[(&str, &str)]) -> Vec<Reference> {
 
 /// Returns a payload as a serializer writes it for schema 1, and the schemas of a page with that value.
 fn framed(schema: Schema, payload: &[u8]) -> (Vec<u8>, Schemas) {
-    ([&[0, 0, 0, 0, 1], payload].concat(), Schemas::from([(1, Ok(Arc::new(schema)))]))
+    ([&[0, 0, 0, 0, 1], payload].concat(), Schemas::from([(SchemaId::Number(1), Ok(Arc::new(schema)))]))
 }
 
 #[test]
@@ -85,9 +86,9 @@ fn a_chosen_decoder_gives_pages_and_commands_the_same_text_or_cause() {
         (Decoder::Json, b"{", "it is not JSON"),
     ];
     for (decoder, bytes, expected) in cases {
-        let decoded = decoder.decode(bytes, 100, |_| Err(SchemaError::NoRegistry));
+        let decoded = decoder.decode(bytes.into(), 100, |_| Err(SchemaError::NoRegistry));
         assert_eq!(decoded.map_or_else(|error| error.to_string(), Option::unwrap), expected);
-        let shown = decoder.short(bytes, &Schemas::new());
+        let shown = decoder.short(bytes.into(), &Schemas::new());
         assert_eq!(shown.problem.unwrap_or(shown.text), expected);
     }
 }

@@ -12,7 +12,7 @@ use base64::engine::general_purpose::STANDARD;
 use percent_encoding::percent_decode_str;
 use tracing::warn;
 use ureq::config::ConfigBuilder;
-use ureq::http::Response;
+use ureq::http::{Request, Response};
 use ureq::typestate::AgentScope;
 use ureq::{Agent, Body};
 
@@ -24,6 +24,8 @@ pub use stream::WebTls;
 
 /// The maximum size of a response body.
 const MAX_BYTES: u64 = 1 << 20;
+/// The same for [`call`], which may get long lists.
+const MAX_API_BYTES: u64 = 32 << 20;
 /// The maximum number of characters quoted from an error response.
 const MAX_REASON: usize = 300;
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -153,6 +155,32 @@ pub fn fetch_if_exists(url: &str) -> Result<Option<String>, String> {
         response if !response.status().is_success() => Err(format!("http status: {}", response.status().as_u16())),
         response => body(response).map(Some).map_err(|failure| failure.reason),
     }
+}
+
+/// Sends a request to a REST API, and returns the status and the body of the response. It connects as
+/// [`fetch_if_exists`] does, and blocks.
+///
+/// # Errors
+/// There is no response in time, or it is larger than 32 MiB.
+pub fn call(method: &str, url: &str, json: Option<&str>, timeout: Duration) -> Result<(u16, Vec<u8>), String> {
+    let mut config = config(url).timeout_global(Some(timeout));
+    if method != "GET" {
+        // A redirect would turn a change into a GET, whose success says nothing.
+        config = config.max_redirects(0);
+    }
+    let agent = connector::agent(config.build(), LoginOptions::default(), JavaProperties::default());
+    let request = match split_login(url) {
+        Some((url, authorization)) => Request::builder().method(method).uri(url).header("Authorization", authorization),
+        None => Request::builder().method(method).uri(url),
+    };
+    let send = || -> Result<_, ureq::Error> {
+        let mut response = match json {
+            Some(json) => agent.run(request.header("Content-Type", "application/json").body(json)?)?,
+            None => agent.run(request.body(())?)?,
+        };
+        Ok((response.status().as_u16(), response.body_mut().with_config().limit(MAX_API_BYTES).read_to_vec()?))
+    };
+    send().map_err(|error| error.to_string())
 }
 
 fn is_https(url: &str) -> bool {

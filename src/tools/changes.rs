@@ -44,6 +44,11 @@ impl Changes {
         self.changes.push(Change { name: name.into(), error: None, skipped: Some(reason) });
     }
 
+    /// Returns true if no result is recorded.
+    pub fn is_empty(&self) -> bool {
+        self.changes.is_empty()
+    }
+
     /// Returns the output. `done` is the word printed for each successful change, such as `created`.
     pub fn report(&self, done: &str) -> Report {
         let (prefix, suffix) = if self.is_dry_run { ("would be ", " (dry run)") } else { ("", "") };

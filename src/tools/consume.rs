@@ -23,6 +23,7 @@ use crate::error::ToolError;
 use crate::options::{Options, Run};
 use crate::patterns::TopicArguments;
 use crate::report::{Report, note, note_missing};
+use crate::schema::client::RegistryClient;
 use crate::selection::{self, TopicPartitions};
 use decoder::RecordDecoder;
 use filter::Filter;
@@ -71,9 +72,9 @@ pub struct ConsumeArgs {
     filter: Box<Filter>,
     #[command(flatten)]
     decoders: Decoders,
-    /// Prints Avro, Protobuf and JSON Schema keys and values as JSON, with the schemas of this registry. With `--json`,
-    /// they are added as `decoded_key` and `decoded_value`.
-    #[arg(long, value_name = "URL", value_parser = decoder::url)]
+    /// Prints Avro, Protobuf and JSON Schema keys and values as JSON, with the schemas of this registry; by default, of
+    /// the cluster's own if it has one. With `--json`, they are added as `decoded_key` and `decoded_value`.
+    #[arg(long, value_name = "URL", value_parser = crate::schema::client::url)]
     schema_registry: Option<String>,
     /// `read_committed` leaves out the records of transactions that are open or aborted.
     #[arg(long, value_enum, default_value_t)]
@@ -98,7 +99,8 @@ impl Run for ConsumeArgs {
         let from = if self.from_beginning { Position::Earliest } else { self.from };
         let style = Style { is_terminal: io::stdout().is_terminal(), null_marker: self.null_marker };
         let format = (!options.json).then_some((self.format, style));
-        let mut printer = Printer::new(RecordDecoder::new(self.decoders, self.schema_registry), format);
+        let registry = RegistryClient::new(self.schema_registry.as_deref(), &cluster);
+        let mut printer = Printer::new(RecordDecoder::new(self.decoders, registry), format);
         let mut left = self.max_messages.unwrap_or(u64::MAX);
         let whole_topics = |option: &str| {
             selection::whole_topics(&self.partitions).ok_or_else(|| {

@@ -9,7 +9,7 @@ use crate::report::note;
 /// The byte-order mark that some editors put at the start of a UTF-8 file.
 const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
 /// The maximum size of a file that is read whole.
-const MAX_BYTES: u64 = 1 << 30;
+pub const MAX_BYTES: u64 = 1 << 30;
 
 /// Opens a file for reading from start to end.
 ///
@@ -27,19 +27,24 @@ pub fn open(path: &Path) -> Result<Box<dyn Read + Send>, ToolError> {
 /// # Errors
 /// The file is in UTF-16, with or without a mark.
 pub fn without_mark<'a>(path: &Path, bytes: &'a [u8]) -> Result<&'a [u8], ToolError> {
+    let Some(encoding) = wide_encoding(bytes) else { return Ok(bytes.strip_prefix(BYTE_ORDER_MARK).unwrap_or(bytes)) };
+    let remedy = format!("save it as UTF-8, or convert it with `iconv -f {encoding} -t UTF-8`");
+    Err(ToolError::file(path, format!("the file is in {encoding}: {remedy}")))
+}
+
+/// Recognizes UTF-16 and UTF-32, and returns the name that `iconv` has for the encoding.
+fn wide_encoding(bytes: &[u8]) -> Option<&'static str> {
     let has_ascii_units = |decode: fn([u8; 2]) -> u16| {
         let mut units = bytes.as_chunks().0.iter().take(8).map(|pair| decode(*pair));
         bytes.len() >= 6 && units.all(|unit| matches!(unit, 0x09 | 0x0a | 0x0d | 0x20..0x7f))
     };
-    let encoding = match bytes {
+    Some(match bytes {
         [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..] => "UTF-32",
         [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => "UTF-16",
         _ if has_ascii_units(u16::from_le_bytes) => "UTF-16LE",
         _ if has_ascii_units(u16::from_be_bytes) => "UTF-16BE",
-        _ => return Ok(bytes.strip_prefix(BYTE_ORDER_MARK).unwrap_or(bytes)),
-    };
-    let remedy = format!("save it as UTF-8, or convert it with `iconv -f {encoding} -t UTF-8`");
-    Err(ToolError::file(path, format!("the file is in {encoding}: {remedy}")))
+        _ => return None,
+    })
 }
 
 /// Reads a UTF-8 text, without its byte-order mark, and with `\n` for every kind of line end.
@@ -52,7 +57,25 @@ pub fn text(path: &Path) -> Result<String, ToolError> {
 
 /// Works like [`text`], for a file of at most `max_bytes`.
 pub fn text_within(path: &Path, max_bytes: u64) -> Result<String, ToolError> {
-    let text = String::from_utf8(bytes(path, max_bytes)?).map_err(|error| {
+    utf8_text(path, &bytes(path, max_bytes)?)
+}
+
+/// Works like [`text_within`], and also takes UTF-16, which PowerShell makes of a command's output.
+pub fn unicode_text(path: &Path, max_bytes: u64) -> Result<String, ToolError> {
+    let bytes = bytes(path, max_bytes)?;
+    if !wide_encoding(&bytes).is_some_and(|name| name.starts_with("UTF-16")) {
+        return utf8_text(path, &bytes);
+    }
+    let unit = if matches!(bytes[0], 0 | 0xfe) { u16::from_be_bytes } else { u16::from_le_bytes };
+    let (pairs, rest) = bytes.as_chunks();
+    match char::decode_utf16(pairs.iter().copied().map(unit)).collect::<Result<String, _>>() {
+        Ok(text) if rest.is_empty() => utf8_text(path, text.as_bytes()),
+        _ => Err(ToolError::file(path, "the file is not valid UTF-16: save it as UTF-8")),
+    }
+}
+
+fn utf8_text(path: &Path, bytes: &[u8]) -> Result<String, ToolError> {
+    let text = String::from_utf8(without_mark(path, bytes)?.to_vec()).map_err(|error| {
         let line = error.as_bytes()[..error.utf8_error().valid_up_to()].split(|byte| *byte == b'\n').count();
         ToolError::file(path, format!("line {line}: the file is not in UTF-8: save it as UTF-8"))
     })?;
@@ -64,7 +87,7 @@ pub fn text_within(path: &Path, max_bytes: u64) -> Result<String, ToolError> {
 /// # Errors
 /// The file cannot be read, or has an invalid escape.
 pub fn properties(path: &Path) -> Result<Vec<(String, String)>, ToolError> {
-    let text = decode_properties(path, &bytes(path, MAX_BYTES)?);
+    let text = decode_properties(path, without_mark(path, &bytes(path, MAX_BYTES)?)?);
     config::parse_properties(&text).map_err(|error| ToolError::file(path, error))
 }
 
@@ -105,5 +128,5 @@ fn bytes(path: &Path, max_bytes: u64) -> Result<Vec<u8>, ToolError> {
     if bytes.len() as u64 > max_bytes {
         return Err(ToolError::file(path, format!("the file is larger than {} MiB", max_bytes >> 20)));
     }
-    Ok(without_mark(path, &bytes)?.to_vec())
+    Ok(bytes)
 }

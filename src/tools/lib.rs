@@ -25,6 +25,8 @@ mod escapes;
 mod group;
 mod input;
 mod inventory;
+#[cfg(test)]
+mod json_schemas;
 mod log;
 mod migrate;
 mod options;
@@ -37,8 +39,7 @@ pub mod queries;
 mod quota;
 mod report;
 mod rights;
-#[cfg(test)]
-mod schemas;
+mod schema;
 mod selection;
 mod system_properties;
 #[cfg(test)]
@@ -76,6 +77,8 @@ pub enum Tool {
     Produce(Single<produce::ProduceArgs>),
     /// Prints the records of topics.
     Consume(Single<consume::ConsumeArgs>),
+    /// Lists, registers, checks, compares, deletes and copies the schemas of a schema registry.
+    Schema(Single<schema::SchemaArgs>),
     /// Creates and changes topics, configurations, ACLs and quotas to match a YAML file.
     Apply(Single<apply::ApplyArgs>),
     /// Prints the topics, configurations, ACLs and quotas of a cluster, as a file for `apply`.
@@ -116,6 +119,7 @@ impl Tool {
             Self::Group(group) => group.run(),
             Self::Produce(produce) => produce.run(),
             Self::Consume(consume) => consume.run(),
+            Self::Schema(schema) => schema.run(),
             Self::Apply(apply) => apply.run(),
             Self::Export(export) => export.run(),
             Self::Completion(completion) => completion.run(),

@@ -12,6 +12,19 @@ pub(crate) fn printable_lines(bytes: &[u8]) -> String {
     escape(bytes, &['\n', '\t'])
 }
 
+/// Returns JSON with the same meaning, in which [`printable_lines`] finds nothing to escape.
+pub(crate) fn printable_json(json: &str) -> String {
+    let mut out = String::with_capacity(json.len());
+    for c in json.chars() {
+        if is_control(c) && !c.is_ascii_whitespace() {
+            out += &format!("\\u{:04x}", u32::from(c));
+        } else {
+            out.push(c);
+        }
+    }
+    out
+}
+
 fn escape(bytes: &[u8], kept: &[char]) -> String {
     let mut out = String::with_capacity(bytes.len());
     for chunk in bytes.utf8_chunks() {

@@ -2,6 +2,7 @@
 //!
 //! [`LineReader`] parses lines into records, and the [`Sender`] writes them.
 
+mod encoders;
 mod json;
 mod lines;
 mod rest;
@@ -21,12 +22,14 @@ use crate::error::ToolError;
 use crate::escapes::unescape;
 use crate::options::{self, Options, Run};
 use crate::report::Report;
+use encoders::SubjectArgs;
 use lines::LineReader;
 use rest::Rest;
 use source::Source;
 
 /// The options of `ottla produce`.
 #[derive(Debug, clap::Args)]
+#[command(group = clap::ArgGroup::new("keys").args(["key_separator", "from_json"]))]
 pub struct ProduceArgs {
     /// The topic. If it does not exist, the broker may create it (`auto.create.topics.enable`).
     #[arg(add = completion::topics())]
@@ -52,6 +55,8 @@ pub struct ProduceArgs {
     /// A key or value equal to this text is sent as null. A record with a key and a null value is a tombstone.
     #[arg(long, value_name = "TEXT")]
     null_marker: Option<String>,
+    #[command(flatten)]
+    subjects: Box<SubjectArgs>,
     /// The compression codec: none, gzip, snappy, lz4 or zstd.
     #[arg(long, short = 'z', default_value = "none", value_parser = compression)]
     compression: Compression,
@@ -89,8 +94,9 @@ pub struct ProducedPartition {
 
 impl Run for ProduceArgs {
     async fn run(self, options: &Options) -> Result<Report, ToolError> {
-        let source = Source::open(self.file.as_deref(), LineReader::new(&self))?;
+        let mut source = Source::open(self.file.as_deref(), LineReader::new(&self))?;
         let cluster = connect(options).await?;
+        source.lines.encoders = self.subjects.load(&cluster, &self.topic).await?;
         let accumulator = Accumulator::new(self.compression, self.batch_size, self.partition);
         let sender = Sender::start(cluster, &self.topic, self.acks, accumulator).await?;
         let produced =

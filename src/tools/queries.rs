@@ -14,7 +14,7 @@ pub use crate::configs::{
 pub use crate::connect::connect;
 pub use crate::consume::filter::Filter;
 pub use crate::consume::search::{Cursor, FoundHeader, FoundRecord, Origin, Outcome, Search, SearchResult, search};
-pub use crate::consume::sides::Decoders;
+pub use crate::consume::sides::{Decoders, Side};
 pub use crate::error::ToolError;
 pub use crate::escapes::shell_word;
 pub use crate::group::describe::{DescribedGroup, Member, PartitionOffset, groups as described_groups};
@@ -33,6 +33,10 @@ pub use crate::partition::state::{
     PartitionState, read_for_display as partitions, read_metadata as partition_states, reassignments,
 };
 pub use crate::report::{Report, write_stdout};
+pub use crate::schema::client::RegistryClient;
+pub use crate::schema::diff::{LineChange, SchemaDiff};
+pub use crate::schema::list::{ListedSubject, describable_subjects};
+pub use crate::schema::version::{SchemaReference, SchemaVersion};
 pub use crate::time::format_datetime;
 pub use crate::topic::describe::{DescribedPartition, DescribedTopic, topic};
 pub use crate::topic::producers::{TopicProducer, producers as topic_producers};

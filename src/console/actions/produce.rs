@@ -2,18 +2,20 @@
 
 use maud::html;
 use model::batch::Header;
-use tools::queries::{self, NewRecord, ToolError};
+use tools::queries::{self, NewRecord, Side, ToolError};
 use web::StatusCode;
 
 use crate::failure::{self, Failure};
 use crate::layout::{self, Tone, View, forms, link};
 use crate::records::one::Place;
+use crate::schemas::encoding;
 use crate::visit::Visit;
 
 pub async fn page(visit: &mut Visit<'_>) -> Result<View, Failure> {
     let (request, topic) = (visit.request, visit.required("topic")?);
     let written = if super::is_confirmed(request) { Some(write(visit, topic).await) } else { None };
     let status = written.as_ref().and_then(|it| it.as_ref().err()).map_or(StatusCode::OK, failure::status);
+    let schema_fields = encoding::fields(visit, topic).await;
     let content = html! {
         div.narrow {
             @match written {
@@ -31,6 +33,7 @@ pub async fn page(visit: &mut Visit<'_>) -> Result<View, Failure> {
                     (forms::field(request, "partition", "Partition", "by key"))
                 }
                 (forms::lines(request, "value", "Value", "", 8))
+                (schema_fields)
                 (forms::checkbox(request, "tombstone", "Send a tombstone instead"))
                 (forms::lines(request, "headers", "Headers, one per line", "name=value", 2))
                 div { button.primary { "Produce" } }
@@ -41,7 +44,7 @@ pub async fn page(visit: &mut Visit<'_>) -> Result<View, Failure> {
     Ok(View { status, ..view })
 }
 
-async fn write(visit: &Visit<'_>, topic: &str) -> Result<(i32, i64), ToolError> {
+async fn write(visit: &mut Visit<'_>, topic: &str) -> Result<(i32, i64), ToolError> {
     let request = visit.request;
     let invalid = |text: &str, what: &str| ToolError::Usage(format!("{text:?} is not {what}"));
     let partition =
@@ -53,10 +56,13 @@ async fn write(visit: &Visit<'_>, topic: &str) -> Result<(i32, i64), ToolError> 
     });
     // Browsers send each line break of a text area as CR LF.
     let value = request.parameter("value").unwrap_or_default().replace("\r\n", "\n");
+    let value = request.parameter("tombstone").is_none().then_some(value.as_str());
+    let key = encoding::bytes(visit, topic, Side::Key, request.parameter("key")).await?;
+    let value = encoding::bytes(visit, topic, Side::Value, value).await?;
     let record = NewRecord {
         partition: partition.transpose()?,
-        key: request.parameter("key").map(str::as_bytes),
-        value: request.parameter("tombstone").is_none().then_some(value.as_bytes()),
+        key: key.as_deref(),
+        value: value.as_deref(),
         headers: headers.collect::<Result<_, ToolError>>()?,
         timestamp: None,
     };

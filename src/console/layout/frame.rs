@@ -10,9 +10,10 @@ use crate::Console;
 type Section = (&'static str, &'static str, &'static str);
 
 /// The sections for all users.
-const DATA: [Section; 5] = [
+const DATA: [Section; 6] = [
     ("Overview", "/", "M3 12h4l3-7 4 14 3-7h4"),
     ("Topics", "/topics", "M4 5h16v5H4zM4 14h16v5H4zM9 5v5M14 5v5M9 14v5"),
+    ("Schemas", "/schemas", "M9 4H7v6l-3 2 3 2v6h2M15 4h2v6l3 2-3 2v6h-2"),
     ("Groups", "/groups", "M9 4h6v5H9zM3 15h6v5H3zM15 15h6v5h-6zM12 9v3M6 15v-3h12v3"),
     ("Transactions", "/transactions", "M4 8h15l-4-4M20 16H5l4 4"),
     ("Replication", "/replication", "M9 9h11v11H9zM15 5V4H4v11h1"),

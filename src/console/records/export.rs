@@ -37,6 +37,7 @@ pub async fn page(visit: &mut Visit<'_>) -> Result<Content, Failure> {
     let is_uncommitted = |outcome| matches!(outcome, Outcome::Aborted | Outcome::Pending);
     let uncommitted = found.records.iter().take(lines.len()).filter(|it| is_uncommitted(it.outcome)).count();
     let (parameters, bytes) = (layout::parameters(request, &[]), lines.iter().map(Vec::len).sum::<usize>());
+    let needs_url = visit.console.registry.is_some() && schemas.values().any(Result::is_ok);
     let back = link("/records", &parameters);
     let content = html! {
         p.body {
@@ -56,7 +57,7 @@ pub async fn page(visit: &mut Visit<'_>) -> Result<Content, Failure> {
             }))
         }
         (super::undecoded(&found))
-        (command(request, topic, *until, search.decoders, schemas.values().any(Result::is_ok)).offer(visit))
+        (command(request, topic, *until, search.decoders, needs_url).offer(visit))
         footer.start {
             form action="/export" {
                 (forms::hidden(&parameters)) button.primary name="download" value="on" { "Download" }
@@ -83,7 +84,7 @@ fn lines(topic: &str, search: &Search, found: &SearchResult) -> Vec<Vec<u8>> {
     lines
 }
 
-fn command(request: &Request, topic: &str, until: Position, decoders: Decoders, has_schemas: bool) -> Command {
+fn command(request: &Request, topic: &str, until: Position, decoders: Decoders, needs_url: bool) -> Command {
     let until = match until {
         Position::Earliest => "earliest".to_owned(),
         Position::Offset(offset) => offset.to_string(),
@@ -101,7 +102,7 @@ fn command(request: &Request, topic: &str, until: Position, decoders: Decoders, 
     for (name, decoder) in conditions::chosen(decoders) {
         command = command.option(name, decoder);
     }
-    if has_schemas {
+    if needs_url {
         // The broker's address of the registry may contain a password.
         command = command.option("schema-registry", "URL");
     }

@@ -1,8 +1,8 @@
 //! The page of a single record.
 
-use decoding::Schemas;
+use decoding::{Schemas, Stored};
 use maud::{Markup, Render, html};
-use tools::queries::{Decoders, FoundHeader, FoundRecord, Origin, Position, Search, ToolError};
+use tools::queries::{Decoders, FoundHeader, FoundRecord, Origin, Position, Search, Side, ToolError};
 
 use super::highlight::highlighted;
 use super::{conditions, dead_letter};
@@ -77,9 +77,10 @@ pub async fn page(visit: &mut Visit<'_>) -> Result<View, Failure> {
 
 /// Renders the key, the value and the headers of a record.
 pub fn cards(topic: &str, record: &FoundRecord, decoders: Decoders, schemas: &Schemas) -> Markup {
-    let text = |bytes: Option<&[u8]>, decoder, if_null| {
-        html! { pre { (bytes.map_or(if_null, |bytes| highlighted(values::long(bytes, decoder, schemas)))) } }
+    let text = |stored: Option<Stored<'_>>, decoder, if_null| {
+        html! { pre { (stored.map_or(if_null, |stored| highlighted(values::long(stored, decoder, schemas)))) } }
     };
+    let value = text(record.stored(Side::Value), decoders.value, super::null_value(record));
     let place = Place { topic, partition: record.partition, offset: record.offset };
     let about_value = html! {
         @if record.value.is_some() {
@@ -101,8 +102,8 @@ pub fn cards(topic: &str, record: &FoundRecord, decoders: Decoders, schemas: &Sc
         .text("Value", |it| html! { div.lines { code { (values::header(it.value.as_deref(), render)) } } })
         .all(&record.headers[..record.headers.len().min(MAX_HEADERS)]);
     html! {
-        (layout::card("Key", text(record.key.as_deref(), decoders.key, values::mark("no key"))))
-        (layout::card_with("Value", about_value, text(record.value.as_deref(), decoders.value, super::null_value(record))))
+        (layout::card("Key", text(record.stored(Side::Key), decoders.key, values::mark("no key"))))
+        (layout::card_with("Value", about_value, value))
         (layout::card_with("Headers", about_headers, headers))
     }
 }

@@ -2,7 +2,7 @@
 
 use super::*;
 
-async fn as_user(console: &Console, user: &str, request: Request) -> (StatusCode, String) {
+pub async fn as_user(console: &Console, user: &str, request: Request) -> (StatusCode, String) {
     let credentials = Some(Credentials { user: user.to_owned(), password: "secret".to_owned() });
     get(console, Request { credentials, ..request }).await
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use apache_avro::Schema as Type;
-use apache_avro::schema::{InnerDecimalSchema, Name, UuidSchema};
+use apache_avro::schema::{InnerDecimalSchema, Name, RecordField, UuidSchema};
 use serde_json::{Map, Value, json};
 
 use crate::schema::{Reference, SchemaBudget, SchemaError};
@@ -16,6 +16,8 @@ const MAX_DEPTH: usize = 100;
 /// a type for each of its aliases, and expands defaults recursively.
 const ATTRIBUTES: [&str; 11] =
     ["type", "name", "namespace", "fields", "symbols", "items", "values", "size", "logicalType", "precision", "scale"];
+/// The attribute that takes a default past the parser, as text.
+const DEFAULT_TEXT: &str = "defaultText";
 
 /// A schema and its named types.
 #[derive(Debug)]
@@ -42,6 +44,11 @@ impl Schema {
             }
         }
         Ok(Self { root, named })
+    }
+
+    /// Returns the JSON of a field's default.
+    pub fn default_of(field: &RecordField) -> Option<&str> {
+        field.custom_attributes.get(DEFAULT_TEXT)?.as_str()
     }
 
     /// Returns the definition of a named type.
@@ -92,8 +99,10 @@ fn reduce(json: Value, mut place: Place, budget: &mut SchemaBudget) -> Result<Va
             let is_copied = ["fields", "symbols", "logicalType"].iter().any(|key| object.contains_key(*key));
             place.copies += usize::from(is_copied);
             let used_name_bytes = length("type") + length("items") + length("values");
-            budget.charge(place.copies.max(1), place.namespace_bytes + used_name_bytes)?;
-            let mut kept = Map::new();
+            let default = object.get("default").map(Value::to_string);
+            let default_bytes = default.as_ref().map_or(0, String::len);
+            budget.charge(place.copies.max(1), place.namespace_bytes + used_name_bytes + default_bytes)?;
+            let mut kept = Map::from_iter(default.map(|text| (DEFAULT_TEXT.to_owned(), text.into())));
             for key in ATTRIBUTES {
                 if let Some(value) = object.remove(key).filter(|it| !it.is_null()) {
                     kept.insert(key.to_owned(), reduce(value, place, budget)?);

@@ -1,7 +1,8 @@
 //! Compiles a `.proto` file and its imports.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
+use prost_reflect::prost_types::field_descriptor_proto::{Label, Type};
 use prost_reflect::prost_types::{
     DescriptorProto, EnumDescriptorProto, EnumOptions, FileDescriptorProto, MessageOptions,
 };
@@ -17,34 +18,94 @@ const ROOT: &str = "<schema>";
 const EMPTY: (&str, &str) = (".google.protobuf.Empty", "google/protobuf/empty.proto");
 /// An import counts as much as this many fields, which leaves room for about a thousand imports in all files.
 const IMPORT_WEIGHT: usize = 32;
+/// The numbers of `message_type` and `nested_type` in `descriptor.proto`, which are steps in the path of a message.
+const FILE_MESSAGES: i32 = 4;
+const NESTED_MESSAGES: i32 = 3;
 
 /// A compiled file.
 #[derive(Debug)]
-pub struct Schema(FileDescriptor);
+pub struct Schema {
+    file: FileDescriptor,
+    /// The paths of the map entries that are messages in the text, as in a schema that was registered as a descriptor.
+    written_entries: BTreeSet<Vec<i32>>,
+}
 
 impl Schema {
     pub fn parse(text: &str, references: &[Reference], budget: &mut SchemaBudget) -> Result<Self, SchemaError> {
         let has_common_types = references.iter().any(|it| it.name.starts_with("google/type/"));
-        let mut files = BTreeMap::new();
+        let (mut files, mut written_entries) = (BTreeMap::new(), BTreeSet::new());
         for (name, text) in references.iter().map(|it| (it.name.as_str(), it.text.as_str())).chain([(ROOT, text)]) {
             let mut file = FileDescriptorProto::from(File::from_source(name, text).map_err(SchemaError::invalid)?);
+            if name == ROOT {
+                collect_written_entries(&file.message_type, &[FILE_MESSAGES], &mut written_entries);
+            }
             Reducer { budget, has_common_types }.file(&mut file)?;
             files.insert(name.to_owned(), file);
         }
         let mut compiler = Compiler::with_file_resolver(Files(files));
         compiler.open_file(ROOT).map_err(SchemaError::invalid)?;
-        compiler.descriptor_pool().get_file_by_name(ROOT).map(Self).ok_or_else(|| SchemaError::invalid("it is empty"))
+        let file =
+            compiler.descriptor_pool().get_file_by_name(ROOT).ok_or_else(|| SchemaError::invalid("it is empty"))?;
+        Ok(Self { file, written_entries })
     }
 
     /// Returns the message at these indexes: one among the file's messages, then one for each level of nesting.
     pub fn message(&self, indexes: &[usize]) -> Option<MessageDescriptor> {
         let (first, nested) = indexes.split_first()?;
-        // Serializers count the messages in the text, where the entries of maps do not appear.
+        // Python's serializer counts all map entries, so its index may be beyond the messages of the text.
         let child = |outer: MessageDescriptor, index: &usize| {
-            outer.child_messages().filter(|it| !it.is_map_entry()).nth(*index)
+            self.children(&outer).nth(*index).or_else(|| outer.child_messages().nth(*index))
         };
-        nested.iter().try_fold(self.0.messages().nth(*first)?, child)
+        nested.iter().try_fold(self.file.messages().nth(*first)?, child)
     }
+
+    /// Returns a message and its indexes: the one with this full name or this end of it, or else the first.
+    pub fn find(&self, name: Option<&str>) -> Result<(MessageDescriptor, Vec<usize>), SchemaError> {
+        let mut all = Vec::from_iter(self.file.messages().zip((0..).map(|index| vec![index])));
+        let Some(name) = name.map(|name| name.trim_start_matches('.')) else {
+            return all.into_iter().next().ok_or_else(|| SchemaError::Unsuitable("it has no message".to_owned()));
+        };
+        let mut visited = 0;
+        while let Some((outer, indexes)) = all.get(visited).cloned() {
+            all.extend(self.children(&outer).zip((0..).map(|index| [&indexes[..], &[index]].concat())));
+            visited += 1;
+        }
+        all.retain(|(message, _)| !message.is_map_entry());
+        let suffix = format!(".{name}");
+        let alike = Vec::from_iter(all.iter().filter(|(message, _)| message.full_name().ends_with(&suffix)));
+        match (all.iter().find(|(message, _)| message.full_name() == name), &alike[..]) {
+            (Some(found), _) | (None, &[found]) => Ok(found.clone()),
+            _ => {
+                let names = Vec::from_iter(all.iter().map(|(message, _)| message.full_name())).join(", ");
+                Err(SchemaError::Unsuitable(format!("the message must be one of {names:.1000}")))
+            }
+        }
+    }
+
+    /// Returns the nested messages that have an index: those in the text, where a `map` field does not show its entry.
+    fn children(&self, outer: &MessageDescriptor) -> impl Iterator<Item = MessageDescriptor> {
+        outer.child_messages().filter(|child| !child.is_map_entry() || self.written_entries.contains(child.path()))
+    }
+}
+
+fn collect_written_entries(messages: &[DescriptorProto], path: &[i32], found: &mut BTreeSet<Vec<i32>>) {
+    for (index, message) in (0..).zip(messages) {
+        if is_written_entry(message) {
+            found.insert([path, &[index]].concat());
+        }
+        collect_written_entries(&message.nested_type, &[path, &[index, NESTED_MESSAGES]].concat(), found);
+    }
+}
+
+/// Returns true for a message with `option map_entry = true` and the fields of a map entry.
+fn is_written_entry(message: &DescriptorProto) -> bool {
+    let (Some(options), [key, value]) = (&message.options, &message.field[..]) else { return false };
+    let has_option = options.uninterpreted_option.iter().any(|option| {
+        matches!(&option.name[..], [name] if name.name_part == "map_entry") && option.identifier_value() == "true"
+    });
+    let has_plain_key = key.type_name.is_none() && !matches!(key.r#type(), Type::Double | Type::Float | Type::Bytes);
+    let is_repeated = [key.label(), value.label()].contains(&Label::Repeated);
+    has_option && has_plain_key && !is_repeated && (key.number(), value.number()) == (1, 2)
 }
 
 /// The files that can be imported. No import is ever looked for on the disk.
@@ -89,7 +150,8 @@ impl Reducer<'_> {
     fn message(&mut self, message: &mut DescriptorProto, scope: usize) -> Result<(), SchemaError> {
         let scope = scope + 1 + message.name().len();
         self.budget.charge(1, scope)?;
-        let map_entry = message.options.as_ref().and_then(|it| it.map_entry);
+        let map_entry =
+            message.options.as_ref().and_then(|it| it.map_entry).or(is_written_entry(message).then_some(true));
         message.options = Some(MessageOptions { map_entry, ..Default::default() });
         (message.extension, message.extension_range, message.reserved_range, message.reserved_name) =
             Default::default();

@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 
 use host::clock::{Instant, monotonic};
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Deserialize;
 
 use crate::schema::{Reference, Schema, SchemaError};
+use crate::{Encoder, SchemaId, subject};
 
 /// The maximum number of schemas that one schema refers to, directly or not.
 const MAX_REFERENCES: usize = 100;
@@ -14,15 +14,16 @@ const MAX_REFERENCES: usize = 100;
 const MAX_TEXT_BYTES: usize = 1 << 20;
 /// No further reference is requested after this time.
 const TIMEOUT_MS: u64 = 30_000;
-/// The characters of a subject that are escaped in a URL.
-const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.');
 
 /// Returns the document at a path of the registry, or `None` if there is none.
-type Fetch<'a> = &'a dyn Fn(&str) -> Result<Option<String>, String>;
+type Fetch<'a> = &'a dyn Fn(&str) -> Result<Option<String>, SchemaError>;
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Response {
+    id: Option<i32>,
+    subject: Option<String>,
+    rule_set: Option<serde_json::Value>,
     /// Absent for Avro.
     schema_type: Option<String>,
     schema: String,
@@ -45,20 +46,63 @@ struct Download<'a> {
     references: Vec<Reference>,
 }
 
-pub fn schema(id: i32, fetch: Fetch<'_>) -> Result<Schema, SchemaError> {
-    let mut download =
-        Download { fetch, started: monotonic(), text_bytes: 0, names: BTreeSet::new(), references: Vec::new() };
-    let root = download.get(&format!("/schemas/ids/{id}"))?.ok_or(SchemaError::Unknown)?;
+pub fn schema(id: SchemaId, topic: Option<&str>, fetch: Fetch<'_>) -> Result<Schema, SchemaError> {
+    let mut download = Download::new(fetch);
+    let root = match (id, topic) {
+        (SchemaId::Number(id), Some(topic)) => download.get_for_topic(id, topic),
+        (SchemaId::Number(_), None) => download.get(&format!("/schemas/ids/{id}")),
+        (SchemaId::Guid(_), _) => download.get(&format!("/schemas/guids/{id}")),
+    };
+    let root = root?.ok_or(SchemaError::Unknown)?;
     let schema_type = root.schema_type.as_deref().unwrap_or("AVRO");
     // JSON is read without its schema.
     if schema_type != "JSON" {
-        download.follow(root.references.unwrap_or_default())?;
+        download.follow(&root.subject.unwrap_or_default(), root.references.unwrap_or_default())?;
     }
     Schema::parse(schema_type, &root.schema, &download.references)
 }
 
-impl Download<'_> {
-    fn follow(&mut self, links: Vec<Link>) -> Result<(), SchemaError> {
+pub fn encoder(
+    subject: &str,
+    version: Option<i32>,
+    message: Option<&str>,
+    fetch: Fetch<'_>,
+) -> Result<Encoder, SchemaError> {
+    let mut download = Download::new(fetch);
+    let version = version.map_or("latest".to_owned(), |version| version.to_string());
+    let path = format!("/subjects/{}/versions/{version}", subject::escaped(subject));
+    let root = download.get(&path)?.ok_or(SchemaError::Unknown)?;
+    // A rule may encrypt a field, which must not be written in the clear.
+    if root.rule_set.is_some_and(|set| ["domainRules", "encodingRules"].iter().any(|rules| set[rules][0].is_object())) {
+        return Err(SchemaError::Unsuitable("it has rules, which only a serializer can run".to_owned()));
+    }
+    let id = root.id.ok_or_else(|| SchemaError::Unavailable("the response has no id".to_owned()))?;
+    download.follow(root.subject.as_deref().unwrap_or(subject), root.references.unwrap_or_default())?;
+    Encoder::new(id, root.schema_type.as_deref().unwrap_or("AVRO"), &root.schema, &download.references, message)
+}
+
+impl<'a> Download<'a> {
+    fn new(fetch: Fetch<'a>) -> Self {
+        Self { fetch, started: monotonic(), text_bytes: 0, names: BTreeSet::new(), references: Vec::new() }
+    }
+
+    /// Each context counts its own ids. The one in which a subject of the topic has the id wins over the default one.
+    fn get_for_topic(&mut self, id: i32, topic: &str) -> Result<Option<Response>, SchemaError> {
+        let path = |name: &str| format!("/schemas/ids/{id}?subject={}", subject::escaped(name));
+        let name = format!("{topic}-value");
+        match self.get(&path(&name)) {
+            Ok(Some(found)) if found.subject.as_deref().is_some_and(|own| subject::split(own).1 == name) => {
+                Ok(Some(found))
+            }
+            Err(SchemaError::NoRegistry) => Err(SchemaError::NoRegistry),
+            _ => {
+                self.text_bytes = 0;
+                self.get(&path(&format!("{topic}-key")))
+            }
+        }
+    }
+
+    fn follow(&mut self, referrer: &str, links: Vec<Link>) -> Result<(), SchemaError> {
         if links.len() > MAX_REFERENCES {
             return Err(SchemaError::TooLarge("it refers to too many other schemas"));
         }
@@ -69,16 +113,13 @@ impl Download<'_> {
             if self.names.len() > MAX_REFERENCES {
                 return Err(SchemaError::TooLarge("it refers to too many other schemas"));
             }
+            let subject = subject::referred(referrer, &subject);
             let missing = || SchemaError::invalid(format!("the registry has no version {version} of {subject}"));
-            // As a part of a path, these would name another resource.
-            if matches!(subject.as_str(), "" | "." | "..") {
-                return Err(missing());
-            }
             // A schema keeps working after the version that it refers to was soft-deleted.
             let version = if version < 0 { "latest".to_owned() } else { format!("{version}?deleted=true") };
-            let path = format!("/subjects/{}/versions/{version}", utf8_percent_encode(&subject, RESERVED));
+            let path = format!("/subjects/{}/versions/{version}", subject::escaped(&subject));
             let response = self.get(&path)?.ok_or_else(missing)?;
-            self.follow(response.references.unwrap_or_default())?;
+            self.follow(&subject, response.references.unwrap_or_default())?;
             self.references.push(Reference { name, text: response.schema });
         }
         Ok(())
@@ -88,7 +129,7 @@ impl Download<'_> {
         if self.started.elapsed_ms() > TIMEOUT_MS {
             return Err(SchemaError::Unavailable("it timed out".to_owned()));
         }
-        let Some(body) = (self.fetch)(path).map_err(SchemaError::Unavailable)? else { return Ok(None) };
+        let Some(body) = (self.fetch)(path)? else { return Ok(None) };
         self.text_bytes += body.len();
         if self.text_bytes > MAX_TEXT_BYTES {
             return Err(SchemaError::TooLarge("with its references, it is longer than 1 MiB"));

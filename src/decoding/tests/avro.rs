@@ -3,7 +3,7 @@ use serde_json::{Value, json};
 
 use super::{framed, references};
 use crate::shown::{long, short};
-use crate::{DecodeError, SHORT_BYTES, Schema, SchemaError};
+use crate::{DecodeError, Encoder, SHORT_BYTES, Schema, SchemaError};
 
 fn parse(schema: &Value) -> Result<Schema, SchemaError> {
     Schema::parse("AVRO", &schema.to_string(), &[])
@@ -11,6 +11,10 @@ fn parse(schema: &Value) -> Result<Schema, SchemaError> {
 
 fn decode(schema: &Value, bytes: &[u8]) -> Result<String, DecodeError> {
     parse(schema).unwrap().decode(bytes)
+}
+
+fn encode(schema: &Value, text: &str) -> Vec<u8> {
+    Encoder::new(1, "AVRO", &schema.to_string(), &[], None).unwrap().encode(text.as_bytes()).unwrap().split_off(5)
 }
 
 fn number(number: i64) -> Vec<u8> {
@@ -45,6 +49,7 @@ fn fields_and_map_entries_keep_their_order() {
     let expected = format!(r#"{{"id":-300,"note":"ok",{middle},"next":{{"id":-2,"note":null,{middle},"next":null}}}}"#);
     let schema = parse(&order()).unwrap();
     assert_eq!(schema.decode(&bytes).unwrap(), expected);
+    assert_eq!(encode(&order(), &expected), bytes);
     for end in 0..bytes.len() {
         assert_eq!(schema.decode(&bytes[..end]), Err(DecodeError::Truncated), "cut at {end}");
     }
@@ -82,6 +87,7 @@ fn logical_types_are_shown_as_what_they_mean() {
     ];
     for (schema, bytes, expected) in cases {
         assert_eq!(decode(&schema, &bytes).as_deref(), Ok(expected), "{schema}");
+        assert_eq!(encode(&schema, expected), bytes, "{schema}");
     }
 }
 

@@ -6,7 +6,7 @@ use prost_reflect::prost::encoding::encode_varint;
 use super::{framed, references};
 use crate::schema::SchemaBudget;
 use crate::shown::short;
-use crate::{DecodeError, SHORT_BYTES, Schema, protobuf};
+use crate::{DecodeError, Encoder, SHORT_BYTES, Schema, protobuf};
 
 const ORDER: &str = r#"
     syntax = "proto3";
@@ -62,6 +62,8 @@ fn fields_have_their_names_and_types() {
         r#""created":"2023-11-14T22:13:20.005Z","lines":[{"item_name":"a"},{}],"cash":false}"#,
     );
     assert_eq!(order().decode(&bytes).unwrap(), expected);
+    let encoder = Encoder::new(1, "PROTOBUF", ORDER, &references(&IMPORTS), None).unwrap();
+    assert_eq!(order().decode(&encoder.encode(expected.as_bytes()).unwrap()[5..]).unwrap(), expected);
 }
 
 #[test]

@@ -3,7 +3,7 @@ use std::cell::RefCell;
 use serde_json::{Value, json};
 
 use crate::registry::download;
-use crate::{Schema, SchemaError};
+use crate::{Schema, SchemaError, SchemaId};
 
 /// Loads schema 1 from a registry that answers like this. Also returns the requested paths.
 fn load(answer: impl Fn(&str) -> Option<Value>) -> (Result<Schema, SchemaError>, Vec<String>) {
@@ -12,7 +12,7 @@ fn load(answer: impl Fn(&str) -> Option<Value>) -> (Result<Schema, SchemaError>,
         paths.borrow_mut().push(path.to_owned());
         Ok(answer(path).map(|it| it.to_string()))
     };
-    (download::schema(1, &fetch), paths.into_inner())
+    (download::schema(SchemaId::Number(1), None, &fetch), paths.into_inner())
 }
 
 fn link(name: &str, subject: &str) -> Value {
@@ -43,4 +43,11 @@ fn endless_references_end() {
     let (schema, paths) = load(|path| Some(json!({"schema": "\"int\"", "references": [next(path)]})));
     assert!(matches!(schema, Err(SchemaError::TooLarge(_))));
     assert_eq!(paths.len(), 101);
+}
+
+#[test]
+fn a_schema_with_rules_encodes_nothing() {
+    let version = json!({"id": 1, "schema": "\"string\"", "ruleSet": {"domainRules": [{"type": "ENCRYPT"}]}});
+    let encoder = download::encoder("s", None, None, &|_| Ok(Some(version.to_string())));
+    assert!(matches!(encoder, Err(SchemaError::Unsuitable(_))));
 }

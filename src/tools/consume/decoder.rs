@@ -1,50 +1,52 @@
 //! Decodes keys and values for `ottla consume`, and says what it cannot decode.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use client::consumer::ConsumedRecord;
-use decoding::{Decoder, MAX_DECODED_BYTES, SchemaError, SchemaRegistry, Undecoded};
+use decoding::{Lookup, MAX_DECODED_BYTES, SchemaError, SchemaId, SchemaRegistry, Undecoded};
 
 use super::filter::Filter;
 use super::sides::{Decoders, Side};
 use crate::report::note;
+use crate::schema::client::RegistryClient;
 
 /// The maximum number of notes about what could not be decoded.
 const MAX_NOTES: usize = 20;
+/// Binary data can look like ever new schema ids. After this many unknown ones in a row in the keys or the values of a
+/// topic, the cluster's registry is not asked for more.
+const MAX_UNKNOWN: usize = 1_000;
 
 /// Decodes records, and tells on stderr, once for each cause, what it has to leave as it is. It blocks while a new
 /// schema is downloaded.
 #[derive(Debug)]
 pub struct RecordDecoder {
     pub decoders: Decoders,
-    registry: Option<SchemaRegistry>,
+    client: RegistryClient,
+    topics: BTreeMap<String, TopicSchemas>,
     noted: BTreeSet<String>,
     has_failed: bool,
 }
 
-/// Checks the address of a registry.
-pub fn url(text: &str) -> Result<String, &'static str> {
-    let has_scheme = text.starts_with("http://") || text.starts_with("https://");
-    has_scheme.then(|| text.to_owned()).ok_or("it must start with http:// or https://")
+#[derive(Debug)]
+struct TopicSchemas {
+    registry: SchemaRegistry,
+    /// The number of unknown ids in a row, for keys and for values.
+    unknown: [usize; 2],
 }
 
 impl RecordDecoder {
-    pub fn new(decoders: Decoders, url: Option<String>) -> Self {
-        let registry = url.map(|url| SchemaRegistry::new(Some(url)));
-        Self { decoders, registry, noted: BTreeSet::new(), has_failed: false }
+    pub fn new(decoders: Decoders, client: RegistryClient) -> Self {
+        Self { decoders, client, topics: BTreeMap::new(), noted: BTreeSet::new(), has_failed: false }
     }
 
     /// Returns true if a record meets the conditions of `filter`.
     pub fn matches(&mut self, record: &ConsumedRecord<'_>, filter: &Filter) -> bool {
-        filter.matches(&record.record, |side, _| self.decode(record, side, "searched"))
+        filter.matches(&record.record, |side, _| self.decode(record, side, true))
     }
 
     /// Returns the text to print for the key and for the value, each unless it stays as it is stored.
     pub fn texts(&mut self, record: &ConsumedRecord<'_>) -> [Option<String>; 2] {
-        Side::BOTH.map(|side| {
-            let is_wanted = self.registry.is_some() || self.decoders.of(side) != Decoder::Auto;
-            if is_wanted { self.decode(record, side, "printed") } else { None }
-        })
+        Side::BOTH.map(|side| self.decode(record, side, false))
     }
 
     /// Returns true if something was not decoded as the user had asked.
@@ -52,10 +54,10 @@ impl RecordDecoder {
         self.has_failed
     }
 
-    fn decode(&mut self, record: &ConsumedRecord<'_>, side: Side, verb: &str) -> Option<String> {
-        let mut warning = None;
-        let decoded = self.decoders.decode(side, side.of(&record.record)?, MAX_DECODED_BYTES, |id| {
-            let schema = self.registry.as_ref().ok_or(SchemaError::NoRegistry)?.load(id)?;
+    fn decode(&mut self, record: &ConsumedRecord<'_>, side: Side, is_search: bool) -> Option<String> {
+        let (decoders, mut warning) = (self.decoders, None);
+        let decoded = decoders.decode(side, side.stored(&record.record)?, MAX_DECODED_BYTES, |id| {
+            let schema = self.load(record.topic, side, id)?;
             warning = schema.warning().map(|warning| format!("schema {id}: {warning}"));
             Ok(schema)
         });
@@ -66,14 +68,34 @@ impl RecordDecoder {
                 }
                 return text;
             }
+            Err(Undecoded::Schema(_, SchemaError::NoRegistry)) if !is_search => return None,
             Err(Undecoded::Schema(_, SchemaError::NoRegistry)) => "it seems to need --schema-registry".to_owned(),
             Err(error) => {
-                self.has_failed = true;
+                // Nobody has asked for the cluster's registry, and the bytes may only look like a schema id.
+                self.has_failed |= !self.client.is_built_in() || matches!(error, Undecoded::Unfit(_));
                 error.to_string()
             }
         };
+        let verb = if is_search { "searched" } else { "printed" };
         self.tell(record, format!("the {} is {verb} as stored: {cause}", side.name()));
         None
+    }
+
+    fn load(&mut self, topic: &str, side: Side, id: SchemaId) -> Lookup {
+        let new = || TopicSchemas { registry: self.client.schemas(topic), unknown: [0; 2] };
+        let TopicSchemas { registry, unknown } = self.topics.entry(topic.to_owned()).or_insert_with(new);
+        let unknown = &mut unknown[side as usize];
+        match registry.cached(id) {
+            Err(SchemaError::NotLoaded) if *unknown >= MAX_UNKNOWN && self.client.is_built_in() => {
+                Err(SchemaError::Unknown)
+            }
+            Err(SchemaError::NotLoaded) => {
+                let lookup = registry.load(id);
+                *unknown = if matches!(lookup, Err(SchemaError::Unknown)) { *unknown + 1 } else { 0 };
+                lookup
+            }
+            cached => cached.inspect(|_| *unknown = 0),
+        }
     }
 
     fn tell(&mut self, record: &ConsumedRecord<'_>, problem: String) {

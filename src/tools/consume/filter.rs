@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::convert::Infallible;
 use std::str::FromStr;
 
-use decoding::Field;
+use decoding::{Field, Stored};
 use memchr::memmem::Finder;
 use model::batch::{Header, Record};
 
@@ -31,13 +31,17 @@ pub struct Filter {
 impl Filter {
     /// Returns true if a record meets the conditions. `decode` is called only for what they need, and returns `None` for
     /// what stays as it is stored.
-    pub(super) fn matches(&self, record: &Record<'_>, mut decode: impl FnMut(Side, &[u8]) -> Option<String>) -> bool {
+    pub(super) fn matches(
+        &self,
+        record: &Record<'_>,
+        mut decode: impl FnMut(Side, Stored<'_>) -> Option<String>,
+    ) -> bool {
         if !self.headers.iter().all(|wanted| record.headers.iter().any(|header| wanted.is(header))) {
             return false;
         }
         let mut read = |side: Side, is_needed: bool| {
-            let stored = side.of(record).filter(|_| is_needed)?;
-            Some(decode(side, stored).map_or(Content::Stored(stored), Content::Decoded))
+            let stored = if is_needed { side.stored(record)? } else { return None };
+            Some(decode(side, stored).map_or(Content::Stored(stored.bytes), Content::Decoded))
         };
         let key = read(Side::Key, self.key.is_some() || self.text.is_some());
         if self.key.as_ref().is_some_and(|wanted| !key.as_ref().is_some_and(|key| wanted.is(key))) {

@@ -61,10 +61,10 @@ pub struct JsonRecord<'a> {
     value: Option<JsonBytes>,
     headers: Vec<JsonHeader>,
     // These two only describe the output. `write` inserts them as text, to keep their digits and their order.
-    /// The decoded key, with `--schema-registry` or `--key-as`.
+    /// The decoded key, with a schema registry or `--key-as`.
     #[serde(skip_serializing_if = "Option::is_none")]
     decoded_key: Option<serde_json::Value>,
-    /// The decoded value, with `--schema-registry` or `--value-as`.
+    /// The decoded value, with a schema registry or `--value-as`.
     #[serde(skip_serializing_if = "Option::is_none")]
     decoded_value: Option<serde_json::Value>,
 }

@@ -16,7 +16,7 @@ use client::ClientError;
 use client::cluster::Cluster;
 use client::consumer::{ConsumedRecord, Fetcher, Position};
 use client::leaders::{self, EARLIEST, LATEST};
-use decoding::SchemaRegistry;
+use decoding::{SchemaRegistry, Stored};
 use host::clock::monotonic;
 use model::TopicPartition;
 use model::batch::Header;
@@ -105,10 +105,20 @@ pub struct FoundRecord {
     pub value_bytes: usize,
     /// The headers, at most `Search::max_headers` of them.
     pub headers: Vec<FoundHeader>,
+    /// The headers that name the schemas of the key and of the value, even if they are not among `headers`.
+    pub schema_headers: [Option<Bytes>; 2],
     /// The number of all its headers.
     pub header_count: usize,
     /// Whether `read_committed` consumers get the record.
     pub outcome: Outcome,
+}
+
+impl FoundRecord {
+    /// Returns the key or the value, unless it is null.
+    pub fn stored(&self, side: Side) -> Option<Stored<'_>> {
+        let bytes = if side == Side::Key { &self.key } else { &self.value };
+        Some(Stored { bytes: bytes.as_deref()?, header: self.schema_headers[side as usize].as_deref() })
+    }
 }
 
 /// A header of a record.
@@ -268,8 +278,8 @@ impl Search {
 
     /// Returns a found record as a line of `ottla consume --json`. It is decoded if its schemas are in the cache.
     pub fn json_line(&self, topic: &str, record: &FoundRecord) -> Vec<u8> {
-        let decoded = [(Side::Key, &record.key), (Side::Value, &record.value)].map(|(side, bytes)| {
-            self.decoders.decode(side, bytes.as_ref()?, MAX_DECODED_BYTES, |id| self.registry.cached(id)).ok()?
+        let decoded = Side::BOTH.map(|side| {
+            self.decoders.decode(side, record.stored(side)?, MAX_DECODED_BYTES, |id| self.registry.cached(id)).ok()?
         });
         let mut line = Vec::new();
         JsonRecord::found(topic, record).write(self.decoders, decoded, &mut line);
@@ -292,6 +302,7 @@ impl Search {
             value: record.record.value.map(truncate),
             value_bytes: record.record.value.map_or(0, <[u8]>::len),
             headers: headers.collect(),
+            schema_headers: Side::BOTH.map(|side| side.stored(&record.record)?.header.map(truncate)),
             header_count: record.record.headers.len(),
             outcome: Outcome::Unknown,
         }

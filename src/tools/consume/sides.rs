@@ -1,18 +1,22 @@
 //! The key and the value of a record, each with the decoder that a user has chosen for it.
 
-use decoding::{Decoder, Lookup, SchemaError, Undecoded};
+use decoding::{Decoder, Lookup, SchemaError, SchemaId, Stored, Undecoded};
 use model::batch::Record;
 
 /// The key or the value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Side {
+    /// The key.
     Key,
+    /// The value.
     Value,
 }
 
 impl Side {
+    /// The key, then the value.
     pub const BOTH: [Self; 2] = [Self::Key, Self::Value];
 
+    /// Returns `key` or `value`.
     pub fn name(self) -> &'static str {
         match self {
             Self::Key => "key",
@@ -20,7 +24,20 @@ impl Side {
         }
     }
 
-    pub fn of<'a>(self, record: &Record<'a>) -> Option<&'a [u8]> {
+    /// Returns the name of the header that may have the guid of this side's schema.
+    pub fn schema_header(self) -> &'static [u8] {
+        match self {
+            Self::Key => b"__key_schema_id",
+            Self::Value => b"__value_schema_id",
+        }
+    }
+
+    pub(super) fn stored<'a>(self, record: &Record<'a>) -> Option<Stored<'a>> {
+        let header = record.headers.iter().filter(|header| header.key == self.schema_header()).last();
+        Some(Stored { bytes: self.of(record)?, header: header.and_then(|header| header.value) })
+    }
+
+    pub(super) fn of<'a>(self, record: &Record<'a>) -> Option<&'a [u8]> {
         match self {
             Self::Key => record.key,
             Self::Value => record.value,
@@ -31,7 +48,8 @@ impl Side {
 /// How keys and values are read.
 #[derive(Clone, Copy, Debug, Default, clap::Args)]
 pub struct Decoders {
-    /// Reads keys as text, json, int, float or hex. `auto` decodes only what names a schema of the registry.
+    /// Reads keys as text, json, int, float or hex. `auto` decodes only what names a schema of the registry, and `raw`
+    /// nothing.
     #[arg(id = "key_as", long = "key-as", value_name = "DECODER", default_value = "auto")]
     pub key: Decoder,
     /// The same for values.
@@ -51,13 +69,13 @@ impl Decoders {
     pub(super) fn decode(
         self,
         side: Side,
-        bytes: &[u8],
+        stored: Stored<'_>,
         max_bytes: usize,
-        schema: impl FnOnce(i32) -> Lookup,
+        schema: impl FnOnce(SchemaId) -> Lookup,
     ) -> Result<Option<String>, Undecoded> {
         // A key that is a plain 64-bit number starts like one with a schema id.
-        let may_be_number = side == Side::Key && bytes.len() == 8;
-        match self.of(side).decode(bytes, max_bytes, schema) {
+        let may_be_number = side == Side::Key && stored.bytes.len() == 8 && stored.header.is_none();
+        match self.of(side).decode(stored, max_bytes, schema) {
             Err(Undecoded::Schema(_, SchemaError::Unknown | SchemaError::NoRegistry)) if may_be_number => Ok(None),
             decoded => decoded,
         }

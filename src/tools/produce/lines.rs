@@ -5,6 +5,7 @@ use client::producer::NewRecord;
 use model::batch::Header;
 
 use super::ProduceArgs;
+use super::encoders::Encoders;
 use super::json::JsonLine;
 
 /// Splits the input into lines, and lines into headers, key and value.
@@ -14,6 +15,7 @@ pub struct LineReader {
     key_separator: Option<Bytes>,
     null_marker: Option<Vec<u8>>,
     headers: Vec<(String, String)>,
+    pub encoders: Encoders,
     is_json: bool,
     /// True if a record goes to the partition that its JSON names.
     keeps_partitions: bool,
@@ -34,6 +36,7 @@ impl LineReader {
             key_separator: args.key_separator.clone(),
             null_marker: args.null_marker.clone().map(String::into_bytes),
             headers: args.header.clone(),
+            encoders: Encoders::default(),
             is_json: args.from_json,
             keeps_partitions: !args.repartition && args.partition.is_none(),
             partition_count: 0,
@@ -77,11 +80,16 @@ impl LineReader {
     }
 
     fn parse_into(&self, line: &[u8], visit: &mut impl FnMut(u64, NewRecord<'_>)) -> Result<(), String> {
+        let mut visit = |record: NewRecord<'_>, json: Option<&[u8]>| {
+            let encoded = self.encoders.encode(record, json, |record| visit(self.line, record));
+            encoded.map_err(|error| format!("line {}: {error}", self.line))
+        };
         if !self.is_json {
             match self.parse(line) {
-                // Where records need a separator, a blank line is none.
+                // Where records need a separator or JSON, a blank line is none.
                 Err(_) if line.trim_ascii().is_empty() => {}
-                record => visit(self.line, record?),
+                Ok(NewRecord { value: Some(_), .. }) if !self.encoders.is_empty() && line.trim_ascii().is_empty() => {}
+                record => visit(record?, None)?,
             }
         } else if !line.trim_ascii().is_empty() {
             let line = line.strip_prefix("\u{feff}".as_bytes()).unwrap_or(line);
@@ -95,7 +103,7 @@ impl LineReader {
                     self.line
                 ));
             }
-            visit(self.line, json.record(self.fixed_headers()));
+            visit(json.record(self.fixed_headers()), Some(line))?;
         }
         Ok(())
     }
@@ -154,6 +162,7 @@ mod tests {
             key_separator: Some(Bytes::from_static(b"::")),
             null_marker: Some(b"NULL".to_vec()),
             headers: Vec::new(),
+            encoders: Encoders::default(),
             is_json: false,
             keeps_partitions: false,
             partition_count: 1,

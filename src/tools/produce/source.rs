@@ -14,7 +14,7 @@ const CHUNK: usize = 1 << 20;
 /// The lines of stdin, a file or a pipe.
 pub struct Source {
     reader: Box<dyn Read + Send>,
-    lines: LineReader,
+    pub lines: LineReader,
     /// The bytes of the last read; empty at end of file.
     chunk: Vec<u8>,
     /// The name of the file, until its encoding is checked.

@@ -85,6 +85,14 @@ txn blocking
 txn hanging payments --max-transaction-timeout 1s
 txn abort payments 0 --start-offset 0
 txn terminate copier
+schema register s {dir}/s.avsc
+schema check s {dir}/s.avsc
+schema list
+schema get s
+schema diff s 1 1
+schema export
+schema import {dir}/schemas.json
+schema delete s absent
 check-config {dir}/server.properties
 migrate check --config {dir}/server.properties
 ";
@@ -217,6 +225,8 @@ async fn the_output_of_every_command_matches_its_schema() {
     file("client.properties", &client("n"));
     file("wrong.properties", &client("x"));
     file("cluster.yaml", "topics: [{name: new, partitions: 1}]\nacls: [{principal: User:b, topic: new, deny: All}]");
+    file("s.avsc", r#""int""#);
+    file("schemas.json", r#"{"versions": [], "settings": {"s": {"mode": "READWRITE"}}}"#);
     file("records", "a:1\nb:2\nc:3\n");
     file("server.properties", "process.roles=broker\nnonsense=1\n");
     let jaas = format!("{LOGIN} user_node=\"n\";");
@@ -227,6 +237,7 @@ async fn the_output_of_every_command_matches_its_schema() {
         ("listener.name.plaintext.plain.sasl.jaas.config", &*jaas),
         ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
         ("super.users", "User:node;User:ANONYMOUS"),
+        ("ottla.schema.registry.listener", "127.0.0.1:0"),
         ("delegation.token.secret.key", "secret"),
     ];
     let running = start(dir.path(), &settings).await;

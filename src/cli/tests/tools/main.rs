@@ -18,6 +18,7 @@ mod recovery;
 mod registry;
 mod routes;
 mod run;
+mod schema;
 mod share_groups;
 mod shell;
 mod stand_ins;

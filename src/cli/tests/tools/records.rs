@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 use serde_json::{Value, json};
 
 /// Runs `ottla` with this input. Returns its exit code, stdout and stderr.
-fn ottla(address: &str, line: &str, input: &str) -> (i32, String, String) {
+pub fn ottla(address: &str, line: &str, input: &str) -> (i32, String, String) {
     let mut command = Command::new(env!("CARGO_BIN_EXE_ottla"));
     command.args(line.split_whitespace()).args(["-b", address]).env_clear();
     let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
@@ -17,7 +17,7 @@ fn ottla(address: &str, line: &str, input: &str) -> (i32, String, String) {
     (output.status.code().unwrap(), stdout, stderr)
 }
 
-fn succeed(address: &str, line: &str, input: &str) -> String {
+pub fn succeed(address: &str, line: &str, input: &str) -> String {
     let (code, stdout, stderr) = ottla(address, line, input);
     assert_eq!(code, 0, "{line}: {stdout}{stderr}");
     stdout

@@ -103,7 +103,7 @@ impl Matches {
 fn size(record: &FoundRecord) -> usize {
     let length = |bytes: &Option<Bytes>| bytes.as_ref().map_or(0, Bytes::len);
     let headers = record.headers.iter().map(|it| size_of::<FoundHeader>() + it.name.len() + length(&it.value));
-    length(&record.key) + length(&record.value) + headers.sum::<usize>()
+    length(&record.key) + length(&record.value) + headers.chain(record.schema_headers.iter().map(length)).sum::<usize>()
 }
 
 #[cfg(test)]

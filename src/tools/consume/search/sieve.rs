@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use decoding::{SchemaError, Undecoded};
+use decoding::{SchemaError, SchemaId, Undecoded};
 use host::clock::{Instant, monotonic};
 use model::batch::Record;
 
@@ -26,8 +26,8 @@ pub struct Tally {
 pub struct Sieve<'a> {
     search: &'a Search,
     /// The schemas to load before the same records are read again.
-    wanted: BTreeSet<i32>,
-    asked: BTreeSet<i32>,
+    wanted: BTreeSet<SchemaId>,
+    asked: BTreeSet<SchemaId>,
     pub tally: Tally,
 }
 
@@ -40,8 +40,8 @@ impl<'a> Sieve<'a> {
     pub fn passes(&mut self, record: &Record<'_>) -> bool {
         let Search { filter, decoders, registry, .. } = self.search;
         let (mut must_wait, mut cause) = (false, None);
-        let is_match = filter.matches(record, |side, bytes| {
-            match decoders.decode(side, bytes, MAX_DECODED_BYTES, |id| registry.cached(id)) {
+        let is_match = filter.matches(record, |side, stored| {
+            match decoders.decode(side, stored, MAX_DECODED_BYTES, |id| registry.cached(id)) {
                 Ok(text) => return text,
                 Err(Undecoded::Schema(id, SchemaError::NotLoaded)) if self.want(id) => must_wait = true,
                 Err(error) => cause = Some(error),
@@ -57,7 +57,7 @@ impl<'a> Sieve<'a> {
     }
 
     /// Returns true if the schema is going to be loaded.
-    fn want(&mut self, id: i32) -> bool {
+    fn want(&mut self, id: SchemaId) -> bool {
         if self.asked.len() < MAX_LOADS && self.asked.insert(id) {
             self.wanted.insert(id);
         }

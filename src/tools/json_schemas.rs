@@ -13,7 +13,7 @@ use serde::Serialize;
 
 use crate::changes::Changes;
 use crate::{acl, broker, check_config, cluster, configs, consume, error, group, log, partition, produce, quota};
-use crate::{migrate, token, topic, txn, user};
+use crate::{migrate, schema, token, topic, txn, user};
 
 /// The contents of `docs/json-schemas.json`. Definitions are referred to as `#/$defs/NAME`.
 #[derive(Serialize)]
@@ -80,6 +80,14 @@ const COMMANDS: &[(&str, Generate)] = &[
     ("quota list", schema::<quota::QuotaList>),
     ("quota remove", schema::<Changes>),
     ("quota set", schema::<Changes>),
+    ("schema check", schema::<schema::register::SchemaCheck>),
+    ("schema delete", schema::<Changes>),
+    ("schema diff", schema::<schema::diff::SchemaDiff>),
+    ("schema export", schema::<schema::export::ExportedSchemas>),
+    ("schema get", schema::<schema::version::SchemaVersion>),
+    ("schema import", schema::<Changes>),
+    ("schema list", schema::<schema::list::SubjectList>),
+    ("schema register", schema::<schema::register::RegisteredSchema>),
     ("token create", schema::<token::TokenList>),
     ("token expire", schema::<token::Expiry>),
     ("token list", schema::<token::TokenList>),
@@ -137,7 +145,7 @@ fn the_documented_schemas_are_up_to_date() {
     }
     let document = Document {
         draft: "https://json-schema.org/draft/2020-12/schema",
-        comment: "What `ottla COMMAND --json` prints. Generated: see src/tools/schemas.rs.",
+        comment: "What `ottla COMMAND --json` prints. Generated: see src/tools/json_schemas.rs.",
         commands,
         error,
         definitions,

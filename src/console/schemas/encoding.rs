@@ -1,0 +1,57 @@
+//! Encodes the key and the value of a new record. The fields are named like the options of `ottla produce`.
+
+use maud::{Markup, html};
+use model::ErrorCode;
+use tools::queries::{Side, ToolError};
+
+use crate::layout::forms;
+use crate::records::conditions::parsed;
+use crate::visit::Visit;
+
+/// Renders the fields that choose schemas, if there is a registry. A new form proposes the topic's own subjects.
+pub async fn fields(visit: &mut Visit<'_>, topic: &str) -> Markup {
+    let (request, registry, mut rows) = (visit.request, visit.registry(), Vec::new());
+    let deadline = host::clock::monotonic().plus(visit.console.timeout / 3);
+    for side in Side::BOTH.map(Side::name) {
+        let (own, name) = (format!("{topic}-{side}"), format!("{side}-subject"));
+        let proposed = match host::task::timeout_at(deadline, super::version(visit, &registry, &own, None)).await {
+            Ok(Err(error)) if error.is(ErrorCode::UnsupportedVersion) => return html! {},
+            Ok(Ok(version)) if !request.is_form => Some(version.subject),
+            _ => None,
+        };
+        let subject = request.parameter(&name).or(proposed.as_deref());
+        rows.push(html! {
+            div.pair {
+                label {
+                    "Subject that encodes the " (side) "'s JSON"
+                    input name=(name) value=[subject] placeholder="none: send the text" autocapitalize="none";
+                }
+                div.pair {
+                    (forms::field(request, &format!("{side}-version"), "Version", "latest"))
+                    (forms::field(request, &format!("{side}-message"), "Protobuf message", "first"))
+                }
+            }
+        });
+    }
+    html! { @for row in rows { (row) } }
+}
+
+/// Returns the bytes for the text of a key or value.
+pub async fn bytes(
+    visit: &mut Visit<'_>,
+    topic: &str,
+    side: Side,
+    text: Option<&str>,
+) -> Result<Option<Vec<u8>>, ToolError> {
+    let (request, side, registry) = (visit.request, side.name(), visit.registry());
+    let Some(text) = text.map(Vec::from) else { return Ok(None) };
+    let Some(subject) = request.parameter(&format!("{side}-subject")) else { return Ok(Some(text)) };
+    let version = super::version(visit, &registry, subject, parsed(request, &format!("{side}-version"))?).await?;
+    let message = request.parameter(&format!("{side}-message"));
+    let encoder = registry.encoder(topic, &version.subject, Some(version.version), message).await?;
+    match host::task::blocking(move || encoder.encode(&text)).await {
+        Ok(Ok(bytes)) => Ok(Some(bytes)),
+        Ok(Err(error)) => Err(ToolError::Usage(format!("the {side} cannot be encoded: {error}"))),
+        Err(error) => Err(ToolError::Connection(error.to_string())),
+    }
+}

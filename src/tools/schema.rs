@@ -1,0 +1,69 @@
+//! `ottla schema`, for the cluster's own registry and for any other with Confluent's REST API.
+
+pub mod client;
+mod delete;
+pub mod diff;
+pub mod export;
+mod import;
+pub mod list;
+pub mod register;
+mod settings;
+pub mod version;
+
+use ::client::cluster::DEFAULT_TIMEOUT;
+
+use self::client::RegistryClient;
+use crate::connect::connect;
+use crate::error::ToolError;
+use crate::options::{Options, Run};
+use crate::report::Report;
+
+/// The options of `ottla schema`.
+#[derive(Debug, clap::Args)]
+pub struct SchemaArgs {
+    /// The address of a registry, with `USER:PASSWORD@` if it needs a login. By default, a broker is asked for the
+    /// cluster's own.
+    #[arg(long, global = true, value_name = "URL", value_parser = client::url)]
+    schema_registry: Option<String>,
+    #[command(subcommand)]
+    command: Command,
+}
+
+#[derive(Debug, clap::Subcommand)]
+enum Command {
+    /// Lists subjects with their versions.
+    List(list::ListArgs),
+    /// Prints a schema.
+    Get(version::GetArgs),
+    /// Adds a file as the next version of a subject, unless the subject has that schema.
+    Register(register::RegisterArgs),
+    /// Checks whether a file is compatible with a subject. If not, prints the reasons and exits with 1.
+    Check(register::CheckArgs),
+    /// Shows the lines in which two versions differ.
+    Diff(diff::DiffArgs),
+    /// Deletes subjects, or one version. Their records stay readable, unless the delete is permanent.
+    Delete(delete::DeleteArgs),
+    /// Prints all versions, configs and modes, as a file for `import`.
+    Export,
+    /// Adds what `export` has printed, with the same ids and versions. It can be repeated.
+    Import(import::ImportArgs),
+}
+
+impl Run for SchemaArgs {
+    async fn run(self, options: &Options) -> Result<Report, ToolError> {
+        let registry = &match &self.schema_registry {
+            Some(url) => RegistryClient::at(url, options.timeout.unwrap_or(DEFAULT_TIMEOUT)),
+            None => RegistryClient::new(None, &connect(options).await?),
+        };
+        match &self.command {
+            Command::List(args) => list::run(registry, args).await,
+            Command::Get(args) => version::get(registry, args).await,
+            Command::Register(args) => register::register(registry, args).await,
+            Command::Check(args) => register::check(registry, args).await,
+            Command::Diff(args) => diff::run(registry, args).await,
+            Command::Delete(args) => delete::run(registry, args).await,
+            Command::Export => export::run(registry).await,
+            Command::Import(args) => import::run(registry, args).await,
+        }
+    }
+}

@@ -1,0 +1,200 @@
+//! Sends requests to a schema registry: over HTTP, or inside DescribeCluster requests to the cluster's own.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use client::cluster::{Address, Cluster, Dialer};
+use decoding::{Encoder, SchemaError, SchemaRegistry};
+use kafka_protocol::messages::{ApiKey, DescribeClusterRequest};
+use model::ErrorCode;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+use tokio::sync::Mutex;
+use wire::own_fields::{self, RegistryAnswer, RegistryCall};
+
+use crate::error::ToolError;
+
+/// A client for a schema registry. What does not exist is the error RESOURCE_NOT_FOUND, and a broker without a registry
+/// is UNSUPPORTED_VERSION.
+#[derive(Clone)]
+pub struct RegistryClient {
+    route: Route,
+    timeout: Duration,
+}
+
+#[derive(Clone)]
+enum Route {
+    /// The URL may contain a password.
+    Http {
+        url: String,
+        schemas: SchemaRegistry,
+    },
+    Kafka(Arc<Brokers>),
+}
+
+struct Brokers {
+    addresses: Vec<Address>,
+    dialer: Dialer,
+    /// `None` until the first request.
+    connection: Mutex<Option<Cluster>>,
+}
+
+/// Checks the address of a registry.
+pub fn url(text: &str) -> Result<String, &'static str> {
+    let has_scheme = text.starts_with("http://") || text.starts_with("https://");
+    has_scheme.then(|| text.to_owned()).ok_or("it must start with http:// or https://")
+}
+
+/// Turns the error for what does not exist into `None`.
+pub fn if_exists<T>(result: Result<T, ToolError>) -> Result<Option<T>, ToolError> {
+    match result {
+        Err(error) if error.is(ErrorCode::ResourceNotFound) => Ok(None),
+        result => result.map(Some),
+    }
+}
+
+impl RegistryClient {
+    /// Creates a client for the registry at `url`, or else for that of the cluster, with the same login. The first
+    /// request connects.
+    pub fn new(url: Option<&str>, cluster: &Cluster) -> Self {
+        let timeout = cluster.patience.timeout();
+        if let Some(url) = url {
+            return Self::at(url, timeout);
+        }
+        let (addresses, dialer) = (cluster.addresses().to_vec(), cluster.dialer().clone());
+        Self { route: Route::Kafka(Arc::new(Brokers { addresses, dialer, connection: Mutex::default() })), timeout }
+    }
+
+    /// Creates a client for the registry at `url`.
+    pub fn at(url: &str, timeout: Duration) -> Self {
+        let route = Route::Http { url: url.trim_end_matches('/').to_owned(), schemas: SchemaRegistry::at(url) };
+        Self { route, timeout }
+    }
+
+    /// Returns true for the cluster's own registry, which applies the ACLs of the login.
+    pub fn is_built_in(&self) -> bool {
+        matches!(self.route, Route::Kafka(_))
+    }
+
+    /// Returns the source of the schemas for the records of a topic. For the cluster's own registry, its cache is new.
+    pub fn schemas(&self, topic: &str) -> SchemaRegistry {
+        if let Route::Http { schemas, .. } = &self.route {
+            return schemas.clone();
+        }
+        let client = self.clone();
+        SchemaRegistry::for_topic(topic, move |path| {
+            // The caller is no worker of the runtime, so it can wait for a task.
+            let (client, path, (sender, answer)) = (client.clone(), path.to_owned(), std::sync::mpsc::channel());
+            host::task::spawn(async move { sender.send(client.send("GET", &path, None).await) });
+            match if_exists(answer.recv().map_err(|_| SchemaError::Unavailable("it was cancelled".to_owned()))?) {
+                Ok(body) => Ok(body.map(|body| String::from_utf8_lossy(&body).into_owned())),
+                Err(error) if error.is(ErrorCode::UnsupportedVersion) => Err(SchemaError::NoRegistry),
+                Err(error) => Err(SchemaError::Unavailable(error.to_string())),
+            }
+        })
+    }
+
+    /// Returns the encoder for a version of a subject, by default the latest.
+    ///
+    /// # Errors
+    /// The version cannot be read, or its schema cannot be used.
+    pub async fn encoder(
+        &self,
+        topic: &str,
+        subject: &str,
+        version: Option<i32>,
+        message: Option<&str>,
+    ) -> Result<Encoder, ToolError> {
+        // This request fails with the registry's own words.
+        let version = self.version(subject, version).await?.version;
+        self.schemas(topic).encoder(subject, Some(version), message).await.map_err(|error| {
+            let text = format!("version {version} of {subject} cannot be used: {error}");
+            if matches!(error, SchemaError::Unavailable(_)) {
+                ToolError::Connection(text)
+            } else {
+                ToolError::Usage(text)
+            }
+        })
+    }
+
+    pub(super) async fn get<T: DeserializeOwned>(&self, target: &str) -> Result<T, ToolError> {
+        parse(&self.send("GET", target, None).await?)
+    }
+
+    pub(super) async fn post<T: DeserializeOwned>(&self, target: &str, body: &Value) -> Result<T, ToolError> {
+        parse(&self.send("POST", target, Some(body.to_string())).await?)
+    }
+
+    pub(super) async fn put(&self, target: &str, body: &Value) -> Result<(), ToolError> {
+        self.send("PUT", target, Some(body.to_string())).await.map(drop)
+    }
+
+    pub(super) async fn delete(&self, target: &str) -> Result<(), ToolError> {
+        self.send("DELETE", target, None).await.map(drop)
+    }
+
+    async fn send(&self, method: &'static str, target: &str, body: Option<String>) -> Result<Bytes, ToolError> {
+        let timeout = self.timeout;
+        let (status, body) = match &self.route {
+            Route::Http { url, .. } => {
+                let url = format!("{url}{target}");
+                let call = host::task::blocking(move || tls::https::call(method, &url, body.as_deref(), timeout));
+                let answer = call.await.unwrap_or_else(|error| Err(error.to_string()));
+                let (status, body) =
+                    answer.map_err(|error| ToolError::Connection(SchemaError::Unavailable(error).to_string()))?;
+                (status.into(), body.into())
+            }
+            Route::Kafka(brokers) => {
+                let (method, target, body) = (method.to_owned(), target.to_owned(), body.unwrap_or_default().into());
+                let call = RegistryCall { method, target, body, ..RegistryCall::default() };
+                let answer = Box::pin(brokers.call(&call, timeout)).await?;
+                (answer.status, answer.body)
+            }
+        };
+        if (200..300).contains(&status) { Ok(body) } else { Err(self.refusal(status, &body)) }
+    }
+
+    fn refusal(&self, status: i32, body: &[u8]) -> ToolError {
+        let body: Value = serde_json::from_slice(body).unwrap_or_default();
+        let bare = format!("the schema registry answers with HTTP status {status}");
+        let message = body["message"].as_str();
+        let code = match (status, message) {
+            (404, _) => ErrorCode::ResourceNotFound,
+            (403, _) if self.is_built_in() => ErrorCode::TopicAuthorizationFailed,
+            (400 | 405 | 409 | 413 | 422, _) => ErrorCode::InvalidRequest,
+            (_, Some(message)) => return ToolError::Connection(format!("{bare}: {message}")),
+            (_, None) => return ToolError::Connection(bare),
+        };
+        ToolError::kafka(code, message.unwrap_or(&bare))
+    }
+}
+
+impl std::fmt::Debug for RegistryClient {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("RegistryClient").finish_non_exhaustive()
+    }
+}
+
+impl Brokers {
+    async fn call(&self, call: &RegistryCall, timeout: Duration) -> Result<RegistryAnswer, ToolError> {
+        let mut connection = self.connection.lock().await;
+        let cluster = match &mut *connection {
+            Some(cluster) => cluster,
+            none => none.insert(Cluster::start(self.addresses.clone(), self.dialer.clone(), timeout).await?),
+        };
+        let request = DescribeClusterRequest::default().with_unknown_tagged_fields(own_fields::with(call));
+        if cluster.supports(ApiKey::DescribeCluster as i16, 0)
+            && let Some(answer) = own_fields::get(&cluster.call(&request).await?.unknown_tagged_fields)
+        {
+            return Ok(answer);
+        }
+        let remedy = "start it with `ottla --registry`, or name another with `--schema-registry URL`";
+        Err(ToolError::kafka(ErrorCode::UnsupportedVersion, format!("the broker has no schema registry: {remedy}")))
+    }
+}
+
+fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, ToolError> {
+    serde_json::from_slice(body)
+        .map_err(|error| ToolError::Connection(format!("the response is not that of a schema registry: {error}")))
+}

@@ -1,0 +1,98 @@
+//! `ottla schema import`. Only the subjects that change are put into the mode IMPORT, so the others stay in use.
+
+mod plan;
+
+use std::path::PathBuf;
+
+use host::signals::Stop;
+
+use super::client::RegistryClient;
+use super::export::ExportedSchemas;
+use super::version::path;
+use crate::changes::Changes;
+use crate::error::ToolError;
+use crate::input;
+use crate::report::Report;
+use plan::{Plan, Step};
+
+const IMPORT: &str = "IMPORT";
+
+/// The options of `ottla schema import`.
+#[derive(Debug, clap::Args)]
+pub struct ImportArgs {
+    /// The output of `ottla schema export`, or `-` for stdin.
+    file: PathBuf,
+    /// Only lists what would be imported, and checks that no id or version has another schema.
+    #[arg(long)]
+    dry_run: bool,
+}
+
+pub async fn run(registry: &RegistryClient, args: &ImportArgs) -> Result<Report, ToolError> {
+    let file: ExportedSchemas = serde_json::from_str(&input::unicode_text(&args.file, input::MAX_BYTES)?)
+        .map_err(|error| ToolError::file(&args.file, format!("it is not an export of schemas: {error}")))?;
+    let plan = Plan::new(registry, &file).await.map_err(|error| error.context("nothing was imported"))?;
+    let mut changes = Changes::new(args.dry_run);
+    if args.dry_run {
+        plan.steps.iter().for_each(|step| changes.add(step.name(), Ok(())));
+        return Ok(changes.report("imported"));
+    }
+    let mut stop =
+        Stop::listen().map_err(|error| ToolError::Usage(format!("cannot install signal handlers: {error}")))?;
+    let mut opened = 0;
+    let import = async {
+        for subject in plan.final_modes.keys() {
+            // A request that fails may still have had its effect.
+            opened += 1;
+            registry.set_mode(subject, Some(IMPORT)).await?;
+        }
+        for step in &plan.steps {
+            apply(registry, step).await.map_err(|error| error.context(step.name()))?;
+            changes.add(step.name(), Ok(()));
+        }
+        Ok(())
+    };
+    let imported = unless_stopped(&mut stop, import).await;
+    let restore = async {
+        for (subject, mode) in plan.final_modes.iter().take(opened) {
+            registry.set_mode(subject, mode.as_deref()).await?;
+        }
+        Ok(())
+    };
+    if let Err(error) = unless_stopped(&mut stop, restore).await {
+        changes.add("modes", Err(error.context("subjects may be in the mode IMPORT until the import is repeated")));
+    }
+    match imported {
+        Err(error) if changes.is_empty() => Err(error),
+        imported => Ok(changes.report("imported").ended_by(imported.err())),
+    }
+}
+
+async fn unless_stopped(stop: &mut Stop, work: impl Future<Output = Result<(), ToolError>>) -> Result<(), ToolError> {
+    tokio::select! {
+        biased;
+        _ = stop.requested() => Err(ToolError::Connection("interrupted".to_owned())),
+        result = work => result,
+    }
+}
+
+async fn apply(registry: &RegistryClient, step: &Step<'_>) -> Result<(), ToolError> {
+    match step {
+        Step::Add(version) => {
+            let mut body = version.content();
+            (body["id"], body["version"]) = (version.id.into(), version.version.into());
+            let answer: serde_json::Value = registry.post(&(path(&version.subject) + "/versions"), &body).await?;
+            if answer["id"] != version.id {
+                return Err(ToolError::Connection(format!(
+                    "the registry gave it the id {}, not {}",
+                    answer["id"], version.id
+                )));
+            }
+            Ok(())
+        }
+        Step::Delete(version) => {
+            registry.delete(&format!("{}/versions/{}", path(&version.subject), version.version)).await
+        }
+        Step::Config(scope, config) => registry.set_config(scope, config.clone()).await,
+        Step::Mode(scope, mode) => registry.set_mode(scope, Some(mode)).await,
+    }
+}

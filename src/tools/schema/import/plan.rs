@@ -1,0 +1,156 @@
+//! Finds what a registry lacks of an export, and the order in which it can be added.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use decoding::subject::split;
+use model::ErrorCode;
+use serde_json::{Map, Value};
+
+use super::IMPORT;
+use crate::error::ToolError;
+use crate::schema::client::{RegistryClient, if_exists};
+use crate::schema::export::ExportedSchemas;
+use crate::schema::settings::{DEFAULT_CONTEXT, GLOBAL_CONTEXT, Settings};
+use crate::schema::version::{SchemaVersion, path};
+
+#[derive(Default)]
+pub struct Plan<'a> {
+    pub steps: Vec<Step<'a>>,
+    /// The subjects that are in the mode IMPORT during the steps, and the modes that they have afterwards.
+    pub final_modes: BTreeMap<&'a str, Option<String>>,
+}
+
+pub enum Step<'a> {
+    Add(&'a SchemaVersion),
+    Delete(&'a SchemaVersion),
+    Config(&'a str, Map<String, Value>),
+    Mode(&'a str, String),
+}
+
+impl Step<'_> {
+    pub fn name(&self) -> String {
+        match self {
+            Self::Add(version) => version.name(),
+            Self::Delete(version) => format!("soft delete of {}", version.name()),
+            Self::Config(scope, _) => format!("config of {scope}"),
+            Self::Mode(scope, _) => format!("mode of {scope}"),
+        }
+    }
+}
+
+impl<'a> Plan<'a> {
+    /// # Errors
+    /// An id or a version has another schema in the registry, or a request fails.
+    pub async fn new(registry: &RegistryClient, file: &'a ExportedSchemas) -> Result<Self, ToolError> {
+        let mut plan = Self::default();
+        // Configs follow the versions, which an alias or `normalize` would change.
+        plan.add_versions(registry, &file.versions).await?;
+        plan.add_settings(registry, file).await?;
+        Ok(plan)
+    }
+
+    async fn add_versions(
+        &mut self,
+        registry: &RegistryClient,
+        versions: &'a [SchemaVersion],
+    ) -> Result<(), ToolError> {
+        let mut deletes = Vec::new();
+        for version in in_order(versions)? {
+            let (live, deleted) = if_exists(registry.numbers(&version.subject).await)?.unwrap_or_default();
+            let is_deleted = deleted.contains(&version.version);
+            let is_new = !is_deleted && !live.contains(&version.version);
+            let holder = match is_new {
+                true => if_exists(registry.with_id(version.id, split(&version.subject).0).await)?,
+                false => Some(registry.version(&version.subject, Some(version.version)).await?),
+            };
+            // A registry may look for an id in other contexts, too.
+            if let Some(holder) = holder.filter(|holder| split(&holder.subject).0 == split(&version.subject).0) {
+                check_same(registry, version, &holder).await?;
+            }
+            let must_delete = version.is_deleted && !is_deleted;
+            self.steps.extend(is_new.then_some(Step::Add(version)));
+            deletes.extend(must_delete.then_some(Step::Delete(version)));
+            if is_new || must_delete {
+                self.final_modes.insert(&version.subject, None);
+            }
+        }
+        self.steps.extend(deletes.into_iter().rev());
+        Ok(())
+    }
+
+    async fn add_settings(&mut self, registry: &RegistryClient, file: &'a ExportedSchemas) -> Result<(), ToolError> {
+        let of_file = |scope: &str| file.settings.get(scope).cloned().unwrap_or_default();
+        let mut modes = Vec::new();
+        let subjects = file.versions.iter().map(|version| &version.subject);
+        for scope in BTreeSet::from_iter(subjects.chain(file.settings.keys())) {
+            let (wanted, current) = (of_file(scope), registry.settings(scope).await?);
+            let Settings { mut config, mut mode } = wanted.beyond(&current);
+            if scope == DEFAULT_CONTEXT && file.settings.contains_key(GLOBAL_CONTEXT) {
+                // What it seems to have may be inherited, and change with the global context.
+                let changed = of_file(GLOBAL_CONTEXT).beyond(&registry.settings(GLOBAL_CONTEXT).await?);
+                config = config.or(changed.config.and(wanted.config));
+                mode = mode.or(changed.mode.and(wanted.mode.clone()));
+            }
+            // An import that was killed has left its subjects in that mode.
+            let is_left_over = current.mode.as_deref() == Some(IMPORT);
+            let is_subject = !split(scope).1.is_empty();
+            if is_subject && (is_left_over || config.is_some() || self.final_modes.contains_key(scope.as_str())) {
+                self.final_modes.insert(scope, wanted.mode.or(current.mode.filter(|_| !is_left_over)));
+            }
+            self.steps.extend(config.map(|config| Step::Config(scope, config)));
+            modes.extend(mode.map(|mode| Step::Mode(scope, mode)));
+        }
+        // READONLY would refuse all other steps.
+        self.steps.extend(modes);
+        Ok(())
+    }
+}
+
+/// Checks that `holder`, which has the id or the number of `version` in the registry, has the same id and schema.
+async fn check_same(
+    registry: &RegistryClient,
+    version: &SchemaVersion,
+    holder: &SchemaVersion,
+) -> Result<(), ToolError> {
+    if holder.id == version.id {
+        if holder.content() == version.content() {
+            return Ok(());
+        }
+        // Registries print the same schema in different ways.
+        match registry.post::<SchemaVersion>(&(path(&holder.subject) + "?deleted=true"), &version.content()).await {
+            Ok(found) if found.id == version.id => return Ok(()),
+            Err(error) if error.is_transient() => return Err(error),
+            _ => {}
+        }
+    }
+    let [ours, theirs] = [version, holder].map(|version| format!("{} (id {})", version.name(), version.id));
+    Err(ToolError::kafka(ErrorCode::DuplicateResource, format!("{ours} conflicts with the registry's {theirs}")))
+}
+
+/// Returns each version after those that it refers to.
+fn in_order(versions: &[SchemaVersion]) -> Result<Vec<&SchemaVersion>, ToolError> {
+    let mut pending = BTreeSet::new();
+    for version in versions {
+        if version.id < 1 || version.version < 1 || version.schema.trim().is_empty() {
+            return Err(ToolError::Usage(format!(
+                "{} needs a schema, and an id and a version from 1 on",
+                version.name()
+            )));
+        }
+        if !pending.insert(version.key()) {
+            return Err(ToolError::Usage(format!("the file has {} twice", version.name())));
+        }
+    }
+    let (mut left, mut ordered) = (Vec::from_iter(versions), Vec::new());
+    while let Some(first) = left.first().copied() {
+        let before = left.len();
+        ordered.extend(left.extract_if(.., |version| {
+            let is_ready = version.referred().all(|key| !pending.contains(&key));
+            is_ready && pending.remove(&version.key())
+        }));
+        if left.len() == before {
+            return Err(ToolError::Usage(format!("the references of {} lead into a circle", first.name())));
+        }
+    }
+    Ok(ordered)
+}
