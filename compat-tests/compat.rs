@@ -22,6 +22,7 @@ mod kills;
 mod manual;
 mod metrics;
 mod migration;
+mod mirrors;
 mod node_logins;
 mod open_files;
 mod page;

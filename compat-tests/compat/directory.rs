@@ -6,7 +6,7 @@ mod share_groups;
 mod streams;
 mod three;
 mod transactions;
-mod zookeeper;
+pub mod zookeeper;
 
 use std::time::Duration;
 

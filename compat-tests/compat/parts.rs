@@ -11,7 +11,7 @@ pub fn entries(part: SystemPart, options: &Options) -> Result<Vec<Entry>> {
         SystemPart::Protocol => {
             vec![differential::entries(), start::entries(), schemas::entries(), kcat::entries(), quotas::entries()]
         }
-        SystemPart::Directories => vec![directory::entries(options)],
+        SystemPart::Directories => vec![directory::entries(options), mirrors::entries()],
         SystemPart::Tools => vec![
             scripts::entries(),
             metrics::entries(),

@@ -20,6 +20,8 @@ pub enum Release {
     Second,
     /// The newest release with Trogdor and the file connectors.
     AllTools,
+    /// The oldest release that a mirror copies from. It runs with ZooKeeper.
+    Oldest,
 }
 
 const LAUNCHER: &str = include_str!("java/Launcher.java");
@@ -48,19 +50,23 @@ impl Release {
         match self {
             Self::Judge => VERSION,
             Self::Second => "3.9.2",
+            Self::Oldest => "2.8.2",
             Self::AllTools => checks::kafka::ALL_TOOLS_VERSION,
         }
     }
 
     /// Returns the release with whose version a check's name ends; [`Release::Judge`] if there is none.
     pub fn of(check: &str) -> Self {
-        [Self::Second, Self::AllTools].into_iter().find(|it| check.ends_with(it.version())).unwrap_or_default()
+        [Self::Second, Self::AllTools, Self::Oldest]
+            .into_iter()
+            .find(|it| check.ends_with(it.version()))
+            .unwrap_or_default()
     }
 
     /// Returns the options that make either program format a directory that this release can run.
     pub fn format_options(self) -> &'static [&'static str] {
         match self {
-            Self::Judge => &[],
+            Self::Judge | Self::Oldest => &[],
             Self::Second => &["--release-version", "3.9"],
             Self::AllTools => &["--release-version", "4.3"],
         }
@@ -71,12 +77,13 @@ impl Release {
     /// # Errors
     /// Maven or javac is missing or fails; the error has its output.
     pub fn jars(self) -> Result<&'static Jars> {
-        static JARS: [OnceLock<Result<Jars, String>>; 3] = [const { OnceLock::new() }; 3];
-        let [judge, second, all_tools] = &JARS;
+        static JARS: [OnceLock<Result<Jars, String>>; 4] = [const { OnceLock::new() }; 4];
+        let [judge, second, all_tools, oldest] = &JARS;
         let jars = match self {
             Self::Judge => judge,
             Self::Second => second,
             Self::AllTools => all_tools,
+            Self::Oldest => oldest,
         };
         match jars.get_or_init(|| self.fetch().map_err(|error| format!("{error:#}"))) {
             Ok(jars) => Ok(jars),

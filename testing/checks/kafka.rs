@@ -26,8 +26,8 @@ pub fn libs(version: &str) -> Result<PathBuf> {
     let dir = cached(&format!("kafka-{version}"), &[("pom.xml", &pom(version))], |dir| {
         let mut maven = Command::new("mvn");
         maven.args(["-q", "-B", "dependency:copy-dependencies", "-DincludeScope=runtime", "-DoutputDirectory=libs"]);
-        // Kafka 3 brings a second logging backend, which would compete with that of the tests.
-        maven.arg("-DexcludeArtifactIds=slf4j-reload4j");
+        // Kafka before 4 brings a second logging backend, which would compete with that of the tests.
+        maven.arg("-DexcludeArtifactIds=slf4j-reload4j,slf4j-log4j12");
         run(maven, dir).map(drop)
     })?;
     Ok(dir.join("libs"))
@@ -35,7 +35,11 @@ pub fn libs(version: &str) -> Result<PathBuf> {
 
 /// Returns a release's `pom.xml`. Only [`ALL_TOOLS_VERSION`] gets the tools that [`VERSION`] lacks.
 fn pom(version: &str) -> String {
-    let absent = ["connect-file", "connect-mirror", "trogdor"];
+    let mut absent = vec!["connect-file", "connect-mirror", "trogdor"];
+    if version.starts_with("2.") {
+        // Only its broker is run.
+        absent.extend(["kafka-storage", "kafka-shell", "kafka-streams", "connect-runtime"]);
+    }
     let is_published =
         |line: &&str| version == ALL_TOOLS_VERSION || !absent.iter().any(|artifact| line.contains(artifact));
     POM.split_inclusive('\n').filter(is_published).collect::<String>().replace(VERSION, version)

@@ -7,7 +7,7 @@ use clap::ValueEnum;
 pub enum SystemPart {
     /// Responses and schemas, compared with Apache Kafka's
     Protocol,
-    /// Data directories that Ottla and Apache Kafka hand to each other
+    /// Data directories that Ottla and Apache Kafka hand to each other, and mirrors
     Directories,
     /// Command line tools, metrics, the console and logins
     Tools,

@@ -92,7 +92,7 @@ fn migrate_to_kraft(harness: &Harness, dir: &Path) -> Result<(Node, Node)> {
     Ok((broker, node(CONTROLLER, cluster_id, &[])?))
 }
 
-fn start_zookeeper(dir: &Path, port: u16) -> Result<Process> {
+pub fn start_zookeeper(dir: &Path, port: u16) -> Result<Process> {
     let (file, data) = (dir.join("zookeeper.properties"), dir.join("zookeeper"));
     let address = format!("clientPortAddress=127.0.0.1\nclientPort={port}\nadmin.enableServer=false");
     std::fs::write(&file, format!("dataDir={}\npreAllocSize=64\n{address}\n", data.display()))?;

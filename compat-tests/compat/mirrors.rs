@@ -1,0 +1,43 @@
+//! Three nodes of Ottla mirror a broker of Apache Kafka, and take its place.
+
+mod failover;
+mod logs;
+mod promotion;
+mod source;
+
+use std::path::Path;
+
+use anyhow::{Context, Result};
+
+use super::entry::{Entry, Tier};
+use crate::kit::jars::Release;
+use crate::kit::{Cluster, Kind, Layout, programs};
+
+pub fn entries() -> Vec<Entry> {
+    let versions = [Release::Judge, Release::Second, Release::Oldest].map(Release::version);
+    let promotions = versions.map(|it| Entry::isolated(format!("mirror promotion, {it}"), promotion::run));
+    let failovers = versions.map(|it| Entry::isolated(format!("mirror failover, {it}"), failover::run));
+    promotions.into_iter().chain(failovers).map(|entry| entry.tier(Tier::All)).collect()
+}
+
+/// Returns the settings of both sides: few internal partitions, and a cleaner that is soon at work.
+fn layout() -> Layout {
+    Layout::default()
+        .with("auto.create.topics.enable", "false")
+        .with("offsets.topic.num.partitions", "3")
+        .with("transaction.state.log.num.partitions", "3")
+        .with("log.roll.ms", "3000")
+        .with("log.cleaner.backoff.ms", "500")
+        .with("log.cleaner.min.cleanable.ratio", "0.01")
+        .with("log.cleaner.dedupe.buffer.size", "4000000")
+}
+
+fn start_destination(dir: &Path) -> Result<Cluster> {
+    let layout = Layout { cluster_id: "bWlycm9yLW9mLWEta2Fmaw".to_owned(), ..layout() };
+    Cluster::start(Kind::Ottla, &dir.join("copy"), &layout.with("ottla.mirror.secret", &"0123456789".repeat(4)))
+}
+
+fn ottla(address: &str, command: &str) -> Result<String> {
+    let args: Vec<&str> = command.split(' ').chain(["-b", address]).collect();
+    programs::ottla(&args, b"")?.ok().with_context(|| format!("ottla {command}"))
+}
