@@ -10,6 +10,7 @@ pub mod floor;
 mod java_tools;
 mod latency;
 mod members;
+mod mirror;
 mod offsets;
 mod page;
 mod replicated;

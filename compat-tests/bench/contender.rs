@@ -8,6 +8,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail};
 
 use crate::kit::broker::{Kind, Node, api_versions};
+use crate::kit::jars::Release;
 use crate::kit::process::Process;
 use crate::kit::{Layout, Stopwatch, metrics, paths};
 
@@ -228,10 +229,15 @@ fn ottla(program: &Path, node: &Node, options: &[&str]) -> Command {
     ottla
 }
 
-/// Returns the command for Apache Kafka, with heap and garbage collector as in `kafka-server-start.sh` and
-/// `kafka-run-class.sh`.
 fn kafka(node: &Node) -> Result<Command> {
-    let jars = node.layout().release.jars()?;
+    let mut java = server_jvm(node.layout().release)?;
+    java.arg("kafka.Kafka").arg(node.properties());
+    Ok(java)
+}
+
+/// Returns a `java` command with heap and garbage collector as in `kafka-server-start.sh` and `kafka-run-class.sh`.
+pub(super) fn server_jvm(release: Release) -> Result<Command> {
+    let jars = release.jars()?;
     // Reuse the logging setup of Kafka's command line tools: copy only their system properties (`-D` options).
     let tool_command = jars.java(128, "WARN");
     let logging = tool_command.get_args().filter(|arg| arg.to_string_lossy().starts_with("-D"));
@@ -240,8 +246,6 @@ fn kafka(node: &Node) -> Result<Command> {
         .args(["-XX:InitiatingHeapOccupancyPercent=35", "-XX:+ExplicitGCInvokesConcurrent"])
         .args(logging)
         .args(["-cp", &jars.classpath()])
-        .arg("kafka.Kafka")
-        .arg(node.properties())
         .env_remove("JAVA_TOOL_OPTIONS");
     Ok(java)
 }

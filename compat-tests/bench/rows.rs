@@ -11,7 +11,7 @@ use super::contender::{Contender, Running, Site};
 use super::latency::Pace;
 use super::sheet::{Aim, Sheet, Unit};
 use super::{
-    beside, compaction, crowd, java_tools, latency, members, offsets, replicated, scale, share_groups, stall,
+    beside, compaction, crowd, java_tools, latency, members, mirror, offsets, replicated, scale, share_groups, stall,
     sustained, throttled, throughput, tiers, tls, transactions, waiting, wide,
 };
 use crate::kit::Stopwatch;
@@ -26,7 +26,7 @@ const A_TENTH: Aim = Aim::AtMost(0.1);
 pub const A_TWENTIETH: Aim = Aim::AtMost(0.05);
 pub const A_QUARTER: Aim = Aim::AtMost(0.25);
 pub const A_FIFTH: Aim = Aim::AtMost(0.2);
-const THRICE: Aim = Aim::AtLeast(3.0);
+pub const THRICE: Aim = Aim::AtLeast(3.0);
 /// Number of clients in the measurement of concurrent offset commits.
 const MANY: usize = 32;
 /// Number of transactional producers in the measurement of concurrent transactions.
@@ -45,7 +45,8 @@ pub struct Plan {
     pub seconds: u64,
     /// Number of partitions in the `start` row.
     pub partitions: i32,
-    /// Number of partitions in the `wide` row, which measures the startup and failover of a cluster.
+    /// Number of partitions in the `wide` row, which measures the startup and failover of a cluster, and of idle
+    /// ones in `mirror`.
     pub wide: i32,
     /// Number of members of the large group.
     pub members: usize,
@@ -92,10 +93,11 @@ pub enum Row {
     ReplicatedLoad,
     Sustained,
     Crowd,
+    Mirror,
 }
 
 impl Row {
-    pub const ALL: [Self; 26] = [
+    pub const ALL: [Self; 27] = [
         Self::One,
         Self::Twelve,
         Self::Slow,
@@ -122,6 +124,7 @@ impl Row {
         Self::ReplicatedLoad,
         Self::Sustained,
         Self::Crowd,
+        Self::Mirror,
     ];
 
     pub fn name(self) -> &'static str {
@@ -152,6 +155,7 @@ impl Row {
             Self::ReplicatedLoad => "replicated-load",
             Self::Sustained => "sustained",
             Self::Crowd => "crowd",
+            Self::Mirror => "mirror",
         }
     }
 }
@@ -159,7 +163,7 @@ impl Row {
 type Rounds = fn(&Path, &Plan, &[Contender], &mut Sheet) -> Result<()>;
 
 /// The rows that start their own brokers, and play their own rounds.
-const IN_ROUNDS: [(Row, Rounds); 10] = [
+const IN_ROUNDS: [(Row, Rounds); 11] = [
     (Row::Tls, tls::rounds),
     (Row::ReplicatedLoad, replicated::load_rounds),
     (Row::Replicated, replicated::rounds),
@@ -169,6 +173,7 @@ const IN_ROUNDS: [(Row, Rounds); 10] = [
     (Row::Tiers, tiers::rounds),
     (Row::Scale, scale::rounds),
     (Row::Crowd, crowd::rounds),
+    (Row::Mirror, mirror::rounds),
     (Row::Sustained, sustained::rounds),
 ];
 
@@ -307,7 +312,14 @@ fn one(it: &Running, row: Row, plan: &Plan, round: &str, sheet: &mut Sheet) -> R
         // Generate load here, so that "memory after load" is meaningful even if no other row is selected.
         Row::Memory => memory_load(it, plan, &topic, has_topics)?,
         Row::Tls | Row::Start | Row::Groups | Row::Offsets | Row::Compaction | Row::Replicated | Row::Wide => (),
-        Row::Stall | Row::Beside | Row::Tiers | Row::Scale | Row::ReplicatedLoad | Row::Sustained | Row::Crowd => (),
+        Row::Stall
+        | Row::Beside
+        | Row::Tiers
+        | Row::Scale
+        | Row::ReplicatedLoad
+        | Row::Sustained
+        | Row::Mirror
+        | Row::Crowd => (),
         Row::Throttled => {
             let (alone, beside) = throttled::measure(&it.address(), &topic, plan.seconds)?;
             let title = "quiet client beside a throttled one, p99";

@@ -129,7 +129,7 @@ pub struct Bench {
     /// The duration of the load
     #[arg(long, value_name = "N")]
     pub seconds: Option<u64>,
-    /// The number of partitions in the benchmark `wide`, a multiple of 100
+    /// The number of partitions in the benchmarks `wide` and `mirror`, a multiple of 100
     #[arg(long, value_name = "N")]
     pub wide: Option<i32>,
     /// The number of partitions in the benchmarks `scale` and `crowd`, a multiple of 10,000 [default: 10000]

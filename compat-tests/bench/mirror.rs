@@ -1,0 +1,173 @@
+//! Copies from a broker of Apache Kafka: Ottla with a mirror, and Kafka with MirrorMaker 2. The CPU time is that of all
+//! processes but the source.
+
+use std::path::Path;
+use std::time::Duration;
+
+use anyhow::{Context, Result, anyhow, ensure};
+use hdrhistogram::Histogram;
+
+use super::contender::{Contender, Running, Site, server_jvm};
+use super::latency::{self, Pace};
+use super::rows::{A_FIFTH, GIB, Plan, THRICE};
+use super::sheet::{Aim, Sheet, Unit};
+use super::throughput;
+use crate::kit::broker::Node;
+use crate::kit::jars::Release;
+use crate::kit::process::Process;
+use crate::kit::{Layout, Stopwatch, programs};
+use crate::pause;
+use crate::raw::leader::{self, TIMEOUT};
+use crate::raw::{Connection, admin};
+
+const PARTITIONS: i32 = 4;
+const PACE: Pace<'static> = Pace { topic: "bulk", partition: 0, rate: 5_000, linger_ms: 5 };
+/// MirrorMaker gets large batches, and a session that outlasts its pause.
+const MIRROR_MAKER: &str = "clusters=old,new
+old->new.enabled=true
+old->new.producer.override.batch.size=524288
+new.session.timeout.ms=300000
+new.request.timeout.ms=310000
+replication.policy.class=org.apache.kafka.connect.mirror.IdentityReplicationPolicy
+tasks.max=2
+emit.heartbeats.enabled=false
+sync.topic.acls.enabled=false
+sync.group.offsets.enabled=true
+offset-syncs.topic.location=target
+replication.factor=1
+checkpoints.topic.replication.factor=1
+heartbeats.topic.replication.factor=1
+offset-syncs.topic.replication.factor=1
+offset.storage.replication.factor=1
+status.storage.replication.factor=1
+config.storage.replication.factor=1
+";
+
+/// The copying side.
+struct Destination {
+    broker: Running,
+    mirror_maker: Option<Process>,
+}
+
+/// Measures all contenders in turn, each on a new node in each round. They share the source.
+///
+/// # Errors
+/// A contender fails.
+pub fn rounds(dir: &Path, plan: &Plan, contenders: &[Contender], sheet: &mut Sheet) -> Result<()> {
+    let layout = Layout { cluster_id: "c291cmNlLW9mLW1pcnJvcg".to_owned(), ..Layout::default() };
+    let layout = layout.with("auto.create.topics.enable", "false").with("log.segment.delete.delay.ms", "0");
+    let source = Site::on(Contender::Kafka, Node::new(&dir.join("source"), layout)?)?.start()?;
+    let address = source.address();
+    admin::create(&mut Connection::open(&address)?, "idle", plan.wide)?;
+    for contender in (0..plan.rounds).flat_map(|_| contenders) {
+        let connection = &mut Connection::open(&address)?;
+        admin::create(connection, "bulk", PARTITIONS)?;
+        admin::create(connection, "probes", 1)?;
+        let destination = Destination::start(*contender, &dir.join("copy"), &address)?;
+        one(&address, &destination, plan, sheet).with_context(|| contender.text())?;
+        drop(destination);
+        std::fs::remove_dir_all(dir.join("copy"))?;
+        ["bulk", "probes"].iter().try_for_each(|topic| admin::delete(connection, topic))?;
+    }
+    drop(source);
+    Ok(std::fs::remove_dir_all(dir)?)
+}
+
+fn one(source: &str, it: &Destination, plan: &Plan, sheet: &mut Sheet) -> Result<()> {
+    let name = it.broker.site.name;
+    // The warm-up.
+    throughput::produce(source, "bulk", PARTITIONS, (plan.mib << 20) / 2)?;
+    for (topic, partitions) in [("bulk", PARTITIONS), ("probes", 1), ("idle", plan.wide)] {
+        it.catch_up(source, topic, partitions)?;
+    }
+
+    it.order("pause", Process::pause)?;
+    let bytes = throughput::produce(source, "bulk", PARTITIONS, plan.mib << 20)?.1 as f64;
+    rustix::fs::sync();
+    let (before, watch) = (it.cpu()?, Stopwatch::start());
+    it.order("resume", Process::resume)?;
+    it.catch_up(source, "bulk", PARTITIONS)?;
+    let (seconds, cpu) = (watch.elapsed().as_secs_f64(), it.cpu()? - before);
+    sheet.add("mirror a backlog", Unit::MegabytesPerSecond, THRICE, name, bytes / seconds / 1e6);
+    sheet.add("mirror a backlog, CPU", Unit::CpuSecondsPerGib, A_FIFTH, name, cpu * GIB / bytes);
+
+    rustix::fs::sync();
+    let lags = lags(source, &it.broker.address(), plan.seconds)?;
+    for (label, quantile) in [("p50", 0.5), ("p99", 0.99)] {
+        let title = format!("lag of a mirror at {} records/s, {label}", PACE.rate);
+        sheet.add(&title, Unit::Milliseconds, Aim::Under(100.0), name, lags.value_at_quantile(quantile) as f64 / 1e3);
+    }
+
+    rustix::fs::sync();
+    let (before, watch) = (it.cpu()?, Stopwatch::start());
+    pause::until(watch, Duration::from_secs(plan.seconds.max(10)));
+    let percent = 100.0 * (it.cpu()? - before) / watch.elapsed().as_secs_f64();
+    sheet.add(&format!("{} idle mirrored partitions", plan.wide), Unit::PercentOfCore, Aim::Under(1.0), name, percent);
+    Ok(())
+}
+
+/// Returns the microseconds from sending a record to the source until a consumer of the copy has it, beside a load.
+fn lags(source: &str, copy: &str, seconds: u64) -> Result<Histogram<u64>> {
+    let (mut producer, mut consumer) = (Connection::open(source)?, Connection::open(copy)?);
+    let (probe, mut lags, began) = (throughput::filled(1)?, Histogram::new(3)?, Stopwatch::start());
+    std::thread::scope(|scope| {
+        let load = scope.spawn(|| latency::measure(source, PACE, seconds));
+        while !load.is_finished() {
+            let watch = Stopwatch::start();
+            let offset = leader::produce(&mut producer, "probes", &probe)?;
+            while leader::fetch(&mut consumer, "probes", offset, false)?.records.unwrap_or_default().is_empty() {
+                ensure!(watch.left_of(TIMEOUT).is_some(), "the record at {offset} is not copied");
+            }
+            if began.elapsed() > Duration::from_millis(latency::WARM_UP_MS) {
+                lags.record(u64::try_from(watch.elapsed().as_micros())?)?;
+            }
+            pause::short();
+        }
+        load.join().map_err(|_| anyhow!("the producer panicked"))??;
+        Ok(lags)
+    })
+}
+
+impl Destination {
+    fn start(contender: Contender, dir: &Path, source: &str) -> Result<Self> {
+        let broker = Site::new(contender, dir, &[])?.start()?;
+        let (address, file) = (broker.address(), dir.join("mirror.properties"));
+        if contender != Contender::Kafka {
+            programs::ottla(&["mirror", "create", "old", "--from", source, "-b", &address], b"")?.ok()?;
+            return Ok(Self { broker, mirror_maker: None });
+        }
+        std::fs::write(
+            &file,
+            format!("{MIRROR_MAKER}old.bootstrap.servers={source}\nnew.bootstrap.servers={address}"),
+        )?;
+        let mut java = server_jvm(Release::AllTools)?;
+        java.arg("org.apache.kafka.connect.mirror.MirrorMaker").arg(file).args(["--clusters", "new"]);
+        Ok(Self { broker, mirror_maker: Some(Process::start(java, &dir.join("mirror.log"))?) })
+    }
+
+    /// Gives a mirror the command, or MirrorMaker the signal.
+    fn order(&self, command: &str, signal: fn(&Process)) -> Result<()> {
+        match &self.mirror_maker {
+            Some(process) => signal(process),
+            None => drop(programs::ottla(&["mirror", command, "old", "-b", &self.broker.address()], b"")?.ok()?),
+        }
+        Ok(())
+    }
+
+    /// In seconds.
+    fn cpu(&self) -> Result<f64> {
+        self.mirror_maker.iter().chain([&self.broker.process]).map(|it| Ok(it.cpu()?.as_secs_f64())).sum()
+    }
+
+    fn catch_up(&self, source: &str, topic: &str, partitions: i32) -> Result<()> {
+        let goal = admin::end_offsets(&mut Connection::open(source)?, topic, partitions)?;
+        let (mut connection, since) = (Connection::open(&self.broker.address())?, Stopwatch::start());
+        let copier = self.mirror_maker.as_ref().unwrap_or(&self.broker.process);
+        while admin::end_offsets(&mut connection, topic, partitions)? != goal {
+            copier.ensure_running()?;
+            ensure!(since.left_of(3 * TIMEOUT).is_some(), "{topic} is not copied:\n{}", copier.log_tail());
+            pause::until(Stopwatch::start(), Duration::from_millis(20));
+        }
+        Ok(())
+    }
+}
