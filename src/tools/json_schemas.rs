@@ -13,7 +13,7 @@ use serde::Serialize;
 
 use crate::changes::Changes;
 use crate::{acl, broker, check_config, cluster, configs, consume, error, group, log, partition, produce, quota};
-use crate::{migrate, schema, token, topic, txn, user};
+use crate::{migrate, mirror, schema, token, topic, txn, user};
 
 /// The contents of `docs/json-schemas.json`. Definitions are referred to as `#/$defs/NAME`.
 #[derive(Serialize)]
@@ -71,6 +71,14 @@ const COMMANDS: &[(&str, Generate)] = &[
     ("log dump", schema::<log::lines::Line>),
     ("log verify", schema::<log::verify::Verification>),
     ("migrate check", schema::<migrate::MigrationCheck>),
+    ("mirror create", schema::<mirror::create::MirrorPlan>),
+    ("mirror delete", schema::<Changes>),
+    ("mirror describe", schema::<mirror::status::DescribedMirror>),
+    ("mirror failover", schema::<mirror::stop::Failover>),
+    ("mirror list", schema::<mirror::describe::MirrorList>),
+    ("mirror pause", schema::<Changes>),
+    ("mirror promote", schema::<mirror::stop::Promotion>),
+    ("mirror resume", schema::<Changes>),
     ("partition elect", schema::<crate::partition::elect::Elections>),
     ("partition verify", schema::<crate::partition::verify::Verified>),
     ("partition skip", schema::<Changes>),
@@ -140,7 +148,7 @@ fn the_documented_schemas_are_up_to_date() {
         definitions.get_mut(*name).unwrap()["properties"]["missing"] = missing.clone();
     }
     // `Report::ended_by` adds this one.
-    for name in ["Balanced", "Changes", "Moves", "Produced"] {
+    for name in ["Balanced", "Changes", "DescribedMirror", "Failover", "Moves", "Produced", "Promotion"] {
         definitions.get_mut(name).unwrap()["properties"]["error"] = ended_by.clone();
     }
     let document = Document {

@@ -29,6 +29,7 @@ mod inventory;
 mod json_schemas;
 mod log;
 mod migrate;
+mod mirror;
 mod options;
 mod partition;
 mod password;
@@ -105,6 +106,8 @@ pub enum Tool {
     Token(WithOptions<token::Command>),
     /// Checks whether a Kafka cluster can move to Ottla.
     Migrate(WithOptions<migrate::Command>),
+    /// Copies topics from another cluster with their offsets, and opens the copies to producers.
+    Mirror(WithOptions<mirror::Command>),
     /// Dumps and verifies log files, without a broker.
     Log(Local<log::LogArgs>),
     /// Finds settings in a `server.properties` that are unknown, invalid or deprecated, or have no effect.
@@ -133,6 +136,7 @@ impl Tool {
             Self::Quota(quota) => quota.run(),
             Self::Token(token) => token.run(),
             Self::Migrate(migrate) => migrate.run_as(|command| migrate::Migrate(command, startup_check)),
+            Self::Mirror(mirror) => mirror.run(),
             Self::Log(log) => log.run(|args, as_json| args.run(as_json, metadata_check)),
             Self::CheckConfig(check) => check.run(|args, _| args.run(startup_check)),
         }

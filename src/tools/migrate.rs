@@ -65,6 +65,7 @@ impl ClusterCommand for Migrate {
         let (brokers, of_brokers) = of_brokers(cluster, &partitions, startup_check).await?;
         let (topics, of_topics) = of_topics(cluster, &partitions).await?;
         findings.extend(of_brokers.into_iter().chain(of_topics));
+        findings.extend(of_mirrors(cluster).await);
         findings.sort_by_key(|finding| finding.severity);
 
         let is_ready = findings.iter().all(|finding| finding.severity != Severity::Obstacle);
@@ -140,6 +141,18 @@ async fn of_topics(cluster: &mut Cluster, partitions: &[PartitionState]) -> Resu
         findings.extend(of_topic.into_iter().map(finding));
     }
     Ok((names.len(), findings))
+}
+
+/// Mirrors stand only in the way back to Apache Kafka, so they are notes.
+async fn of_mirrors(cluster: &mut Cluster) -> Vec<Finding> {
+    let message = "before going back to Apache Kafka, run `ottla mirror promote` or `failover`, then `delete`: Ottla's \
+                   controllers refuse Kafka's brokers while a mirror exists, and Kafka would stop copying and let \
+                   producers write to the copies";
+    match crate::mirror::status::mirrors(cluster).await {
+        Ok(all) => all.iter().map(|mirror| Finding::note(format!("mirror {}", mirror.name), message)).collect(),
+        Err(error) if error.is(model::ErrorCode::UnsupportedVersion) => Vec::new(),
+        Err(error) => vec![Finding::note("mirrors", format!("they cannot be listed: {error}"))],
+    }
 }
 
 /// Returns the visible values that come from the selected sources.

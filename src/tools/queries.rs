@@ -25,6 +25,7 @@ pub use crate::group::list::{ListedGroup, groups};
 pub use crate::group::streams::{Subtopology, Tasks};
 pub use crate::input::properties as read_properties;
 pub use crate::inventory::{Extent, Rights, TopicOutline, cluster_rights, extents, group_rights, topic_outline};
+pub use crate::mirror::status::{DescribedMirror, MirroredPartition, MirroredTopic, mirrors};
 pub use crate::options::Options;
 pub use crate::partition::Move;
 pub use crate::partition::balance::{BalancePlan, BalancedBroker, BrokerLoad, balance_plan};

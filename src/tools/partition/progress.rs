@@ -45,7 +45,7 @@ impl<'a> Progress<'a> {
     }
 }
 
-pub(super) fn bar(percent: i64) -> String {
+pub(crate) fn bar(percent: i64) -> String {
     format!("[{:-<25}] {percent} %", "#".repeat(usize::try_from(percent / 4).unwrap_or_default()))
 }
 

@@ -176,6 +176,28 @@ fn reject_unknown_fields(schema: &mut Value) {
     }
 }
 
+/// Runs the commands that need a second cluster.
+async fn check_mirror(tools: &mut Tools) {
+    let source = start(&tools.dir.path().join("source"), &[]).await;
+    let address = source.addresses()[0].to_string();
+    let options = Options { bootstrap_server: vec![address.clone()], ..Options::default() };
+    let cluster = tools::queries::connect(&options).await.unwrap();
+    tools::queries::run(cluster, &["topic", "create", "copied"].map(str::to_owned)).await.unwrap();
+    tools.check(&format!("mirror create old --from {address}"));
+    for command in [
+        "describe old --wait --max-wait 1m",
+        "list",
+        "pause old",
+        "resume old",
+        "failover old --dry-run",
+        "promote old --max-wait 1m",
+        "delete old",
+    ] {
+        assert_eq!(tools.check(&format!("mirror {command}"))[0]["error"], Value::Null, "{command}");
+    }
+    source.stop().await.unwrap();
+}
+
 /// Leaves a transaction open, with a record in a partition.
 async fn begin_transaction(options: &Options) {
     let mut cluster = tools::queries::connect(options).await.unwrap();
@@ -261,6 +283,7 @@ async fn the_output_of_every_command_matches_its_schema() {
             tools.check(&format!("token expire {hmac}"));
         }
     }
+    check_mirror(&mut tools).await;
     FAILING.iter().for_each(|(line, code)| tools.check_error(line, code));
     running.stop().await.unwrap();
     let data = tools.dir.path().join("data");

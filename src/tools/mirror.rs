@@ -1,0 +1,97 @@
+//! `ottla mirror`: copies topics from another cluster, with their offsets (after KIP-1279).
+
+pub mod create;
+pub mod describe;
+mod orders;
+pub mod status;
+pub mod stop;
+#[cfg(test)]
+mod tests;
+mod wait;
+
+use client::cluster::Cluster;
+use mirroring::Order;
+
+use crate::changes::Changes;
+use crate::connect::connect;
+use crate::error::ToolError;
+use crate::options::{Options, Run};
+use crate::report::Report;
+
+/// The commands of `ottla mirror`.
+#[derive(Debug, clap::Subcommand)]
+pub enum Command {
+    /// Starts to copy the topics and committed offsets of another cluster into this one. The copies refuse producers.
+    Create(Box<create::CreateArgs>),
+    /// Lists the mirrors, with their lag.
+    List,
+    /// Shows the state, lag and problems of a mirror's topics.
+    Describe(describe::DescribeArgs),
+    /// Suspends the copying. The topics still refuse producers.
+    Pause(Target),
+    /// Continues the copying after a pause.
+    Resume(Target),
+    /// Waits until the source's clients have stopped and all is copied, then opens the topics to producers. The mirror
+    /// goes on while the command waits. It cannot be undone.
+    Promote(stop::PromoteArgs),
+    /// Opens the topics to producers without asking the source, and prints what may be missing. It cannot be undone.
+    Failover(stop::FailoverArgs),
+    /// Forgets a mirror whose topics have stopped. The topics stay.
+    Delete {
+        /// The name of the mirror.
+        name: String,
+    },
+}
+
+/// A mirror, or some of its topics.
+#[derive(Debug, clap::Args)]
+pub struct Target {
+    /// The name of the mirror.
+    name: String,
+    /// Only this topic, or those that match a pattern such as 'orders-*'; may be repeated.
+    #[arg(long = "topic", value_name = "TOPIC")]
+    topics: Vec<String>,
+}
+
+impl Run for Command {
+    async fn run(self, options: &Options) -> Result<Report, ToolError> {
+        let cluster = async {
+            let mut cluster = connect(options).await?;
+            // Learn the other brokers, in case this one dies.
+            cluster.broker_ids().await?;
+            Ok::<_, ToolError>(cluster)
+        };
+        match self {
+            Self::Create(args) => create::create(options, &args).await,
+            Self::List => describe::list(&mut cluster.await?).await,
+            Self::Describe(args) => describe::describe(&mut cluster.await?, &args).await,
+            Self::Pause(target) => {
+                change(&mut cluster.await?, target, |mirror, topics| Order::Pause { mirror, topics }, "paused").await
+            }
+            Self::Resume(target) => {
+                change(&mut cluster.await?, target, |mirror, topics| Order::Resume { mirror, topics }, "resumed").await
+            }
+            Self::Promote(args) => stop::promote(&mut cluster.await?, args).await,
+            Self::Failover(args) => stop::failover(&mut cluster.await?, args).await,
+            Self::Delete { name } => {
+                let target = Target { name, topics: Vec::new() };
+                change(&mut cluster.await?, target, |mirror, _| Order::Delete { mirror }, "deleted").await
+            }
+        }
+    }
+}
+
+async fn change(
+    cluster: &mut Cluster,
+    target: Target,
+    order: fn(String, Vec<String>) -> Order,
+    done: &str,
+) -> Result<Report, ToolError> {
+    let Target { name, topics } = orders::expand(cluster, target).await?;
+    orders::send(cluster, &order(name.clone(), topics.clone())).await?;
+    let mut changes = Changes::new(false);
+    for name in if topics.is_empty() { vec![name] } else { topics } {
+        changes.add(name, Ok(()));
+    }
+    Ok(changes.report(done))
+}

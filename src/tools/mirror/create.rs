@@ -1,0 +1,183 @@
+//! `ottla mirror create`.
+
+use std::path::{Path, PathBuf};
+
+use client::cluster::Address;
+use client::protocol::joined;
+use mirroring::{Answer, Order, Plan, Refusal, Selection, Settings};
+use schemars::JsonSchema;
+use serde::Serialize;
+
+use super::orders;
+use crate::connect::connect;
+use crate::error::ToolError;
+use crate::options::Options;
+use crate::report::{DRY_RUN, Report, Table, lines};
+use crate::time::parse_duration;
+use crate::{input, units};
+
+/// The options of `ottla mirror create`.
+#[derive(Debug, clap::Args)]
+pub struct CreateArgs {
+    /// The name of the mirror.
+    name: String,
+    /// Addresses of the source's brokers, as this cluster's brokers reach them.
+    #[arg(long, value_name = "HOST:PORT,...")]
+    from: String,
+    /// A Kafka client properties file for the source, with `security.protocol`, `sasl.*` and `ssl.*`. The brokers get
+    /// these settings, and the contents of the stores that they name. --command-config is never used for the source.
+    #[arg(long, value_name = "FILE")]
+    from_config: Option<PathBuf>,
+    /// Copies the topics whose whole name matches; may be repeated. The default is all that do not start with `__`.
+    #[arg(long, value_name = "REGEX")]
+    topics: Vec<String>,
+    /// Leaves out these topics; may be repeated.
+    #[arg(long, value_name = "REGEX")]
+    exclude_topics: Vec<String>,
+    /// Copies the offsets of the groups whose whole id matches; may be repeated. The default is all.
+    #[arg(long, value_name = "REGEX")]
+    groups: Vec<String>,
+    /// Leaves out these groups; may be repeated.
+    #[arg(long, value_name = "REGEX")]
+    exclude_groups: Vec<String>,
+    /// Also copies the ACLs of those topics and groups.
+    #[arg(long)]
+    acls: bool,
+    /// Goes on at the source's log start if it deletes records before they are copied, and drops the older ones here too.
+    #[arg(long)]
+    skip_deleted: bool,
+    /// The bytes per second that each broker may fetch, such as 10MB.
+    #[arg(long, value_name = "SIZE", value_parser = units::parse_size::<u64>)]
+    throttle: Option<u64>,
+    /// The replication factor of the copies. The default is the source's or this cluster's, whichever is higher.
+    #[arg(long, value_name = "N")]
+    replication_factor: Option<i16>,
+    /// How often new topics, configs and the groups' offsets are copied.
+    #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = parse_duration)]
+    refresh: i64,
+    /// Replaces all settings of a mirror that exists, for example to change its password.
+    #[arg(long)]
+    replace: bool,
+    /// Only shows what would be copied. Exits with code 1 if something could not be.
+    #[arg(long)]
+    dry_run: bool,
+}
+
+/// The output of `ottla mirror create`.
+#[derive(Debug, Serialize, JsonSchema)]
+pub struct MirrorPlan {
+    name: String,
+    /// True if `--dry-run` was given, so nothing was changed.
+    is_dry_run: bool,
+    source_cluster_id: String,
+    /// The selected topics that the source's login may see.
+    topics: Vec<SourceTopic>,
+    /// The same for groups.
+    groups: Vec<String>,
+    /// What fails, apart from single topics.
+    problems: Vec<String>,
+}
+
+/// A topic at the source of a mirror.
+#[derive(Debug, Serialize, JsonSchema)]
+struct SourceTopic {
+    name: String,
+    partitions: usize,
+    /// Why it cannot be copied.
+    problem: Option<String>,
+}
+
+impl CreateArgs {
+    pub(super) fn settings(&self) -> Result<Settings, ToolError> {
+        let source = Address::parse_list(&self.from).map_err(|reason| ToolError::Usage(format!("--from: {reason}")))?;
+        let mut topics = Selection { include: self.topics.clone(), exclude: self.exclude_topics.clone() };
+        if topics.include.is_empty() {
+            topics.exclude.push("__.*".to_owned());
+        }
+        let settings = Settings {
+            source: joined(source),
+            topics,
+            groups: Selection { include: self.groups.clone(), exclude: self.exclude_groups.clone() },
+            copies_acls: self.acls,
+            skips_deleted: self.skip_deleted,
+            max_bytes_per_second: self.throttle,
+            replication_factor: self.replication_factor,
+            refresh_ms: self.refresh.unsigned_abs(),
+        };
+        let usage = |refusal: Refusal| ToolError::Usage(refusal.message);
+        mirroring::check_name(&self.name).and(settings.check()).map_err(usage)?;
+        settings.topics.filter().and(settings.groups.filter()).map_err(usage)?;
+        Ok(settings)
+    }
+}
+
+pub async fn create(options: &Options, args: &CreateArgs) -> Result<Report, ToolError> {
+    let order = Order::Create {
+        mirror: args.name.clone(),
+        settings: Box::new(args.settings()?),
+        client: args.from_config.as_deref().map(client_settings).transpose()?.unwrap_or_default(),
+        replaces: args.replace,
+        is_dry_run: args.dry_run,
+    };
+    match async { orders::send(&mut connect(options).await?, &order).await }.await {
+        Ok(Answer::Plan(plan)) => Ok(report(args, plan)),
+        Ok(_) => Err(orders::unexpected()),
+        Err(error) if args.from_config.is_none() => Err(with_hint(error, options.command_config.is_some())),
+        Err(error) => Err(error),
+    }
+}
+
+/// Names `--from-config` if the source wants TLS or a login, or if its file may have been used for this cluster.
+pub(super) fn with_hint(mut error: ToolError, has_command_config: bool) -> ToolError {
+    let is_other_cluster = has_command_config && error.is(model::ErrorCode::UnsupportedVersion);
+    let text = match &mut error {
+        ToolError::Kafka { message: Some(text), .. } if is_other_cluster || text.contains("security.protocol") => text,
+        ToolError::Connection(text) | ToolError::Login(text) if has_command_config => text,
+        _ => return error,
+    };
+    *text += "; the source's settings go in `--from-config FILE`, and `--command-config` is for the cluster that gets the copy";
+    error
+}
+
+/// Reads the settings for the source. Profiles, `-X` and the JAAS file of `KAFKA_OPTS` hold the login to the
+/// destination, so none of them is used.
+pub(super) fn client_settings(file: &Path) -> Result<config::Settings, ToolError> {
+    let all = input::properties(file)?.into_iter().map(|(key, value)| (key.trim().to_owned(), value.trim().to_owned()));
+    let mut client: config::Settings = all.collect();
+    client.retain(|key, _| {
+        ["security.protocol", "ssl.", "sasl.", "config.providers"].iter().any(|it| key.starts_with(it))
+    });
+    config::resolve_providers(&mut client, &host::environment::ProcessEnvironment)
+        .map_err(|error| ToolError::file(file, error))?;
+    let protocol = client.get("security.protocol").cloned().unwrap_or_default().to_uppercase();
+    client.retain(|key, _| {
+        key == "security.protocol"
+            || (key.starts_with("ssl.") && protocol.ends_with("SSL"))
+            || (key.starts_with("sasl.") && protocol.starts_with("SASL"))
+    });
+    tls::inline_stores(&mut client).map_err(|error| ToolError::file(file, error))?;
+    Ok(client)
+}
+
+pub(super) fn report(args: &CreateArgs, plan: Plan) -> Report {
+    let Plan { source_cluster_id, topics, groups, problems } = plan;
+    let topics = Vec::from_iter(topics.into_iter().map(|topic| SourceTopic {
+        name: topic.name,
+        partitions: topic.partitions,
+        problem: topic.problem,
+    }));
+    let mut table = Table::new(["TOPIC", "PARTITIONS", "PROBLEM"]);
+    for topic in &topics {
+        table.row([topic.name.clone(), topic.partitions.to_string(), topic.problem.clone().unwrap_or_default()]);
+    }
+    let mut text = lines([format!("source: {} (cluster {source_cluster_id})", args.from)]);
+    let none = "none that match, and that the source's login may describe";
+    text += &if topics.is_empty() { format!("topics: {none}\n") } else { table.to_string() };
+    text += &lines([format!("groups: {}", if groups.is_empty() { none.to_owned() } else { groups.join(", ") })]);
+    text += &lines(problems.iter().map(|problem| format!("problem: {problem}")));
+    let (name, done) = (args.name.clone(), if args.replace { "set" } else { "created" });
+    text += &if args.dry_run { DRY_RUN.to_owned() } else { format!("{name}: {done}\n") };
+    let has_problems = !problems.is_empty() || topics.iter().any(|topic| topic.problem.is_some());
+    let plan = MirrorPlan { name, is_dry_run: args.dry_run, source_cluster_id, topics, groups, problems };
+    Report::new(text, &plan).failed_if(args.dry_run && has_problems)
+}

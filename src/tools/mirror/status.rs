@@ -1,0 +1,179 @@
+//! The state of mirrors, as the commands and the console show it.
+
+use std::collections::BTreeMap;
+
+use client::cluster::Cluster;
+use client::protocol::joined;
+use mirroring::{MirrorStatus, PartitionStatus, TopicStatus};
+use schemars::JsonSchema;
+use serde::Serialize;
+
+use crate::error::ToolError;
+
+pub const NO_LEADER: &str = "no leader has answered";
+
+/// A mirror.
+#[derive(Debug, Serialize, JsonSchema)]
+pub struct DescribedMirror {
+    /// The name.
+    pub name: String,
+    /// `mirroring`, `paused` or `stopped`. Only the first takes on new topics.
+    pub state: &'static str,
+    /// The addresses of the source.
+    pub source: String,
+    /// The id of the source.
+    pub source_cluster_id: String,
+    /// The other options of `ottla mirror create` that are in force, without `--from-config`.
+    pub options: Vec<String>,
+    /// The sum over the topics that have not stopped; null if one is unknown, or there are none.
+    pub lag: Option<i64>,
+    /// The highest among those topics.
+    pub lag_ms: Option<u64>,
+    /// The time since the offsets of all groups were last copied; null if unknown.
+    pub offsets_age_ms: Option<u64>,
+    /// What fails, apart from single partitions.
+    pub problems: Vec<String>,
+    /// The topics, by name.
+    pub topics: Vec<MirroredTopic>,
+}
+
+/// A topic of a mirror.
+#[derive(Debug, Serialize, JsonSchema)]
+pub struct MirroredTopic {
+    /// The name.
+    pub name: String,
+    /// `mirroring`, `paused`, `stopping` or `stopped`. Only the last takes writes.
+    pub state: &'static str,
+    /// The sum over the partitions; null if one is unknown.
+    pub lag: Option<i64>,
+    /// The highest among the partitions.
+    pub lag_ms: Option<u64>,
+    /// The share of the source's offsets that the copy has; null unless it lacks more than 1 %.
+    pub percent_copied: Option<i64>,
+    /// The partitions, by index.
+    pub partitions: Vec<MirroredPartition>,
+}
+
+/// A partition of a mirror.
+#[derive(Debug, Default, Serialize, JsonSchema)]
+pub struct MirroredPartition {
+    /// The index.
+    pub partition: usize,
+    /// The leader in this cluster; null if none has answered.
+    pub leader: Option<i32>,
+    /// The offset up to which all in-sync replicas have the log.
+    pub end_offset: Option<i64>,
+    /// The source's high watermark, when it last answered.
+    pub source_end_offset: Option<i64>,
+    /// The number of offsets between the two; null if unknown, or if the copying has ended.
+    pub lag: Option<i64>,
+    /// The time since the copy was known to be complete, or else since its leader began.
+    pub lag_ms: Option<u64>,
+    /// Why nothing is being copied.
+    pub problem: Option<String>,
+    /// True if the copy does not fit the source, and cannot go on.
+    pub has_failed: bool,
+}
+
+/// Returns all mirrors.
+///
+/// # Errors
+/// The client may not describe the cluster, or the broker runs no mirrors (UNSUPPORTED_VERSION).
+pub async fn mirrors(cluster: &mut Cluster) -> Result<Vec<DescribedMirror>, ToolError> {
+    Ok(super::orders::statuses(cluster, None).await?.iter().map(DescribedMirror::new).collect())
+}
+
+impl DescribedMirror {
+    pub(super) fn new(mirror: &MirrorStatus) -> Self {
+        let topics = Vec::from_iter(mirror.topics.iter().map(MirroredTopic::new));
+        let running = topics.iter().zip(&mirror.topics).filter(|(_, status)| !status.state.has_ended());
+        Self {
+            name: mirror.name.clone(),
+            state: mirror.state.name(),
+            source: mirror.settings.source.clone(),
+            source_cluster_id: mirror.source_cluster_id.clone(),
+            options: options(&mirror.settings),
+            lag: total(running.map(|(topic, _)| topic.lag)),
+            lag_ms: topics.iter().filter_map(|topic| topic.lag_ms).max(),
+            offsets_age_ms: mirror.offsets_age_ms,
+            problems: mirror.problems.clone(),
+            topics,
+        }
+    }
+
+    /// Returns the problems of the mirror and of its partitions. Partitions of a topic with the same one share a line.
+    pub fn all_problems(&self) -> Vec<String> {
+        let mut all = self.problems.clone();
+        for topic in &self.topics {
+            let mut found: BTreeMap<_, Vec<usize>> = BTreeMap::new();
+            for partition in &topic.partitions {
+                if let Some(problem) = &partition.problem {
+                    found.entry((problem, partition.has_failed)).or_default().push(partition.partition);
+                }
+            }
+            for ((problem, has_failed), indexes) in found {
+                let verdict = if has_failed { " has failed" } else { "" };
+                all.push(format!("{}:{}{verdict}: {problem}", topic.name, joined(indexes)));
+            }
+        }
+        all
+    }
+}
+
+impl MirroredTopic {
+    pub(super) fn new(topic: &TopicStatus) -> Self {
+        let partition = |(index, status): (usize, &Option<PartitionStatus>)| {
+            MirroredPartition::new(index, status.as_ref(), topic.state.has_ended())
+        };
+        let partitions = Vec::from_iter(topic.partitions.iter().enumerate().map(partition));
+        let lag = total(partitions.iter().map(|partition| partition.lag));
+        let copied: i128 = topic.partitions.iter().flatten().map(|it| i128::from(it.end.abs_diff(it.start))).sum();
+        let percent = lag.and_then(|lag| (copied * 100).checked_div(copied + i128::from(lag)));
+        Self {
+            name: topic.name.clone(),
+            state: topic.state.name(),
+            lag,
+            lag_ms: partitions.iter().filter_map(|partition| partition.lag_ms).max(),
+            percent_copied: percent.filter(|percent| *percent < 99).map(|percent| percent as i64),
+            partitions,
+        }
+    }
+}
+
+impl MirroredPartition {
+    fn new(partition: usize, status: Option<&PartitionStatus>, has_ended: bool) -> Self {
+        let Some(status) = status else {
+            return Self { partition, problem: Some(NO_LEADER.to_owned()), ..Self::default() };
+        };
+        let local = Self { partition, leader: Some(status.leader), end_offset: Some(status.end), ..Self::default() };
+        if has_ended {
+            return local;
+        }
+        Self {
+            source_end_offset: status.progress.source_end,
+            lag: status.lag(),
+            lag_ms: Some(status.lag_ms),
+            problem: status.progress.problem.clone(),
+            has_failed: status.progress.has_failed,
+            ..local
+        }
+    }
+}
+
+fn total(lags: impl Iterator<Item = Option<i64>>) -> Option<i64> {
+    lags.reduce(|sum, lag| Some(sum?.saturating_add(lag?))).flatten()
+}
+
+fn options(settings: &mirroring::Settings) -> Vec<String> {
+    let mut words = Vec::new();
+    for (kind, selection) in [("topics", &settings.topics), ("groups", &settings.groups)] {
+        words.extend(selection.include.iter().map(|pattern| format!("--{kind}={pattern}")));
+        words.extend(selection.exclude.iter().map(|pattern| format!("--exclude-{kind}={pattern}")));
+    }
+    words.extend(settings.copies_acls.then(|| "--acls".to_owned()));
+    words.extend(settings.skips_deleted.then(|| "--skip-deleted".to_owned()));
+    words.extend(settings.max_bytes_per_second.map(|limit| format!("--throttle={limit}")));
+    words.extend(settings.replication_factor.map(|factor| format!("--replication-factor={factor}")));
+    words.push(format!("--refresh={}ms", settings.refresh_ms));
+    words
+}
