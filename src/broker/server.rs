@@ -273,6 +273,13 @@ impl Running {
         }
     }
 
+    /// Returns a function that tells whether the cluster has a mirror.
+    pub fn has_mirrors(&self) -> Arc<dyn Fn() -> bool + Send + Sync> {
+        let Some(broker) = &self.broker else { return Arc::new(|| false) };
+        let metadata = broker.node.metadata.clone();
+        Arc::new(move || mirroring::Definition::names(&metadata.published().image).next().is_some())
+    }
+
     /// Returns a function that lists the clients that push their own metrics to this broker.
     pub fn clients(&self) -> Arc<dyn Fn() -> Vec<ClientReport> + Send + Sync> {
         let metrics = self.broker.as_ref().map(|broker| broker.node.metrics.clone());

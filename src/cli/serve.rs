@@ -57,6 +57,7 @@ pub fn run(config: NodeConfig, apply: Option<Apply>, on_ready: impl FnOnce()) ->
                     let console = Console::new(listener, node_id, node.cluster_id(), schema_registry)
 .with_activity(node.record_activity())
                         .with_clients(node.clients())
+                        .with_mirrors(node.has_mirrors())
                         .with_changes(Arc::new(move || history.latest()));
                     node.serve_console(Arc::new(console));
                 }

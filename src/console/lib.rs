@@ -22,6 +22,7 @@ mod groups;
 mod in_flight;
 mod layout;
 mod login;
+mod mirrors;
 mod overview;
 mod quotas;
 mod records;
@@ -80,6 +81,7 @@ pub struct Console {
     registry: Option<RegistryClient>,
     clients: Option<Clients>,
     changes: Option<Changes>,
+    has_mirrors: Arc<dyn Fn() -> bool + Send + Sync>,
     activity: Arc<Mutex<Activity>>,
     sessions: Sessions,
     balancing: actions::Balancing,
@@ -103,6 +105,7 @@ impl Console {
             registry: schema_registry.map(|url| RegistryClient::at(&url, TIMEOUT)),
             clients: None,
             changes: None,
+            has_mirrors: Arc::new(|| false),
             activity: Arc::default(),
             sessions: Sessions::new(),
             balancing: actions::Balancing::default(),
@@ -120,6 +123,11 @@ impl Console {
     /// Sets the callback that returns recent leader, ISR and broker state changes.
     pub fn with_changes(self, changes: Changes) -> Self {
         Self { changes: Some(changes), ..self }
+    }
+
+    /// Sets the callback that tells whether the cluster has a mirror, for the navigation.
+    pub fn with_mirrors(self, has_mirrors: Arc<dyn Fn() -> bool + Send + Sync>) -> Self {
+        Self { has_mirrors, ..self }
     }
 
     /// Sets the history that the charts show.

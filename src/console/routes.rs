@@ -6,8 +6,8 @@ use crate::failure::Failure;
 use crate::layout::View;
 use crate::visit::Visit;
 use crate::{
-    access, actions, changes, clients, configs, controllers, groups, overview, quotas, records, replication, schemas,
-    topic, topics, transactions, users,
+    access, actions, changes, clients, configs, controllers, groups, mirrors, overview, quotas, records, replication,
+    schemas, topic, topics, transactions, users,
 };
 
 /// What a path returns.
@@ -38,6 +38,8 @@ pub async fn content(visit: &mut Visit<'_>) -> Option<Result<Content, Failure>> 
         "/transactions" => transactions::page(visit).await,
         "/clients" => clients::page(visit),
         "/replication" => replication::page(visit).await,
+        "/mirrors" => mirrors::list(visit).await,
+        "/mirror" => mirrors::page(visit).await,
         "/changes" => changes::list(visit).await,
         "/controllers" => controllers::page(visit).await,
         "/configs" => configs::page(visit).await,

@@ -2,6 +2,7 @@
 
 mod activity;
 mod groups;
+mod mirrors;
 mod records;
 mod replication;
 mod resend;

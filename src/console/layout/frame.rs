@@ -27,6 +27,7 @@ const CLUSTER: [Section; 6] = [
     ("Users", "/users", "M12 4a4 4 0 1 0 0 8 4 4 0 0 0 0-8M4 20c1-3 4-4.5 8-4.5s7 1.5 8 4.5"),
     ("Quotas", "/quotas", "M5 19a9 9 0 1 1 14 0M12 14l4-5"),
 ];
+const MIRRORS: Section = ("Mirrors", "/mirrors", "M12 3v18M8 7l-5 5 5 5zM16 7l5 5-5 5z");
 
 /// What the frame says about the cluster and the user.
 pub struct Header<'a> {
@@ -37,6 +38,7 @@ pub struct Header<'a> {
     /// False for Basic authentication, which has no logout.
     pub has_session: bool,
     pub sees_cluster: bool,
+    pub has_mirrors: bool,
     /// What the page lacks, because a node did not respond.
     pub missing: Vec<String>,
 }
@@ -44,7 +46,8 @@ pub struct Header<'a> {
 impl<'a> Header<'a> {
     pub fn of_nobody(console: &'a Console) -> Self {
         let (cluster_id, node_id) = (console.cluster_id.as_str(), console.node_id);
-        Self { cluster_id, node_id, user: None, has_session: false, sees_cluster: false, missing: Vec::new() }
+        let (has_mirrors, missing) = ((console.has_mirrors)(), Vec::new());
+        Self { cluster_id, node_id, user: None, has_session: false, sees_cluster: false, has_mirrors, missing }
     }
 }
 
@@ -64,7 +67,10 @@ pub fn page(header: &Header<'_>, view: &View) -> Page {
         div.frame {
             (brand())
             (top(header))
-            nav aria-label="Sections" { (entries(&DATA)) @if header.sees_cluster { hr; (entries(&CLUSTER)) } }
+            nav aria-label="Sections" {
+                (entries(&DATA))
+                @if header.sees_cluster { hr; @if header.has_mirrors { (entries(&[MIRRORS])) } (entries(&CLUSTER)) }
+            }
             main #main data-refresh=[view.refresh] {
                 div.title {
                     div {
