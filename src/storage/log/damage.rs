@@ -213,7 +213,10 @@ impl Log {
         let mut segments = self.segments.write();
         let at = segments.partition_point(|segment| segment.base < offset);
         segments.insert(at, empty.clone());
-        self.first_base.fetch_min(offset.0, SeqCst);
+        if self.first_base.fetch_min(offset.0, SeqCst) > offset.0 {
+            // It was counted from the old local start. The store lacks what a repair puts below that.
+            *self.highest_remote.lock() = None;
+        }
         if let Some(before) = before.filter(|segment| segment.missing_from() == Some(offset)) {
             before.set_missing_from(None);
         }
