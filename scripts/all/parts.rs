@@ -63,6 +63,9 @@ pub fn all() -> Vec<Part> {
         Step::new("macos", "cargo x macos", |_| lints::macos()).building(&["macos"]),
         Step::new("unit", "cargo x unit", |place| rust_tests::run(&Build::dev()?, &[], Some(place.journal))),
         Step::new("simulation", "cargo x sim --minutes 25", |_| sim::build_and_run(&["--minutes", "25"])),
+        Step::new("two-clusters", "cargo x sim --mirror --minutes 5", |_| {
+            sim::build_and_run(&["--mirror", "--minutes", "5"])
+        }),
         Step::new("planted", "cargo x planted", |_| sim::planted::run(&Default::default())).building(&["planted"]),
         Step::new("fuzz", "cargo x fuzz --seconds 120", run_fuzzers).building(&["fuzz"]),
         Step::new("release", "cargo build --release", |_| judge::release_with_kerberos().map(|_| Tally::one(true))),

@@ -4,8 +4,10 @@ use std::sync::Arc;
 
 use crate::clients::{Clients, Phase};
 use crate::cluster::{Cluster, Violated};
+use crate::destination::Destination;
 use crate::invariants::Replicas;
 use crate::plan::TOPIC;
+use crate::site::Site;
 
 /// The time for each stage. It covers several of the longest timeouts, which are 30 seconds.
 const LIMIT_MS: u64 = 120_000;
@@ -26,6 +28,25 @@ pub fn run(cluster: &mut Cluster, clients: &Arc<Clients>) -> Result<usize, Viola
     cluster.invariants.check_files(&cluster.nodes);
     let records = clients.check_history(&cluster.invariants.metadata.newest());
     cluster.verdict().map(|()| records)
+}
+
+/// Follows on the source's calm, which leaves it still. The mirror must stop, and the copy must serve without the source.
+pub fn run_at_destination(source: &mut Cluster) -> Result<(), Violated> {
+    let Some(clients) = source.destination.as_ref().map(|it| it.clients.clone()) else { return Ok(()) };
+    let wait = |source: &mut Cluster, kind, obstacle: &dyn Fn(&Destination) -> Option<String>| {
+        source.wait(kind, LIMIT_MS, |it| obstacle(it.destination.as_deref()?))
+    };
+    clients.enter(Phase::Calm);
+    wait(source, "a mirror does not stop", &|it| clients.unfinished().filter(|_| it.needs_source()))?;
+    source.switch_off();
+    wait(source, "a mirror does not stop", &|it| clients.unfinished().filter(|_| !it.has_stopped()))?;
+    clients.enter(Phase::Ending);
+    wait(source, "a client is stuck", &|_| clients.unfinished())?;
+    wait(source, "the destination does not settle", &|it| unsettled(&it.cluster))?;
+    source.at(Site::Destination, |it| clients.start_consumer(&it.add_client_machine("reader"), it.journal.now_ms(), 0));
+    wait(source, "a record cannot be read", &|_| clients.unread())?;
+    source.at(Site::Destination, |it| it.invariants.check_files(&it.nodes));
+    source.verdict()
 }
 
 pub fn node_that_is_down(cluster: &Cluster) -> Option<String> {

@@ -29,7 +29,7 @@ impl Cleanup {
 
     /// Returns the cleanup of a topic that the brokers create.
     pub fn of_internal(topic: &str) -> Self {
-        Self { compacts: matches!(topic, "__consumer_offsets" | "__transaction_state"), ..Self::default() }
+        Self { compacts: matches!(topic, "__consumer_offsets" | "__transaction_state" | "_schemas"), ..Self::default() }
     }
 
     /// Returns the configs of a topic with this cleanup.

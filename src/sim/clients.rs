@@ -8,6 +8,7 @@ mod fetch_session;
 mod fetcher;
 mod group;
 mod leader_acks;
+mod operator;
 mod outcomes;
 mod producer;
 mod progress;
@@ -32,9 +33,11 @@ use self::outcomes::Outcomes;
 pub use self::progress::Progress;
 use self::session::Session;
 use crate::cluster::Cluster;
+use crate::destination::plan::MirrorPlan;
 use crate::dice::Draw;
 use crate::faults::STORM_MS;
 use crate::invariants::commits::{Commits, Committed};
+use crate::invariants::origin::Source;
 use crate::journal::Journal;
 use crate::plan::{Crashes, Shape, TOPIC};
 use crate::siege;
@@ -183,7 +186,20 @@ impl Clients {
         });
     }
 
-    fn start_consumer(self: &Arc<Self>, machine: &Machine, seed: u64, within_ms: u64) {
+    /// Starts the destination's operator. `others` are the source's clients.
+    pub fn start_operator(
+        self: &Arc<Self>,
+        cluster: &mut Cluster,
+        plan: &MirrorPlan,
+        others: Arc<Self>,
+        source: Arc<Source>,
+    ) {
+        let failover_ms = plan.failover_ms.map(|ms| self.journal.now_ms() + ms - plan.begin_ms);
+        let run = |client| operator::run(client, others, source, failover_ms);
+        self.spawn(&cluster.add_client_machine("operator"), "operator".to_owned(), plan.seed, run);
+    }
+
+    pub fn start_consumer(self: &Arc<Self>, machine: &Machine, seed: u64, within_ms: u64) {
         let mut dice = Dice::new(seed);
         for (is_committed, level) in [(false, "uncommitted"), (true, "committed")] {
             let (name, delay_ms) = (format!("{}.{level}", machine.name()), dice.within(0..=within_ms));

@@ -1,6 +1,7 @@
 //! The nodes of a run, with the invariants that are checked while time passes.
 
 use std::collections::BTreeMap;
+use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,6 +9,7 @@ use host::simulation::{Delay, DiskFaults, Machine, World};
 use model::{NodeId, PartitionIndex};
 use seed::Dice;
 
+use crate::destination::Destination;
 use crate::dice::Draw;
 use crate::faults::Victim;
 use crate::invariants::Invariants;
@@ -16,6 +18,7 @@ use crate::journal::Journal;
 use crate::node::Node;
 use crate::plan::{Crashes, STORE, Shape};
 use crate::rot::Wound;
+use crate::site::Site;
 
 /// How often the supervisor looks at the nodes, and a condition is tested.
 const TICK_MS: u64 = 100;
@@ -35,18 +38,19 @@ pub struct Cluster {
     empty_voter: Option<i32>,
     /// The wounds whose files are deleted, by node. A power cut can bring them back.
     deleted_wounds: BTreeMap<(i32, Key), Wound>,
-    pub world: World,
+    /// The cluster that mirrors this one, once it has started.
+    pub destination: Option<Box<Destination>>,
+    pub world: Rc<World>,
 }
 
 /// The run has ended with a violation, which its journal has.
 pub struct Violated;
 
 impl Cluster {
-    pub fn new(seed: u64, shape: Shape, journal: Arc<Journal>) -> Self {
-        let world = World::new(seed);
+    pub fn new(world: Rc<World>, shape: Shape, journal: Arc<Journal>) -> Self {
         let nodes = shape.nodes().into_iter().map(|id| Node::new(&world, id, &shape, journal.clone())).collect();
         let invariants = Invariants::new(journal.clone(), shape.cleanup);
-        let (store, client_machines) = (world.add_machine("store"), Vec::new());
+        let (store, client_machines) = (world.add_machine(shape.site.store()), Vec::new());
         store.inspect(|| host::fs::create_dir_all_durably(STORE)).expect("the disk is empty");
         let (recovering, empty_voter, deleted_wounds) = (None, None, BTreeMap::new());
         let cluster = Self {
@@ -59,6 +63,7 @@ impl Cluster {
             recovering,
             empty_voter,
             deleted_wounds,
+            destination: None,
             world,
         };
         for node in &cluster.nodes {
@@ -88,16 +93,48 @@ impl Cluster {
         machine
     }
 
+    /// Works on this cluster or on its destination. No time may pass meanwhile.
+    pub fn at<T>(&mut self, site: Site, work: impl FnOnce(&mut Self) -> T) -> T {
+        let cluster = match site {
+            Site::Source => self,
+            Site::Destination => &mut self.destination.as_mut().expect("the destination has started").cluster,
+        };
+        cluster.journal.clone().about(site, || work(cluster))
+    }
+
+    /// Ends the nodes and their clients for good. The destination goes on.
+    pub fn switch_off(&mut self) {
+        for node in &mut self.nodes {
+            node.machine.kill();
+            node.down_until_ms = u64::MAX;
+        }
+        let spared = self.destination.iter().flat_map(|it| &it.cluster.nodes);
+        let is_own = |machine: &&Machine| spared.clone().all(|node| node.machine.name() != machine.name());
+        self.client_machines.iter().filter(is_own).for_each(Machine::kill);
+    }
+
+    fn supervise(&mut self) {
+        self.empty_voter.take_if(|id| Self::leader_without(&self.shape, &self.nodes, *id).is_some_and(|it| it != *id));
+        self.nodes.iter_mut().filter(|node| Some(node.id) != self.empty_voter).for_each(Node::supervise);
+    }
+
     /// Lets time pass until `end_ms`.
     pub fn run_to(&mut self, end_ms: u64) -> Result<(), Violated> {
         while self.journal.now_ms() < end_ms {
-            self.empty_voter
-                .take_if(|id| Self::leader_without(&self.shape, &self.nodes, *id).is_some_and(|it| it != *id));
-            self.nodes.iter_mut().filter(|node| Some(node.id) != self.empty_voter).for_each(Node::supervise);
-            let Self { world, nodes, invariants, journal, .. } = self;
+            self.supervise();
+            let Self { world, nodes, invariants, journal, destination, .. } = self;
+            if let Some(destination) = destination {
+                journal.about(Site::Destination, || {
+                    destination.tick();
+                    destination.cluster.supervise();
+                });
+            }
             world.run_until(Duration::from_millis(TICK_MS.min(end_ms - journal.now_ms())), || {
                 journal.set_now(world.elapsed().as_millis() as u64);
                 invariants.check(nodes);
+                if let Some(Destination { cluster, .. }) = destination.as_deref_mut() {
+                    journal.about(Site::Destination, || cluster.invariants.check(&cluster.nodes));
+                }
                 journal.violation().is_some()
             });
             if let Some(panic) = world.panics().into_iter().next() {

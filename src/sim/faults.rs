@@ -14,6 +14,7 @@ use crate::plan::{Crashes, INTERNAL_PARTITIONS, Shape, TOPIC};
 use crate::rare::Rare;
 use crate::rot;
 use crate::siege::{PEACE_MS, SIEGE_MS};
+use crate::site::Site;
 
 /// The time during which there are faults.
 pub const STORM_MS: u64 = 60_000;
@@ -138,6 +139,10 @@ fn draw_kinds(dice: &mut Dice, shape: &Shape) -> Vec<Kind> {
         let count = dice.within(most / 3..=most) as usize;
         kinds.extend(dice.some(count, family));
     }
+    // The source's nodes count among the destination's clients.
+    if shape.site == Site::Destination {
+        kinds.push(dice.pick(&[K::CutClients, K::Unplug]));
+    }
     kinds.extend(shape.has_store.then_some(K::FailingStore));
     kinds.extend(dice.one_in(4).then_some(K::LateRequests));
     // Other faults would end the transactions, and close the connections, before a late marker could meet them.
@@ -191,6 +196,17 @@ fn draw_storm(dice: &mut Dice, shape: &Shape) -> Vec<Fault> {
 }
 
 impl Fault {
+    /// Draws a short absence of a node, which needs no repair.
+    pub fn draw_crash(dice: &mut Dice, shape: &Shape) -> Self {
+        let crash = if shape.crashes == Crashes::KillsOnly { Crash::Kill } else { Crash::PowerOff };
+        let mut kinds = vec![Kind::Stop, Kind::Crash(Crash::Kill), Kind::Crash(crash)];
+        kinds.extend((shape.crashes != Crashes::OneAtATime).then_some(Kind::Blackout(crash)));
+        let leader = Victim::Leader(TOPIC, dice.below(shape.partitions as u64) as i32);
+        let victim = dice.pick(&[leader, leader, Victim::ActiveController, Victim::Node(shape.brokers[0])]);
+        let (lasts_ms, kind) = (dice.within(1..=2_000), dice.pick(&kinds));
+        Self { at_ms: 0, lasts_ms, warning_ms: 0, victim, kind, seed: dice.next_u64() }
+    }
+
     /// Begins the fault, unless it could lose records that Ottla does not promise to keep.
     pub fn begin(&self, cluster: &mut Cluster) -> Option<Repair> {
         let mut dice = Dice::new(self.seed);

@@ -3,6 +3,7 @@
 pub mod commits;
 mod copies;
 mod metadata;
+pub mod origin;
 pub mod records;
 mod replicas;
 mod segments;

@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::OnceLock;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 
 use parking_lot::Mutex;
 
 use crate::rare::Rare;
+use crate::site::Site;
 use crate::watchdog;
 
 /// Far more steps than any run needs. Tasks that keep each other busy would go on for hours.
@@ -30,6 +31,9 @@ pub struct Journal {
     subject: Option<String>,
     violation: OnceLock<Violation>,
     rare: Mutex<BTreeMap<Rare, u64>>,
+    is_about_destination: AtomicBool,
+    /// The logged fields of those that are not judged yet.
+    mirror_failures: Mutex<Vec<String>>,
 }
 
 impl Journal {
@@ -54,10 +58,30 @@ impl Journal {
         self.subject.is_some()
     }
 
+    /// Marks what `work` reports as being about one of the clusters, whose nodes have the same ids.
+    pub fn about<T>(&self, site: Site, work: impl FnOnce() -> T) -> T {
+        self.is_about_destination.store(site == Site::Destination, Relaxed);
+        let result = work();
+        self.is_about_destination.store(false, Relaxed);
+        result
+    }
+
+    fn place(&self) -> &'static str {
+        if self.is_about_destination.load(Relaxed) { "at the destination, " } else { "" }
+    }
+
+    pub fn note_mirror_failure(&self, fields: String) {
+        self.mirror_failures.lock().push(fields);
+    }
+
+    pub fn take_mirror_failures(&self) -> Vec<String> {
+        std::mem::take(&mut self.mirror_failures.lock())
+    }
+
     /// Adds a line to the story. Faults and violations belong to the story of every partition.
     pub fn tell(&self, who: &str, what: fmt::Arguments<'_>) {
         let Some(subject) = &self.subject else { return };
-        let line = format!("{who:<10} {what}");
+        let line = format!("{who:<10} {}{what}", self.place());
         let is_whole = |at: usize| !line[at + subject.len()..].starts_with(|next: char| next.is_ascii_digit());
         let is_named = line.match_indices(subject.as_str()).any(|(at, _)| is_whole(at));
         if subject == "all" || matches!(who, "fault" | "violation") || is_named {
@@ -80,6 +104,7 @@ impl Journal {
     /// Reports a violation, which ends the run.
     pub fn violate(&self, kind: &'static str, witness: String) {
         self.tell("violation", format_args!("{kind}: {witness}"));
+        let witness = format!("{}{witness}", self.place());
         self.violation.get_or_init(|| Violation { at_ms: self.now_ms(), kind, witness });
     }
 

@@ -32,12 +32,17 @@ impl Subscriber for Listener {
         event.record(&mut |field: &Field, value: &dyn fmt::Debug| {
             let _ = match field.name() {
                 "message" => write!(message, "{value:?}"),
-                name if self.0.has_story() => write!(fields, " {name}={value:?}"),
+                name if self.0.has_story() || *event.metadata().level() == Level::WARN => {
+                    write!(fields, " {name}={value:?}")
+                }
                 _ => Ok(()),
             };
         });
         if let Some(event) = Rare::logged_as(&message) {
             self.0.count(event);
+            if event == Rare::MirrorFailed {
+                self.0.note_mirror_failure(fields.clone());
+            }
         }
         self.0.tell(machine.name(), format_args!("{} {message}{fields}", event.metadata().level()));
     }

@@ -9,6 +9,7 @@ mod calm;
 mod cleanup;
 mod clients;
 mod cluster;
+mod destination;
 mod dice;
 mod faults;
 mod invariants;
@@ -24,6 +25,7 @@ mod scale;
 mod search;
 mod shrink;
 mod siege;
+mod site;
 #[cfg(test)]
 mod tests;
 mod watchdog;
@@ -52,9 +54,10 @@ fn main() -> ExitCode {
         };
     }
     let tries = options.shrink.unwrap_or(if options.trace.is_some() { 0 } else { 20 });
+    let draw = if options.mirror { Plan::draw_with_mirror } else { Plan::draw };
     let found = match options.seed {
         Some(seed) => {
-            let mut plan = Plan::draw(seed);
+            let mut plan = draw(seed);
             if let Some(number) = options.without.iter().find(|it| **it >= plan.parts().count()) {
                 refuse(format!("the plan of seed {seed} has no client or fault {number}"));
             }
@@ -74,6 +77,7 @@ fn main() -> ExitCode {
             let minutes = options.minutes.map_or(if options.seeds.is_some() { u64::MAX } else { 1 }, NonZeroU64::get);
             let until = options.until.unwrap_or_default();
             let search = Search {
+                draw,
                 seeds: first..first.saturating_add(options.seeds.map_or(u64::MAX, NonZeroU64::get)),
                 limit_ms: minutes.saturating_mul(60_000),
                 threads: options.jobs.or(NonZeroUsize::new(host::task::processors())).unwrap_or(NonZeroUsize::MIN),
@@ -81,7 +85,7 @@ fn main() -> ExitCode {
             };
             println!("seeds from {first} on");
             let found = search.run().violations.into_iter().min_by_key(|(_, it)| !it.to_string().contains(&until));
-            found.map(|(seed, violation)| (Plan::draw(seed), violation))
+            found.map(|(seed, violation)| (draw(seed), violation))
         }
     };
     let Some((plan, violation)) = found else { return ExitCode::SUCCESS };

@@ -59,6 +59,7 @@ pub struct Node {
     pub wounds: BTreeMap<Key, Wound>,
     is_controller: bool,
     has_broken_disk: bool,
+    cluster_id: &'static str,
     config: String,
     format: FormatOptions,
     process: Arc<Process>,
@@ -97,12 +98,15 @@ fn config(id: i32, shape: &Shape) -> String {
         (&shape.controllers, "controller", "CONTROLLER", CONTROLLER_PORT),
     ];
     let roles = roles.iter().filter(|(ids, ..)| ids.contains(&id));
-    let address = |id: &i32| format!("{}:{CONTROLLER_PORT}", host_of(*id));
+    let address = |id: &i32| format!("{}:{CONTROLLER_PORT}", shape.site.host_of(*id));
     let voters = shape.controllers.iter();
     let mut lines = vec![
         format!("node.id={id}"),
         format!("process.roles={}", joined(roles.clone().map(|role| role.1))),
-        format!("listeners={}", joined(roles.map(|(_, _, name, port)| format!("{name}://{}:{port}", host_of(id))))),
+        format!(
+            "listeners={}",
+            joined(roles.map(|(_, _, name, port)| format!("{name}://{}:{port}", shape.site.host_of(id))))
+        ),
         format!("log.dirs={}", joined(&shape.log_dirs)),
         if shape.has_dynamic_quorum {
             format!("controller.quorum.bootstrap.servers={}", joined(voters.map(address)))
@@ -113,7 +117,7 @@ fn config(id: i32, shape: &Shape) -> String {
     for topic in ["offsets.topic", "transaction.state.log", "share.coordinator.state.topic"] {
         lines.push(format!("{topic}.num.partitions={INTERNAL_PARTITIONS}"));
     }
-    lines.extend(shape.has_registry.then(|| format!("{}={}:8081", config::REGISTRY_LISTENER, host_of(id))));
+    lines.extend(shape.has_registry.then(|| format!("{}={}:8081", config::REGISTRY_LISTENER, shape.site.host_of(id))));
     if shape.has_racks {
         lines.push(format!("broker.rack={}", rack_of(id)));
         lines.push("replica.selector.class=org.apache.kafka.common.replica.RackAwareReplicaSelector".to_owned());
@@ -138,13 +142,13 @@ fn config(id: i32, shape: &Shape) -> String {
 impl Node {
     /// Adds a machine with a formatted disk.
     pub fn new(world: &World, id: i32, shape: &Shape, journal: Arc<Journal>) -> Self {
-        let machine = world.add_machine(&host_of(id));
+        let machine = world.add_machine(&shape.site.host_of(id));
         machine.set_timing(shape.timing);
         machine.limit_open_files(shape.max_open_files);
         if let Some(second) = shape.log_dirs.get(1) {
             machine.add_disk(second);
         }
-        let voter = |id: &i32| format!("{id}@{}:{CONTROLLER_PORT}:{}", host_of(*id), directory_of(*id));
+        let voter = |id: &i32| format!("{id}@{}:{CONTROLLER_PORT}:{}", shape.site.host_of(*id), directory_of(*id));
         let is_listed = shape.has_dynamic_quorum && shape.controllers.contains(&id);
         let initial_controllers = is_listed.then(|| joined(shape.controllers.iter().map(voter)));
         let node = Self {
@@ -155,6 +159,7 @@ impl Node {
             wounds: BTreeMap::new(),
             is_controller: shape.controllers.contains(&id),
             has_broken_disk: false,
+            cluster_id: shape.site.cluster_id(),
             config: config(id, shape),
             format: FormatOptions { initial_controllers, ignore_formatted: true, ..FormatOptions::default() },
             process: Arc::default(),
@@ -169,7 +174,7 @@ impl Node {
     }
 
     fn format(&self) {
-        let formatted = self.machine.inspect(|| broker::format(&self.config(), CLUSTER_ID, self.format.clone()));
+        let formatted = self.machine.inspect(|| broker::format(&self.config(), self.cluster_id, self.format.clone()));
         formatted.expect("an empty disk can be formatted");
     }
 
@@ -183,15 +188,15 @@ impl Node {
         self.starts += 1;
         self.down_until_ms = now + 1_000;
         self.process = Arc::new(Process { may_fail: self.has_broken_disk.into(), ..Process::default() });
-        let (id, config, process, journal) = (self.id, self.config(), self.process.clone(), self.journal.clone());
+        let (config, process, journal) = (self.config(), self.process.clone(), self.journal.clone());
         let machine = self.machine.clone();
         self.machine.start(async move {
             let Err(reason) = process.run(config).await else { return };
-            journal.tell("fault", format_args!("node {id} exits: {reason}"));
+            journal.tell("fault", format_args!("{} exits: {reason}", machine.name()));
             // A broker gives up if it finds no quorum for a minute. A crash at a write fails the rest of its step.
             let is_excused = process.may_fail.load(Relaxed) || reason.contains("no controller has registered");
             if !is_excused && machine.is_running() {
-                journal.violate("a node with a sound disk exits", format!("node {id}: {reason}"));
+                journal.violate("a node with a sound disk exits", format!("{}: {reason}", machine.name()));
             }
         });
     }

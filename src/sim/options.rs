@@ -17,6 +17,9 @@ pub struct Options {
     /// The number of seeds that are played at once [default: one for each core]
     #[arg(long, value_name = "N")]
     pub jobs: Option<NonZeroUsize>,
+    /// Adds a second cluster, which mirrors the first
+    #[arg(long)]
+    pub mirror: bool,
     /// Goes on after a violation
     #[arg(long)]
     pub keep_going: bool,

@@ -8,10 +8,12 @@ use seed::Dice;
 
 use crate::cleanup::Cleanup;
 use crate::clients::Role;
+use crate::destination::plan::MirrorPlan;
 use crate::dice::Draw;
 use crate::faults::{self, Fault};
 use crate::node::host_of;
 use crate::siege;
+use crate::site::Site;
 
 /// The topic whose history is checked.
 pub const TOPIC: &str = "ledger";
@@ -23,6 +25,9 @@ pub const LOG_DIRS: [&str; 2] = ["/data/a", "/data/b"];
 
 /// The folder that all nodes share as their remote storage.
 pub const STORE: &str = "/store";
+
+/// The time in which a new destination has no faults.
+const DESTINATION_PEACE_MS: u64 = 3_000;
 
 /// The crashes under which no acknowledged record may be lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,6 +45,7 @@ pub enum Crashes {
 /// The cluster of a run.
 #[derive(Clone, Debug)]
 pub struct Shape {
+    pub site: Site,
     pub controllers: Vec<i32>,
     pub brokers: Vec<i32>,
     pub has_dynamic_quorum: bool,
@@ -77,13 +83,14 @@ pub struct Shape {
 #[derive(Clone, Debug)]
 pub enum Part {
     Client { role: Role, seed: u64 },
-    Fault(Fault),
+    Fault(Site, Fault),
 }
 
 #[derive(Clone, Debug)]
 pub struct Plan {
     pub seed: u64,
     pub shape: Shape,
+    pub mirror: Option<MirrorPlan>,
     parts: Vec<Part>,
     /// The numbers of the parts that are left out.
     pub without: BTreeSet<usize>,
@@ -95,8 +102,18 @@ impl Plan {
         let shape = Shape::draw(&mut dice, seed.is_multiple_of(4));
         let roles = Role::draw_all(&mut dice, &shape);
         let mut parts: Vec<_> = roles.into_iter().map(|role| Part::Client { role, seed: dice.next_u64() }).collect();
-        parts.extend(faults::draw(&mut dice, &shape).into_iter().map(Part::Fault));
-        Self { seed, shape, parts, without: BTreeSet::new() }
+        parts.extend(faults::draw(&mut dice, &shape).into_iter().map(|fault| Part::Fault(Site::Source, fault)));
+        Self { seed, shape, mirror: None, parts, without: BTreeSet::new() }
+    }
+
+    /// Adds a destination, with faults of its own, to the plan of the seed.
+    pub fn draw_with_mirror(seed: u64) -> Self {
+        let (mut plan, mut dice) = (Self::draw(seed), Dice::new(!seed));
+        let mirror = MirrorPlan::draw(&mut dice, &plan.shape);
+        let mut faults = faults::draw(&mut dice, &mirror.shape);
+        faults.retain(|fault| fault.at_ms > mirror.begin_ms + DESTINATION_PEACE_MS);
+        plan.parts.extend(faults.into_iter().map(|fault| Part::Fault(Site::Destination, fault)));
+        Self { mirror: Some(mirror), ..plan }
     }
 
     /// Returns the parts that are played, with their numbers.
@@ -115,18 +132,23 @@ impl Plan {
         subjects.extend(partitions("_schemas", self.shape.has_registry.into()));
         subjects.extend(self.shape.nodes().into_iter().map(host_of));
         subjects.extend(clients.map(|(number, _)| format!("client{number}")));
+        if let Some(MirrorPlan { shape, .. }) = &self.mirror {
+            subjects.extend(shape.nodes().into_iter().map(|id| shape.site.host_of(id)));
+            subjects.push("operator".to_owned());
+        }
         subjects
     }
 
     /// Returns the command that plays this plan.
     pub fn command(&self) -> String {
         let without = if self.without.is_empty() { "" } else { " --without " };
-        format!("cargo x sim --seed {}{without}{}", self.seed, client::protocol::joined(&self.without))
+        let mirror = if self.mirror.is_some() { " --mirror" } else { "" };
+        format!("cargo x sim{mirror} --seed {}{without}{}", self.seed, client::protocol::joined(&self.without))
     }
 }
 
 impl Shape {
-    fn draw(dice: &mut Dice, has_registry: bool) -> Self {
+    pub fn draw(dice: &mut Dice, has_registry: bool) -> Self {
         let layouts: [(&[i32], &[i32]); 6] = [
             (&[1, 2, 3], &[1, 2, 3]),
             (&[1, 2, 3], &[1, 2, 3]),
@@ -184,6 +206,7 @@ impl Shape {
             ..Timing::default()
         };
         Self {
+            site: Site::Source,
             controllers: controllers.to_vec(),
             brokers: brokers.to_vec(),
             has_dynamic_quorum: dice.one_in(2),
@@ -212,21 +235,29 @@ impl Shape {
     }
 }
 
+impl fmt::Display for Shape {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { controllers, brokers, log_dirs, partitions, crashes, .. } = self;
+        let quorum = if self.has_dynamic_quorum { "dynamic" } else { "static" };
+        writeln!(f, "  {quorum} quorum {controllers:?}, brokers {brokers:?} on {log_dirs:?}")?;
+        let tiers = if self.has_store { ", tiered storage" } else { "" };
+        let racks = if self.has_racks { ", racks" } else { "" };
+        writeln!(f, "  {partitions} partitions{tiers}{racks}, crashes: {crashes:?}")?;
+        writeln!(f, "  {:?}", self.cleanup)?;
+        writeln!(f, "  outcast: {:?}, open files: {}", self.outcast, self.max_open_files)?;
+        let settings = self.settings.iter().map(|(key, value)| format!("{key}={value}"));
+        writeln!(f, "  {}", settings.collect::<Vec<_>>().join(" "))
+    }
+}
+
 impl fmt::Display for Plan {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Shape { controllers, brokers, log_dirs, partitions, crashes, .. } = &self.shape;
-        let quorum = if self.shape.has_dynamic_quorum { "dynamic" } else { "static" };
-        writeln!(f, "  {quorum} quorum {controllers:?}, brokers {brokers:?} on {log_dirs:?}")?;
-        let tiers = if self.shape.has_store { ", tiered storage" } else { "" };
-        let racks = if self.shape.has_racks { ", racks" } else { "" };
-        writeln!(f, "  {partitions} partitions{tiers}{racks}, crashes: {crashes:?}")?;
-        writeln!(f, "  {:?}", self.shape.cleanup)?;
-        writeln!(f, "  outcast: {:?}, open files: {}", self.shape.outcast, self.shape.max_open_files)?;
-        let settings = self.shape.settings.iter().map(|(key, value)| format!("{key}={value}"));
-        writeln!(f, "  {}", settings.collect::<Vec<_>>().join(" "))?;
+        write!(f, "{}", self.shape)?;
+        self.mirror.iter().try_for_each(|mirror| write!(f, "{mirror}"))?;
         self.parts().try_for_each(|(number, part)| match part {
             Part::Client { role, .. } => writeln!(f, "  {number:3} client: {role:?}"),
-            Part::Fault(fault) => writeln!(f, "  {number:3} fault: {fault}"),
+            Part::Fault(Site::Destination, fault) => writeln!(f, "  {number:3} fault at the destination: {fault}"),
+            Part::Fault(Site::Source, fault) => writeln!(f, "  {number:3} fault: {fault}"),
         })
     }
 }

@@ -17,6 +17,7 @@ use crate::watchdog::play;
 const PROGRESS_INTERVAL_MS: u64 = 10_000;
 
 pub struct Search {
+    pub draw: fn(u64) -> Plan,
     pub seeds: Range<u64>,
     /// No seed is begun after this time.
     pub limit_ms: u64,
@@ -55,7 +56,7 @@ impl Search {
         };
         host::task::parallel("sim", self.threads, vec![(); self.threads.get()], |()| {
             while let Some(seed) = next() {
-                let outcome = play(&Plan::draw(seed));
+                let outcome = play(&(self.draw)(seed));
                 findings.lock().add(seed, outcome, began);
             }
         });

@@ -96,7 +96,7 @@ async fn configure(client: &mut Client, resource_type: i8, name: &str, values: &
 }
 
 /// Tiers the topic, or changes how much of it stays on the disks.
-async fn tier(client: &mut Client) -> i16 {
+pub async fn tier(client: &mut Client) -> i16 {
     let local_ms = client.dice.pick(&["1", "3000", "10000"]);
     client.tell(format_args!("tiers {TOPIC}, and keeps {local_ms} ms on the disks"));
     let values = [("remote.storage.enable", "true"), ("local.retention.ms", local_ms)];

@@ -37,6 +37,7 @@ pub struct Producer {
 }
 
 /// A batch that is not acknowledged yet.
+#[derive(Clone)]
 pub struct Unsent {
     bytes: Bytes,
     crc: u32,
@@ -79,7 +80,7 @@ impl Producer {
     }
 
     /// Returns an idempotent producer with a new id.
-    async fn init(client: &mut Client) -> Self {
+    pub async fn init(client: &mut Client) -> Self {
         let request = InitProducerIdRequest::default().with_transactional_id(None);
         let reply = client.call(&To::AnyBroker, 4, &request, |it| it.error_code).await;
         if reply.code != 0 {

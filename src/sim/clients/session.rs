@@ -16,7 +16,7 @@ use model::{ErrorCode, TopicId, Uuid};
 
 use super::Client;
 use crate::dice::Draw;
-use crate::node::{BROKER_PORT, host_of};
+use crate::node::BROKER_PORT;
 use crate::plan::TOPIC;
 
 /// The receiver of a request.
@@ -114,7 +114,8 @@ impl Client {
     async fn send_frame(&mut self, node: i32, frame: Bytes) -> Option<()> {
         let Session { links, timeout_ms, .. } = &mut self.session;
         if let Entry::Vacant(entry) = links.entry(node) {
-            let (host, channel, deadline) = (host_of(node), ChannelBuilder::default(), monotonic().plus_ms(1_000));
+            let (host, channel, deadline) =
+                (self.all.shape.site.host_of(node), ChannelBuilder::default(), monotonic().plus_ms(1_000));
             let (requests, responses) = client::connect(&host, BROKER_PORT, &channel, -1, deadline).await.ok()?;
             entry.insert(Link { requests, responses, sent: 0, received: 0 });
         }

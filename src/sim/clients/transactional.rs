@@ -49,7 +49,7 @@ struct Instance {
 /// The instance has ended, and a new one must begin.
 struct Ended;
 
-fn id_of(index: usize) -> String {
+pub fn id_of(index: usize) -> String {
     format!("transactional-{index}")
 }
 

@@ -1,9 +1,11 @@
 //! All that was ever committed in each partition, and who has led it.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use model::{TopicId, TopicPartition};
 
+use super::origin::{Origin, Source};
 use super::records::{Found, Records};
 use super::segments::{Content, Stored};
 use crate::cleanup::Cleanup;
@@ -17,6 +19,8 @@ pub struct Commits {
     partitions: BTreeMap<Key, Committed>,
     /// That of [`TOPIC`].
     cleanup: Cleanup,
+    /// The cluster from which a mirror copies [`TOPIC`].
+    pub source: Option<Arc<Source>>,
 }
 
 /// The committed batches of a partition.
@@ -29,6 +33,8 @@ pub struct Committed {
     /// The highest offset that DeleteRecords has confirmed.
     pub trim_confirmed: i64,
     pub records: Records,
+    /// `None` unless the partition is a copy.
+    pub origin: Option<Origin>,
     /// By first offset.
     batches: BTreeMap<i64, Stored>,
     /// The leader of each epoch, and the highest high watermark that it has had.
@@ -39,12 +45,15 @@ pub struct Committed {
 
 impl Commits {
     pub fn new(cleanup: Cleanup) -> Self {
-        Self { partitions: BTreeMap::new(), cleanup }
+        Self { partitions: BTreeMap::new(), cleanup, source: None }
     }
 
     pub fn of(&mut self, key: Key, name: &TopicPartition) -> &mut Committed {
         let cleanup = if name.topic.as_str() == TOPIC { self.cleanup } else { Cleanup::of_internal(&name.topic) };
-        self.partitions.entry(key).or_insert_with(|| Committed::new(name.clone(), cleanup))
+        self.partitions.entry(key).or_insert_with(|| {
+            let source = self.source.clone().filter(|_| name.topic.as_str() == TOPIC);
+            Committed { origin: source.map(|it| Origin::new(it, key.1)), ..Committed::new(name.clone(), cleanup) }
+        })
     }
 
     /// Returns a partition of a topic that is never deleted.
@@ -61,7 +70,7 @@ impl Committed {
     pub fn new(name: TopicPartition, cleanup: Cleanup) -> Self {
         let (batches, leaders, coordinators) = Default::default();
         let records = Records::new(cleanup);
-        Self { name, start: 0, trim_asked: 0, trim_confirmed: 0, records, batches, leaders, coordinators }
+        Self { name, start: 0, trim_asked: 0, trim_confirmed: 0, records, origin: None, batches, leaders, coordinators }
     }
 
     fn is(&self, topic: &str, partition: i32) -> bool {
@@ -71,6 +80,21 @@ impl Committed {
     /// Returns the offset after the last committed record.
     pub fn end(&self) -> i64 {
         self.batches.last_key_value().map_or(0, |(_, batch)| batch.last + 1)
+    }
+
+    pub fn last_batch(&self) -> Option<Stored> {
+        self.batches.values().next_back().copied()
+    }
+
+    pub fn batch_at(&self, offset: i64) -> Option<Stored> {
+        self.batches.get(&offset).copied()
+    }
+
+    /// Returns true if this batch was committed. Compaction rewrites a batch; its records are compared one by one.
+    pub fn has(&self, batch: Stored) -> bool {
+        let Some(known) = self.batch_at(batch.first) else { return false };
+        let restored = Stored { crc: known.crc, timestamp: known.timestamp, content: known.content, ..batch };
+        known == if self.records.cleanup.compacts { restored } else { batch }
     }
 
     pub fn crc_at(&self, offset: i64) -> Option<u32> {
@@ -103,7 +127,7 @@ impl Committed {
         if let Some(known) = known.filter(|known| known.last >= batch.first) {
             return self.compare(node, batch, known, journal);
         }
-        if self.name.topic.as_str() == TOPIC && self.breaks_deleted_sequence(&batch) {
+        if self.name.topic.as_str() == TOPIC && self.origin.is_none() && self.breaks_deleted_sequence(&batch) {
             journal.violate(
                 "a leader forgets a producer with its records",
                 format!("{} on node {node} has {batch:?}", self.name),
@@ -122,9 +146,7 @@ impl Committed {
     }
 
     fn compare(&self, node: i32, batch: Stored, known: Stored, journal: &Journal) {
-        // Compaction rewrites a batch. Its records are compared one by one.
-        let restored = Stored { crc: known.crc, timestamp: known.timestamp, content: known.content, ..batch };
-        if known == if self.records.cleanup.compacts { restored } else { batch } {
+        if self.has(batch) {
             return;
         }
         let witness = format!("{} on node {node} has {batch:?}, but {known:?} was committed", self.name);
@@ -144,6 +166,8 @@ impl Committed {
 
     /// Notes that `node` leads in `epoch`, with a log that ends at `end`.
     pub fn led_by(&mut self, node: i32, epoch: i32, high_watermark: i64, end: i64, journal: &Journal) {
+        // An empty copy moves to the source's log start offset, which commits nothing.
+        let high_watermark = if self.origin.is_some() && self.batches.is_empty() { 0 } else { high_watermark };
         let name = &self.name;
         let (leader, highest) = self.leaders.entry(epoch).or_insert((node, 0));
         *highest = high_watermark.max(*highest);

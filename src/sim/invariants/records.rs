@@ -26,6 +26,8 @@ struct Entry {
     producer: i64,
     timestamp: i64,
     fate: Fate,
+    /// True in a copy, if the source may have compacted the record.
+    is_gone_at_source: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -102,6 +104,7 @@ impl Records {
         let Stored { producer, timestamp, .. } = *stored;
         let fate = match stored.content {
             Content::Plain => Fate::Valid,
+            Content::Control => Fate::Marker { first: stored.first },
             Content::Transactional => {
                 self.open.entry(producer).or_insert(stored.first);
                 Fate::Open
@@ -115,7 +118,10 @@ impl Records {
             if let Some(key) = found.key.as_ref().filter(|_| fate == Fate::Valid) {
                 self.latest.insert(key.clone(), found.offset);
             }
-            self.entries.insert(found.offset, Entry { found: found.clone(), producer, timestamp, fate });
+            self.entries.insert(
+                found.offset,
+                Entry { found: found.clone(), producer, timestamp, fate, is_gone_at_source: false },
+            );
         }
     }
 
@@ -129,6 +135,17 @@ impl Records {
                 *latest = (*offset).max(*latest);
             }
         }
+    }
+
+    /// Notes which of a copy's records at `offsets` its source may have compacted.
+    pub fn follow(&mut self, source: &Self, offsets: Range<i64>) {
+        for gone in source.within(offsets).filter(|entry| source.may_be_compacted(entry)) {
+            self.entries.entry(gone.found.offset).and_modify(|entry| entry.is_gone_at_source = true);
+        }
+    }
+
+    pub fn has(&self, offset: i64) -> bool {
+        self.entries.contains_key(&offset)
     }
 
     pub fn is_open(&self, producer: i64) -> bool {
@@ -198,6 +215,7 @@ impl Records {
                 Some(_) => {}
                 None if is_hidden => {}
                 None if self.may_be_compacted(entry) => deletions.extend(self.deletion(entry)),
+                None if entry.is_gone_at_source => {}
                 None => return Err(("a committed record is missing", format!("{entry:?}"))),
             }
         }

@@ -184,9 +184,12 @@ impl Replicas {
             // A truncation moves the log's end first, and the last stable offset once it has reloaded the producers.
             let is_truncating = state.end < seen.state.end && state.stable <= seen.state.stable && !has_restarted;
             seen.state = state;
-            let deleted = committed.start..state.start;
+            // A deposed leader of a copy may have moved its start before the stop gave these offsets to other records.
+            let deleted =
+                if self.is_rereading && committed.origin.is_some() { 0 } else { committed.start }..state.start;
             committed.start = state.start.max(committed.start);
             let (local, found) = seen.compare(node, partition, committed, &mut self.copies, journal);
+            committed.follow_origin(local.clone());
             // Before the records are checked: the cleaner acts on the outcomes that this learns.
             if !is_truncating {
                 seen.check_stable(node, partition, committed, journal);
@@ -264,18 +267,23 @@ impl Seen {
                 copies.add(&batch);
             }
             // The first replica to commit a batch has had no time to compact it.
-            if stored.first > committed.end().max(state.local_start) {
+            if committed.origin.is_none() && stored.first > committed.end().max(state.local_start) {
                 hole(committed.end().to_string());
             }
             // The leader epoch cache begins at the log start offset, so nothing can mend the epoch of a deleted batch.
             if stored.last < state.start {
                 stored.epoch = committed.epoch_at(stored.first).unwrap_or(stored.epoch);
             }
-            let records = Found::all_in(&batch);
-            committed.add(node.id, stored, &records, journal);
+            let mut records = Found::all_in(&batch);
+            if committed.origin.is_none() {
+                committed.add(node.id, stored, &records, journal);
+            } else if let Err((kind, witness)) = committed.add_to_copy(node.id, stored, &mut records, journal) {
+                journal.violate(kind, format!("{name} on node {} has {stored:?}: {witness}", node.id));
+            }
             found.extend(records);
         }
-        if offsets.end > committed.end().max(state.local_start) {
+        let unseen = committed.end().max(state.local_start)..offsets.end;
+        if !unseen.is_empty() && !committed.is_gap_at_source(unseen) {
             hole(committed.end().to_string());
         }
         (offsets.start.max(state.local_start)..offsets.end, found)

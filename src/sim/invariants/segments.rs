@@ -29,7 +29,12 @@ pub struct Stored {
 pub enum Content {
     Plain,
     Transactional,
-    Marker { commits: bool, coordinator_epoch: i32 },
+    /// A control batch without a producer, such as the end of a mirror.
+    Control,
+    Marker {
+        commits: bool,
+        coordinator_epoch: i32,
+    },
 }
 
 /// A place in a segment.
@@ -98,6 +103,7 @@ impl Stored {
         let content = match marker {
             Some(marker) => Content::Marker { commits: marker.commit, coordinator_epoch: marker.coordinator_epoch },
             None if batch.is_transactional() && !batch.is_control() => Content::Transactional,
+            None if batch.is_control() && batch.producer_id().0 < 0 => Content::Control,
             None => Content::Plain,
         };
         Self {

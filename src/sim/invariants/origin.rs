@@ -1,0 +1,159 @@
+//! The invariant of a mirror: up to its stop, a copy has the source's committed batches, and no others.
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+
+use parking_lot::Mutex;
+
+use super::commits::{Commits, Committed};
+use super::records::{Found, Reader, Wrong};
+use super::segments::{Content, Stored};
+use crate::journal::Journal;
+use crate::plan::TOPIC;
+use crate::rare::Rare;
+
+/// What the destination's checkers know of the source, and of the operator's orders.
+pub struct Source {
+    commits: Arc<Mutex<Commits>>,
+    is_stop_ordered: AtomicBool,
+}
+
+/// Ties a partition to the one that it is a copy of.
+pub struct Origin {
+    source: Arc<Source>,
+    partition: i32,
+    /// The offset of the destination's first own batch.
+    pub copied_end: Option<i64>,
+    copied_producers: BTreeSet<i64>,
+    /// The producer and sequence of each own batch.
+    own: BTreeSet<(i64, (i16, i32))>,
+}
+
+impl Source {
+    pub fn new(commits: Arc<Mutex<Commits>>) -> Self {
+        Self { commits, is_stop_ordered: AtomicBool::new(false) }
+    }
+
+    pub fn order_stop(&self) {
+        self.is_stop_ordered.store(true, Relaxed);
+    }
+
+    pub fn is_stop_ordered(&self) -> bool {
+        self.is_stop_ordered.load(Relaxed)
+    }
+
+    /// Checks the logged fields of a partition's failure. The only good reason is that the source has deleted records.
+    pub fn check_failure(&self, fields: &str, journal: &Journal) {
+        let numbers = fields.split(|it: char| !it.is_ascii_digit()).filter_map(|it| it.parse::<i64>().ok());
+        if let [partition, first, last] = Vec::from_iter(numbers)[..]
+            && fields.contains("before they were copied")
+            && self.commits.lock().named(TOPIC, partition as i32).is_some_and(|it| (first..it.start).contains(&last))
+        {
+            return;
+        }
+        journal.violate("a mirror gives up without a reason", fields.trim().to_owned());
+    }
+}
+
+impl Origin {
+    pub fn new(source: Arc<Source>, partition: i32) -> Self {
+        Self { source, partition, copied_end: None, copied_producers: BTreeSet::new(), own: BTreeSet::new() }
+    }
+
+    /// Checks a batch that the copy has committed after `last`.
+    fn check_next(
+        &mut self,
+        original: &Committed,
+        last: Option<Stored>,
+        batch: Stored,
+        journal: &Journal,
+    ) -> Result<(), Wrong> {
+        let end = last.map_or(original.start.min(batch.first), |it| it.last + 1);
+        if self.copied_end.is_none() {
+            if original.has(batch) {
+                self.copied_producers.insert(batch.producer);
+                return original.records.check(Reader::Replica, end..batch.first, &[]).map(drop);
+            }
+            // A log that never had a record gets no seal.
+            let seals = matches!(batch.content, Content::Control | Content::Marker { commits: false, .. });
+            let begins_epoch = last.is_none_or(|it| it.epoch < batch.epoch);
+            if !(self.source.is_stop_ordered() && begins_epoch && (seals || batch.first == 0)) {
+                return Err(differs(original, batch));
+            }
+            self.copied_end = Some(batch.first);
+        }
+        if batch.first != end {
+            return Err(("a log has a hole below its high watermark", format!("from {end} on")));
+        }
+        match batch.content {
+            Content::Marker { .. } => journal.count(Rare::AbortedByStop),
+            _ if batch.producer < 0 => {}
+            _ if !self.own.insert((batch.producer, batch.sequence)) => {
+                return Err(("a batch is stored twice", "after the mirror's stop".to_owned()));
+            }
+            _ if self.copied_producers.remove(&batch.producer) => journal.count(Rare::ProducerIdCollides),
+            _ => {}
+        }
+        Ok(())
+    }
+}
+
+fn differs(original: &Committed, batch: Stored) -> Wrong {
+    ("a copy differs from its source", format!("the source has {:?}", original.batch_at(batch.first)))
+}
+
+impl Committed {
+    /// As [`Committed::add`], for a copy. Two leaders may have fetched a batch before and after the source compacted
+    /// it, so this takes out of `records` what the source has had, and the first replica to commit had not.
+    pub fn add_to_copy(
+        &mut self,
+        node: i32,
+        batch: Stored,
+        records: &mut Vec<Found>,
+        journal: &Journal,
+    ) -> Result<(), Wrong> {
+        let (last, is_new) = (self.last_batch(), batch.last >= self.end());
+        let origin = self.origin.as_mut().expect("the partition is a copy");
+        let source = origin.source.clone();
+        let commits = source.commits.lock();
+        let original = commits.named(TOPIC, origin.partition).expect("the source has replicas");
+        if is_new {
+            origin.check_next(original, last, batch, journal)?;
+        }
+        if origin.copied_end.is_none_or(|end| batch.first < end) {
+            if !original.has(batch) {
+                return Err(differs(original, batch));
+            }
+            if !is_new {
+                // The copy's own records judge the rest: those written after the stop supersede copied ones.
+                for found in records.extract_if(.., |found| !self.records.has(found.offset)) {
+                    original.records.check(Reader::Replica, found.offset..found.offset + 1, &[found])?;
+                }
+                return Ok(());
+            }
+            original.records.check(Reader::Replica, batch.first..batch.last + 1, records)?;
+        }
+        self.add(node, batch, records, journal);
+        Ok(())
+    }
+
+    /// Returns true for a copy whose source may have compacted all of `offsets`. A follower that has them from an earlier
+    /// leader can take the high watermark into that gap.
+    pub fn is_gap_at_source(&self, offsets: Range<i64>) -> bool {
+        let Some(origin) = self.origin.as_ref().filter(|it| it.copied_end.is_none()) else { return false };
+        let commits = origin.source.commits.lock();
+        let Some(original) = commits.named(TOPIC, origin.partition) else { return false };
+        offsets.end <= original.end() && original.records.check(Reader::Replica, offsets, &[]).is_ok()
+    }
+
+    /// Lets a copy lack what its source has trimmed, and what that may have compacted among `offsets`.
+    pub fn follow_origin(&mut self, offsets: Range<i64>) {
+        let Some(origin) = &self.origin else { return };
+        let (commits, end) = (origin.source.commits.lock(), origin.copied_end.unwrap_or(i64::MAX));
+        let Some(original) = commits.named(TOPIC, origin.partition) else { return };
+        self.trim_asked = original.start.min(end);
+        self.records.follow(&original.records, offsets.start..offsets.end.min(end));
+    }
+}
