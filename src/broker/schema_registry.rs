@@ -35,7 +35,9 @@ use crate::peers::Connector;
 use crate::security::Security;
 
 const TOPIC: &str = InternalTopic::Schemas.name();
-/// The time for which a request is tried.
+/// The time for which a request is tried. It outlasts the session of a frozen broker.
+const PATIENCE: Duration = Duration::from_secs(20);
+/// The limit for one decision, and for one call to the leader.
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// The time after which a request is answered from what this broker has, if that is a success.
 const STALE_AFTER: Duration = Duration::from_secs(2);
@@ -113,7 +115,7 @@ impl SchemaRegistry {
             biased;
             result = retried => result,
             Some(answer) = stale => Ok(answer),
-            () = host::task::sleep(2 * TIMEOUT) => Err(Code::Timeout.with(format!("the leader of {TOPIC} does not answer")).into()),
+            () = host::task::sleep(PATIENCE) => Err(Code::Timeout.with(format!("the registry is busy, or the leader of {TOPIC} does not answer")).into()),
         }
     }
 

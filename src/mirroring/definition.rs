@@ -23,6 +23,8 @@ pub struct Settings {
     pub groups: Selection,
     /// True if the ACLs of those topics and groups are added here.
     pub copies_acls: bool,
+    /// True if [`Settings::may_skip`] holds for all topics.
+    pub skips_deleted: bool,
     /// The limit for each broker.
     pub max_bytes_per_second: Option<u64>,
     /// By default, the higher of this cluster's default and the source's, as far as there are brokers.
@@ -77,6 +79,12 @@ pub fn check_name(name: &str) -> Result<(), Refusal> {
 }
 
 impl Settings {
+    /// Returns true if a copy goes on behind records that the source has deleted before they were copied. Kafka Streams
+    /// deletes those of its repartition topics as soon as it has read them.
+    pub fn may_skip(&self, topic: &str) -> bool {
+        self.skips_deleted || topic.ends_with("-repartition")
+    }
+
     /// Checks the numbers.
     ///
     /// # Errors
@@ -179,7 +187,7 @@ mod tests {
 
     #[test]
     fn the_stored_form_stays_readable() {
-        let text = r#"{"settings":{"source":"a:1","topics":{"include":[],"exclude":["x"]},"groups":{"include":[],"exclude":[]},"copies_acls":false,"max_bytes_per_second":null,"replication_factor":3,"refresh_ms":5000},"source_cluster_id":"c","client":{},"sealed":"","state":"paused"}"#;
+        let text = r#"{"settings":{"source":"a:1","topics":{"include":[],"exclude":["x"]},"groups":{"include":[],"exclude":[]},"copies_acls":false,"skips_deleted":false,"max_bytes_per_second":null,"replication_factor":3,"refresh_ms":5000},"source_cluster_id":"c","client":{},"sealed":"","state":"paused"}"#;
         assert_eq!(serde_json::from_str::<Definition>(text).unwrap().to_text(), text);
     }
 }

@@ -132,6 +132,8 @@ pub struct Progress {
     pub problem: Option<String>,
     /// True if the copy no longer fits the source.
     pub has_failed: bool,
+    /// True if the source may have removed tombstones or markers before they were copied.
+    pub may_lack_deletes: bool,
     /// The end of the log before the stop added its markers.
     pub copied_end: Option<i64>,
     /// The number of open transactions that the stop has aborted.

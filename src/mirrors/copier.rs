@@ -112,6 +112,10 @@ impl Copier {
         let (mut routes, mut epochs) = (BTreeMap::<i32, Vec<Route>>::new(), Vec::new());
         for one in led {
             let (key, id) = (one.partition.key(), &one.partition.id);
+            // Without ids, a new topic of that name would seem to fit as soon as it is long enough.
+            if one.tag.source_id.is_zero() && self.mirror.notes.with(key, |note| note.progress.has_failed) {
+                continue;
+            }
             match route(&listing, one) {
                 Ok((leader, route)) => {
                     match seen_epochs.get(&key).map_or(route.source_epoch, |it| route.source_epoch.max(*it)) {

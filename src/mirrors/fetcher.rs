@@ -77,15 +77,25 @@ struct Task {
     active: BTreeMap<Key, (Route, Position)>,
     /// Since when a partition rests.
     resting: BTreeMap<Key, Instant>,
+    /// The source's log start offsets that wait for the high watermark here.
+    starts: BTreeMap<Key, Offset>,
     heard_at: Arc<Mutex<Instant>>,
     unreplicated: Vec<DelayedProduce<()>>,
 }
 
 pub async fn run(mut job: Job) {
     job.assignments.mark_changed();
-    let (session, topics, active, resting, unreplicated) = Default::default();
-    let mut task =
-        Task { job, session, topics, active, resting, heard_at: Arc::new(Mutex::new(monotonic())), unreplicated };
+    let (session, topics, active, resting, starts, unreplicated) = Default::default();
+    let mut task = Task {
+        job,
+        session,
+        topics,
+        active,
+        resting,
+        starts,
+        heard_at: Arc::new(Mutex::new(monotonic())),
+        unreplicated,
+    };
     let mut connection = None;
     loop {
         if task.job.assignments.has_changed().unwrap_or(false) {
@@ -122,6 +132,11 @@ impl Task {
         for (key, route) in &assignment.routes {
             if !self.active.contains_key(key) && !self.resting.contains_key(key) {
                 self.add(route.clone(), Position::of(&route.partition.log()));
+            } else if self.active.contains_key(key)
+                && self.job.mirror.notes.with(*key, |it| it.progress.problem.is_some())
+            {
+                // Only a response that lists the partition clears what another task has noted.
+                self.session.restart_session();
             }
         }
     }
@@ -176,12 +191,15 @@ impl Task {
         let (mut outside, mut bytes) = (Vec::new(), 0);
         for (key, data) in self.topics.partitions(response) {
             bytes += data.records.as_ref().map_or(0, |records| records.len() as u64);
-            if data.error_code == ErrorCode::OffsetOutOfRange.code() {
+            if self.active.get(&key).is_some_and(|(route, position)| is_deposed(route, position)) {
+                self.rest(key, &Obstacle::Passing("the source names a leader that was replaced".to_owned()));
+            } else if data.error_code == ErrorCode::OffsetOutOfRange.code() {
                 outside.extend(self.active.get(&key).cloned());
             } else if let Err(obstacle) = self.append(key, &data).await {
                 self.rest(key, &obstacle);
             }
         }
+        self.follow_starts().await;
         self.realign(connection, outside).await?;
         self.job.mirror.notes.bytes.add(bytes);
         if throttled_ms == 0 {
@@ -222,19 +240,36 @@ impl Task {
             self.active.insert(key, (route.clone(), next));
         }
         let log = partition.log();
-        let start = Offset(data.log_start_offset).min(log.high_watermark());
-        if start > log.start_offset()
-            && let Some(_turn) = partition.write_turn().await
-            && partition.writers() == replication::validate::Writers::Mirror
-            && let Ok(Ok(())) = partition.delete_records(start)
-        {
-            partition.wake_followers();
+        if data.log_start_offset > log.start_offset().0 {
+            self.starts.insert(key, Offset(data.log_start_offset));
         }
-        self.job
-            .mirror
-            .notes
-            .with(key, |note| note.on_copied(log.end_offset(), Offset(data.high_watermark), &self.heard_at));
+        self.job.mirror.notes.with(key, |note| {
+            let is_late = log.config().compact && note.lag_ms() > log.config().delete_retention_ms.unsigned_abs();
+            if is_late
+                && position.last_epoch.is_some()
+                && has_gaps(position.from, bytes)
+                && !note.progress.may_lack_deletes
+            {
+                tracing::warn!(partition = %partition.id, "{}", crate::notes::LACKS_DELETES);
+                note.progress.may_lack_deletes = true;
+            }
+            note.on_copied(log.end_offset(), Offset(data.high_watermark), &self.heard_at);
+        });
         Ok(())
+    }
+
+    async fn follow_starts(&mut self) {
+        for (key, start) in std::mem::take(&mut self.starts) {
+            let Some((Route { partition, .. }, _)) = self.active.get(&key) else { continue };
+            if start > partition.log().high_watermark() {
+                self.starts.insert(key, start);
+            } else if let Some(_turn) = partition.write_turn().await
+                && partition.writers() == replication::validate::Writers::Mirror
+                && let Ok(Ok(())) = partition.delete_records(start)
+            {
+                partition.wake_followers();
+            }
+        }
     }
 
     /// Tells the copier of leader epochs and producer ids that this cluster must stay above.
@@ -281,7 +316,7 @@ impl Task {
         }
     }
 
-    /// Handles partitions whose next offset the source does not have. Only a new copy may skip to its log's start.
+    /// Handles partitions whose next offset the source does not have. A new copy begins at its log's start.
     async fn realign(&mut self, connection: &mut Connection, outside: Vec<(Route, Position)>) -> Result<()> {
         if outside.is_empty() {
             return Ok(());
@@ -292,15 +327,22 @@ impl Task {
                 match starts.get(&route.partition.id).copied().unwrap_or(Err(ErrorCode::UnknownServerError.code())) {
                     Err(code) => Obstacle::of_code(code),
                     Ok(start) if start <= position.from => diverged(),
-                    Ok(from) if position.log_end == Offset(0) => {
-                        self.add(route, Position { from, ..position });
+                    Ok(from)
+                        if position.log_end == Offset(0)
+                            || self.job.mirror.definition.settings.may_skip(&route.partition.id.topic) =>
+                    {
+                        self.add(route, Position { from, last_epoch: None, ..position });
                         continue;
                     }
-                    Ok(start) => Obstacle::Lasting(format!(
-                        "the source has deleted the offsets {} to {} before they were copied",
-                        position.log_end,
-                        start.plus(-1)
-                    )),
+                    Ok(start) => {
+                        self.job.mirror.notes.with(route.partition.key(), |it| {
+                            it.progress.source_end = it.progress.source_end.max(Some(start.0))
+                        });
+                        let (first, last) = (position.log_end, start.plus(-1));
+                        Obstacle::Lasting(format!(
+                            "the source has deleted the offsets {first} to {last} before they were copied"
+                        ))
+                    }
                 };
             self.rest(route.partition.key(), &obstacle);
         }
@@ -308,6 +350,18 @@ impl Task {
     }
 }
 
+/// A broker that is cut off from its controller still leads in an old epoch. Its shorter log proves no divergence.
+fn is_deposed(route: &Route, position: &Position) -> bool {
+    !route.source_id.is_zero() && route.source_epoch.0 >= 0 && Some(route.source_epoch) < position.last_epoch
+}
+
 fn diverged() -> Obstacle {
     Obstacle::Lasting("the logs have diverged: the source has lost records that the copy has".to_owned())
+}
+
+fn has_gaps(mut next: Offset, bytes: &[u8]) -> bool {
+    Batches::new(bytes).map_while(Result::ok).any(|batch| {
+        std::mem::replace(&mut next, batch.next_offset()) < batch.base_offset()
+            || batch.count() <= batch.last_offset_delta()
+    })
 }

@@ -54,9 +54,36 @@ impl Mirror {
         Ok(groups)
     }
 
+    /// Returns the groups here that the source has not listed: their coordinators may be offline, or have just moved.
+    async fn unlisted(
+        &self,
+        source: &mut Cluster,
+        there: &[(i32, ListedGroup)],
+        here: &[(i32, ListedGroup)],
+    ) -> Result<Vec<(i32, ListedGroup)>> {
+        let (filter, mut found) = (self.definition.settings.groups.filter().map_err(refused)?, Vec::new());
+        for (_, group) in here {
+            // The others were not copied, and asking for one could make the source create its offsets topic.
+            let is_copy = group.protocol_type.is_empty() && filter.takes(&group.group_id);
+            if is_copy
+                && there.binary_search_by(|it| it.1.group_id.cmp(&group.group_id)).is_err()
+                && source.has_coordinators(CoordinatorType::Group).await?
+            {
+                match source.coordinator(CoordinatorType::Group, &group.group_id).await {
+                    Err(error) if error.is(ErrorCode::GroupAuthorizationFailed) => {}
+                    coordinator => found.push((coordinator?, group.clone())),
+                }
+            }
+        }
+        Ok(found)
+    }
+
     pub(crate) async fn copy_offsets(&self, mut pass: Pass<'_>) -> Result<Outcome> {
-        let (groups, mut outcome) = (self.groups(pass.source).await?, Outcome::default());
+        let (mut groups, mut outcome) = (self.groups(pass.source).await?, Outcome::default());
         let mut used_here = listed(pass.here).await?;
+        if pass.is_last {
+            groups.extend(self.unlisted(pass.source, &groups, &used_here).await?);
+        }
         used_here.retain(|(_, group)| !group.protocol_type.is_empty());
         let used_here = BTreeSet::from_iter(used_here.into_iter().map(|(_, group)| group.group_id));
         for (coordinator, group) in groups {
@@ -65,11 +92,8 @@ impl Mirror {
                 outcome.warnings.push(format!("the state of the share group {id} is not copied"));
                 continue;
             }
-            match pass.copy(coordinator, id, used_here.contains(&group.group_id)).await {
-                Ok(true) if !["Empty", "Dead", ""].contains(&group.group_state.as_str()) => {
-                    outcome.warnings.push(format!("the group {id} still has members at the source, and will read again here what they commit from now on"));
-                }
-                Ok(_) => {}
+            match pass.copy(coordinator, &group, used_here.contains(&group.group_id)).await {
+                Ok(warning) => outcome.warnings.extend(warning.map(|warning| format!("the group {id} {warning}"))),
                 Err(error) if error.is(ErrorCode::UnknownMemberId) => {
                     outcome.problems.push(format!("group {id}: it has members here, so its offsets cannot be copied"));
                 }
@@ -83,13 +107,26 @@ impl Mirror {
 }
 
 impl Pass<'_> {
-    /// Returns true if the group has records left to read.
-    async fn copy(&mut self, coordinator: i32, group: &str, is_used_here: bool) -> Result<bool> {
+    /// Returns a warning if the group will not go on here where it stops at the source.
+    async fn copy(
+        &mut self,
+        coordinator: i32,
+        listed: &ListedGroup,
+        is_used_here: bool,
+    ) -> Result<Option<&'static str>> {
+        let group = listed.group_id.as_str();
         let mut offsets = self.at_source(coordinator, group).await?;
         let is_behind = offsets.iter().any(|(partition, (offset, _))| Some(offset) < self.ends.get(partition));
         let own = match is_used_here && !offsets.is_empty() {
             true => client::consumer::offsets::committed(self.here, group).await?,
             false => BTreeMap::new(),
+        };
+        let warning = if offsets.iter().any(|(partition, (offset, _))| own.get(partition) > Some(offset)) {
+            Some("has read further here than at the source, and goes on from there; `ottla group seek` sets it back")
+        } else if is_behind && !["Empty", "Dead", ""].contains(&listed.group_state.as_str()) {
+            Some("still has members at the source, and will read again here what they commit from now on")
+        } else {
+            None
         };
         let known = self.known.entry(group.to_owned()).or_default();
         offsets.retain(|partition, entry| {
@@ -101,7 +138,7 @@ impl Pass<'_> {
             commit(self.here, group, &offsets).await?;
             known.extend(offsets);
         }
-        Ok(is_behind)
+        Ok(warning)
     }
 
     async fn at_source(&mut self, coordinator: i32, group: &str) -> Result<Offsets> {

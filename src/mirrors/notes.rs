@@ -11,6 +11,9 @@ use replicas::Partition;
 use replication::follower::TopicIdPartition;
 use telemetry::Counter;
 
+pub const LACKS_DELETES: &str = "the mirror has lagged for longer than delete.retention.ms, so deleted keys and aborted \
+                                 records may live on in the copy: delete the topic here to copy it anew";
+
 #[derive(Default)]
 pub struct Notes(Mutex<BTreeMap<String, Arc<OfMirror>>>);
 

@@ -69,6 +69,13 @@ impl Mirrors {
         self.change(change).await.map(|_| Answer::Done(vec![]))
     }
 
+    fn advertises(&self, address: &client::cluster::Address) -> bool {
+        self.metadata.with_image(|image| {
+            let mut endpoints = image.brokers.values().flat_map(|broker| &broker.end_points);
+            endpoints.any(|it| (&it.host, it.port) == (&address.host, address.port))
+        })
+    }
+
     async fn plan(
         self: &Arc<Self>,
         name: &str,
@@ -103,8 +110,9 @@ impl Mirrors {
             other => other,
         })?;
         let listing = mirror.list(source, None).await?;
-        if listing.cluster_id == self.metadata.cluster_id() {
-            return Err(ClientError::Invalid(format!("the source has this cluster's own id, {}", listing.cluster_id)));
+        // Two clusters from the same image may have the same id.
+        if listing.cluster_id == self.metadata.cluster_id() && listing.brokers.values().any(|it| self.advertises(it)) {
+            return Err(ClientError::Invalid("the source is this cluster itself".to_owned()));
         }
         definition.source_cluster_id.clone_from(&listing.cluster_id);
         let topics = mirror.survey(source, &listing, true).await?.topics;

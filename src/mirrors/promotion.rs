@@ -26,7 +26,7 @@ fn waiting(mut reasons: Vec<String>) -> Result<Answer> {
 
 fn hopeless(topic: &str, problem: &str) -> ClientError {
     ClientError::Invalid(format!(
-        "{topic}: {problem}; take it as it is with `ottla mirror failover --topic`, or delete it here"
+        "{topic}: {problem}; take it as it is with `ottla mirror failover --topic`, or delete it here to have it copied anew"
     ))
 }
 
@@ -60,6 +60,7 @@ impl Mirror {
         }
 
         host::task::sleep_until(still_since.plus(STILLNESS)).await;
+        let mut warnings = Vec::from_iter(crate::status::doubts(&self.status().await.topics));
         let here = &mut self.all.own_cluster().await?;
         self.copy_acls(source, here).await?;
         let outcome =
@@ -83,7 +84,8 @@ impl Mirror {
         }
         self.all.change(Change::Move { mirror: self.name.clone(), topics: names, to: State::Stopping }).await?;
         *self.notes.offsets_copied_at.lock() = Some(monotonic());
-        Ok(Answer::Done(outcome.warnings))
+        warnings.extend(outcome.warnings);
+        Ok(Answer::Done(warnings))
     }
 
     fn left_to_promote(&self, names: &[String]) -> Result<BTreeSet<TopicName>> {

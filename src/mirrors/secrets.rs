@@ -97,6 +97,7 @@ mod tests {
             topics,
             groups,
             copies_acls: false,
+            skips_deleted: false,
             max_bytes_per_second: None,
             replication_factor: None,
             refresh_ms: 100,

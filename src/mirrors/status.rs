@@ -62,6 +62,7 @@ impl Mirror {
                 Err(problem) => status.problems.push(problem),
             }
         }
+        status.problems.extend(doubts(&status.topics));
         status
     }
 
@@ -80,6 +81,14 @@ impl Mirror {
             _ => Err(format!("broker {node} runs no mirrors")),
         }
     }
+}
+
+/// Names the topics that may lack deletes.
+pub fn doubts(topics: &[TopicStatus]) -> impl Iterator<Item = String> {
+    let is_doubted = |topic: &&TopicStatus| {
+        !topic.state.has_ended() && topic.partitions.iter().flatten().any(|it| it.progress.may_lack_deletes)
+    };
+    topics.iter().filter(is_doubted).map(|topic| format!("topic {}: {}", topic.name, crate::notes::LACKS_DELETES))
 }
 
 impl Mirrors {

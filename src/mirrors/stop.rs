@@ -2,8 +2,9 @@
 
 use host::task::sleep;
 use mirroring::{Change, State, Tag};
+use model::Offset;
 use replicas::LeaderAppendError;
-use storage::log::AppendError;
+use storage::log::{AppendError, Log};
 
 use crate::copier::Led;
 use crate::{Mirror, RETRY_PAUSE, Result};
@@ -34,10 +35,14 @@ async fn seal(mirror: &Mirror, Led { partition, epoch, .. }: &Led<'_>) {
         return;
     }
     let Some(_turn) = partition.write_turn().await else { return };
+    let copied_end = copied_end(&partition.log());
     match partition.seal_copy(*epoch, host::clock::now()) {
         Ok((append, aborted)) => mirror.notes.with(key, |note| {
             note.sealed = Some((*epoch, append.appended.last_offset.plus(1)));
-            note.progress.copied_end.get_or_insert(append.appended.first_offset.0);
+            note.progress.copied_end.get_or_insert(copied_end.0);
+            if append.acknowledged.is_some_and(|outcome| outcome.is_err()) {
+                tracing::warn!(partition = %partition.id, "the mirror's stop waits for min.insync.replicas");
+            }
             note.progress.aborted_transactions += aborted;
         }),
         Err(LeaderAppendError::Log(AppendError::Storage(error))) => {
@@ -46,6 +51,16 @@ async fn seal(mirror: &Mirror, Led { partition, epoch, .. }: &Led<'_>) {
         }
         Err(_) => mirror.notes.hinder(key, "its leader is changing, or repairing its log"),
     }
+}
+
+/// Returns the end of the log without the seals of earlier leaders, each of which has a leader epoch of its own.
+fn copied_end(log: &Log) -> Offset {
+    let start_of_seal = |end: &Offset| {
+        let last = log.read(end.plus(-1), 0, *end, true).ok()?.boundaries(*end).ok()?.pop()?;
+        (last.is_control && last.transaction_of.is_none()).then_some(())?;
+        log.leader_epochs().entries().map(|(_, start)| start).filter(|start| start < end).max()
+    };
+    std::iter::successors(Some(log.end_offset()), start_of_seal).last().unwrap_or(Offset(0))
 }
 
 async fn open(mirror: &Mirror) -> Result<()> {

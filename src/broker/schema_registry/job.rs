@@ -14,7 +14,7 @@ use wire::Session;
 use wire::own_fields::{RegistryAnswer, RegistryCall};
 
 use super::copy::View;
-use super::{TIMEOUT, TOPIC};
+use super::{PATIENCE, TIMEOUT, TOPIC};
 use crate::security::Security;
 
 /// The answer to a request that has failed.
@@ -52,7 +52,9 @@ pub struct Job {
     pub call: RegistryCall,
     request: Request,
     rights: Authorization,
-    deadline: Instant,
+    arrived_at: Instant,
+    /// When the latest decision began.
+    deciding_since: Mutex<Instant>,
     memo: Mutex<Memo>,
     deciding: Arc<Semaphore>,
 }
@@ -63,8 +65,9 @@ impl Job {
         let address = call.address.parse().map_err(|_| Code::BadRequest.with("the client has no IP address"))?;
         let mut session = Session::new(address, "".into(), SecurityProtocol::Plaintext);
         session.principal.name.clone_from(&call.user);
-        let (rights, deadline) = (security.registry_authorization(&session), monotonic().plus(TIMEOUT));
-        Ok(Arc::new(Self { call, request, rights, deadline, memo: Mutex::default(), deciding }))
+        let (rights, arrived_at) = (security.registry_authorization(&session), monotonic());
+        let (deciding_since, memo) = (Mutex::new(arrived_at), Mutex::default());
+        Ok(Arc::new(Self { call, request, rights, arrived_at, deciding_since, memo, deciding }))
     }
 
     /// A second delete of `latest` would hit another version.
@@ -80,7 +83,7 @@ impl Job {
 
     /// Leaves the last attempt the time to fail for its own reason.
     pub fn has_time_left(&self) -> bool {
-        monotonic().plus(TIMEOUT / 10) < self.deadline
+        monotonic().plus(TIMEOUT / 10) < self.arrived_at.plus(PATIENCE)
     }
 
     /// Returns the answer if it needs neither the leader nor a thread.
@@ -95,7 +98,9 @@ impl Job {
         let (job, permit) = (self.clone(), self.deciding.clone().acquire_owned().await);
         let decided = host::task::blocking(move || {
             let _permit = permit;
-            job.request.decide(&state, &*job, &mut job.memo.lock())
+            let mut memo = job.memo.lock();
+            *job.deciding_since.lock() = monotonic();
+            job.request.decide(&state, &*job, &mut memo)
         });
         decided.await.map_err(|error| Code::Store.with(error.to_string()))?
     }
@@ -117,6 +122,6 @@ impl Caller for Job {
     }
 
     fn has_time(&self) -> bool {
-        monotonic() < self.deadline
+        monotonic() < self.deciding_since.lock().plus(TIMEOUT)
     }
 }

@@ -19,7 +19,7 @@ const END_OF_MIRROR: ControlRecordType = ControlRecordType::Unknown(0x4f6d);
 pub struct Copied<'a> {
     /// The end of this log when the fetch was sent.
     pub end: Offset,
-    /// The offset that was fetched. It is higher only if this log is empty, and the source's begins there.
+    /// The offset that was fetched. If it is higher, the source's log begins there, and this one starts over.
     pub from: Offset,
     /// Record batches; the last one may be incomplete.
     pub bytes: &'a [u8],
@@ -40,7 +40,7 @@ impl Partition {
             // The source's log may start within a batch.
             let first = Batch::first(copied.bytes).ok().filter(|batch| batch.last_offset() >= copied.from);
             let start = first.map_or(copied.from, |batch| batch.base_offset().clamp(Offset(0), copied.from));
-            if log.start_offset() == copied.end && start != copied.end {
+            if start > copied.end || (start < copied.end && log.start_offset() == copied.end) {
                 if let Some(batch) = first {
                     batch.check_crc()?;
                 }

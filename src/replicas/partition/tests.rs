@@ -238,3 +238,49 @@ fn appends_and_new_metadata_end_a_rest() {
         assert!(case.rest(0, 0).is_none());
     }
 }
+
+fn batch_of_producer(is_transactional: bool) -> Bytes {
+    let (producer_id, producer_epoch, base_sequence) =
+        (model::ProducerId(0), model::ProducerEpoch(0), model::Sequence(0));
+    let mut batch = BatchBuilder::new(BatchSettings {
+        producer_id,
+        producer_epoch,
+        base_sequence,
+        is_transactional,
+        ..BatchSettings::default()
+    });
+    batch.append(None, Some(b"value"), &[], Timestamp(1));
+    batch.build().unwrap()
+}
+
+#[test]
+fn a_copy_keeps_its_epochs_through_an_election_and_its_end_frees_the_producer_ids() {
+    let (case, now, next_epoch) = (Case::new(), Timestamp(1), LeaderEpoch(4));
+    let (partition, log) = (&case.partition, case.partition.log());
+    let allow = |writers| partition.rules.store(Arc::new(Rules { writers, ..Rules::default() }));
+    let copy = |epoch, offset: i64| {
+        let mut bytes = batch_of_producer(true).to_vec();
+        bytes[..8].copy_from_slice(&offset.to_be_bytes());
+        bytes[12..16].copy_from_slice(&1i32.to_be_bytes());
+        partition
+            .append_copied(epoch, &Copied { end: log.end_offset(), from: Offset(offset), bytes: &bytes }, now)
+            .is_ok()
+    };
+    let own = validate(&batch_of_producer(false), &Rules::default(), now).unwrap();
+    let produce = || partition.append(&partition.try_write_turn().unwrap(), &own, None, true, now).ok();
+
+    allow(Writers::Mirror);
+    assert!(copy(EPOCH, 50) && produce().is_none());
+    partition
+        .become_leader(NodeId(1), PartitionLeadership { leader_epoch: next_epoch, ..leadership(8, &[1]) }, 1)
+        .unwrap();
+    assert!(!copy(EPOCH, 51) && copy(next_epoch, 51));
+    assert_eq!(Vec::from_iter(log.leader_epochs().entries()), [(LeaderEpoch(1), Offset(50))]);
+    assert_eq!(partition.end_offset_for_epoch(EPOCH), (LeaderEpoch(1), Offset(52)));
+
+    allow(Writers::EndingMirror);
+    assert!(!copy(next_epoch, 52) && produce().is_none());
+    assert_eq!(partition.seal_copy(next_epoch, now).ok().unwrap().1, 1);
+    allow(Writers::Clients);
+    assert_eq!((log.last_stable_offset(), produce().unwrap().appended.first_offset), (Offset(54), Offset(54)));
+}

@@ -9,6 +9,7 @@ mod groups;
 mod json;
 mod logs;
 mod migrate;
+mod mirror;
 mod moves;
 mod names;
 mod password;

@@ -198,5 +198,5 @@ fn a_topic_takes_only_records_with_a_schema_of_its_subject() {
 fn no_topic_can_demand_a_schema_without_a_registry() {
     let create = "topic create t --config confluent.key.schema.validation=true".split(' ');
     let output = Command::new(OTTLA).args(["run", "--", OTTLA]).args(create).output().unwrap();
-    assert!(String::from_utf8_lossy(&output.stderr).contains("needs ottla.schema.registry.listener"), "{output:?}");
+    assert!(String::from_utf8_lossy(&output.stdout).contains("needs ottla.schema.registry.listener"), "{output:?}");
 }

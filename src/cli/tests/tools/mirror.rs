@@ -1,0 +1,78 @@
+//! `ottla mirror`, between two brokers.
+
+use super::shell::Shell;
+
+const RECORDS: &str = "ottla consume t --from earliest --until latest -f '%o %T %v\\n'";
+
+async fn mirrored(setup: &str, settings: &[(&str, &str)]) -> (Shell, Shell) {
+    let (source, here) = (Shell::start(settings).await, Shell::start(settings).await);
+    source.ok(setup);
+    here.ok(&format!("ottla mirror create m --from {} --refresh 100ms", source.address()));
+    (source, here)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_group_goes_on_at_its_offset_after_a_promotion() {
+    let setup = "ottla topic create t -p 1 && seq 10 | ottla produce t && ottla topic trim t --to-offset 3";
+    let (source, here) = mirrored(setup, &[]).await;
+    let original = source.ok(RECORDS);
+    assert!(original.starts_with("3 "), "{original}");
+    here.until(RECORDS, |copy| copy == original);
+    here.fails("echo x | ottla produce t", "a mirror copies this topic");
+    here.fails("ottla topic alter t --partitions 3", "add partitions at its source");
+    here.fails("ottla mirror delete m", "promote");
+
+    source.ok("ottla group seek g t --to-offset 8 && ottla topic alter t --partitions 2 --config retention.ms=-1");
+    source.ok("ottla topic create late && echo y | ottla produce late");
+    here.ok("ottla mirror promote m && ottla mirror promote m && ottla mirror delete m");
+    assert!(here.ok("ottla topic describe t").contains("retention.ms"));
+    assert_eq!(here.ok("ottla consume late --from earliest --until latest"), "y\n");
+    here.ok("echo 11 | ottla produce t -p 0");
+    assert_eq!(here.ok("ottla consume t -g g --max-messages 3"), "9\n10\n11\n");
+    here.ok("echo x | ottla produce t -p 1");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_copy_outlasts_what_happens_to_its_source() {
+    let (source, here) =
+        mirrored("for t in t u v; do ottla topic create $t -p 1 && seq 3 | ottla produce $t; done", &[]).await;
+    let all = "for t in t u v; do ottla consume $t --from earliest --until latest; done";
+    here.until(all, |copy| copy == "1\n2\n3\n".repeat(3));
+    here.ok("ottla mirror pause m");
+    here.fails("ottla mirror promote m", "resume");
+    source.ok("ottla topic delete t u && ottla topic create u -p 1 --config retention.ms=1 && seq 9 | ottla produce u");
+    source.ok("seq 9 | ottla produce v && ottla topic trim v --to-offset 7");
+    here.ok("ottla mirror resume m");
+    let causes = ["no longer has the topic", "created again", "offsets 3 to 6"];
+    here.until("ottla mirror describe m || true", |shown| causes.iter().all(|cause| shown.contains(cause)));
+    here.fails("ottla mirror promote m", "failover");
+    source.running.stop().await.unwrap();
+    here.ok("ottla mirror failover m && for t in t u v; do echo 4 | ottla produce $t; done");
+    assert_eq!(here.ok(all), "1\n2\n3\n4\n".repeat(3));
+    assert!(!here.ok("ottla topic describe u").contains("retention.ms"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_registry_only_reads_until_its_topic_is_promoted() {
+    let register = |kind: &str| format!(r#"echo '"{kind}"' > s.avsc && ottla schema register {kind}-value s.avsc"#);
+    let (_source, here) = mirrored(&register("int"), &[(config::REGISTRY_LISTENER, "127.0.0.1:0")]).await;
+    here.until("ottla schema list", |shown| shown.contains("int-value"));
+    here.fails(&register("long"), "only reads");
+    here.ok("ottla mirror promote m --topic _schemas");
+    assert!(here.ok(&register("long")).contains("id 2"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_overtaken_copy_goes_on_if_it_may_skip() {
+    let (source, here) = mirrored("ottla topic create t -p 1 && seq 3 | ottla produce t", &[]).await;
+    here.until(RECORDS, |copy| copy.lines().count() == 3);
+    here.ok("ottla mirror pause m");
+    source.ok("seq 9 | ottla produce t && ottla topic trim t --to-offset 7 && ottla topic create u -p 1");
+    source.ok("seq 9 | ottla produce u && ottla topic trim u --all");
+    here.ok(&format!("ottla mirror create m --from {} --replace --skip-deleted", source.address()));
+    here.ok("ottla mirror resume m");
+    let original = source.ok(RECORDS);
+    here.until(RECORDS, |copy| copy == original);
+    here.ok("ottla mirror promote m && echo x | ottla produce u");
+    assert_eq!(here.ok("ottla consume u --from earliest --until latest -f %o"), "10");
+}

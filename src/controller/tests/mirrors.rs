@@ -1,0 +1,92 @@
+//! The state of mirrors.
+
+use metadata::ConfigResource;
+use metadata::records::BrokerFeature;
+use mirroring::{Change, Definition, Settings, State, Tag, TopicCopy};
+use model::NodeId;
+
+use super::kit::*;
+use crate::*;
+
+fn change(script: &mut Script, change: Change) {
+    let epoch = heartbeat(script, 1).epoch;
+    send(script, "", Event::ChangeMirror(ChangeMirror { broker: NodeId(1), epoch, change, topic_ids: vec![id(1)] }));
+}
+
+fn mirror() -> String {
+    "m".to_owned()
+}
+
+fn define_and_copy(script: &mut Script) {
+    let (source, topics, groups, source_cluster_id, client, sealed, source_id, configs) = Default::default();
+    let settings = Settings {
+        source,
+        topics,
+        groups,
+        copies_acls: false,
+        skips_deleted: false,
+        max_bytes_per_second: None,
+        replication_factor: None,
+        refresh_ms: 100,
+    };
+    let definition = Box::new(Definition { settings, source_cluster_id, client, sealed, state: State::Mirroring });
+    change(script, Change::Define { mirror: mirror(), definition, replaces: false });
+    let topics = vec![TopicCopy { name: "t".into(), source_id, partitions: 1, replication_factor: 1, configs }];
+    change(script, Change::Copy { mirror: mirror(), topics });
+}
+
+fn mirrored() -> Script {
+    let (mut script, mut request) = (cluster(0), registration(1));
+    request.features.push(BrokerFeature { name: MIRRORS_FEATURE.into(), ..Default::default() });
+    send(&mut script, "", Event::RegisterBroker(request));
+    send_heartbeat(&mut script, 1);
+    define_and_copy(&mut script);
+    script
+}
+
+fn state(script: &Script) -> Option<State> {
+    Tag::of(script.shard.latest(), "t").map(|tag| tag.state)
+}
+
+#[test]
+fn a_mirror_and_a_broker_without_mirrors_exclude_each_other() {
+    let (old, new) = (&mut cluster(1), &mut mirrored());
+    define_and_copy(old);
+    register(new, 2);
+    assert_eq!((state(old), state(new), new.shard.latest().brokers.size()), (None, Some(State::Mirroring), 1));
+}
+
+#[test]
+fn no_change_of_configs_ends_a_mirror() {
+    let script = &mut mirrored();
+    send(script, "", alter(2, "t", &[(Tag::KEY, 1, None)]));
+    send(script, "", alter(4, "", &[("ottla.mirrors.m", 1, None)]));
+    let keep = |key: &str| vec![(key.to_owned(), Some("2".to_owned()))];
+    let resources =
+        vec![(ConfigResource::topic("t"), keep("retention.ms")), (Definition::resource(), keep("min.insync.replicas"))];
+    send(script, "", Event::AlterConfigs(AlterConfigs { resources, may_alter_logins: true, validate_only: false }));
+    assert_eq!(script.shard.latest().topic_config("t", "retention.ms"), Some("2"));
+    assert_eq!((state(script), Definition::names(script.shard.latest()).count()), (Some(State::Mirroring), 1));
+}
+
+#[test]
+fn a_topic_opens_only_in_the_epochs_of_its_seals_and_is_never_mirrored_again() {
+    let script = &mut mirrored();
+    let open = |epoch| Change::Open { mirror: mirror(), topics: vec![("t".into(), vec![epoch])] };
+    let move_to = |to| Change::Move { mirror: mirror(), topics: vec!["t".into()], to };
+    for (next, expected) in [
+        (Change::Raise { mirror: mirror(), epochs: vec![("t".into(), 0, 5)], producer_id: 7 }, Some(State::Mirroring)),
+        (open(15), Some(State::Mirroring)),
+        (move_to(State::Stopped), Some(State::Stopping)),
+        (move_to(State::Mirroring), Some(State::Stopping)),
+        (Change::Delete { mirror: mirror() }, Some(State::Stopping)),
+        (open(14), Some(State::Stopping)),
+        (open(15), Some(State::Stopped)),
+        (move_to(State::Stopping), Some(State::Stopped)),
+        (Change::Delete { mirror: mirror() }, None),
+    ] {
+        change(script, next.clone());
+        assert_eq!(state(script), expected, "{next:?}");
+    }
+    assert!(script.shard.latest().next_producer_id.unwrap().0 > 7);
+}
