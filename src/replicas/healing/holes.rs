@@ -134,11 +134,11 @@ impl Healing {
         }
         let segments = self.remote.current_segments(key.0, key.1).await.ok()?;
         let lineage = Lineage::new(&log.leader_epochs(), log.end_offset());
-        let below = segments.live_from(&lineage, start).take_while(|it| it.first_offset < local_start);
-        let uncopied = below.last().map_or(start, |it| it.last_offset.plus(1));
-        let mut from = local_start;
-        for node in self.others.of(key)?.into_iter().filter(|_| uncopied < local_start) {
-            from = self.others.report(node, key).await.ok()?.map_or(from, |it| from.min(it.local_start.max(uncopied)));
+        // As a leader, this replica may have copied later segments meanwhile.
+        let uncopied_from = |offset: Offset| segments.first_missing(&lineage, offset.max(start));
+        let (mut from, has_gap) = (local_start, uncopied_from(start) < local_start);
+        for node in self.others.of(key)?.into_iter().filter(|_| has_gap) {
+            from = self.others.report(node, key).await.ok()?.map_or(from, |it| from.min(uncopied_from(it.local_start)));
         }
         if from < local_start {
             on_disk(move || Ok(log.report_missing_head(from, now())?)).await.ok()?;
