@@ -86,7 +86,8 @@ impl Copier {
             self.fetchers.clear();
             self.source = None;
         } else if let Err(error) = self.assign(image, &led).await {
-            let (problem, limit_ms) = (error.to_string(), MAX_PAUSE.as_secs() * 1_000);
+            let (problem, limit_ms) =
+                (format!("its leader at the source cannot be followed: {error}"), MAX_PAUSE.as_secs() * 1_000);
             for key in led.iter().map(|it| it.partition.key()) {
                 if notes.with(key, |note| note.progress.source_end.is_none() || note.lag_ms() > limit_ms) {
                     notes.hinder(key, &problem);

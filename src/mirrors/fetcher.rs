@@ -111,7 +111,7 @@ pub async fn run(mut job: Job) {
         if let Err(error) = task.fetch(&mut connection, &request).await {
             connection = None;
             task.session.restart_session();
-            let obstacle = Obstacle::Passing(error.to_string());
+            let obstacle = Obstacle::Passing(format!("the source: {error}"));
             Vec::from_iter(task.active.keys().copied()).into_iter().for_each(|key| task.rest(key, &obstacle));
         }
     }
@@ -179,6 +179,7 @@ impl Task {
             None => slot.insert(self.job.dialer.connect(&self.job.address, TIMEOUT).await?),
         };
         let limit = self.job.mirror.definition.settings.max_bytes_per_second;
+        self.topics.check_ids(connection)?;
         let request = self.topics.fetch(connection, request, limit);
         let response = connection.call_with_idle_timeout(&request, 3 * TIMEOUT).await;
         let response = response.map_err(|error| ClientError::Connection(format!("{}: {error}", self.job.address)))?;

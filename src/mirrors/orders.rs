@@ -45,8 +45,9 @@ impl Mirrors {
                 return Ok(Answer::Mirrors(all));
             }
             Order::Create { mirror, settings, client, replaces, is_dry_run } => {
+                self.link.catch_up().await?;
                 let (definition, plan) = self.plan(&mirror, *settings, client).await?;
-                if !is_dry_run {
+                if self.is_news(&mirror, &definition, replaces)? && !is_dry_run {
                     self.change(Change::Define { mirror, definition: Box::new(definition), replaces }).await?;
                 }
                 return Ok(Answer::Plan(plan));
@@ -67,6 +68,21 @@ impl Mirrors {
             Order::Delete { mirror } => Change::Delete { mirror },
         };
         self.change(change).await.map(|_| Answer::Done(vec![]))
+    }
+
+    /// Returns false if the mirror is as wanted already. The controller cannot compare encrypted logins.
+    fn is_news(&self, name: &str, new: &Definition, replaces: bool) -> Result<bool> {
+        let Ok(old) = self.metadata.with_image(|image| Definition::of(image, name)) else { return Ok(true) };
+        let essence = |it: &Definition| {
+            (it.settings.clone(), it.source_cluster_id.clone(), secrets::open(&self.metadata.config(), it).ok())
+        };
+        if old.state.has_ended() {
+            Err(ClientError::Invalid(format!("the mirror {name} has stopped: delete it first")))
+        } else if replaces || essence(&old) == essence(new) {
+            Ok(replaces)
+        } else {
+            Err(ClientError::Invalid(format!("the mirror {name} exists; --replace gives it new settings")))
+        }
     }
 
     fn advertises(&self, address: &client::cluster::Address) -> bool {

@@ -77,7 +77,10 @@ impl Steward {
         let (began, ends) = (monotonic(), ends(mirror, &listing).await);
         let outcome =
             mirror.copy_offsets(Pass { source, here, ends: &ends, known: &mut self.committed, is_last: false }).await?;
-        if outcome.problems.is_empty() {
+        let published = mirror.all.metadata.published();
+        let running = Tag::all_of(&published.image, &mirror.name).into_iter().filter(|(_, tag)| !tag.state.has_ended());
+        if outcome.problems.is_empty() && running.map(|(topic, _)| topic.partitions.size()).sum::<usize>() == ends.len()
+        {
             *mirror.notes.offsets_copied_at.lock() = Some(began);
         }
         self.problems.extend(outcome.problems);

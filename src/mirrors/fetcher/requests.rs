@@ -21,6 +21,8 @@ const MAX_BYTES: u64 = 16 << 20;
 const MAX_PARTITION_BYTES: i32 = 4 << 20;
 /// From this version on, the source compares the last leader epoch (KIP-595).
 const WITH_LAST_EPOCH: i16 = 12;
+/// From this version on, a fetch has the ids of topics (KIP-516).
+const WITH_IDS: i16 = 13;
 
 /// Where a copy goes on.
 #[derive(Clone, Copy)]
@@ -73,9 +75,19 @@ pub struct Topics {
 impl Topics {
     pub fn add(&mut self, route: &Route) {
         let (name, id) = (&route.partition.id.topic, route.partition.topic_id);
-        self.at_source.insert(id, (topic_name(name), route.source_id));
+        if let Some((_, before)) = self.at_source.insert(id, (topic_name(name), route.source_id)) {
+            self.by_source_id.remove(&before);
+        }
         self.by_name.insert(name.clone(), id);
         self.by_source_id.insert(route.source_id, id);
+    }
+
+    pub fn check_ids(&self, connection: &Connection) -> Result<()> {
+        if self.by_source_id.contains_key(&TopicId::ZERO) && connection.serves(FetchRequest::KEY, WITH_IDS) {
+            let message = "its topics have no ids: raise its inter.broker.protocol.version to 2.8 or more";
+            return Err(client::ClientError::Invalid(message.to_owned()));
+        }
+        Ok(())
     }
 
     pub fn fetch(
