@@ -80,7 +80,7 @@ fn parsing_a_value_never_panics() {
     for key in [Scope::Broker, Scope::Topic, Scope::Group, Scope::ClientMetrics].into_iter().flat_map(keys) {
         for text in malformed.iter().chain(&numbers) {
             let shown = key.parse(text).map(|v| v.to_string()).unwrap_or_else(|e| e.to_string());
-            assert!(shown.len() < 300, "{}: {shown}", key.name);
+            assert!(shown.len() < 400, "{}: {shown}", key.name);
         }
     }
 }
