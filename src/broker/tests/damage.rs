@@ -1,6 +1,10 @@
 //! A damaged replica is repaired from the others, and meanwhile harms none of them.
 
-use kafka_protocol::messages::{AlterReplicaLogDirsRequest, BrokerId, ElectLeadersRequest};
+use client::protocol::string;
+use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
+use kafka_protocol::messages::{
+    AlterReplicaLogDirsRequest, BrokerId, ElectLeadersRequest, IncrementalAlterConfigsRequest,
+};
 use model::batch::{Batch, HEADER_LENGTH};
 use model::{ErrorCode, Offset};
 use wire::own_fields::{self, PartitionId, ReplicaOrder, ReplicaOrders};
@@ -185,6 +189,35 @@ fn the_only_replica_is_repaired_from_remote_storage() {
     damage_record(&lab, 1, "t", 2);
     assert!(!serves(&lab, 1, 2));
     lab.within(5 * SECOND, "the record is back", || serves(&lab, 1, 2));
+}
+
+#[test]
+fn a_leader_gets_its_lost_first_segment_back_although_it_has_copied_later_ones() {
+    let configs =
+        [("remote.storage.enable", "true"), ("internal.segment.bytes", "100"), ("remote.log.copy.disable", "true")];
+    let lab = with_records(TIERS, &[1, 2, 3], &configs);
+    let path = first_segment(&lab, 1, "t").unwrap();
+    // The search for the lost records waits for broker 3.
+    [3, 1].into_iter().for_each(|id| lab.node(id).kill());
+    lab.node(1).inspect(|| host::fs::remove_file(path)).unwrap();
+    lab.restart(1);
+    lab.world.run_for(20 * SECOND);
+    lab.call(2, 2, &ElectLeadersRequest::default().with_topic_partitions(None));
+    lab.within(SECOND, "broker 1 is elected", || lab.leader(2, "t") == Some(1));
+
+    let set = |(name, value)| AlterableConfig::default().with_name(string(name)).with_value(Some(string(value)));
+    let configs = [("remote.log.copy.disable", "false"), ("local.retention.bytes", "0")].map(set).into();
+    let topic =
+        AlterConfigsResource::default().with_resource_type(2).with_resource_name(string("t")).with_configs(configs);
+    assert_eq!(
+        lab.call(2, 1, &IncrementalAlterConfigsRequest::default().with_resources(vec![topic])).responses[0].error_code,
+        0
+    );
+    lab.within(90 * SECOND, "the later segments leave its disk", || stored(&lab, 1, ".log").is_empty());
+    assert!(!serves(&lab, 1, 0));
+    lab.restart(3);
+    lab.within(60 * SECOND, "the first segment reaches the store", || first_segment(&lab, 2, "t").is_none());
+    lab.within(5 * SECOND, "all records can be read", || (0..6).all(|offset| serves(&lab, 1, offset)));
 }
 
 #[test]

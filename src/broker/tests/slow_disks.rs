@@ -9,8 +9,8 @@ use kafka_protocol::messages::alter_replica_log_dirs_request::{AlterReplicaLogDi
 use kafka_protocol::messages::describe_quorum_request::TopicData;
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::{
-    AlterPartitionReassignmentsRequest, AlterReplicaLogDirsRequest, DeleteTopicsRequest, DescribeQuorumRequest,
-    FindCoordinatorRequest, InitProducerIdRequest, ListGroupsRequest, ListOffsetsRequest,
+    AlterPartitionReassignmentsRequest, AlterReplicaLogDirsRequest, DeleteTopicsRequest, DescribeClusterRequest,
+    DescribeQuorumRequest, FindCoordinatorRequest, InitProducerIdRequest, ListGroupsRequest, ListOffsetsRequest,
 };
 use model::batch::BatchSettings;
 use model::{ErrorCode, ProducerEpoch, ProducerId, Sequence};
@@ -283,4 +283,26 @@ fn a_partition_whose_log_cannot_be_created_gets_another_leader() {
     lab.create("t", 1, &[1, 2, 3], &[]);
     lab.within(7 * SECOND, "broker 2 takes a write", || lab.write(2, "t", 0, ALL).0 == 0);
     lab.within(30 * SECOND, "broker 1 has the record", || lab.fetch(1, "t") == (0, 1));
+}
+
+#[test]
+fn the_schema_registry_goes_on_while_the_disk_of_its_leader_stalls() {
+    use wire::own_fields::{self, RegistryAnswer, RegistryCall};
+    let lab = Lab::with(&[4], "ottla.schema.registry.listener=:8081");
+    lab.create("_schemas", 1, &[1, 2, 3], &[("cleanup.policy", "compact")]);
+    let id_of = |broker: i32, kind: &str| {
+        let (target, body) = (format!("/subjects/{kind}/versions"), format!(r#"{{"schema":"\"{kind}\""}}"#).into());
+        let call = RegistryCall { method: "POST".into(), target, body, ..RegistryCall::default() };
+        let pending =
+            lab.send(broker, 1, &DescribeClusterRequest::default().with_unknown_tagged_fields(own_fields::with(&call)));
+        lab.within(25 * SECOND, "the registry answers", || pending.lock().is_some());
+        let answer: RegistryAnswer = own_fields::get(&pending.lock().take().unwrap().unknown_tagged_fields).unwrap();
+        let text = String::from_utf8_lossy(&answer.body).into_owned();
+        text.split_once(r#""id":"#).map_or(text.clone(), |(_, rest)| rest[..1].to_owned())
+    };
+    assert_eq!(id_of(2, "int"), "1");
+    lab.freeze(lab.dir_of("_schemas", 0), 60 * SECOND);
+    assert_eq!([id_of(2, "long"), id_of(3, "bytes"), id_of(1, "int")], ["2", "3", "1"]);
+    lab.world.run_for(70 * SECOND);
+    assert_eq!([id_of(1, "bytes"), id_of(1, "float")], ["3", "4"]);
 }
