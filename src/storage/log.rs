@@ -14,6 +14,7 @@ mod config;
 mod copy;
 mod damage;
 mod divergence;
+mod epoch_file;
 mod error;
 mod files;
 mod flush;
@@ -116,9 +117,7 @@ pub struct Log {
     first_unstable: AtomicI64,
     recovery_point: AtomicI64,
     epochs: RwLock<EpochCache>,
-    /// True if `leader-epoch-checkpoint` is outdated. The file is updated before the next append. The delay is safe:
-    /// the epochs that the file lacks have no records yet, so no replica needs them.
-    epochs_unwritten: AtomicBool,
+    epoch_file: Mutex<epoch_file::EpochFile>,
     writer: Mutex<Writer>,
     /// Changed under `writer` too, except when the high watermark advances, which must not wait for a write.
     producers: Mutex<Producers>,

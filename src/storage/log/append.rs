@@ -3,7 +3,6 @@
 
 use std::io::{self, IoSlice};
 use std::ops::RangeInclusive;
-use std::sync::atomic::Ordering;
 
 use model::batch::{Batch, BatchError, Batches, LEADER_EPOCH_AT};
 use model::{LeaderEpoch, Offset, Timestamp};
@@ -11,6 +10,7 @@ use replication::AppendOrigin;
 use replication::producers::{BatchCheck, ProducerError};
 use replication::validate::{BatchInfo, Validated};
 
+use super::epoch_file::EpochFile;
 use super::positions::Mark;
 use super::{AppendError, Log, LogEnd, StorageError, Writer};
 
@@ -151,7 +151,7 @@ impl Log {
         if placed.first().is_some_and(|first| Some(first.info.leader_epoch) < self.latest_epoch())
             && self.epochs.write().truncate_from_end(end)
         {
-            self.epochs_unwritten.store(true, Ordering::Release);
+            *self.epoch_file.lock() = EpochFile::Outdated;
         }
         let at = placed.last().map_or(0, |last| last.info.at + last.info.len);
         let slices = [IoSlice::new(bytes.get(..at).unwrap_or_default())];
@@ -164,11 +164,7 @@ impl Log {
     /// when this replica becomes the leader, while nothing appends or truncates. Waits for no disk.
     pub fn begin_epoch(&self, epoch: LeaderEpoch) -> Result<(), StorageError> {
         self.check_online()?;
-        // Defer the checkpoint write until the log is appended to or closed: thousands of partitions can get a new
-        // epoch at once when a broker starts.
-        if self.epochs.write().assign(epoch, self.end_offset()) {
-            self.epochs_unwritten.store(true, Ordering::Release);
-        }
+        self.add_epoch(epoch, self.end_offset());
         Ok(())
     }
 
@@ -192,7 +188,6 @@ impl Log {
         let bytes: u64 = slices.iter().map(|slice| slice.len() as u64).sum();
         let newest = placed.iter().map(|batch| batch.info.max_timestamp).max().unwrap_or(Timestamp::NONE);
         self.roll_if_needed(writer, bytes, first.base, last.last(), newest, now)?;
-        // Write the epoch to `leader-epoch-checkpoint` before writing the epoch's first record.
         match epoch_start {
             Some((epoch, start)) => self.assign_epoch(writer, epoch, start)?,
             None => {

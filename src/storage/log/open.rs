@@ -9,6 +9,7 @@ use arc_swap::ArcSwap;
 use host::sync::{Mutex, RwLock};
 use model::{Offset, Timestamp, TopicId, TopicPartition};
 
+use super::epoch_file::EpochFile;
 use super::files::PartitionDir;
 use super::flush::Unsynced;
 use super::recovery::{LoadedLog, LogLoader};
@@ -158,7 +159,7 @@ impl Log {
             first_unstable: AtomicI64::new(i64::MAX),
             recovery_point: AtomicI64::new(loaded.recovery_point.0),
             epochs: RwLock::new(loaded.epochs),
-            epochs_unwritten: AtomicBool::new(loaded.epochs_changed),
+            epoch_file: Mutex::new(if loaded.epochs_changed { EpochFile::Outdated } else { EpochFile::Current }),
             producers: Mutex::new(loaded.producers),
             writer: Mutex::new(Writer {
                 snapshots: loaded.snapshots,

@@ -4,10 +4,10 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use model::{LeaderEpoch, Offset, Timestamp};
+use model::{Offset, Timestamp};
 
 use super::segment::Segment;
-use super::{Log, LogEnd, StorageError, Writer, files};
+use super::{Log, LogEnd, StorageError, Writer};
 
 impl Log {
     /// Rolls a new segment at the log end offset. Does nothing if the active segment is empty.
@@ -103,34 +103,5 @@ impl Log {
         self.disk.note_change();
         tracing::debug!(dir = %self.dir().display(), %base, "rolled a new segment");
         Ok(())
-    }
-
-    /// If `epoch` is new, records that it starts at `start`. In any case, writes `leader-epoch-checkpoint` if it is
-    /// outdated.
-    pub(super) fn assign_epoch(
-        &self,
-        writer: &mut Writer,
-        epoch: LeaderEpoch,
-        start: Offset,
-    ) -> Result<(), StorageError> {
-        // Check before taking the write lock, which blocks readers: the epoch is usually unchanged.
-        if self.latest_epoch() != Some(epoch) && self.epochs.write().assign(epoch, start) {
-            self.epochs_unwritten.store(true, Ordering::Release);
-        }
-        self.write_epochs_if_changed(writer).map_err(|error| self.fail(error))
-    }
-
-    /// Writes `leader-epoch-checkpoint` if it is outdated.
-    pub(super) fn write_epochs_if_changed(&self, writer: &mut Writer) -> io::Result<()> {
-        if self.epochs_unwritten.load(Ordering::Acquire) { self.write_epochs(writer) } else { Ok(()) }
-    }
-
-    /// Writes `leader-epoch-checkpoint`. The file is not synced here: the next flush syncs it, and only then advances
-    /// the recovery point. After a power cut, recovery restores any missing epochs from the batch headers.
-    pub(super) fn write_epochs(&self, writer: &mut Writer) -> io::Result<()> {
-        writer.unsynced.epochs = true;
-        self.epochs_unwritten.store(false, Ordering::Release);
-        let text = self.epochs.read().to_checkpoint();
-        files::write_epochs(&self.partition_dir, &text, &self.config.load())
     }
 }

@@ -61,6 +61,12 @@ impl Log {
         self.retry_or_suspect(|culprit| self.find_max_timestamp(culprit))
     }
 
+    /// Returns the largest timestamp of the last segment that has one. Reads no file.
+    pub fn latest_timestamp(&self) -> Option<Timestamp> {
+        let segments = self.segments_from(self.start_offset());
+        segments.iter().rev().map(|segment| segment.max_timestamp_so_far().timestamp).find(|it| it.0 >= 0)
+    }
+
     fn find_max_timestamp(&self, culprit: &Culprit) -> Result<TimestampAndOffset, ReadError> {
         let log_end = *self.log_end.read();
         let segments = self.segments_from(self.start_offset());

@@ -154,7 +154,10 @@ impl LogManager {
     /// one is noticed as soon.
     fn checkpoint_high_watermarks(&self, dir: &Arc<LogDir>) {
         if dir.disk().has_new_high_watermarks.take() {
-            let _ = self.write_checkpoint(dir, checkpoints::HIGH_WATERMARK);
+            self.for_logs(dir, Log::has_unstored_epochs, |log, _| log.store_epochs());
+            if dir.is_online() {
+                let _ = self.write_checkpoint(dir, checkpoints::HIGH_WATERMARK);
+            }
         } else if let Some(directory) = self.directory(dir)
             && dir.watch(directory.checkpoints.try_writing()).is_err()
         {
