@@ -32,6 +32,8 @@ pub struct Connection {
     is_broken: bool,
     /// The result of [`Connection::negotiate`]; `None` before the first call.
     peer_versions: Option<PeerVersions>,
+    /// An API, and the version that is sent in place of the negotiated one.
+    pinned: Option<(i16, i16)>,
 }
 
 /// The time limit of a call.
@@ -68,6 +70,7 @@ impl Connection {
             expected: 0,
             is_broken: false,
             peer_versions: None,
+            pinned: None,
         })
     }
 
@@ -107,6 +110,11 @@ impl Connection {
         self.peer_versions.as_ref().is_some_and(|versions| versions.serves(key, version))
     }
 
+    /// Sends this version of an API from now on, if the peer serves it.
+    pub fn pin_version(&mut self, key: i16, version: i16) {
+        self.pinned = self.serves(key, version).then_some((key, version));
+    }
+
     /// Returns true if the connection cannot be used any more.
     pub fn is_broken(&self) -> bool {
         self.is_broken
@@ -121,6 +129,7 @@ impl Connection {
     async fn call_within<R: ClientRequest>(&mut self, request: &R, limit: Limit) -> io::Result<R::Response> {
         let version = self.peer_versions(limit).await?.choose(request);
         let version = version.map_err(|error| io::Error::new(io::ErrorKind::Unsupported, error))?;
+        let version = self.pinned.filter(|(key, _)| *key == R::KEY).map_or(version, |(_, pinned)| pinned);
         let id = self.next_correlation_id();
         let downgraded = request.downgraded(version);
         let sent = downgraded.as_ref().unwrap_or(request);

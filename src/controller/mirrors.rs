@@ -4,8 +4,10 @@ mod topics;
 
 use metadata::records::{BrokerFeature, PartitionRecord, ProducerIdsRecord};
 use metadata::{ConfigResource, Image, Record};
-use mirroring::{Change, Changed, Definition, Refusal, State, Tag};
-use model::{BrokerEpoch, ErrorCode, LeaderEpoch, NodeId, PartitionEpoch, PartitionIndex, ProducerId, TopicId};
+use mirroring::{Change, Changed, Definition, Leadership, Refusal, State, Tag, starts};
+use model::{
+    BrokerEpoch, ErrorCode, LeaderEpoch, NodeId, PartitionEpoch, PartitionIndex, ProducerId, TopicId, TopicPartition,
+};
 
 use crate::configs::{LONGEST_VALUE, config_record};
 use crate::topics::policy;
@@ -57,7 +59,16 @@ impl Controller {
             Change::Copy { mirror, topics } => self.copy_topics(image, &mirror, topics.iter().zip(topic_ids), failures),
             Change::Move { mirror, topics, to } => move_to(image, &mirror, &topics, to),
             Change::Open { mirror, topics } => {
-                Ok(topics.iter().filter_map(|(name, epochs)| open(image, &mirror, name, epochs)).collect())
+                Ok(topics.iter().filter_map(|(name, epochs)| open(image, &mirror, name, epochs)).flatten().collect())
+            }
+            Change::Skip { mirror, starts } => {
+                let current = starts.iter().filter_map(|(by, start)| Some((copied(image, &mirror, by)?.0, *start)));
+                let configs = starts::raised(image, current.collect()).into_iter();
+                Ok(configs.map(|(topic, key, value)| topic_record(&topic, &key, Some(value))).collect())
+            }
+            Change::Overtake { mirror, by, deletes } => {
+                let news = copied(image, &mirror, &by).filter(|(_, tag)| tag.deletes < deletes);
+                Ok(Vec::from_iter(news.map(|(id, tag)| tag_record(&id.topic, Some(Tag { deletes, ..tag })))))
             }
             Change::Raise { mirror, epochs, producer_id } => {
                 let mut records = Vec::from_iter(epochs.iter().filter_map(|it| raise_epoch(image, &mirror, it)));
@@ -112,7 +123,19 @@ fn definition_record(name: &str, definition: Option<&Definition>) -> Record {
 }
 
 fn tag_record(topic: &str, tag: Option<Tag<'_>>) -> Record {
-    config_record(&ConfigResource::topic(topic), Tag::KEY, tag.map(|tag| tag.to_string())).into()
+    topic_record(topic, Tag::KEY, tag.map(|tag| tag.to_string()))
+}
+
+fn topic_record(topic: &str, key: &str, value: Option<String>) -> Record {
+    config_record(&ConfigResource::topic(topic), key, value).into()
+}
+
+/// Returns the partition, if it is still being copied in that leader epoch.
+fn copied<'a>(image: &'a Image, mirror: &str, by: &Leadership) -> Option<(TopicPartition, Tag<'a>)> {
+    let topic = image.topic_by_id(by.topic_id.parse().ok()?)?;
+    topic.partitions.get(&PartitionIndex(by.partition)).filter(|it| it.leader_epoch.0 == by.epoch)?;
+    let tag = Tag::of(image, &topic.name).filter(|tag| tag.mirror == mirror && tag.state == State::Mirroring)?;
+    Some((TopicPartition::new(topic.name.clone(), by.partition), tag))
 }
 
 fn define(image: &Image, name: &str, mut definition: Definition, replaces: bool) -> Result<Vec<Record>, Refusal> {
@@ -179,10 +202,14 @@ fn move_to(image: &Image, name: &str, names: &[String], to: State) -> Result<Vec
 }
 
 /// A later leader seals again, and would then forget the first new producers.
-fn open(image: &Image, mirror: &str, name: &str, sealed_in: &[i32]) -> Option<Record> {
+fn open(image: &Image, mirror: &str, name: &str, sealed_in: &[i32]) -> Option<Vec<Record>> {
     let tag = Tag::of(image, name).filter(|tag| tag.mirror == mirror && tag.state == State::Stopping)?;
     let epochs = image.topic(name)?.partitions.values().map(|partition| &partition.leader_epoch.0);
-    epochs.eq(sealed_in).then(|| tag_record(name, Some(Tag { state: State::Stopped, ..tag })))
+    // The seals are committed, so no leader needs the starts any more.
+    let forgotten = starts::keys(image, name).into_iter().map(|key| topic_record(name, key, None));
+    epochs
+        .eq(sealed_in)
+        .then(|| forgotten.chain([tag_record(name, Some(Tag { state: State::Stopped, ..tag }))]).collect())
 }
 
 /// A PartitionChangeRecord could add only one.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Definition, State};
+use crate::{Definition, Deletes, State};
 
 /// A change to the metadata. Its first field is the name of the mirror.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -19,10 +19,25 @@ pub enum Change {
     Copy { mirror: String, topics: Vec<TopicCopy> },
     /// Raises the leader epochs of partitions, and the next producer id, above these.
     Raise { mirror: String, epochs: Vec<(String, i32, i32)>, producer_id: i64 },
+    /// Stores the offsets that partitions are about to skip to.
+    Skip { mirror: String, starts: Vec<(Leadership, i64)> },
+    /// Stores that the source's compaction has overtaken a partition.
+    Overtake { mirror: String, by: Leadership, deletes: Deletes },
     /// Pauses, resumes or begins to stop `topics`; if that is empty, all of them and the mirror.
     Move { mirror: String, topics: Vec<String>, to: State },
     /// Opens topics that are stopping, if their partitions are still in the leader epochs in which they were sealed.
     Open { mirror: String, topics: Vec<(String, Vec<i32>)> },
+}
+
+/// A partition as its leader knows it. The word of a deposed leader changes nothing.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Leadership {
+    /// The id of the topic here.
+    pub topic_id: String,
+    /// The index.
+    pub partition: i32,
+    /// The leader epoch.
+    pub epoch: i32,
 }
 
 /// The topics that could not be changed, each with the reason.
@@ -39,6 +54,9 @@ pub struct TopicCopy {
     pub partitions: i32,
     /// Only for a new topic.
     pub replication_factor: i16,
+    /// The time, which a new topic keeps.
+    #[serde(default)]
+    pub now_ms: i64,
     /// The configs to set or to remove.
     pub configs: BTreeMap<String, Option<String>>,
 }

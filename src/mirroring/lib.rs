@@ -6,14 +6,17 @@
 mod changes;
 mod configs;
 mod definition;
+mod deletes;
 mod field;
 mod offsets;
 mod orders;
+pub mod starts;
 mod tag;
 
-pub use changes::{Change, Changed, TopicCopy};
+pub use changes::{Change, Changed, Leadership, TopicCopy};
 pub use configs::{SourceConfigs, config_changes};
 pub use definition::{Definition, Filter, Selection, Settings, check_name};
+pub use deletes::{Backlog, Deletes, has_gaps};
 pub use field::{Fields, Message, Refusal, TAG};
 pub use offsets::offset_to_commit;
 pub use orders::{Answer, MirrorStatus, Order, PartitionStatus, Plan, PlannedTopic, Progress, TopicStatus};
@@ -24,5 +27,5 @@ pub const CLIENT_ID: &str = "ottla-mirror";
 
 /// Returns true for a config that holds the state of a mirror.
 pub fn is_state_key(key: &str) -> bool {
-    key == Tag::KEY || key.starts_with(Definition::PREFIX)
+    key == Tag::KEY || key.starts_with(starts::PREFIX) || key.starts_with(Definition::PREFIX)
 }

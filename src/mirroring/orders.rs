@@ -132,7 +132,7 @@ pub struct Progress {
     pub problem: Option<String>,
     /// True if the copy no longer fits the source.
     pub has_failed: bool,
-    /// True if the source may have removed tombstones or markers before they were copied.
+    /// True if the topic has [`Deletes::Skipped`](crate::Deletes::Skipped).
     pub may_lack_deletes: bool,
     /// The end of the log before the stop added its markers.
     pub copied_end: Option<i64>,
@@ -144,6 +144,18 @@ impl PartitionStatus {
     /// Returns the number of offsets that the copy lacks, if that is known.
     pub fn lag(&self) -> Option<i64> {
         self.progress.source_end.map(|end| end.saturating_sub(self.progress.copied_end.unwrap_or(self.end)).max(0))
+    }
+
+    /// Says why this is not all that the source has, whose log ends at `end` and may have an open transaction.
+    pub fn lack(&self, end: i64, is_stable: bool) -> Option<String> {
+        Some(match &self.progress.problem {
+            Some(problem) => problem.clone(),
+            None if self.end < end => format!("{} offsets are left to copy", end - self.end),
+            None if self.end > end => "producers still write to the source".to_owned(),
+            None if self.progress.source_end.is_none() => "its leader has not heard from the source yet".to_owned(),
+            None if !is_stable => "a transaction is open at the source".to_owned(),
+            None => return None,
+        })
     }
 }
 

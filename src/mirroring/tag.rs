@@ -3,8 +3,10 @@
 use std::fmt;
 
 use metadata::{Image, Topic};
-use model::TopicId;
+use model::{Timestamp, TopicId};
 use serde::{Deserialize, Serialize};
+
+use crate::Deletes;
 
 /// The state of a mirrored topic. That of a mirror says whether it takes on new topics.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -37,7 +39,7 @@ impl State {
     }
 }
 
-/// The value of [`Tag::KEY`], stored as `MIRROR,STATE,SOURCE_TOPIC_ID`.
+/// The value of [`Tag::KEY`], stored as `MIRROR,STATE,SOURCE_TOPIC_ID,SINCE,DELETES`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Tag<'a> {
     /// The name of the mirror.
@@ -46,6 +48,10 @@ pub struct Tag<'a> {
     pub state: State,
     /// The id of the topic at the source; zero if that has no ids.
     pub source_id: TopicId,
+    /// When the topic was created here; 0 if that is not known.
+    pub since: Timestamp,
+    /// Whether it has the source's tombstones and markers.
+    pub deletes: Deletes,
 }
 
 impl<'a> Tag<'a> {
@@ -58,7 +64,11 @@ impl<'a> Tag<'a> {
         let (mirror, state) = (parts.next()?, parts.next());
         let state = [State::Mirroring, State::Stopping, State::Stopped].into_iter().find(|it| Some(it.name()) == state);
         let source_id = parts.next().and_then(|id| id.parse().ok()).unwrap_or_default();
-        Some(Self { mirror, state: state.unwrap_or(State::Paused), source_id })
+        let since = Timestamp(parts.next().and_then(|ms| ms.parse().ok()).unwrap_or(0));
+        let deletes = parts.next().map_or(Deletes::Copied, |name| {
+            [Deletes::Copied, Deletes::Skipped].into_iter().find(|it| it.name() == name).unwrap_or(Deletes::Overtaken)
+        });
+        Some(Self { mirror, state: state.unwrap_or(State::Paused), source_id, since, deletes })
     }
 
     /// Returns the topics of all mirrors.
@@ -79,6 +89,6 @@ impl<'a> Tag<'a> {
 
 impl fmt::Display for Tag<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{},{},{}", self.mirror, self.state.name(), self.source_id)
+        write!(f, "{},{},{},{},{}", self.mirror, self.state.name(), self.source_id, self.since.0, self.deletes.name())
     }
 }

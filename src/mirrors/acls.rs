@@ -1,4 +1,6 @@
-//! Adds the source's ACLs here. None is removed: an ACL does not say who has added it.
+//! Adds the source's ACLs here. None is removed: before a move, producers may lose their rights at the source.
+
+use std::collections::BTreeSet;
 
 use client::cluster::Cluster;
 use client::error;
@@ -48,35 +50,41 @@ fn identity(acl: &AclCreation) -> ([i8; 4], [&str; 3]) {
 }
 
 impl Mirror {
-    /// Adds those that cover a mirrored topic or a selected group, and those of transactional ids.
-    pub(crate) async fn copy_acls(&self, source: &mut Cluster, here: &mut Cluster) -> Result<()> {
+    /// Adds those that cover a mirrored topic or a selected group, and those of transactional ids. Returns a warning for
+    /// each principal that has such an ACL only here.
+    pub(crate) async fn copy_acls(&self, source: &mut Cluster, here: &mut Cluster) -> Result<BTreeSet<String>> {
         if !self.definition.settings.copies_acls {
-            return Ok(());
+            return Ok(BTreeSet::new());
         }
         let (mut missing, present, groups) = (all_of(source).await?, all_of(here).await?, self.groups(source).await?);
         let (published, filter) =
             (self.all.metadata.published(), self.definition.settings.groups.filter().map_err(refused)?);
         let topics = Tag::all_of(&published.image, &self.name);
-        let present = std::collections::BTreeSet::from_iter(present.iter().map(identity));
-        missing.retain(|acl| {
+        let is_selected = |acl: &AclCreation| {
             let (pattern, is_on) = (acl.resource_name.as_str(), |kind: ResourceType| acl.resource_type == kind as i8);
             let covers = |name: &str| match acl.resource_pattern_type == PatternType::Prefixed as i8 {
                 true => name.starts_with(pattern),
                 false => pattern == "*" || pattern == name,
             };
-            !present.contains(&identity(acl))
-                && (is_on(ResourceType::TransactionalId)
-                    || (is_on(ResourceType::Group)
-                        && (filter.takes(pattern) || groups.iter().any(|it| covers(&it.1.group_id))))
-                    || (is_on(ResourceType::Topic)
-                        && topics.iter().any(|(it, tag)| tag.state == State::Mirroring && covers(&it.name))))
-        });
+            is_on(ResourceType::TransactionalId)
+                || (is_on(ResourceType::Group)
+                    && (filter.takes(pattern) || groups.iter().any(|it| covers(&it.1.group_id))))
+                || (is_on(ResourceType::Topic)
+                    && topics.iter().any(|(it, tag)| tag.state == State::Mirroring && covers(&it.name)))
+        };
+        let at_source = BTreeSet::from_iter(missing.iter().map(identity));
+        let only_here = present.iter().filter(|acl| !at_source.contains(&identity(acl)) && is_selected(acl));
+        let warnings = BTreeSet::from_iter(only_here.map(|AclCreation { principal, resource_name, .. }| {
+            format!("{principal} has an ACL on {resource_name} that the source does not have")
+        }));
+        let present = BTreeSet::from_iter(present.iter().map(identity));
+        missing.retain(|acl| !present.contains(&identity(acl)) && is_selected(acl));
         // Denials have the lower code, and go first.
         missing.sort_by_key(|acl| acl.permission_type);
         for chunk in missing.chunks(CHUNK) {
             let response = here.call(&CreateAclsRequest::default().with_creations(chunk.to_vec())).await?;
             response.results.iter().try_for_each(|it| error::check(it.error_code, it.error_message.as_deref()))?;
         }
-        Ok(())
+        Ok(warnings)
     }
 }

@@ -3,6 +3,7 @@
 //! After any error, a partition rests until the copier has looked at the source again. So a topic that was created anew
 //! is noticed, even if the source's fetches have only names.
 
+mod removals;
 mod requests;
 
 use std::collections::BTreeMap;
@@ -179,7 +180,9 @@ impl Task {
             None => slot.insert(self.job.dialer.connect(&self.job.address, TIMEOUT).await?),
         };
         let limit = self.job.mirror.definition.settings.max_bytes_per_second;
-        self.topics.check_ids(connection)?;
+        if request.epoch <= 0 {
+            self.topics.choose_version(connection);
+        }
         let request = self.topics.fetch(connection, request, limit);
         let response = connection.call_with_idle_timeout(&request, 3 * TIMEOUT).await;
         let response = response.map_err(|error| ClientError::Connection(format!("{}: {error}", self.job.address)))?;
@@ -190,7 +193,9 @@ impl Task {
         }
         wait_for_isr(std::mem::take(&mut self.unreplicated), PATIENCE, |(), _| {}).await;
         let (mut outside, mut bytes) = (Vec::new(), 0);
-        for (key, data) in self.topics.partitions(response) {
+        let partitions = self.topics.partitions(response);
+        self.announce_skips(&partitions).await;
+        for (key, data) in partitions {
             bytes += data.records.as_ref().map_or(0, |records| records.len() as u64);
             if self.active.get(&key).is_some_and(|(route, position)| is_deposed(route, position)) {
                 self.rest(key, &Obstacle::Passing("the source names a leader that was replaced".to_owned()));
@@ -227,6 +232,10 @@ impl Task {
             return Err(diverged());
         }
         self.check_batches(&route, bytes)?;
+        if let Err(obstacle) = self.check_deletes(&route, &position, bytes).await {
+            self.job.mirror.notes.with(key, |note| note.progress.source_end = Some(data.high_watermark));
+            return Err(obstacle);
+        }
         // An empty response may only be full. The first batch decides where the log starts.
         if !bytes.is_empty() || (position.from != position.log_end && data.high_watermark <= position.from.0) {
             let _turn = partition.write_turn().await.ok_or_else(|| self.explain(partition, None))?;
@@ -245,32 +254,9 @@ impl Task {
             self.starts.insert(key, Offset(data.log_start_offset));
         }
         self.job.mirror.notes.with(key, |note| {
-            let is_late = log.config().compact && note.lag_ms() > log.config().delete_retention_ms.unsigned_abs();
-            if is_late
-                && position.last_epoch.is_some()
-                && has_gaps(position.from, bytes)
-                && !note.progress.may_lack_deletes
-            {
-                tracing::warn!(partition = %partition.id, "{}", crate::notes::LACKS_DELETES);
-                note.progress.may_lack_deletes = true;
-            }
             note.on_copied(log.end_offset(), Offset(data.high_watermark), &self.heard_at);
         });
         Ok(())
-    }
-
-    async fn follow_starts(&mut self) {
-        for (key, start) in std::mem::take(&mut self.starts) {
-            let Some((Route { partition, .. }, _)) = self.active.get(&key) else { continue };
-            if start > partition.log().high_watermark() {
-                self.starts.insert(key, start);
-            } else if let Some(_turn) = partition.write_turn().await
-                && partition.writers() == replication::validate::Writers::Mirror
-                && let Ok(Ok(())) = partition.delete_records(start)
-            {
-                partition.wake_followers();
-            }
-        }
     }
 
     /// Tells the copier of leader epochs and producer ids that this cluster must stay above.
@@ -316,39 +302,6 @@ impl Task {
             }
         }
     }
-
-    /// Handles partitions whose next offset the source does not have. A new copy begins at its log's start.
-    async fn realign(&mut self, connection: &mut Connection, outside: Vec<(Route, Position)>) -> Result<()> {
-        if outside.is_empty() {
-            return Ok(());
-        }
-        let starts = requests::starts(connection, &outside).await?;
-        for (route, position) in outside {
-            let obstacle =
-                match starts.get(&route.partition.id).copied().unwrap_or(Err(ErrorCode::UnknownServerError.code())) {
-                    Err(code) => Obstacle::of_code(code),
-                    Ok(start) if start <= position.from => diverged(),
-                    Ok(from)
-                        if position.log_end == Offset(0)
-                            || self.job.mirror.definition.settings.may_skip(&route.partition.id.topic) =>
-                    {
-                        self.add(route, Position { from, last_epoch: None, ..position });
-                        continue;
-                    }
-                    Ok(start) => {
-                        self.job.mirror.notes.with(route.partition.key(), |it| {
-                            it.progress.source_end = it.progress.source_end.max(Some(start.0))
-                        });
-                        let (first, last) = (position.log_end, start.plus(-1));
-                        Obstacle::Lasting(format!(
-                            "the source has deleted the offsets {first} to {last} before they were copied"
-                        ))
-                    }
-                };
-            self.rest(route.partition.key(), &obstacle);
-        }
-        Ok(())
-    }
 }
 
 /// A broker that is cut off from its controller still leads in an old epoch. Its shorter log proves no divergence.
@@ -358,11 +311,4 @@ fn is_deposed(route: &Route, position: &Position) -> bool {
 
 fn diverged() -> Obstacle {
     Obstacle::Lasting("the logs have diverged: the source has lost records that the copy has".to_owned())
-}
-
-fn has_gaps(mut next: Offset, bytes: &[u8]) -> bool {
-    Batches::new(bytes).map_while(Result::ok).any(|batch| {
-        std::mem::replace(&mut next, batch.next_offset()) < batch.base_offset()
-            || batch.count() <= batch.last_offset_delta()
-    })
 }

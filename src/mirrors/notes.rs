@@ -11,9 +11,6 @@ use replicas::Partition;
 use replication::follower::TopicIdPartition;
 use telemetry::Counter;
 
-pub const LACKS_DELETES: &str = "the mirror has lagged for longer than delete.retention.ms, so deleted keys and aborted \
-                                 records may live on in the copy: delete the topic here to copy it anew";
-
 #[derive(Default)]
 pub struct Notes(Mutex<BTreeMap<String, Arc<OfMirror>>>);
 
@@ -34,6 +31,8 @@ pub struct OfPartition {
     pub progress: Progress,
     /// The leader epoch in which this broker has ended the copy, and the log's end after that.
     pub sealed: Option<(LeaderEpoch, Offset)>,
+    /// False while the lag counts only from the start of this leadership.
+    pub was_complete: bool,
     /// When the copy last had all that the source had. While it stays so, this is shared with its fetcher: a response
     /// does not list idle partitions.
     complete_at: Arc<Mutex<Instant>>,
@@ -56,6 +55,7 @@ impl OfMirror {
         let new = || OfPartition {
             progress: Progress::default(),
             sealed: None,
+            was_complete: false,
             complete_at: Arc::new(Mutex::new(monotonic())),
             goal: None,
         };
@@ -104,12 +104,13 @@ impl OfPartition {
     pub fn on_copied(&mut self, end: Offset, source_end: Offset, heard_at: &Arc<Mutex<Instant>>) {
         self.progress = Progress { source_end: Some(source_end.0), problem: None, has_failed: false, ..self.progress };
         if end >= source_end {
-            (self.complete_at, self.goal) = (heard_at.clone(), None);
+            (self.complete_at, self.goal, self.was_complete) = (heard_at.clone(), None, true);
             return;
         }
         self.freeze();
         if let Some((_, at)) = self.goal.take_if(|(goal, _)| *goal <= end) {
             *self.complete_at.lock() = at;
+            self.was_complete = true;
         }
         self.goal.get_or_insert((source_end, monotonic()));
     }

@@ -62,7 +62,7 @@ impl Mirror {
         host::task::sleep_until(still_since.plus(STILLNESS)).await;
         let mut warnings = Vec::from_iter(crate::status::doubts(&self.status().await.topics));
         let here = &mut self.all.own_cluster().await?;
-        self.copy_acls(source, here).await?;
+        warnings.extend(self.copy_acls(source, here).await?.into_iter().take(MAX_REASONS));
         let outcome =
             self.copy_offsets(Pass { source, here, ends: &ends, known: &mut BTreeMap::new(), is_last: true }).await?;
         let (mut reasons, last) = (outcome.problems, source_ends(source, &partitions, false).await?);
@@ -120,16 +120,10 @@ impl Mirror {
                 reasons.push(format!("{partition}: it has no leader here"));
                 continue;
             };
-            let reason = match &copy.progress.problem {
-                Some(problem) if copy.progress.has_failed => return Err(hopeless(&partition.to_string(), problem)),
-                Some(problem) => problem.clone(),
-                None if copy.end < *end => format!("{} offsets are left to copy", end - copy.end),
-                None if copy.end > *end => "producers still write to the source".to_owned(),
-                None if copy.progress.source_end.is_none() => "its leader has not heard from the source yet".to_owned(),
-                None if stable.get(partition) < Some(end) => "a transaction is open at the source".to_owned(),
-                None => continue,
-            };
-            reasons.push(format!("{partition}: {reason}"));
+            match copy.lack(*end, stable.get(partition) >= Some(end)) {
+                Some(problem) if copy.progress.has_failed => return Err(hopeless(&partition.to_string(), &problem)),
+                lack => reasons.extend(lack.map(|reason| format!("{partition}: {reason}"))),
+            }
         }
         Ok(reasons)
     }

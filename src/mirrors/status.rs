@@ -5,7 +5,10 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use kafka_protocol::messages::DescribeClusterRequest;
-use mirroring::{Answer, Definition, Message, MirrorStatus, Order, PartitionStatus, Refusal, State, Tag, TopicStatus};
+use mirroring::{
+    Answer, Definition, Deletes, Message, MirrorStatus, Order, PartitionStatus, Progress, Refusal, State, Tag,
+    TopicStatus,
+};
 use replicas::{BrokerAddress, Partition};
 use telemetry::{Page, metrics};
 
@@ -13,6 +16,8 @@ use crate::{Mirror, Mirrors};
 
 /// A broker answers from its memory.
 const PEER_TIMEOUT: Duration = Duration::from_secs(2);
+const LACKS_DELETES: &str = "the mirror may have skipped tombstones or markers, so deleted keys and aborted records may \
+                             live on in the copy: delete the topic here to copy it anew";
 
 impl Mirror {
     /// Returns what this broker knows.
@@ -20,7 +25,7 @@ impl Mirror {
         let published = self.all.metadata.published();
         let mut topics = Vec::from_iter(Tag::all_of(&published.image, &self.name).into_iter().map(|(topic, tag)| {
             let partitions =
-                topic.partitions.keys().map(|index| self.status_of(&*self.all.partitions.get(topic.id, *index)?));
+                topic.partitions.keys().map(|index| self.status_of(&*self.all.partitions.get(topic.id, *index)?, tag));
             TopicStatus { name: topic.name.to_string(), state: tag.state, partitions: partitions.collect() }
         }));
         topics.sort_by(|a, b| a.name.cmp(&b.name));
@@ -36,7 +41,7 @@ impl Mirror {
         }
     }
 
-    fn status_of(&self, partition: &Partition) -> Option<PartitionStatus> {
+    fn status_of(&self, partition: &Partition, tag: Tag<'_>) -> Option<PartitionStatus> {
         let (epoch, end) = (partition.leader_epoch(), partition.replicated_end()?);
         Some(self.notes.with(partition.key(), |note| PartitionStatus {
             leader: self.all.metadata.id().0,
@@ -45,7 +50,7 @@ impl Mirror {
             end: end.0,
             is_sealed: note.sealed.is_some_and(|(sealed_in, sealed_end)| sealed_in == epoch && sealed_end <= end),
             lag_ms: note.lag_ms(),
-            progress: note.progress.clone(),
+            progress: Progress { may_lack_deletes: tag.deletes == Deletes::Skipped, ..note.progress.clone() },
         }))
     }
 
@@ -88,7 +93,7 @@ pub fn doubts(topics: &[TopicStatus]) -> impl Iterator<Item = String> {
     let is_doubted = |topic: &&TopicStatus| {
         !topic.state.has_ended() && topic.partitions.iter().flatten().any(|it| it.progress.may_lack_deletes)
     };
-    topics.iter().filter(is_doubted).map(|topic| format!("topic {}: {}", topic.name, crate::notes::LACKS_DELETES))
+    topics.iter().filter(is_doubted).map(|topic| format!("topic {}: {LACKS_DELETES}", topic.name))
 }
 
 impl Mirrors {

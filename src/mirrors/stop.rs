@@ -1,7 +1,7 @@
 //! Takes topics from stopping to stopped. After a crash, the next leader seals again.
 
 use host::task::sleep;
-use mirroring::{Change, State, Tag};
+use mirroring::{Change, State, Tag, starts};
 use model::Offset;
 use replicas::LeaderAppendError;
 use storage::log::{AppendError, Log};
@@ -17,7 +17,7 @@ pub async fn run(mirror: Mirror) {
             continue;
         }
         for led in mirror.led(&published.image, State::Stopping) {
-            seal(&mirror, &led).await;
+            seal(&mirror, &led, starts::skipped_to(&published.image, &led.partition.id)).await;
         }
         if mirror.all.is_steward()
             && let Err(error) = open(&mirror).await
@@ -29,14 +29,14 @@ pub async fn run(mirror: Mirror) {
 }
 
 /// Seals once in each leader epoch: the topic may be opened at any time after that.
-async fn seal(mirror: &Mirror, Led { partition, epoch, .. }: &Led<'_>) {
+async fn seal(mirror: &Mirror, Led { partition, epoch, .. }: &Led<'_>, skipped_to: Offset) {
     let (key, _sealing) = (partition.key(), mirror.notes.sealing.lock().await);
     if mirror.notes.with(key, |note| note.sealed.is_some_and(|(sealed_in, _)| sealed_in == *epoch)) {
         return;
     }
     let Some(_turn) = partition.write_turn().await else { return };
-    let copied_end = copied_end(&partition.log());
-    match partition.seal_copy(*epoch, host::clock::now()) {
+    let copied_end = copied_end(&partition.log()).max(skipped_to);
+    match partition.seal_copy(*epoch, skipped_to, host::clock::now()) {
         Ok((append, aborted)) => mirror.notes.with(key, |note| {
             note.sealed = Some((*epoch, append.appended.last_offset.plus(1)));
             note.progress.copied_end.get_or_insert(copied_end.0);

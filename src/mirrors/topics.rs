@@ -71,6 +71,7 @@ impl Mirror {
                         source_id: TopicId::from(topic.topic_id).to_string(),
                         partitions: partitions as i32,
                         replication_factor: self.definition.settings.replication_factor.unwrap_or(usual as i16),
+                        now_ms: host::clock::now().0,
                         configs,
                     });
                 }

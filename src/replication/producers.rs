@@ -1,5 +1,6 @@
 //! The producer state of a log (KIP-98, `ProducerStateManager`): sequence numbers, producer epochs, open transactions.
 
+mod end_of_mirror;
 mod entry;
 mod listing;
 mod newcomers;
@@ -14,6 +15,7 @@ use model::{ErrorCode, Offset, ProducerEpoch, ProducerId, Sequence, Timestamp, T
 
 use crate::AppendOrigin;
 use crate::validate::BatchInfo;
+pub use end_of_mirror::{END_OF_MIRROR, end_of_mirror};
 pub use entry::BatchMetadata;
 use entry::ProducerStateEntry;
 pub use listing::ActiveProducer;
@@ -221,9 +223,8 @@ impl Producers {
         let last_offset = first_offset.plus(i64::from(batch.last_offset_delta));
         self.end_offset = last_offset.plus(1);
         if !batch.has_producer() {
-            // A mirror ends with such a batch. The ids before it are another cluster's, and this one gives them too.
             if batch.is_control {
-                self.producers.retain(|_, entry| entry.transaction.is_some());
+                self.end_mirror(batch, first_offset);
             }
             return None;
         }

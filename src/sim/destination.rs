@@ -40,7 +40,7 @@ impl Destination {
         let mut cluster = Cluster::new(beside.world.clone(), plan.shape.clone(), beside.journal.clone());
         cluster.client_machines.extend(beside.nodes.iter().map(|node| node.machine.clone()));
         beside.client_machines.extend(cluster.nodes.iter().map(|node| node.machine.clone()));
-        let source = Arc::new(Source::new(beside.invariants.commits.clone()));
+        let source = Arc::new(Source::new(beside.invariants.commits.clone(), plan.skips_deleted));
         cluster.invariants.commits.lock().source = Some(source.clone());
         let clients = Clients::new(&cluster);
         clients.start_operator(&mut cluster, plan, its_clients.clone(), source.clone());

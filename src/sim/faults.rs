@@ -342,6 +342,7 @@ impl Fault {
             Kind::ClockJump => {
                 let ms = dice.pick(&[-600_000, -5_000, 5_000, 600_000]);
                 machine.shift_wall_clock(ms);
+                cluster.journal.count(Rare::ClockJumped);
                 return Some(Box::new(move |_| machine.shift_wall_clock(-ms)));
             }
         }

@@ -85,9 +85,10 @@ events! {
     PartitionHandedOver "a partition passes to another group member";
     SchemaDeleted "a schema is deleted for good";
     Redelivery "a share group delivers a record again";
+    ClockJumped "a wall clock jumps";
     Promoted "a mirror is promoted (--mirror)";
     FailedOver "a mirror fails over (--mirror)";
-    MirrorFailed "the source's log start overtakes a mirror (--mirror)", logged "the mirror cannot go on";
+    MirrorFailed "the source's cleanup overtakes a mirror (--mirror)", logged "the mirror cannot go on";
     CrashInStop "a node goes down while a mirror stops (--mirror)";
     AbortedByStop "a mirror's stop aborts a transaction (--mirror)";
     ProducerIdCollides "a new producer has the id of a copied one (--mirror)";

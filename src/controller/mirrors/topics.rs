@@ -1,8 +1,8 @@
 //! Creates and changes the topics of a mirror, by the rules for those of clients.
 
 use metadata::{ConfigResource, Image, Record};
-use mirroring::{Changed, Definition, Refusal, State, Tag, TopicCopy};
-use model::TopicId;
+use mirroring::{Changed, Definition, Deletes, Refusal, State, Tag, TopicCopy};
+use model::{Timestamp, TopicId};
 
 use super::tag_record;
 use crate::configs::ConfigOperation;
@@ -34,7 +34,8 @@ impl Controller {
                     self.change_copy(image, topic, seed)
                 }
                 None if takes_new => self.create_copy(image, topic, id, seed).map(|mut records| {
-                    records.push(tag_record(&topic.name, Some(Tag { mirror, state: State::Mirroring, source_id })));
+                    let (state, since, deletes) = (State::Mirroring, Timestamp(topic.now_ms), Deletes::Copied);
+                    records.push(tag_record(&topic.name, Some(Tag { mirror, state, source_id, since, deletes })));
                     records
                 }),
                 _ => Err(policy("it is not being mirrored")),

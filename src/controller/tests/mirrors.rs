@@ -2,8 +2,8 @@
 
 use metadata::ConfigResource;
 use metadata::records::BrokerFeature;
-use mirroring::{Change, Definition, Settings, State, Tag, TopicCopy};
-use model::NodeId;
+use mirroring::{Change, Definition, Deletes, Leadership, Settings, State, Tag, TopicCopy, starts};
+use model::{NodeId, TopicPartition};
 
 use super::kit::*;
 use crate::*;
@@ -31,7 +31,8 @@ fn define_and_copy(script: &mut Script) {
     };
     let definition = Box::new(Definition { settings, source_cluster_id, client, sealed, state: State::Mirroring });
     change(script, Change::Define { mirror: mirror(), definition, replaces: false });
-    let topics = vec![TopicCopy { name: "t".into(), source_id, partitions: 1, replication_factor: 1, configs }];
+    let topics =
+        vec![TopicCopy { name: "t".into(), source_id, partitions: 1, replication_factor: 1, now_ms: 9, configs }];
     change(script, Change::Copy { mirror: mirror(), topics });
 }
 
@@ -89,4 +90,29 @@ fn a_topic_opens_only_in_the_epochs_of_its_seals_and_is_never_mirrored_again() {
         assert_eq!(state(script), expected, "{next:?}");
     }
     assert!(script.shard.latest().next_producer_id.unwrap().0 > 7);
+}
+
+#[test]
+fn only_the_leader_of_a_running_copy_tells_what_it_skips_and_nothing_is_taken_back() {
+    let script = &mut mirrored();
+    let by = |epoch| Leadership { topic_id: id(1).to_string(), partition: 0, epoch };
+    let skip = |epoch, start| Change::Skip { mirror: mirror(), starts: vec![(by(epoch), start)] };
+    let overtake = |epoch, deletes| Change::Overtake { mirror: mirror(), by: by(epoch), deletes };
+    for (next, start, deletes) in [
+        (skip(0, 50), 50, Deletes::Copied),
+        (skip(0, 40), 50, Deletes::Copied),
+        (skip(-1, 60), 50, Deletes::Copied),
+        (overtake(-1, Deletes::Skipped), 50, Deletes::Copied),
+        (overtake(0, Deletes::Overtaken), 50, Deletes::Overtaken),
+        (overtake(0, Deletes::Skipped), 50, Deletes::Skipped),
+        (overtake(0, Deletes::Overtaken), 50, Deletes::Skipped),
+        (Change::Move { mirror: mirror(), topics: vec![], to: State::Stopping }, 50, Deletes::Skipped),
+        (skip(0, 60), 50, Deletes::Skipped),
+        (Change::Open { mirror: mirror(), topics: vec![("t".into(), vec![0])] }, 0, Deletes::Skipped),
+    ] {
+        change(script, next.clone());
+        let image = script.shard.latest();
+        let (tag, stored) = (Tag::of(image, "t").unwrap(), starts::skipped_to(image, &TopicPartition::new("t", 0)));
+        assert_eq!((stored.0, tag.deletes, tag.since.0), (start, deletes, 9), "{next:?}");
+    }
 }

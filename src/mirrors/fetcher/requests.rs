@@ -21,8 +21,8 @@ const MAX_BYTES: u64 = 16 << 20;
 const MAX_PARTITION_BYTES: i32 = 4 << 20;
 /// From this version on, the source compares the last leader epoch (KIP-595).
 const WITH_LAST_EPOCH: i16 = 12;
-/// From this version on, a fetch has the ids of topics (KIP-516).
-const WITH_IDS: i16 = 13;
+/// The last version with the names of topics (KIP-516).
+const WITH_NAMES: i16 = 12;
 
 /// Where a copy goes on.
 #[derive(Clone, Copy)]
@@ -82,12 +82,11 @@ impl Topics {
         self.by_source_id.insert(route.source_id, id);
     }
 
-    pub fn check_ids(&self, connection: &Connection) -> Result<()> {
-        if self.by_source_id.contains_key(&TopicId::ZERO) && connection.serves(FetchRequest::KEY, WITH_IDS) {
-            let message = "its topics have no ids: raise its inter.broker.protocol.version to 2.8 or more";
-            return Err(client::ClientError::Invalid(message.to_owned()));
+    /// With an old `inter.broker.protocol.version`, a broker offers to fetch by id, although its topics have none.
+    pub fn choose_version(&self, connection: &mut Connection) {
+        if self.at_source.values().any(|(_, id)| id.is_zero()) {
+            connection.pin_version(FetchRequest::KEY, WITH_NAMES);
         }
-        Ok(())
     }
 
     pub fn fetch(

@@ -3,17 +3,13 @@
 //! The batches keep the source's leader epochs, which are all below this partition's. So the first batch of this
 //! cluster's own begins an epoch that no replica has copied.
 
-use model::batch::{
-    Batch, BatchBuilder, BatchError, BatchSettings, ControlRecordType, EndTransactionMarker, LEADER_EPOCH_AT,
-};
+use model::batch::{Batch, BatchError, EndTransactionMarker, LEADER_EPOCH_AT};
 use model::{ErrorCode, LeaderEpoch, Offset, Timestamp};
+use replication::producers::end_of_mirror;
 use replication::validate::Writers;
 use storage::log::{AppendError, Log, LogAppendInfo};
 
 use super::{LeaderAppend, LeaderAppendError, Partition, Role};
-
-/// The control record after which a log forgets its producers. Clients and Apache Kafka skip it.
-const END_OF_MIRROR: ControlRecordType = ControlRecordType::Unknown(0x4f6d);
 
 /// What the source has sent for one partition.
 pub struct Copied<'a> {
@@ -53,15 +49,25 @@ impl Partition {
     /// Ends the copy: aborts its open transactions, and has all replicas forget its producers. Returns also the number
     /// of those transactions. A log that never had a record stays empty.
     ///
+    /// Some replica may have started over at `skipped_to`, and would never fetch a record below that offset.
+    ///
     /// # Errors
     /// The leader, the log or the topic's state has changed, the producers are not known yet, or the disk has failed.
-    pub fn seal_copy(&self, epoch: LeaderEpoch, now: Timestamp) -> Result<(LeaderAppend, usize), LeaderAppendError> {
+    pub fn seal_copy(
+        &self,
+        epoch: LeaderEpoch,
+        skipped_to: Offset,
+        now: Timestamp,
+    ) -> Result<(LeaderAppend, usize), LeaderAppendError> {
         if self.log().producers_doubted_from().is_some() {
             return Err(LeaderAppendError::Rejected(ErrorCode::KafkaStorageError));
         }
         let (end, mut aborted) = (self.log().end_offset(), 0);
         let append = self.as_mirror(epoch, Writers::EndingMirror, end, |log| {
-            let (batches, mut bytes) = (last_batches(log, now)?, Vec::new());
+            if end < skipped_to {
+                log.truncate_fully_and_start_at(skipped_to, now)?;
+            }
+            let (end, batches, mut bytes) = (log.end_offset(), last_batches(log, now)?, Vec::new());
             aborted = batches.len() - 1;
             for (offset, batch) in (end.0..).zip(batches).filter(|_| end > Offset(0)) {
                 let (length, rest) = (&batch[8..LEADER_EPOCH_AT], &batch[LEADER_EPOCH_AT + 4..]);
@@ -133,8 +139,6 @@ fn last_batches(log: &Log, timestamp: Timestamp) -> Result<Vec<bytes::Bytes>, Ba
         EndTransactionMarker { commit: false, coordinator_epoch: it.coordinator_epoch.max(0), timestamp }
             .batch(it.producer_id, it.producer_epoch)
     });
-    let mut last = BatchBuilder::new(BatchSettings { is_control: true, ..BatchSettings::default() });
-    // As long as a marker's value, for readers that take each control record for one.
-    last.append(Some(&END_OF_MIRROR.key()), Some(&[0; 6]), &[], timestamp);
-    aborts.chain([last.build()]).collect()
+    let last = end_of_mirror(log.start_offset(), log.end_offset().plus(aborts.clone().count() as i64), timestamp);
+    aborts.chain([last]).collect()
 }

@@ -279,3 +279,15 @@ fn corrupt_snapshots_are_rejected() {
     huge_count[2..6].copy_from_slice(&crc.to_be_bytes());
     assert_eq!(read(&huge_count), Err(SnapshotError::Length(huge_count.len())));
 }
+
+#[test]
+fn the_end_of_a_mirror_forgets_only_the_transactions_without_records() {
+    for (start, unstable) in [(1, Some(Offset(0))), (2, Some(Offset(2))), (4, None)] {
+        let mut producers = Producers::default();
+        producers.append(&of(1, in_transaction(0, 0, 2)), Offset(0));
+        producers.append(&of(2, in_transaction(0, 0, 2)), Offset(2));
+        let end = end_of_mirror(Offset(start), Offset(4), Timestamp(0)).unwrap();
+        producers.append(&BatchInfo::of(&model::batch::Batch::first(&end).unwrap(), 0).unwrap(), Offset(4));
+        assert_eq!((producers.first_unstable_offset(), producers.is_empty()), (unstable, unstable.is_none()));
+    }
+}

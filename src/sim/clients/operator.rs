@@ -36,7 +36,7 @@ pub async fn run(mut client: Client, others: Arc<Clients>, source: Arc<Source>, 
     for _ in 0..PRODUCERS {
         producers.push(Producer::init(&mut client).await);
     }
-    create(&mut client, &others.shape.brokers).await;
+    create(&mut client, &others.shape.brokers, source.skips_deleted).await;
     tend(&mut client, failover_ms.unwrap_or(u64::MAX)).await;
     let mut at_source = Client { all: others, ..client.fork() };
     let last = if failover_ms.is_none() { Some(last_state(&mut at_source).await) } else { None };
@@ -62,13 +62,13 @@ pub async fn run(mut client: Client, others: Arc<Clients>, source: Arc<Source>, 
     }
 }
 
-async fn create(client: &mut Client, brokers: &[i32]) {
+async fn create(client: &mut Client, brokers: &[i32], skips_deleted: bool) {
     let settings = Box::new(Settings {
         source: joined(client.dice.some(3, brokers).into_iter().map(|id| format!("{}:{BROKER_PORT}", host_of(id)))),
         topics: Selection { include: vec![TOPIC.to_owned()], exclude: Vec::new() },
         groups: Selection::default(),
         copies_acls: false,
-        skips_deleted: false,
+        skips_deleted,
         max_bytes_per_second: client.dice.one_in(4).then_some(16_384),
         replication_factor: None,
         refresh_ms: client.dice.pick(&[2_000, 5_000, 5_000]),

@@ -21,6 +21,7 @@ pub struct MirrorPlan {
     pub begin_ms: u64,
     /// `None` if the mirror is promoted, after the source's calm.
     pub failover_ms: Option<u64>,
+    pub skips_deleted: bool,
     /// Decides the details.
     pub seed: u64,
 }
@@ -36,13 +37,14 @@ impl MirrorPlan {
         let shape = Shape { site: Site::Destination, partitions, cleanup, has_old_transactions: false, ..drawn };
         let begin_ms = dice.below(STORM_MS - 2 * SHORTEST_MS);
         let failover_ms = dice.one_in(2).then(|| dice.within(begin_ms + SHORTEST_MS..=STORM_MS));
-        Self { shape, begin_ms, failover_ms, seed: dice.next_u64() }
+        Self { shape, begin_ms, failover_ms, seed: dice.next_u64(), skips_deleted: dice.one_in(2) }
     }
 }
 
 impl fmt::Display for MirrorPlan {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "  the destination starts after {} s, and ", Seconds(self.begin_ms))?;
+        let skips = if self.skips_deleted { "skips what is deleted, " } else { "" };
+        write!(f, "  the destination starts after {} s, {skips}and ", Seconds(self.begin_ms))?;
         match self.failover_ms {
             Some(ms) => writeln!(f, "fails over after {} s:", Seconds(ms))?,
             None => writeln!(f, "is promoted:")?,

@@ -166,8 +166,8 @@ impl Committed {
 
     /// Notes that `node` leads in `epoch`, with a log that ends at `end`.
     pub fn led_by(&mut self, node: i32, epoch: i32, high_watermark: i64, end: i64, journal: &Journal) {
-        // An empty copy moves to the source's log start offset, which commits nothing.
-        let high_watermark = if self.origin.is_some() && self.batches.is_empty() { 0 } else { high_watermark };
+        // A copy that moves to the source's log start offset commits nothing.
+        let high_watermark = if self.origin.is_some() { high_watermark.min(self.end()) } else { high_watermark };
         let name = &self.name;
         let (leader, highest) = self.leaders.entry(epoch).or_insert((node, 0));
         *highest = high_watermark.max(*highest);

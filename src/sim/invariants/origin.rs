@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use parking_lot::Mutex;
 
 use super::commits::{Commits, Committed};
-use super::records::{Found, Reader, Wrong};
+use super::records::{Deletion, Found, Reader, Wrong};
 use super::segments::{Content, Stored};
 use crate::journal::Journal;
 use crate::plan::TOPIC;
@@ -18,6 +18,7 @@ use crate::rare::Rare;
 pub struct Source {
     commits: Arc<Mutex<Commits>>,
     is_stop_ordered: AtomicBool,
+    pub skips_deleted: bool,
 }
 
 /// Ties a partition to the one that it is a copy of.
@@ -32,8 +33,8 @@ pub struct Origin {
 }
 
 impl Source {
-    pub fn new(commits: Arc<Mutex<Commits>>) -> Self {
-        Self { commits, is_stop_ordered: AtomicBool::new(false) }
+    pub fn new(commits: Arc<Mutex<Commits>>, skips_deleted: bool) -> Self {
+        Self { commits, is_stop_ordered: AtomicBool::new(false), skips_deleted }
     }
 
     pub fn order_stop(&self) {
@@ -47,13 +48,20 @@ impl Source {
     /// Checks the logged fields of a partition's failure. The only good reason is that the source has deleted records.
     pub fn check_failure(&self, fields: &str, journal: &Journal) {
         let numbers = fields.split(|it: char| !it.is_ascii_digit()).filter_map(|it| it.parse::<i64>().ok());
-        if let [partition, first, last] = Vec::from_iter(numbers)[..]
-            && fields.contains("before they were copied")
-            && self.commits.lock().named(TOPIC, partition as i32).is_some_and(|it| (first..it.start).contains(&last))
-        {
-            return;
+        let commits = self.commits.lock();
+        let has_reason = match Vec::from_iter(numbers)[..] {
+            _ if self.skips_deleted || !fields.contains("before they were copied") => false,
+            [partition, first, last] => {
+                commits.named(TOPIC, partition as i32).is_some_and(|it| (first..it.start).contains(&last))
+            }
+            [partition] => {
+                commits.named(TOPIC, partition as i32).is_some_and(|it| it.records.cleanup.forgets_deletions)
+            }
+            _ => false,
+        };
+        if !has_reason {
+            journal.violate("a mirror gives up without a reason", fields.trim().to_owned());
         }
-        journal.violate("a mirror gives up without a reason", fields.trim().to_owned());
     }
 }
 
@@ -62,19 +70,20 @@ impl Origin {
         Self { source, partition, copied_end: None, copied_producers: BTreeSet::new(), own: BTreeSet::new() }
     }
 
-    /// Checks a batch that the copy has committed after `last`.
+    /// Checks a batch that the copy has committed after `last`. Returns the tombstones and markers between them.
     fn check_next(
         &mut self,
         original: &Committed,
         last: Option<Stored>,
         batch: Stored,
         journal: &Journal,
-    ) -> Result<(), Wrong> {
-        let end = last.map_or(original.start.min(batch.first), |it| it.last + 1);
+    ) -> Result<Vec<Deletion>, Wrong> {
+        let may_skip = last.is_none() || (self.source.skips_deleted && self.copied_end.is_none());
+        let end = last.map_or(0, |it| it.last + 1).max(if may_skip { original.start.min(batch.first) } else { 0 });
         if self.copied_end.is_none() {
             if original.has(batch) {
                 self.copied_producers.insert(batch.producer);
-                return original.records.check(Reader::Replica, end..batch.first, &[]).map(drop);
+                return original.records.check(Reader::Replica, end..batch.first, &[]);
             }
             // A log that never had a record gets no seal.
             let seals = matches!(batch.content, Content::Control | Content::Marker { commits: false, .. });
@@ -96,7 +105,7 @@ impl Origin {
             _ if self.copied_producers.remove(&batch.producer) => journal.count(Rare::ProducerIdCollides),
             _ => {}
         }
-        Ok(())
+        Ok(Vec::new())
     }
 }
 
@@ -119,9 +128,7 @@ impl Committed {
         let source = origin.source.clone();
         let commits = source.commits.lock();
         let original = commits.named(TOPIC, origin.partition).expect("the source has replicas");
-        if is_new {
-            origin.check_next(original, last, batch, journal)?;
-        }
+        let mut missed = if is_new { origin.check_next(original, last, batch, journal)? } else { Vec::new() };
         if origin.copied_end.is_none_or(|end| batch.first < end) {
             if !original.has(batch) {
                 return Err(differs(original, batch));
@@ -133,7 +140,19 @@ impl Committed {
                 }
                 return Ok(());
             }
-            original.records.check(Reader::Replica, batch.first..batch.last + 1, records)?;
+            missed.extend(original.records.check(Reader::Replica, batch.first..batch.last + 1, records)?);
+        } else if is_new {
+            if batch.first < self.start && origin.copied_end == Some(batch.first) {
+                return Err(("a copy ends below a replica's start", format!("one starts at {}", self.start)));
+            }
+            self.records.forget_open_below(self.start);
+        }
+        // With a clock that jumps, the source keeps them for less than delete.retention.ms.
+        if !source.skips_deleted
+            && !journal.has_seen(Rare::ClockJumped)
+            && let Some(deletion) = missed.iter().find(|it| self.records.needs(it, self.start))
+        {
+            return Err(("a copy misses a tombstone or marker", format!("{deletion:?}")));
         }
         self.add(node, batch, records, journal);
         Ok(())

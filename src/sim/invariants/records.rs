@@ -144,6 +144,24 @@ impl Records {
         }
     }
 
+    /// Returns true if a record from `start` on needs the tombstone or marker.
+    pub fn needs(&self, deletion: &Deletion, start: i64) -> bool {
+        self.within(start..i64::MAX).any(|Entry { found, producer: writer, fate, .. }| match deletion {
+            Deletion::Key { key, .. } => {
+                *fate == Fate::Valid
+                    && found.key.as_ref() == Some(key)
+                    && found.value.is_some()
+                    && !self.is_superseded(found)
+            }
+            Deletion::Transaction { producer, offsets } => writer == producer && offsets.contains(&found.offset),
+        })
+    }
+
+    /// Forgets the open transactions that have no record from `start` on.
+    pub fn forget_open_below(&mut self, start: i64) {
+        self.open = self.open_within(start..i64::MAX).into_iter().collect();
+    }
+
     pub fn has(&self, offset: i64) -> bool {
         self.entries.contains_key(&offset)
     }

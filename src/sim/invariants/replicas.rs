@@ -184,9 +184,7 @@ impl Replicas {
             // A truncation moves the log's end first, and the last stable offset once it has reloaded the producers.
             let is_truncating = state.end < seen.state.end && state.stable <= seen.state.stable && !has_restarted;
             seen.state = state;
-            // A deposed leader of a copy may have moved its start before the stop gave these offsets to other records.
-            let deleted =
-                if self.is_rereading && committed.origin.is_some() { 0 } else { committed.start }..state.start;
+            let deleted = committed.start..state.start;
             committed.start = state.start.max(committed.start);
             let (local, found) = seen.compare(node, partition, committed, &mut self.copies, journal);
             committed.follow_origin(local.clone());

@@ -3,10 +3,8 @@
 use std::path::Path;
 
 use model::CLUSTER_METADATA;
-use model::batch::{Batch, ControlRecord, ControlRecordType, Record};
-
-/// The control record at which replicas forget the producers of a mirror's source.
-const END_OF_MIRROR: ControlRecordType = ControlRecordType::Unknown(0x4f6d);
+use model::batch::{Batch, ControlRecord, Record};
+use replication::producers::END_OF_MIRROR;
 
 /// The kind of records in a segment, which depends on its topic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

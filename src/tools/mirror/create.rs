@@ -43,7 +43,7 @@ pub struct CreateArgs {
     /// Also copies the ACLs of those topics and groups.
     #[arg(long)]
     acls: bool,
-    /// Goes on at the source's log start if it deletes records before they are copied, and drops the older ones here too.
+    /// Goes on if the source deletes records or tombstones before they are copied. What is below its log start goes here too.
     #[arg(long)]
     skip_deleted: bool,
     /// The bytes per second that each broker may fetch, such as 10MB.

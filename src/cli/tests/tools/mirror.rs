@@ -76,3 +76,31 @@ async fn an_overtaken_copy_goes_on_if_it_may_skip() {
     here.ok("ottla mirror promote m && echo x | ottla produce u");
     assert_eq!(here.ok("ottla consume u --from earliest --until latest -f %o"), "10");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_copy_that_has_missed_a_tombstone_stops_unless_it_may_skip() {
+    let setup = "ottla topic create t -p 1 --config cleanup.policy=compact --config delete.retention.ms=1 \
+                 --config segment.ms=1 --config min.cleanable.dirty.ratio=0 && echo gone:secret | ottla produce t -k :";
+    let (source, here) = mirrored(setup, &[("log.cleaner.backoff.ms", "10")]).await;
+    let keys = "ottla consume t --from earliest --until latest -f '%k '";
+    here.until(keys, |copy| copy == "gone ");
+    here.ok("ottla mirror pause m");
+    source.ok("echo gone:- | ottla produce t -k : --null-marker -");
+    source.until(&format!("echo kept:1 | ottla produce t -k : && {keys}"), |left| !left.contains("gone"));
+    here.ok("ottla mirror resume m");
+    let describe = "ottla mirror describe m || true";
+    here.until(describe, |shown| shown.contains("removed tombstones"));
+
+    // A longer retention brings none back.
+    source.ok("ottla topic alter t --config delete.retention.ms=7654321");
+    here.until("ottla topic describe t", |shown| shown.contains("7654321"));
+    here.ok("ottla mirror pause m && ottla mirror resume m");
+    here.fails("ottla mirror promote m", "removed tombstones");
+    assert_eq!(here.ok(keys), "gone ");
+
+    here.ok(&format!("ottla mirror create m --from {} --replace --skip-deleted --refresh 100ms", source.address()));
+    here.until(keys, |copy| copy.starts_with("gone kept "));
+    here.until(describe, |shown| shown.contains("may live on"));
+    here.ok("ottla topic delete t");
+    here.until(keys, |copy| copy.starts_with("kept "));
+}

@@ -1,0 +1,85 @@
+//! Whether a copy has all the tombstones and markers that it needs.
+//!
+//! Compaction removes them after `delete.retention.ms`, and a gap does not show what it has held. A copy that misses one
+//! keeps a deleted key, or takes aborted records for those of the producer's next transaction.
+
+use model::batch::Batches;
+use model::{Offset, Timestamp};
+use serde::{Deserialize, Serialize};
+
+/// For clocks that differ, and for a deposed leader at the source, which still answers that there is nothing new.
+const MARGIN_MS: i64 = 60_000;
+
+/// What is known of a topic's deletes. It is stored, because a longer `delete.retention.ms` brings none back.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Deletes {
+    /// The copy has kept up.
+    Copied,
+    /// The source may have removed some. Each partition stops at its next gap.
+    Overtaken,
+    /// A partition has gone on behind such a gap.
+    Skipped,
+}
+
+impl Deletes {
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Self::Copied => "copied",
+            Self::Overtaken => "overtaken",
+            Self::Skipped => "skipped",
+        }
+    }
+}
+
+/// What tells the age of the oldest delete that a partition needs, and has not copied.
+#[derive(Clone, Copy, Debug)]
+pub struct Backlog {
+    /// When the topic was created here. What compaction had removed by then was never copied.
+    pub since: Timestamp,
+    /// The time since this leader has had all of the source's records, if it ever has.
+    pub lag_ms: Option<u64>,
+    /// The timestamp of the last copied records.
+    pub latest: Option<Timestamp>,
+}
+
+impl Backlog {
+    /// Returns true if the source may have removed that delete.
+    pub fn is_overtaken(self, delete_retention_ms: i64, now: Timestamp) -> bool {
+        let age = |time: Option<Timestamp>| time.filter(|it| *it <= now).map_or(i64::MAX, |it| now.ms_since(it));
+        let lag_ms = self.lag_ms.map_or(age(self.latest), |ms| ms as i64);
+        lag_ms.saturating_add(MARGIN_MS).min(now.ms_since(self.since)) >= delete_retention_ms
+    }
+}
+
+/// Returns true if compaction has removed records between `next` and the end of these batches.
+pub fn has_gaps(mut next: Offset, bytes: &[u8]) -> bool {
+    Batches::new(bytes).map_while(Result::ok).any(|batch| {
+        std::mem::replace(&mut next, batch.next_offset()) < batch.base_offset()
+            || batch.count() <= batch.last_offset_delta()
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_backlog_is_as_old_as_the_lag_or_else_the_last_record_and_no_older_than_the_copy() {
+        const HOUR: i64 = 3_600_000;
+        let ago = |hours: i64| Timestamp((100 - hours) * HOUR);
+        for (since, lag, latest, expected) in [
+            (50, Some(23), Some(50), false),
+            (50, Some(24), Some(1), true),
+            (50, None, Some(23), false),
+            (50, None, Some(25), true),
+            (50, None, Some(-1), true),
+            (50, None, None, true),
+            (23, None, Some(50), false),
+        ] {
+            let backlog =
+                Backlog { since: ago(since), lag_ms: lag.map(|it| it * HOUR as u64), latest: latest.map(ago) };
+            assert_eq!(backlog.is_overtaken(24 * HOUR, ago(0)), expected, "{backlog:?}");
+        }
+    }
+}

@@ -1,0 +1,124 @@
+//! What a fetcher does about records that the source has removed, at its log's start or by compaction.
+
+use client::Connection;
+use kafka_protocol::messages::fetch_response::PartitionData;
+use mirroring::{Backlog, Change, Deletes, Leadership, Tag, has_gaps, starts};
+use model::{ErrorCode, Offset};
+
+use super::requests::{self, Position};
+use super::{Key, Route, Task, diverged};
+use crate::Result;
+use crate::source::Obstacle;
+
+const OVERTAKEN: &str = "the source may have removed tombstones or markers before they were copied \
+                         (delete.retention.ms); --skip-deleted goes on without them";
+
+fn leadership(Route { partition, epoch, .. }: &Route) -> Leadership {
+    Leadership { topic_id: partition.topic_id.to_string(), partition: partition.id.partition.0, epoch: epoch.0 }
+}
+
+fn unstored<T>(result: &Result<T>) -> Obstacle {
+    Obstacle::Passing(match result {
+        Ok(_) => "its leader here is changing".to_owned(),
+        Err(error) => format!("the controller cannot note what the source has removed: {error}"),
+    })
+}
+
+impl Task {
+    pub(super) async fn follow_starts(&mut self) {
+        for (key, start) in std::mem::take(&mut self.starts) {
+            let Some((Route { partition, .. }, _)) = self.active.get(&key) else { continue };
+            if start > partition.log().high_watermark() {
+                self.starts.insert(key, start);
+            } else if let Some(_turn) = partition.write_turn().await
+                && partition.writers() == replication::validate::Writers::Mirror
+                && let Ok(Ok(())) = partition.delete_records(start)
+            {
+                partition.wake_followers();
+            }
+        }
+    }
+
+    /// Handles partitions whose next offset the source does not have. A new copy begins at its log's start.
+    pub(super) async fn realign(&mut self, connection: &mut Connection, outside: Vec<(Route, Position)>) -> Result<()> {
+        if outside.is_empty() {
+            return Ok(());
+        }
+        let starts = requests::starts(connection, &outside).await?;
+        for (route, position) in outside {
+            let obstacle =
+                match starts.get(&route.partition.id).copied().unwrap_or(Err(ErrorCode::UnknownServerError.code())) {
+                    Err(code) => Obstacle::of_code(code),
+                    Ok(start) if start <= position.from => diverged(),
+                    Ok(from)
+                        if position.log_end == Offset(0)
+                            || position.log_end < self.skipped_to(&route)
+                            || self.job.mirror.definition.settings.may_skip(&route.partition.id.topic) =>
+                    {
+                        self.add(route, Position { from, last_epoch: None, ..position });
+                        continue;
+                    }
+                    Ok(start) => {
+                        self.job.mirror.notes.with(route.partition.key(), |it| {
+                            it.progress.source_end = it.progress.source_end.max(Some(start.0))
+                        });
+                        let (first, last) = (position.log_end, start.plus(-1));
+                        Obstacle::Lasting(format!(
+                            "the source has deleted the offsets {first} to {last} before they were copied"
+                        ))
+                    }
+                };
+            self.rest(route.partition.key(), &obstacle);
+        }
+        Ok(())
+    }
+
+    /// Has the controller store where logs are about to start over. A partition for which it does not, rests.
+    pub(super) async fn announce_skips(&mut self, answered: &[(Key, PartitionData)]) {
+        let confirmed = answered.iter().filter(|(_, data)| data.error_code == 0);
+        let skips = confirmed.filter_map(|(key, _)| self.active.get(key));
+        let skips = skips.filter(|(route, it)| it.from > it.log_end && it.from > self.skipped_to(route));
+        let skips = Vec::from_iter(skips.cloned());
+        if skips.is_empty() {
+            return;
+        }
+        let starts = skips.iter().map(|(route, position)| (leadership(route), position.from.0)).collect();
+        let result = self.job.mirror.all.change(Change::Skip { mirror: self.job.mirror.name.clone(), starts }).await;
+        for (route, position) in skips {
+            if position.from > self.skipped_to(&route) {
+                self.rest(route.partition.key(), &unstored(&result));
+            }
+        }
+    }
+
+    fn skipped_to(&self, route: &Route) -> Offset {
+        self.job.mirror.all.metadata.with_image(|image| starts::skipped_to(image, &route.partition.id))
+    }
+
+    /// Refuses batches whose gaps may have held a delete that the copy needs, unless the mirror skips those.
+    pub(super) async fn check_deletes(&self, route: &Route, position: &Position, bytes: &[u8]) -> Result<(), Obstacle> {
+        let (mirror, partition, log) = (&self.job.mirror, &route.partition, route.partition.log());
+        let keeps_records = position.from == position.log_end && log.start_offset() < position.log_end;
+        if !keeps_records || !has_gaps(position.from, bytes) {
+            return Ok(());
+        }
+        let stored = || {
+            mirror.all.metadata.with_image(|image| Tag::of(image, &partition.id.topic).map(|it| (it.since, it.deletes)))
+        };
+        let (since, known) = stored().ok_or_else(|| unstored(&Ok(())))?;
+        let lag_ms = mirror.notes.with(partition.key(), |note| note.was_complete.then(|| note.lag_ms()));
+        let backlog = Backlog { since, lag_ms, latest: log.latest_timestamp() };
+        let is_overtaken =
+            log.config().compact && backlog.is_overtaken(log.config().delete_retention_ms, host::clock::now());
+        if known == Deletes::Copied && !is_overtaken {
+            return Ok(());
+        }
+        let deletes = if mirror.definition.settings.skips_deleted { Deletes::Skipped } else { Deletes::Overtaken };
+        if known < deletes {
+            let change = Change::Overtake { mirror: mirror.name.clone(), by: leadership(route), deletes };
+            let result = mirror.all.change(change).await;
+            stored().filter(|(_, now)| *now >= deletes).ok_or_else(|| unstored(&result))?;
+        }
+        if deletes == Deletes::Skipped { Ok(()) } else { Err(Obstacle::Lasting(OVERTAKEN.to_owned())) }
+    }
+}
