@@ -58,7 +58,7 @@ pub fn rounds(dir: &Path, plan: &Plan, contenders: &[Contender], sheet: &mut She
     let layout = layout.with("auto.create.topics.enable", "false").with("log.segment.delete.delay.ms", "0");
     let source = Site::on(Contender::Kafka, Node::new(&dir.join("source"), layout)?)?.start()?;
     let address = source.address();
-    admin::create(&mut Connection::open(&address)?, "idle", plan.wide)?;
+    idle(plan).try_for_each(|(topic, count)| admin::create(&mut Connection::open(&address)?, &topic, count))?;
     for contender in (0..plan.rounds).flat_map(|_| contenders) {
         let connection = &mut Connection::open(&address)?;
         admin::create(connection, "bulk", PARTITIONS)?;
@@ -73,12 +73,17 @@ pub fn rounds(dir: &Path, plan: &Plan, contenders: &[Contender], sheet: &mut She
     Ok(std::fs::remove_dir_all(dir)?)
 }
 
+/// Returns the idle topics, each with the number of its partitions.
+fn idle(plan: &Plan) -> impl Iterator<Item = (String, i32)> {
+    (0..plan.wide).step_by(100).map(|first| (format!("idle-{first}"), (plan.wide - first).min(100)))
+}
+
 fn one(source: &str, it: &Destination, plan: &Plan, sheet: &mut Sheet) -> Result<()> {
     let name = it.broker.site.name;
     // The warm-up.
     throughput::produce(source, "bulk", PARTITIONS, (plan.mib << 20) / 2)?;
-    for (topic, partitions) in [("bulk", PARTITIONS), ("probes", 1), ("idle", plan.wide)] {
-        it.catch_up(source, topic, partitions)?;
+    for (topic, partitions) in idle(plan).chain([("bulk".to_owned(), PARTITIONS), ("probes".to_owned(), 1)]) {
+        it.catch_up(source, &topic, partitions)?;
     }
 
     it.order("pause", Process::pause)?;

@@ -66,9 +66,11 @@ impl Controller {
                 let configs = starts::raised(image, current.collect()).into_iter();
                 Ok(configs.map(|(topic, key, value)| topic_record(&topic, &key, Some(value))).collect())
             }
-            Change::Overtake { mirror, by, deletes } => {
-                let news = copied(image, &mirror, &by).filter(|(_, tag)| tag.deletes < deletes);
-                Ok(Vec::from_iter(news.map(|(id, tag)| tag_record(&id.topic, Some(Tag { deletes, ..tag })))))
+            Change::SkipDeletes { mirror, by } => {
+                let current = copied(image, &mirror, &by).into_iter();
+                Ok(current
+                    .map(|(id, tag)| tag_record(&id.topic, Some(Tag { may_lack_deletes: true, ..tag })))
+                    .collect())
             }
             Change::Raise { mirror, epochs, producer_id } => {
                 let mut records = Vec::from_iter(epochs.iter().filter_map(|it| raise_epoch(image, &mirror, it)));

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Definition, Deletes, State};
+use crate::{Definition, State};
 
 /// A change to the metadata. Its first field is the name of the mirror.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -21,8 +21,8 @@ pub enum Change {
     Raise { mirror: String, epochs: Vec<(String, i32, i32)>, producer_id: i64 },
     /// Stores the offsets that partitions are about to skip to.
     Skip { mirror: String, starts: Vec<(Leadership, i64)> },
-    /// Stores that the source's compaction has overtaken a partition.
-    Overtake { mirror: String, by: Leadership, deletes: Deletes },
+    /// Stores that a partition is about to pass a gap that may have held tombstones or markers.
+    SkipDeletes { mirror: String, by: Leadership },
     /// Pauses, resumes or begins to stop `topics`; if that is empty, all of them and the mirror.
     Move { mirror: String, topics: Vec<String>, to: State },
     /// Opens topics that are stopping, if their partitions are still in the leader epochs in which they were sealed.
@@ -57,6 +57,9 @@ pub struct TopicCopy {
     /// The time, which a new topic keeps.
     #[serde(default)]
     pub now_ms: i64,
+    /// That time less its `delete.retention.ms` so far, which it keeps if that config changes.
+    #[serde(default)]
+    pub horizon_ms: i64,
     /// The configs to set or to remove.
     pub configs: BTreeMap<String, Option<String>>,
 }

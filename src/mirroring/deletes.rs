@@ -5,38 +5,20 @@
 
 use model::batch::Batches;
 use model::{Offset, Timestamp};
-use serde::{Deserialize, Serialize};
 
 /// For clocks that differ, and for a deposed leader at the source, which still answers that there is nothing new.
 const MARGIN_MS: i64 = 60_000;
 
-/// What is known of a topic's deletes. It is stored, because a longer `delete.retention.ms` brings none back.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Deletes {
-    /// The copy has kept up.
-    Copied,
-    /// The source may have removed some. Each partition stops at its next gap.
-    Overtaken,
-    /// A partition has gone on behind such a gap.
-    Skipped,
-}
-
-impl Deletes {
-    pub(crate) fn name(self) -> &'static str {
-        match self {
-            Self::Copied => "copied",
-            Self::Overtaken => "overtaken",
-            Self::Skipped => "skipped",
-        }
-    }
-}
+/// The topic config.
+pub const DELETE_RETENTION: &str = "delete.retention.ms";
 
 /// What tells the age of the oldest delete that a partition needs, and has not copied.
 #[derive(Clone, Copy, Debug)]
 pub struct Backlog {
     /// When the topic was created here. What compaction had removed by then was never copied.
     pub since: Timestamp,
+    /// Deletes from before this time have expired under an earlier `delete.retention.ms`.
+    pub horizon: Timestamp,
     /// The time since this leader has had all of the source's records, if it ever has.
     pub lag_ms: Option<u64>,
     /// The timestamp of the last copied records.
@@ -48,7 +30,8 @@ impl Backlog {
     pub fn is_overtaken(self, delete_retention_ms: i64, now: Timestamp) -> bool {
         let age = |time: Option<Timestamp>| time.filter(|it| *it <= now).map_or(i64::MAX, |it| now.ms_since(it));
         let lag_ms = self.lag_ms.map_or(age(self.latest), |ms| ms as i64);
-        lag_ms.saturating_add(MARGIN_MS).min(now.ms_since(self.since)) >= delete_retention_ms
+        let kept_ms = delete_retention_ms.min(now.ms_since(self.horizon));
+        lag_ms.saturating_add(MARGIN_MS).min(now.ms_since(self.since)) >= kept_ms
     }
 }
 
@@ -77,9 +60,15 @@ mod tests {
             (50, None, None, true),
             (23, None, Some(50), false),
         ] {
-            let backlog =
-                Backlog { since: ago(since), lag_ms: lag.map(|it| it * HOUR as u64), latest: latest.map(ago) };
+            let backlog = Backlog {
+                since: ago(since),
+                horizon: Timestamp(0),
+                lag_ms: lag.map(|it| it * HOUR as u64),
+                latest: latest.map(ago),
+            };
             assert_eq!(backlog.is_overtaken(24 * HOUR, ago(0)), expected, "{backlog:?}");
+            let raised = Backlog { horizon: ago(24), ..backlog };
+            assert_eq!(raised.is_overtaken(i64::MAX, ago(0)), expected, "{raised:?}");
         }
     }
 }

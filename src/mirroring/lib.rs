@@ -16,7 +16,7 @@ mod tag;
 pub use changes::{Change, Changed, Leadership, TopicCopy};
 pub use configs::{SourceConfigs, config_changes};
 pub use definition::{Definition, Filter, Selection, Settings, check_name};
-pub use deletes::{Backlog, Deletes, has_gaps};
+pub use deletes::{Backlog, DELETE_RETENTION, has_gaps};
 pub use field::{Fields, Message, Refusal, TAG};
 pub use offsets::offset_to_commit;
 pub use orders::{Answer, MirrorStatus, Order, PartitionStatus, Plan, PlannedTopic, Progress, TopicStatus};

@@ -132,7 +132,7 @@ pub struct Progress {
     pub problem: Option<String>,
     /// True if the copy no longer fits the source.
     pub has_failed: bool,
-    /// True if the topic has [`Deletes::Skipped`](crate::Deletes::Skipped).
+    /// As in the topic's [`Tag`](crate::Tag).
     pub may_lack_deletes: bool,
     /// The end of the log before the stop added its markers.
     pub copied_end: Option<i64>,

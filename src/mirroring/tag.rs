@@ -6,8 +6,6 @@ use metadata::{Image, Topic};
 use model::{Timestamp, TopicId};
 use serde::{Deserialize, Serialize};
 
-use crate::Deletes;
-
 /// The state of a mirrored topic. That of a mirror says whether it takes on new topics.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -39,7 +37,7 @@ impl State {
     }
 }
 
-/// The value of [`Tag::KEY`], stored as `MIRROR,STATE,SOURCE_TOPIC_ID,SINCE,DELETES`.
+/// The value of [`Tag::KEY`], stored as `MIRROR,STATE,SOURCE_TOPIC_ID,SINCE,HORIZON,MAY_LACK_DELETES`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Tag<'a> {
     /// The name of the mirror.
@@ -50,8 +48,10 @@ pub struct Tag<'a> {
     pub source_id: TopicId,
     /// When the topic was created here; 0 if that is not known.
     pub since: Timestamp,
-    /// Whether it has the source's tombstones and markers.
-    pub deletes: Deletes,
+    /// See [`Backlog::horizon`](crate::Backlog::horizon).
+    pub horizon: Timestamp,
+    /// True if a partition has gone on behind a gap that may have held tombstones or markers.
+    pub may_lack_deletes: bool,
 }
 
 impl<'a> Tag<'a> {
@@ -64,11 +64,9 @@ impl<'a> Tag<'a> {
         let (mirror, state) = (parts.next()?, parts.next());
         let state = [State::Mirroring, State::Stopping, State::Stopped].into_iter().find(|it| Some(it.name()) == state);
         let source_id = parts.next().and_then(|id| id.parse().ok()).unwrap_or_default();
-        let since = Timestamp(parts.next().and_then(|ms| ms.parse().ok()).unwrap_or(0));
-        let deletes = parts.next().map_or(Deletes::Copied, |name| {
-            [Deletes::Copied, Deletes::Skipped].into_iter().find(|it| it.name() == name).unwrap_or(Deletes::Overtaken)
-        });
-        Some(Self { mirror, state: state.unwrap_or(State::Paused), source_id, since, deletes })
+        let mut time = || Timestamp(parts.next().and_then(|ms| ms.parse().ok()).unwrap_or(0));
+        let (since, horizon, may_lack_deletes) = (time(), time(), parts.next() == Some("true"));
+        Some(Self { mirror, state: state.unwrap_or(State::Paused), source_id, since, horizon, may_lack_deletes })
     }
 
     /// Returns the topics of all mirrors.
@@ -89,6 +87,7 @@ impl<'a> Tag<'a> {
 
 impl fmt::Display for Tag<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{},{},{},{},{}", self.mirror, self.state.name(), self.source_id, self.since.0, self.deletes.name())
+        let Self { mirror, state, source_id, since, horizon, may_lack_deletes } = self;
+        write!(f, "{mirror},{},{source_id},{},{},{may_lack_deletes}", state.name(), since.0, horizon.0)
     }
 }

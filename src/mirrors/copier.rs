@@ -114,7 +114,10 @@ impl Copier {
         for one in led {
             let (key, id) = (one.partition.key(), &one.partition.id);
             // Without ids, a new topic of that name would seem to fit as soon as it is long enough.
-            if one.tag.source_id.is_zero() && self.mirror.notes.with(key, |note| note.progress.has_failed) {
+            let skips = self.mirror.definition.settings.skips_deleted;
+            if one.tag.source_id.is_zero()
+                && self.mirror.notes.with(key, |it| it.progress.has_failed && !(skips && it.is_overtaken))
+            {
                 continue;
             }
             match route(&listing, one) {

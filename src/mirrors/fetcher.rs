@@ -232,10 +232,7 @@ impl Task {
             return Err(diverged());
         }
         self.check_batches(&route, bytes)?;
-        if let Err(obstacle) = self.check_deletes(&route, &position, bytes).await {
-            self.job.mirror.notes.with(key, |note| note.progress.source_end = Some(data.high_watermark));
-            return Err(obstacle);
-        }
+        self.check_deletes(&route, &position, data).await?;
         // An empty response may only be full. The first batch decides where the log starts.
         if !bytes.is_empty() || (position.from != position.log_end && data.high_watermark <= position.from.0) {
             let _turn = partition.write_turn().await.ok_or_else(|| self.explain(partition, None))?;

@@ -31,6 +31,8 @@ pub struct OfPartition {
     pub progress: Progress,
     /// The leader epoch in which this broker has ended the copy, and the log's end after that.
     pub sealed: Option<(LeaderEpoch, Offset)>,
+    /// True if it has failed in a way that skipping mends.
+    pub is_overtaken: bool,
     /// False while the lag counts only from the start of this leadership.
     pub was_complete: bool,
     /// When the copy last had all that the source had. While it stays so, this is shared with its fetcher: a response
@@ -55,6 +57,7 @@ impl OfMirror {
         let new = || OfPartition {
             progress: Progress::default(),
             sealed: None,
+            is_overtaken: false,
             was_complete: false,
             complete_at: Arc::new(Mutex::new(monotonic())),
             goal: None,
@@ -103,6 +106,7 @@ impl OfPartition {
 
     pub fn on_copied(&mut self, end: Offset, source_end: Offset, heard_at: &Arc<Mutex<Instant>>) {
         self.progress = Progress { source_end: Some(source_end.0), problem: None, has_failed: false, ..self.progress };
+        self.is_overtaken = false;
         if end >= source_end {
             (self.complete_at, self.goal, self.was_complete) = (heard_at.clone(), None, true);
             return;

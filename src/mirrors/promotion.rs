@@ -18,10 +18,10 @@ use crate::{Mirror, Result, refused};
 const STILLNESS: Duration = Duration::from_secs(1);
 const MAX_REASONS: usize = 20;
 
-fn waiting(mut reasons: Vec<String>) -> Result<Answer> {
+fn shortened(mut reasons: Vec<String>) -> Vec<String> {
     let more = reasons.split_off(reasons.len().min(MAX_REASONS)).len();
     reasons.extend((more > 0).then(|| format!("and {more} more")));
-    Ok(Answer::Waiting(reasons))
+    reasons
 }
 
 fn hopeless(topic: &str, problem: &str) -> ClientError {
@@ -56,13 +56,13 @@ impl Mirror {
         let (ends, still_since) = (source_ends(source, &partitions, false).await?, monotonic());
         reasons.extend(self.lags(&ends, &source_ends(source, &partitions, true).await?).await?);
         if !reasons.is_empty() {
-            return waiting(reasons);
+            return Ok(Answer::Waiting(shortened(reasons)));
         }
 
         host::task::sleep_until(still_since.plus(STILLNESS)).await;
         let mut warnings = Vec::from_iter(crate::status::doubts(&self.status().await.topics));
         let here = &mut self.all.own_cluster().await?;
-        warnings.extend(self.copy_acls(source, here).await?.into_iter().take(MAX_REASONS));
+        warnings.extend(shortened(Vec::from_iter(self.copy_acls(source, here).await?)));
         let outcome =
             self.copy_offsets(Pass { source, here, ends: &ends, known: &mut BTreeMap::new(), is_last: true }).await?;
         let (mut reasons, last) = (outcome.problems, source_ends(source, &partitions, false).await?);
@@ -80,7 +80,7 @@ impl Mirror {
             reasons.push("the source has new topics or partitions".to_owned());
         }
         if !reasons.is_empty() {
-            return waiting(reasons);
+            return Ok(Answer::Waiting(shortened(reasons)));
         }
         self.all.change(Change::Move { mirror: self.name.clone(), topics: names, to: State::Stopping }).await?;
         *self.notes.offsets_copied_at.lock() = Some(monotonic());

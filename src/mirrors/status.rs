@@ -6,8 +6,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use kafka_protocol::messages::DescribeClusterRequest;
 use mirroring::{
-    Answer, Definition, Deletes, Message, MirrorStatus, Order, PartitionStatus, Progress, Refusal, State, Tag,
-    TopicStatus,
+    Answer, Definition, Message, MirrorStatus, Order, PartitionStatus, Progress, Refusal, State, Tag, TopicStatus,
 };
 use replicas::{BrokerAddress, Partition};
 use telemetry::{Page, metrics};
@@ -50,7 +49,7 @@ impl Mirror {
             end: end.0,
             is_sealed: note.sealed.is_some_and(|(sealed_in, sealed_end)| sealed_in == epoch && sealed_end <= end),
             lag_ms: note.lag_ms(),
-            progress: Progress { may_lack_deletes: tag.deletes == Deletes::Skipped, ..note.progress.clone() },
+            progress: Progress { may_lack_deletes: tag.may_lack_deletes, ..note.progress.clone() },
         }))
     }
 

@@ -9,7 +9,7 @@ use kafka_protocol::messages::DescribeConfigsRequest;
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
 use metadata::{ConfigResource, Image, ResourceType};
-use mirroring::{Change, PlannedTopic, SourceConfigs, State, Tag, TopicCopy, config_changes};
+use mirroring::{Change, DELETE_RETENTION, PlannedTopic, SourceConfigs, State, Tag, TopicCopy, config_changes};
 use model::acl::AclOperation;
 use model::{ErrorCode, InternalTopic, TopicId, TopicName};
 
@@ -66,12 +66,15 @@ impl Mirror {
                     let at_source = topic.partitions.iter().map(|it| it.replica_nodes.len()).min().unwrap_or(1);
                     let usual =
                         at_source.max(node.topics.default_replication_factor as usize).min(image.brokers.size());
+                    let kept_ms = current.iter().chain([&defaults]).find_map(|it| it.get(DELETE_RETENTION));
+                    let now_ms = host::clock::now().0;
                     survey.changes.push(TopicCopy {
                         name: name.to_string(),
                         source_id: TopicId::from(topic.topic_id).to_string(),
                         partitions: partitions as i32,
                         replication_factor: self.definition.settings.replication_factor.unwrap_or(usual as i16),
-                        now_ms: host::clock::now().0,
+                        now_ms,
+                        horizon_ms: now_ms - kept_ms.and_then(|ms| ms.parse().ok()).unwrap_or(0),
                         configs,
                     });
                 }

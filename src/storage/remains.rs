@@ -26,7 +26,8 @@ pub struct Remains {
     pub producer_id: ProducerId,
 }
 
-/// Reads the current logs of a log directory, each from its latest producer snapshot on. Changes nothing.
+/// Reads the current logs of a log directory, each from its recovery point or an earlier producer snapshot on.
+/// Changes nothing.
 ///
 /// # Errors
 /// A directory or a segment cannot be read.
@@ -66,6 +67,8 @@ fn read_log(dir: &Path, at: TopicPartition, stored: Checkpointed) -> io::Result<
     let mut epochs = stored_epochs.clone();
     let mut leader_epoch = epochs.latest_epoch().unwrap_or(LeaderEpoch(-1));
     let start = segments.first().map_or(Offset(0), |(base, _)| *base);
+    // The stored epochs may lack those of unsynced segments.
+    let known_below = known_below.min(stored.recovery_point);
     let first_unknown = segments.iter().rposition(|(base, _)| *base <= known_below).unwrap_or(0);
     let mut end = start;
     for (base, path) in &segments[first_unknown..] {

@@ -1,7 +1,7 @@
 //! Creates and changes the topics of a mirror, by the rules for those of clients.
 
 use metadata::{ConfigResource, Image, Record};
-use mirroring::{Changed, Definition, Deletes, Refusal, State, Tag, TopicCopy};
+use mirroring::{Changed, DELETE_RETENTION, Definition, Refusal, State, Tag, TopicCopy};
 use model::{Timestamp, TopicId};
 
 use super::tag_record;
@@ -31,11 +31,18 @@ impl Controller {
             let (source_id, seed) = (topic.source_id.parse().unwrap_or_default(), id.0.as_u64_pair().1);
             let result = match Tag::of(image, &topic.name).filter(|tag| tag.mirror == mirror) {
                 Some(tag) if tag.state == State::Mirroring && !tag.is_replaced_by(source_id) => {
-                    self.change_copy(image, topic, seed)
+                    self.change_copy(image, topic, seed).map(|mut records| {
+                        if topic.configs.contains_key(DELETE_RETENTION) {
+                            let horizon = tag.horizon.max(Timestamp(topic.horizon_ms));
+                            records.push(tag_record(&topic.name, Some(Tag { horizon, ..tag })));
+                        }
+                        records
+                    })
                 }
                 None if takes_new => self.create_copy(image, topic, id, seed).map(|mut records| {
-                    let (state, since, deletes) = (State::Mirroring, Timestamp(topic.now_ms), Deletes::Copied);
-                    records.push(tag_record(&topic.name, Some(Tag { mirror, state, source_id, since, deletes })));
+                    let (state, since, horizon) = (State::Mirroring, Timestamp(topic.now_ms), Timestamp(0));
+                    let tag = Tag { mirror, state, source_id, since, horizon, may_lack_deletes: false };
+                    records.push(tag_record(&topic.name, Some(tag)));
                     records
                 }),
                 _ => Err(policy("it is not being mirrored")),

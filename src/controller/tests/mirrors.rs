@@ -2,7 +2,7 @@
 
 use metadata::ConfigResource;
 use metadata::records::BrokerFeature;
-use mirroring::{Change, Definition, Deletes, Leadership, Settings, State, Tag, TopicCopy, starts};
+use mirroring::{Change, Definition, Leadership, Settings, State, Tag, TopicCopy, starts};
 use model::{NodeId, TopicPartition};
 
 use super::kit::*;
@@ -31,8 +31,15 @@ fn define_and_copy(script: &mut Script) {
     };
     let definition = Box::new(Definition { settings, source_cluster_id, client, sealed, state: State::Mirroring });
     change(script, Change::Define { mirror: mirror(), definition, replaces: false });
-    let topics =
-        vec![TopicCopy { name: "t".into(), source_id, partitions: 1, replication_factor: 1, now_ms: 9, configs }];
+    let topics = vec![TopicCopy {
+        name: "t".into(),
+        source_id,
+        partitions: 1,
+        replication_factor: 1,
+        now_ms: 9,
+        horizon_ms: 0,
+        configs,
+    }];
     change(script, Change::Copy { mirror: mirror(), topics });
 }
 
@@ -97,22 +104,20 @@ fn only_the_leader_of_a_running_copy_tells_what_it_skips_and_nothing_is_taken_ba
     let script = &mut mirrored();
     let by = |epoch| Leadership { topic_id: id(1).to_string(), partition: 0, epoch };
     let skip = |epoch, start| Change::Skip { mirror: mirror(), starts: vec![(by(epoch), start)] };
-    let overtake = |epoch, deletes| Change::Overtake { mirror: mirror(), by: by(epoch), deletes };
+    let skip_deletes = |epoch| Change::SkipDeletes { mirror: mirror(), by: by(epoch) };
     for (next, start, deletes) in [
-        (skip(0, 50), 50, Deletes::Copied),
-        (skip(0, 40), 50, Deletes::Copied),
-        (skip(-1, 60), 50, Deletes::Copied),
-        (overtake(-1, Deletes::Skipped), 50, Deletes::Copied),
-        (overtake(0, Deletes::Overtaken), 50, Deletes::Overtaken),
-        (overtake(0, Deletes::Skipped), 50, Deletes::Skipped),
-        (overtake(0, Deletes::Overtaken), 50, Deletes::Skipped),
-        (Change::Move { mirror: mirror(), topics: vec![], to: State::Stopping }, 50, Deletes::Skipped),
-        (skip(0, 60), 50, Deletes::Skipped),
-        (Change::Open { mirror: mirror(), topics: vec![("t".into(), vec![0])] }, 0, Deletes::Skipped),
+        (skip(0, 50), 50, false),
+        (skip(0, 40), 50, false),
+        (skip(-1, 60), 50, false),
+        (skip_deletes(-1), 50, false),
+        (skip_deletes(0), 50, true),
+        (Change::Move { mirror: mirror(), topics: vec![], to: State::Stopping }, 50, true),
+        (skip(0, 60), 50, true),
+        (Change::Open { mirror: mirror(), topics: vec![("t".into(), vec![0])] }, 0, true),
     ] {
         change(script, next.clone());
         let image = script.shard.latest();
         let (tag, stored) = (Tag::of(image, "t").unwrap(), starts::skipped_to(image, &TopicPartition::new("t", 0)));
-        assert_eq!((stored.0, tag.deletes, tag.since.0), (start, deletes, 9), "{next:?}");
+        assert_eq!((stored.0, tag.may_lack_deletes, tag.since.0), (start, deletes, 9), "{next:?}");
     }
 }

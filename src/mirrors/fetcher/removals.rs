@@ -2,7 +2,7 @@
 
 use client::Connection;
 use kafka_protocol::messages::fetch_response::PartitionData;
-use mirroring::{Backlog, Change, Deletes, Leadership, Tag, has_gaps, starts};
+use mirroring::{Backlog, Change, DELETE_RETENTION, Leadership, Tag, has_gaps, starts};
 use model::{ErrorCode, Offset};
 
 use super::requests::{self, Position};
@@ -11,7 +11,7 @@ use crate::Result;
 use crate::source::Obstacle;
 
 const OVERTAKEN: &str = "the source may have removed tombstones or markers before they were copied \
-                         (delete.retention.ms); --skip-deleted goes on without them";
+                         (a new copy may need a higher delete.retention.ms there)";
 
 fn leadership(Route { partition, epoch, .. }: &Route) -> Leadership {
     Leadership { topic_id: partition.topic_id.to_string(), partition: partition.id.partition.0, epoch: epoch.0 }
@@ -59,13 +59,10 @@ impl Task {
                         continue;
                     }
                     Ok(start) => {
-                        self.job.mirror.notes.with(route.partition.key(), |it| {
-                            it.progress.source_end = it.progress.source_end.max(Some(start.0))
-                        });
                         let (first, last) = (position.log_end, start.plus(-1));
-                        Obstacle::Lasting(format!(
-                            "the source has deleted the offsets {first} to {last} before they were copied"
-                        ))
+                        let problem =
+                            format!("the source has deleted the offsets {first} to {last} before they were copied");
+                        self.overtaken(&route, start.0, problem)
                     }
                 };
             self.rest(route.partition.key(), &obstacle);
@@ -96,29 +93,43 @@ impl Task {
     }
 
     /// Refuses batches whose gaps may have held a delete that the copy needs, unless the mirror skips those.
-    pub(super) async fn check_deletes(&self, route: &Route, position: &Position, bytes: &[u8]) -> Result<(), Obstacle> {
+    pub(super) async fn check_deletes(
+        &self,
+        route: &Route,
+        position: &Position,
+        data: &PartitionData,
+    ) -> Result<(), Obstacle> {
         let (mirror, partition, log) = (&self.job.mirror, &route.partition, route.partition.log());
         let keeps_records = position.from == position.log_end && log.start_offset() < position.log_end;
-        if !keeps_records || !has_gaps(position.from, bytes) {
+        if !keeps_records || !has_gaps(position.from, data.records.as_deref().unwrap_or_default()) {
             return Ok(());
         }
-        let stored = || {
-            mirror.all.metadata.with_image(|image| Tag::of(image, &partition.id.topic).map(|it| (it.since, it.deletes)))
-        };
-        let (since, known) = stored().ok_or_else(|| unstored(&Ok(())))?;
+        let published = mirror.all.metadata.published();
+        let tag = Tag::of(&published.image, &partition.id.topic).ok_or_else(|| unstored(&Ok(())))?;
         let lag_ms = mirror.notes.with(partition.key(), |note| note.was_complete.then(|| note.lag_ms()));
-        let backlog = Backlog { since, lag_ms, latest: log.latest_timestamp() };
-        let is_overtaken =
-            log.config().compact && backlog.is_overtaken(log.config().delete_retention_ms, host::clock::now());
-        if known == Deletes::Copied && !is_overtaken {
+        let backlog = Backlog { since: tag.since, horizon: tag.horizon, lag_ms, latest: log.latest_timestamp() };
+        // The log may get a higher value before the metadata with its horizon is published.
+        let own_ms = published.image.topic_config(&partition.id.topic, DELETE_RETENTION).and_then(|ms| ms.parse().ok());
+        let retention_ms = own_ms.unwrap_or(log.config().delete_retention_ms);
+        if !backlog.is_overtaken(retention_ms, host::clock::now()) {
             return Ok(());
         }
-        let deletes = if mirror.definition.settings.skips_deleted { Deletes::Skipped } else { Deletes::Overtaken };
-        if known < deletes {
-            let change = Change::Overtake { mirror: mirror.name.clone(), by: leadership(route), deletes };
-            let result = mirror.all.change(change).await;
-            stored().filter(|(_, now)| *now >= deletes).ok_or_else(|| unstored(&result))?;
+        if !mirror.definition.settings.skips_deleted {
+            return Err(self.overtaken(route, data.high_watermark, OVERTAKEN.to_owned()));
         }
-        if deletes == Deletes::Skipped { Ok(()) } else { Err(Obstacle::Lasting(OVERTAKEN.to_owned())) }
+        if !tag.may_lack_deletes {
+            let change = Change::SkipDeletes { mirror: mirror.name.clone(), by: leadership(route) };
+            let (result, published) = (mirror.all.change(change).await, mirror.all.metadata.published());
+            let tag = Tag::of(&published.image, &partition.id.topic);
+            tag.filter(|it| it.may_lack_deletes).ok_or_else(|| unstored(&result))?;
+        }
+        Ok(())
+    }
+
+    fn overtaken(&self, route: &Route, source_end: i64, problem: String) -> Obstacle {
+        self.job.mirror.notes.with(route.partition.key(), |it| {
+            (it.progress.source_end, it.is_overtaken) = (it.progress.source_end.max(Some(source_end)), true);
+        });
+        Obstacle::Lasting(problem)
     }
 }

@@ -17,7 +17,8 @@ use super::Route;
 use crate::{Result, TIMEOUT};
 
 const MAX_WAIT_MS: i32 = 500;
-const MAX_BYTES: u64 = 16 << 20;
+/// With its headers, a response fits a buffer of 16 MiB.
+const MAX_BYTES: u64 = 15 << 20;
 const MAX_PARTITION_BYTES: i32 = 4 << 20;
 /// From this version on, the source compares the last leader epoch (KIP-595).
 const WITH_LAST_EPOCH: i16 = 12;

@@ -288,28 +288,41 @@ fn the_recovery_point_does_not_advance_while_an_earlier_flush_is_running() {
     });
 }
 
+fn write_in_epoch(log: &Log, epoch: i32) {
+    let (mut bytes, epoch) = (batch(&["a"], NOW, Default::default()).to_vec(), model::LeaderEpoch(epoch));
+    model::batch::patch_base_offset_and_epoch(&mut bytes, log.end_offset(), epoch);
+    log.append_as_follower(&bytes, epoch, NOW).unwrap();
+}
+
 #[test]
 fn a_new_epoch_of_a_replica_is_stored_later_and_survives_a_kill_before_that() {
     let (dir, config) = (tempfile::tempdir().unwrap(), LogConfig { is_replicated: true, ..LogConfig::default() });
     let stored = || host::fs::read_to_string(dir.path().join("leader-epoch-checkpoint")).unwrap();
-    let write = |log: &Log, epoch| {
-        let (mut bytes, epoch) = (batch(&["a"], NOW, Default::default()).to_vec(), model::LeaderEpoch(epoch));
-        model::batch::patch_base_offset_and_epoch(&mut bytes, log.end_offset(), epoch);
-        log.append_as_follower(&bytes, epoch, NOW).unwrap();
-    };
     let log = unclean(&dir, config.clone());
-    write(&log, 1);
+    write_in_epoch(&log, 1);
     log.begin_epoch(model::LeaderEpoch(2)).unwrap();
     assert!(!log.has_unstored_epochs());
-    write(&log, 2);
+    write_in_epoch(&log, 2);
     assert_eq!((&*stored(), log.has_unstored_epochs()), ("0\n1\n1 0\n", true));
     log.store_epochs().unwrap();
     assert_eq!(stored(), "0\n2\n1 0\n2 1\n");
-    write(&log, 3);
+    write_in_epoch(&log, 3);
     log.flush(log.end_offset()).unwrap();
-    write(&log, 4);
+    write_in_epoch(&log, 4);
     assert_eq!(stored(), "0\n3\n1 0\n2 1\n3 2\n");
     let epochs = log.leader_epochs();
     drop(log);
     assert_eq!(unclean(&dir, config).leader_epochs(), epochs);
+}
+
+#[test]
+fn the_remains_of_a_killed_replica_have_the_epochs_that_it_has_not_stored() {
+    let (dir, config) = (tempfile::tempdir().unwrap(), LogConfig { is_replicated: true, ..LogConfig::default() });
+    let log = Log::open(OpenOptions::new(dir.path().join("t-0"), config), NOW).unwrap();
+    (1..=2).for_each(|epoch| write_in_epoch(&log, epoch));
+    log.roll(NOW).unwrap();
+    assert_eq!(
+        crate::remains::read(dir.path()).unwrap()[0].summary.epochs,
+        Vec::from_iter(log.leader_epochs().entries())
+    );
 }
