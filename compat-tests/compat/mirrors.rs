@@ -4,6 +4,7 @@ mod failover;
 mod logs;
 mod promotion;
 mod source;
+mod unusual;
 
 use std::path::Path;
 
@@ -17,7 +18,12 @@ pub fn entries() -> Vec<Entry> {
     let versions = [Release::Judge, Release::Second, Release::Oldest].map(Release::version);
     let promotions = versions.map(|it| Entry::isolated(format!("mirror promotion, {it}"), promotion::run));
     let failovers = versions.map(|it| Entry::isolated(format!("mirror failover, {it}"), failover::run));
-    promotions.into_iter().chain(failovers).map(|entry| entry.tier(Tier::All)).collect()
+    let sources = [
+        Entry::isolated("mirror source with tokens", unusual::with_tokens),
+        Entry::isolated("mirror source without topic ids", unusual::without_ids),
+        Entry::isolated("mirror source with a tier", unusual::from_tier),
+    ];
+    promotions.into_iter().chain(failovers).chain(sources).map(|entry| entry.tier(Tier::All)).collect()
 }
 
 /// Returns the settings of both sides: few internal partitions, and a cleaner that is soon at work.

@@ -6,6 +6,7 @@ use anyhow::Result;
 
 use super::{layout, ottla};
 use crate::compat::directory::zookeeper::start_zookeeper;
+use crate::kit::authorization_server::{AUDIENCE, AuthorizationServer, PACKAGE, SECRET, VALIDATOR};
 use crate::kit::broker::Node;
 use crate::kit::jars::Release;
 use crate::kit::process::Process;
@@ -26,11 +27,38 @@ impl Source {
         match release {
             Release::Oldest => Self::with_zookeeper(&dir, layout),
             Release::Second => Self::with_login(&dir, layout),
-            _ => Ok(Self { broker: Broker::start(Kind::Kafka, &dir, layout)?, login: None, _zookeeper: None }),
+            _ => Self::plain(&dir, layout),
         }
     }
 
-    fn with_zookeeper(dir: &Path, layout: Layout) -> Result<Self> {
+    pub fn plain(dir: &Path, layout: Layout) -> Result<Self> {
+        Ok(Self { broker: Broker::start(Kind::Kafka, dir, layout)?, login: None, _zookeeper: None })
+    }
+
+    /// A session ends with its token.
+    pub fn with_tokens(dir: &Path, server: &AuthorizationServer) -> Result<Self> {
+        let (port, module) = (port::free()?, format!("{PACKAGE}.OAuthBearerLoginModule required"));
+        let layout = layout()
+            .with_listener("USERS", "SASL_PLAINTEXT", port)
+            .with("sasl.enabled.mechanisms", "OAUTHBEARER")
+            .with("connections.max.reauth.ms", "60000")
+            .with("listener.name.users.oauthbearer.sasl.jaas.config", &format!("{module};"))
+            .with("listener.name.users.oauthbearer.sasl.server.callback.handler.class", VALIDATOR)
+            .with("sasl.oauthbearer.jwks.endpoint.url", &server.keys_url())
+            .with("sasl.oauthbearer.allow.unverified.issuer", "true")
+            .with("sasl.oauthbearer.expected.audience", AUDIENCE);
+        let (source, file) = (Self::plain(dir, layout)?, dir.join("mirror.properties"));
+        let client = format!(
+            "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=OAUTHBEARER\nsasl.oauthbearer.token.endpoint.url={}\n\
+             sasl.login.callback.handler.class={PACKAGE}.OAuthBearerLoginCallbackHandler\n\
+             sasl.jaas.config={module} clientId=\"alice\" clientSecret=\"{SECRET}\";\n",
+            server.token_url()
+        );
+        std::fs::write(&file, client)?;
+        Ok(Self { login: Some((format!("localhost:{port}"), file)), ..source })
+    }
+
+    pub fn with_zookeeper(dir: &Path, layout: Layout) -> Result<Self> {
         let (port, zookeeper_port) = (port::free()?, port::free()?);
         let (listener, id) = (format!("PLAINTEXT://127.0.0.1:{port}"), layout.node_id.to_string());
         let layout = layout
