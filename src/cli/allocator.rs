@@ -4,7 +4,9 @@
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
-const OPTIONS: &std::ffi::CStr = c"background_thread:true,dirty_decay_ms:200";
+/// A block above the threshold is returned at once. With the default of 8 MiB, each full fetch of a follower or a mirror
+/// would need fresh pages.
+const OPTIONS: &std::ffi::CStr = c"background_thread:true,dirty_decay_ms:200,oversize_threshold:33554432";
 
 /// jemalloc's `const char *malloc_conf`. Unlike an option of the build, it holds however the program is installed.
 #[expect(unsafe_code, reason = "jemalloc declares this symbol as weak, for programs to define")]
