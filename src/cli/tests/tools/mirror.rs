@@ -104,3 +104,17 @@ async fn a_copy_that_has_missed_a_tombstone_stops_unless_it_may_skip() {
     here.ok("ottla topic delete t");
     here.until(keys, |copy| copy.starts_with("kept "));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn acls_are_added_and_a_promotion_names_those_that_the_source_has_removed() {
+    let authorizer = ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer");
+    let setup = "ottla topic create t -p 1 && for on in bob:t eve:t joe:other; do \
+                 ottla acl add --allow-principal User:${on%:*} --topic ${on#*:} --operation Read; done";
+    let (source, here) = mirrored(setup, &[authorizer, ("super.users", "User:ANONYMOUS")]).await;
+    here.ok(&format!("ottla mirror create m --from {} --replace --acls --refresh 100ms", source.address()));
+    here.until("ottla acl list", |all| all.contains("bob") && all.contains("eve") && !all.contains("joe"));
+    source.ok("ottla acl remove --principal User:eve --topic t");
+    source.until("ottla acl list", |all| !all.contains("eve"));
+    let said = here.ok("ottla mirror promote m");
+    assert!(said.contains("User:eve has an ACL on t") && !said.contains("bob"), "{said}");
+}
