@@ -121,3 +121,10 @@ fn only_the_leader_of_a_running_copy_tells_what_it_skips_and_nothing_is_taken_ba
         assert_eq!((stored.0, tag.may_lack_deletes, tag.since.0), (start, deletes, 9), "{next:?}");
     }
 }
+
+#[test]
+fn a_tag_with_only_its_first_three_fields_is_read() {
+    let (mut image, text) = (metadata::Image::default(), format!("m,mirroring,{}", id(1)));
+    image.replay(&crate::configs::config_record(&ConfigResource::topic("t"), Tag::KEY, Some(text.clone())).into());
+    assert_eq!(Tag::of(&image, "t").unwrap().to_string(), format!("{text},0,0,false"));
+}
