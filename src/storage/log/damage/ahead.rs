@@ -13,7 +13,7 @@ use super::window::{Intact, Window};
 /// The order of the batches is followed for at least this many bytes after a gap.
 const REACH: u64 = 64 << 10;
 /// The number of bytes after a run that are searched for lower offsets.
-const MAX_NOISE: u64 = 2 << 20;
+pub(super) const MAX_NOISE: u64 = 2 << 20;
 
 /// A run of intact batches with rising offsets, which is read ahead of a walk.
 pub(super) struct Ahead {

@@ -10,7 +10,7 @@ use model::batch::{HEADER_LENGTH, LOG_OVERHEAD, patch_base_offset_and_epoch};
 use model::{LeaderEpoch, Offset};
 use replication::epochs::EpochCache;
 
-use super::ahead::Ahead;
+use super::ahead::{Ahead, MAX_NOISE};
 use super::window::{HEADER, Intact, MAGIC_AT, MAX_MENDED_BYTES, Window};
 
 /// What the batches of a segment are compared with.
@@ -45,6 +45,8 @@ pub(super) struct Walk {
     pub(super) position: u64,
     /// The offset after the last good batch.
     pub(super) next: Offset,
+    /// The offset after a later batch that is in its place, but whose records are in doubt.
+    after_doubted: Option<Offset>,
     /// The leader epoch of the last good batch.
     pub(super) epoch: LeaderEpoch,
     is_after_garbage: bool,
@@ -61,6 +63,7 @@ impl Walk {
             expected,
             position,
             next,
+            after_doubted: None,
             epoch: LeaderEpoch::NONE,
             is_after_garbage: false,
             is_after_noise: false,
@@ -84,7 +87,12 @@ impl Walk {
             return self.judge(batch).map(Some);
         }
         let end = self.resume_after(position, starts)?;
-        let Some(batch) = self.with_length(position..end)? else {
+        // A possible length that no flip explains may be the right one, before the records of another batch.
+        let length = |end: u64| end.saturating_sub(position + LOG_OVERHEAD as u64);
+        let is_other =
+            self.window.end_of_batch(position)?.is_some_and(|it| (length(it) ^ length(end)).count_ones() > 1);
+        let Some(batch) = self.with_length(position..end)?.filter(|_| !(is_other && self.expected.is_replicated))
+        else {
             self.is_after_noise = true;
             return Ok(Some(self.garbage(end)));
         };
@@ -96,7 +104,7 @@ impl Walk {
 
     fn judge(&mut self, batch: Intact) -> io::Result<Found> {
         let (bytes, last_base) = (self.position..batch.end_position, self.offset_limit().plus(-batch.width));
-        let base = if batch.base == self.next && batch.base <= last_base && !self.is_after_garbage {
+        let base = if batch.base == self.due() && batch.base <= last_base && !self.is_after_garbage {
             batch.base
         } else {
             match self.place(batch, last_base)? {
@@ -105,9 +113,16 @@ impl Walk {
             }
         };
         let epoch = self.epoch_of(Intact { base, ..batch })?;
-        self.expected.is_dense &= base == self.next || self.is_after_garbage;
-        (self.position, self.next, self.epoch) = (bytes.end, base.plus(batch.width), epoch);
-        self.is_after_garbage = false;
+        self.expected.is_dense &= base == self.due() || self.is_after_garbage;
+        let end = base.plus(batch.width);
+        (self.position, self.epoch, self.is_after_garbage) = (bytes.end, epoch, false);
+        // A header that recovery finds above the recovery point may only be torn.
+        let may_doubt = self.expected.is_replicated && end < self.expected.stale_epochs_from;
+        if may_doubt && self.is_before_stranger(bytes.end, end)? {
+            self.after_doubted = Some(end);
+            return Ok(Found::Garbage(bytes));
+        }
+        (self.next, self.after_doubted) = (end, None);
         let is_intact = (base, epoch) == (batch.base, batch.epoch);
         Ok(if is_intact { Found::Batch(bytes) } else { Found::Mendable(bytes, base, epoch) })
     }
@@ -116,16 +131,16 @@ impl Walk {
     fn place(&mut self, batch: Intact, last_base: Offset) -> io::Result<Result<Offset, u64>> {
         let (after, is_last) = (self.window.intact_at(batch.end_position)?, batch.end_position == self.window.size);
         let after_base = if is_last { self.expected.end } else { after.map(|after| after.base) };
-        let (is_dense, end_without_gap) = (self.expected.is_dense, self.next.plus(batch.width));
+        let (is_dense, end_without_gap) = (self.expected.is_dense, self.due().plus(batch.width));
         let is_doubtful = std::mem::take(&mut self.is_after_noise) && self.expected.is_replicated;
         // The batch may also be another one, written to the wrong place. One sign of a flip must do if it is the only copy.
-        let signs = [(batch.base.0 ^ self.next.0).count_ones() == 1, !(0..=last_base.0).contains(&batch.base.0)];
+        let signs = [(batch.base.0 ^ self.due().0).count_ones() == 1, !(0..=last_base.0).contains(&batch.base.0)];
         let has_flipped = if self.expected.is_replicated { signs == [true; 2] } else { signs.contains(&true) };
-        if is_dense && after_base == Some(end_without_gap) && self.next <= last_base && !self.is_after_garbage {
-            return Ok(if has_flipped { Ok(self.next) } else { Err(batch.end_position) });
+        if is_dense && after_base == Some(end_without_gap) && self.due() <= last_base && !self.is_after_garbage {
+            return Ok(if has_flipped { Ok(self.due()) } else { Err(batch.end_position) });
         }
         // Garbage has had at least one offset.
-        if !(self.next.plus(self.is_after_garbage.into())..=last_base).contains(&batch.base) {
+        if !(self.due().plus(self.is_after_garbage.into())..=last_base).contains(&batch.base) {
             return Ok(Err(batch.end_position));
         }
         let end = batch.base.plus(batch.width);
@@ -141,7 +156,28 @@ impl Walk {
             None if is_last && (end_without_gap..end).contains(&self.expected.boundary) && !self.is_after_garbage => {
                 Err(batch.end_position)
             }
-            _ => self.ahead.disproves(self.next..batch.base, self.position)?.map_or(Ok(batch.base), Err),
+            _ => self.ahead.disproves(self.due()..batch.base, self.position)?.map_or(Ok(batch.base), Err),
+        })
+    }
+
+    /// Returns true if a batch that ends at `position` and `end` is followed by a header from another place. That write
+    /// may have begun behind the batch's base offset, and have given it the checksum and records of one of its length.
+    fn is_before_stranger(&mut self, position: u64, end: Offset) -> io::Result<bool> {
+        let claimed = self.window.claimed_base(position)?;
+        let Some(base) = claimed.filter(|it| *it != end && (Offset(0)..self.offset_limit()).contains(it)) else {
+            return Ok(false);
+        };
+        let after = self.window.intact_at(position)?;
+        // One flipped bit explains it, unless the next header comes from that other place too.
+        if let Some(after) = after.filter(|_| (base.0 ^ end.0).count_ones() == 1)
+            && self.window.claimed_base(after.end_position)?.is_none_or(|it| it != base.plus(after.width) && it >= end)
+        {
+            return Ok(false);
+        }
+        Ok(match after {
+            _ if base < end => true,
+            Some(_) if !self.expected.is_dense => self.ahead.disproves(end..base, position)?.is_some(),
+            _ => self.window.search(position + 1..position + MAX_NOISE, &(end..base.plus(1)))?.is_some(),
         })
     }
 
@@ -157,14 +193,19 @@ impl Walk {
         let dissents =
             |epoch, offset| epoch == batch.epoch && self.expected.epochs.epoch_for_offset(offset) != Some(epoch);
         let is_seconded =
-            dissents(self.epoch, self.next.plus(-1)) || after.is_some_and(|after| dissents(after.epoch, after.base));
+            dissents(self.epoch, self.due().plus(-1)) || after.is_some_and(|after| dissents(after.epoch, after.base));
         let in_order = self.epoch..=after.map_or(LeaderEpoch(i32::MAX), |after| after.epoch);
         let is_cache_weak = batch.base >= self.expected.stale_epochs_from || !in_order.contains(&cached);
         Ok(if is_seconded || (is_cache_weak && in_order.contains(&batch.epoch)) { batch.epoch } else { cached })
     }
 
+    /// Returns the base offset of the next batch, if no gap comes first.
+    fn due(&self) -> Offset {
+        self.after_doubted.unwrap_or(self.next)
+    }
+
     fn offset_limit(&self) -> Offset {
-        self.expected.end.unwrap_or(Offset(self.next.0.saturating_add(i32::MAX.into())))
+        self.expected.end.unwrap_or(Offset(self.due().0.saturating_add(i32::MAX.into())))
     }
 
     fn garbage(&mut self, end: u64) -> Found {
@@ -183,7 +224,7 @@ impl Walk {
     /// Returns the position of the first batch after the damaged one at `position`, or the end of the segment.
     fn resume_after(&mut self, position: u64, starts: &[u64]) -> io::Result<u64> {
         let declared = self.window.end_of_batch(position)?;
-        let (mut from, offsets) = (position + 1, self.next..self.offset_limit());
+        let (mut from, offsets) = (position + 1, self.due()..self.offset_limit());
         while let Some((at, _)) = self.window.search(from..self.window.size, &offsets)? {
             // The value of a record may look like a batch.
             if Some(at) == declared || self.leads_to_start(at, starts)? || self.with_length(position..at)?.is_some() {

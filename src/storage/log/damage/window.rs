@@ -95,6 +95,13 @@ impl Window {
         Ok((position + HEADER..=self.size).contains(&end).then_some(end))
     }
 
+    /// Returns the base offset at `position`, if the bytes there have a batch's magic byte and a possible length.
+    pub(super) fn claimed_base(&mut self, position: u64) -> io::Result<Option<Offset>> {
+        let head = self.bytes(position..position + HEADER)?;
+        let base = head.first_chunk().filter(|_| head.get(MAGIC_AT) == Some(&2)).map(|it| i64::from_be_bytes(*it));
+        Ok(self.end_of_batch(position)?.and(base).map(Offset))
+    }
+
     pub(super) fn intact_at(&mut self, position: u64) -> io::Result<Option<Intact>> {
         let Some(end) = self.end_of_batch(position)? else { return Ok(None) };
         if end - position > MAX_MENDED_BYTES && !self.has_right_checksum(position..end)? {

@@ -78,14 +78,27 @@ fn misdirect(after_gaps: &[usize], [from, to, skipped, count, more]: [usize; 5])
     }
     let missing = mend(&log, &stored);
     let hit = to..stored.partition_point(|it| it.position < start + source.len());
-    let is_near = |at: &usize| hit.contains(at) || (from..=from + count).contains(at) || at + 1 == to || *at == hit.end;
+    let is_near = |at: &usize| {
+        hit.contains(at) || (from.saturating_sub(1)..=from + count).contains(at) || at + 1 == to || *at == hit.end
+    };
     let is_right = reads_are_right(&log, &stored) && missing.contains(&to) && missing.iter().all(is_near);
     (!is_right).then(|| format!("the holes have the batches {missing:?}"))
 }
 
 fn assert_becomes_holes(after_gaps: &[usize]) {
     let places = (0..VALUES.len()).flat_map(|from| (0..VALUES.len()).map(move |to| (from, to)));
-    let lengths = [(0, 1, 0), (0, 1, 13), (0, 1, 40), (0, 2, 0), (0, 2, 13), (0, 2, 40), (0, 3, 0), (30, 3, 0)];
+    let lengths = [
+        (0, 1, 0),
+        (0, 1, 13),
+        (0, 1, 40),
+        (0, 2, 0),
+        (0, 2, 13),
+        (0, 2, 40),
+        (0, 3, 0),
+        (30, 3, 0),
+        (16, 1, 40),
+        (16, 2, 40),
+    ];
     let writes = places.flat_map(|(from, to)| lengths.map(|(skipped, count, more)| [from, to, skipped, count, more]));
     let faults = Vec::from_iter(writes.filter_map(|write| {
         let world = World::new(seed::get());
