@@ -161,6 +161,13 @@ impl Producers {
         Self { producers: producers.collect(), ..Self::starting_at(offset) }
     }
 
+    /// Adds the batches that `other` knows. Both states must come from [`Producers::below`].
+    pub fn unite(&mut self, other: Self) {
+        for (id, theirs) in other.producers {
+            self.producers.entry(id).or_default().unite(theirs);
+        }
+    }
+
     /// Takes over a state that was read from the log again, and keeps what only the leader knows.
     pub fn replace(&mut self, replayed: Self) {
         *self = Self { verifications: std::mem::take(&mut self.verifications), ..replayed };

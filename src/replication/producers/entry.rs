@@ -152,6 +152,19 @@ impl ProducerStateEntry {
         self.transaction.take()
     }
 
+    /// Keeps the last batches of both entries, in the higher epoch.
+    pub(super) fn unite(&mut self, other: Self) {
+        if other.epoch < self.epoch {
+            return;
+        }
+        self.set_epoch(other.epoch);
+        self.last_timestamp = self.last_timestamp.max(other.last_timestamp);
+        self.batches.extend(other.batches);
+        self.batches.sort_by_key(|batch| batch.last_offset);
+        self.batches.dedup_by_key(|batch| batch.last_offset);
+        self.batches.drain(..self.batches.len().saturating_sub(RETAINED_BATCHES));
+    }
+
     /// Sets the producer epoch. If it changes, the retained batches of the previous epoch are dropped.
     fn set_epoch(&mut self, epoch: ProducerEpoch) {
         if self.epoch != epoch {

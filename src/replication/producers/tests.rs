@@ -291,3 +291,20 @@ fn the_end_of_a_mirror_forgets_only_the_transactions_without_records() {
         assert_eq!((producers.first_unstable_offset(), producers.is_empty()), (unstable, unstable.is_none()));
     }
 }
+
+#[test]
+fn two_states_that_lack_different_batches_unite_to_the_whole_one() {
+    let knowing = |offsets: &[i32]| {
+        let mut producers = Producers::default();
+        for offset in offsets {
+            producers.append(&batch((*offset > 0).into(), *offset, 1), Offset((*offset).into()));
+        }
+        producers.below(Offset(9))
+    };
+    let whole: &[i32] = &[0, 1, 2, 3, 4, 5, 6];
+    for (ours, theirs) in [(&[1, 2, 4, 5, 6][..], &whole[..5]), (&[0], whole), (whole, &[0]), (&[], whole)] {
+        let mut united = knowing(ours);
+        united.unite(knowing(theirs));
+        assert_eq!(united, knowing(whole), "{ours:?} and {theirs:?}");
+    }
+}

@@ -106,7 +106,9 @@ impl Log {
         let mut lacks_deleted = from < base;
         for (at, segment) in segments.iter().enumerate() {
             if lacks_deleted {
-                producers = elsewhere.below(segment.base);
+                // The other replica may lag, or have answered before more segments were deleted here.
+                producers = self.producers_below(segment.base);
+                producers.unite(elsewhere.below(segment.base));
             }
             if segment.base > from {
                 producers.set_end_offset(segment.base);
