@@ -182,7 +182,11 @@ impl Replicas {
             let mut commits = self.commits.lock();
             let committed = commits.of(key, &partition.id);
             // A truncation moves the log's end first, and the last stable offset once it has reloaded the producers.
-            let is_truncating = state.end < seen.state.end && state.stable <= seen.state.stable && !has_restarted;
+            let is_truncating = if has_restarted {
+                partition.log().truncations() > 0
+            } else {
+                state.end < seen.state.end && state.stable <= seen.state.stable
+            };
             seen.state = state;
             let deleted = committed.start..state.start;
             committed.start = state.start.max(committed.start);
