@@ -62,7 +62,9 @@ impl LogSummary {
         let left = Vec::from_iter(logs.iter().copied().filter(|it| !is_refuted(*it)));
         let has_all = |log: &Self| !left.is_empty() && left.iter().all(|(_, other)| log.covers(other));
         let best = logs.iter().rev().max_by_key(|(id, log)| {
-            (!is_refuted((*id, log)), has_all(log), log.last_epoch(), log.end, log.start, is_last_leader(*id))
+            // A log whose records are all deleted has no epoch, and must not lose to one that would bring them back.
+            let epoch = log.last_epoch().filter(|_| !has_all(log));
+            (!is_refuted((*id, log)), has_all(log), epoch, log.end, log.start, is_last_leader(*id))
         });
         best.map(|(id, log)| (*id, has_all(log)))
     }
@@ -87,6 +89,7 @@ mod tests {
     fn the_longest_log_of_one_history_wins() {
         assert_eq!(best(&[log(&[], 0, 0), log(&[(0, 0)], 2, 5), log(&[(0, 0), (1, 5)], 2, 6)], 1), (3, true));
         assert_eq!(best(&[log(&[(0, 0)], 5, 5), log(&[], 9, 9)], -1), (2, true), "all records were deleted");
+        assert_eq!(best(&[log(&[(0, 0)], 9, 9), log(&[], 9, 9)], 1), (2, true), "one has missed that");
     }
 
     #[test]
