@@ -145,7 +145,9 @@ impl Committed {
             if batch.first < self.start && origin.copied_end == Some(batch.first) {
                 return Err(("a copy ends below a replica's start", format!("one starts at {}", self.start)));
             }
-            self.records.forget_open_below(self.start);
+            if batch.content == Content::Control {
+                self.records.forget_open_below(self.start);
+            }
         }
         // With a clock that jumps, the source keeps them for less than delete.retention.ms.
         if !source.skips_deleted
