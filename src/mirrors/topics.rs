@@ -64,8 +64,9 @@ impl Mirror {
                 let configs = config_changes(&node, &defaults, name, &configs, current.as_ref());
                 if !configs.is_empty() || image.topic(name).is_none_or(|here| here.partitions.size() < partitions) {
                     let at_source = topic.partitions.iter().map(|it| it.replica_nodes.len()).min().unwrap_or(1);
+                    // In a new cluster, the topic waits for as many brokers as the default needs.
                     let usual =
-                        at_source.max(node.topics.default_replication_factor as usize).min(image.brokers.size());
+                        at_source.min(image.brokers.size()).max(node.topics.default_replication_factor as usize);
                     let kept_ms = current.iter().chain([&defaults]).find_map(|it| it.get(DELETE_RETENTION));
                     let now_ms = host::clock::now().0;
                     survey.changes.push(TopicCopy {

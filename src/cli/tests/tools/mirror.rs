@@ -118,3 +118,10 @@ async fn acls_are_added_and_a_promotion_names_those_that_the_source_has_removed(
     let said = here.ok("ottla mirror promote m");
     assert!(said.contains("User:eve has an ACL on t") && !said.contains("bob"), "{said}");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_topic_waits_for_the_brokers_that_the_default_replication_factor_needs() {
+    let (_source, here) =
+        mirrored("ottla topic create t --replication-factor 1", &[("default.replication.factor", "3")]).await;
+    here.until("ottla mirror describe m || true", |shown| shown.contains("replication factor of 3"));
+}
