@@ -124,7 +124,12 @@ impl Committed {
         journal: &Journal,
     ) -> Result<(), Wrong> {
         let (last, is_new) = (self.last_batch(), batch.last >= self.end());
+        let is_own_first = is_new && batch.first == 0 && self.leader().is_some_and(|(epoch, _)| epoch == batch.epoch);
         let origin = self.origin.as_mut().expect("the partition is a copy");
+        // Its header may equal that of the source's first batch, but a copied one never has its leader's epoch.
+        if is_own_first && origin.source.is_stop_ordered() {
+            origin.copied_end = Some(0);
+        }
         let source = origin.source.clone();
         let commits = source.commits.lock();
         let original = commits.named(TOPIC, origin.partition).expect("the source has replicas");
