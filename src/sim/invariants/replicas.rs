@@ -157,6 +157,10 @@ impl Replicas {
             if (seen.start == node.starts && seen.state == state) || (partition.log().is_offline() && !has_committed) {
                 continue;
             }
+            // The leader of a copy can commit while it starts over. Its new start is judged when it has one.
+            if state.isr_size > 0 && state.start < state.high_watermark && partition.log().segment_count() == 0 {
+                continue;
+            }
             let dir = partition.log().dir();
             if seen.start != node.starts || seen.dir != dir || state.end < seen.state.end {
                 (seen.dir, seen.loaded_end) = (dir, state.end);
