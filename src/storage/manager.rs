@@ -22,7 +22,7 @@ use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 
 use host::sync::{Mutex, RwLock};
 use host::troubles::Held;
@@ -105,6 +105,7 @@ pub struct LogManager {
     deleted: Mutex<Vec<Deleted>>,
     /// Logs that could not be opened. Their files are not touched.
     unopened: Mutex<BTreeMap<TopicPartition, Unopened>>,
+    starts_version: AtomicU64,
 }
 
 /// A log directory, and its runtime state.

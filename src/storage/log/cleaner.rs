@@ -208,9 +208,12 @@ impl Log {
     /// Returns whether the log must not be compacted now: a compaction is running, compaction is paused, or the log is
     /// uncleanable or damaged.
     pub fn is_cleaning_blocked(&self) -> bool {
+        self.is_being_copied() || self.uncleanable.lock().is_some() || self.has_damage()
+    }
+
+    /// Returns true during a compaction, a repair, or a move to another log directory.
+    pub(crate) fn is_being_copied(&self) -> bool {
         [&self.cleaning, &self.cleaning_paused].into_iter().any(|it| it.load(Ordering::Acquire))
-            || self.uncleanable.lock().is_some()
-            || self.has_damage()
     }
 
     /// Aborts a running compaction and prevents new ones until [`Log::resume_cleaning`]
@@ -398,6 +401,8 @@ impl Cleaning {
 
     /// Groups the segments to be merged, and starts the `Copy` stage. Called once the offset map is built.
     fn group_segments(&mut self) -> Result<CleanStep, CleanError> {
+        // No repair fills a hole below the log start offset.
+        self.log.delete_before_start(self.now)?;
         let config = self.log.config();
         let end = self.map.latest().plus(1);
         let segments: Vec<_> = self.log.segments.read().iter().take_while(|it| it.base < end).cloned().collect();

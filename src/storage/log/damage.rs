@@ -192,8 +192,8 @@ impl Log {
         self.disk.has_damage.set();
     }
 
-    /// Lets the cleaner and the error log start afresh, after a repair.
-    fn note_repair(&self) {
+    /// Lets the cleaner and the error log start afresh, after damage was repaired or deleted.
+    pub(super) fn note_repair(&self) {
         *self.uncleanable.lock() = None;
         self.corruption_reported.store(false, SeqCst);
     }

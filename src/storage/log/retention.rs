@@ -205,6 +205,9 @@ impl Log {
         self.first_base.store(start.0, Ordering::Release);
         let mut finish = || -> io::Result<()> {
             let deleted: Vec<_> = self.segments.write().drain(..count).collect();
+            if !deleted.iter().all(|segment| segment.is_sound()) {
+                self.note_repair();
+            }
             for segment in deleted {
                 self.delete_segment(writer, segment, now)?;
             }

@@ -62,7 +62,7 @@ impl LogManager {
 
     fn filthiest(&self, now: Timestamp) -> Option<(TopicPartition, Hosted, CleanableRange)> {
         let mut filthiest: Option<(TopicPartition, Hosted, CleanableRange)> = None;
-        for (at, hosted) in self.compacted() {
+        for (at, hosted) in self.compacted_unless(Log::is_cleaning_blocked) {
             let range = match hosted.log.cleanable(now) {
                 Ok(range) => range,
                 Err(error) => {
@@ -125,18 +125,18 @@ impl LogManager {
     }
 
     /// Deletes the segments below the log start offset from each compacted log. Also applies the retention limits to
-    /// logs with `cleanup.policy=compact,delete`.
+    /// logs with `cleanup.policy=compact,delete`, even if they cannot be compacted.
     pub fn delete_from_compacted(&self, now: Timestamp) {
-        for (at, hosted) in self.compacted() {
+        for (at, hosted) in self.compacted_unless(Log::is_being_copied) {
             if let Err(error) = hosted.log.enforce_retention(now) {
                 self.handle_error(&at, &hosted, &error);
             }
         }
     }
 
-    /// Returns the logs that may be compacted now.
-    fn compacted(&self) -> Vec<(TopicPartition, Hosted)> {
-        let may_compact = |log: &Log| log.config().compact && !log.is_cleaning_blocked() && !log.is_offline();
+    /// Returns the compacted logs that the cleaner may work on now.
+    fn compacted_unless(&self, is_blocked: fn(&Log) -> bool) -> Vec<(TopicPartition, Hosted)> {
+        let may_compact = |log: &Log| log.config().compact && !is_blocked(log) && !log.is_offline();
         // A stalled directory is left out only so that the cleaner stays free for the others.
         let works = |dir: &LogDir| dir.is_online() && !dir.disk().is_stalled();
         let is_any_working = self.dirs().any(|dir| works(dir));

@@ -119,7 +119,13 @@ impl LogManager {
         }
         if !risen.is_empty() && self.write_checkpoint(dir, checkpoints::LOG_START).is_ok() {
             risen.into_iter().for_each(|(log, prepared)| log.set_stored_start(prepared));
+            self.starts_version.fetch_add(1, Ordering::AcqRel);
         }
+    }
+
+    /// Returns a number that changes after the [`Log::stored_start_offset`] of some log has risen.
+    pub fn starts_version(&self) -> u64 {
+        self.starts_version.load(Ordering::Acquire)
     }
 
     /// Starts to write what is due in a log directory's [`WriteBack`](crate::log::WriteBack). Blocks on the disk.

@@ -375,3 +375,17 @@ fn switching_compaction_off_aborts_a_compaction() {
     assert_eq!(one_line(&log), before);
     assert!(log.begin_cleaning(log.cleanable(NOW).unwrap(), SETTINGS, NOW).is_none());
 }
+
+#[test]
+fn a_hole_below_the_log_start_offset_does_not_stop_compaction() {
+    let dir = tempfile::tempdir().unwrap();
+    let log = fresh(&dir);
+    fill(&log, 40);
+    let (first, next) = log.segment_with(Offset(0)).unwrap();
+    first.set_missing_from(Some(Offset(2)));
+    log.announce_damage();
+    log.increment_log_start_offset(next.unwrap()).unwrap();
+    let before = table(&log);
+    assert!(compact(&log, NOW));
+    assert_eq!(table(&log), before);
+}
