@@ -21,6 +21,7 @@ use model::{LeaderEpoch, NodeId, Offset, PartitionIndex, TopicId};
 use replication::follower::{Fetcher, Follower, FollowerStep, TopicIdPartition};
 use replication::producers::Producers;
 use storage::log::{AppendError, StorageError};
+use storage::manager::LogManager;
 use tokio::sync::Notify;
 
 use crate::assignments::Assignments;
@@ -44,6 +45,7 @@ pub struct Fetchers {
 /// The parts of this broker that its fetchers use.
 pub struct LocalReplicas {
     pub metadata: Arc<MetadataCache>,
+    pub logs: Arc<LogManager>,
     pub partitions: Arc<Partitions>,
     pub assignments: Arc<Assignments>,
     pub throttles: Arc<Throttles>,
@@ -209,6 +211,15 @@ impl LeaderFetcher {
             self.unstored.lock().insert(partition.key());
         }
         self.fetcher.lock().update(partition.key(), epoch, stored_start, change)
+    }
+
+    /// Finds the log start offsets that this broker's own retention has raised. No response lists an idle partition,
+    /// and its leader would go on sending consumers here for deleted records.
+    fn find_raised_starts(&self, local: &LocalReplicas, fetcher: &Fetcher) {
+        let raised = fetcher.log_starts().filter(|((topic, index), told)| {
+            local.partitions.get(*topic, *index).is_some_and(|partition| partition.log().start_offset() > *told)
+        });
+        self.unstored.lock().extend(raised.map(|(key, _)| key));
     }
 
     /// Puts the log start offsets that are stored by now into the next request. DeleteRecords waits for those.

@@ -94,6 +94,7 @@ impl ReplicaManager {
         );
         let fetchers = Fetchers::new(LocalReplicas {
             metadata: metadata.clone(),
+            logs: logs.clone(),
             partitions: partitions.clone(),
             assignments: assignments.clone(),
             throttles: throttles.clone(),

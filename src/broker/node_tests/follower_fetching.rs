@@ -98,6 +98,19 @@ async fn a_consumer_is_redirected_to_the_follower_in_its_rack() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_consumer_is_not_redirected_to_an_idle_follower_that_has_deleted_its_offset() {
+    let pair = pair().await;
+    assert_eq!(pair.produce(-1, 10_000).await, (ErrorCode::None, 0));
+    let (leader, log) = (pair.replica(&pair.leader), pair.replica(&pair.follower).log());
+    until("the follower's high watermark is 1", || log.high_watermark() == Offset(1)).await;
+    assert_eq!(pair.fetch(&pair.leader, FETCH).await.preferred_read_replica.0, 2);
+    log.increment_log_start_offset(Offset(1)).unwrap();
+    until("the leader knows the follower's start", || leader.candidates(Offset(0)).unwrap().is_empty()).await;
+    assert!(has_records(&pair.fetch(&pair.leader, FETCH).await));
+    pair.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn without_a_replica_selector_consumers_fetch_from_the_leader() {
     let pair = Pair::with(&[], [&[("broker.rack", "a")], &[("broker.rack", "b")]]).await;
     pair.publish_to_follower().await;

@@ -44,6 +44,7 @@ async fn fetch(local: Weak<LocalReplicas>, leader: Arc<LeaderFetcher>) {
     let (mut failing, mut errors) = (None, 0u32);
     let mut is_interrupted = false;
     let mut restarts = Restarts::new();
+    let mut starts_version = 0;
     // Start a new fetch session: an earlier run of this task may have panicked in the middle of a session.
     leader.fetcher.lock().restart_session();
     while let Some(local) = local.upgrade() {
@@ -52,6 +53,9 @@ async fn fetch(local: Weak<LocalReplicas>, leader: Arc<LeaderFetcher>) {
         let now = host::clock::uptime();
         let (request, wake) = {
             let mut fetcher = leader.fetcher.lock();
+            if std::mem::replace(&mut starts_version, local.logs.starts_version()) != starts_version {
+                leader.find_raised_starts(&local, &fetcher);
+            }
             leader.report_starts(&local, &mut fetcher);
             for rate in [&local.throttles.follower, &local.throttles.added_replicas] {
                 let Some(throttle_end) = rate.free_at() else { continue };

@@ -98,6 +98,11 @@ impl Fetcher {
         self.partitions.get(&key).map(|it| &it.follower)
     }
 
+    /// Returns the log start offset that the leader is told for each partition.
+    pub fn log_starts(&self) -> impl Iterator<Item = (TopicIdPartition, Offset)> {
+        self.partitions.iter().map(|(key, it)| (*key, it.log_start))
+    }
+
     /// Returns the next request, or `None` if no partition is ready.
     pub fn request(&mut self, now: Timestamp) -> Option<FetchRequestData> {
         while let Some((at, key)) = self.delayed.first().copied().filter(|(at, _)| *at <= now) {
