@@ -48,7 +48,9 @@ impl Log {
             None if config.delete => (config.retention_bytes, config.retention_ms, whole),
             None => return Ok(deleted),
         };
-        if let Ok(max_bytes) = u64::try_from(retention_bytes) {
+        // The other replicas may be below the limit, and would follow this one's start offset.
+        let is_bloated = config.compact && self.is_cleaning_blocked();
+        if !is_bloated && let Ok(max_bytes) = u64::try_from(retention_bytes) {
             let mut surplus = self.size().saturating_sub(max_bytes);
             deleted += self.delete_while(&mut writer, now, scope, |segment, _| {
                 let should_delete = surplus > 0 && surplus >= segment.size();

@@ -125,7 +125,7 @@ impl LogManager {
     }
 
     /// Deletes the segments below the log start offset from each compacted log. Also applies the retention limits to
-    /// logs with `cleanup.policy=compact,delete`, even if they cannot be compacted.
+    /// logs with `cleanup.policy=compact,delete`. Only `retention.bytes` waits for a log that cannot be compacted.
     pub fn delete_from_compacted(&self, now: Timestamp) {
         for (at, hosted) in self.compacted_unless(Log::is_being_copied) {
             if let Err(error) = hosted.log.enforce_retention(now) {

@@ -132,10 +132,10 @@ fn an_uncleanable_log_does_not_block_the_others() {
 }
 
 #[test]
-fn retention_goes_on_in_an_uncleanable_log_and_makes_it_cleanable() {
+fn only_retention_by_time_goes_on_in_an_uncleanable_log_and_makes_it_cleanable() {
     let root = tempfile::tempdir().unwrap();
     let logs = open(root.path(), 1);
-    let log = filled(&logs, "t", 9, LogConfig { retention_ms: 100_000, ..compacted(true) });
+    let log = filled(&logs, "t", 9, LogConfig { retention_ms: 100_000, retention_bytes: 0, ..compacted(true) });
     host::fs::File::open_rw(log.dir().join("00000000000000000000.log")).unwrap().write_all_at(&[0xff], 65).unwrap();
     compact(&logs).unwrap();
     logs.delete_from_compacted(now());
