@@ -78,6 +78,8 @@ pub struct Partition {
     pub rules: ArcSwap<Rules>,
     /// True if no other replica has led the partition since this one did.
     pub was_last_leader: AtomicBool,
+    /// See [`Partition::left_open_by_seal`].
+    has_refetched_copy: AtomicBool,
     pub(crate) health: Mutex<health::Health>,
     /// True while this replica is being added by a reassignment of the kind that the controller begins by itself.
     pub(crate) is_being_added: AtomicBool,
@@ -154,6 +156,7 @@ impl Partition {
             metrics: Arc::default(),
             rules: ArcSwap::from_pointee(rules),
             was_last_leader: AtomicBool::new(false),
+            has_refetched_copy: AtomicBool::new(false),
             health: Mutex::default(),
             is_being_added: AtomicBool::new(false),
             fetching: Mutex::default(),

@@ -83,3 +83,39 @@ async fn records_that_a_new_leader_lacks_are_truncated() {
     assert_eq!(bytes(&follower), bytes(&pair.replica(&pair.leader)));
     pair.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_copied_transaction_that_only_a_follower_has_does_not_outlast_the_mirror() {
+    let pair = Pair::with(&[("cleanup.policy", "compact")], [&[], &[]]).await;
+    pair.publish_to_follower().await;
+    node(&pair.follower).replicas.fetchers.stop().await;
+    let (leader, follower) = (pair.replica(&pair.leader), pair.replica(&pair.follower));
+    let append = |replica: &Partition, offset, batch: bytes::Bytes| {
+        let (mut bytes, epoch) = (batch.to_vec(), replica.leader_epoch());
+        patch_base_offset_and_epoch(&mut bytes, Offset(offset), epoch);
+        replica.log().append_as_follower(&bytes, epoch, Timestamp(1)).unwrap();
+    };
+    let record = |settings| {
+        let mut batch = BatchBuilder::new(settings);
+        batch.append(Some(b"key"), Some(b"value"), &[], Timestamp(1));
+        batch.build().unwrap()
+    };
+    let (producer_id, producer_epoch, base_sequence) =
+        (model::ProducerId(7), model::ProducerEpoch(0), model::Sequence(0));
+    let plain = BatchSettings::default();
+    [&leader, &follower].into_iter().for_each(|replica| append(replica, 0, record(plain)));
+    append(
+        &follower,
+        1,
+        record(BatchSettings { is_transactional: true, producer_id, producer_epoch, base_sequence, ..plain }),
+    );
+    [&leader, &follower].into_iter().for_each(|replica| append(replica, 2, record(plain)));
+    append(&leader, 3, replication::producers::end_of_mirror(Offset(0), Offset(3), Timestamp(1)).unwrap());
+    // The follower fetches again when the metadata has a change of its partition.
+    decide(&pair.leader, Event::FenceBroker(NodeId(2))).await;
+    pair.send_heartbeat().await;
+    pair.publish_to_follower().await;
+    let log = follower.log();
+    until("the transaction is gone", || log.active_producers().is_empty() && log.end_offset() == Offset(4)).await;
+    pair.stop().await;
+}

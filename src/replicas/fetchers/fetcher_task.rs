@@ -251,6 +251,9 @@ impl LeaderFetcher {
                         let log = partition.log();
                         let (end, last_epoch) = (log.end_offset(), log.latest_epoch());
                         self.update(&partition, epoch, |it| it.appended(end, last_epoch, fetched.high_watermark));
+                        if let Some(from) = partition.left_open_by_seal(fetched.bytes) {
+                            self.truncate(local, &partition, epoch, Cut::At(from));
+                        }
                     }
                     Err(error) => self.failed(local, &partition, epoch, &error),
                 }
