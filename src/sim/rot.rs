@@ -55,7 +55,7 @@ pub fn strike(cluster: &mut Cluster, first: i32, victim: Victim, dice: &mut Dice
         Vec::from_iter(image.topics().flat_map(|it| it.partitions.keys().map(|index| (it.name.as_str(), index.0))));
     let (name, index) = match victim {
         Victim::Leader(name, index) | Victim::Follower(name, index) => (name, index),
-        _ if dice.one_in(2) => (TOPIC, 0),
+        _ if dice.one_in(2) || all.is_empty() => (TOPIC, 0),
         _ => dice.pick(&all),
     };
     let Some((topic, partition)) = image.topic(name).zip(image.partition(name, index.into())) else { return };

@@ -29,7 +29,7 @@ pub struct MirrorPlan {
 impl MirrorPlan {
     pub fn draw(dice: &mut Dice, source: &Shape) -> Self {
         let fits = |it: &Shape| {
-            let is_stormy = it.crashes != Crashes::Never && it.outcast.is_none() && !it.has_rot;
+            let is_stormy = it.crashes != Crashes::Never && it.outcast.is_none();
             is_stormy && it.nodes().len() == 3 && !(it.has_store && source.cleanup.compacts)
         };
         let drawn = std::iter::repeat_with(|| Shape::draw(dice, false)).find(fits).expect("the draws never end");

@@ -139,11 +139,7 @@ impl Committed {
                 return Err(differs(original, batch));
             }
             if !is_new {
-                // The copy's own records judge the rest: those written after the stop supersede copied ones.
-                for found in records.extract_if(.., |found| !self.records.has(found.offset)) {
-                    original.records.check(Reader::Replica, found.offset..found.offset + 1, &[found])?;
-                }
-                return Ok(());
+                return self.check_surplus(original, Reader::Replica, records);
             }
             missed.extend(original.records.check(Reader::Replica, batch.first..batch.last + 1, records)?);
         } else if is_new {
@@ -163,6 +159,24 @@ impl Committed {
         }
         self.add(node, batch, records, journal);
         Ok(())
+    }
+
+    /// Checks what a consumer has found at `offsets`.
+    pub fn check_read(&self, reader: Reader, offsets: Range<i64>, mut found: Vec<Found>) -> Result<(), Wrong> {
+        if let Some(origin) = &self.origin
+            && let Some(original) = origin.source.commits.lock().named(TOPIC, origin.partition)
+        {
+            self.check_surplus(original, reader, &mut found)?;
+        }
+        self.records.check(reader, offsets, &found).map(drop)
+    }
+
+    /// Takes out the copied records that the first replica to commit had not, and compares them with the source's. The
+    /// copy's own records judge the rest: those written after the stop supersede copied ones.
+    fn check_surplus(&self, original: &Self, reader: Reader, records: &mut Vec<Found>) -> Result<(), Wrong> {
+        let end = self.origin.as_ref().and_then(|it| it.copied_end).unwrap_or(i64::MAX);
+        let mut surplus = records.extract_if(.., |found| found.offset < end && !self.records.has(found.offset));
+        surplus.try_for_each(|found| original.records.check(reader, found.offset..found.offset + 1, &[found]).map(drop))
     }
 
     /// Returns true for a copy whose source may have compacted all of `offsets`. A follower that has them from an earlier
