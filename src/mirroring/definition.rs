@@ -27,7 +27,7 @@ pub struct Settings {
     pub skips_deleted: bool,
     /// The limit for each broker.
     pub max_bytes_per_second: Option<u64>,
-    /// By default, the higher of this cluster's default and the source's, as far as there are brokers.
+    /// By default, the source's as far as there are brokers, and at least this cluster's default.
     pub replication_factor: Option<i16>,
     /// The pause between two looks at the source's topics and groups.
     pub refresh_ms: u64,

@@ -117,7 +117,7 @@ pub struct PartitionStatus {
     pub end: i64,
     /// True if they also have the end of the mirror, from this leader epoch.
     pub is_sealed: bool,
-    /// The time since the copy was known to have all that the source has, or else since this leader began.
+    /// The time since the copy was known to have all that the source has, or else the age of its last record.
     pub lag_ms: u64,
     /// What this leader has seen.
     pub progress: Progress,

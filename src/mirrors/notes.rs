@@ -6,7 +6,7 @@ use std::sync::Arc;
 use host::clock::{Instant, monotonic};
 use host::sync::Mutex;
 use mirroring::Progress;
-use model::{LeaderEpoch, Offset};
+use model::{LeaderEpoch, Offset, Timestamp};
 use replicas::Partition;
 use replication::follower::TopicIdPartition;
 use telemetry::Counter;
@@ -90,6 +90,13 @@ impl OfMirror {
 impl OfPartition {
     pub fn lag_ms(&self) -> u64 {
         self.complete_at.lock().elapsed_ms()
+    }
+
+    /// Returns the lag that users see. A leader that has never had all of the source's records also counts the time
+    /// before its leadership, from `last_copied` on.
+    pub fn whole_lag_ms(&self, last_copied: impl FnOnce() -> Timestamp) -> u64 {
+        let age_ms = if self.was_complete { 0 } else { host::clock::now().ms_since(last_copied()) };
+        self.lag_ms().max(age_ms.try_into().unwrap_or(0))
     }
 
     pub fn freeze_if_shared(&mut self, heard_at: &Arc<Mutex<Instant>>) {

@@ -4,11 +4,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use host::clock::now;
 use kafka_protocol::messages::DescribeClusterRequest;
 use mirroring::{
     Answer, Definition, Message, MirrorStatus, Order, PartitionStatus, Progress, Refusal, State, Tag, TopicStatus,
 };
 use replicas::{BrokerAddress, Partition};
+use storage::log::{Log, Search};
 use telemetry::{Page, metrics};
 
 use crate::{Mirror, Mirrors};
@@ -42,14 +44,16 @@ impl Mirror {
 
     fn status_of(&self, partition: &Partition, tag: Tag<'_>) -> Option<PartitionStatus> {
         let (epoch, end) = (partition.leader_epoch(), partition.replicated_end()?);
+        let log = partition.log();
+        let last_copied = || log.latest_timestamp().filter(|it| (tag.since..=now()).contains(it)).unwrap_or(tag.since);
         Some(self.notes.with(partition.key(), |note| PartitionStatus {
             leader: self.all.metadata.id().0,
             leader_epoch: epoch.0,
-            start: partition.log().start_offset().min(end).0,
+            start: log.start_offset().min(end).0,
             end: end.0,
             is_sealed: note.sealed.is_some_and(|(sealed_in, sealed_end)| sealed_in == epoch && sealed_end <= end),
-            lag_ms: note.lag_ms(),
-            progress: Progress { may_lack_deletes: tag.may_lack_deletes, ..note.progress.clone() },
+            lag_ms: note.whole_lag_ms(last_copied),
+            progress: Progress { may_lack_deletes: tag.may_lack_deletes, ..with_damage(note.progress.clone(), &log) },
         }))
     }
 
@@ -85,6 +89,20 @@ impl Mirror {
             _ => Err(format!("broker {node} runs no mirrors")),
         }
     }
+}
+
+/// A copy with a hole is not complete, whatever its lag. The source may have the last good records.
+fn with_damage(mut progress: Progress, log: &Log) -> Progress {
+    if progress.has_failed || !log.has_damage() {
+        return progress;
+    }
+    if let Some(lost) = log.holes().iter().find(|hole| hole.search == Search::Lost) {
+        let (first, last) = (lost.offsets.start, lost.offsets.end.plus(-1));
+        progress.problem = Some(format!("no replica here has a good copy of the offsets {first} to {last}"));
+        progress.has_failed = true;
+    }
+    progress.problem.get_or_insert_with(|| "its log here is being repaired".to_owned());
+    progress
 }
 
 /// Names the topics that may lack deletes.

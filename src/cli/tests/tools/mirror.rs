@@ -53,6 +53,31 @@ async fn the_copy_outlasts_what_happens_to_its_source() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_copy_that_has_lost_records_is_not_promoted_until_it_is_copied_anew() {
+    let (source, here) =
+        mirrored("ottla topic create t -p 1 && for n in 1 2 3; do echo $n | ottla produce t; done", &[]).await;
+    let original = source.ok(RECORDS);
+    here.until(RECORDS, |copy| copy == original);
+    here.ok("printf X | dd of=data/t-0/00000000000000000000.log bs=1 seek=65 conv=notrunc");
+    here.run("ottla partition verify --topic t");
+    here.fails("ottla mirror promote m", "good copy of the offsets 0 to 0");
+    here.ok("ottla topic delete t");
+    here.until(RECORDS, |copy| copy == original);
+    here.ok("ottla mirror promote m");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_lag_in_seconds_outlasts_a_restart() {
+    let (source, here) = mirrored("ottla topic create t -p 1 && echo 1 | ottla produce t", &[]).await;
+    here.until(RECORDS, |copy| copy.lines().count() == 1);
+    source.running.stop().await.unwrap();
+    let describe = "ottla mirror describe m --json 2>/dev/null || true";
+    let lag_ms = |shown: &str| serde_json::from_str::<serde_json::Value>(shown).ok()?["lag_ms"].as_u64();
+    here.until(describe, |shown| lag_ms(shown) >= Some(2_000));
+    here.restart().await.until(describe, |shown| lag_ms(shown).inspect(|ms| assert!(*ms >= 2_000, "{ms}")).is_some());
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn the_registry_only_reads_until_its_topic_is_promoted() {
     let register = |kind: &str| format!(r#"echo '"{kind}"' > s.avsc && ottla schema register {kind}-value s.avsc"#);
     let (_source, here) = mirrored(&register("int"), &[(config::REGISTRY_LISTENER, "127.0.0.1:0")]).await;

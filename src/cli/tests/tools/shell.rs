@@ -17,6 +17,12 @@ impl Shell {
         Self { dir, running }
     }
 
+    /// Starts the broker again, with the default settings.
+    pub async fn restart(self) -> Self {
+        self.running.stop().await.unwrap();
+        Self { running: super::start(self.dir.path(), &[]).await, dir: self.dir }
+    }
+
     pub fn address(&self) -> String {
         self.running.addresses()[0].to_string()
     }
