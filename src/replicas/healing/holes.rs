@@ -40,6 +40,8 @@ struct Miss {
     resume: Offset,
     /// True if a source has deleted the offset on purpose.
     is_deleted: bool,
+    /// True if a source may know more after its own repair.
+    awaits_repair: bool,
     /// The sources that may have it, and why they did not say.
     silent: Vec<(Source, String)>,
 }
@@ -72,6 +74,7 @@ impl Healing {
                 _ if miss.is_deleted => quest.drop_head(miss.resume).await?,
                 Some((offsets, earlier)) if offsets.end == from => {
                     offsets.end = miss.resume;
+                    earlier.awaits_repair |= miss.awaits_repair;
                     earlier.silent.extend(miss.silent);
                 }
                 _ => missed.push((from..miss.resume, miss)),
@@ -149,7 +152,8 @@ impl Healing {
 
 impl Quest<'_> {
     async fn find(&mut self) -> Result<Found, Miss> {
-        let mut miss = Miss { resume: self.wanted.offsets.end, is_deleted: false, silent: Vec::new() };
+        let mut miss =
+            Miss { resume: self.wanted.offsets.end, is_deleted: false, awaits_repair: false, silent: Vec::new() };
         let cut = |wanted: &Wanted, bytes: &Bytes| wanted.usable(bytes).map(|it| (bytes.slice(..it.bytes), it.offsets));
         let (mut second_best, mut starts_later) = (None, false);
         for (at, source) in self.sources.clone().into_iter().enumerate() {
@@ -165,6 +169,10 @@ impl Quest<'_> {
                     self.wanted.next_in(&bytes).unwrap_or(miss.resume)
                 }
                 Ok(Answer::MissingUpto(offset)) => offset,
+                Ok(Answer::RepairingUpto(offset)) => {
+                    miss.awaits_repair = true;
+                    offset
+                }
                 Ok(Answer::DeletedUpto(offset)) => {
                     miss.is_deleted = true;
                     offset
@@ -230,7 +238,7 @@ impl Quest<'_> {
         let leader =
             self.healing.metadata.leader_of(self.partition.topic_id, id.partition).map(|it| Source::Broker(it.0));
         let search = match &miss.silent[..] {
-            [] => Search::Lost,
+            [] if !miss.awaits_repair => Search::Lost,
             silent if silent.iter().any(|(source, _)| Some(*source) == leader) => Search::New,
             _ => Search::Waiting,
         };

@@ -5,6 +5,7 @@ use std::{fmt, io};
 use bytes::Bytes;
 use model::{ErrorCode, LeaderEpoch, NodeId, Offset};
 use replication::repair::Wanted;
+use wire::own_fields::ReplicaReport;
 
 use super::Healing;
 use crate::fetchers::request;
@@ -23,11 +24,14 @@ pub(super) enum Source {
 }
 
 /// What a source has at the first wanted offset.
+#[derive(Debug, PartialEq, Eq)]
 pub(super) enum Answer {
     /// Batches, which may be damaged or of another history, and the source's high watermark.
     Batches(Bytes, Offset),
     /// Nothing below this offset.
     MissingUpto(Offset),
+    /// Nothing below this offset until its own repair. Its next batch may then show that compaction has left a gap.
+    RepairingUpto(Offset),
     /// It has deleted the records below this offset on purpose.
     DeletedUpto(Offset),
     /// Its log starts at this offset. Apache Kafka's also does if it has lost its first segments.
@@ -62,17 +66,7 @@ impl Healing {
         match (self.others.report(node, partition.key()).await?, error) {
             (Some(report), _) if report.log.start > from => Ok(Answer::DeletedUpto(report.log.start)),
             (Some(report), _) if report.log.end <= from => Ok(Answer::MissingUpto(end)),
-            (Some(report), _) => {
-                let hole = report.holes.iter().find(|hole| (hole.from..hole.upto).contains(&from));
-                // Compaction may have left nothing between the offset and the next hole.
-                let next = || {
-                    report.holes.iter().find(|hole| report.is_compacted && hole.upto > from && error != ErrorCode::None)
-                };
-                hole.or_else(next)
-                    .filter(|_| !report.is_suspect)
-                    .map(|it| Answer::MissingUpto(it.upto))
-                    .ok_or_else(unsure)
-            }
+            (Some(report), _) => answer_of_holes(&report, from, error).ok_or_else(unsure),
             (None, ErrorCode::OffsetOutOfRange) => {
                 let start = self.start_of(node, partition).await?;
                 Ok(if start > from { Answer::StartsAt(start) } else { Answer::MissingUpto(end) })
@@ -85,5 +79,37 @@ impl Healing {
     async fn start_of(&self, node: NodeId, Partition { id, .. }: &Partition) -> io::Result<Offset> {
         let request = request::offsets(ANY_REPLICA, &id.topic, id.partition, LeaderEpoch::NONE, EARLIEST);
         Ok(request::only_offset(&self.others.call(node, &request).await?)?.1)
+    }
+}
+
+/// Returns `None` if the holes of a replica do not explain why its fetch at `from` had no batch.
+fn answer_of_holes(report: &ReplicaReport, from: Offset, error: ErrorCode) -> Option<Answer> {
+    let hole = report.holes.iter().find(|hole| hole.upto > from).filter(|_| !report.is_suspect)?;
+    if hole.from <= from {
+        return Some(Answer::MissingUpto(hole.upto));
+    }
+    // Compaction may have left nothing between the offset and this hole. A hole waits only for one that begins above
+    // it, so no two wait for each other.
+    let answer = if hole.is_lost { Answer::MissingUpto } else { Answer::RepairingUpto };
+    (report.is_compacted && error != ErrorCode::None).then(|| answer(hole.upto))
+}
+
+#[cfg(test)]
+mod tests {
+    use wire::own_fields::MissingOffsets;
+
+    use super::*;
+
+    #[test]
+    fn a_gap_before_another_replicas_hole_is_missing_only_when_that_hole_is_lost() {
+        let answer = |from, is_lost, is_compacted| {
+            let holes = vec![MissingOffsets { from: Offset(10), upto: Offset(20), is_lost, ..Default::default() }];
+            let report = ReplicaReport { holes, is_compacted, ..Default::default() };
+            answer_of_holes(&report, Offset(from), ErrorCode::KafkaStorageError)
+        };
+        assert_eq!(answer(9, false, true), Some(Answer::RepairingUpto(Offset(20))));
+        assert_eq!(answer(9, true, true), Some(Answer::MissingUpto(Offset(20))));
+        assert_eq!(answer(10, false, true), Some(Answer::MissingUpto(Offset(20))));
+        assert_eq!((answer(9, true, false), answer(20, true, true)), (None, None));
     }
 }

@@ -56,7 +56,7 @@ pub enum Search {
     /// The leader has not answered yet.
     #[default]
     New,
-    /// The leader lacks them too, and some other replica has not answered.
+    /// The leader lacks them too, and some other replica has not answered, or is being repaired.
     Waiting,
     /// No replica has them.
     Lost,
