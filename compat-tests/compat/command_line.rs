@@ -22,7 +22,17 @@ const TIMEOUT: Duration = Duration::from_secs(120);
 /// The names of groups and transactional ids. Their hashes are consecutive, so each has a coordinator of its own.
 const NAMES: [&str; 3] = ["id-a", "id-b", "id-c"];
 /// The commands without `--dry-run` that do not just read a cluster.
-const NOT_READING: [&str; 5] = ["produce", "partition verify", "check-config", "log dump", "log verify"];
+const NOT_READING: [&str; 9] = [
+    "mirror delete",
+    "mirror pause",
+    "mirror promote",
+    "mirror resume",
+    "produce",
+    "partition verify",
+    "check-config",
+    "log dump",
+    "log verify",
+];
 
 /// What a command must say about its result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -59,8 +69,15 @@ const COMMANDS: &[(&str, &str, [Expected; 2])] = &[
     ("group describe LOST", "", [Failure; 2]),
     ("group list --lag", "LIVE", [Entries; 2]),
     ("migrate check", "broker BAD", [Failure; 2]),
+    ("mirror describe none", "no mirror none", [Failure; 2]),
+    ("mirror list", "", [Complete; 2]),
     ("partition list", "spread", [Complete; 2]),
     ("quota list", "alice", [Complete; 2]),
+    ("schema check s /dev/stdin --type avro", "no schema registry", [Failure; 2]),
+    ("schema diff s", "no schema registry", [Failure; 2]),
+    ("schema export", "no schema registry", [Failure; 2]),
+    ("schema get s", "no schema registry", [Failure; 2]),
+    ("schema list", "no schema registry", [Failure; 2]),
     // Tokens need a login, which is refused whatever the state of the cluster.
     ("token list", "DELEGATION_TOKEN", [Failure; 2]),
     ("topic describe spread --producers", "retention.ms", [Details; 2]),
@@ -222,7 +239,7 @@ impl Walk {
         let json = if is_json { "--json" } else { "" };
         let line = format!("{} --timeout {}ms {json}", fill_in(line), self.timeout.as_millis());
         let since = Stopwatch::start();
-        let Output { status, stdout, stderr } = ottla(&self.addresses, &line, b"")?;
+        let Output { status, stdout, stderr } = ottla(&self.addresses, &line, br#"{"type":"int"}"#)?;
         let took = since.elapsed();
 
         // `consume` has no JSON object to add a field to.
