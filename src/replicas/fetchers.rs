@@ -6,6 +6,7 @@
 //! `replication::follower` decides what to do with each response.
 
 mod fetcher_task;
+mod mirrored_tails;
 pub mod request;
 mod tier;
 
@@ -79,6 +80,8 @@ struct LeaderFetcher {
     fetcher: Mutex<Fetcher>,
     /// Notified when partitions are added, to interrupt the pending fetch.
     changed: Notify,
+    /// Notified when a partition is held until its log has been compared with the leader's.
+    held: Notify,
     /// The partitions whose log start offsets the leader may learn once they are stored.
     unstored: Mutex<BTreeSet<TopicIdPartition>>,
 }
@@ -113,8 +116,8 @@ impl Fetchers {
                 continue;
             }
             let task = tasks.entry(id).or_insert_with(|| {
-                let (fetcher, changed, unstored) = Default::default();
-                let state = Arc::new(LeaderFetcher { node: id.0, number: id.1, fetcher, changed, unstored });
+                let (fetcher, changed, held, unstored) = Default::default();
+                let state = Arc::new(LeaderFetcher { node: id.0, number: id.1, fetcher, changed, held, unstored });
                 let (weak, task_state) = (Arc::downgrade(local), state.clone());
                 let run = move |stop| fetcher_task::run(weak.clone(), task_state.clone(), stop);
                 FetcherTask { leader: state, worker: Worker::restarted("fetcher", run) }
@@ -184,7 +187,15 @@ impl LeaderFetcher {
         };
         *handovers += 1;
         self.unstored.lock().insert(key);
-        let step = self.fetcher.lock().add(key, epoch, &*partition.log());
+        let log = partition.log();
+        let must_compare = log.high_watermark() < log.end_offset() && partition.has_mirrored_tail();
+        let mut fetcher = self.fetcher.lock();
+        let step = fetcher.add(key, epoch, &*log);
+        if must_compare {
+            fetcher.update(key, epoch, log.stored_start_offset(), |follower| follower.set_held(true));
+            self.held.notify_one();
+        }
+        drop(fetcher);
         if let FollowerStep::Truncate(offset) = step {
             self.truncate(local, partition, epoch, Cut::At(offset));
         }
@@ -246,18 +257,22 @@ impl LeaderFetcher {
         let log = partition.log();
         match result {
             Ok(()) => {
-                if target < high_watermark {
-                    tracing::warn!(
-                        partition = %partition.id, leader = %self.node, from = %target, upto = %high_watermark,
-                        "truncated below the high watermark: the leader does not have these committed records"
-                    );
-                }
-                tracing::info!(partition = %partition.id, leader = %self.node, to = %target, "log truncated");
+                self.report_truncation(partition, target, high_watermark);
                 let (end, last_epoch) = (log.end_offset(), log.latest_epoch());
                 self.update(partition, epoch, |follower| follower.truncated(end, last_epoch));
             }
             Err(error) => self.failed(local, partition, epoch, &error),
         }
+    }
+
+    fn report_truncation(&self, partition: &Partition, target: Offset, high_watermark: Offset) {
+        if target < high_watermark {
+            tracing::warn!(
+                partition = %partition.id, leader = %self.node, from = %target, upto = %high_watermark,
+                "truncated below the high watermark: the leader does not have these committed records"
+            );
+        }
+        tracing::info!(partition = %partition.id, leader = %self.node, to = %target, "log truncated");
     }
 
     /// Handles a failed append or truncation in `epoch`. Depending on the error, the fetcher either retries the

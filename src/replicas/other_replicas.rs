@@ -77,12 +77,15 @@ impl OtherReplicas {
         }
     }
 
-    /// Reads a replica from `offset` on, as a consumer does.
-    pub async fn fetch(&self, node: NodeId, key: TopicIdPartition, offset: Offset) -> io::Result<PartitionData> {
-        let wanted = FetchPartition::default().with_partition(key.1.0).with_fetch_offset(offset.0);
-        let topic = FetchTopic::default()
-            .with_topic_id(key.0.0)
-            .with_partitions(vec![wanted.with_partition_max_bytes(READ_BYTES as i32)]);
+    /// Reads a replica as a consumer does, but up to its end. `wanted` has the offset, and any epochs to check.
+    pub async fn fetch(
+        &self,
+        node: NodeId,
+        key: TopicIdPartition,
+        wanted: FetchPartition,
+    ) -> io::Result<PartitionData> {
+        let wanted = wanted.with_partition(key.1.0).with_partition_max_bytes(READ_BYTES as i32);
+        let topic = FetchTopic::default().with_topic_id(key.0.0).with_partitions(vec![wanted]);
         let request = FetchRequest::default().with_unknown_tagged_fields(own_fields::request::<RepairFetch>());
         let mut response = self.call(node, &request.with_topics(vec![topic])).await?;
         response.responses.pop().and_then(|mut topic| topic.partitions.pop()).ok_or(io::ErrorKind::InvalidData.into())

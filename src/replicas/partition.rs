@@ -78,8 +78,6 @@ pub struct Partition {
     pub rules: ArcSwap<Rules>,
     /// True if no other replica has led the partition since this one did.
     pub was_last_leader: AtomicBool,
-    /// See [`Partition::left_open_by_seal`].
-    has_refetched_copy: AtomicBool,
     pub(crate) health: Mutex<health::Health>,
     /// True while this replica is being added by a reassignment of the kind that the controller begins by itself.
     pub(crate) is_being_added: AtomicBool,
@@ -156,7 +154,6 @@ impl Partition {
             metrics: Arc::default(),
             rules: ArcSwap::from_pointee(rules),
             was_last_leader: AtomicBool::new(false),
-            has_refetched_copy: AtomicBool::new(false),
             health: Mutex::default(),
             is_being_added: AtomicBool::new(false),
             fetching: Mutex::default(),
@@ -340,6 +337,7 @@ impl Partition {
             leader.lock().check_min_isr().map_err(LeaderAppendError::Rejected)?;
         }
         let log = self.log();
+        log.set_mirrored_tail(false).map_err(|error| LeaderAppendError::Log(error.into()))?;
         let appended = log.append_as_leader(validated, current, now).map_err(LeaderAppendError::Log)?;
         // The log's end may be further on, at records whose sync has not ended. Those must not be committed yet.
         let end = appended.last_offset.plus(1);

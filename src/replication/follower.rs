@@ -95,6 +95,8 @@ pub struct Follower {
     in_sync: bool,
     /// True once this log is known to be a prefix of the leader's.
     is_matched: bool,
+    /// See [`Follower::set_held`].
+    is_held: bool,
     /// Consecutive errors.
     errors: u32,
     /// The fetch offset of the last failure that was reported.
@@ -163,6 +165,7 @@ impl Follower {
             state,
             in_sync,
             is_matched,
+            is_held: false,
             errors,
             stuck_at: None,
             truncated_at,
@@ -195,10 +198,21 @@ impl Follower {
     /// Returns true if the partition can be included in a fetch at `now`.
     pub fn is_ready(&self, now: Timestamp) -> bool {
         match self.state {
+            _ if self.is_held => false,
             FetchState::Fetching => true,
             FetchState::Delayed(at) => at <= now,
             FetchState::Truncating | FetchState::Stopped => false,
         }
+    }
+
+    /// Returns true if [`Follower::set_held`] has paused the partition.
+    pub fn is_held(&self) -> bool {
+        self.is_held
+    }
+
+    /// Keeps the partition out of fetches, whatever else happens, or ends that. A fetch acknowledges the whole log.
+    pub fn set_held(&mut self, is_held: bool) {
+        self.is_held = is_held;
     }
 
     /// Returns the end of the delay, if the partition is delayed.
@@ -307,7 +321,7 @@ impl Follower {
 
 /// Returns the offset up to which `log` and another log agree. `epoch` is the largest epoch that the two logs may have
 /// in common. `end` is that epoch's end offset in the other log (`getOffsetTruncationState`).
-pub(crate) fn common_end(epoch: LeaderEpoch, end: Offset, log: &impl LogView) -> Offset {
+pub fn common_end(epoch: LeaderEpoch, end: Offset, log: &impl LogView) -> Offset {
     if epoch == LeaderEpoch::NONE {
         return end.min(log.end());
     }

@@ -90,6 +90,7 @@ events! {
     FailedOver "a mirror fails over (--mirror)";
     MirrorFailed "the source's cleanup overtakes a mirror (--mirror)", logged "the mirror cannot go on";
     CrashInStop "a node goes down while a mirror stops (--mirror)";
+    TailReplaced "a follower's copy differs from its leader's (--mirror)", logged "replaced mirrored records";
     AbortedByStop "a mirror's stop aborts a transaction (--mirror)";
     ProducerIdCollides "a new producer has the id of a copied one (--mirror)";
 }

@@ -23,6 +23,7 @@ mod index;
 pub mod inspect;
 mod invariants;
 mod lifecycle;
+mod mirrored_tail;
 mod offset_index;
 mod open;
 mod open_files;

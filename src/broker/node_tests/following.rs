@@ -50,6 +50,15 @@ async fn acks_all_is_rejected_before_the_append_when_under_min_isr() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn records_that_a_new_leader_lacks_are_truncated() {
+    assert_truncates(false).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_mirrored_tail_hides_no_divergence_below_the_high_watermark() {
+    assert_truncates(true).await;
+}
+
+async fn assert_truncates(has_mirrored_tail: bool) {
     let pair = Pair::start("1").await;
     pair.publish_to_follower().await;
     assert_eq!(pair.produce(-1, 10_000).await, (ErrorCode::None, 0));
@@ -73,6 +82,14 @@ async fn records_that_a_new_leader_lacks_are_truncated() {
     .await;
     assert_eq!(follower.log().end_offset(), Offset(2));
     assert_eq!(pair.produce(1, 1_000).await, (ErrorCode::None, 1));
+    if has_mirrored_tail {
+        // As after an unclean election, the follower has committed its record.
+        patch_base_offset_and_epoch(&mut bytes, Offset(2), epoch);
+        follower.log().append_as_follower(&bytes, epoch, Timestamp(1)).unwrap();
+        follower.log().set_high_watermark(Offset(2));
+        follower.log().set_mirrored_tail(true).unwrap();
+        assert_eq!(pair.produce(1, 1_000).await, (ErrorCode::None, 2));
+    }
     pair.send_heartbeat().await;
     pair.publish_to_follower().await;
     until("the follower is in the ISR again", || pair.isr() == [1, 2]).await;
@@ -85,37 +102,37 @@ async fn records_that_a_new_leader_lacks_are_truncated() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_copied_transaction_that_only_a_follower_has_does_not_outlast_the_mirror() {
-    let pair = Pair::with(&[("cleanup.policy", "compact")], [&[], &[]]).await;
-    pair.publish_to_follower().await;
-    node(&pair.follower).replicas.fetchers.stop().await;
-    let (leader, follower) = (pair.replica(&pair.leader), pair.replica(&pair.follower));
-    let append = |replica: &Partition, offset, batch: bytes::Bytes| {
-        let (mut bytes, epoch) = (batch.to_vec(), replica.leader_epoch());
-        patch_base_offset_and_epoch(&mut bytes, Offset(offset), epoch);
-        replica.log().append_as_follower(&bytes, epoch, Timestamp(1)).unwrap();
-    };
-    let record = |settings| {
-        let mut batch = BatchBuilder::new(settings);
-        batch.append(Some(b"key"), Some(b"value"), &[], Timestamp(1));
-        batch.build().unwrap()
-    };
-    let (producer_id, producer_epoch, base_sequence) =
-        (model::ProducerId(7), model::ProducerEpoch(0), model::Sequence(0));
-    let plain = BatchSettings::default();
-    [&leader, &follower].into_iter().for_each(|replica| append(replica, 0, record(plain)));
-    append(
-        &follower,
-        1,
-        record(BatchSettings { is_transactional: true, producer_id, producer_epoch, base_sequence, ..plain }),
-    );
-    [&leader, &follower].into_iter().for_each(|replica| append(replica, 2, record(plain)));
-    append(&leader, 3, replication::producers::end_of_mirror(Offset(0), Offset(3), Timestamp(1)).unwrap());
-    // The follower fetches again when the metadata has a change of its partition.
-    decide(&pair.leader, Event::FenceBroker(NodeId(2))).await;
-    pair.send_heartbeat().await;
-    pair.publish_to_follower().await;
-    let log = follower.log();
-    until("the transaction is gone", || log.active_producers().is_empty() && log.end_offset() == Offset(4)).await;
-    pair.stop().await;
+async fn a_follower_takes_the_leaders_view_of_what_the_source_of_a_deleted_mirror_has_compacted() {
+    // The offsets of each replica's batches, all of one leader epoch. The one at 1 opens a transaction.
+    let cases: [[&[i64]; 2]; 3] = [[&[0, 2, 3], &[0, 1, 2]], [&[0, 1, 2, 3], &[0, 3]], [&[0, 2], &[0, 3, 4]]];
+    for offsets in cases {
+        let pair = Pair::with(&[("cleanup.policy", "compact")], [&[], &[]]).await;
+        pair.publish_to_follower().await;
+        node(&pair.follower).replicas.fetchers.stop().await;
+        let leader_epoch = pair.replica(&pair.leader).leader_epoch();
+        let logs = [&pair.leader, &pair.follower].map(|node| pair.replica(node).log());
+        for (log, offset) in logs.iter().zip(offsets).flat_map(|(log, all)| all.iter().map(move |it| (log, *it))) {
+            let mut settings = BatchSettings { base_offset: Offset(offset), leader_epoch, ..BatchSettings::default() };
+            if offset == 1 {
+                (settings.producer_id, settings.producer_epoch) = (model::ProducerId(7), model::ProducerEpoch(0));
+                (settings.is_transactional, settings.base_sequence) = (true, model::Sequence(0));
+            }
+            let mut batch = BatchBuilder::new(settings);
+            batch.append(Some(b"key"), Some(b"value"), &[], Timestamp(1));
+            log.append_as_follower(&batch.build().unwrap(), leader_epoch, Timestamp(1)).unwrap();
+        }
+        logs[1].set_mirrored_tail(true).unwrap();
+        // The follower fetches again when the metadata has a change of its partition.
+        decide(&pair.leader, Event::FenceBroker(NodeId(2))).await;
+        pair.send_heartbeat().await;
+        pair.publish_to_follower().await;
+        let content = |log: &storage::log::Log| {
+            let bytes = log.read(Offset(0), 1 << 20, log.end_offset(), true).ok()?.read_all().ok()?;
+            Some((bytes, log.active_producers().len()))
+        };
+        let expected = content(&logs[0]).unwrap();
+        until("the logs are equal", || content(&logs[1]).as_ref() == Some(&expected)).await;
+        until("the follower is in the ISR again", || pair.isr() == [1, 2]).await;
+        pair.stop().await;
+    }
 }

@@ -16,7 +16,7 @@ use model::{ErrorCode, LeaderEpoch, Offset, Timestamp};
 use replication::follower::{Follower, FollowerStep, PartitionResponse, SessionStatus, TopicIdPartition};
 
 use super::tier::Restarts;
-use super::{Cut, LeaderFetcher, LocalReplicas, request};
+use super::{Cut, LeaderFetcher, LocalReplicas, mirrored_tails, request};
 use crate::partition::{FetchedRecords, Partition};
 use crate::special_timestamps::{EARLIEST, LATEST};
 use crate::throttles::Rate;
@@ -35,7 +35,8 @@ pub async fn run(local: Weak<LocalReplicas>, leader: Arc<LeaderFetcher>, stop: S
     tokio::select! {
         biased;
         () = stop.wait() => {}
-        () = fetch(local, leader) => {}
+        () = fetch(local.clone(), leader.clone()) => {}
+        () = mirrored_tails::compare_held(local, leader) => {}
     }
 }
 
@@ -251,9 +252,6 @@ impl LeaderFetcher {
                         let log = partition.log();
                         let (end, last_epoch) = (log.end_offset(), log.latest_epoch());
                         self.update(&partition, epoch, |it| it.appended(end, last_epoch, fetched.high_watermark));
-                        if let Some(from) = partition.left_open_by_seal(fetched.bytes) {
-                            self.truncate(local, &partition, epoch, Cut::At(from));
-                        }
                     }
                     Err(error) => self.failed(local, &partition, epoch, &error),
                 }

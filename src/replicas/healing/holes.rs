@@ -155,11 +155,16 @@ impl Quest<'_> {
         let mut miss =
             Miss { resume: self.wanted.offsets.end, is_deleted: false, awaits_repair: false, silent: Vec::new() };
         let cut = |wanted: &Wanted, bytes: &Bytes| wanted.usable(bytes).map(|it| (bytes.slice(..it.bytes), it.offsets));
-        let (mut second_best, mut starts_later) = (None, false);
+        let (mut second_best, mut uncompared, mut starts_later) = (None, None, false);
         for (at, source) in self.sources.clone().into_iter().enumerate() {
             let resume = match self.healing.ask(source, self.partition, &self.wanted).await {
                 Ok(Answer::Batches(bytes, high_watermark)) => {
                     if let Some(found) = cut(&self.wanted, &bytes) {
+                        // That replica may have copied the offsets at another stage of the source's compaction.
+                        if high_watermark < found.1.end && self.partition.has_mirrored_tail() {
+                            uncompared.get_or_insert(found);
+                            continue;
+                        }
                         self.sources[..=at].rotate_right(1);
                         return Ok(found);
                     }
@@ -192,7 +197,7 @@ impl Quest<'_> {
         // The topic may once have been compacted. But no gap may pass over what another source has.
         let skips_nothing =
             |(bytes, offsets): &Found| Batch::first(bytes).map_or(offsets.end, |it| it.base_offset()) <= miss.resume;
-        second_best.filter(|found| miss.silent.is_empty() && skips_nothing(found)).ok_or(miss)
+        uncompared.or(second_best.filter(|found| miss.silent.is_empty() && skips_nothing(found))).ok_or(miss)
     }
 
     /// Writes one segment: up to the end of the hole, the next offset that no source has, or `segment.bytes`.

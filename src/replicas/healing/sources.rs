@@ -3,6 +3,7 @@
 use std::{fmt, io};
 
 use bytes::Bytes;
+use kafka_protocol::messages::fetch_request::FetchPartition;
 use model::{ErrorCode, LeaderEpoch, NodeId, Offset};
 use replication::repair::Wanted;
 use wire::own_fields::ReplicaReport;
@@ -57,7 +58,8 @@ impl Healing {
                 read => Ok(Answer::Batches(read.map_err(io::Error::other)?, end)),
             };
         };
-        let fetched = self.others.fetch(node, partition.key(), from).await?;
+        let fetched =
+            self.others.fetch(node, partition.key(), FetchPartition::default().with_fetch_offset(from.0)).await?;
         if let Some(bytes) = fetched.records.filter(|bytes| !bytes.is_empty()) {
             return Ok(Answer::Batches(bytes, Offset(fetched.high_watermark)));
         }

@@ -44,6 +44,7 @@ impl Partition {
         self.while_following(epoch, || {
             let log = self.log();
             if !fetched.bytes.is_empty() {
+                log.set_mirrored_tail(self.is_compacted_copy(&log))?;
                 match log.append_as_follower(fetched.bytes, epoch, now) {
                     // The first fetched batch may begin below the log start offset. If the log is empty, or has only
                     // what the leader has deleted, restart it at that batch's base offset, and append again.
@@ -104,6 +105,19 @@ impl Partition {
         now: Timestamp,
     ) -> Result<(), FollowerError> {
         self.while_following(epoch, || Ok(self.log().restart_from_tier(state, now)?))
+    }
+
+    /// See [`Log::replace_tail`](storage::log::Log::replace_tail). This replica cannot become the leader halfway.
+    pub(crate) fn replace_tail(
+        &self,
+        epoch: LeaderEpoch,
+        from: Offset,
+        bytes: &[u8],
+        now: Timestamp,
+    ) -> Result<(), FollowerError> {
+        self.while_following(epoch, || Ok(self.log().replace_tail(from, bytes, epoch, now)?))?;
+        self.log_dir_move.wake();
+        Ok(())
     }
 
     fn while_following(

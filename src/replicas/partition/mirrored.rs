@@ -3,9 +3,7 @@
 //! The batches keep the source's leader epochs, which are all below this partition's. So the first batch of this
 //! cluster's own begins an epoch that no replica has copied.
 
-use std::sync::atomic::Ordering::Relaxed;
-
-use model::batch::{Batch, BatchError, Batches, EndTransactionMarker, LEADER_EPOCH_AT};
+use model::batch::{Batch, BatchError, EndTransactionMarker, LEADER_EPOCH_AT};
 use model::{ErrorCode, LeaderEpoch, Offset, Timestamp};
 use replication::producers::end_of_mirror;
 use replication::validate::Writers;
@@ -44,6 +42,7 @@ impl Partition {
                 }
                 log.start_over(log.producers_below(start), now)?;
             }
+            log.set_mirrored_tail(self.is_compacted_copy(log))?;
             log.append_as_follower(copied.bytes, LeaderEpoch(epoch.0 - 1), now)
         })
     }
@@ -80,17 +79,15 @@ impl Partition {
         Ok((append, aborted))
     }
 
-    /// Takes the batches that a follower has appended. If they end a copy and leave one of its transactions open,
-    /// returns the offset from which to fetch again, but only once.
-    ///
-    /// An earlier leader has copied that transaction, and the source has compacted it away before this one could.
-    pub(crate) fn left_open_by_seal(&self, appended: &[u8]) -> Option<Offset> {
-        let log = Some(self.log()).filter(|log| log.config().compact && !log.has_damage())?;
-        let mut batches = Batches::new(appended).map_while(Result::ok);
-        let seal = batches.find(|batch| batch.is_control() && !batch.producer_id().is_some())?;
-        let starts = log.active_producers().into_iter().map(|producer| producer.transaction_start);
-        let first = starts.filter(|start| (log.start_offset()..seal.base_offset()).contains(start)).min()?;
-        (!self.has_refetched_copy.swap(true, Relaxed)).then_some(first)
+    /// Returns true if leader epochs may not show where replicas differ above their high watermarks.
+    pub(crate) fn has_mirrored_tail(&self) -> bool {
+        let log = self.log();
+        log.has_mirrored_tail() || self.is_compacted_copy(&log)
+    }
+
+    /// Returns false from the stop on: all that was copied is committed then.
+    pub(super) fn is_compacted_copy(&self, log: &Log) -> bool {
+        self.writers() != Writers::Clients && (log.has_mirrored_tail() || log.config().compact)
     }
 
     /// Returns the offset that all in-sync replicas have reached, if this broker leads. The log's high watermark is

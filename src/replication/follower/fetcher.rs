@@ -103,6 +103,12 @@ impl Fetcher {
         self.partitions.iter().map(|(key, it)| (*key, it.log_start))
     }
 
+    /// Returns the partitions that are held ([`Follower::set_held`]), with their leader epochs.
+    pub fn held(&self) -> Vec<(TopicIdPartition, LeaderEpoch)> {
+        let held = self.partitions.iter().filter(|(_, it)| it.follower.is_held);
+        held.map(|(key, it)| (*key, it.follower.leader_epoch)).collect()
+    }
+
     /// Returns the next request, or `None` if no partition is ready.
     pub fn request(&mut self, now: Timestamp) -> Option<FetchRequestData> {
         while let Some((at, key)) = self.delayed.first().copied().filter(|(at, _)| *at <= now) {
@@ -192,7 +198,7 @@ impl Fetcher {
     /// epoch nor the end of the follower's log has changed since the request.
     pub fn current_follower(&mut self, key: TopicIdPartition) -> Option<&Follower> {
         let sent = self.sent.get(&key)?;
-        let follower = &self.partitions.get(&key)?.follower;
+        let follower = self.follower(key).filter(|follower| !follower.is_held)?;
         let current = (follower.fetch_offset(), follower.leader_epoch(), follower.last_fetched_epoch());
         ((sent.fetch_offset, sent.leader_epoch, sent.last_fetched_epoch) == current).then_some(follower)
     }

@@ -195,7 +195,7 @@ impl Fetcher {
             client.violate("a record is read before its commit", what.clone());
         }
         let reader = Reader::Consumer { is_committed: subscription.is_committed };
-        let checked = client.with_committed(partition, |it| it.check_read(reader, range.clone(), found));
+        let checked = client.with_committed(partition, |it| it.records.check(reader, range.clone(), &found));
         if let Err((kind, witness)) = checked {
             client.violate(kind, format!("{what}: {witness}"));
         }

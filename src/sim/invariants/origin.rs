@@ -1,7 +1,6 @@
 //! The invariant of a mirror: up to its stop, a copy has the source's committed batches, and no others.
 
 use std::collections::BTreeSet;
-use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
@@ -114,15 +113,8 @@ fn differs(original: &Committed, batch: Stored) -> Wrong {
 }
 
 impl Committed {
-    /// As [`Committed::add`], for a copy. Two leaders may have fetched a batch before and after the source compacted
-    /// it, so this takes out of `records` what the source has had, and the first replica to commit had not.
-    pub fn add_to_copy(
-        &mut self,
-        node: i32,
-        batch: Stored,
-        records: &mut Vec<Found>,
-        journal: &Journal,
-    ) -> Result<(), Wrong> {
+    /// As [`Committed::add`], for a copy.
+    pub fn add_to_copy(&mut self, node: i32, batch: Stored, records: &[Found], journal: &Journal) -> Result<(), Wrong> {
         let (last, is_new) = (self.last_batch(), batch.last >= self.end());
         let is_own_first = is_new && batch.first == 0 && self.leader().is_some_and(|(epoch, _)| epoch == batch.epoch);
         let origin = self.origin.as_mut().expect("the partition is a copy");
@@ -139,7 +131,8 @@ impl Committed {
                 return Err(differs(original, batch));
             }
             if !is_new {
-                return self.check_surplus(original, Reader::Replica, records);
+                self.add(node, batch, records, journal);
+                return Ok(());
             }
             missed.extend(original.records.check(Reader::Replica, batch.first..batch.last + 1, records)?);
         } else if is_new {
@@ -161,39 +154,11 @@ impl Committed {
         Ok(())
     }
 
-    /// Checks what a consumer has found at `offsets`.
-    pub fn check_read(&self, reader: Reader, offsets: Range<i64>, mut found: Vec<Found>) -> Result<(), Wrong> {
-        if let Some(origin) = &self.origin
-            && let Some(original) = origin.source.commits.lock().named(TOPIC, origin.partition)
-        {
-            self.check_surplus(original, reader, &mut found)?;
-        }
-        self.records.check(reader, offsets, &found).map(drop)
-    }
-
-    /// Takes out the copied records that the first replica to commit had not, and compares them with the source's. The
-    /// copy's own records judge the rest: those written after the stop supersede copied ones.
-    fn check_surplus(&self, original: &Self, reader: Reader, records: &mut Vec<Found>) -> Result<(), Wrong> {
-        let end = self.origin.as_ref().and_then(|it| it.copied_end).unwrap_or(i64::MAX);
-        let mut surplus = records.extract_if(.., |found| found.offset < end && !self.records.has(found.offset));
-        surplus.try_for_each(|found| original.records.check(reader, found.offset..found.offset + 1, &[found]).map(drop))
-    }
-
-    /// Returns true for a copy whose source may have compacted all of `offsets`. A follower that has them from an earlier
-    /// leader can take the high watermark into that gap.
-    pub fn is_gap_at_source(&self, offsets: Range<i64>) -> bool {
-        let Some(origin) = self.origin.as_ref().filter(|it| it.copied_end.is_none()) else { return false };
-        let commits = origin.source.commits.lock();
-        let Some(original) = commits.named(TOPIC, origin.partition) else { return false };
-        offsets.end <= original.end() && original.records.check(Reader::Replica, offsets, &[]).is_ok()
-    }
-
-    /// Lets a copy lack what its source has trimmed, and what that may have compacted among `offsets`.
-    pub fn follow_origin(&mut self, offsets: Range<i64>) {
+    /// Lets a copy lack what its source has trimmed.
+    pub fn follow_origin(&mut self) {
         let Some(origin) = &self.origin else { return };
         let (commits, end) = (origin.source.commits.lock(), origin.copied_end.unwrap_or(i64::MAX));
         let Some(original) = commits.named(TOPIC, origin.partition) else { return };
         self.trim_asked = original.start.min(end);
-        self.records.follow(&original.records, offsets.start..offsets.end.min(end));
     }
 }

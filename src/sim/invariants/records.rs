@@ -26,8 +26,6 @@ struct Entry {
     producer: i64,
     timestamp: i64,
     fate: Fate,
-    /// True in a copy, if the source may have compacted the record.
-    is_gone_at_source: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -118,10 +116,7 @@ impl Records {
             if let Some(key) = found.key.as_ref().filter(|_| fate == Fate::Valid) {
                 self.latest.insert(key.clone(), found.offset);
             }
-            self.entries.insert(
-                found.offset,
-                Entry { found: found.clone(), producer, timestamp, fate, is_gone_at_source: false },
-            );
+            self.entries.insert(found.offset, Entry { found: found.clone(), producer, timestamp, fate });
         }
     }
 
@@ -134,13 +129,6 @@ impl Records {
                 let latest = self.latest.entry(key.clone()).or_default();
                 *latest = (*offset).max(*latest);
             }
-        }
-    }
-
-    /// Notes which of a copy's records at `offsets` its source may have compacted.
-    pub fn follow(&mut self, source: &Self, offsets: Range<i64>) {
-        for gone in source.within(offsets).filter(|entry| source.may_be_compacted(entry)) {
-            self.entries.entry(gone.found.offset).and_modify(|entry| entry.is_gone_at_source = true);
         }
     }
 
@@ -160,10 +148,6 @@ impl Records {
     /// Forgets the open transactions that have no record from `start` on.
     pub fn forget_open_below(&mut self, start: i64) {
         self.open = self.open_within(start..i64::MAX).into_iter().collect();
-    }
-
-    pub fn has(&self, offset: i64) -> bool {
-        self.entries.contains_key(&offset)
     }
 
     pub fn is_open(&self, producer: i64) -> bool {
@@ -233,7 +217,6 @@ impl Records {
                 Some(_) => {}
                 None if is_hidden => {}
                 None if self.may_be_compacted(entry) => deletions.extend(self.deletion(entry)),
-                None if entry.is_gone_at_source => {}
                 None => return Err(("a committed record is missing", format!("{entry:?}"))),
             }
         }

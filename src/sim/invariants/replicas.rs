@@ -195,7 +195,7 @@ impl Replicas {
             let deleted = committed.start..state.start;
             committed.start = state.start.max(committed.start);
             let (local, found) = seen.compare(node, partition, committed, &mut self.copies, journal);
-            committed.follow_origin(local.clone());
+            committed.follow_origin();
             // Before the records are checked: the cleaner acts on the outcomes that this learns.
             if !is_truncating {
                 seen.check_stable(node, partition, committed, journal);
@@ -280,16 +280,15 @@ impl Seen {
             if stored.last < state.start {
                 stored.epoch = committed.epoch_at(stored.first).unwrap_or(stored.epoch);
             }
-            let mut records = Found::all_in(&batch);
+            let records = Found::all_in(&batch);
             if committed.origin.is_none() {
                 committed.add(node.id, stored, &records, journal);
-            } else if let Err((kind, witness)) = committed.add_to_copy(node.id, stored, &mut records, journal) {
+            } else if let Err((kind, witness)) = committed.add_to_copy(node.id, stored, &records, journal) {
                 journal.violate(kind, format!("{name} on node {} has {stored:?}: {witness}", node.id));
             }
             found.extend(records);
         }
-        let unseen = committed.end().max(state.local_start)..offsets.end;
-        if !unseen.is_empty() && !committed.is_gap_at_source(unseen) {
+        if committed.end().max(state.local_start) < offsets.end {
             hole(committed.end().to_string());
         }
         (offsets.start.max(state.local_start)..offsets.end, found)

@@ -66,6 +66,8 @@ impl Log {
     /// Does one copy step. If this future log diverges from `current`, truncates it. Otherwise copies up to
     /// `max_bytes`, or one batch if that is larger. Also copies the high watermark and the log start offset.
     pub fn copy_from(&self, current: &Self, max_bytes: usize, now: Timestamp) -> Result<CopyStep, CopyError> {
+        // Before the comparison, which does not vouch for what is replaced and committed after it.
+        let (committed, has_mirrored_tail) = (Log::high_watermark(current), current.has_mirrored_tail());
         let step = match self.next_copy_step(current)? {
             FutureLogStep::Copy(from) if from < current.local_start_offset() => {
                 match current.remote_aux_state(now).map_err(CopyError::Current)? {
@@ -95,7 +97,8 @@ impl Log {
                 }
             }
         };
-        self.set_high_watermark(Log::high_watermark(current));
+        self.set_mirrored_tail(has_mirrored_tail || current.has_mirrored_tail()).map_err(CopyError::Future)?;
+        self.set_high_watermark(committed.min(Log::high_watermark(current)));
         match self.increment_log_start_offset(current.start_offset()) {
             Ok(()) | Err(ReadError::OutOfRange { .. }) => Ok(step),
             Err(ReadError::Storage(error)) => Err(CopyError::Future(error)),
@@ -107,11 +110,32 @@ impl Log {
             return Ok(FutureLogStep::StartAt(current.start_offset()));
         }
         let step = alter_log_dirs::next_step(current, self);
+        if matches!(step, FutureLogStep::Copy(_) | FutureLogStep::UpToDate)
+            && (self.has_mirrored_tail() || current.has_mirrored_tail())
+            && let Some(from) = self.first_difference(current)?
+        {
+            return Ok(FutureLogStep::Truncate(from));
+        }
         let (FutureLogStep::Copy(from), Some(epoch)) = (step, self.latest_epoch()) else { return Ok(step) };
         match current.unproven_tail(epoch, from) {
             Err(ReadError::Storage(error)) => Err(CopyError::Current(error)),
             tail => Ok(tail.ok().flatten().map_or(step, FutureLogStep::Truncate)),
         }
+    }
+
+    /// Returns the offset from which the uncommitted batches of this future log are not those of `current`.
+    fn first_difference(&self, current: &Self) -> Result<Option<Offset>, CopyError> {
+        const READ_BYTES: usize = 256 << 10;
+        let mut from = Log::high_watermark(self).max(current.start_offset());
+        while from < self.end_offset() {
+            let bytes = current.read_untruncated(from, READ_BYTES).map_err(CopyError::Current)?;
+            let (equal_upto, _) = self.skip_equal(from, &bytes).map_err(CopyError::Future)?;
+            if equal_upto == from {
+                return Ok(Some(from));
+            }
+            from = equal_upto;
+        }
+        Ok(None)
     }
 
     /// Copies the state that does not come with the records: the cleaner checkpoint, the highest remote offset, and the

@@ -95,7 +95,7 @@ impl ReplicaManager {
                 partition.check_epoch(requested.leader_epoch)?;
             }
             Reader::Consumer { .. } | Reader::Follower(..) => partition.check_leads(requested.leader_epoch)?,
-            Reader::Repairer => {}
+            Reader::Repairer => partition.check_epoch(requested.leader_epoch)?,
         }
         let log = partition.log();
         // Before the log start offset is read, from which a follower learns how much could be compared.

@@ -32,6 +32,8 @@ pub(crate) struct GapFile {
     pub(super) replay_from: Option<Offset>,
     /// The offset up to which the cleaner may have rewritten segments. Its checkpoint follows only after a whole run.
     pub(in crate::log) cleaned_below: Option<Offset>,
+    /// See [`Log::has_mirrored_tail`].
+    pub(in crate::log) has_mirrored_tail: bool,
 }
 
 impl GapFile {
@@ -52,6 +54,7 @@ impl GapFile {
                 ["hole-before", base] => file.hole_ends.extend([offset(base)?]),
                 ["replay-from", from] => file.replay_from = Some(offset(from)?),
                 ["cleaned-below", end] => file.cleaned_below = Some(offset(end)?),
+                ["mirrored-tail"] => file.has_mirrored_tail = true,
                 _ => return None,
             }
         }
@@ -64,6 +67,7 @@ impl GapFile {
         let _ = self.hole_ends.iter().try_for_each(|base| writeln!(lines, "hole-before {base}"));
         let _ = self.replay_from.iter().try_for_each(|from| writeln!(lines, "replay-from {from}"));
         let _ = self.cleaned_below.iter().try_for_each(|end| writeln!(lines, "cleaned-below {end}"));
+        lines.extend(self.has_mirrored_tail.then_some("mirrored-tail\n"));
         format!("{}\n{lines}", crc32c(lines.as_bytes()))
     }
 
@@ -112,6 +116,11 @@ impl Damage {
 }
 
 impl Log {
+    /// Returns true if the batches above the high watermark may be a mirror's, with the gaps that its source had then.
+    pub fn has_mirrored_tail(&self) -> bool {
+        self.damage.gaps.lock().has_mirrored_tail
+    }
+
     /// Returns true if a segment may end before `offsets` without having lost records. Does not wait for the disk.
     pub(in crate::log) fn may_lack(&self, offsets: Range<Offset>) -> bool {
         self.damage.gaps.lock().explains(&offsets)

@@ -70,3 +70,21 @@ fn a_future_log_drops_uncommitted_records_below_the_start_of_the_current_log() {
         assert_eq!((future.first_segment_base(), one_line(&future).as_str()), (Offset(2), "2:c=2"));
     }
 }
+
+#[test]
+fn a_future_log_follows_the_replacement_of_a_mirrored_tail() {
+    let keys = [("a", 1), ("b", 1), ("b", 1), ("c", 1), ("c", 1)];
+    let dirs = [(); 3].map(|()| tempfile::tempdir().unwrap());
+    let (leader, current, future) = (compacted_copy(&dirs[0], &keys), written(&dirs[1], &keys), fresh(&dirs[2]));
+    current.set_mirrored_tail(true).unwrap();
+    catch_up(&future, &current);
+    let bytes = leader.read_checked(Offset(0)..Offset(5), 1 << 20).unwrap().read_all().unwrap();
+    let (from, rest) = current.skip_equal(Offset(0), &bytes).unwrap();
+    assert_eq!(from, Offset(1));
+    current.replace_tail(from, rest, LeaderEpoch(1), NOW).unwrap();
+    current.set_high_watermark(Offset(5));
+    current.set_mirrored_tail(false).unwrap();
+    catch_up(&future, &current);
+    assert_eq!([one_line(&current), one_line(&future)], ["0:a=1 2:b=1 4:c=1"; 2]);
+    assert!(!future.has_mirrored_tail());
+}

@@ -410,3 +410,15 @@ fn the_producers_of_deleted_batches_survive_a_damaged_first_snapshot() {
         });
     }
 }
+
+#[test]
+fn the_mark_of_a_mirrored_tail_outlasts_a_crash() {
+    in_memory(|| {
+        let mut log = filled("/copy");
+        for is_mirrored in [true, false] {
+            log.set_mirrored_tail(is_mirrored).unwrap();
+            log = open("/copy", Restart::Killed);
+            assert_eq!(log.has_mirrored_tail(), is_mirrored);
+        }
+    });
+}

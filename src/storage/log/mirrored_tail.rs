@@ -1,0 +1,76 @@
+//! Compares and replaces the uncommitted batches that a mirror has copied from a compacted log.
+//!
+//! Two leaders may copy the same offsets, one before and one after the source compacts them. Both logs then have the
+//! source's leader epochs, so only the bytes show that they differ.
+
+use bytes::{Buf, Bytes};
+use model::batch::{Batch, Batches};
+use model::{LeaderEpoch, Offset, Timestamp};
+
+use super::{AppendError, Log, ReadError, StorageError};
+
+impl Log {
+    /// Stores [`Log::has_mirrored_tail`], because a replica that is down may outlive its mirror.
+    ///
+    /// # Errors
+    /// The disk failed.
+    pub fn set_mirrored_tail(&self, is_mirrored: bool) -> Result<(), StorageError> {
+        if self.has_mirrored_tail() == is_mirrored {
+            return Ok(());
+        }
+        let writer = self.writer.lock();
+        self.check(&writer)?;
+        self.change_gaps(|gaps| gaps.has_mirrored_tail = is_mirrored).map_err(|error| self.fail(error))
+    }
+
+    /// Takes the batches of another log from the offset `from` on. Returns the offset up to which this log has exactly
+    /// those, and the remaining bytes. Damage here counts as a difference.
+    ///
+    /// # Errors
+    /// The disk failed.
+    pub fn skip_equal<'a>(&self, mut from: Offset, mut other: &'a [u8]) -> Result<(Offset, &'a [u8]), StorageError> {
+        let mut own = Bytes::new();
+        for batch in Batches::new(other).map_while(Result::ok) {
+            if Batch::first(&own).is_err() {
+                own = match self.read_checked(from..self.end_offset(), other.len()) {
+                    Ok(slice) => slice.read_all()?,
+                    Err(ReadError::OutOfRange { .. } | ReadError::Storage(StorageError::Corrupt(_))) => break,
+                    Err(ReadError::Storage(error)) => return Err(error),
+                };
+            }
+            if !own.starts_with(batch.bytes()) {
+                break;
+            }
+            own.advance(batch.len());
+            other.advance(batch.len());
+            from = batch.next_offset();
+        }
+        Ok((from, other))
+    }
+
+    /// Replaces all batches from the offset `from` on by those of the leader of `epoch`. Syncs them, or a power cut
+    /// could bring the old ones back below a high watermark that has moved on.
+    ///
+    /// # Errors
+    /// Those of [`Log::truncate_to`] and [`Log::append_as_follower`].
+    pub fn replace_tail(
+        &self,
+        from: Offset,
+        bytes: &[u8],
+        epoch: LeaderEpoch,
+        now: Timestamp,
+    ) -> Result<(), AppendError> {
+        let (start, high_watermark) = (self.start_offset(), self.high_watermark());
+        self.truncate_to(Batch::first(bytes).map_or(from, |first| first.base_offset().min(from)), now)?;
+        for batch in Batches::new(bytes) {
+            self.append_as_follower(batch?.bytes(), epoch, now)?;
+        }
+        self.flush(self.end_offset())?;
+        // Either may have been in a gap, or within the first replaced batch.
+        self.set_high_watermark(high_watermark);
+        match self.increment_log_start_offset(start) {
+            Ok(()) | Err(ReadError::OutOfRange { .. }) => Ok(()),
+            Err(ReadError::Storage(error)) => Err(error.into()),
+        }
+    }
+}
