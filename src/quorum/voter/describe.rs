@@ -44,10 +44,12 @@ impl Quorum {
     /// Returns the state of the quorum; `None` if this node is not the leader, or has no contact with a majority.
     pub fn describe(&self) -> Option<Description> {
         let status = self.status();
-        if status.leader != Some(self.node()) {
+        let parts = &self.parts;
+        // The status is outdated after a pause of the process, and brokers take this high watermark for the latest.
+        let has_majority = parts.peers.majority_within(host::clock::monotonic(), parts.peers.majority_ms());
+        if status.leader != Some(self.node()) || !has_majority {
             return None;
         }
-        let parts = &self.parts;
         let running = parts.running();
         let journal = running.store.journal();
         let now = host::clock::now();
