@@ -90,6 +90,12 @@ impl Committed {
         self.batches.get(&offset).copied()
     }
 
+    /// Rounds an offset within a committed batch down to the first one of that batch.
+    pub fn batch_start(&self, offset: i64) -> i64 {
+        let before = self.batches.range(..offset).next_back();
+        before.filter(|(_, batch)| batch.last >= offset).map_or(offset, |(first, _)| *first)
+    }
+
     /// Returns true if this batch was committed. Compaction rewrites a batch; its records are compared one by one.
     pub fn has(&self, batch: Stored) -> bool {
         let Some(known) = self.batch_at(batch.first) else { return false };

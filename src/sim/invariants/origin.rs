@@ -131,7 +131,6 @@ impl Committed {
                 return Err(differs(original, batch));
             }
             if !is_new {
-                self.add(node, batch, records, journal);
                 return Ok(());
             }
             missed.extend(original.records.check(Reader::Replica, batch.first..batch.last + 1, records)?);

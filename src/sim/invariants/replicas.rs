@@ -255,6 +255,8 @@ impl Seen {
             self.cursor = None;
         }
         let upto = self.torn.iter().map(|torn| torn.start).fold(state.high_watermark, i64::min);
+        // A log start offset can take the high watermark into a batch, which is compared when it has been passed.
+        let upto = committed.batch_start(upto);
         let offsets = from.min(upto)..upto;
         self.compared = offsets.end;
         if offsets.is_empty() {
