@@ -27,6 +27,8 @@ impl Log {
             _ => Ok(end),
         });
         match proven.and_then(|proven| if proven < end { self.confirm_gap(proven, epoch_end) } else { Ok(end) }) {
+            // A mirror's leader has no segments while it starts over, and raises its start offset only afterwards.
+            Ok(_) if self.active().is_none() || end <= self.local_start_offset() => Ok(None),
             Ok(proven) => Ok((proven < end).then_some(proven)),
             // Neither is a gap. The read of the records reports them, if they concern it.
             Err(ReadError::OutOfRange { .. } | ReadError::Storage(StorageError::Corrupt(_))) => Ok(None),

@@ -88,3 +88,14 @@ fn a_future_log_follows_the_replacement_of_a_mirrored_tail() {
     assert_eq!([one_line(&current), one_line(&future)], ["0:a=1 2:b=1 4:c=1"; 2]);
     assert!(!future.has_mirrored_tail());
 }
+
+#[test]
+fn a_log_that_is_starting_over_has_no_gap() {
+    let dir = tempfile::tempdir().unwrap();
+    let log = written(&dir, &[("a", 1), ("b", 1)]);
+    log.begin_epoch(LeaderEpoch(2)).unwrap();
+    // What readers see while the files are deleted.
+    log.segments.write().clear();
+    *log.log_end.write() = crate::log::LogEnd { end: Offset(9), base: Offset(9), size: 0 };
+    assert_eq!(log.unproven_tail(LeaderEpoch(1), Offset(2)).unwrap(), None);
+}
