@@ -30,8 +30,11 @@ impl Cluster<'_> {
         summary += &isr_exit_time.map(|time| format!(" it left all ISRs after {} ms;", ms(time))).unwrap_or_default();
         let healed_at = self.run.now();
         network.heal();
-        self.wait_until("all replicas are in sync", 0, |all| all.values().all(|it| it.in_sync.len() == 3))
-            .with_context(|| format!("{event}, and the network is restored"))?;
+        // A node that was cut off still shows the full ISRs of before, so no single node decides.
+        for not_asked in 1..=3 {
+            self.wait_until("all replicas are in sync", not_asked, |all| all.values().all(|it| it.in_sync.len() == 3))
+                .with_context(|| format!("{event}, and the network is restored"))?;
+        }
         let resync_time = self.run.now().saturating_sub(healed_at);
         self.wait_for_responses(self.run.now(), "the network is restored")?;
         let longest_gap = self.longest_gap(healed_at);
