@@ -1,6 +1,8 @@
 //! Three voters: elections, submitted events, crashes, network partitions, snapshots.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::pin::pin;
+use std::task::{Context, Waker};
 use std::time::Duration;
 
 use host::task;
@@ -199,6 +201,17 @@ async fn events_fail_without_a_majority() {
     assert!(leader.watch().borrow().image.topic("after").is_some());
     drop((leader, next));
     assert_eq!(cluster.stop_and_compare().await.topics().count(), 3);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_leader_that_wakes_from_a_pause_does_not_describe_the_quorum() {
+    let cluster = Cluster::started().await;
+    let leader = cluster.leader().await;
+    assert!(leader.describe().is_some());
+    // The first poll moves the clock, and lets no other task run.
+    let _ = pin!(tokio::time::advance(LONG)).poll(&mut Context::from_waker(Waker::noop()));
+    assert_eq!(leader.status().leader, Some(leader.node()));
+    assert!(leader.describe().is_none());
 }
 
 /// When the network heals, the old leader does not know yet that another leader has been elected.
