@@ -29,8 +29,8 @@ impl Healing {
         }
         partitions.retain(|partition| !partition.log().is_offline());
         let (first, below) = (partitions.first().map(|partition| partition.log()), query.producers_below);
-        let sure = first.filter(|log| below.0 > 0 && log.producers_doubted_from().is_none_or(|from| from >= below));
-        let producers = sure.map(|log| log.producers_below(below).to_snapshot()).unwrap_or_default();
+        let sure = first.filter(|_| below.0 > 0).and_then(|log| log.sure_producers_below(below));
+        let producers = sure.map(|it| it.to_snapshot()).unwrap_or_default();
         ReplicaReports { replicas: partitions.iter().map(|it| report(it)).collect(), producers, ..Default::default() }
     }
 

@@ -16,6 +16,15 @@ impl Log {
         self.producers.lock().below(offset)
     }
 
+    /// As [`Log::producers_below`], for another broker; `None` if this replica cannot be sure.
+    ///
+    /// An uncommitted batch may be in no other log. Whoever learned of it would drop its retry as a duplicate.
+    pub fn sure_producers_below(&self, offset: Offset) -> Option<Producers> {
+        let committed = self.high_watermark();
+        let is_complete = self.producers_doubted_from().is_none_or(|from| from >= offset);
+        is_complete.then(|| self.producers_below(offset)).filter(|it| it.last_offsets().all(|last| last < committed))
+    }
+
     /// Starts the verification of a producer's transaction (KIP-890), unless the transaction is already open in this
     /// log: see [`Producers::start_verification`](replication::producers::Producers::start_verification).
     ///

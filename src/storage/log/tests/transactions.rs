@@ -55,6 +55,19 @@ fn an_open_transaction_limits_the_last_stable_offset() {
 }
 
 #[test]
+fn other_brokers_learn_only_of_committed_batches() {
+    let dir = tempfile::tempdir().unwrap();
+    let log = unclean(&dir, small());
+    let told = |below| log.sure_producers_below(Offset(below)).map(|it| Vec::from_iter(it.last_offsets()));
+    write(&log, 1, 0);
+    write(&log, 1, 1);
+    log.set_high_watermark(Offset(1));
+    assert_eq!((told(1), told(9)), (Some(vec![Offset(0)]), None));
+    log.set_high_watermark(Offset(2));
+    assert_eq!(told(9), Some(vec![Offset(0), Offset(1)]));
+}
+
+#[test]
 fn aborted_transactions_are_found_before_and_after_a_restart() {
     let expected = [(1, 0, 3, 1), (3, 4, 6, 7)];
     for config in [LogConfig::default(), LogConfig { segment_bytes: 90, ..LogConfig::default() }] {
