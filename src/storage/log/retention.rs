@@ -9,7 +9,7 @@ use model::{Offset, Timestamp};
 
 use super::flush::Unsynced;
 use super::segment::Segment;
-use super::{Log, ReadError, StorageError, Writer};
+use super::{Log, ReadError, Search, StorageError, Writer};
 
 /// The number of segments whose files tell the age of a damaged one before them. A repair makes some of them new.
 const AGE_WITNESSES: usize = 8;
@@ -67,14 +67,25 @@ impl Log {
                 if segment.is_sound() {
                     return Ok(is_old(segment)? && self.confirms_age(segment)?);
                 }
-                // The age of damaged records is unknown, but they were written before any later segment was.
-                let later = self.segments_from(segment.base).into_iter().skip(1).take(AGE_WITNESSES);
-                let written = later.filter_map(|it| it.modified().ok()).min().unwrap_or(now);
-                Ok(now.ms_since(written.max(segment.max_timestamp_so_far().timestamp)) > retention_ms)
+                Ok(now.ms_since(self.time_of_damaged(segment).unwrap_or(now)) > retention_ms)
             })?;
         }
         drop(writer);
         Ok(deleted + self.delete_before_start(now)?)
+    }
+
+    /// Returns the time from which a damaged segment expires, if anything tells it. Its records were written before any
+    /// later segment was. The clock may have been behind then, so the next records must have expired too.
+    fn time_of_damaged(&self, segment: &Segment) -> Option<Timestamp> {
+        let segments = self.segments_from(segment.base);
+        let later = segments.get(1..)?;
+        let written = later.iter().take(AGE_WITNESSES).filter_map(|it| it.modified().ok()).min()?;
+        let next = match later.iter().find(|it| it.size() > 0) {
+            Some(next) => next.max_timestamp_so_far().timestamp,
+            None if self.holes().iter().all(|hole| hole.search == Search::Lost) => Timestamp::NONE,
+            None => return None,
+        };
+        Some(written.max(next).max(segment.max_timestamp_so_far().timestamp))
     }
 
     /// Deletes the segments below the log start offset; returns their number.

@@ -66,6 +66,12 @@ fn filled(dir: &str) -> Arc<Log> {
     log
 }
 
+fn append_stamped(log: &Log, time: model::Timestamp, now: model::Timestamp) {
+    let mut bytes = batch(&["a"], time, BatchSettings::default()).to_vec();
+    model::batch::patch_base_offset_and_epoch(&mut bytes, log.end_offset(), EPOCH);
+    log.append_as_follower(&bytes, EPOCH, now).unwrap();
+}
+
 fn abort_marker(timestamp: model::Timestamp) -> bytes::Bytes {
     EndTransactionMarker { commit: false, coordinator_epoch: 0, timestamp }
         .batch(ProducerId(7), ProducerEpoch(0))
@@ -281,9 +287,7 @@ fn a_late_event_does_not_expire_a_damaged_segment_before_it() {
     in_memory(|| {
         let (log, now) = (open("/bad", Restart::None), host::clock::now());
         for time in [now, model::Timestamp(1)] {
-            let mut bytes = batch(&["a"], time, BatchSettings::default()).to_vec();
-            model::batch::patch_base_offset_and_epoch(&mut bytes, log.end_offset(), EPOCH);
-            log.append_as_follower(&bytes, EPOCH, now).unwrap();
+            append_stamped(&log, time, now);
             log.roll(now).unwrap();
         }
         log.set_high_watermark(Offset(2));
@@ -421,4 +425,29 @@ fn the_mark_of_a_mirrored_tail_outlasts_a_crash() {
             assert_eq!(log.has_mirrored_tail(), is_mirrored);
         }
     });
+}
+
+#[test]
+fn a_hole_does_not_expire_by_files_that_were_written_while_the_clock_was_behind() {
+    for has_later_records in [true, false] {
+        in_memory(|| {
+            let log = open("/bad", Restart::None);
+            let retention_ms = log.config().retention_ms;
+            let real = NOW.max(host::clock::now()).plus_ms(2 * retention_ms);
+            for _ in 0..=u8::from(has_later_records) {
+                append_stamped(&log, real, NOW);
+            }
+            log.set_high_watermark(log.end_offset());
+            log.roll(NOW).unwrap();
+            flip(&file(0, "log"), 65 * 8);
+            log.suspect(&log.segment_with(Offset(0)).unwrap().0);
+            while let Some(mut mending) = log.begin_mending(NOW).unwrap() {
+                while let MendingStep::More(_) = mending.step().unwrap() {}
+            }
+            log.enforce_retention(real).unwrap();
+            assert_eq!((log.start_offset(), log.holes().len()), (Offset(0), 1), "{has_later_records}");
+            log.enforce_retention(real.plus_ms(2 * retention_ms)).unwrap();
+            assert_eq!(log.holes().is_empty(), has_later_records);
+        });
+    }
 }
