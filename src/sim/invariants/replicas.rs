@@ -158,7 +158,7 @@ impl Replicas {
                 continue;
             }
             // The leader of a copy can commit while it starts over. Its new start is judged when it has one.
-            if state.isr_size > 0 && state.start < state.high_watermark && partition.log().segment_count() == 0 {
+            if partition.isr_size() > 0 && state.start < state.high_watermark && partition.log().segment_count() == 0 {
                 continue;
             }
             let dir = partition.log().dir();
