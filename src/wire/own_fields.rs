@@ -28,6 +28,9 @@ pub trait OwnField: Message {
 }
 
 schema! {
+    /// Asks, in a DescribeQuorum request, for a high watermark that a majority of the voters has just confirmed.
+    message ConfirmedQuorum versions 0-0, flexible 0+ {}
+
     /// The history of a group: why it rebalanced. The responses of the APIs that describe groups carry this field for
     /// each group.
     message GroupHistory versions 0-0, flexible 0+ {
@@ -103,6 +106,10 @@ impl GroupEvent {
         let topics: Vec<&str> = self.topics.iter().map(String::as_str).chain(more.as_deref()).collect();
         if topics.is_empty() { self.reason.clone() } else { format!("{}; topics: {}", self.reason, topics.join(", ")) }
     }
+}
+
+impl OwnField for ConfirmedQuorum {
+    const TAG: i32 = 0x4fd0;
 }
 
 impl OwnField for GroupHistory {

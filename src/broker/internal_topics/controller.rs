@@ -7,6 +7,7 @@ use kafka_protocol::messages::{CreateTopicsRequest, DescribeQuorumRequest};
 use model::{ApiError, CLUSTER_METADATA, ErrorCode, InternalTopic};
 use replicas::remote::LinkError;
 use requests::text::text;
+use wire::own_fields::{self, ConfirmedQuorum};
 
 /// Creates a topic, unless it exists.
 pub async fn create(controllers: &Controllers, node: &NodeConfig, topic: InternalTopic) -> Result<(), LinkError> {
@@ -37,7 +38,8 @@ pub async fn catch_up(controllers: &Controllers) -> Result<(), LinkError> {
 async fn committed_end(controllers: &Controllers) -> Result<i64, LinkError> {
     let topic = TopicData::default().with_topic_name(text(CLUSTER_METADATA).into());
     let topic = topic.with_partitions(vec![PartitionData::default()]);
-    let response = controllers.call(DescribeQuorumRequest::default().with_topics(vec![topic])).await;
+    let request = DescribeQuorumRequest::default().with_unknown_tagged_fields(own_fields::request::<ConfirmedQuorum>());
+    let response = controllers.call(request.with_topics(vec![topic])).await;
     let response = response.map_err(no_controller)?;
     check(Some(response.error_code))?;
     let partition = response.topics.first().and_then(|topic| topic.partitions.first());

@@ -214,6 +214,21 @@ async fn a_leader_that_wakes_from_a_pause_does_not_describe_the_quorum() {
     assert!(leader.describe().is_none());
 }
 
+#[tokio::test(start_paused = true)]
+async fn only_a_majority_confirms_a_high_watermark() {
+    let cluster = Cluster::started().await;
+    let leader = cluster.leader().await;
+    cluster.net.isolate(other_than(leader.node())[0]);
+    let start = host::clock::monotonic();
+    for _ in 0..200 {
+        assert_eq!(leader.describe_confirmed().await.unwrap().high_watermark, leader.status().end);
+    }
+    assert!(start.elapsed_ms() < 2_000, "it should not wait for the regular heartbeats");
+    cluster.net.isolate(leader.node());
+    assert!(leader.describe().is_some());
+    assert!(leader.describe_confirmed().await.is_none());
+}
+
 /// When the network heals, the old leader does not know yet that another leader has been elected.
 #[tokio::test(start_paused = true)]
 async fn a_replaced_leader_does_not_resume_its_old_epoch() {

@@ -45,7 +45,7 @@ impl Quorum {
     pub fn describe(&self) -> Option<Description> {
         let status = self.status();
         let parts = &self.parts;
-        // The status is outdated after a pause of the process, and brokers take this high watermark for the latest.
+        // The status is outdated after a pause of the process.
         let has_majority = parts.peers.majority_within(host::clock::monotonic(), parts.peers.majority_ms());
         if status.leader != Some(self.node()) || !has_majority {
             return None;
@@ -72,6 +72,18 @@ impl Quorum {
         let voters = parts.peers.roster.voters().keys.iter().copied().map(state).collect();
         let observers = parts.peers.roster.observers().into_iter().map(state).collect();
         Some(Description { leader: self.node(), epoch: status.epoch, high_watermark: status.end, voters, observers })
+    }
+
+    /// As [`Self::describe`], with a high watermark above all that any leader had committed before the call. A leader
+    /// that is cut off takes seconds to notice that it was replaced, and a new one may not have applied its log yet.
+    pub async fn describe_confirmed(&self) -> Option<Description> {
+        let (epoch, peers, running) = (self.describe()?.epoch, &self.parts.peers, self.parts.running());
+        let confirmed = async {
+            self.watch_status().wait_for(|status| status.active || status.epoch != epoch).await.ok()?;
+            if peers.majority() == 1 { Some(()) } else { running.heartbeats.confirm(&running.raft).await }
+        };
+        host::task::timeout_at(host::clock::monotonic().plus_ms(peers.majority_ms()), confirmed).await.ok()??;
+        self.describe().filter(|description| description.epoch == epoch)
     }
 
     /// Returns the candidate that this node voted for in the current epoch, or the leader that it follows.

@@ -11,6 +11,7 @@ use model::{DirectoryId, ErrorCode, LeaderEpoch, NodeId, Offset, Timestamp};
 use quorum::{Description, Endpoint, VoterState};
 use requests::FileSlice;
 use requests::text::text;
+use wire::own_fields::{self, ConfirmedQuorum};
 use wire::{Context, Handle, HandlerResponse};
 
 use crate::server::ControllerNode;
@@ -45,7 +46,13 @@ impl Handle<DescribeQuorumRequest> for ControllerNode {
             };
             return response.with_topics(request.topics.into_iter().map(unknown_topic).collect()).into();
         }
-        let Some(quorum) = self.quorum.as_ref().and_then(|quorum| quorum.describe()) else {
+        let described = match &self.quorum {
+            Some(quorum) if own_fields::is_requested::<ConfirmedQuorum>(&request.unknown_tagged_fields) => {
+                Box::pin(quorum.describe_confirmed()).await
+            }
+            quorum => quorum.as_ref().and_then(|quorum| quorum.describe()),
+        };
+        let Some(quorum) = described else {
             let error = ErrorCode::NotLeaderOrFollower;
             let response = response.with_error_code(error.code());
             return if has_v2_fields { response.with_error_message(Some(text(NO_LEADER))) } else { response }.into();

@@ -11,10 +11,12 @@
 //! sending heartbeats and pausing long enough for an election. It never stops for good, because it needs the responses
 //! to learn when a majority is reachable again.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use host::clock;
+use host::clock::{self, Instant};
+use host::sync::Mutex;
 use host::task::{self, JoinSet};
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
 use storage::disk::STALL_MS;
@@ -26,16 +28,20 @@ use crate::files::voter_set::ReplicaKey;
 /// The leader stops sending heartbeats while at least `UNANSWERED * voters` of them are in flight.
 const UNANSWERED: usize = 32;
 
+type Beat = AppendEntriesRequest<super::Types>;
+
 /// Sends heartbeats while this voter is the leader.
 pub(crate) struct Heartbeats {
     peers: Arc<Peers>,
     journal: Arc<Journal>,
     resigned: AtomicBool,
+    /// Locked while a voter has an extra heartbeat in flight. More of them would delay the regular ones.
+    extra: Mutex<BTreeMap<ReplicaKey, Arc<tokio::sync::Mutex<()>>>>,
 }
 
 impl Heartbeats {
     pub(crate) fn new(peers: Arc<Peers>, journal: Arc<Journal>) -> Self {
-        Self { peers, journal, resigned: AtomicBool::new(false) }
+        Self { peers, journal, resigned: AtomicBool::new(false), extra: Mutex::default() }
     }
 
     /// Stops the heartbeats, so that the other voters may vote for a new leader.
@@ -46,6 +52,42 @@ impl Heartbeats {
     /// Sends heartbeats again, whenever this voter leads.
     pub(crate) fn resume(&self) {
         self.resigned.store(false, Ordering::Relaxed);
+    }
+
+    /// Waits until this leader has applied what it has committed, and a majority has accepted a message that was sent
+    /// after the call (Raft's read index). Returns `None` if it does not lead. The caller must limit the wait.
+    pub(crate) async fn confirm(self: &Arc<Self>, raft: &Raft) -> Option<()> {
+        let since = clock::monotonic();
+        let (vote, committed) = raft.with_raft_state(|state| (*state.vote_ref(), state.committed)).await.ok()?;
+        if !vote.committed || vote.leader_id.voted_for != Some(raft_id(self.peers.me)) {
+            return None;
+        }
+        raft.metrics().wait_for(|seen| seen.last_applied >= committed).await.ok()?;
+        let beat = AppendEntriesRequest { vote, prev_log_id: None, entries: vec![], leader_commit: committed };
+        let mut accepted = JoinSet::new();
+        for target in self.peers.others() {
+            accepted.spawn(self.clone().until_accepted(raft.clone(), target, beat.clone(), since));
+        }
+        for _ in 1..self.peers.majority() {
+            accepted.join_next().await?.ok()?;
+        }
+        Some(())
+    }
+
+    async fn until_accepted(self: Arc<Self>, raft: Raft, target: ReplicaKey, beat: Beat, since: Instant) {
+        let has_accepted = || self.peers.follower(target).is_some_and(|follower| follower.at > since);
+        let extra = self.extra.lock().entry(target).or_default().clone();
+        let turn = Some(extra.lock_owned().await);
+        if let Some(turn) = turn.filter(|_| !has_accepted() && !self.resigned.load(Ordering::Relaxed)) {
+            let sent = send(self.peers.clone(), self.journal.clone(), raft, target, beat);
+            // In a task of its own, which keeps the turn when the other voters have been faster.
+            if let Ok((true, _)) = task::spawn(async move { (sent.await, turn) }).await {
+                return;
+            }
+        }
+        while !has_accepted() {
+            task::sleep_until(clock::monotonic().plus_ms(self.peers.election.heartbeat_ms())).await;
+        }
     }
 
     /// Runs until openraft stops.
@@ -59,7 +101,7 @@ impl Heartbeats {
         loop {
             let leads = metrics.wait_for(|seen| seen.current_leader == Some(me) && seen.vote.committed).await;
             let Ok(vote) = leads.map(|seen| seen.vote) else { return };
-            let mut beats: JoinSet<()> = JoinSet::new();
+            let mut beats: JoinSet<bool> = JoinSet::new();
             let mut next = clock::monotonic();
             let mut had_majority_at = next;
             while raft.server_metrics().borrow().vote == vote {
@@ -90,13 +132,8 @@ impl Heartbeats {
     }
 }
 
-async fn send(
-    peers: Arc<Peers>,
-    journal: Arc<Journal>,
-    raft: Raft,
-    target: ReplicaKey,
-    beat: AppendEntriesRequest<super::Types>,
-) {
+/// Returns true if the voter accepts this leader.
+async fn send(peers: Arc<Peers>, journal: Arc<Journal>, raft: Raft, target: ReplicaKey, beat: Beat) -> bool {
     let (sent_at, last) = (clock::monotonic(), journal.last());
     match peers.request(target, &Message::Append(beat), peers.timeout_ms(target)).await {
         // Another election has taken place. openraft does not see this response, because these heartbeats bypass it.
@@ -104,8 +141,12 @@ async fn send(
         Ok(Message::AppendResponse(AppendEntriesResponse::HigherVote(_))) => {
             let _ = raft.trigger().heartbeat().await;
         }
-        Ok(Message::AppendResponse(_)) => peers.note_response(target, sent_at, None, last),
+        Ok(Message::AppendResponse(_)) => {
+            peers.note_response(target, sent_at, None, last);
+            return true;
+        }
         Ok(_) => {}
         Err(error) => tracing::debug!(target = target.id.0, %error, "a heartbeat got no response"),
     }
+    false
 }
