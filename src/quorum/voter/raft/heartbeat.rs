@@ -68,7 +68,8 @@ impl Heartbeats {
         for target in self.peers.others() {
             accepted.spawn(self.clone().until_accepted(raft.clone(), target, beat.clone(), since));
         }
-        for _ in 1..self.peers.majority() {
+        // With this voter, half of the others are a majority.
+        for _ in 0..accepted.len().div_ceil(2) {
             accepted.join_next().await?.ok()?;
         }
         Some(())

@@ -251,7 +251,7 @@ impl RaftNetwork<Types> for PeerClient {
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         _: RPCOption,
     ) -> Result<SnapshotResponse<u64>, StreamingError<Types, Fatal<u64>>> {
-        let matched = snapshot.meta.last_log_id;
+        let (matched, sent_at) = (snapshot.meta.last_log_id, clock::monotonic());
         self.is_behind = true;
         tokio::select! {
             biased;
@@ -262,7 +262,7 @@ impl RaftNetwork<Types> for PeerClient {
                         self.is_behind = false;
                         self.network.peers.note_response(
                             self.target,
-                            clock::monotonic(),
+                            sent_at,
                             matched,
                             self.network.journal.last(),
                         );
