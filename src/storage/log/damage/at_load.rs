@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use host::fs::DirEntryInfo;
 use model::Offset;
+use model::batch::LOG_OVERHEAD;
 
 use super::gap_file::{GAP_FILE, GapFile};
 use super::mending::Rewrite;
@@ -22,6 +23,8 @@ use crate::log::segment::Segment;
 
 /// A power cut leaves zeros up to a multiple of this many bytes.
 const SECTOR: u64 = 512;
+/// An intact batch may begin or end with this many zeros.
+const OWN_ZEROS: u64 = 8;
 
 impl Damage {
     pub(in crate::log) fn load(dir: &PartitionDir, found: &[DirEntryInfo]) -> io::Result<Self> {
@@ -225,9 +228,14 @@ impl LogLoader<'_> {
             };
             let has_no_offsets = matches!(part, Part::Garbage(_, missing) if missing.is_empty());
             let is_synced = offset < self.options.recovery_point;
-            if (has_no_offsets && bytes.end == window.size && survey.walk.expected.end.is_none())
+            let mut looks_torn = || match part {
+                // Its checksum is right, so only zeros that reach its leader epoch can have taken anything.
+                Part::Mendable(..) => is_zero(window, bytes.start..bytes.start + LOG_OVERHEAD as u64),
+                _ => may_be_unwritten(window, bytes.clone(), offset),
+            };
+            if (!is_synced && looks_torn()?)
+                || (has_no_offsets && bytes.end == window.size && survey.walk.expected.end.is_none())
                 || offset >= self.kept_below()
-                || (!is_synced && may_be_unwritten(window, bytes.clone())?)
             {
                 survey.parts.truncate(at);
                 return Ok(Some(bytes));
@@ -237,12 +245,24 @@ impl LogLoader<'_> {
     }
 }
 
-/// Returns true if `bytes` have zeros before the end of a sector, or end in an incomplete batch.
-pub(super) fn may_be_unwritten(window: &mut Window, bytes: Range<u64>) -> io::Result<bool> {
+fn is_zero(window: &mut Window, bytes: Range<u64>) -> io::Result<bool> {
+    Ok(window.bytes(bytes)?.iter().all(|byte| *byte == 0))
+}
+
+/// Returns true if `bytes`, which should begin at the offset `due`, have zeros before the end of a sector, or end in an
+/// incomplete batch.
+pub(super) fn may_be_unwritten(window: &mut Window, bytes: Range<u64>, due: Offset) -> io::Result<bool> {
     let ends = ((bytes.start + 1).next_multiple_of(SECTOR)..bytes.end).step_by(SECTOR as usize);
     for end in ends.chain([bytes.end]) {
         let start = ((end - 1) / SECTOR * SECTOR).max(bytes.start);
-        if window.bytes(start..end)?.iter().all(|byte| *byte == 0) {
+        // The base offset is right, or the next batch has reached the same sector.
+        let was_written = end - start <= OWN_ZEROS
+            && if start == bytes.start {
+                window.claimed_base(start)? == Some(due)
+            } else {
+                window.intact_at(end)?.is_some()
+            };
+        if !was_written && is_zero(window, start..end)? {
             return Ok(true);
         }
     }

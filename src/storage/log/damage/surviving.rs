@@ -39,7 +39,7 @@ pub(crate) fn for_each_surviving(
             }
             Found::Garbage(_) if walk.next < recovery_point => {}
             Found::Garbage(bytes) => {
-                if walk.next >= high_watermark || may_be_unwritten(&mut walk.window, bytes)? {
+                if walk.next >= high_watermark || may_be_unwritten(&mut walk.window, bytes, walk.next)? {
                     return Ok(false);
                 }
             }

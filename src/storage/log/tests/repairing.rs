@@ -451,3 +451,24 @@ fn a_hole_does_not_expire_by_files_that_were_written_while_the_clock_was_behind(
         });
     }
 }
+
+#[test]
+fn a_flipped_bit_below_the_high_watermark_is_no_torn_write() {
+    // The batches begin and end with zeros, which some of these sizes put next to the border of a sector.
+    for (size, byte) in (355..445).flat_map(|size| [(size, 10), (size, 30)]) {
+        in_memory(|| {
+            let log = open("/bad", Restart::None);
+            log.truncate_fully_and_start_at(Offset(14), NOW).unwrap();
+            append(&log, &[&"a".repeat(size)]);
+            let position = log.size();
+            // A wrong length is most like a torn write in the last batch of a file.
+            for _ in 0..if byte == 10 { 1 } else { 2 } {
+                append(&log, &["b"]);
+            }
+            log.roll(NOW).unwrap();
+            append(&log, &["c"]);
+            flip(&file(14, "log"), (position + byte) * 8 + 7);
+            assert_eq!(open("/bad", Restart::Killed).end_offset(), log.end_offset(), "{size}, {byte}");
+        });
+    }
+}
