@@ -94,7 +94,11 @@ impl Filling {
                     return Err(CleanError::Uncleanable(format!("the batch at {} is not in the hole", offsets.start)));
                 }
                 this.missing.start = offsets.end;
-                if this.log.epoch_at(offsets.start).is_some_and(|cached| cached != epoch) {
+                // Epochs that were rebuilt from the log begin behind a hole at its start.
+                let is_unknown = this.log.epochs.read().earliest().is_some_and(|(first, from)| {
+                    offsets.start.max(this.log.start_offset()) < from && (LeaderEpoch(0)..=first).contains(&epoch)
+                });
+                if is_unknown || this.log.epoch_at(offsets.start).is_some_and(|cached| cached != epoch) {
                     this.other_epochs.push((epoch, offsets));
                 }
                 this.output.append(batch.bytes(), this.aborted.entry_for(&BatchInfo::of(&batch, 0)?))?;
@@ -117,6 +121,7 @@ impl Filling {
             let mut writer = log.writer.lock();
             if !this.other_epochs.is_empty() && !log.is_aborted(this.no_cleaning.generation) {
                 this.other_epochs.drain(..).for_each(|(epoch, offsets)| log.epochs.write().correct(epoch, offsets));
+                log.epochs.write().truncate_from_start(log.start_offset());
                 log.write_epochs(&mut writer)?;
             }
             drop(writer);

@@ -102,7 +102,8 @@ fn heal(log: &Arc<Log>, good: &Log) -> Result<(), CleanError> {
         let Some(offsets) = log.holes().first().map(|hole| hole.offsets.clone()) else { break };
         let (bytes, epochs) = (read(offsets.start), log.leader_epochs());
         let mut filling = log.begin_filling(offsets.clone(), log.truncations(), NOW)?;
-        let wanted = Wanted { offsets, may_begin_earlier: false, allows_gaps: false, trusted_below: Offset(0), epochs };
+        let trusted_below = epochs.earliest().map_or(Offset(0), |(_, from)| from);
+        let wanted = Wanted { offsets, may_begin_earlier: false, allows_gaps: false, trusted_below, epochs };
         filling.append(&bytes[..wanted.usable(&bytes).unwrap().bytes])?;
         filling.finish(false)?;
     }
@@ -471,4 +472,12 @@ fn a_flipped_bit_below_the_high_watermark_is_no_torn_write() {
             assert_eq!(open("/bad", Restart::Killed).end_offset(), log.end_offset(), "{size}, {byte}");
         });
     }
+}
+
+#[test]
+fn a_repair_gives_the_first_batch_its_leader_epoch_back() {
+    assert_heals(Restart::Killed, "the first batch and the epochs", || {
+        flip(&file(0, "log"), 65 * 8);
+        flip(&"/bad/leader-epoch-checkpoint".into(), 6);
+    });
 }
