@@ -116,6 +116,7 @@ impl Committed {
     /// As [`Committed::add`], for a copy.
     pub fn add_to_copy(&mut self, node: i32, batch: Stored, records: &[Found], journal: &Journal) -> Result<(), Wrong> {
         let (last, is_new) = (self.last_batch(), batch.last >= self.end());
+        let is_skipped = self.has_skipped(batch);
         let is_own_first = is_new && batch.first == 0 && self.leader().is_some_and(|(epoch, _)| epoch == batch.epoch);
         let origin = self.origin.as_mut().expect("the partition is a copy");
         // Its header may equal that of the source's first batch, but a copied one never has its leader's epoch.
@@ -129,6 +130,9 @@ impl Committed {
         if origin.copied_end.is_none_or(|end| batch.first < end) {
             if !original.has(batch) {
                 return Err(differs(original, batch));
+            }
+            if is_skipped {
+                original.records.check(Reader::Replica, batch.first..batch.last + 1, records)?;
             }
             if !is_new {
                 return Ok(());
@@ -151,6 +155,13 @@ impl Committed {
         }
         self.add(node, batch, records, journal);
         Ok(())
+    }
+
+    /// Returns true if a copy has started over behind `batch` without committing it. A former leader still may, with a
+    /// late fetch. Only the source has records to compare it with.
+    pub fn has_skipped(&self, batch: Stored) -> bool {
+        let is_copied = self.origin.as_ref().is_some_and(|it| it.copied_end.is_none_or(|end| batch.first < end));
+        is_copied && batch.last < self.start.min(self.end()) && self.batch_at(batch.first).is_none()
     }
 
     /// Lets a copy lack what its source has trimmed.

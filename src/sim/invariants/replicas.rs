@@ -288,7 +288,9 @@ impl Seen {
             } else if let Err((kind, witness)) = committed.add_to_copy(node.id, stored, &records, journal) {
                 journal.violate(kind, format!("{name} on node {} has {stored:?}: {witness}", node.id));
             }
-            found.extend(records);
+            if !committed.has_skipped(stored) {
+                found.extend(records);
+            }
         }
         if committed.end().max(state.local_start) < offsets.end {
             hole(committed.end().to_string());
