@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 
 use super::{layout, ottla};
 use crate::compat::directory::zookeeper::start_zookeeper;
@@ -72,7 +72,14 @@ impl Source {
             .with("zookeeper.session.timeout.ms", "6000");
         let node = Node::at(dir, layout, port, zookeeper_port)?;
         let _zookeeper = Some(start_zookeeper(dir, zookeeper_port)?);
-        Ok(Self { broker: node.start_without_format(Kind::Kafka)?, login: None, _zookeeper })
+        let broker = node.start_without_format(Kind::Kafka)?;
+        // It answers before its controller has told it of any broker, and refuses new topics until then.
+        eventually("the source lists itself", || {
+            let metadata = programs::kcat(&broker.address(), &["-L"], b"")?.ok()?;
+            ensure!(metadata.contains("(controller)"), "{metadata}");
+            Ok(())
+        })?;
+        Ok(Self { broker, login: None, _zookeeper })
     }
 
     fn with_login(dir: &Path, layout: Layout) -> Result<Self> {
