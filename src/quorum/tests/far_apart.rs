@@ -6,6 +6,7 @@ use host::{clock, task};
 
 use super::kit::*;
 use super::*;
+use crate::voter::raft::Message;
 
 /// Milliseconds from a request to its response.
 const ROUND_TRIP_MS: u64 = 150;
@@ -109,4 +110,16 @@ async fn a_long_journal_does_not_slow_down_a_failover() {
     }
     assert!(fastest_ms < 2_100, "the fastest failover took {fastest_ms} ms");
     cluster.stop_and_compare().await;
+}
+
+/// Each part counts as a sign of life from the leader, so an endless transfer would prevent every election.
+#[tokio::test(start_paused = true)]
+async fn a_transfer_ends_if_its_parts_are_accepted_and_the_whole_is_refused() {
+    let cluster = far_apart(FAST_BYTES_PER_MS).await;
+    let leader = cluster.leader().await;
+    let (peers, vote) = (&leader.parts.peers, leader.parts.running().raft.metrics().borrow().vote);
+    // Only entries may come in parts.
+    let whole = Message::Part { vote, transfer: 0, at: 0, total: 0, bytes: vec![0; 3 << 20].into() };
+    let sent = task::timeout(LONG, peers.send_entries(peers.others().next().unwrap(), vote, &whole)).await;
+    assert!(sent.expect("the transfer should end").is_err());
 }

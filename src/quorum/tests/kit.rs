@@ -420,7 +420,14 @@ impl Cluster {
                 quorum
             });
         }
-        task::timeout(LONG, waits.join_next()).await.expect("a leader should be elected").unwrap().unwrap()
+        let elected = task::timeout(LONG, waits.join_next()).await;
+        elected.unwrap_or_else(|_| panic!("a leader should be elected:\n{}", self.states())).unwrap().unwrap()
+    }
+
+    /// Describes each running voter in one line.
+    fn states(&self) -> String {
+        let line = |it: Arc<Quorum>| format!("{:?} {}", it.status(), *it.parts.running().raft.metrics().borrow());
+        self.running().map(line).collect::<Vec<_>>().join("\n")
     }
 
     pub(super) async fn leader(&self) -> Arc<Quorum> {
@@ -434,7 +441,7 @@ impl Cluster {
             let caught_up = status.wait_for(|status| status.end >= end);
             task::timeout(LONG, caught_up)
                 .await
-                .unwrap_or_else(|_| panic!("{} did not catch up", quorum.node()))
+                .unwrap_or_else(|_| panic!("{} did not catch up:\n{}", quorum.node(), self.states()))
                 .unwrap();
         }
     }

@@ -114,6 +114,7 @@ impl Network {
                 Ok(Message::SnapshotResponse { vote: theirs, received }) if theirs > vote || received == u64::MAX => {
                     return Ok(theirs);
                 }
+                Ok(Message::SnapshotResponse { received, .. }) if received < at => failures = MAX_TRIES,
                 Ok(Message::SnapshotResponse { received, .. }) => {
                     failures = if received > at { 0 } else { failures + 1 };
                     peers.update_link(target, |link| link.on_transfer(len, sent_at.elapsed_ms()));

@@ -12,14 +12,15 @@ use tokio::sync::{Mutex, MutexGuard};
 use super::{Message, Peers, Vote};
 use crate::files::voter_set::ReplicaKey;
 
-/// A transfer fails after this many consecutive attempts that make no progress.
+/// A transfer fails after this many consecutive attempts that make no progress. It fails at once if the receiver has
+/// dropped what it had: it may have refused the whole, and only the caller knows whether this voter still leads.
 pub(super) const MAX_TRIES: usize = 4;
 /// Maximum size of a reassembled message. The journal (the Raft log on disk) has the same limit for one chunk.
 const MAX_MESSAGE: u64 = 1 << 30;
 
 impl Peers {
     /// Sends a leader's entries to another voter, and returns its response.
-    pub(super) async fn send_entries(&self, target: ReplicaKey, vote: Vote, message: &Message) -> io::Result<Message> {
+    pub(crate) async fn send_entries(&self, target: ReplicaKey, vote: Vote, message: &Message) -> io::Result<Message> {
         let bytes = self.encode(target.id, message);
         if bytes.len() <= self.whole_message_bytes(target) {
             return self.request(target, message, self.transfer_ms(bytes.len())).await;
@@ -39,7 +40,7 @@ impl Peers {
                     let received = usize::try_from(received).unwrap_or(total).min(total);
                     tries = if received > at { 0 } else { tries + 1 };
                     // `received == total` is an error: a complete message gets its own response, not a `PartResponse`.
-                    if tries >= MAX_TRIES || received == total {
+                    if tries >= MAX_TRIES || received < at || received == total {
                         return Err(io::Error::other("the transfer of Raft entries to the other voter stalled"));
                     }
                     self.update_link(target, |link| link.on_transfer(end - at, sent_at.elapsed_ms()));
