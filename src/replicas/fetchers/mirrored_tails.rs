@@ -14,6 +14,7 @@ use kafka_protocol::messages::fetch_response::PartitionData;
 use model::batch::Batches;
 use model::{ErrorCode, LeaderEpoch, Offset};
 use replication::follower::{PartitionResponse, common_end};
+use tokio::sync::Notify;
 
 use super::{LeaderFetcher, LocalReplicas, request};
 use crate::partition::{FollowerError, Partition};
@@ -22,6 +23,8 @@ use crate::special_timestamps::{EARLIEST, LATEST};
 /// How much of a replacement a replica that is out of sync keeps in memory. It reads the rest too, to see that the leader
 /// has it, and then fetches it again.
 const KEPT_BYTES: usize = 64 << 20;
+/// Compared partitions join the fetch in groups, because each interruption costs a request for all of its partitions.
+const WAKE_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The leader's batches, from the first one that the follower lacks.
 struct Replacement {
@@ -49,12 +52,28 @@ enum CompareError {
 
 /// Compares the held partitions one by one, until each fetches or has been removed.
 pub async fn compare_held(local: Weak<LocalReplicas>, leader: Arc<LeaderFetcher>) {
+    let released = Notify::new();
+    let wake_fetcher = async {
+        loop {
+            released.notified().await;
+            leader.changed.notify_one();
+            host::task::sleep(WAKE_INTERVAL).await;
+        }
+    };
+    tokio::select! {
+        biased;
+        () = wake_fetcher => {}
+        () = compare_each(local, &leader, &released) => {}
+    }
+}
+
+async fn compare_each(local: Weak<LocalReplicas>, leader: &LeaderFetcher, released: &Notify) {
     let mut errors = 0u32;
     while let Some(local) = local.upgrade() {
         let (held, mut has_failed) = (leader.fetcher.lock().held(), false);
         for ((topic, index), epoch) in held {
             let Some(partition) = local.partitions.get(topic, index) else { continue };
-            let comparison = Comparison { local: &local, leader: &leader, partition: &partition, epoch };
+            let comparison = Comparison { local: &local, leader, released, partition: &partition, epoch };
             match catch_future_panic(comparison.run()).await.unwrap_or_else(|panic| Err(io::Error::other(panic).into()))
             {
                 Ok(()) => continue,
@@ -78,6 +97,7 @@ pub async fn compare_held(local: Weak<LocalReplicas>, leader: Arc<LeaderFetcher>
 struct Comparison<'a> {
     local: &'a LocalReplicas,
     leader: &'a LeaderFetcher,
+    released: &'a Notify,
     partition: &'a Partition,
     epoch: LeaderEpoch,
 }
@@ -114,7 +134,7 @@ impl Comparison<'_> {
             follower.truncated(end, last_epoch);
             follower.set_held(diverges_at.is_some());
         });
-        if diverges_at.is_some() { &leader.held } else { &leader.changed }.notify_one();
+        if diverges_at.is_some() { &leader.held } else { self.released }.notify_one();
         Ok(())
     }
 
