@@ -11,11 +11,12 @@ mod dialer;
 mod leader_cache;
 mod missing;
 mod patience;
+mod witnesses;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use host::clock::monotonic;
+use host::clock::{Instant, monotonic};
 use kafka_protocol::messages::{MetadataRequest, MetadataResponse};
 use wire::client::ClientRequest;
 
@@ -41,6 +42,10 @@ pub struct Cluster {
     addresses: Vec<Address>,
     /// The broker that gets the requests that any broker can serve.
     bootstrap: (Address, Connection),
+    /// When that connection has replaced another.
+    changed_at: Option<Instant>,
+    /// When other brokers were last asked whether they list its broker.
+    checked_at: Option<Instant>,
     /// The addresses of the brokers, by node id.
     brokers: BTreeMap<i32, Address>,
     connections: BTreeMap<i32, Connection>,
@@ -84,6 +89,8 @@ impl Cluster {
             dialer,
             addresses,
             bootstrap,
+            changed_at: None,
+            checked_at: None,
             brokers: BTreeMap::new(),
             connections: BTreeMap::new(),
             leaders: LeaderCache::default(),
@@ -202,8 +209,13 @@ impl Cluster {
             }
         }
         addresses.push(failed.clone());
-        self.bootstrap = self.dialer.connect_to_any(&addresses, self.patience.for_response()).await?;
+        let bootstrap = self.dialer.connect_to_any(&addresses, self.patience.for_response()).await?;
+        self.set_bootstrap(bootstrap);
         Ok(())
+    }
+
+    fn set_bootstrap(&mut self, bootstrap: (Address, Connection)) {
+        (self.bootstrap, self.changed_at, self.checked_at) = (bootstrap, Some(monotonic()), None);
     }
 
     /// Sends a Metadata request, and caches the broker addresses and partition leaders from the response.

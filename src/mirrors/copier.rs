@@ -15,7 +15,7 @@ use replicas::Partition;
 use tokio::sync::watch;
 
 use crate::fetcher::{self, Assignment, Route, Shared};
-use crate::source::{Listing, Obstacle};
+use crate::source::{Listing, Obstacle, doubt};
 use crate::{Mirror, RETRY_PAUSE, Result};
 
 /// The longest pause between two lookups while a partition is not being copied.
@@ -110,7 +110,7 @@ impl Copier {
         let (asked_at, source) = (monotonic(), self.mirror.source(&mut self.source).await?);
         let listing = self.mirror.list(source, Some(names.into_iter().collect())).await?;
         let (seen_epochs, producer_id) = self.shared.take_highest();
-        let (mut routes, mut epochs) = (BTreeMap::<i32, Vec<Route>>::new(), Vec::new());
+        let (mut routes, mut epochs, mut unfit) = (BTreeMap::<i32, Vec<Route>>::new(), Vec::new(), Vec::new());
         for one in led {
             let (key, id) = (one.partition.key(), &one.partition.id);
             // Without ids, a new topic of that name would seem to fit as soon as it is long enough.
@@ -130,12 +130,31 @@ impl Copier {
                     }
                 }
                 Err(Obstacle::Passing(problem)) => self.mirror.notes.hinder(key, &problem),
-                Err(Obstacle::Lasting(problem)) => self.mirror.notes.fail(&one.partition, &problem),
+                Err(Obstacle::Lasting(problem)) if one.tag.source_id.is_zero() => {
+                    self.mirror.notes.fail(&one.partition, &problem)
+                }
+                Err(Obstacle::Lasting(problem)) => unfit.push((&*one.partition, problem)),
             }
         }
         self.hand_over(&listing, routes, asked_at);
         if !epochs.is_empty() || producer_id >= image.next_producer_id.map_or(0, |id| id.0) {
             self.mirror.all.change(Change::Raise { mirror: self.mirror.name.clone(), epochs, producer_id }).await?;
+        }
+        self.fail(&listing, unfit).await
+    }
+
+    /// Fails partitions whose topics the listing lacks, unless it may be older than they are.
+    async fn fail(&mut self, listing: &Listing, unfit: Vec<(&Partition, String)>) -> Result<()> {
+        let notes = &self.mirror.notes;
+        let doubt = match unfit.iter().all(|(partition, _)| notes.with(partition.key(), |it| it.progress.has_failed)) {
+            true => None,
+            false => doubt(self.mirror.source(&mut self.source).await?, listing.received_at).await?,
+        };
+        for (partition, problem) in unfit {
+            match &doubt {
+                Some(doubt) => notes.hinder(partition.key(), doubt),
+                None => notes.fail(partition, &problem),
+            }
         }
         Ok(())
     }

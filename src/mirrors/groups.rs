@@ -51,7 +51,16 @@ impl Mirror {
         let (filter, mut groups) = (self.definition.settings.groups.filter().map_err(refused)?, listed(source).await?);
         groups.retain(|(_, group)| filter.takes(&group.group_id));
         groups.sort_by(|a, b| a.1.group_id.cmp(&b.1.group_id));
-        Ok(groups)
+        let mut distinct = Vec::new();
+        for same in groups.chunk_by(|a, b| a.1.group_id == b.1.group_id) {
+            // A coordinator that was replaced may still list the group, and has older offsets.
+            let broker = match same {
+                [(only, _)] => *only,
+                _ => source.coordinator(CoordinatorType::Group, &same[0].1.group_id).await?,
+            };
+            distinct.push((broker, same.iter().find(|it| it.0 == broker).unwrap_or(&same[0]).1.clone()));
+        }
+        Ok(distinct)
     }
 
     /// Returns the groups here that the source has not listed: their coordinators may be offline, or have just moved.

@@ -11,7 +11,7 @@ use mirroring::{Answer, Change, Definition, State, Tag};
 use model::{TopicName, TopicPartition};
 
 use crate::groups::{Ends, Pass};
-use crate::source::Listing;
+use crate::source::{Listing, doubt};
 use crate::{Mirror, Result, refused};
 
 /// The time for which no record may arrive at the source.
@@ -45,6 +45,9 @@ impl Mirror {
         let (mut slot, _copying) = (None, self.notes.copying_offsets.lock().await);
         let source = self.source(&mut slot).await?;
         let listing = self.list(source, None).await?;
+        if let Some(doubt) = doubt(source, listing.received_at).await? {
+            return Ok(Answer::Waiting(vec![doubt]));
+        }
         let mut survey = self.survey(source, &listing, true).await?;
         survey.topics.retain(|it| names.is_empty() || names.contains(&it.name));
         survey.changes.retain(|it| names.is_empty() || names.contains(&it.name));
@@ -71,13 +74,17 @@ impl Mirror {
                 .filter(|(it, end)| ends.get(it) != Some(end))
                 .map(|(it, _)| format!("{it}: producers still write to the source")),
         );
-        let listing = self.list(source, None).await?;
+        // A leader that is cut off from its cluster stands still too. If it is back by now, the leaders have changed.
+        reasons.extend(doubt(source, listing.received_at).await?);
+        let (first_listing, listing) = (listing, self.list(source, None).await?);
         let has_new_topics = names.is_empty() && !self.survey(source, &listing, false).await?.changes.is_empty();
         if has_new_topics
             || self.left_to_promote(&names)? != topics
             || self.partitions_at_source(&listing, &topics)? != partitions
         {
             reasons.push("the source has new topics or partitions".to_owned());
+        } else if topics.iter().any(|name| listing.leaders(name).ne(first_listing.leaders(name))) {
+            reasons.push("the source has new leaders".to_owned());
         }
         if !reasons.is_empty() {
             return Ok(Answer::Waiting(shortened(reasons)));

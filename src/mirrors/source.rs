@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use client::cluster::{Address, Cluster, Dialer};
 use client::protocol::topic_name;
 use client::{ClientError, leaders};
+use host::clock::{Instant, monotonic};
 use kafka_protocol::messages::MetadataRequest;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
@@ -15,6 +16,7 @@ use crate::{Mirror, Result, TIMEOUT, secrets};
 
 /// What the source says of itself.
 pub struct Listing {
+    pub received_at: Instant,
     pub cluster_id: String,
     pub brokers: BTreeMap<i32, Address>,
     pub topics: BTreeMap<TopicName, MetadataResponseTopic>,
@@ -52,6 +54,17 @@ impl Listing {
             Some(topic) => Ok(topic),
         }
     }
+
+    /// Returns the leader and its epoch for each partition of a topic.
+    pub fn leaders(&self, name: &TopicName) -> impl Iterator<Item = (i32, i32)> {
+        let partitions = self.topics.get(name).into_iter().flat_map(|topic| &topic.partitions);
+        partitions.map(|it| (it.leader_id.0, it.leader_epoch))
+    }
+}
+
+/// Says why the source's answers from `since` on may be those of a broker that is cut off from the others.
+pub async fn doubt(source: &mut Cluster, since: Instant) -> Result<Option<String>> {
+    Ok(source.doubt_of_metadata(since).await?.map(|doubt| format!("the source may be split: {doubt}")))
 }
 
 impl Mirror {
@@ -75,7 +88,7 @@ impl Mirror {
             .with_include_topic_authorized_operations(topics.is_none())
             .with_topics(topics.map(|names| names.iter().map(named).collect()))
             .with_allow_auto_topic_creation(false);
-        let response = source.metadata(&request).await?;
+        let response = source.current_metadata(&request).await?;
         let (cluster_id, expected) =
             (response.cluster_id.unwrap_or_default().to_string(), &self.definition.source_cluster_id);
         if !expected.is_empty() && cluster_id != *expected {
@@ -94,6 +107,6 @@ impl Mirror {
             topic.partitions.sort_by_key(|partition| partition.partition_index);
             (leaders::name(&topic), topic)
         });
-        Ok(Listing { cluster_id, brokers: brokers.collect(), topics: topics.collect() })
+        Ok(Listing { received_at: monotonic(), cluster_id, brokers: brokers.collect(), topics: topics.collect() })
     }
 }

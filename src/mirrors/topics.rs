@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use client::ClientError;
 use client::cluster::Cluster;
 use client::protocol::string;
 use config::{ConfigSource, Resource, Settings};
@@ -13,7 +14,7 @@ use mirroring::{Change, DELETE_RETENTION, PlannedTopic, SourceConfigs, State, Ta
 use model::acl::AclOperation;
 use model::{ErrorCode, InternalTopic, TopicId, TopicName};
 
-use crate::source::Listing;
+use crate::source::{Listing, doubt};
 use crate::{Mirror, Result, refused};
 
 /// The number of topics in one request.
@@ -80,6 +81,12 @@ impl Mirror {
                     });
                 }
             }
+        }
+        // An outdated retention would delete records.
+        if survey.changes.iter().any(|it| !it.configs.is_empty() && image.topic(&it.name).is_some())
+            && let Some(doubt) = doubt(source, listing.received_at).await?
+        {
+            return Err(ClientError::Connection(doubt));
         }
         Ok(survey)
     }

@@ -32,13 +32,34 @@ pub async fn mock_with_versions(
 ) -> Cluster {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();
+    listen(listener, metadata(address.port(), leaders), newest, respond);
+    Cluster::open(vec![address.to_string()], ChannelBuilder::default()).await.unwrap()
+}
+
+/// Starts brokers from id 1 on, each of which lists the brokers of its view. With an empty view, it is down. Returns
+/// their ports.
+pub fn with_views(views: &[&[usize]]) -> Vec<u16> {
+    let listeners = Vec::from_iter(views.iter().map(|_| TcpListener::bind("127.0.0.1:0").unwrap()));
+    let ports = Vec::from_iter(listeners.iter().map(|listener| listener.local_addr().unwrap().port()));
+    for (listener, view) in listeners.into_iter().zip(views) {
+        if view.is_empty() {
+            host::task::spawn_thread("broker", move || listener.incoming().for_each(drop)).unwrap();
+        } else {
+            let brokers = view.iter().map(|id| broker(*id as i32, ports[id - 1])).collect();
+            listen(listener, MetadataResponse::default().with_brokers(brokers), &[], |key, _| panic!("{key:?}"));
+        }
+    }
+    ports
+}
+
+fn listen(listener: TcpListener, metadata: MetadataResponse, newest: &'static [(ApiKey, i16)], respond: Respond) {
     let accept = move || {
         for stream in listener.incoming() {
-            host::task::spawn_thread("connection", move || serve(stream.unwrap(), leaders, newest, respond)).unwrap();
+            let metadata = metadata.clone();
+            host::task::spawn_thread("connection", move || serve(stream.unwrap(), &metadata, newest, respond)).unwrap();
         }
     };
     host::task::spawn_thread("broker", accept).unwrap();
-    Cluster::open(vec![address.to_string()], ChannelBuilder::default()).await.unwrap()
 }
 
 /// Encodes a response with its header.
@@ -49,7 +70,12 @@ pub fn encode<R: Encodable + HeaderVersion>(response: &R, version: i16) -> Vec<u
     bytes.to_vec()
 }
 
-fn serve(mut stream: TcpStream, leaders: &[i32], newest: &[(ApiKey, i16)], respond: Respond) -> std::io::Result<()> {
+fn serve(
+    mut stream: TcpStream,
+    metadata: &MetadataResponse,
+    newest: &[(ApiKey, i16)],
+    respond: Respond,
+) -> std::io::Result<()> {
     loop {
         let mut length = [0; 4];
         stream.read_exact(&mut length)?;
@@ -62,7 +88,7 @@ fn serve(mut stream: TcpStream, leaders: &[i32], newest: &[(ApiKey, i16)], respo
                 let apis = (0..100).map(|key| ApiVersion::default().with_api_key(key).with_max_version(newest(key)));
                 encode(&ApiVersionsResponse::default().with_api_keys(apis.collect()), version)
             }
-            ApiKey::Metadata => encode(&metadata(stream.local_addr()?.port(), leaders), version),
+            ApiKey::Metadata => encode(metadata, version),
             key => respond(key, version),
         };
         let (length, correlation_id) = ((response.len() as u32).to_be_bytes(), &request[4..8]);
@@ -70,11 +96,12 @@ fn serve(mut stream: TcpStream, leaders: &[i32], newest: &[(ApiKey, i16)], respo
     }
 }
 
+fn broker(id: i32, port: u16) -> MetadataResponseBroker {
+    MetadataResponseBroker::default().with_node_id(BrokerId(id)).with_host(string("127.0.0.1")).with_port(port.into())
+}
+
 fn metadata(port: u16, leaders: &[i32]) -> MetadataResponse {
-    let broker = MetadataResponseBroker::default()
-        .with_node_id(BrokerId(1))
-        .with_host(string("127.0.0.1"))
-        .with_port(port.into());
+    let broker = broker(1, port);
     let partitions = leaders.iter().zip(0..).map(|(leader, index)| {
         MetadataResponsePartition::default().with_partition_index(index).with_leader_id(BrokerId(*leader))
     });

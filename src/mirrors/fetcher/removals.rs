@@ -1,14 +1,16 @@
 //! What a fetcher does about records that the source has removed, at its log's start or by compaction.
 
 use client::Connection;
+use client::cluster::Cluster;
+use host::clock::monotonic;
 use kafka_protocol::messages::fetch_response::PartitionData;
 use mirroring::{Backlog, Change, DELETE_RETENTION, Leadership, Tag, has_gaps, starts};
 use model::{ErrorCode, Offset};
 
 use super::requests::{self, Position};
 use super::{Key, Route, Task, diverged};
-use crate::Result;
-use crate::source::Obstacle;
+use crate::source::{Obstacle, doubt};
+use crate::{Result, TIMEOUT};
 
 const OVERTAKEN: &str = "the source may have removed tombstones or markers before they were copied \
                          (a new copy may need a higher delete.retention.ms there)";
@@ -45,10 +47,20 @@ impl Task {
             return Ok(());
         }
         let starts = requests::starts(connection, &outside).await?;
+        let mut verdict = None;
         for (route, position) in outside {
             let obstacle =
                 match starts.get(&route.partition.id).copied().unwrap_or(Err(ErrorCode::UnknownServerError.code())) {
                     Err(code) => Obstacle::of_code(code),
+                    // Without a batch, the copy has no epoch that would show a deposed leader.
+                    Ok(start)
+                        if start <= position.from && position.last_epoch.is_none() && !route.source_id.is_zero() =>
+                    {
+                        match &verdict {
+                            None => verdict.insert(self.explain_shorter_log().await?).clone(),
+                            Some(verdict) => verdict.clone(),
+                        }
+                    }
                     Ok(start) if start <= position.from => diverged(),
                     Ok(from)
                         if position.log_end == Offset(0)
@@ -68,6 +80,11 @@ impl Task {
             self.rest(route.partition.key(), &obstacle);
         }
         Ok(())
+    }
+
+    async fn explain_shorter_log(&self) -> Result<Obstacle> {
+        let mut leader = Cluster::start(vec![self.job.address.clone()], self.job.dialer.clone(), TIMEOUT).await?;
+        Ok(doubt(&mut leader, monotonic()).await?.map_or_else(diverged, Obstacle::Passing))
     }
 
     /// Has the controller store where logs are about to start over. A partition for which it does not, rests.

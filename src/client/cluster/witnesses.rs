@@ -1,0 +1,98 @@
+//! Finds out whether the bootstrap broker is cut off from its cluster.
+//!
+//! Such a broker goes on answering from its last metadata, and serves the partitions that it led without any error. Only
+//! the other brokers show it: they no longer list it.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use host::clock::{Instant, monotonic};
+use kafka_protocol::messages::{MetadataRequest, MetadataResponse};
+
+use super::{Address, Cluster, Patience, call, without_topics};
+use crate::error::ClientError;
+
+/// The least time between two checks of one connection.
+const INTERVAL_MS: u64 = 5_000;
+/// The number of brokers that a check asks.
+const SAMPLE: usize = 2;
+/// The longest wait for them. A dead broker is still listed for some seconds.
+const SAMPLE_TIMEOUT: Duration = Duration::from_secs(2);
+
+fn ids(response: &MetadataResponse) -> BTreeSet<i32> {
+    response.brokers.iter().map(|broker| broker.node_id.0).collect()
+}
+
+/// Returns the brokers in an answer, if it is of the same cluster as `own` and has any.
+fn testimony(answer: Result<MetadataResponse, ClientError>, own: &MetadataResponse) -> Option<BTreeSet<i32>> {
+    answer.ok().filter(|it| it.cluster_id == own.cluster_id && !it.brokers.is_empty()).as_ref().map(ids)
+}
+
+impl Cluster {
+    /// Works like [`Cluster::metadata`], but now and then asks other brokers too. One that no longer lists the bootstrap
+    /// broker takes its place.
+    ///
+    /// # Errors
+    /// As for [`Cluster::call`].
+    pub async fn current_metadata(&mut self, request: &MetadataRequest) -> Result<MetadataResponse, ClientError> {
+        let response = self.metadata(request).await?;
+        if self.checked_at.is_some_and(|at| at.elapsed_ms() < INTERVAL_MS) {
+            return Ok(response);
+        }
+        let (own, question) = (self.own_ids(&response), without_topics());
+        let mut others = Vec::from_iter(ids(&response).into_iter().filter(|id| !own.iter().eq([id])));
+        others.sort_by_cached_key(|_| host::random::below(u64::MAX));
+        let patience = std::mem::replace(&mut self.patience, Patience::new(SAMPLE_TIMEOUT));
+        let answers = self.call_brokers(others.iter().take(SAMPLE).map(|id| (*id, &question)).collect()).await;
+        (self.patience, self.checked_at) = (patience, Some(monotonic()));
+        for (id, answer) in answers {
+            // A broker that does not list itself is starting or stopping.
+            if testimony(answer, &response).is_some_and(|listed| listed.contains(&id) && !own.is_subset(&listed))
+                && let Some(witness) = self.brokers.get(&id).cloned().zip(self.connections.remove(&id))
+            {
+                self.set_bootstrap(witness);
+                return self.metadata(request).await;
+            }
+        }
+        Ok(response)
+    }
+
+    /// Asks all known brokers, and says why the bootstrap broker's answers from `since` on may be outdated. Returns
+    /// `None` if it was one connection, most of the brokers that it lists answer, and all answers list it.
+    ///
+    /// # Errors
+    /// As for [`Cluster::call`].
+    pub async fn doubt_of_metadata(&mut self, since: Instant) -> Result<Option<String>, ClientError> {
+        let response = self.metadata(&without_topics()).await?;
+        if self.changed_at > Some(since) {
+            return Ok(Some(format!("the connection has just moved to {}", self.bootstrap.0)));
+        }
+        let (own, dialer, timeout) = (self.own_ids(&response), &self.dialer, self.patience.for_response());
+        let listed = Vec::from_iter(ids(&response).iter().filter_map(|id| self.brokers.get(id)));
+        let unlisted = self.addresses.iter().filter(|address| !listed.contains(address));
+        let asked = listed.iter().map(|it| (*it, timeout)).chain(unlisted.map(|it| (it, SAMPLE_TIMEOUT)));
+        let asked: Vec<(&Address, Duration)> = asked.collect();
+        let mut answers = Vec::new();
+        for (address, timeout) in asked.iter().copied() {
+            answers.push(async move {
+                call(&mut dialer.connect(address, timeout).await?, &without_topics(), timeout).await
+            });
+        }
+        let mut agreeing = 0;
+        for ((address, _), answer) in asked.iter().zip(join_all(answers).await) {
+            let Some(theirs) = testimony(answer, &response) else { continue };
+            if let Some(id) = own.difference(&theirs).next() {
+                return Ok(Some(format!("{} lists broker {id}, and {address} does not", self.bootstrap.0)));
+            }
+            agreeing += usize::from(listed.contains(address));
+        }
+        Ok((2 * agreeing <= listed.len()).then(|| format!("only {agreeing} of {} brokers answer", listed.len())))
+    }
+
+    /// Returns the ids that the bootstrap broker may have: all, if it was reached by a name that is not advertised.
+    fn own_ids(&self, response: &MetadataResponse) -> BTreeSet<i32> {
+        let own = ids(response).into_iter().find(|id| self.brokers.get(id) == Some(&self.bootstrap.0));
+        own.map_or_else(|| ids(response), |id| [id].into())
+    }
+}
