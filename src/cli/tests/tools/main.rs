@@ -10,6 +10,7 @@ mod json;
 mod logs;
 mod migrate;
 mod mirror;
+mod mirror_split;
 mod moves;
 mod names;
 mod password;

@@ -5,7 +5,7 @@ use config::NodeConfig;
 
 use super::shell::Shell;
 
-async fn add_broker(shell: &Shell, controller: &str, dir: &std::path::Path, id: i32) -> Running {
+pub async fn add_broker(shell: &Shell, controller: &str, dir: &std::path::Path, id: i32) -> Running {
     let dir = dir.display();
     let text = format!(
         "process.roles=broker\nnode.id={id}\nlisteners=PLAINTEXT://127.0.0.1:0\nlog.dirs={dir}/{id}\n\
