@@ -7,7 +7,7 @@ use model::batch::{Batch, BatchError, EndTransactionMarker, LEADER_EPOCH_AT};
 use model::{ErrorCode, LeaderEpoch, Offset, Timestamp};
 use replication::producers::end_of_mirror;
 use replication::validate::Writers;
-use storage::log::{AppendError, Log, LogAppendInfo};
+use storage::log::{AppendError, Log, LogAppendInfo, ReadError};
 
 use super::{LeaderAppend, LeaderAppendError, Partition, Role};
 
@@ -34,6 +34,7 @@ impl Partition {
     ) -> Result<LeaderAppend, LeaderAppendError> {
         self.as_mirror(epoch, Writers::Mirror, copied.end, |log| {
             // The source's log may start within a batch.
+            let announced = log.start_offset();
             let first = Batch::first(copied.bytes).ok().filter(|batch| batch.last_offset() >= copied.from);
             let start = first.map_or(copied.from, |batch| batch.base_offset().clamp(Offset(0), copied.from));
             if start > copied.end || (start < copied.end && log.start_offset() == copied.end) {
@@ -43,7 +44,14 @@ impl Partition {
                 log.start_over(log.producers_below(start), now)?;
             }
             log.set_mirrored_tail(self.is_compacted_copy(log))?;
-            log.append_as_follower(copied.bytes, LeaderEpoch(epoch.0 - 1), now)
+            let appended = log.append_as_follower(copied.bytes, LeaderEpoch(epoch.0 - 1), now)?;
+            if log.start_offset() < announced {
+                log.set_high_watermark(announced);
+                if let Err(ReadError::Storage(error)) = log.increment_log_start_offset(announced) {
+                    return Err(error.into());
+                }
+            }
+            Ok(appended)
         })
     }
 

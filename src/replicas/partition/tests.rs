@@ -292,3 +292,20 @@ fn a_copy_does_not_end_below_the_offset_that_another_replica_may_start_at() {
     assert!(partition.seal_copy(EPOCH, Offset(50), Timestamp(1)).is_ok());
     assert_eq!((partition.log().start_offset(), partition.log().end_offset()), (Offset(50), Offset(51)));
 }
+
+#[test]
+fn an_empty_copy_keeps_its_start_if_that_is_within_its_first_batch() {
+    let Case { partition, .. } = &Case::new();
+    let (log, from, now) = (partition.log(), Offset(52), Timestamp(1));
+    partition.rules.store(Arc::new(Rules { writers: Writers::Mirror, ..Rules::default() }));
+    let settings = BatchSettings { base_offset: Offset(50), leader_epoch: LeaderEpoch(1), ..BatchSettings::default() };
+    let mut batch = BatchBuilder::new(settings);
+    for _ in 0..4 {
+        batch.append(None, Some(b"value"), &[], now);
+    }
+    for bytes in [&[][..], &batch.build().unwrap()] {
+        assert!(partition.append_copied(EPOCH, &Copied { end: log.end_offset(), from, bytes }, now).is_ok());
+        assert_eq!(log.start_offset(), from);
+    }
+    assert_eq!(log.end_offset(), Offset(54));
+}

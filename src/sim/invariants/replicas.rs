@@ -168,6 +168,11 @@ impl Replicas {
             // A follower may begin again at the first offset of a batch that the log start offset cuts in two.
             let has_led = seen.start == node.starts && seen.state.isr_size > 0 && seen.state.epoch == state.epoch;
             if has_led && state.start < seen.state.start {
+                // So may the leader of an empty copy, but its start must be back before it commits that batch.
+                let is_copy = self.commits.lock().of(key, &partition.id).origin.is_some();
+                if is_copy && seen.state.start == seen.state.end && state.high_watermark <= seen.state.start {
+                    continue;
+                }
                 let witness = format!("{} on node {}: {:?}, then {state:?}", partition.id, node.id, seen.state);
                 journal.violate("the log start offset goes back", witness);
             }
