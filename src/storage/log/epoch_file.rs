@@ -72,6 +72,18 @@ impl Log {
         self.write_epochs_if_changed(&mut writer).map_err(|error| self.fail(error))
     }
 
+    /// Empties the file durably, before a log without segments gets one at `base`. To recovery, an epoch below the first
+    /// segment means that records are lost or in the tier.
+    pub(super) fn erase_epoch_file_below(&self, base: Offset) -> io::Result<()> {
+        let mut epochs = self.leader_epochs();
+        if epochs.earliest().is_some_and(|(_, from)| from < base) {
+            epochs.clear();
+            files::write_epochs(&self.partition_dir, &epochs.to_checkpoint(), &self.config.load())?;
+            self.partition_dir.open("", host::fs::sync_dir)?;
+        }
+        Ok(())
+    }
+
     /// Writes the file unless it is current.
     pub(super) fn write_epochs_if_changed(&self, writer: &mut Writer) -> io::Result<()> {
         let is_current = *self.epoch_file.lock() == EpochFile::Current;

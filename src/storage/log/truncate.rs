@@ -148,6 +148,7 @@ impl Log {
             self.delete_segment(writer, segment, now)?;
         }
         writer.snapshots.remove(&self.partition_dir, |_| true)?;
+        self.erase_epoch_file_below(offset)?;
         if !producers.is_empty() {
             writer.snapshots.restore(&self.partition_dir, offset, &producers.to_snapshot())?;
         }

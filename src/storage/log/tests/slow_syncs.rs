@@ -3,10 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use host::fs::power::{Disk, Names};
 use host::simulation::{Delay, DiskFaults, Machine, World};
-use model::Offset;
+use model::{Offset, TopicPartition};
 
 use super::kit::{EPOCH, NOW, append, plain};
+use crate::checkpoints::DirCheckpoints;
 use crate::log::{Log, LogConfig, OpenOptions};
 
 const MINUTE: Duration = Duration::from_secs(60);
@@ -81,5 +83,31 @@ fn a_log_whose_records_have_all_expired_keeps_its_end_in_a_power_cut() {
         assert_eq!(world.run(&machine, MINUTE, expire).unwrap(), 1);
         machine.power_off();
         assert_eq!(open(&world, &machine).end_offset(), Offset(2), "seed {seed}");
+    }
+}
+
+#[test]
+fn a_crash_while_a_log_starts_over_leaves_no_hole() {
+    let open = |root: &std::path::Path| {
+        let config = LogConfig { is_replicated: true, ..LogConfig::default() };
+        let checkpoints = Some((Arc::new(DirCheckpoints::new(root.into())), TopicPartition::new("t", 0)));
+        Log::open(OpenOptions { checkpoints, ..OpenOptions::new(root.join("t-0"), config) }, NOW).unwrap()
+    };
+    for changes in 0.. {
+        let root = tempfile::tempdir().unwrap();
+        let log = open(root.path());
+        append(&log, &["a"]);
+        log.flush(log.end_offset()).unwrap();
+        let disk = Disk::watch(root.path()).unwrap();
+        disk.cut_in(changes);
+        log.truncate_fully_and_start_at(Offset(9), NOW).unwrap();
+        for seed in 0..8 {
+            let after = tempfile::tempdir().unwrap();
+            disk.leave(after.path(), Names::Posix, seed).unwrap();
+            assert!(open(after.path()).holes().is_empty(), "after {changes} changes, with seed {seed}");
+        }
+        if !disk.is_cut() {
+            break;
+        }
     }
 }
