@@ -29,6 +29,8 @@ use requests::Position;
 
 /// How long an append waits for the followers to get the one before. A first copy must not run away from them.
 const PATIENCE: Duration = Duration::from_secs(1);
+const FORGOTTEN: &str = "the logs may have diverged: the source has lost the copy's last leader epoch, \
+                         or compacted all of its records away";
 
 /// A partition here and at the source.
 #[derive(Clone)]
@@ -229,6 +231,10 @@ impl Task {
             return Err(Obstacle::of_code(data.error_code));
         }
         if data.diverging_epoch.epoch >= 0 {
+            // A replica that was filled from a compacted log knows only the epochs that still have a batch.
+            if data.diverging_epoch.end_offset >= position.from.0 && partition.log().config().compact {
+                return Err(Obstacle::Lasting(FORGOTTEN.to_owned()));
+            }
             return Err(diverged());
         }
         self.check_batches(&route, bytes)?;
