@@ -8,7 +8,8 @@ use std::collections::BTreeMap;
 use machine::EventContext;
 use metadata::records::PartitionChangeRecord;
 use metadata::{Image, Partition, Record, Topic};
-use model::{LeaderEpoch, LogSummary, NodeId, Offset, PartitionIndex, TopicId};
+use mirroring::starts;
+use model::{LeaderEpoch, LogSummary, NodeId, Offset, PartitionIndex, TopicId, TopicPartition};
 
 use crate::brokers::check_epoch;
 use crate::partition_change::{Election, PartitionChange, is_replica_online};
@@ -78,7 +79,10 @@ impl Reports {
         let witnesses = Vec::from_iter(logs.iter().filter(|(_, log)| is_witness(log)).map(|(id, _)| *id));
         let empty = logs.iter().filter(|(_, log)| log.end == Offset(0) && is_whole(log)).count();
         let is_all_empty = empty == logs.len();
-        let is_uncommitted = logs.iter().all(|(_, log)| log.high_watermark == Offset(0) && is_whole(log));
+        // A mirror's leader moves its high watermark to the source's log start without its followers.
+        let first = starts::skipped_to(image, &TopicPartition::new(image.topic_by_id(key.0)?.name.clone(), key.1.0));
+        let is_uncommitted =
+            logs.iter().all(|(_, log)| (Offset(0)..=first).contains(&log.high_watermark) && is_whole(log));
         // An empty last leader may have lost only this log, unless another is empty too, and none knows of a commit.
         let was_never_filled = empty > 1 && (is_all_empty || (has_heard_all && is_uncommitted));
         let is_believed = |id: &NodeId| witnesses.contains(id) || was_never_filled;

@@ -3,9 +3,10 @@
 use metadata::ConfigResource;
 use metadata::records::BrokerFeature;
 use mirroring::{Change, Definition, Leadership, Settings, State, Tag, TopicCopy, starts};
-use model::{NodeId, TopicPartition};
+use model::{LogSummary, NodeId, Offset, TopicPartition};
 
 use super::kit::*;
+use super::recovery::{report_log, restart};
 use crate::*;
 
 fn change(script: &mut Script, change: Change) {
@@ -31,11 +32,12 @@ fn define_and_copy(script: &mut Script) {
     };
     let definition = Box::new(Definition { settings, source_cluster_id, client, sealed, state: State::Mirroring });
     change(script, Change::Define { mirror: mirror(), definition, replaces: false });
+    let replication_factor = script.shard.latest().brokers.size() as i16;
     let topics = vec![TopicCopy {
         name: "t".into(),
         source_id,
         partitions: 1,
-        replication_factor: 1,
+        replication_factor,
         now_ms: 9,
         horizon_ms: 0,
         configs,
@@ -44,10 +46,17 @@ fn define_and_copy(script: &mut Script) {
 }
 
 fn mirrored() -> Script {
-    let (mut script, mut request) = (cluster(0), registration(1));
-    request.features.push(BrokerFeature { name: MIRRORS_FEATURE.into(), ..Default::default() });
-    send(&mut script, "", Event::RegisterBroker(request));
-    send_heartbeat(&mut script, 1);
+    mirrored_on(1)
+}
+
+fn mirrored_on(brokers: i32) -> Script {
+    let mut script = cluster(0);
+    for broker in 1..=brokers {
+        let mut request = registration(broker);
+        request.features.push(BrokerFeature { name: MIRRORS_FEATURE.into(), ..Default::default() });
+        send(&mut script, "", Event::RegisterBroker(request));
+        send_heartbeat(&mut script, broker);
+    }
     define_and_copy(&mut script);
     script
 }
@@ -127,4 +136,25 @@ fn a_tag_with_only_its_first_three_fields_is_read() {
     let (mut image, text) = (metadata::Image::default(), format!("m,mirroring,{}", id(1)));
     image.replay(&crate::configs::config_record(&ConfigResource::topic("t"), Tag::KEY, Some(text.clone())).into());
     assert_eq!(Tag::of(&image, "t").unwrap().to_string(), format!("{text},0,0,false"));
+}
+
+#[test]
+fn a_skip_that_no_follower_has_seen_does_not_make_them_lost_disks() {
+    for (end, leader) in [(Offset(50), NodeId(2)), (Offset(51), NodeId::NONE)] {
+        let script = &mut mirrored_on(3);
+        send(script, "", alter(2, "t", &[("min.insync.replicas", 0, Some("2"))]));
+        let by = Leadership { topic_id: id(1).to_string(), partition: 0, epoch: 0 };
+        let broker = partition(script.shard.latest(), "t", 0).leader;
+        let (epoch, change) =
+            (heartbeat(script, broker.0).epoch, Change::Skip { mirror: mirror(), starts: vec![(by, 50)] });
+        send(script, "", Event::ChangeMirror(ChangeMirror { broker, epoch, change, topic_ids: vec![] }));
+        (1..=3).rev().for_each(|broker| fence(script, broker));
+        pass_seconds(script, 20, &[]);
+        (1..=3).for_each(|broker| restart(script, broker, 100 + broker as u8, false));
+        for (broker, end) in [(1, Offset(0)), (3, Offset(0)), (2, end)] {
+            send_heartbeat(script, broker);
+            report_log(script, broker, LogSummary { start: end, high_watermark: end, end, ..LogSummary::default() });
+        }
+        assert_eq!(partition(script.shard.latest(), "t", 0).leader, leader);
+    }
 }

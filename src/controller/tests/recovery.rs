@@ -7,14 +7,15 @@ use super::kit::*;
 use crate::*;
 
 /// Restarts a broker with the log directory of this number.
-fn restart(script: &mut Script, broker: i32, directory: u8, is_clean: bool) {
+pub(super) fn restart(script: &mut Script, broker: i32, directory: u8, is_clean: bool) {
     let mut request = RegisterBroker {
         incarnation: id(50 + broker as u8),
         log_dirs: vec![id(directory)],
         previous_epoch: if is_clean { heartbeat(script, broker).epoch } else { BrokerEpoch(-1) },
         ..registration(broker)
     };
-    request.features.push(BrokerFeature { name: REPORTS_FEATURE.into(), ..Default::default() });
+    let features = [REPORTS_FEATURE, MIRRORS_FEATURE];
+    request.features.extend(features.map(|name| BrokerFeature { name: name.into(), ..Default::default() }));
     send(script, "", Event::RegisterBroker(request));
 }
 
@@ -24,7 +25,7 @@ fn report(script: &mut Script, broker: i32, committed: i64, end: i64) {
     report_log(script, broker, log);
 }
 
-fn report_log(script: &mut Script, broker: i32, log: LogSummary) {
+pub(super) fn report_log(script: &mut Script, broker: i32, log: LogSummary) {
     let report = BrokerReport {
         broker: NodeId(broker),
         epoch: heartbeat(script, broker).epoch,
