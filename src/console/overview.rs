@@ -47,7 +47,8 @@ async fn of_cluster(visit: &mut Visit<'_>) -> Result<Markup, Failure> {
     let busiest = busiest(&activity, topics.iter().map(|topic| topic.name.as_str()));
     Ok(html! {
         (or_missing(health, |health| html! {
-            (verdict(visit, &health.problems))
+            @if !health.problems.is_empty() || health.warnings.is_empty() { (verdict(visit, &health.problems)) }
+            @if !health.warnings.is_empty() { (warnings(visit, &health.warnings)) }
             @for repairs in &health.repairs { p.quiet { (repairs) } }
         }))
         (figures)
@@ -93,6 +94,15 @@ fn verdict(visit: &Visit<'_>, problems: &[Problem]) -> Markup {
         Some(Severity::Risk) => (Tone::Warn, "At risk"),
         _ => (Tone::Warn, "Degraded"),
     };
+    let heading = format!("{state}: {}", format::counted(problems.len(), "problem"));
+    findings(visit, tone, &heading, &problems)
+}
+
+fn warnings(visit: &Visit<'_>, warnings: &[Problem]) -> Markup {
+    findings(visit, Tone::Warn, &format::counted(warnings.len(), "warning"), &Vec::from_iter(warnings))
+}
+
+fn findings(visit: &Visit<'_>, tone: Tone, heading: &str, problems: &[&Problem]) -> Markup {
     let list = |problems: &[&Problem]| {
         html! {
             ul.problems {
@@ -104,7 +114,7 @@ fn verdict(visit: &Visit<'_>, problems: &[Problem]) -> Markup {
     };
     let (first, rest) = problems.split_at(problems.len().min(PROBLEMS));
     let text = html! {
-        h2 { (state) ": " (format::counted(problems.len(), "problem")) }
+        h2 { (heading) }
         (list(first))
         @if !rest.is_empty() { details { summary { (format::count(rest.len())) " more" } (list(rest)) } }
         @if problems.iter().any(|problem| problem.advice.contains("ottla ")) { (client_properties::details(visit)) }

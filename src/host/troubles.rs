@@ -7,6 +7,8 @@
 //! | a value is dropped | [`Trouble::hold`] or [`Trouble::keep`] |
 //! | the attempts stop failing, or stop | [`Trouble::recurs`] |
 //! | the same code succeeds | [`Trouble::begin`] and [`Trouble::end`] |
+//!
+//! A kind that [is a warning](Trouble::is_warning) tells of a failure to come, and is reported in the same ways.
 
 mod kinds;
 
@@ -118,7 +120,7 @@ impl Drop for Held {
     }
 }
 
-/// Returns the failures that have lasted, sorted by their kinds and subjects.
+/// Returns the failures that have lasted and the warnings, sorted by their kinds and subjects.
 pub fn lasting() -> Vec<Lasting> {
     REGISTER.get().lock().lasting()
 }
@@ -150,7 +152,8 @@ impl Register {
             for ((subject, _), entry) in entries {
                 let known_until = if entry.expires.is_some() { entry.last } else { now };
                 // A wrong setting does not pass by itself, and must stop a rolling restart at the first node.
-                let needed_ms = if *kind == Trouble::Config { 0 } else { LASTING_MS };
+                let is_immediate = matches!(kind, Trouble::Config | Trouble::CertificateExpired) || kind.is_warning();
+                let needed_ms = if is_immediate { 0 } else { LASTING_MS };
                 let has_lasted = entry.is_current(now) && known_until >= entry.first.plus_ms(needed_ms);
                 // The log repeats what other kinds say better.
                 let is_told = *kind == Trouble::Logged && found.iter().any(|other| entry.cause.contains(&other.cause));

@@ -1,4 +1,4 @@
-//! Tells tools of this node's lasting failures.
+//! Tells tools of this node's lasting failures and warnings.
 
 use host::troubles::Trouble;
 use wire::own_fields::{self, NodeTrouble, NodeTroubles, TaggedFields};
@@ -12,11 +12,13 @@ pub fn answer(request: &TaggedFields, response: &mut TaggedFields) {
     if !own_fields::is_requested::<NodeTroubles>(request) {
         return;
     }
-    let mut troubles = Vec::new();
+    let mut told = NodeTroubles::default();
     let mut lasting = host::troubles::lasting();
     // Each partition's `RemoteLog` tells of these.
     lasting.retain(|failure| failure.kind != Trouble::Tier);
     for of_kind in lasting.chunk_by(|a, b| a.kind == b.kind) {
+        let is_warning = of_kind.iter().all(|failure| failure.kind.is_warning());
+        let troubles = if is_warning { &mut told.warnings } else { &mut told.troubles };
         troubles.extend(of_kind.iter().take(OF_A_KIND).map(|failure| NodeTrouble {
             what: format!("{} {:.500}", failure.kind.what(), failure.subject).trim_end().to_owned(),
             cause: failure.cause.clone(),
@@ -29,5 +31,5 @@ pub fn answer(request: &TaggedFields, response: &mut TaggedFields) {
             last.what += " and others";
         }
     }
-    own_fields::insert(response, &NodeTroubles { troubles, ..Default::default() });
+    own_fields::insert(response, &told);
 }

@@ -355,6 +355,8 @@ metrics! {
         "Replicas that an internal topic lacks to have three, or one on each broker of a smaller cluster.";
     Gauge LASTING_FAILURES "ottla_lasting_failures"
         "Failures of this node that have lasted for ten seconds, by kind. `ottla cluster health` gives their causes.";
+    Gauge WARNINGS "ottla_warnings"
+        "What will fail on this node unless someone acts, by kind. `ottla cluster health` gives the details.";
     Gauge NON_VOTING_CONTROLLERS "ottla_non_voting_controllers"
         "Controllers that follow the active one as observers. Only the active controller reports it.";
     Gauge MIRROR_LAG_RECORDS "ottla_mirror_lag_records" "Offsets of the source that the mirrored partitions which this broker leads still lack.";

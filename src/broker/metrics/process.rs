@@ -49,10 +49,13 @@ pub fn write(page: &mut Page, rates: &Rates, logs: &LogManager) {
     spaces.iter().for_each(|(path, (_, available))| family.add(&[("directory", path)], *available as f64));
 }
 
-/// Writes the number of lasting failures of each kind.
+/// Writes the number of lasting failures and of warnings of each kind.
 pub fn write_troubles(page: &mut Page) {
-    let (lasting, mut family) = (host::troubles::lasting(), page.family(&metrics::LASTING_FAILURES));
-    for kind in host::troubles::Trouble::ALL {
-        family.add(&[("kind", kind.name())], lasting.iter().filter(|failure| failure.kind == *kind).count() as f64);
+    let lasting = host::troubles::lasting();
+    for (metric, is_warning) in [(&metrics::LASTING_FAILURES, false), (&metrics::WARNINGS, true)] {
+        let mut family = page.family(metric);
+        for kind in host::troubles::Trouble::ALL.iter().filter(|kind| kind.is_warning() == is_warning) {
+            family.add(&[("kind", kind.name())], lasting.iter().filter(|failure| failure.kind == *kind).count() as f64);
+        }
     }
 }

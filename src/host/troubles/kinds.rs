@@ -19,6 +19,15 @@ macro_rules! troubles {
 
             /// Returns true if some clients are not served.
             pub fn is_outage(self) -> bool {
+                self.effect() == OUTAGE
+            }
+
+            /// Returns true if nothing has failed yet. Health shows a warning at once, and still exits with 0.
+            pub fn is_warning(self) -> bool {
+                self.effect() == WARNING
+            }
+
+            fn effect(self) -> Effect {
                 match self { $(Self::$kind => $effect,)* }
             }
 
@@ -35,8 +44,17 @@ macro_rules! troubles {
     };
 }
 
-const OUTAGE: bool = true;
-const DEGRADED: bool = false;
+#[derive(PartialEq, Eq)]
+enum Effect {
+    Outage,
+    Degraded,
+    Warning,
+}
+
+const OUTAGE: Effect = Effect::Outage;
+const DEGRADED: Effect = Effect::Degraded;
+const WARNING: Effect = Effect::Warning;
+const RENEW: &str = "renew it; see \"Renewing certificates\" in docs/security.md";
 const RETRIES: &str = "remove the cause; the node keeps trying";
 const CONNECTION: &str = "check the addresses, logins and rights between the nodes";
 
@@ -74,6 +92,10 @@ troubles! {
     TierLag "tier_lag" DEGRADED "is behind with the copies to remote storage of",
         "remove the cause; segments stay on disk until they are copied";
     Config "config" DEGRADED "ignores", "correct it";
+    CertificateExpired "certificate_expired" DEGRADED "has an expired certificate for", RENEW;
+    CertificateExpiring "certificate_expiring" WARNING "has a certificate that expires soon for", RENEW;
+    Handshake "handshake" WARNING "fails a TLS handshake with itself on",
+        "correct its key store or trust store, unless the other nodes have different ones that match";
     IdentityProvider "identity_provider" DEGRADED "cannot renew", RETRIES;
     Logged "logged" DEGRADED "keeps logging an error in", "see its log";
 }

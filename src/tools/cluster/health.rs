@@ -51,6 +51,9 @@ pub struct Health {
     pub partitions: usize,
     /// The problems, the worst first. Among equally bad ones, causes come before their effects.
     pub problems: Vec<Problem>,
+    /// What will become a problem unless someone acts. The cluster still counts as healthy.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<Problem>,
     /// The brokers that have repaired damage since they started.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub repairs: Vec<damage::Repairs>,
@@ -66,7 +69,8 @@ pub async fn health(cluster: &mut Cluster, args: &HealthArgs) -> Result<Report, 
         [] => format!("healthy: {} brokers, {} partitions\n", health.brokers, health.partitions),
         problems => lines(problems.iter().filter(|problem| !problem.is_summed_up())),
     };
-    Ok(Report::new(text + &lines(&health.repairs), &health).failed_if(!health.is_healthy))
+    let warnings = lines(health.warnings.iter().map(|warning| format!("warning: {warning}")));
+    Ok(Report::new(text + &warnings + &lines(&health.repairs), &health).failed_if(!health.is_healthy))
 }
 
 /// Finds the problems of a cluster, including disks that are more than `max_disk_usage` percent full.
@@ -104,6 +108,7 @@ async fn examine(cluster: &mut Cluster, args: &HealthArgs) -> Result<Health, Too
     let topic_problems = topic_problems(cluster, &partitions, &running, &down).await?;
 
     let (mut listed_brokers, mut reachable, mut repairs) = (Vec::new(), Vec::new(), Vec::new());
+    let mut warnings = Vec::new();
     for broker in &registered {
         let id = broker.broker_id.0;
         let dirs = dirs.get(&id).filter(|_| !broker.is_fenced);
@@ -115,7 +120,8 @@ async fn examine(cluster: &mut Cluster, args: &HealthArgs) -> Result<Health, Too
             None => {}
             Some(Ok(dirs)) => {
                 problems.extend(brokers::log_dirs(id, dirs, args.max_disk_usage));
-                problems.extend(troubles::of(format!("broker {id}"), own_fields::get(&dirs.unknown_tagged_fields)));
+                let reported = own_fields::get(&dirs.unknown_tagged_fields);
+                troubles::add(&format!("broker {id}"), reported, &mut problems, &mut warnings);
                 problems.extend(remote_storage::failing(id, dirs));
                 let (damaged, repaired) = damage::of(id, dirs, &|arguments| command_line(cluster, arguments));
                 problems.extend(damaged);
@@ -130,7 +136,7 @@ async fn examine(cluster: &mut Cluster, args: &HealthArgs) -> Result<Health, Too
         listed_brokers.push(ListedBroker::new(broker, &partitions, dirs.and_then(|dirs| dirs.as_ref().ok())));
     }
     if let Some((id, reported)) = active.filter(|(id, _)| !reachable.contains(id)) {
-        problems.extend(troubles::of(format!("controller {id}"), reported));
+        troubles::add(&format!("controller {id}"), reported, &mut problems, &mut warnings);
     }
     problems.extend(topic_problems);
     problems.extend(probes::offsets_topic(cluster, &reachable, running.len()).await?);
@@ -145,7 +151,7 @@ async fn examine(cluster: &mut Cluster, args: &HealthArgs) -> Result<Health, Too
     problems.sort_by_key(|it| (it.severity, it.subject.starts_with("topic ") && !it.message.ends_with("no leader")));
 
     let (is_healthy, brokers) = (problems.is_empty(), registered.len());
-    Ok(Health { is_healthy, brokers, partitions: partitions.len(), problems, repairs, listed_brokers })
+    Ok(Health { is_healthy, brokers, partitions: partitions.len(), problems, warnings, repairs, listed_brokers })
 }
 
 async fn topic_problems(

@@ -8,6 +8,8 @@ schema! {
     message NodeTroubles versions 0-0, flexible 0+ {
         /// The first few failures of each kind.
         troubles: Vec<NodeTrouble>, 0+;
+        /// The same for what has not failed yet. A tool that does not know the tag skips them, and so does not fail.
+        warnings: Vec<NodeTrouble>, 0+, tag 0;
     }
 
     /// A failure in the node's own words, so that a tool of an earlier release can show it.
