@@ -3,8 +3,10 @@
 
 mod dir;
 mod file;
+mod lock;
 #[cfg(feature = "power-cuts")]
 pub mod power;
+mod unreadable;
 
 pub use dir::{
     DirEntryInfo, FileStamp, absolute, create_dir, create_dir_all, create_dir_all_durably, exists, hard_link,
@@ -13,7 +15,8 @@ pub use dir::{
 };
 #[cfg(feature = "simulation")]
 pub(crate) use file::outside_only_cached;
-pub use file::{File, UNCACHED_ALIGNMENT, only_cached};
+pub use file::{File, UNCACHED_ALIGNMENT, only_cached, read_uncached};
+pub use unreadable::{ReadWatcher, is_unreadable, unreadable};
 
 /// Prefixes the error message with the path, and preserves the error kind.
 pub(crate) fn with_path(path: &std::path::Path, error: std::io::Error) -> std::io::Error {

@@ -118,6 +118,8 @@ pub fn read_clean_shutdown(dir: &Path) -> io::Result<Option<CleanShutdown>> {
     let text = match host::fs::read_to_string(&path) {
         Ok(text) => text,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+        // Its name says that the logs are flushed.
+        Err(error) if host::fs::is_unreadable(&error) => String::new(),
         Err(error) => return Err(error),
     };
     Ok(Some(CleanShutdown { broker_epoch: broker_epoch(&text) }))

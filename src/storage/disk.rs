@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use host::task::Turns;
 
 use crate::log::WriteBack;
+use crate::read_errors::ReadErrors;
 
 /// A write that has lasted for this many milliseconds makes its disk count as slow.
 const SLOW_MS: i64 = 500;
@@ -31,6 +32,7 @@ pub struct Disk {
     pub(crate) has_new_starts: Hint,
     /// A log may have new damage.
     pub(crate) has_damage: Hint,
+    pub(crate) read_errors: ReadErrors,
 }
 
 impl Default for Disk {
@@ -47,6 +49,7 @@ impl Default for Disk {
             has_new_high_watermarks,
             has_new_starts,
             has_damage,
+            read_errors: ReadErrors::default(),
         }
     }
 }

@@ -21,5 +21,6 @@ pub mod log;
 pub mod manager;
 pub mod meta_properties;
 mod properties;
+mod read_errors;
 pub mod remains;
 pub mod verify;

@@ -69,7 +69,7 @@ pub use cleaner::{CleanError, CleanStep, CleanableRange, CleanerConfig, CleanerS
 pub use config::{LogConfig, TierConfig};
 pub use copy::{CopyError, CopyStep};
 pub use damage::{
-    Check, CheckStep, CheckedBatch, Filling, Hole, Mended, Mending, MendingStep, Search, SetAside, Source,
+    Check, CheckStep, CheckedBatch, Filling, Hole, Mended, Mending, MendingStep, Salvaged, Search, SetAside, Source,
 };
 pub use error::{AppendError, OpenError, ReadError, StorageError};
 pub use files::read_topic_id;

@@ -105,6 +105,8 @@ pub struct LogManager {
     deleted: Mutex<Vec<Deleted>>,
     /// Logs that could not be opened. Their files are not touched.
     unopened: Mutex<BTreeMap<TopicPartition, Unopened>>,
+    /// See [`LogManager::set_in_sync_elsewhere`].
+    in_sync_elsewhere: Mutex<std::collections::BTreeSet<TopicPartition>>,
     starts_version: AtomicU64,
 }
 

@@ -111,11 +111,16 @@ impl LogDirCheck {
     /// checkpointed offsets, and that no segment is missing.
     ///
     /// # Errors
-    /// A file cannot be read.
+    /// A file cannot be opened. A bad sector is a problem, and ends the check of its log.
     pub fn check(&self, log: &Path) -> io::Result<LogCheck> {
         let name = log.file_name().and_then(|name| name.to_str()).unwrap_or_default();
         let partition = if let DirKind::Current(partition) = names::parse(name) { Some(partition) } else { None };
-        let (mut check, end) = log::check(log, &self.known(partition.as_ref()))?;
+        let (mut check, end) = match log::check(log, &self.known(partition.as_ref())) {
+            Err(error) if host::fs::is_unreadable(&error) => {
+                return Ok(LogCheck { bytes: 0, problems: vec![problem(log, error)] });
+            }
+            checked => checked?,
+        };
         if let Some(partition) = partition {
             check.problems.extend(self.beyond(log, &partition, end));
         }

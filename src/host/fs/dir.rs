@@ -69,16 +69,18 @@ pub fn hard_link(from: impl AsRef<Path>, to: impl AsRef<Path>) -> io::Result<()>
 
 /// Reads a whole file.
 pub fn read(path: impl AsRef<Path>) -> io::Result<Vec<u8>> {
-    if_simulated!(process => process.files().read(path.as_ref()));
     let path = path.as_ref();
-    may_block(|| std::fs::read(path)).map_err(|e| with_path(path, e))
+    super::unreadable::whole(path, || {
+        if_simulated!(process => process.files().read(path));
+        may_block(|| std::fs::read(path))
+    })
 }
 
 /// Reads a whole file as text; `InvalidData` if it is not UTF-8.
 pub fn read_to_string(path: impl AsRef<Path>) -> io::Result<String> {
-    if_simulated!(process => process.files().read_to_string(path.as_ref()));
     let path = path.as_ref();
-    may_block(|| std::fs::read_to_string(path)).map_err(|e| with_path(path, e))
+    let no_text = |_| io::Error::new(io::ErrorKind::InvalidData, "stream did not contain valid UTF-8");
+    String::from_utf8(read(path)?).map_err(no_text).map_err(|e| with_path(path, e))
 }
 
 /// Writes a file so that a crash leaves the old content or the new one, never a mixture

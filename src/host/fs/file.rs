@@ -6,13 +6,14 @@ use std::ops::Range;
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicI32, AtomicUsize, Ordering};
 
-use rustix::fs::FlockOperation;
 use rustix::io::Errno;
 
 use model::Timestamp;
 
+use super::unreadable::{ReadWatcher, is_refusal, retried, unreadable};
 use super::{Change, record, since_epoch, system_time, with_path};
 use crate::os::{self, Durable};
 #[cfg(feature = "simulation")]
@@ -56,7 +57,15 @@ pub(crate) fn outside_only_cached(wait: impl FnOnce()) {
 
 /// An open file. Reads and writes take a position and `&self`, and may block on the disk.
 #[derive(Debug)]
-pub struct File(Handle);
+pub struct File(Handle, Origin);
+
+/// What the report of a refused read needs.
+#[derive(Debug)]
+struct Origin {
+    /// The path at the time of opening.
+    path: Box<Path>,
+    watcher: Option<Arc<dyn ReadWatcher>>,
+}
 
 #[derive(Debug)]
 enum Handle {
@@ -74,15 +83,36 @@ impl Drop for File {
 }
 
 impl File {
-    fn counted(file: std::fs::File) -> Self {
+    fn counted(file: std::fs::File, path: &Path) -> Self {
         OPEN.fetch_add(1, Ordering::Relaxed);
         NEWEST.store(file.as_raw_fd(), Ordering::Relaxed);
-        Self(Handle::Real(file))
+        Self(Handle::Real(file), Origin { path: path.into(), watcher: None })
     }
 
     #[cfg(feature = "simulation")]
     fn simulated(file: OpenFile) -> Self {
-        Self(Handle::Simulated(file))
+        let origin = Origin { path: file.path.as_path().into(), watcher: None };
+        Self(Handle::Simulated(file), origin)
+    }
+
+    /// Tells `watcher` of each read of this handle that the disk refuses.
+    #[must_use]
+    pub fn watched_by(mut self, watcher: Arc<dyn ReadWatcher>) -> Self {
+        self.1.watcher = Some(watcher);
+        self
+    }
+
+    /// Reports a refused read, and names the file in its error. Returns other errors as they are.
+    pub(crate) fn read_failed(&self, position: u64, error: io::Error) -> io::Error {
+        if !is_refusal(&error) {
+            return error;
+        }
+        let Origin { path, watcher } = &self.1;
+        let error = unreadable(format!("{}: cannot be read from byte {position} on: {error}", path.display()));
+        if let Some(watcher) = watcher {
+            watcher.on_unreadable(&error);
+        }
+        error
     }
 
     /// Returns the operating system's file, unless this one is simulated.
@@ -106,7 +136,7 @@ impl File {
     pub fn open_read(path: impl AsRef<Path>) -> io::Result<Self> {
         if_simulated!(process => process.files().open(path.as_ref(), Mode::Read).map(Self::simulated));
         let path = path.as_ref();
-        may_block(|| std::fs::File::open(path)).map(Self::counted).map_err(|e| with_path(path, e))
+        may_block(|| std::fs::File::open(path)).map(|file| Self::counted(file, path)).map_err(|e| with_path(path, e))
     }
 
     /// Opens a file for reading and writing; creates an empty one if it does not exist, and keeps existing content.
@@ -117,7 +147,7 @@ impl File {
         options.read(true).write(true).create(true).truncate(false);
         let file = may_block(|| options.open(path)).map_err(|e| with_path(path, e))?;
         record(|| Change::Open(path, &file));
-        Ok(Self::counted(file))
+        Ok(Self::counted(file, path))
     }
 
     /// Opens an existing file for reading and writing; `NotFound` if it does not exist.
@@ -125,7 +155,7 @@ impl File {
         if_simulated!(process => process.files().open(path.as_ref(), Mode::Write).map(Self::simulated));
         let path = path.as_ref();
         may_block(|| std::fs::OpenOptions::new().read(true).write(true).open(path))
-            .map(Self::counted)
+            .map(|file| Self::counted(file, path))
             .map_err(|e| with_path(path, e))
     }
 
@@ -135,7 +165,7 @@ impl File {
         let path = path.as_ref();
         let file = may_block(|| std::fs::File::create_new(path)).map_err(|e| with_path(path, e))?;
         record(|| Change::Open(path, &file));
-        Ok(Self::counted(file))
+        Ok(Self::counted(file, path))
     }
 
     /// Reads some bytes at a position; returns how many, 0 at the end of the file.
@@ -143,6 +173,10 @@ impl File {
         if IS_ONLY_CACHED.get() {
             return self.read_cached_at(buffer, position)?.ok_or_else(|| ErrorKind::WouldBlock.into());
         }
+        retried(|| self.read_once(buffer, position)).map_err(|error| self.read_failed(position, error))
+    }
+
+    fn read_once(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
         let file = real_or!(Handle, &self.0, file => file.read_at(buffer, position));
         Ok(may_block(|| rustix::io::retry_on_intr(|| rustix::io::pread(file, &mut *buffer, position)))?)
     }
@@ -251,31 +285,19 @@ impl File {
 
     /// Locks the file until this handle is closed; returns false if another handle or process holds the lock.
     ///
-    /// Takes two locks. The `flock` lock excludes other handles, even within this process. The POSIX `fcntl` lock
-    /// excludes Apache Kafka, whose `FileLock` uses `fcntl` too. The `fcntl` lock is released when the process closes
-    /// *any* handle of the file, so open a lock file only once.
+    /// Apache Kafka is excluded too. That lock is released when the process closes *any* handle of the file, so open a
+    /// lock file only once.
     pub fn try_lock_exclusive(&self) -> io::Result<bool> {
-        let file = real_or!(Handle, &self.0, file => file.try_lock_exclusive());
-        match rustix::fs::flock(file, FlockOperation::NonBlockingLockExclusive) {
-            // On macOS and the BSDs the two kinds exclude each other, so the first suffices and the second would fail.
-            Ok(()) if !cfg!(target_os = "linux") => return Ok(true),
-            Ok(()) => {}
-            Err(Errno::WOULDBLOCK) => return Ok(false),
-            Err(error) => return Err(error.into()),
-        }
-        match rustix::fs::fcntl_lock(file, FlockOperation::NonBlockingLockExclusive) {
-            Ok(()) => Ok(true),
-            Err(Errno::WOULDBLOCK | Errno::ACCESS) => {
-                rustix::fs::flock(file, FlockOperation::Unlock)?;
-                Ok(false)
-            }
-            Err(error) => Err(error.into()),
-        }
+        super::lock::try_exclusive(real_or!(Handle, &self.0, file => file.try_lock_exclusive()))
     }
 
     /// Reads from the page cache at a position. Returns the number of bytes read, or `None` if the read would block on
     /// the disk. Where the file system does not support non-blocking reads, falls back to [`File::read_at`].
     pub fn read_cached_at(&self, buffer: &mut [u8], position: u64) -> io::Result<Option<usize>> {
+        retried(|| self.read_cached_once(buffer, position)).map_err(|error| self.read_failed(position, error))
+    }
+
+    fn read_cached_once(&self, buffer: &mut [u8], position: u64) -> io::Result<Option<usize>> {
         let file = real_or!(Handle, &self.0, file => file.read_cached_at(buffer, position));
         os::read_cached_at(file, buffer, position)
     }
@@ -305,6 +327,26 @@ impl File {
             }
         }
     }
+}
+
+/// Reads a whole file past the page cache, which may hide damage.
+pub fn read_uncached(path: impl AsRef<Path>) -> io::Result<Vec<u8>> {
+    let file = File::open_read(path)?;
+    file.bypass_cache();
+    let len = usize::try_from(file.len()?).map_err(io::Error::other)?;
+    let padded = len.next_multiple_of(UNCACHED_ALIGNMENT);
+    let mut buffer = vec![0; padded + UNCACHED_ALIGNMENT];
+    let start = buffer.as_ptr().addr().wrapping_neg() % UNCACHED_ALIGNMENT;
+    let mut filled = 0;
+    while filled < len {
+        match file.read_at(&mut buffer[start + filled..start + padded], filled as u64)? {
+            0 => break,
+            read => filled += read,
+        }
+    }
+    buffer.truncate(start + filled);
+    buffer.drain(..start);
+    Ok(buffer)
 }
 
 fn joined(slices: &[IoSlice<'_>]) -> Vec<u8> {

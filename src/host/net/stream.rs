@@ -187,9 +187,10 @@ impl WriteHalf {
         }
         let half = real_or!(Writing, &self.inner, Writer(it) => it.send_file(file, offset, len).await.map(Some));
         let socket: &TcpStream = half.as_ref();
-        let Some(file) = file.real() else { return Ok(None) };
-        let send = || may_block(|| os::send_file(socket, file, offset, len.min(MAX_SENDFILE) as usize));
-        Ok(socket.async_io(Interest::WRITABLE, send).await?.map(|sent| sent as u64))
+        let Some(real) = file.real() else { return Ok(None) };
+        let send = || may_block(|| os::send_file(socket, real, offset, len.min(MAX_SENDFILE) as usize));
+        let sent = socket.async_io(Interest::WRITABLE, send).await.map_err(|error| file.read_failed(offset, error))?;
+        Ok(sent.map(|sent| sent as u64))
     }
 
     /// Writes as many bytes as the socket accepts without waiting; `WouldBlock` if it accepts none.

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::io;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -74,6 +75,12 @@ impl Disk {
     /// Returns EIO if a fault happens to a call.
     pub(super) fn check(&mut self, path: &Path, fault: fn(&DiskFaults) -> f64) -> io::Result<()> {
         if self.strikes(path, fault) { Err(Errno::IO.into()) } else { Ok(()) }
+    }
+
+    /// Returns EIO if a read meets a bad sector.
+    pub(super) fn check_sectors(&mut self, inode: usize, bytes: Range<u64>) -> io::Result<()> {
+        let is_bad = self.files.inode(inode).unreadable.iter().any(|at| bytes.contains(at));
+        if is_bad && is_caller_exposed() { Err(Errno::IO.into()) } else { Ok(()) }
     }
 
     /// Draws the milliseconds that a change or a sync lasts, if it begins at `now`.

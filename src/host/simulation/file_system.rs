@@ -34,6 +34,8 @@ pub(super) struct Inode {
     /// What a read returns.
     pub(super) content: Vec<u8>,
     pub(super) modified: Timestamp,
+    /// The positions at which reads fail, until they are written again or cut off.
+    pub(super) unreadable: Vec<u64>,
     stored: Node,
     /// The number of changes that syncs have taken out of `stored.since`.
     synced_changes: usize,
@@ -49,7 +51,8 @@ pub(super) struct SyncStart {
 
 impl Inode {
     fn new(is_dir: bool, modified: Timestamp) -> Self {
-        Self { content: Vec::new(), modified, stored: Node { is_dir, ..Node::default() }, synced_changes: 0 }
+        let stored = Node { is_dir, ..Node::default() };
+        Self { content: Vec::new(), modified, unreadable: Vec::new(), stored, synced_changes: 0 }
     }
 
     pub(super) fn is_dir(&self) -> bool {
@@ -217,6 +220,11 @@ impl FileSystem {
 
     fn change(&mut self, inode: usize, data: Data, now: Timestamp) {
         let inode = &mut self.inodes[inode];
+        let replaced = match &data {
+            Data::Write(at, bytes) => *at..at + bytes.len(),
+            Data::Truncate(len) => *len..usize::MAX,
+        };
+        inode.unreadable.retain(|at| !replaced.contains(&(*at as usize)));
         data.apply(&mut inode.content);
         inode.modified = now;
         inode.stored.since.push((self.journal.len(), data));
@@ -278,6 +286,7 @@ impl FileSystem {
         self.names.retain(|(dir, _), _| reachable.contains(dir));
         for (number, inode) in self.inodes.iter_mut().enumerate() {
             inode.content = if reachable.contains(&number) { content_of(&inode.stored) } else { Vec::new() };
+            inode.unreadable.retain(|at| *at < inode.content.len() as u64);
             inode.stored = Node { is_dir: inode.is_dir(), synced: inode.content.clone(), ..Node::default() };
         }
         (self.first, self.journal, self.durable) = (self.names.clone(), Vec::new(), 0);

@@ -130,16 +130,11 @@ impl Files {
     }
 
     pub(crate) fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
-        self.look(path, |disk| {
-            let inode = disk.files.find_file(path)?;
-            disk.check(path, |faults| faults.read_errors)?;
-            Ok(disk.files.inode(inode).content.clone())
-        })
-    }
-
-    pub(crate) fn read_to_string(&self, path: &Path) -> io::Result<String> {
-        let text = String::from_utf8(self.read(path)?);
-        text.map_err(|error| with_path(path, io::Error::new(io::ErrorKind::InvalidData, error)))
+        let mut disk = self.disk(path)?;
+        let inode = disk.files.find_file(path)?;
+        disk.check(path, |faults| faults.read_errors)?;
+        disk.check_sectors(inode, 0..u64::MAX)?;
+        Ok(disk.files.inode(inode).content.clone())
     }
 
     /// Creates or overwrites a file.
@@ -212,7 +207,7 @@ impl Files {
 pub(crate) struct OpenFile {
     files: Files,
     /// The path at the time of opening, which decides what faults apply.
-    path: PathBuf,
+    pub(crate) path: PathBuf,
     inode: usize,
     mode: Mode,
     has_lock: AtomicBool,
@@ -228,6 +223,7 @@ impl OpenFile {
     fn read_now(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
         let mut disk = self.files.disk(&self.path)?;
         disk.check(&self.path, |faults| faults.read_errors)?;
+        disk.check_sectors(self.inode, position..position + buffer.len() as u64)?;
         let rest = disk.files.inode(self.inode).content.get(position as usize..).unwrap_or_default();
         let len = rest.len().min(buffer.len());
         buffer[..len].copy_from_slice(&rest[..len]);

@@ -253,6 +253,23 @@ impl Machine {
         self.disks().for_each(|mut disk| disk.faults = faults.clone());
     }
 
+    /// Makes each read of a file fail with EIO that includes the byte at `position`, until that is written again.
+    /// Inspections still read it. Returns a call that ends the fault, whatever the file's name is by then.
+    pub fn spoil(&self, path: &Path, position: u64) -> std::io::Result<Box<dyn FnOnce() + Send>> {
+        let mut disk = self.disk_with(path);
+        let inode = disk.files.find_file(path)?;
+        disk.files.inode(inode).unreadable.push(position);
+        let machine = self.clone();
+        let path = path.to_owned();
+        Ok(Box::new(move || machine.disk_with(&path).files.inode(inode).unreadable.retain(|at| *at != position)))
+    }
+
+    /// Returns true if a file has a byte that [`Machine::spoil`] has made unreadable.
+    pub fn is_spoiled(&self, path: &Path) -> bool {
+        let mut disk = self.disk_with(path);
+        disk.files.find_file(path).is_ok_and(|inode| !disk.files.inode(inode).unreadable.is_empty())
+    }
+
     /// Returns the total length of the files from `path` down, on the disk that has it.
     pub fn disk_used(&self, path: impl AsRef<Path>) -> u64 {
         self.disk_with(path.as_ref()).files.used(path.as_ref())

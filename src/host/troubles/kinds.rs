@@ -71,6 +71,8 @@ troubles! {
         "stop the wrong one: see \"A second cluster with the same id\" in docs/controllers.md";
     Disk "disk" DEGRADED "waits for the disk of", "check the disk; its replicas catch up when it answers";
     Log "log" DEGRADED "cannot open the log of", "see \"A damaged log\" in docs/operations.md";
+    Metadata "metadata" DEGRADED "has a damaged copy of the metadata in",
+        "run `ottla metadata backup`, and check the disk; see \"One damaged copy\" in docs/recovery.md";
     Scrub "scrub" DEGRADED "cannot read all of", "check the disk, then restart the broker";
     Repair "repair" DEGRADED "cannot repair", RETRIES;
     Fetch "fetch" DEGRADED "cannot fetch from broker", CONNECTION;

@@ -215,7 +215,13 @@ impl AlterLogDirsTask {
 
     fn failed(&self, moves: &AlterLogDirsManager, error: &CopyError) -> NextStep {
         let partition = &self.partition;
+        let log = partition.log();
+        let may_heal = log.has_suspects() || (log.has_damage() && partition.expects_repair());
         match error {
+            CopyError::Current(storage::log::StorageError::Corrupt(_)) if may_heal && !log.is_offline() => {
+                Trouble::DirectoryMove.recurs(&partition.id, error, self.backoff(moves));
+                return NextStep::Wait(self.backoff(moves));
+            }
             // Do not retry: every retry would fail on the same damaged batch and delay other moves. The code after
             // this `match` cancels the move.
             CopyError::Rejected(AppendError::Batch(_)) => {}

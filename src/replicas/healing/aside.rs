@@ -26,6 +26,9 @@ impl Healing {
             files.sort_by_key(|(is_needed, file, _)| (*is_needed, file.since));
             let mut size: u64 = files.iter().map(|(_, file, _)| file.size).sum();
             for (is_needed, file, log) in files {
+                if is_needed && file.was_unreadable() {
+                    continue;
+                }
                 let is_old = now().ms_since(file.since) > config.healing.set_aside_retention_ms;
                 let is_surplus = size > config.healing.set_aside_retention_bytes.unsigned_abs();
                 if is_surplus || (!is_needed && (is_old || usable < total / MIN_FREE_SHARE)) {

@@ -49,7 +49,11 @@ struct Miss {
 impl Healing {
     pub(super) async fn close_hole(&self, partition: &Partition, log: &Arc<Log>, hole: Hole) -> Result<(), CleanError> {
         let others = self.others.of(partition.key()).ok_or(CleanError::Interrupted)?;
-        let sources = others.into_iter().map(Source::Broker).chain(log.is_tiered().then_some(Source::Tier)).collect();
+        let mut sources = Vec::from_iter(others.into_iter().map(Source::Broker));
+        sources.extend(log.is_tiered().then_some(Source::Tier));
+        if !log.unreadable_files().is_empty() {
+            sources.push(Source::SetAside);
+        }
         let truncations = log.truncations();
         let wanted = Wanted {
             may_begin_earlier: hole.offsets.start == log.local_start_offset(),
@@ -214,6 +218,10 @@ impl Quest<'_> {
             if offsets.end < end && size < self.log.config().segment_bytes {
                 next = self.find().await.ok();
             }
+        }
+        // The file of a compacted segment has no later batch that would account for its last offsets.
+        if self.sources[0] == Source::SetAside && self.log.may_lack(self.wanted.offsets.clone()) {
+            self.wanted.offsets.start = end;
         }
         let (is_complete, last) = (self.wanted.offsets.is_empty(), self.wanted.offsets.start.plus(-1));
         on_disk(move || filling.finish(is_complete)).await?;

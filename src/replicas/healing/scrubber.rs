@@ -90,7 +90,7 @@ impl Healing {
             let next = log.sealed_segments(offset).first().map_or(Offset(i64::MAX), |segment| segment.next_base);
             match self.check_segment(log, offset, pace, |_, _| {}).await {
                 Ok(_) | Err(CleanError::Storage(StorageError::Closed | StorageError::Failed(_))) => {}
-                // The directory stays online: after a restart, the same read would take it offline again.
+                // Bad sectors are damage, and do not come here. Whether the directory has failed is left to the repairs.
                 Err(error) => {
                     error!(partition = %id, %offset, %error, "the scrubber cannot read a segment");
                     is_readable = false;

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use kafka_protocol::messages::fetch_request::FetchPartition;
 use model::{ErrorCode, LeaderEpoch, NodeId, Offset};
 use replication::repair::Wanted;
+use storage::log::Salvaged;
 use wire::own_fields::ReplicaReport;
 
 use super::Healing;
@@ -22,6 +23,8 @@ const ANY_REPLICA: NodeId = NodeId(-2);
 pub(super) enum Source {
     Broker(NodeId),
     Tier,
+    /// This replica's own files that the disk has refused to read.
+    SetAside,
 }
 
 /// What a source has at the first wanted offset.
@@ -44,6 +47,7 @@ impl fmt::Display for Source {
         match self {
             Self::Broker(id) => write!(f, "broker {id}"),
             Self::Tier => f.write_str("remote storage"),
+            Self::SetAside => f.write_str("the file that was set aside"),
         }
     }
 }
@@ -52,6 +56,15 @@ impl Healing {
     /// An error means that the source may have the records.
     pub(super) async fn ask(&self, source: Source, partition: &Partition, wanted: &Wanted) -> io::Result<Answer> {
         let (from, end) = (wanted.offsets.start, wanted.offsets.end);
+        if source == Source::SetAside {
+            let log = partition.log();
+            return match host::task::blocking(move || log.salvage(from..end)).await.map_err(io::Error::other)? {
+                // Nothing in the file counts as committed, so only batches with the log's own epochs are taken.
+                Salvaged::Batches(bytes) => Ok(Answer::Batches(bytes, Offset::NONE)),
+                Salvaged::NotYet(error) => Err(io::Error::other(error)),
+                Salvaged::MissingUpto(offset) => Ok(Answer::MissingUpto(offset)),
+            };
+        }
         let Source::Broker(node) = source else {
             return match copy_of(&self.remote, partition, from..end, READ_BYTES).await {
                 Err(RemoteReadError::Damaged(..)) => Ok(Answer::MissingUpto(end)),

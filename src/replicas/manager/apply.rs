@@ -35,6 +35,15 @@ impl ReplicaManager {
         };
         let assigned_dir =
             |at: &TopicPartition| image.topic(&at.topic)?.partitions.get(&at.partition)?.directory(config.node_id);
+        let mut in_sync_elsewhere = BTreeSet::new();
+        for topic in image.topics() {
+            for (index, partition) in topic.partitions.iter() {
+                if partition.isr.iter().any(|node| *node != config.node_id) {
+                    in_sync_elsewhere.insert(TopicPartition { topic: topic.name.clone(), partition: *index });
+                }
+            }
+        }
+        self.logs.set_in_sync_elsewhere(in_sync_elsewhere);
         self.logs.load(config_of, is_stray, assigned_dir, host::clock::now())?;
         self.brokers.update(image);
         let all = image.topics().map(|topic| (topic.id, topic.partitions.keys().copied().collect()));

@@ -287,6 +287,7 @@ impl Cleaning {
         };
         // After an abort, files may vanish mid-step: report an interruption, not a disk failure.
         step.map_err(|error| match error {
+            CleanError::Uncleanable(_) if self.log.has_read_errors() => CleanError::Interrupted,
             CleanError::Uncleanable(_) if self.log.has_damage() => error,
             _ if self.log.is_aborted(self.generation) => CleanError::Interrupted,
             error => error,
@@ -431,6 +432,7 @@ impl Cleaning {
             return Ok(CleanStep::More(0));
         };
         if current.at == current.segments.len() {
+            self.log.retire_unreadable_files()?;
             current.swap(&self.log, self.generation, self.now)?;
             return Ok(CleanStep::More(0));
         }

@@ -18,9 +18,11 @@ pub(super) mod gap_file;
 mod mending;
 mod on_read;
 mod replay;
+mod salvage;
 mod survey;
 pub(super) mod surviving;
 mod walk;
+mod watcher;
 mod window;
 
 use std::io;
@@ -37,6 +39,8 @@ pub use filling::Filling;
 pub(super) use gap_file::GAP_FILE;
 use gap_file::GapFile;
 pub use mending::{Mended, Mending, MendingStep};
+pub use salvage::Salvaged;
+pub(super) use watcher::SegmentWatcher;
 
 use super::segment::Segment;
 use super::{Log, StorageError, Writer};
@@ -71,6 +75,8 @@ pub(super) struct Condition {
     pub(super) is_suspect: bool,
     /// True if the disk has returned wrong bytes, which the page cache may still hide.
     pub(super) must_be_rewritten: bool,
+    /// True if it is suspect because the disk has refused a read.
+    pub(super) had_read_error: bool,
 }
 
 /// The part of a log's state that concerns damage, besides the [`Condition`] of each segment.
@@ -84,14 +90,26 @@ pub(super) struct Damage {
     /// [`GapFile::replay_from`] without a lock; `i64::MAX` for `None`.
     replay_from: AtomicI64,
     set_aside: Mutex<Vec<SetAside>>,
+    salvage: Mutex<salvage::Progress>,
+    /// True if the producer state may have been restored as if the holes were empty.
+    may_have_replayed_holes: AtomicBool,
     /// True if the log has been opened without records that it had taken for committed.
     pub(super) was_cut: bool,
 }
 
 impl Default for Damage {
     fn default() -> Self {
-        let (may_exist, gaps, storing_gaps, set_aside) = Default::default();
-        Self { may_exist, gaps, storing_gaps, replay_from: i64::MAX.into(), set_aside, was_cut: false }
+        let (may_exist, gaps, storing_gaps, set_aside, salvage, may_have_replayed_holes) = Default::default();
+        Self {
+            may_exist,
+            gaps,
+            storing_gaps,
+            replay_from: i64::MAX.into(),
+            set_aside,
+            salvage,
+            may_have_replayed_holes,
+            was_cut: false,
+        }
     }
 }
 
@@ -123,13 +141,25 @@ impl Log {
         self.first_suspect().is_some()
     }
 
+    /// Returns the `.log` file of the first such segment.
+    pub fn first_suspect_path(&self) -> Option<std::path::PathBuf> {
+        self.first_suspect().map(|segment| segment.path(super::files::LOG))
+    }
+
     /// Returns the number of such segments.
     pub fn suspect_count(&self) -> usize {
         self.segments.read().iter().filter(|segment| segment.condition.lock().is_suspect).count()
     }
 
+    /// Returns true if a segment is suspect because the disk has refused a read, which may work the next time.
+    pub(super) fn has_read_errors(&self) -> bool {
+        self.segments.read().iter().any(|segment| segment.condition.lock().had_read_error)
+    }
+
     fn first_suspect(&self) -> Option<Arc<Segment>> {
-        self.damage.may_exist.load(SeqCst).then_some(())?;
+        if !self.damage.may_exist.load(SeqCst) && !self.partition_dir.had_read_error.load(SeqCst) {
+            return None;
+        }
         self.segments.read().iter().find(|segment| segment.condition.lock().is_suspect).cloned()
     }
 

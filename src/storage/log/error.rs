@@ -2,7 +2,7 @@
 //!
 //! Corruption is handled differently from a disk failure. An I/O error takes the log directory offline, with all its
 //! logs (`KafkaStorageException`). Corrupt bytes affect one log at most, and usually only the reads that reach them
-//! (`CorruptRecordException`).
+//! (`CorruptRecordException`). Bytes that the disk refuses to read count as corrupt.
 
 use std::io;
 use std::path::PathBuf;
@@ -44,10 +44,10 @@ impl StorageError {
     }
 }
 
-/// Returns whether an error means corrupt or missing bytes, not a failed disk. The two error kinds checked here come
-/// from parsers and short reads, never from the operating system.
+/// Returns whether an error means corrupt, missing or unreadable bytes, not a failed disk. The two error kinds checked
+/// here come from parsers and short reads, never from the operating system.
 pub(super) fn is_corruption(error: &io::Error) -> bool {
-    matches!(error.kind(), io::ErrorKind::InvalidData | io::ErrorKind::UnexpectedEof)
+    matches!(error.kind(), io::ErrorKind::InvalidData | io::ErrorKind::UnexpectedEof) || host::fs::is_unreadable(error)
 }
 
 /// Returns an error for which [`is_corruption`] is true.

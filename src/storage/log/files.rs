@@ -2,12 +2,15 @@
 
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use host::sync::{Mutex, RwLock};
 use model::{Offset, Timestamp, TopicId};
 
 use super::LogConfig;
 use super::error::OpenError;
+use crate::disk::Disk;
 
 pub(super) const LOG: &str = "log";
 pub(super) const INDEX: &str = "index";
@@ -44,11 +47,14 @@ pub(super) struct PartitionDir {
     path: RwLock<PathBuf>,
     /// A copy for those who must not wait for a rename.
     last_known: Mutex<PathBuf>,
+    pub(super) disk: Arc<Disk>,
+    /// True once the disk has refused to read a file of a segment.
+    pub(super) had_read_error: AtomicBool,
 }
 
 impl PartitionDir {
-    pub(super) fn new(dir: PathBuf) -> Self {
-        Self { last_known: Mutex::new(dir.clone()), path: RwLock::new(dir) }
+    pub(super) fn new(dir: PathBuf, disk: Arc<Disk>) -> Self {
+        Self { last_known: Mutex::new(dir.clone()), path: RwLock::new(dir), disk, had_read_error: false.into() }
     }
 
     /// Returns the path without waiting for a rename.

@@ -2,7 +2,7 @@
 
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use arc_swap::ArcSwap;
@@ -28,6 +28,8 @@ pub struct OpenOptions {
     pub config: LogConfig,
     /// True after a clean shutdown: no recovery is needed.
     pub clean: bool,
+    /// True if another broker has all committed records. Only then may recovery give up an end that it cannot read.
+    pub is_in_sync_elsewhere: bool,
     /// From `recovery-point-offset-checkpoint`, else 0. Ignored after a clean shutdown.
     pub recovery_point: Offset,
     /// From `log-start-offset-checkpoint`, else 0.
@@ -53,6 +55,7 @@ impl OpenOptions {
             topic_id: None,
             config,
             clean: false,
+            is_in_sync_elsewhere: false,
             recovery_point: zero,
             log_start: zero,
             high_watermark: zero,
@@ -83,8 +86,13 @@ impl Log {
     /// 0.10 or older, [`OpenError::Io`] if the disk fails.
     pub fn open(options: OpenOptions, now: Timestamp) -> Result<Self, OpenError> {
         let topic_id = claim(&options)?;
-        let partition_dir = Arc::new(PartitionDir::new(options.dir.clone()));
-        let loaded = LogLoader::new(&options, &partition_dir, now).load()?;
+        let partition_dir = Arc::new(PartitionDir::new(options.dir.clone(), options.disk.clone()));
+        let load = || LogLoader::new(&options, &partition_dir, now).load();
+        let loaded = match load() {
+            // The loader looks for bad sectors above the checkpoints only once it has met one.
+            Err(OpenError::Corrupt(_)) if partition_dir.had_read_error.load(Ordering::SeqCst) => load()?,
+            loaded => loaded?,
+        };
         let may_have_gaps = options.is_compacted_without_checkpoint();
         let log = Self::assemble(options, partition_dir, topic_id, loaded, now);
         if may_have_gaps {
@@ -116,7 +124,7 @@ impl Log {
         if let Some(id) = options.topic_id {
             files::share_topic_id(&options.dir, id, sibling)?;
         }
-        let partition_dir = Arc::new(PartitionDir::new(options.dir.clone()));
+        let partition_dir = Arc::new(PartitionDir::new(options.dir.clone(), options.disk.clone()));
         let loaded = LoadedLog::new(&options, &partition_dir, now)?;
         let topic_id = options.topic_id;
         Ok(Self::assemble(options, partition_dir, topic_id, loaded, now))

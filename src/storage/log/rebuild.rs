@@ -12,7 +12,7 @@ use replication::producers::Producers;
 use replication::validate::BatchInfo;
 
 use super::error::unless_corrupt;
-use super::files::LOG;
+use super::files::{self, INDEX, LOG};
 use super::recovery::{LogLoader, Unsound};
 use super::segment::Segment;
 use super::{OpenError, scan};
@@ -80,7 +80,18 @@ impl LogLoader<'_> {
             segment.reset_aborted()?;
             producers.set_end_offset(producers.end_offset().max(base));
         }
-        let (end, problem) = self.rebuild(segment, producers)?;
+        let rebuilds_aborted = producers.is_some();
+        let (end, problem) = match self.rebuild(segment, producers) {
+            Err(error) if host::fs::is_unreadable(&error) => {
+                // The next attempt must not take the unfinished indexes for whole ones.
+                files::remove_if_there(&segment.path(INDEX))?;
+                if rebuilds_aborted {
+                    segment.reset_aborted()?;
+                }
+                return Err(error.into());
+            }
+            rebuilt => rebuilt?,
+        };
         // A power cut can leave a zero in the place of the magic byte of a batch that was not synced.
         let was_synced = self.options.clean || base < self.options.recovery_point;
         if let (0, Some(BatchError::Magic(magic @ 0..=1))) = (end, problem)
@@ -182,7 +193,7 @@ impl LogLoader<'_> {
         }
         let mut epochs = EpochCache::default();
         for segment in segments.iter().take_while(|segment| segment.base < known) {
-            scan::batches(&*segment.file()?, 0, segment.size(), |_, batch| {
+            let scanned = scan::batches(&*segment.file()?, 0, segment.size(), |_, batch| {
                 if batch.base_offset() >= known || batch.leader_epoch().0 < 0 {
                     return Ok(ControlFlow::Break(()));
                 }
@@ -190,7 +201,8 @@ impl LogLoader<'_> {
                     epochs.assign(batch.leader_epoch(), batch.base_offset());
                 }
                 Ok(ControlFlow::Continue(()))
-            })?;
+            });
+            unless_corrupt(scanned)?;
             segment.close_file();
         }
         for (epoch, offset) in self.epochs.entries() {

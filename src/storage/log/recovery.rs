@@ -11,7 +11,7 @@ use replication::epochs::EpochCache;
 use replication::producers::Producers;
 
 use super::damage::Damage;
-use super::error::is_corruption;
+use super::error::{is_corruption, unless_corrupt};
 use super::files::{self, DeletedFiles, INDEX, LOG, PartitionDir, SNAPSHOT, TIME_INDEX};
 use super::index::{Entry, Index};
 use super::offset_index::OffsetEntry;
@@ -133,7 +133,7 @@ impl<'a> LogLoader<'a> {
             parsed.filter(move |(_, file_suffix)| *file_suffix == suffix).map(|(offset, _)| offset)
         };
         self.snapshots = Snapshots::new(offsets_of(SNAPSHOT));
-        let stored_epochs = self.read_epochs()?;
+        let stored_epochs = self.read_epochs(offsets_of(LOG).next())?;
         self.damage = Damage::load(self.partition_dir, &found)?;
         // The epochs are stored first. A checkpoint that damage has raised would delete records on all replicas.
         if let Some((_, first)) = stored_epochs.earliest().filter(|_| self.options.config.is_replicated) {
@@ -203,9 +203,14 @@ impl<'a> LogLoader<'a> {
         Ok(())
     }
 
-    fn read_epochs(&mut self) -> io::Result<EpochCache> {
+    fn read_epochs(&mut self, first_base: Option<Offset>) -> io::Result<EpochCache> {
         let text = host::fs::read_to_string(self.partition_dir.path(files::EPOCHS));
+        let may_have_remote_part = self.options.config.tier.is_some() && first_base > Some(self.log_start);
         let read = match &text {
+            // No segment has the epochs of the records in remote storage, and the error may pass.
+            Err(error) if host::fs::is_unreadable(error) && may_have_remote_part => {
+                return text.map(|_| EpochCache::default());
+            }
             Err(error) if is_corruption(error) => Err(error.to_string()),
             Err(_) => return text.map(|_| EpochCache::default()),
             Ok(text) => EpochCache::from_checkpoint(text).map_err(|error| error.to_string()),
@@ -262,7 +267,7 @@ impl<'a> LogLoader<'a> {
             txns => txns.is_ok_and(|txns| txns.iter().all(|txn| txn.last_offset >= base)),
         };
         let is_sound = offsets.as_ref().is_some_and(|index| index.last().is_none_or(last_fits))
-            && times.as_ref().map_or(Ok(false), grows)?
+            && unless_corrupt(times.as_ref().map_or(Ok(false), grows))? == Some(true)
             && txns_are_sound;
         let (offsets, times) = match is_sound {
             true => (offsets, times),
@@ -493,6 +498,10 @@ impl<'a> LogLoader<'a> {
 /// Loads an index; `None` if the file is missing or corrupt.
 fn load_index<E: Entry>(partition_dir: &PartitionDir, base: Offset, suffix: &str) -> io::Result<Option<Index<E>>> {
     match Index::load(base, Path::new(&partition_dir.file(base, suffix))) {
+        Err(error) if host::fs::is_unreadable(&error) => {
+            tracing::warn!(%error, "rebuilding an unreadable index");
+            Ok(None)
+        }
         Err(error) if error.kind() == io::ErrorKind::NotFound || is_corruption(&error) => Ok(None),
         loaded => loaded,
     }

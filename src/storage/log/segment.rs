@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 
-use host::fs::File;
+use host::fs::{File, ReadWatcher};
 use host::sync::{Mutex, RwLock};
 use model::{Offset, Timestamp};
 
@@ -44,7 +44,7 @@ pub(super) struct Segment {
     pub(super) created: Timestamp,
     /// The largest timestamp of the first batch, read on first use; `UNKNOWN` until then.
     first_timestamp: AtomicI64,
-    pub(super) condition: Mutex<Condition>,
+    pub(super) condition: Arc<Mutex<Condition>>,
     pub(super) positions: Mutex<Positions>,
 }
 
@@ -94,7 +94,7 @@ impl Segment {
     }
 
     fn create_files(files: SegmentFiles, base: Offset, now: Timestamp) -> io::Result<Self> {
-        let file = File::create_new(files.path(LOG))?;
+        let file = File::create_new(files.path(LOG))?.watched_by(files.watcher.clone());
         for suffix in [INDEX, TIME_INDEX] {
             File::create_new(files.path(suffix))?;
         }
@@ -137,10 +137,10 @@ impl Segment {
             has_txns: AtomicBool::new(has_txns),
             changes: AtomicU64::new(0),
             synced_changes: AtomicU64::new(0),
+            condition: files.watcher.condition.clone(),
             files,
             created: now,
             first_timestamp: AtomicI64::new(UNKNOWN),
-            condition: Mutex::default(),
             positions: Mutex::default(),
         }
     }
@@ -198,6 +198,11 @@ impl Segment {
 
     pub(super) fn open(&self, suffix: &str) -> io::Result<Arc<File>> {
         self.files.open(suffix, File::open_read)
+    }
+
+    /// Reports a refused read of a file that was not opened through this segment.
+    pub(super) fn note_unreadable(&self, error: &io::Error) {
+        self.files.watcher.on_unreadable(error);
     }
 
     pub(super) fn path(&self, suffix: &str) -> PathBuf {

@@ -11,6 +11,7 @@ use host::fs::File;
 use host::sync::RwLock;
 use model::{Offset, Timestamp};
 
+use super::damage::SegmentWatcher;
 use super::error::corrupt;
 use super::files::{self, DELETED, LOG, OF_SEGMENT, PartitionDir};
 
@@ -20,6 +21,7 @@ pub(super) struct SegmentFiles {
     base: Offset,
     partition_dir: Arc<PartitionDir>,
     state: RwLock<State>,
+    pub(super) watcher: Arc<SegmentWatcher>,
 }
 
 #[derive(Debug)]
@@ -33,7 +35,8 @@ enum State {
 
 impl SegmentFiles {
     pub(super) fn new(partition_dir: &Arc<PartitionDir>, base: Offset, temp_suffix: &'static str) -> Self {
-        Self { base, partition_dir: partition_dir.clone(), state: RwLock::new(State::Live(temp_suffix)) }
+        let watcher = Arc::new(SegmentWatcher { condition: Arc::default(), dir: partition_dir.clone() });
+        Self { base, partition_dir: partition_dir.clone(), watcher, state: RwLock::new(State::Live(temp_suffix)) }
     }
 
     /// Returns the path of a file. The caller must rule out concurrent renames, or the path may be stale.
@@ -65,7 +68,7 @@ impl SegmentFiles {
             State::Live(temp_suffix) => self
                 .partition_dir
                 .open(&format!("{}{temp_suffix}", files::name(self.base, extension)), open)
-                .map(Arc::new),
+                .map(|file| Arc::new(file.watched_by(self.watcher.clone()))),
             State::Deleted(kept) => {
                 let kept = kept.iter().find(|(kept_extension, _)| *kept_extension == extension);
                 kept.map(|(_, file)| file.clone()).ok_or_else(|| corrupt("a file of a deleted segment is missing"))

@@ -114,7 +114,7 @@ impl Snapshots {
         while let Some(offset) = self.0.range(..=upto).next_back().copied() {
             let path = partition_dir.file(offset, SNAPSHOT);
             let bytes = match host::fs::read(&path) {
-                Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
+                Err(error) if error.kind() == io::ErrorKind::NotFound || host::fs::is_unreadable(&error) => Vec::new(),
                 read => read?,
             };
             match Producers::from_snapshot(&bytes, offset, now, expiration_ms) {

@@ -84,6 +84,8 @@ fn end_of(entry: &DirEntryInfo, base: Offset) -> io::Result<Offset> {
         match headers.next() {
             Ok(Some(header)) => end = header.last_offset.plus(1),
             Ok(None) => return Ok(end),
+            // The batches may be there, and would overlap the segments that a lower end leaves.
+            Err(error) if host::fs::is_unreadable(&error) => return Err(error),
             // Batches after the corrupt one cannot be read, so return the end of the last readable batch.
             Err(error) if is_corruption(&error) => return Ok(end),
             Err(error) => return Err(error),

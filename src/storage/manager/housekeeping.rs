@@ -229,6 +229,7 @@ impl LogManager {
     }
 
     fn take_offline_if_failed(&self, dir: &Arc<LogDir>) {
+        let _ = dir.watch(dir.disk().read_errors.check());
         if let Some(reason) =
             self.logs_in(dir, Log::is_offline).iter().find_map(|(_, hosted, _)| hosted.log.disk_failure())
         {

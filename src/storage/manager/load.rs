@@ -1,6 +1,6 @@
 //! Opens all logs at startup, in parallel (`LogManager.loadLogs`).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroUsize;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -68,6 +68,12 @@ struct CheckpointOffsets {
 }
 
 impl LogManager {
+    /// Names the partitions that have an in-sync replica on another broker, for [`LogManager::load`]. See
+    /// [`OpenOptions::is_in_sync_elsewhere`].
+    pub fn set_in_sync_elsewhere(&self, partitions: BTreeSet<TopicPartition>) {
+        *self.in_sync_elsewhere.lock() = partitions;
+    }
+
     /// Opens all logs. `config_of` returns the configuration of a topic. `is_stray` gets a partition and the topic id
     /// found on disk, and returns true if the metadata does not assign that replica to this broker. `assigned` returns
     /// the assigned directory of a partition.
@@ -93,6 +99,7 @@ impl LogManager {
         }
         let recovered = jobs.iter().filter(|job| job.directory.clean.is_none()).count();
         let threads = self.config.recovery_threads_per_dir.saturating_mul(at_least_one(online.len()));
+        let in_sync_elsewhere = std::mem::take(&mut *self.in_sync_elsewhere.lock());
         let strays = AtomicUsize::new(0);
         let opened = host::task::parallel("log-recovery", threads, jobs, |job| {
             if !job.directory.dir.is_online() {
@@ -106,7 +113,7 @@ impl LogManager {
                 strays.fetch_add(1, Ordering::Relaxed);
                 return mark_stray(&job).map_or_else(|error| Self::fail_dir(&job, &error), |()| Ok(None));
             }
-            match id.and_then(|id| open(&job, config_of(&job.at.topic), id, now)) {
+            match id.and_then(|id| open(&job, config_of(&job.at.topic), id, in_sync_elsewhere.contains(&job.at), now)) {
                 Ok(log) => {
                     let hosted = Hosted { log: log.into(), dir: job.directory.dir.clone() };
                     Ok(Some((job.at, job.is_future, hosted)))
@@ -296,13 +303,20 @@ impl CheckpointOffsets {
     }
 }
 
-fn open(job: &Job<'_>, config: LogConfig, topic_id: Option<TopicId>, now: Timestamp) -> Result<Log, OpenError> {
+fn open(
+    job: &Job<'_>,
+    config: LogConfig,
+    topic_id: Option<TopicId>,
+    is_in_sync_elsewhere: bool,
+    now: Timestamp,
+) -> Result<Log, OpenError> {
     let offset_in = |offsets: &Offsets| offsets.get(&job.at).copied().unwrap_or(Offset(0));
     let options = OpenOptions {
         dir: job.path.clone(),
         topic_id,
         config,
         clean: job.directory.clean.is_some(),
+        is_in_sync_elsewhere,
         recovery_point: offset_in(&job.offsets.recovery),
         log_start: offset_in(&job.offsets.start),
         high_watermark: offset_in(&job.offsets.high_watermark),

@@ -101,6 +101,7 @@ impl LogManager {
             changes: super::Changes::default(),
             deleted: Mutex::default(),
             unopened: Mutex::default(),
+            in_sync_elsewhere: Mutex::default(),
             starts_version: 0.into(),
         })
     }

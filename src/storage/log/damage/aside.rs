@@ -1,4 +1,6 @@
 //! Keeps the bytes that a repair or a truncation takes out of a log, in files named `BASE.log.TIME.aside`.
+//!
+//! A segment with unreadable bytes is `BASE.log.TIME.unreadable.aside` while the log has holes: see [`super::salvage`].
 
 use std::io;
 use std::ops::Range;
@@ -8,12 +10,13 @@ use model::{Offset, Timestamp};
 
 use super::Damage;
 use super::survey::STEP_BYTES;
-use crate::log::error::unless_corrupt;
+use crate::log::error::{corrupt, unless_corrupt};
 use crate::log::files::{self, LOG, PartitionDir};
 use crate::log::segment::Segment;
 use crate::log::{Log, StorageError};
 
 const SUFFIX: &str = ".aside";
+const UNREADABLE: &str = ".unreadable";
 
 /// A file in a partition's directory that is no part of its log.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -28,14 +31,20 @@ pub struct SetAside {
 
 impl SetAside {
     pub(super) fn of(entry: &DirEntryInfo) -> Option<Self> {
-        let since = files::parse(&entry.name)?.1.strip_prefix("log.")?.strip_suffix(SUFFIX)?.parse().ok()?;
+        let middle = files::parse(&entry.name)?.1.strip_prefix("log.")?.strip_suffix(SUFFIX)?;
+        let since = middle.trim_end_matches(UNREADABLE).parse().ok()?;
         Some(Self { since: Timestamp(since), name: entry.name.clone(), size: entry.len })
+    }
+
+    /// Returns true if the file may have good records that the log lacks, because the disk has refused to read them.
+    pub fn was_unreadable(&self) -> bool {
+        self.name.contains(UNREADABLE)
     }
 
     fn new(dir: &PartitionDir, segment: &Segment, size: u64, mut since: Timestamp) -> Self {
         loop {
             let name = format!("{}.{}{SUFFIX}", files::name(segment.base, LOG), since.0);
-            if !host::fs::exists(dir.path(&name)) {
+            if !host::fs::exists(dir.path(&name)) && !host::fs::exists(dir.path(&as_unreadable(&name))) {
                 return Self { since, name, size };
             }
             since = since.plus_ms(1);
@@ -43,7 +52,25 @@ impl SetAside {
     }
 }
 
+fn as_unreadable(name: &str) -> String {
+    name.replace(SUFFIX, &format!("{UNREADABLE}{SUFFIX}"))
+}
+
 impl Damage {
+    /// Keeps the `.log` file of a segment with unreadable bytes. No copy would have them, so this needs a hard link.
+    pub(super) fn set_unreadable_aside(&self, dir: &PartitionDir, segment: &Segment, now: Timestamp) -> io::Result<()> {
+        use io::ErrorKind::{NotFound, PermissionDenied, Unsupported};
+        let mut aside = SetAside::new(dir, segment, segment.size(), now);
+        aside.name = as_unreadable(&aside.name);
+        match host::fs::hard_link(segment.path(LOG), dir.path(&aside.name)) {
+            Ok(()) => self.note(dir, aside),
+            Err(error) if matches!(error.kind(), NotFound | PermissionDenied | Unsupported) => {
+                Err(corrupt(format!("an unreadable segment cannot be set aside: {error}")))
+            }
+            Err(error) => Err(error),
+        }
+    }
+
     /// Keeps the `.log` file of a segment that is about to be deleted.
     pub(in crate::log) fn set_aside(&self, dir: &PartitionDir, segment: &Segment, now: Timestamp) -> io::Result<()> {
         let aside = SetAside::new(dir, segment, segment.size(), now);
@@ -80,6 +107,10 @@ impl Damage {
                 tracing::warn!(path = %segment.path(LOG).display(), %error, "the removed bytes cannot be set aside");
                 files::remove_if_there(&dir.path(&aside.name)).map(drop)
             }
+            Err(error) if host::fs::is_unreadable(&error) => {
+                files::remove_if_there(&dir.path(&aside.name))?;
+                Err(error)
+            }
             copied => copied.and_then(|()| self.note(dir, aside)),
         }
     }
@@ -95,6 +126,32 @@ impl Log {
     /// Returns the files that were set aside.
     pub fn files_set_aside(&self) -> Vec<SetAside> {
         self.damage.set_aside.lock().clone()
+    }
+
+    /// Returns the files that [were unreadable](SetAside::was_unreadable). Does not block.
+    pub fn unreadable_files(&self) -> Vec<SetAside> {
+        self.damage.set_aside.lock().iter().filter(|file| file.was_unreadable()).cloned().collect()
+    }
+
+    /// Makes ordinary files of those that were unreadable, unless the log has a hole. After a compaction, they would
+    /// bring deleted records back. The caller keeps repairs and the cleaner away.
+    pub(in crate::log) fn retire_unreadable_files(&self) -> io::Result<()> {
+        if !self.holes().is_empty() {
+            return Ok(());
+        }
+        for file in self.unreadable_files() {
+            let name = file.name.replace(UNREADABLE, "");
+            match self.partition_dir.open(&file.name, |path| host::fs::rename(&path, path.with_file_name(&name))) {
+                Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+                renamed => renamed?,
+            }
+            self.partition_dir.open("", host::fs::sync_dir)?;
+            if let Some(listed) = self.damage.set_aside.lock().iter_mut().find(|listed| **listed == file) {
+                listed.name = name;
+            }
+        }
+        *self.damage.salvage.lock() = Default::default();
+        Ok(())
     }
 
     /// Returns true if the log ends at offset 0, and what it began with was set aside.

@@ -3,6 +3,7 @@
 use std::io;
 use std::ops::Range;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::SeqCst;
 
 use host::fs::DirEntryInfo;
 use model::Offset;
@@ -15,7 +16,7 @@ use super::walk::Expected;
 use super::window::Window;
 use super::{Damage, SetAside};
 use crate::log::OpenOptions;
-use crate::log::error::unless_corrupt;
+use crate::log::error::{corrupt, unless_corrupt};
 use crate::log::files::{PartitionDir, SWAP};
 use crate::log::rebuild::starts_with_old_message;
 use crate::log::recovery::{Candidate, LogLoader, Unsound};
@@ -28,10 +29,21 @@ const OWN_ZEROS: u64 = 8;
 
 impl Damage {
     pub(in crate::log) fn load(dir: &PartitionDir, found: &[DirEntryInfo]) -> io::Result<Self> {
-        let gaps = if found.iter().any(|it| it.name == GAP_FILE) { GapFile::read(dir)? } else { GapFile::default() };
+        let set_aside = Vec::from_iter(found.iter().filter_map(SetAside::of));
+        let awaits_salvage = set_aside.iter().any(SetAside::was_unreadable);
+        let gaps = match found.iter().any(|it| it.name == GAP_FILE).then(|| GapFile::read(dir)) {
+            None => GapFile::default(),
+            // Without the file, a hole may pass for compaction's work, and nobody would ask for its records.
+            Some(Err(error)) if host::fs::is_unreadable(&error) && !awaits_salvage => {
+                tracing::warn!(%error, "working out the gaps of a log again");
+                GapFile::default()
+            }
+            Some(read) => read?,
+        };
         let damage = Self { replay_from: gaps.replay_from.map_or(i64::MAX, |from| from.0).into(), ..Self::default() };
         *damage.gaps.lock() = gaps;
-        *damage.set_aside.lock() = found.iter().filter_map(SetAside::of).collect();
+        *damage.set_aside.lock() = set_aside;
+        damage.may_have_replayed_holes.store(awaits_salvage, SeqCst);
         Ok(damage)
     }
 
@@ -61,7 +73,8 @@ impl LogLoader<'_> {
         let mut at = 0;
         while let Some((segment, unsound)) = candidates.get(at).filter(|_| is_repairable) {
             let is_read = *unsound != Unsound::Nothing || first_read.is_some_and(|first| segment.base >= first);
-            if is_read && segment.base < self.kept_below() && !self.isolate(candidates, at)? {
+            let may_have_damage = segment.base < self.kept_below() || self.partition_dir.had_read_error.load(SeqCst);
+            if is_read && may_have_damage && !self.isolate(candidates, at)? {
                 break;
             }
             at += 1;
@@ -87,7 +100,8 @@ impl LogLoader<'_> {
             return Ok(());
         }
         if let Some((last, unsound)) = candidates.last_mut() {
-            if unless_corrupt(last.scan_tail())?.is_some_and(|tail| tail.next_offset == end) {
+            if unless_corrupt(last.scan_tail())?.is_some_and(|tail| tail.next_offset == end) && has_readable_end(last)?
+            {
                 return Ok(());
             }
             *unsound = Unsound::OffsetsAndTimes.max(*unsound);
@@ -187,10 +201,14 @@ impl LogLoader<'_> {
         let ((old, unsound), end) = (candidates[at].clone(), candidates.get(at + 1).map(|(next, _)| next.base));
         let Some(mut survey) = self.survey(&old, end)? else { return Ok(false) };
         let torn = self.cut_torn_end(&mut survey)?;
+        if end.is_none() || torn.is_some() {
+            self.cut_unreadable_end(&mut survey)?;
+        }
+        let is_damaged = survey.has_damaged_bytes() || survey.has_unreadable_bytes();
         // Recovery would keep a last batch whose base offset has jumped.
         let window = &mut survey.walk.window;
         let is_last_batch = |bytes: &Range<u64>| window.end_of_batch(bytes.start).is_ok_and(|it| it == Some(bytes.end));
-        if !torn.as_ref().filter(|_| end.is_none()).is_some_and(is_last_batch) && !survey.has_damaged_bytes() {
+        if !torn.as_ref().filter(|_| end.is_none()).is_some_and(is_last_batch) && !is_damaged {
             return Ok(torn.is_none());
         }
         let end = end.filter(|_| torn.is_none());
@@ -207,7 +225,11 @@ impl LogLoader<'_> {
         let pieces = rewrite.finish(&survey, gap.as_ref().map(|gap| gap.start), self.now)?;
         let ends = pieces.iter().skip(1).map(|piece| piece.base).chain(gap.map(|gap| gap.end));
         self.damage.store_gaps(self.partition_dir, |gaps| gaps.hole_ends.extend(ends))?;
-        self.damage.set_aside(self.partition_dir, &old, self.now)?;
+        if survey.has_unreadable_bytes() {
+            self.damage.set_unreadable_aside(self.partition_dir, &old, self.now)?;
+        } else {
+            self.damage.set_aside(self.partition_dir, &old, self.now)?;
+        }
         rewrite.output.keep();
         pieces.iter().rev().try_for_each(|piece| piece.rename(SWAP))?;
         self.deleted_files.renamed(old.mark_deleted()?, self.now);
@@ -217,12 +239,28 @@ impl LogLoader<'_> {
         Ok(end.is_some())
     }
 
+    /// Removes unreadable bytes at the end of the log. They cannot become a hole, because nothing tells their offsets.
+    /// Fails if they may be the only copy, or if the controller would not learn that the log may be shorter.
+    fn cut_unreadable_end(&self, survey: &mut Survey) -> io::Result<()> {
+        let window = &survey.walk.window;
+        if !matches!(survey.parts.last(), Some(Part::Garbage(bytes, _)) if window.is_unreadable(bytes)) {
+            return Ok(());
+        }
+        if self.options.clean || !self.options.is_in_sync_elsewhere {
+            let error = window.read_error.as_deref().unwrap_or_default();
+            return Err(corrupt(format!("its end is unreadable, and may have the only copy of records: {error}")));
+        }
+        survey.parts.pop();
+        Ok(())
+    }
+
     /// Removes the parts from the first damage on that a crash may have caused. Returns the positions of that damage.
     fn cut_torn_end(&self, survey: &mut Survey) -> io::Result<Option<Range<u64>>> {
         for (at, part) in survey.parts.iter().enumerate() {
             let window = &mut survey.walk.window;
             let (bytes, offset) = match part {
                 Part::Intact(_) => continue,
+                Part::Garbage(bytes, _) if window.is_unreadable(bytes) => continue,
                 Part::Mendable(bytes, base, _) => (bytes.clone(), *base),
                 Part::Garbage(bytes, missing) => (bytes.clone(), missing.start),
             };
@@ -243,6 +281,12 @@ impl LogLoader<'_> {
         }
         Ok(None)
     }
+}
+
+/// An append to a block that the disk cannot read would fail, and the log directory with it.
+fn has_readable_end(segment: &Segment) -> io::Result<bool> {
+    let Some(last) = segment.size().checked_sub(1) else { return Ok(true) };
+    Ok(unless_corrupt(segment.file()?.read_at(&mut [0], last))?.is_some())
 }
 
 fn is_zero(window: &mut Window, bytes: Range<u64>) -> io::Result<bool> {

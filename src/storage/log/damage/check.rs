@@ -82,7 +82,7 @@ impl Log {
             let is_unlinked = own.is_none();
             let file = if is_unlinked { unless_corrupt(segment.file_uncached())? } else { own };
             let mut window = Window::new(file, size);
-            let is_foreign = matches!(window.bytes(16..17)?, [0 | 1])
+            let is_foreign = matches!(window.bytes_or_nothing(16..17)?, [0 | 1])
                 && unless_corrupt(starts_with_old_message(&segment))? == Some(true);
             let producers = self.producers_before(segment.base, snapshot)?;
             let is_compacted =
@@ -123,6 +123,12 @@ impl Log {
     pub(super) fn read_snapshot(&self, offset: Offset) -> io::Result<Option<Producers>> {
         match self.partition_dir.open(&files::name(offset, SNAPSHOT), host::fs::read) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+            Err(error) if host::fs::is_unreadable(&error) => {
+                if let Some((segment, _)) = self.segment_with(offset) {
+                    segment.note_unreadable(&error);
+                }
+                Ok(None)
+            }
             bytes => Ok(Producers::from_snapshot(&bytes?, offset, Timestamp(0), i64::MAX).ok()),
         }
     }

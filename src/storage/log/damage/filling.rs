@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::SeqCst;
 
 use model::batch::{Batch, BatchBuilder, BatchSettings, Batches, empty_batch_header};
 use model::{LeaderEpoch, Offset, Timestamp};
@@ -24,6 +25,8 @@ pub struct Filling {
     missing: Range<Offset>,
     aborted: AbortedCheck,
     other_epochs: Vec<(LeaderEpoch, Range<Offset>)>,
+    /// True if a batch has a producer id.
+    has_producers: bool,
     output: Output,
     no_cleaning: NoCleaning,
     now: Timestamp,
@@ -58,7 +61,17 @@ impl Log {
         drop(writer);
         let aborted = AbortedCheck::new(self.transactions_before(from, snapshot)?, true, &[]);
         let (log, other_epochs) = (self.clone(), Vec::new());
-        Ok(Filling { log, empty, missing: offsets, aborted, other_epochs, output, no_cleaning, now })
+        Ok(Filling {
+            log,
+            empty,
+            missing: offsets,
+            aborted,
+            other_epochs,
+            has_producers: false,
+            output,
+            no_cleaning,
+            now,
+        })
     }
 
     /// Returns the producer state at `base` at any cost, and without the batches of earlier holes.
@@ -94,6 +107,7 @@ impl Filling {
                     return Err(CleanError::Uncleanable(format!("the batch at {} is not in the hole", offsets.start)));
                 }
                 this.missing.start = offsets.end;
+                this.has_producers |= batch.producer_id().0 >= 0;
                 // Epochs that were rebuilt from the log begin behind a hole at its start.
                 let is_unknown = this.log.epochs.read().earliest().is_some_and(|(first, from)| {
                     offsets.start.max(this.log.start_offset()) < from && (LeaderEpoch(0)..=first).contains(&epoch)
@@ -131,12 +145,14 @@ impl Filling {
             let next = log.segment_with(rest.end).filter(|_| this.aborted.has_open_transactions());
             next.inspect(|(segment, _)| segment.condition.lock().is_suspect = true);
             // The cleaner may have removed these transactions from the indexes, together with their records.
-            if this.aborted.has_open_transactions() && !log.is_dense() {
+            let may_lack_aborted = this.aborted.has_open_transactions() && !log.is_dense();
+            let was_given_up = this.has_producers && log.damage.may_have_replayed_holes.load(SeqCst);
+            if may_lack_aborted || was_given_up {
                 log.damage.doubt_producers(&log.partition_dir, this.empty.base)?;
             }
             this.output.swap_in(log, vec![this.empty.clone()], &new, this.no_cleaning.generation)?;
             log.note_repair();
-            Ok(())
+            Ok(log.retire_unreadable_files()?)
         })
     }
 

@@ -122,7 +122,7 @@ impl Log {
     }
 
     /// Returns true if a segment may end before `offsets` without having lost records. Does not wait for the disk.
-    pub(in crate::log) fn may_lack(&self, offsets: Range<Offset>) -> bool {
+    pub fn may_lack(&self, offsets: Range<Offset>) -> bool {
         self.damage.gaps.lock().explains(&offsets)
     }
 

@@ -78,6 +78,8 @@ impl Log {
     /// Begins with the first suspect segment, if there is one. Blocks on the disk.
     pub fn begin_mending(self: &Arc<Self>, now: Timestamp) -> Result<Option<Mending>, CleanError> {
         let Some(segment) = self.first_suspect() else { return Ok(None) };
+        // The segment's watcher cannot do this, and the holes that are to come must count.
+        self.damage.may_exist.store(true, SeqCst);
         Ok(Some(Mending { check: self.begin_check(segment.base, Source::PageCache)?, rewrite: None, part: None, now }))
     }
 }
@@ -138,8 +140,13 @@ impl Mending {
         }
         if !self.check.needs_rewrite() && !segment.condition.lock().must_be_rewritten {
             segment.set_missing_from(self.check.missing_from());
-            segment.condition.lock().is_suspect = false;
-            self.part.inspect(|_| log.note_repair());
+            let mut condition = segment.condition.lock();
+            condition.is_suspect = false;
+            let had_read_error = std::mem::take(&mut condition.had_read_error);
+            drop(condition);
+            if had_read_error || self.part.is_some() {
+                log.note_repair();
+            }
             return Ok(MendingStep::Done(self.part.map(|part| Mended {
                 segment: segment.base,
                 part,
@@ -172,7 +179,9 @@ impl Mending {
         }
         // The new `.txnindex` may lack the beginning of a transaction.
         log.doubt_producers((self.check.lacks_producers && survey.has_wrong_aborted(true)).then_some(old.base))?;
-        if has_damaged_bytes {
+        if survey.has_unreadable_bytes() {
+            log.damage.set_unreadable_aside(&log.partition_dir, old, now)?;
+        } else if has_damaged_bytes {
             log.damage.set_aside(&log.partition_dir, old, now)?;
         }
         rewrite.output.swap_in(log, vec![old.clone()], &pieces, no_cleaning.generation)?;
@@ -215,6 +224,7 @@ impl Rewrite {
         config: &LogConfig,
         now: Timestamp,
     ) -> io::Result<Self> {
+        dir.disk.read_errors.check()?;
         let output = Output::begin(dir, survey.segment.base, config.index_interval_bytes, MAX_POSITION, now)?;
         Ok(Self { output, left: survey.parts.iter().cloned().collect(), next: survey.segment.base })
     }

@@ -103,6 +103,7 @@ impl Log {
         if let Some(earlier) = advance(&mut producers, &all, base, |_| Ok(()))? {
             return Ok(self.doubt_producers(Some(earlier))?);
         }
+        self.damage.may_have_replayed_holes.fetch_or(!self.holes().is_empty(), SeqCst);
         let mut lacks_deleted = from < base;
         for (at, segment) in segments.iter().enumerate() {
             if lacks_deleted {

@@ -138,6 +138,11 @@ impl Survey {
         Ok(())
     }
 
+    /// Returns true if the disk has refused bytes, which may be good all the same.
+    pub(super) fn has_unreadable_bytes(&self) -> bool {
+        self.walk.window.read_error.is_some()
+    }
+
     pub(super) fn has_damaged_bytes(&self) -> bool {
         self.parts.iter().any(|part| !matches!(part, Part::Intact(_)))
     }

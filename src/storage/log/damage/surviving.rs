@@ -38,6 +38,7 @@ pub(crate) fn for_each_surviving(
                 Batch::first(&mended(walk.window.bytes(bytes)?, base, epoch)).iter().for_each(&mut visit);
             }
             Found::Garbage(_) if walk.next < recovery_point => {}
+            Found::Garbage(bytes) if walk.window.is_unreadable(&bytes) => {}
             Found::Garbage(bytes) => {
                 if walk.next >= high_watermark || may_be_unwritten(&mut walk.window, bytes, walk.next)? {
                     return Ok(false);

@@ -218,7 +218,7 @@ impl Walk {
         if !(HEADER..=MAX_MENDED_BYTES).contains(&(bytes.end - bytes.start)) {
             return Ok(None);
         }
-        Ok(Intact::of(&framed(self.window.bytes(bytes.clone())?), bytes.end))
+        Ok(Intact::of(&framed(self.window.bytes_or_nothing(bytes.clone())?), bytes.end))
     }
 
     /// Returns the position of the first batch after the damaged one at `position`, or the end of the segment.

@@ -1,5 +1,6 @@
-//! Reads batches from a segment in which any byte may be wrong.
+//! Reads batches from a segment in which any byte may be wrong or unreadable.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::ops::Range;
 use std::sync::Arc;
@@ -12,6 +13,10 @@ use model::{LeaderEpoch, Offset};
 const READ_BYTES: u64 = 256 << 10;
 /// The size up to which damaged bytes are tried as one batch with a wrong length.
 pub(super) const MAX_MENDED_BYTES: u64 = 16 << 20;
+/// The unit in which bytes count as unreadable.
+const BLOCK: u64 = UNCACHED_ALIGNMENT as u64;
+/// More unreadable bytes in one segment are a failure of the disk. The page cache can refuse 2 MiB for one bad sector.
+const MAX_UNREADABLE_BYTES: u64 = 8 << 20;
 pub(super) const MAGIC_AT: usize = LEADER_EPOCH_AT + 4;
 pub(super) const HEADER: u64 = HEADER_LENGTH as u64;
 
@@ -44,11 +49,24 @@ pub(super) struct Window {
     /// The part of `buffer` that has the file's bytes from `buffered_from` on.
     filled: Range<usize>,
     buffered_from: u64,
+    /// The positions of the blocks that the disk has refused. They are not read again, and no batch in them is intact.
+    unreadable: BTreeSet<u64>,
+    /// The last such error, which names the file.
+    pub(super) read_error: Option<String>,
 }
 
 impl Window {
     pub(super) fn new(file: Option<Arc<File>>, size: u64) -> Self {
-        Self { file, size, wanted_end: size, buffer: Vec::new(), filled: 0..0, buffered_from: 0 }
+        Self {
+            file,
+            size,
+            wanted_end: size,
+            buffer: Vec::new(),
+            filled: 0..0,
+            buffered_from: 0,
+            unreadable: BTreeSet::new(),
+            read_error: None,
+        }
     }
 
     /// Returns another window on the same file.
@@ -56,15 +74,35 @@ impl Window {
         Self::new(self.file.clone(), self.size)
     }
 
-    /// Returns the bytes at `positions`; fewer if the file ends before.
+    /// Returns the bytes at `positions`; fewer if the file ends before. Fails if any is unreadable.
     pub(super) fn bytes(&mut self, positions: Range<u64>) -> io::Result<&[u8]> {
+        let place = self.load(positions.clone())?;
+        if self.is_unreadable(&positions) {
+            return Err(host::fs::unreadable(self.read_error.clone().unwrap_or_default()));
+        }
+        Ok(&self.buffer[place])
+    }
+
+    /// As [`Window::bytes`], but returns nothing if any is unreadable.
+    pub(super) fn bytes_or_nothing(&mut self, positions: Range<u64>) -> io::Result<&[u8]> {
+        let place = self.load(positions.clone())?;
+        Ok(if self.is_unreadable(&positions) { &[] } else { &self.buffer[place] })
+    }
+
+    /// Returns true if the disk has refused one of these bytes.
+    pub(super) fn is_unreadable(&self, positions: &Range<u64>) -> bool {
+        let first_block = positions.start - positions.start % BLOCK;
+        !positions.is_empty() && self.unreadable.range(first_block..positions.end).next().is_some()
+    }
+
+    /// Returns the place of `positions` in the buffer, where unreadable blocks are zeros.
+    fn load(&mut self, positions: Range<u64>) -> io::Result<Range<usize>> {
         let (start, end) = (positions.start, positions.end.min(self.size).max(positions.start));
         if start < self.buffered_from || end > self.buffered_from + self.filled.len() as u64 {
             self.fill(start..end.max(self.wanted_end.min(start + READ_BYTES)))?;
         }
-        let filled = &self.buffer[self.filled.clone()];
-        let within = |position: u64| ((position - self.buffered_from) as usize).min(filled.len());
-        Ok(&filled[within(start)..within(end)])
+        let within = |position: u64| self.filled.end.min(self.filled.start + (position - self.buffered_from) as usize);
+        Ok(within(start)..within(end))
     }
 
     fn fill(&mut self, positions: Range<u64>) -> io::Result<()> {
@@ -76,9 +114,21 @@ impl Window {
         }
         let start = self.buffer.as_ptr().addr().wrapping_neg() % UNCACHED_ALIGNMENT;
         self.filled = start..start;
-        while let Some(file) = self.file.as_ref().filter(|_| self.filled.len() < needed) {
+        let Some(file) = self.file.clone() else { return Ok(()) };
+        let mut is_block_by_block = self.is_unreadable(&positions);
+        while self.filled.len() < needed {
             let position = self.buffered_from + self.filled.len() as u64;
-            let read = file.read_at(&mut self.buffer[self.filled.end..start + len], position)?;
+            let read = if is_block_by_block {
+                self.read_block(&file, position)?
+            } else {
+                match file.read_at(&mut self.buffer[self.filled.end..start + len], position) {
+                    Err(error) if host::fs::is_unreadable(&error) => {
+                        is_block_by_block = true;
+                        continue;
+                    }
+                    read => read?,
+                }
+            };
             self.filled.end += read;
             if read == 0 || (self.filled.len() < needed && position + read as u64 >= file.len()?) {
                 break;
@@ -87,9 +137,29 @@ impl Window {
         Ok(())
     }
 
+    /// Reads the rest of the block with `position` into the buffer, or puts zeros there. Returns the number of bytes.
+    fn read_block(&mut self, file: &File, position: u64) -> io::Result<usize> {
+        let block = position - position % BLOCK;
+        let rest = &mut self.buffer[self.filled.end..][..(block + BLOCK - position) as usize];
+        if !self.unreadable.contains(&block) {
+            let error = match file.read_at(rest, position) {
+                Err(error) if host::fs::is_unreadable(&error) => error,
+                read => return read,
+            };
+            if self.unreadable.len() as u64 * BLOCK >= MAX_UNREADABLE_BYTES {
+                let mib = MAX_UNREADABLE_BYTES >> 20;
+                return Err(io::Error::other(format!("over {mib} MiB of a segment are unreadable: {error}")));
+            }
+            self.unreadable.insert(block);
+            self.read_error = Some(error.to_string());
+        }
+        rest.fill(0);
+        Ok(rest.len())
+    }
+
     /// Returns where the batch at `position` claims to end, if that is possible.
     pub(super) fn end_of_batch(&mut self, position: u64) -> io::Result<Option<u64>> {
-        let head = self.bytes(position..position + HEADER)?;
+        let head = self.bytes_or_nothing(position..position + HEADER)?;
         let length = head.get(8..).and_then(<[u8]>::first_chunk).map_or(0, |length| u32::from_be_bytes(*length));
         let end = position + LOG_OVERHEAD as u64 + u64::from(length);
         Ok((position + HEADER..=self.size).contains(&end).then_some(end))
@@ -97,7 +167,7 @@ impl Window {
 
     /// Returns the base offset at `position`, if the bytes there have a batch's magic byte and a possible length.
     pub(super) fn claimed_base(&mut self, position: u64) -> io::Result<Option<Offset>> {
-        let head = self.bytes(position..position + HEADER)?;
+        let head = self.bytes_or_nothing(position..position + HEADER)?;
         let base = head.first_chunk().filter(|_| head.get(MAGIC_AT) == Some(&2)).map(|it| i64::from_be_bytes(*it));
         Ok(self.end_of_batch(position)?.and(base).map(Offset))
     }
@@ -107,7 +177,7 @@ impl Window {
         if end - position > MAX_MENDED_BYTES && !self.has_right_checksum(position..end)? {
             return Ok(None);
         }
-        Ok(Intact::of(self.bytes(position..end)?, end))
+        Ok(Intact::of(self.bytes_or_nothing(position..end)?, end))
     }
 
     /// Returns the first intact batch that begins within `positions` and `offsets`, and its position.
@@ -122,7 +192,8 @@ impl Window {
         };
         let mut at = positions.start;
         while at < positions.end && at + HEADER <= self.size {
-            let Some(skipped) = self.bytes(at..at + READ_BYTES / 4)?.windows(MAGIC_AT + 1).position(is_header) else {
+            let place = self.load(at..at + READ_BYTES / 4)?;
+            let Some(skipped) = self.buffer[place].windows(MAGIC_AT + 1).position(is_header) else {
                 at += READ_BYTES / 4 - MAGIC_AT as u64;
                 continue;
             };
@@ -138,9 +209,10 @@ impl Window {
     /// Checks a batch in pieces, so that a damaged length reserves no memory.
     fn has_right_checksum(&mut self, batch: Range<u64>) -> io::Result<bool> {
         let covered = batch.start + MAGIC_AT as u64 + 5;
-        let (stored, mut computed) = (self.bytes(covered - 4..covered)?.to_vec(), 0);
+        let (stored, mut computed) = (self.bytes_or_nothing(covered - 4..covered)?.to_vec(), 0);
         for at in (covered..batch.end).step_by(READ_BYTES as usize) {
-            computed = model::batch::crc32c_append(computed, self.bytes(at..batch.end.min(at + READ_BYTES))?);
+            computed =
+                model::batch::crc32c_append(computed, self.bytes_or_nothing(at..batch.end.min(at + READ_BYTES))?);
         }
         Ok(stored == computed.to_be_bytes())
     }

@@ -1,5 +1,7 @@
 //! Whatever happens to one file of a log, a check finds it, and a repair gives the same batches back.
 
+mod unreadable;
+
 use std::path::PathBuf;
 use std::sync::Arc;
 

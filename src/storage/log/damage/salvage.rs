@@ -1,0 +1,133 @@
+//! Reads the records of a hole from the file that had them, in case the disk's error has passed.
+//!
+//! Such a file may be their only copy. It is kept, and asked like another replica, for as long as the log has a hole.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::ops::Range;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use host::clock::{Instant, monotonic};
+use host::fs::File;
+use model::Offset;
+use model::batch::Batch;
+
+use super::survey::STEP_BYTES;
+use super::walk::{Expected, Found, Walk};
+use super::window::Window;
+use crate::log::error::corrupt;
+use crate::log::{Log, files};
+
+/// For this long, the error is expected to pass, and the records do not count as lost.
+const GRACE_MS: u64 = 20_000;
+/// The longest pause between two reads of a bad sector, each of which may keep a drive busy for seconds.
+const MAX_PAUSE_MS: u64 = 3_600_000;
+
+/// What the files that were unreadable have at the start of a hole.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Salvaged {
+    /// Intact batches. They may be from before a truncation.
+    Batches(Bytes),
+    /// Nothing yet, because of this error.
+    NotYet(String),
+    /// Nothing below this offset.
+    MissingUpto(Offset),
+}
+
+/// What spares the disk from reading the same bytes again and again.
+#[derive(Debug, Default)]
+pub(super) struct Progress {
+    /// For a file and a wanted offset: the position of a batch at or before it, and the offset after the one before.
+    bookmarks: BTreeMap<(String, Offset), (u64, Offset)>,
+    misses: BTreeMap<Offset, Miss>,
+}
+
+#[derive(Clone, Debug)]
+struct Miss {
+    first: Instant,
+    last: Instant,
+    /// The next offset that some file has.
+    resume: Offset,
+    error: Option<String>,
+}
+
+impl Miss {
+    fn is_due(&self) -> bool {
+        self.last.elapsed_ms() >= (self.last.ms_since(self.first) / 4).min(MAX_PAUSE_MS)
+    }
+
+    fn answer(&self) -> Salvaged {
+        match &self.error {
+            Some(error) if self.last.ms_since(self.first) < GRACE_MS => Salvaged::NotYet(error.clone()),
+            _ => Salvaged::MissingUpto(self.resume),
+        }
+    }
+}
+
+impl Log {
+    /// Looks for the first of `offsets` in [`Log::unreadable_files`]. Blocks on the disk.
+    pub fn salvage(&self, offsets: Range<Offset>) -> Salvaged {
+        let earlier = self.damage.salvage.lock().misses.get(&offsets.start).cloned();
+        if let Some(miss) = &earlier
+            && !miss.is_due()
+        {
+            return miss.answer();
+        }
+        let first = earlier.map_or(monotonic(), |miss| miss.first);
+        let mut miss = Miss { first, last: monotonic(), resume: offsets.end, error: None };
+        let mut files = self.unreadable_files();
+        files.sort();
+        for file in files.iter().rev() {
+            match self.read_aside(&file.name, &offsets, &mut miss) {
+                Ok(batches) if batches.is_empty() => {}
+                Ok(batches) => {
+                    tracing::info!(dir = %self.dir().display(), file = file.name, "a file that was unreadable has missing records");
+                    return Salvaged::Batches(batches.into());
+                }
+                Err(error) => miss.error = Some(error.to_string()),
+            }
+        }
+        self.damage.salvage.lock().misses.insert(offsets.start, miss.clone());
+        miss.answer()
+    }
+
+    /// Returns about a megabyte of the batches from `offsets.start` on. If there is none, `miss` learns why.
+    fn read_aside(&self, name: &str, offsets: &Range<Offset>, miss: &mut Miss) -> io::Result<Vec<u8>> {
+        let mut batches = Vec::new();
+        let Some((base, _)) = files::parse(name) else { return Ok(batches) };
+        if base > offsets.start {
+            miss.resume = miss.resume.min(base);
+            return Ok(batches);
+        }
+        let key = (name.to_owned(), offsets.start);
+        let mut bookmark = self.damage.salvage.lock().bookmarks.get(&key).copied().unwrap_or((0, base));
+        let file = self.partition_dir.open(name, File::open_read)?;
+        let size = file.len()?;
+        // The caller compares the leader epochs, so the walk must not correct them.
+        let expected = Expected { end: None, epochs: Default::default(), ..self.expected_upto(offsets.end) };
+        let mut walk = Walk::new(Window::new(Some(Arc::new(file)), size), expected, bookmark.0, bookmark.1);
+        while let Some(found) = walk.advance(&[])? {
+            let Found::Batch(place) = found else { continue };
+            if walk.next > offsets.start {
+                let bytes = walk.window.bytes(place.clone())?;
+                let batch_base = Batch::first(bytes).map_err(corrupt)?.base_offset();
+                // A gap that damage has left must not pass for one of compaction.
+                let follows_damage = place.start != bookmark.0;
+                if follows_damage && batch_base > offsets.start {
+                    miss.resume = miss.resume.min(batch_base);
+                    break;
+                }
+                batches.extend_from_slice(bytes);
+            }
+            bookmark = (walk.position, walk.next);
+            if walk.next >= offsets.end || batches.len() as u64 >= STEP_BYTES {
+                break;
+            }
+        }
+        let next_wanted = offsets.start.max(bookmark.1);
+        self.damage.salvage.lock().bookmarks.insert((key.0, next_wanted), bookmark);
+        miss.error = walk.window.read_error.or(miss.error.take());
+        Ok(batches)
+    }
+}
