@@ -133,14 +133,15 @@ impl Running {
         };
         let (metadata, local_node, endpoints) = if config.is_controller {
             let endpoints = listeners::advertised_controller(&config, &bound_controller)?;
-            let new_controller = controller_factory(&config, &cluster_id);
             let advertised = (endpoints.as_slice(), &*controller_addresses);
-            let quorum = directories::quorum(&config, &logs, advertised, new_controller);
+            let open = || directories::quorum(&config, &logs, advertised, controller_factory(&config, &cluster_id));
+            let quorum = directories::open_or_copy_anew(&config, &logs, &controller_addresses, open);
             let quorum = Arc::new(quorum.await.context("the metadata cannot be read")?);
             let local_node = controller_node(Some(quorum.clone()), (quorum.watch(), quorum.watch_status()));
             (Metadata::Voter(quorum), local_node, endpoints)
         } else {
-            let observer = directories::observer(&config, &logs, controller_addresses.clone());
+            let open = || directories::observer(&config, &logs, controller_addresses.clone());
+            let observer = directories::open_or_copy_anew(&config, &logs, &controller_addresses, open);
             let observer = observer.await.context("the metadata cannot be read")?;
             let local_node = controller_node(None, (observer.watch(), observer.watch_status()));
             (Metadata::Observer(observer), local_node, Vec::new())

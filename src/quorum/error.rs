@@ -6,7 +6,6 @@ use std::path::{Path, PathBuf};
 use model::batch::BatchError;
 use model::{DirectoryId, NodeId, Offset};
 use storage::dirs::LockError;
-use storage::log::OpenError;
 use storage::meta_properties::MetaPropertiesError;
 
 use crate::files::batches::Damaged;
@@ -129,11 +128,12 @@ pub enum StartError {
 }
 
 impl StartError {
-    /// Returns true if the content of a file is wrong.
+    /// Returns true if the content of a file is wrong or unreadable.
     pub(crate) fn is_damage(&self) -> bool {
         match self {
-            Self::Io(error) => error.kind() == io::ErrorKind::InvalidData,
-            Self::Log(LogError::Open(error)) => matches!(error, OpenError::Corrupt(_) | OpenError::Metadata(..)),
+            Self::Io(error) => error.kind() == io::ErrorKind::InvalidData || host::fs::is_unreadable(error),
+            Self::Snapshot(SnapshotError::Io(error)) => host::fs::is_unreadable(error),
+            Self::Log(error) => error.is_damage(),
             // A record with a right checksum that cannot be read is from a newer release, and is in every copy.
             Self::Damaged(damage) | Self::Snapshot(SnapshotError::Damaged(_, damage)) => {
                 matches!(damage, Damaged::Batch(..))

@@ -30,6 +30,7 @@ use crate::state::change_history::ChangeHistory;
 use crate::state::metadata_state_machine::AppliedImage;
 use crate::state::publisher::ImagePublisher;
 use crate::status::Status;
+use crate::voter::describe::Description;
 
 use error::ObserverFailure;
 use fetcher::Fetcher;
@@ -61,6 +62,11 @@ pub trait MetadataSource: Send + Sync + 'static {
     /// may then belong to a second cluster with the same id.
     fn confirm_leader(&self) -> SourceFuture<'_, bool> {
         Box::pin(async { Ok(true) })
+    }
+
+    /// Asks the controller that has responded last for the state of the voters.
+    fn describe(&self) -> SourceFuture<'_, Description> {
+        Box::pin(async { Err(io::ErrorKind::Unsupported.into()) })
     }
 
     /// Forgets the controller that has responded last, and its epoch.

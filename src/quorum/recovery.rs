@@ -6,10 +6,13 @@
 //! 4. [`restore`] puts that metadata on a node, as a snapshot in Kafka's format.
 //!
 //! The steps run on different machines, so they pass on [`Archive`]s. Their errors are sentences for the operator.
+//!
+//! If only one node's copy is damaged, that node calls [`set_damaged_copy_aside`] as it starts.
 
 mod archive;
 mod backup;
 mod copy;
+mod damaged;
 mod node;
 mod partitions;
 mod rebuild;
@@ -20,6 +23,7 @@ mod verify;
 
 pub use archive::Archive;
 pub use backup::backup;
+pub use damaged::set_damaged_copy_aside;
 pub use node::{StoppedNode, restore, salvage};
 pub use rebuild::{Choices, rebuild};
 pub use verify::verify;

@@ -113,6 +113,8 @@ pub struct MetadataLogConfig {
     pub retention_bytes: i64,
     /// `metadata.max.retention.ms` of snapshots; negative for no limit.
     pub retention_ms: i64,
+    /// The time between two checks of the log and the snapshots; 0 for none.
+    pub scrub_interval_ms: u64,
 }
 
 impl Default for MetadataLogConfig {
@@ -125,6 +127,7 @@ impl Default for MetadataLogConfig {
             snapshot_interval_ms: 60 * 60 * 1000,
             retention_bytes: 100 * 1024 * 1024,
             retention_ms: WEEK_MS,
+            scrub_interval_ms: 60 * 60 * 1000,
         }
     }
 }

@@ -1,6 +1,7 @@
 //! Formats and opens the log directories of a node, and opens its metadata log.
 
 mod company;
+mod damaged_metadata;
 
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
@@ -19,6 +20,8 @@ use quorum::{
 use security::add_scram::NewUser;
 use storage::manager::{LogManager, LogManagerConfig};
 use storage::meta_properties::MetaProperties;
+
+pub use damaged_metadata::open_or_copy_anew;
 
 /// Options of [`format()`], named after those of `kafka-storage format`.
 #[derive(Clone, Debug, Default)]
@@ -256,6 +259,8 @@ fn log_config(config: &NodeConfig) -> MetadataLogConfig {
         snapshot_interval_ms: kraft.metadata_max_snapshot_interval_ms.max(0) as u64,
         retention_bytes: kraft.metadata_max_retention_bytes,
         retention_ms: kraft.metadata_max_retention_ms,
+        scrub_interval_ms: (config.healing.scrub_interval_ms.max(0) as u64)
+            .min(MetadataLogConfig::default().scrub_interval_ms),
     }
 }
 

@@ -1,6 +1,7 @@
 //! Tests of whole nodes, over their sockets.
 
 mod authentication;
+mod bad_sectors;
 mod client_quotas;
 mod cluster;
 mod damage;

@@ -11,11 +11,15 @@ use kafka_protocol::messages::fetch_response::{LeaderIdAndEpoch, NodeEndpoint, P
 use kafka_protocol::messages::fetch_snapshot_request::{
     PartitionSnapshot, SnapshotId as RequestedSnapshotId, TopicSnapshot,
 };
-use kafka_protocol::messages::{BrokerId, FetchRequest, FetchResponse, FetchSnapshotRequest};
-use model::{DirectoryId, ErrorCode, LeaderEpoch, NodeId, Offset, Uuid};
+use kafka_protocol::messages::{
+    BrokerId, DescribeQuorumRequest, FetchRequest, FetchResponse, FetchSnapshotRequest, describe_quorum_request,
+    describe_quorum_response,
+};
+use model::{DirectoryId, ErrorCode, LeaderEpoch, NodeId, Offset, Timestamp, Uuid};
 use parking_lot::Mutex;
 use quorum::{
-    Fetched, MetadataFetch, MetadataFetchResponse, MetadataSource, SnapshotChunk, SnapshotId, SourceFuture, Voter,
+    Description, Fetched, MetadataFetch, MetadataFetchResponse, MetadataSource, SnapshotChunk, SnapshotId,
+    SourceFuture, Voter, VoterState,
 };
 use requests::text::text;
 
@@ -218,6 +222,16 @@ fn address(endpoint: &NodeEndpoint) -> Option<(String, u16)> {
     Some((endpoint.host.to_string(), port))
 }
 
+fn voter_state(replica: &describe_quorum_response::ReplicaState) -> VoterState {
+    VoterState {
+        id: NodeId(replica.replica_id.0),
+        directory_id: Uuid(replica.replica_directory_id),
+        log_end: Offset(replica.log_end_offset),
+        last_fetch: Timestamp(replica.last_fetch_timestamp),
+        last_caught_up: Timestamp(replica.last_caught_up_timestamp),
+    }
+}
+
 impl MetadataSource for MetadataFetcher {
     fn set_voters(&self, voters: &[Voter]) {
         self.addresses.set_voters(voters);
@@ -240,6 +254,27 @@ impl MetadataSource for MetadataFetcher {
                 }
             }
             Ok(is_followed || is_alone)
+        })
+    }
+
+    fn describe(&self) -> SourceFuture<'_, Description> {
+        Box::pin(async move {
+            let topic = describe_quorum_request::TopicData::default()
+                .with_topic_name(text(model::CLUSTER_METADATA.to_owned()).into())
+                .with_partitions(vec![describe_quorum_request::PartitionData::default()]);
+            let response = self.call(&DescribeQuorumRequest::default().with_topics(vec![topic])).await?;
+            let partition = response.topics.first().and_then(|topic| topic.partitions.first());
+            let partition = partition.ok_or_else(|| self.to_error(response.error_code))?;
+            if partition.error_code != 0 {
+                return Err(self.to_error(partition.error_code));
+            }
+            Ok(Description {
+                leader: NodeId(partition.leader_id.0),
+                epoch: LeaderEpoch(partition.leader_epoch),
+                high_watermark: Offset(partition.high_watermark),
+                voters: partition.current_voters.iter().map(voter_state).collect(),
+                observers: partition.observers.iter().map(voter_state).collect(),
+            })
         })
     }
 

@@ -1,11 +1,12 @@
 //! The metadata log `__cluster_metadata-0`, stored like any partition's log (`KafkaRaftLog`).
 
 use std::path::Path;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use model::batch::{Batch, BatchError, Batches};
 use model::{LeaderEpoch, Offset, Timestamp, Uuid};
-use storage::log::{AppendError, Log, LogConfig, OpenError, OpenOptions, ReadError, StorageError};
+use storage::log::{AppendError, Check, Log, LogConfig, OpenError, OpenOptions, ReadError, Source, StorageError};
 
 use super::batches::{self, Damaged, Entry};
 use crate::settings::MetadataLogConfig;
@@ -30,9 +31,21 @@ pub enum LogError {
     Storage(#[from] StorageError),
 }
 
+impl LogError {
+    /// Returns true if a file is wrong or unreadable.
+    pub(crate) fn is_damage(&self) -> bool {
+        matches!(
+            self,
+            Self::Open(OpenError::Corrupt(_) | OpenError::Metadata(..))
+                | Self::Read(ReadError::Storage(StorageError::Corrupt(_)))
+                | Self::Storage(StorageError::Corrupt(_))
+        )
+    }
+}
+
 /// The metadata log of this node.
 pub(crate) struct MetadataLog {
-    log: Log,
+    log: Arc<Log>,
 }
 
 impl MetadataLog {
@@ -51,7 +64,7 @@ impl MetadataLog {
         let options = OpenOptions { topic_id: Some(Uuid::METADATA_TOPIC), ..OpenOptions::new(dir, config) };
         let log = Log::open(options, now)?;
         log.set_high_watermark(log.end_offset());
-        Ok(Self { log })
+        Ok(Self { log: Arc::new(log) })
     }
 
     pub(crate) fn start(&self) -> Offset {
@@ -103,6 +116,11 @@ impl MetadataLog {
     /// Returns the underlying log, for reading.
     pub(crate) fn reader(&self) -> &Log {
         &self.log
+    }
+
+    /// Begins to check the segment with `offset`, as the disk has it.
+    pub(crate) fn begin_check(&self, offset: Offset) -> Result<Check, LogError> {
+        Ok(self.log.begin_check(offset, Source::Disk)?)
     }
 
     /// Reads whole batches, starting with the one that contains `from` and ending at or before `upto`. The result may

@@ -176,6 +176,13 @@ pub(crate) fn read(path: &Path, each: impl FnMut(Offset, &[u8]) -> Result<(), Da
     parse(path, &host::fs::read(path)?, each)
 }
 
+/// Checks a snapshot as the disk has it. Returns its size in bytes.
+pub(crate) fn verify(path: &Path) -> Result<u64, SnapshotError> {
+    let bytes = host::fs::read_uncached(path)?;
+    parse(path, &bytes, |_, _| Ok(()))?;
+    Ok(bytes.len() as u64)
+}
+
 /// As [`read`], from memory. `path` only names the snapshot in errors.
 pub(crate) fn parse(
     path: &Path,

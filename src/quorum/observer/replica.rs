@@ -16,10 +16,10 @@ use crate::files::mark::Mark;
 use crate::files::position::OffsetAndEpoch;
 use crate::files::quorum_state::QuorumState;
 use crate::files::snapshot::SnapshotId;
-use crate::state::cleaner;
-use crate::state::metadata_state_machine::{AppliedImage, MetadataStateMachine, uncommitted};
+use crate::state::metadata_state_machine::{AppliedImage, MetadataStateMachine, StateMachineError, uncommitted};
 use crate::state::publisher::ImagePublisher;
 use crate::state::snapshot_download::SnapshotDownload;
+use crate::state::{cleaner, scrubber};
 
 /// What identifies a batch: controllers that have lost their log use the same offsets and epochs again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -125,7 +125,20 @@ impl LogReplica {
         state_machine.append_uncommitted(&batches)?;
         // The leader found no divergence at the fetch position, so the local log matches the leader's. All local
         // records below the leader's high watermark are therefore committed.
-        let has_applied = state_machine.commit_upto(committed).map_err(|error| {
+        let before = state_machine.mark().position;
+        let mut result = state_machine.commit_upto(committed);
+        if let Err(StateMachineError::Log(error)) = &result
+            && error.is_damage()
+        {
+            // The leader has all records that are not applied yet, so they can be fetched again.
+            drop(state_machine);
+            let is_renewed = scrubber::renew_now(&self.state_machine, error.to_string());
+            state_machine = self.state_machine.lock();
+            if is_renewed {
+                result = Ok(state_machine.mark().position != before);
+            }
+        }
+        let has_applied = result.map_err(|error| {
             // An unsupported feature level allows records that cannot be decoded, so name the feature if there is one.
             let levels = crate::state::load::check_levels(state_machine.image());
             levels.map_or_else(ObserverFailure::Unsupported, |()| error.into())

@@ -20,16 +20,20 @@ const PAUSE: Duration = Duration::from_millis(200);
 
 /// Returns a copy with everything that was committed before the call.
 pub async fn backup(source: &dyn MetadataSource, cluster: &ClusterId) -> anyhow::Result<Outcome> {
+    let copy = fetch_all(source).await?;
+    Ok(Outcome { archive: copy.to_archive(cluster)?, notes: vec![copy.describe(clock::now())] })
+}
+
+pub(super) async fn fetch_all(source: &dyn MetadataSource) -> anyhow::Result<MetadataCopy> {
     let (mut copy, mut progressed) = (MetadataCopy::empty(), clock::monotonic());
     loop {
         match advance(source, &mut copy).await {
-            Ok(true) => break,
+            Ok(true) => return Ok(copy),
             Ok(false) => progressed = clock::monotonic(),
             Err(_) if progressed.elapsed_ms() < PATIENCE_MS => task::sleep(PAUSE).await,
             Err(error) => return Err(error).context("the metadata cannot be fetched from an active controller"),
         }
     }
-    Ok(Outcome { archive: copy.to_archive(cluster)?, notes: vec![copy.describe(clock::now())] })
 }
 
 /// Fetches once. Returns true if the copy is complete, and fails if it has not grown.

@@ -59,7 +59,8 @@ impl MetadataCopy {
         let files = host::fs::list_dir(dir)?;
         for file in files.iter().rev() {
             let Some((id, Kind::Whole)) = SnapshotId::parse(&file.name) else { continue };
-            match replay::snapshot(id, &host::fs::read(&file.path)?) {
+            let Some(bytes) = unless_unreadable(host::fs::read(&file.path), notes)? else { continue };
+            match replay::snapshot(id, &bytes) {
                 Ok(_) if id == SnapshotId::BOOTSTRAP => {}
                 Ok(applied) => {
                     copy.applied = applied;
@@ -70,11 +71,12 @@ impl MetadataCopy {
         }
         let mut highest = Offset(0);
         for file in files.iter().filter(|file| matches!(inspect::parse_file_name(&file.name), Some((_, "log")))) {
-            let (_, damage) = inspect::for_each_batch(&file.path, |_, batch| {
+            let scanned = inspect::for_each_batch(&file.path, |_, batch| {
                 highest = highest.max(batch.next_offset());
                 copy.offer(&batch).map_err(std::io::Error::other)?;
                 Ok(ControlFlow::Continue(()))
-            })?;
+            });
+            let Some((_, damage)) = unless_unreadable(scanned, notes)? else { continue };
             notes.extend(damage.map(|error| format!("left out: the end of {}: {error}", file.name)));
         }
         for proposal in journal::inspect(dir)?.entries.values().filter_map(entry::records) {
@@ -140,5 +142,15 @@ impl MetadataCopy {
         format!(
             "metadata up to offset {end} in epoch {epoch}, with {topics} topics, last written {minutes} minutes ago"
         )
+    }
+}
+
+fn unless_unreadable<T>(read: std::io::Result<T>, notes: &mut Vec<String>) -> std::io::Result<Option<T>> {
+    match read {
+        Err(error) if host::fs::is_unreadable(&error) => {
+            notes.push(format!("left out: {error}"));
+            Ok(None)
+        }
+        read => read.map(Some),
     }
 }

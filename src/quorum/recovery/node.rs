@@ -81,7 +81,7 @@ pub fn restore(node: &StoppedNode, rebuilt: &Archive) -> anyhow::Result<Option<P
 }
 
 /// Returns a new path in a log directory that Ottla and Apache Kafka neither load nor delete.
-fn ignored_path(log_dir: &Path) -> PathBuf {
+pub(super) fn ignored_path(log_dir: &Path) -> PathBuf {
     log_dir.join(format!("{METADATA_DIR}.{}-stray", host::random::uuid().0.simple()))
 }
 

@@ -26,11 +26,21 @@ pub(crate) struct Snapshots {
     /// The snapshots on disk, oldest first.
     ids: Vec<SnapshotId>,
     last: Instant,
+    /// A snapshot that another node needs, for the [`super::scrubber`] to check.
+    pub(crate) doubted: Option<SnapshotId>,
 }
 
 impl Snapshots {
     pub(crate) fn new(dir: &Path, config: &MetadataLogConfig, ids: Vec<SnapshotId>, now: Instant) -> Self {
-        Self { dir: dir.to_owned(), config: config.clone(), ids, last: now }
+        Self { dir: dir.to_owned(), config: config.clone(), ids, last: now, doubted: None }
+    }
+
+    pub(crate) fn all(&self) -> &[SnapshotId] {
+        &self.ids
+    }
+
+    pub(crate) fn scrub_interval_ms(&self) -> u64 {
+        self.config.scrub_interval_ms
     }
 
     /// Returns true if a new snapshot is due, by bytes (`metadata.log.max.record.bytes.between.snapshots`) or by time
@@ -142,9 +152,10 @@ pub(crate) async fn take_snapshot(state_machine: &Arc<Mutex<MetadataStateMachine
     Ok(true)
 }
 
-/// Removes old snapshots and segments, and flushes the log. Blocks on the disk.
+/// Looks for damage, removes old snapshots and segments, and flushes the log. Blocks on the disk.
 pub(crate) fn flush_and_clean(state_machine: &Mutex<MetadataStateMachine>) -> Result<(), LogError> {
     const OLD_SNAPSHOTS: &str = "old metadata snapshots";
+    super::scrubber::run(state_machine);
     let now = clock::now();
     let log = {
         let mut state_machine = state_machine.lock();

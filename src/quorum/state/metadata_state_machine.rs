@@ -25,6 +25,7 @@ use openraft::entry::RaftPayload;
 use super::change_history::ChangeHistory;
 use super::cleaner::Snapshots;
 use super::foreign_log;
+use super::scrubber::Scrubber;
 use crate::files::batches::{self, Damaged, Entry};
 use crate::files::control::{Control, Voter};
 use crate::files::entry::Members;
@@ -114,7 +115,9 @@ pub(crate) struct MetadataStateMachine {
     history: ChangeHistory,
     pub(crate) snapshots: Snapshots,
     /// Serializes snapshot writers, so that two of them never write the same file.
-    writing: Arc<Mutex<()>>,
+    pub(super) writing: Arc<Mutex<()>>,
+    /// Locked before `writing`, which is locked before the state machine.
+    pub(super) scrubber: Arc<Mutex<Scrubber>>,
     latest_snapshot: Option<MetadataSnapshot>,
     /// Set while the end of the log may be uncommitted.
     unconfirmed: Option<Unconfirmed>,
@@ -171,6 +174,7 @@ impl MetadataStateMachine {
             history: ChangeHistory::new(history),
             snapshots,
             writing: Arc::default(),
+            scrubber: Arc::default(),
             latest_snapshot: None,
             unconfirmed,
         }
@@ -362,6 +366,27 @@ impl MetadataStateMachine {
         self.mark = from.mark.clone();
         self.latest_snapshot = Some(from);
         Ok(())
+    }
+
+    /// Replaces the log and all snapshots by a snapshot of the applied records, once that has been read back. The log
+    /// must be confirmed, and no transaction open.
+    pub(super) fn renew_files(&mut self, now: Timestamp) -> Result<(), StateMachineError> {
+        let snapshot = self.to_snapshot();
+        let id = snapshot.id();
+        // The bootstrap snapshot has records that are not in the image yet.
+        if id.end > Offset(0) {
+            snapshot.write(&self.dir, now)?;
+            let verified = snapshot::verify(&self.dir.join(id.file_name()));
+            if verified.is_err() && !self.snapshots.has(id) {
+                snapshot::remove(&self.dir, id)?;
+            }
+            verified?;
+            self.snapshots.add(id);
+        }
+        self.log.restart_at(id.end, now)?;
+        self.log.flush()?;
+        self.bytes_since_snapshot = 0;
+        Ok(self.snapshots.remove_before(&self.dir, id)?)
     }
 
     /// Returns the end offset and last epoch of the log on disk; see [`log_end`].

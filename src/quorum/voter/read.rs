@@ -61,7 +61,7 @@ impl Quorum {
                 return result(Fetched::Diverging { epoch: epoch_end.epoch, end: epoch_end.end });
             }
         }
-        let bytes = log.reader().read(from, max_bytes, high_watermark, true).and_then(|slice| Ok(slice.read_all()?));
+        let bytes = log.reader().read_checked(from..high_watermark, max_bytes).and_then(|slice| Ok(slice.read_all()?));
         result(Fetched::Batches(bytes.map_err(|e| StateMachineError::from(LogError::Read(e)))?))
     }
 
@@ -73,10 +73,11 @@ impl Quorum {
     /// Reads a chunk of a snapshot. Blocks on the disk.
     pub fn fetch_snapshot(&self, id: SnapshotId, position: u64, max_bytes: usize) -> Result<SnapshotChunk, FetchError> {
         let dir = {
-            let state_machine = self.parts.state_machine.lock();
+            let mut state_machine = self.parts.state_machine.lock();
             if !state_machine.snapshots.has(id) {
                 return Err(FetchError::NoSnapshot);
             }
+            state_machine.snapshots.doubted = Some(id);
             state_machine.dir().to_owned()
         };
         debug_assert!(dir.ends_with(METADATA_DIR));

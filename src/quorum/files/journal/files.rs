@@ -185,7 +185,15 @@ pub(crate) struct Inspection {
 pub(crate) fn inspect(dir: &Path) -> io::Result<Inspection> {
     let mut found = Inspection::default();
     for (_, path) in names(dir)? {
-        let (bytes, mut at) = (host::fs::read(&path)?, 0);
+        let bytes = match host::fs::read(&path) {
+            Err(error) if host::fs::is_unreadable(&error) => {
+                found.damage.push((path, 0));
+                found.ends_in_damage = true;
+                continue;
+            }
+            read => read?,
+        };
+        let mut at = 0;
         while at < bytes.len() {
             let Some((Ok(chunk), len)) = whole_chunk(&bytes[at..]).map(|(body, len)| (parse(body), len)) else {
                 found.damage.push((path.clone(), at));

@@ -99,6 +99,7 @@ impl Network {
         let file =
             host::task::blocking(move || snapshot_file(&state_machine, &to_write)).await.map_err(io::Error::other);
         let file = Arc::new(file.and_then(|file| file).map_err(SendError::Local)?);
+        self.state_machine.lock().snapshots.doubted = Some(snapshot.id());
         let peers = &self.peers;
         let (mut at, mut failures) = (0, 0);
         loop {
@@ -271,6 +272,8 @@ impl RaftNetwork<Types> for PeerClient {
                     Ok(SnapshotResponse::new(theirs))
                 }
                 Err(SendError::Remote(error)) => Err(Unreachable::new(&error).into()),
+                // The scrubber replaces the file.
+                Err(SendError::Local(error)) if host::fs::is_unreadable(&error) => Err(Unreachable::new(&error).into()),
                 Err(SendError::Local(error)) => {
                     let error = StorageIOError::read_snapshot(None, AnyError::new(&error));
                     Err(openraft::StorageError::from(error).into())

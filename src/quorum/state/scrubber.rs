@@ -1,0 +1,154 @@
+//! Finds damage in the metadata log and the snapshots of a running node, and renews them from the image in memory.
+//!
+//! A node reads most of these files only when it starts, which is too late: the image is gone then.
+
+use std::path::Path;
+
+use host::clock::{self, Instant};
+use host::sync::Mutex;
+use host::troubles::{Held, Trouble};
+use model::Offset;
+use storage::log::{Check, CheckStep};
+
+use super::metadata_state_machine::MetadataStateMachine;
+use crate::files::snapshot::{self, SnapshotId};
+
+/// A round of housekeeping reads no further file or part of the log after this many bytes.
+const ROUND_BYTES: u64 = 8 << 20;
+/// A disk that needs more renewals than this in a day is left to the operator.
+const MAX_RENEWALS: usize = 3;
+const DAY_MS: u64 = 24 * 3_600_000;
+/// The pause after a renewal has failed.
+const RETRY_MS: u64 = 60_000;
+
+/// What is still to be read, and what was found.
+#[derive(Default)]
+pub(crate) struct Scrubber {
+    pass_began: Option<Instant>,
+    snapshots: Vec<SnapshotId>,
+    /// An offset of the next segment.
+    log_from: Option<Offset>,
+    check: Option<Check>,
+    damage: Option<(String, Held)>,
+    renewals: Vec<Instant>,
+    failed_at: Option<Instant>,
+}
+
+/// Does one round. Blocks on the disk.
+pub(crate) fn run(state_machine: &Mutex<MetadataStateMachine>) {
+    let scrubber = state_machine.lock().scrubber.clone();
+    let mut scrubber = scrubber.lock();
+    if scrubber.damage.is_none()
+        && let Err(cause) = scrubber.read_on(state_machine)
+    {
+        scrubber.note(state_machine, cause);
+    }
+    scrubber.renew(state_machine);
+}
+
+/// Renews the files at once, after a read has failed that the node cannot do without. Returns false if it has not.
+pub(crate) fn renew_now(state_machine: &Mutex<MetadataStateMachine>, cause: String) -> bool {
+    let scrubber = state_machine.lock().scrubber.clone();
+    let mut scrubber = scrubber.lock();
+    scrubber.note(state_machine, cause);
+    scrubber.renew_unless(state_machine, |_| false);
+    scrubber.damage.is_none()
+}
+
+impl Scrubber {
+    fn note(&mut self, state_machine: &Mutex<MetadataStateMachine>, cause: String) {
+        tracing::error!(cause, "this node's copy of the metadata is damaged");
+        let trouble = Trouble::Metadata.hold(state_machine.lock().dir().display(), &cause);
+        self.damage = Some((cause, trouble));
+    }
+
+    /// Reads the next files. The error names a damaged one.
+    fn read_on(&mut self, state_machine: &Mutex<MetadataStateMachine>) -> Result<(), String> {
+        let mut locked = state_machine.lock();
+        self.plan(&mut locked);
+        let log = locked.log().clone();
+        let dir = locked.dir().to_owned();
+        drop(locked);
+
+        let mut bytes = 0;
+        while bytes < ROUND_BYTES
+            && let Some(id) = self.snapshots.pop()
+        {
+            bytes += check_snapshot(state_machine, &dir, id)?;
+        }
+        while bytes < ROUND_BYTES
+            && let Some(from) = self.log_from.take()
+        {
+            // Damage makes a segment suspect. Other errors end the pass; the next flush shows if the disk has failed.
+            let Ok(mut check) = self.check.take().map_or_else(|| log.begin_check(from), Ok) else { break };
+            match check.step(|_| {}) {
+                Ok(CheckStep::More(read)) => {
+                    bytes += read;
+                    self.log_from = Some(from);
+                    self.check = Some(check);
+                }
+                Ok(_) => self.log_from = log.reader().sealed_segments(from).first().map(|segment| segment.next_base),
+                Err(_) => {}
+            }
+        }
+        match log.reader().first_suspect_path() {
+            Some(path) => Err(format!("{} or one of its indexes is damaged or unreadable", path.display())),
+            None => Ok(()),
+        }
+    }
+
+    /// Begins a pass if one is due, and adds a snapshot that is in doubt.
+    fn plan(&mut self, state_machine: &mut MetadataStateMachine) {
+        let interval_ms = state_machine.snapshots.scrub_interval_ms();
+        let began = *self.pass_began.get_or_insert_with(clock::monotonic);
+        if interval_ms > 0 && began.elapsed_ms() >= interval_ms && self.log_from.is_none() {
+            self.pass_began = Some(clock::monotonic());
+            self.snapshots = state_machine.snapshots.all().to_vec();
+            self.log_from = Some(state_machine.log().start());
+        }
+        self.snapshots.extend(state_machine.snapshots.doubted.take());
+    }
+
+    fn renew(&mut self, state_machine: &Mutex<MetadataStateMachine>) {
+        // Records that an observer has not applied yet may be committed, and lost by the controllers.
+        self.renew_unless(state_machine, |it| it.log().end() > it.mark().position.end);
+    }
+
+    fn renew_unless(
+        &mut self,
+        state_machine: &Mutex<MetadataStateMachine>,
+        must_wait: fn(&MetadataStateMachine) -> bool,
+    ) {
+        let Some((cause, _)) = &self.damage else { return };
+        self.renewals.retain(|at| at.elapsed_ms() < DAY_MS);
+        if self.renewals.len() >= MAX_RENEWALS || self.failed_at.is_some_and(|at| at.elapsed_ms() < RETRY_MS) {
+            return;
+        }
+        let writing = state_machine.lock().writing.clone();
+        let _writing = writing.lock();
+        let mut state_machine = state_machine.lock();
+        if state_machine.is_unconfirmed() || state_machine.in_transaction() || must_wait(&state_machine) {
+            return;
+        }
+        if let Err(error) = state_machine.renew_files(clock::now()) {
+            tracing::warn!(%error, "the damaged metadata files cannot be replaced; trying again in a minute");
+            self.failed_at = Some(clock::monotonic());
+            return;
+        }
+        tracing::warn!(cause, "replaced the damaged metadata files by a new snapshot");
+        self.renewals.push(clock::monotonic());
+        *self = Self { renewals: std::mem::take(&mut self.renewals), ..Self::default() };
+    }
+}
+
+/// Returns the number of bytes that it has read.
+fn check_snapshot(state_machine: &Mutex<MetadataStateMachine>, dir: &Path, id: SnapshotId) -> Result<u64, String> {
+    use snapshot::SnapshotError::Io;
+    match snapshot::verify(&dir.join(id.file_name())) {
+        Ok(bytes) => Ok(bytes),
+        Err(_) if !state_machine.lock().snapshots.has(id) => Ok(0),
+        // A lack of descriptors, for example, says nothing about the file.
+        Err(Io(error)) if !host::fs::is_unreadable(&error) && error.kind() != std::io::ErrorKind::NotFound => Ok(0),
+        Err(error) => Err(error.to_string()),
+    }
+}
