@@ -7,6 +7,7 @@ use crate::cluster::{Cluster, Violated};
 use crate::destination::Destination;
 use crate::invariants::Replicas;
 use crate::plan::TOPIC;
+use crate::rot::sectors::unhealed_metadata;
 use crate::site::Site;
 
 /// The time for each stage. It covers several of the longest timeouts, which are 30 seconds.
@@ -18,6 +19,7 @@ pub fn run(cluster: &mut Cluster, clients: &Arc<Clients>) -> Result<usize, Viola
     clients.enter(Phase::Calm);
     cluster.wait("the cluster does not heal", LIMIT_MS, |it| node_that_is_down(it).or_else(|| short_isr(it)))?;
     cluster.wait("damage does not heal", LIMIT_MS, damage)?;
+    cluster.wait("damage does not heal", LIMIT_MS, |it| it.nodes.iter().find_map(unhealed_metadata))?;
     cluster.wait("a client is stuck", LIMIT_MS, |_| clients.stuck())?;
     clients.enter(Phase::Ending);
     cluster.wait("a client is stuck", LIMIT_MS, |_| clients.unfinished())?;

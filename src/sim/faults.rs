@@ -54,6 +54,9 @@ enum Kind {
     BlackoutAndWipe(Crash),
     /// Damage to synced files of one partition, on up to all of its replicas.
     Rot,
+    /// Read errors in a segment of each replica of one partition, which pass.
+    PassingReadErrors,
+    UnreadableMetadata,
     /// The loss of all of a node's disks.
     Wipe,
     /// The loss of the disk that does not have the metadata log.
@@ -191,6 +194,13 @@ fn draw_storm(dice: &mut Dice, shape: &Shape) -> Vec<Fault> {
     for at in (0..faults.len()).filter(|_| shape.has_rot) {
         let at_ms = (faults[at].at_ms + dice.below(2_000)).saturating_sub(1_500).min(STORM_MS - 1);
         faults.push(Fault { at_ms, lasts_ms: 0, warning_ms: 0, kind: K::Rot, seed: dice.next_u64(), ..faults[at] });
+        if dice.one_in(3) {
+            let kind = dice.pick(&[K::PassingReadErrors, K::UnreadableMetadata]);
+            // First, because a replica has one wound at a time.
+            let at_ms = at_ms.saturating_sub(1);
+            let lasts_ms = dice.within(5_000..=15_000).min(STORM_MS - at_ms);
+            faults.push(Fault { at_ms, lasts_ms, warning_ms: 0, kind, seed: dice.next_u64(), ..faults[at] });
+        }
     }
     faults
 }
@@ -252,6 +262,11 @@ impl Fault {
             }
             Kind::Rot => {
                 rot::strike(cluster, id, self.victim, &mut dice);
+                return None;
+            }
+            Kind::PassingReadErrors => return rot::sectors::strike_for_a_while(cluster, self.victim, &mut dice),
+            Kind::UnreadableMetadata => {
+                rot::sectors::strike_metadata(cluster, id, &mut dice);
                 return None;
             }
             Kind::Wipe => cluster.node(id).wipe(),

@@ -18,6 +18,7 @@ use crate::journal::Journal;
 use crate::plan::{Crashes, INTERNAL_PARTITIONS, LOG_DIRS, STORE, Shape};
 use crate::rare::Rare;
 use crate::rot::Wound;
+use crate::rot::sectors::SpoiledMetadata;
 
 pub const CLUSTER_ID: &str = "b3R0bGEtc2ltdWxhdGlvbg";
 pub const BROKER_PORT: u16 = 9092;
@@ -57,6 +58,7 @@ pub struct Node {
     pub down_until_ms: u64,
     /// The damage to its replicas that has not healed yet.
     pub wounds: BTreeMap<Key, Wound>,
+    pub spoiled_metadata: Option<SpoiledMetadata>,
     is_controller: bool,
     has_broken_disk: bool,
     cluster_id: &'static str,
@@ -157,6 +159,7 @@ impl Node {
             starts: 0,
             down_until_ms: 0,
             wounds: BTreeMap::new(),
+            spoiled_metadata: None,
             is_controller: shape.controllers.contains(&id),
             has_broken_disk: false,
             cluster_id: shape.site.cluster_id(),
@@ -185,6 +188,7 @@ impl Node {
             return;
         }
         self.journal.tell("fault", format_args!("node {} starts", self.id));
+        self.spoiled_metadata.iter_mut().for_each(SpoiledMetadata::lift);
         self.starts += 1;
         self.down_until_ms = now + 1_000;
         self.process = Arc::new(Process { may_fail: self.has_broken_disk.into(), ..Process::default() });

@@ -35,6 +35,10 @@ events! {
     WipedInBlackout "a broker loses its disks while all nodes are down";
     Rot "a disk damages committed records";
     RotEverywhere "three replicas of a partition are damaged at once";
+    ReadRefused "a disk refuses to read a segment", logged "the disk has refused a read";
+    Salvaged "a file that was unreadable gives its records back", logged "a file that was unreadable";
+    MetadataUnreadable "a file of the metadata log becomes unreadable";
+    MetadataRenewed "damaged metadata files are replaced", logged "replaced the damaged metadata";
     DamageAtLoad "recovery keeps what follows damage", logged "a segment is damaged; keeping";
     Mended "a segment is repaired from its own batches", logged "repaired a damaged segment";
     Filled "a hole is filled from another copy", logged "repaired missing records";

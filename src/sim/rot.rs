@@ -2,6 +2,8 @@
 //!
 //! Only what a checkpoint covers is damaged. Above those, recovery cannot tell damage from a torn write.
 
+pub mod sectors;
+
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::{fmt, io};
@@ -46,6 +48,8 @@ enum Harm {
     },
     CutAt(usize),
     Deleted,
+    /// Reads of this byte fail.
+    Unreadable(u64),
 }
 
 /// Damages a partition on node `first`, and perhaps on its other replicas.
@@ -65,11 +69,12 @@ pub fn strike(cluster: &mut Cluster, first: i32, victim: Victim, dice: &mut Dice
         let mut dirs = cluster.shape.log_dirs.iter().map(|dir| Path::new(dir).join(id.to_string()));
         let Some(dir) = node.machine.inspect(|| dirs.find(|dir| fs::exists(dir))) else { continue };
         if dice.one_in(4) {
-            if let Ok(Some(path)) = node.machine.inspect(|| damage_derived_file(&dir, dice)) {
+            if let Ok(Some(path)) = node.machine.inspect(|| damage_derived_file(node, &dir, dice)) {
                 cluster.journal.tell("fault", format_args!("{} on node {victim} is damaged", path.display()));
             }
             continue;
         }
+        let draw = if dice.one_in(4) { sectors::draw } else { draw };
         let Ok(Some(wound)) = node.machine.inspect(|| draw(&dir, &id, dice)) else { continue };
         let has_good_copy = |other: &NodeId| {
             let node = &cluster.nodes[other.0 as usize - 1];
@@ -83,7 +88,7 @@ pub fn strike(cluster: &mut Cluster, first: i32, victim: Victim, dice: &mut Dice
         if node.wounds.contains_key(&key) || !partition.isr.iter().any(has_good_copy) {
             continue;
         }
-        if node.machine.inspect(|| wound.inflict()).is_ok() {
+        if node.machine.inspect(|| wound.inflict(node)).is_ok() {
             // A response that was checked before would be sent from the file as it is now.
             let others = cluster.nodes.iter().map(|it| &it.machine).chain(&cluster.client_machines);
             others.filter(|it| it.name() != node.machine.name()).for_each(|it| node.machine.reset_connections(it));
@@ -97,8 +102,8 @@ pub fn strike(cluster: &mut Cluster, first: i32, victim: Victim, dice: &mut Dice
     }
 }
 
-/// Flips a bit of an index or a producer snapshot, or deletes one.
-fn damage_derived_file(dir: &Path, dice: &mut Dice) -> io::Result<Option<PathBuf>> {
+/// Flips a bit of an index or a producer snapshot, deletes one, or makes one unreadable.
+fn damage_derived_file(node: &Node, dir: &Path, dice: &mut Dice) -> io::Result<Option<PathBuf>> {
     let mut files = fs::list_dir(dir)?;
     files.retain(|it| it.len > 0 && (it.name.ends_with("index") || it.name.ends_with(".snapshot")));
     // The oldest snapshot is all that a replica knows of the producers of deleted records.
@@ -107,7 +112,9 @@ fn damage_derived_file(dir: &Path, dice: &mut Dice) -> io::Result<Option<PathBuf
     let Some(file) = files.get(dice.below(files.len().max(1) as u64) as usize) else { return Ok(None) };
     // A reader believes any well-formed entry of a `.txnindex` until its segment is checked.
     let is_believed = file.name.ends_with(".txnindex");
-    if !is_believed && dice.one_in(4) {
+    if dice.one_in(4) {
+        drop(node.machine.spoil(&file.path, dice.below(file.len))?);
+    } else if !is_believed && dice.one_in(4) {
         fs::remove_file(&file.path)?;
     } else {
         let at = if is_believed { 0 } else { dice.below(file.len) };
@@ -177,19 +184,20 @@ fn draw(dir: &Path, id: &TopicPartition, dice: &mut Dice) -> io::Result<Option<W
 }
 
 impl Wound {
-    fn inflict(&self) -> io::Result<()> {
+    fn inflict(&self, node: &Node) -> io::Result<()> {
         let file = File::open_rw(&self.path)?;
         match &self.harm {
             Harm::Overwritten { at, bad, .. } => file.write_all_at(bad, *at as u64)?,
             Harm::CutAt(at) => file.set_len(*at as u64)?,
             Harm::Deleted => fs::remove_file(&self.path)?,
+            Harm::Unreadable(at) => drop(node.machine.spoil(&self.path, *at)?),
         }
         file.sync_all()
     }
 
-    /// Returns true if the file still has the wrong bytes.
+    /// Returns true if the file still has the wrong or unreadable bytes.
     pub fn is_open(&self, node: &Node) -> bool {
-        let Harm::Overwritten { at, bad, .. } = &self.harm else { return false };
+        let Harm::Overwritten { at, bad, .. } = &self.harm else { return node.machine.is_spoiled(&self.path) };
         node.machine.inspect(|| fs::read(&self.path)).is_ok_and(|now| now.get(*at..at + bad.len()) == Some(bad))
     }
 
@@ -211,6 +219,7 @@ impl fmt::Display for Wound {
             Harm::Overwritten { how, .. } => write!(f, "with {how}"),
             Harm::CutAt(at) => write!(f, "cut at {at}"),
             Harm::Deleted => write!(f, "deleted"),
+            Harm::Unreadable(at) => write!(f, "unreadable at {at}"),
         }
     }
 }

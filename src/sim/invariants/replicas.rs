@@ -255,6 +255,12 @@ impl Seen {
         // The hole of a wound may include a doubtful neighbour.
         let from =
             holes.filter(|end| *end <= committed.start || node.wounds.contains_key(&self.key)).fold(from, i64::max);
+        // The read errors of a failing disk leave holes without a wound. They too are compared once they are filled.
+        if !node.wounds.contains_key(&self.key) && !partition.log().unreadable_files().is_empty() {
+            let holes = partition.log().holes().into_iter().map(|hole| hole.offsets.start.0..hole.offsets.end.0);
+            let new = Vec::from_iter(holes.filter(|hole| !self.torn.contains(hole)));
+            self.torn.extend(new);
+        }
         if !self.torn.is_empty() {
             self.torn.retain(|torn| partition.log().holes().iter().any(|hole| torn.contains(&hole.offsets.start.0)));
             self.cursor = None;
