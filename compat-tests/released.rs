@@ -1,8 +1,11 @@
 //! Earlier releases of Ottla: their programs, and the data directories that they wrote.
 
+mod archive;
 mod contents;
 pub mod directories;
+mod hole;
 pub mod queues_and_tiers;
+pub mod schemas_and_mirrors;
 
 use std::path::PathBuf;
 use std::process::Command;
@@ -23,6 +26,7 @@ pub const RELEASES: &[Release] = &[
     Release { format: 1, commit: "de9c6e04d3fce680e227952fb68b6fba9e46d72a" },
     Release { format: 2, commit: "d19583a038cdd5bd149ed6b74fd7a5d36315e5bf" },
     Release { format: 3, commit: "0c15748f1aa944065e569389e1185132aeeaff90" },
+    Release { format: 4, commit: "d947ef7d7c4be434ecee95d531fc891f5623da84" },
 ];
 
 /// The number of nodes of a stored cluster.
@@ -44,6 +48,15 @@ impl Release {
 
     pub fn has_dynamic_quorum(&self) -> bool {
         self.format >= 3
+    }
+
+    pub fn has_schemas_and_mirrors(&self) -> bool {
+        self.format >= 4
+    }
+
+    /// Returns true if the release turns damage into holes.
+    pub fn has_holes(&self) -> bool {
+        self.format >= 4
     }
 
     /// Returns the release's `ottla`, which is built from the git history on first use.

@@ -26,7 +26,7 @@ fn release(check: &str) -> Result<&'static Release> {
 fn open(harness: &Harness, name: &str) -> Result<String> {
     let (release, size) = (release(name)?, if name.contains("one node") { Size::One } else { Size::Three });
     if harness.options.record {
-        directories::write_if_missing(release, size, &harness.folder(name)?)?;
+        directories::write_if_missing(release, &harness.folder(name)?)?;
     }
     directories::open(release, size, &harness.folder(name)?)
 }

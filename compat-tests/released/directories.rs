@@ -1,16 +1,18 @@
-//! Small data directories that each release wrote, in `released/format-N`. They never change. Beside each lies what the
+//! Small data directories that each release wrote, in its [`archive`]. They never change. Beside each lies what the
 //! release itself served from it, and every later build must serve the same.
 
 use std::net::UdpSocket;
 use std::path::{Path, PathBuf};
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 
-use super::{Release, Size, contents, queues_and_tiers};
+use super::schemas_and_mirrors::{self, SchemasAndMirrors};
+use super::{Release, Size, archive, contents, hole, queues_and_tiers};
 use crate::differential::difference;
-use crate::kit::broker::Node;
-use crate::kit::{Cluster, Kind, Layout, Stopwatch, cluster, paths, port, programs};
+use crate::kit::broker::{Broker, Node};
+use crate::kit::{Cluster, Kind, Layout, Stopwatch, cluster, port, programs};
 use crate::pause;
 use crate::raw::leader::eventually;
 
@@ -19,20 +21,43 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 const CONTENTS: &str = "contents.txt";
 /// The folder that the nodes tier to.
 const STORE: &str = "store";
+/// The folder of the cluster that is mirrored, and its port, which follows those of the voters.
+const SOURCE: &str = "source";
+const SOURCE_PORT: u16 = port::FIXED + cluster::IDS.len() as u16;
 
 /// Runs the release and stores its directories, unless they exist. One node is shut down; three nodes are killed.
 ///
 /// # Errors
 /// The release cannot be built, or rejects a request.
-pub fn write_if_missing(release: &Release, size: Size, dir: &Path) -> Result<()> {
-    let stored = stored(release, size)?;
-    if stored.exists() {
+pub fn write_if_missing(release: &Release, dir: &Path) -> Result<()> {
+    static ONE_WRITER: Mutex<()> = Mutex::new(());
+    let _writing = ONE_WRITER.lock().unwrap_or_else(PoisonError::into_inner);
+    if archive::path(release)?.exists() {
         return Ok(());
     }
+    let sizes = [Size::One, Size::Three];
+    let stored = dir.join("stored");
+    for size in sizes {
+        write(release, size, &dir.join(size_name(size)), &stored.join(size_name(size)))?;
+    }
+    archive::pack(release, &stored, &sizes.map(size_name))
+}
+
+fn write(release: &Release, size: Size, dir: &Path, stored: &Path) -> Result<()> {
+    let program = Some(release.program()?);
     let _ports = reserve_ports(release, size)?;
-    let cluster = Cluster::start_on(Kind::Ottla, nodes(release, size, Some(release.program()?), dir)?)?;
+    let cluster = Cluster::start_on(Kind::Ottla, nodes(release, size, program.clone(), dir)?)?;
     contents::fill(&cluster, release)?;
-    let lines = contents::describe(&cluster, release)?;
+    let mut source = None;
+    if release.has_schemas_and_mirrors() {
+        let started = schemas_and_mirrors::source(&dir.join(SOURCE), SOURCE_PORT, program)?.start(Kind::Ottla)?;
+        mirrors(&cluster, &started).fill()?;
+        source = Some(started);
+    }
+    if release.has_holes() {
+        hole::fill(&cluster.nodes()[0], &log_dir(&cluster.nodes()[0])?)?;
+    }
+    let lines = eventually("the release serves its contents", || describe(&cluster, release, source.as_ref()))?;
     // The log start offset survives a kill only once it is in its checkpoint.
     let since = Stopwatch::start();
     for node in cluster.nodes() {
@@ -48,6 +73,9 @@ pub fn write_if_missing(release: &Release, size: Size, dir: &Path) -> Result<()>
     if release.has_queues_and_tiers() {
         copy(&dir.join(STORE), &stored.join(STORE))?;
     }
+    if let Some(source) = source {
+        copy(&log_dir(&source.stop()?)?, &stored.join(SOURCE))?;
+    }
     Ok(std::fs::write(stored.join(CONTENTS), lines.join("\n") + "\n")?)
 }
 
@@ -57,7 +85,8 @@ pub fn write_if_missing(release: &Release, size: Size, dir: &Path) -> Result<()>
 /// # Errors
 /// One of these fails.
 pub fn open(release: &Release, size: Size, dir: &Path) -> Result<String> {
-    let (stored, nodes) = (stored(release, size)?, nodes(release, size, None, dir)?);
+    let stored = archive::unpack(release, dir, size_name(size))?;
+    let nodes = nodes(release, size, None, dir)?;
     for node in &nodes {
         copy(&stored.join(folder_name(node)), &log_dir(node)?)?;
     }
@@ -65,10 +94,16 @@ pub fn open(release: &Release, size: Size, dir: &Path) -> Result<String> {
         copy(&stored.join(STORE), &dir.join(STORE))?;
     }
     let _ports = reserve_ports(release, size)?;
+    let mut source = None;
+    if release.has_schemas_and_mirrors() {
+        let node = schemas_and_mirrors::source(&dir.join(SOURCE), SOURCE_PORT, None)?;
+        copy(&stored.join(SOURCE), &log_dir(&node)?)?;
+        source = Some(node.start(Kind::Ottla)?);
+    }
     let expected: Vec<String> = std::fs::read_to_string(stored.join(CONTENTS))?.lines().map(str::to_owned).collect();
     let (cluster, since) = (Cluster::start_on(Kind::Ottla, nodes)?, Stopwatch::start());
     loop {
-        match contents::describe(&cluster, release).map(|lines| difference(&expected, &lines)) {
+        match describe(&cluster, release, source.as_ref()).map(|lines| difference(&expected, &lines)) {
             Ok(lines) if lines.is_empty() => break,
             _ if since.left_of(TIMEOUT).is_some() => pause::short(),
             Ok(lines) => bail!("the contents differ (-: the release, +: under test)\n{}", lines.join("\n")),
@@ -76,10 +111,31 @@ pub fn open(release: &Release, size: Size, dir: &Path) -> Result<String> {
         }
     }
     contents::add_more(&cluster)?;
+    if let Some(source) = &source {
+        mirrors(&cluster, source).add_more(1)?;
+    }
+    if release.has_holes() {
+        hole::skip(&cluster.nodes()[0])?;
+    }
     for node in cluster.end(true)? {
         programs::ottla(&["log", "verify", &log_dir(&node)?.to_string_lossy()], &[])?.ok()?;
     }
     Ok(format!("{} lines compared", expected.len()))
+}
+
+fn describe(cluster: &Cluster, release: &Release, source: Option<&Broker>) -> Result<Vec<String>> {
+    let mut lines = contents::describe(cluster, release)?;
+    if release.has_holes() {
+        lines.extend(hole::describe(&cluster.nodes()[0])?);
+    }
+    if let Some(source) = source {
+        lines.extend(mirrors(cluster, source).describe()?);
+    }
+    Ok(lines)
+}
+
+fn mirrors<'a>(cluster: &Cluster, source: &'a Broker) -> SchemasAndMirrors<'a> {
+    SchemasAndMirrors { addresses: cluster.addresses(), source: source.node() }
 }
 
 fn nodes(release: &Release, size: Size, program: Option<PathBuf>, dir: &Path) -> Result<Vec<Node>> {
@@ -96,6 +152,9 @@ fn nodes(release: &Release, size: Size, program: Option<PathBuf>, dir: &Path) ->
     if release.has_queues_and_tiers() {
         layout = queues_and_tiers::keys(&dir.join(STORE)).iter().fold(layout, |it, (key, value)| it.with(key, value));
     }
+    if release.has_schemas_and_mirrors() {
+        layout = schemas_and_mirrors::keys().iter().fold(layout, |it, (key, value)| it.with(key, value));
+    }
     if size == Size::One {
         return Ok(vec![Node::new(dir, layout)?]);
     }
@@ -108,16 +167,17 @@ fn nodes(release: &Release, size: Size, program: Option<PathBuf>, dir: &Path) ->
 }
 
 /// The voters of a dynamic quorum find each other at the addresses in their logs, so their ports are always the same.
+/// So is that of a mirror's source.
 fn reserve_ports(release: &Release, size: Size) -> Result<Option<UdpSocket>> {
-    if size == Size::One || !release.has_dynamic_quorum() {
+    let has_fixed_voters = size == Size::Three && release.has_dynamic_quorum();
+    if !has_fixed_voters && !release.has_schemas_and_mirrors() {
         return Ok(None);
     }
-    eventually("no other check uses the ports of the voters", port::reserve_fixed).map(Some)
+    eventually("no other check uses the fixed ports", port::reserve_fixed).map(Some)
 }
 
-fn stored(release: &Release, size: Size) -> Result<PathBuf> {
-    let name = if size == Size::One { "one-node" } else { "three-nodes" };
-    Ok(paths::checkout()?.join(format!("compat-tests/released/format-{}/{name}", release.format)))
+fn size_name(size: Size) -> &'static str {
+    if size == Size::One { "one-node" } else { "three-nodes" }
 }
 
 fn folder_name(node: &Node) -> String {

@@ -9,12 +9,14 @@ use seed::Dice;
 use super::nodes::Nodes;
 use super::{Act, Cluster, TIMEOUT, TOPIC, state, transactions, under_load};
 use crate::differential::difference;
-use crate::kit::{Kind, Stopwatch, programs};
+use crate::kit::broker::Broker;
+use crate::kit::{Kind, Stopwatch, port, programs};
 use crate::pause;
 use crate::raw::leader::eventually;
 use crate::raw::{Connection, admin};
 use crate::released::Release;
 use crate::released::queues_and_tiers::{self, QueuesAndTiers};
+use crate::released::schemas_and_mirrors::{self, SchemasAndMirrors};
 
 /// Topic configurations that may have long values, and have no effect while no throttle rate is set.
 const LONG_CONFIGS: [&str; 2] = ["leader.replication.throttled.replicas", "follower.replication.throttled.replicas"];
@@ -35,19 +37,32 @@ pub fn run(release: &Release, dir: &Path) -> Result<String> {
     if release.has_dynamic_quorum() {
         nodes.make_quorum_dynamic()?;
     }
+    let mut source = None;
+    if release.has_schemas_and_mirrors() {
+        nodes.configure(&ids, &schemas_and_mirrors::keys())?;
+        let node = schemas_and_mirrors::source(&dir.join("source"), port::free()?, Some(old))?;
+        source = Some(node.start(Kind::Ottla)?);
+    }
     nodes.start(&ids)?;
     under_load(nodes, (None, BTreeMap::new()), &mut Dice::seeded(), |cluster| {
         match release.has_transactions_and_security() {
-            true => transactions::run(cluster, |cluster| upgrade(cluster, release)).map(drop),
-            false => upgrade(cluster, release),
+            true => transactions::run(cluster, |cluster| upgrade(cluster, release, source.as_ref())).map(drop),
+            false => upgrade(cluster, release, source.as_ref()),
         }
     })
 }
 
-fn upgrade(cluster: &mut Cluster<'_>, release: &Release) -> Result<()> {
+fn upgrade(cluster: &mut Cluster<'_>, release: &Release, source: Option<&Broker>) -> Result<()> {
     let mut stored = Vec::new();
     if release.has_queues_and_tiers() {
         check_and_add_state(cluster, &mut stored).context("before the upgrade")?;
+    }
+    let addresses = cluster.nodes.addresses().join(",");
+    let mirrors = source.map(|source| SchemasAndMirrors { addresses, source: source.node() });
+    let mut mirrored = Vec::new();
+    if let Some(mirrors) = &mirrors {
+        mirrors.fill().context("before the upgrade")?;
+        mirrored = eventually("the schemas and mirrors are served", || mirrors.describe())?;
     }
     let mut old = cluster.nodes.ids();
     while !old.is_empty() {
@@ -65,6 +80,10 @@ fn upgrade(cluster: &mut Cluster<'_>, release: &Release) -> Result<()> {
         }
         if release.has_queues_and_tiers() {
             check_and_add_state(cluster, &mut stored).with_context(when)?;
+        }
+        if let Some(mirrors) = &mirrors {
+            let round = cluster.nodes.ids().len() - old.len();
+            mirrored = check_and_add_to_mirrors(mirrors, &mirrored, round).with_context(when)?;
         }
     }
     Ok(())
@@ -88,6 +107,17 @@ fn check_and_add_state(cluster: &Cluster<'_>, stored: &mut Vec<(QueuesAndTiers, 
     let lines = eventually("the new state is served", || state.describe())?;
     stored.push((state, lines));
     Ok(())
+}
+
+/// Checks that the schemas and mirrors are as expected and still work. Returns what to expect next.
+fn check_and_add_to_mirrors(mirrors: &SchemasAndMirrors<'_>, expected: &[String], round: usize) -> Result<Vec<String>> {
+    eventually("the schemas and mirrors are as they were", || {
+        let lines = difference(expected, &mirrors.describe()?);
+        ensure!(lines.is_empty(), "{}", lines.join("\n"));
+        Ok(())
+    })?;
+    mirrors.add_more(round)?;
+    eventually("the schemas and mirrors are served", || mirrors.describe())
 }
 
 fn remove_and_add_voter(cluster: &Cluster<'_>, id: i32) -> Result<()> {
