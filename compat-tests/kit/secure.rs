@@ -143,9 +143,18 @@ impl Authority {
     /// # Errors
     /// A file cannot be written.
     pub fn issue(&self, name: &str) -> Result<()> {
+        self.issue_with(name, |_| {})
+    }
+
+    /// As [`Self::issue`], with other dates or usages.
+    ///
+    /// # Errors
+    /// A file cannot be written.
+    pub fn issue_with(&self, name: &str, change: impl FnOnce(&mut CertificateParams)) -> Result<()> {
         let key = KeyPair::generate()?;
         let mut params = CertificateParams::new(["localhost", "127.0.0.1"].map(str::to_owned))?;
         params.distinguished_name.push(DnType::CommonName, name);
+        change(&mut params);
         let (certificate, key) = (params.signed_by(&key, &self.issuer)?.pem(), key.serialize_pem());
         self.write(&format!("{name}.pem"), &certificate)?;
         self.write(&format!("{name}-key.pem"), &key)?;

@@ -79,6 +79,20 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} keeps failing: {{ $labels.kind }}"
           description: Its log and `ottla cluster health` give the cause.
+      - alert: CertificateExpiresSoon
+        expr: ottla_certificate_expiry_timestamp_seconds - time() < 28 * 86400
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A certificate of {{ $labels.listener }} on {{ $labels.instance }} has less than 28 days left"
+          description: New connections fail once it has expired. `ottla cluster health` names it.
+      - alert: CertificateExpiresInDays
+        expr: ottla_certificate_expiry_timestamp_seconds - time() < 3 * 86400
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "A certificate of {{ $labels.listener }} on {{ $labels.instance }} has less than 3 days left"
+          description: New connections fail once it has expired. `ottla cluster health` names it.
       - alert: ControllerDoesNotVote
         expr: ottla_non_voting_controllers > 0
         for: 30m

@@ -103,6 +103,7 @@ pub struct Sources {
     pub node_id: NodeId,
     pub naming: Naming,
     pub logs: Arc<LogManager>,
+    pub listener_tls: Vec<tls::ListenerTls>,
     pub images: watch::Receiver<AppliedImage>,
     pub status: watch::Receiver<Status>,
     /// Counters of the Raft traffic with controllers: votes and metadata log replication.
@@ -204,10 +205,12 @@ impl NodePages {
 
     async fn collect(&self) -> String {
         let _guard = self.collecting.lock().await;
-        let Sources { broker, node_id, naming, logs, images, status, raft_channel, quorum } = &self.sources;
+        let Sources { broker, node_id, naming, logs, images, status, raft_channel, quorum, listener_tls } =
+            &self.sources;
         let mut page = Page::new(*naming);
         process::write(&mut page, &self.rates, logs);
         process::write_troubles(&mut page);
+        process::write_certificates(&mut page, listener_tls);
         let applied = images.borrow().clone();
         let status = status.borrow().clone();
         metadata::write_quorum(&mut page, (*node_id, quorum.as_deref()), &status, &applied, &self.rates);

@@ -9,7 +9,7 @@ use replicas::MetadataCache;
 use requests::own_requests::own_session;
 use requests::{Authorization, CredentialStore, DelegationTokens, authorizer};
 use security::Authorizer;
-use tls::ServerTls;
+use tls::ListenerTls;
 use wire::{Context, Session};
 
 /// The credentials and the ACLs of a broker.
@@ -20,7 +20,7 @@ pub struct Security {
     /// The keys that verify the signatures of OAUTHBEARER tokens.
     json_web_keys: JsonWebKeys,
     /// The TLS configurations of this node's listeners.
-    pub listener_tls: Vec<ServerTls>,
+    pub listener_tls: Vec<ListenerTls>,
     /// The parsed login settings of the broker's listeners.
     pub logins: LoginSettings,
     pub tokens: DelegationTokens,
@@ -29,7 +29,7 @@ pub struct Security {
 }
 
 impl Security {
-    pub fn new(metadata: Arc<MetadataCache>, listener_tls: Vec<ServerTls>) -> Self {
+    pub fn new(metadata: Arc<MetadataCache>, listener_tls: Vec<ListenerTls>) -> Self {
         let config = metadata.config();
         Self {
             metadata,

@@ -1,6 +1,7 @@
 //! Starts and stops the parts of a node (`KafkaRaftServer`).
 
 pub(crate) mod broker;
+mod certificates;
 pub(crate) mod config_check;
 pub(crate) mod directories;
 mod dynamic_config;
@@ -31,7 +32,7 @@ use replicas::{MetadataCache, Published};
 use storage::manager::LogManager;
 use telemetry::ChannelMetrics;
 use telemetry::clients::ClientReport;
-use tls::SharedConfig;
+use tls::{ListenerTls, SharedConfig};
 use tokio::sync::watch;
 use tracing::info;
 
@@ -62,6 +63,9 @@ pub struct Running {
     console: metrics::Console,
     /// Samples the cluster for the charts of the console.
     activity: Option<Worker>,
+    listener_tls: Vec<ListenerTls>,
+    /// Watches the stores of `listener_tls`.
+    certificates: Option<Worker>,
 }
 
 /// Watch channels for the newest metadata image and the quorum's status.
@@ -120,9 +124,9 @@ impl Running {
         // The current configuration, swapped at each dynamic change.
         let shared_config: SharedConfig = Arc::new(ArcSwap::new(config.clone()));
         let limits: SharedLimits = listeners::limits(&config, &metadata::Image::default()).await.shared();
+        let listener_tls = ListenerTls::of_node(&shared_config)?;
         let bound_broker = listeners::bind(&shared_config, limits.clone()).await?;
         let bound_controller = listeners::bind_controller(&shared_config, limits.clone()).await?;
-        let listener_tls = [bound_broker.tls(), bound_controller.tls()].concat();
         let addresses = if config.is_broker { bound_broker.addresses() } else { bound_controller.addresses() }.to_vec();
         let logs = Arc::new(directories::open(config.clone()).await?);
         let cluster_id = logs.cluster_id().clone();
@@ -180,6 +184,8 @@ impl Running {
             metrics: None,
             console: metrics::Console::default(),
             activity: None,
+            listener_tls: listener_tls.clone(),
+            certificates: certificates::start(config.node_id, listener_tls.clone(), metadata.watch().0),
             metadata,
             raft_channel: controller_addresses.raft_metrics().clone(),
         };
@@ -228,6 +234,7 @@ impl Running {
             node_id: self.config.node_id,
             naming: metrics::naming(&self.config)?,
             logs: self.logs.clone(),
+            listener_tls: self.listener_tls.clone(),
             images,
             status,
             raft_channel: self.raft_channel.clone(),
@@ -349,7 +356,7 @@ impl Running {
 
     async fn stop_node(self) -> anyhow::Result<()> {
         let mut epoch = BrokerEpoch(-1);
-        for worker in [self.metrics, self.activity].into_iter().flatten() {
+        for worker in [self.metrics, self.activity, self.certificates].into_iter().flatten() {
             worker.cancel().await;
         }
         if let Some(broker) = self.broker {

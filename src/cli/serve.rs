@@ -134,11 +134,13 @@ pub fn resolve(mut settings: Settings) -> Result<NodeConfig, Failure> {
     Ok(config)
 }
 
-/// Runs the checks of a node's start on `settings`, for `ottla check-config`. Returns the reason of a failure.
-pub fn check(settings: Settings) -> Result<(), String> {
+/// Runs the checks of a node's start on `settings`, for `ottla check-config`. Returns warnings, or the reason of a
+/// failure.
+pub fn check(settings: Settings) -> Result<Vec<String>, String> {
     let checked = resolve(settings).and_then(|config| {
         let runtime = host::task::runtime().context("the runtime cannot be started")?;
-        Ok(runtime.block_on(broker::check_config(&config))?)
+        runtime.block_on(broker::check_config(&config))?;
+        Ok(broker::certificate_warnings(config)?)
     });
     checked.map_err(|(Failure::Failed(error) | Failure::InvalidUsage(error))| format!("{error:#}"))
 }

@@ -13,6 +13,8 @@ use crate::{ConfigError, Environment, Hint, NodeConfig, Scope, Settings, key, re
 pub enum FindingKind {
     /// This setting prevents the node from starting.
     Invalid,
+    /// The node starts, but may fail later.
+    Warning,
     /// No such key exists.
     Unknown,
     /// A future version of Apache Kafka will remove the key.

@@ -34,7 +34,6 @@ pub struct ListenerSpec {
 pub struct BoundListeners {
     sockets: Vec<(ListenerSpec, BoundSocket)>,
     addresses: Vec<SocketAddr>,
-    tls: Vec<ServerTls>,
     limits: SharedLimits,
 }
 
@@ -63,13 +62,7 @@ impl BoundListeners {
         };
         let sockets: Vec<_> = specs.iter().map(bind).collect::<io::Result<_>>()?;
         let addresses = sockets.iter().map(|(_, socket)| socket.local_addr()).collect();
-        let tls = specs.iter().filter_map(|spec| spec.tls.clone()).collect();
-        Ok(Self { sockets, addresses, tls, limits })
-    }
-
-    /// Returns the TLS configurations of the listeners that have one.
-    pub fn tls(&self) -> &[ServerTls] {
-        &self.tls
+        Ok(Self { sockets, addresses, limits })
     }
 
     /// Returns the bound addresses, in the order of the specs.

@@ -351,6 +351,8 @@ metrics! {
     Gauge PROCESS_MAX_FDS "process_max_fds" "Limit for open file descriptors.";
     Gauge PROCESS_START_TIME "process_start_time_seconds" "Start of the process, in seconds since 1970.";
     Gauge BUILD_INFO "ottla_build_info" "Always 1. The label gives the version of this node.";
+    Gauge CERTIFICATE_EXPIRY "ottla_certificate_expiry_timestamp_seconds"
+        "When the certificate that a listener has in use expires, or an issuer of it if that is earlier.";
     Gauge INTERNAL_TOPIC_MISSING_REPLICAS "ottla_internal_topic_missing_replicas"
         "Replicas that an internal topic lacks to have three, or one on each broker of a smaller cluster.";
     Gauge LASTING_FAILURES "ottla_lasting_failures"

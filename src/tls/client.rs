@@ -2,19 +2,23 @@
 
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use host::net::Stream;
-use rustls::pki_types::ServerName;
-use rustls::{ClientConfig, ClientConnection};
+use rustls::client::ResolvesClientCert;
+use rustls::pki_types::{CertificateDer, ServerName};
+use rustls::sign::CertifiedKey;
+use rustls::{ClientConfig, ClientConnection, SignatureScheme};
 
-use crate::own_keys::KeyExchange;
-use crate::reload::{Loaded, Reloading};
-use crate::settings::{JavaProperties, Settings, SslSettings};
+use crate::loaded::Roles;
+use crate::own_keys::{KeyExchange, OwnKeys};
+use crate::reload::Reloading;
+use crate::settings::{JavaProperties, SslSettings};
 use crate::{SharedConfig, TlsError, TlsStream, stores, stream, verifier};
 
 /// The TLS configuration for outgoing connections: the trust store, and the certificate that this node presents.
 #[derive(Clone, Debug)]
-pub struct ClientTls(Arc<Reloading<ClientConfig>>);
+pub struct ClientTls(Arc<Reloading>);
 
 impl ClientTls {
     /// Reads the `ssl.*` settings for a listener, and its key store and trust store. The trust store defaults to the
@@ -23,7 +27,7 @@ impl ClientTls {
     /// # Errors
     /// An `ssl.*` setting is missing or invalid, or the key store or trust store cannot be read.
     pub fn new(config: &SharedConfig, listener: &str) -> Result<Self, TlsError> {
-        Reloading::new(config, listener, read).map(Self)
+        Reloading::shared(config, listener, Roles::CLIENT).map(Self)
     }
 
     /// Performs the handshake with a node. Has no timeout.
@@ -32,33 +36,55 @@ impl ClientTls {
     /// The handshake failed, or the certificate is not trusted.
     pub async fn connect(&self, stream: Stream, host: &str) -> io::Result<TlsStream> {
         let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
-        let connection = ClientConnection::new(self.0.current().await, name).map_err(io::Error::other)?;
+        let config = self.0.current().await.client.clone().ok_or(io::ErrorKind::Unsupported)?;
+        let connection = ClientConnection::new(config, name).map_err(io::Error::other)?;
         stream::handshake(stream, connection.into()).await
     }
 }
 
-fn read(settings: &Settings<'_>) -> Result<Loaded<ClientConfig>, TlsError> {
-    let checks_names = settings.text("ssl.endpoint.identification.algorithm").is_some_and(|it| !it.is_empty());
-    client_config(settings, checks_names, &JavaProperties::of_process())
-}
-
+/// Reads the stores for connections to web servers.
 pub(crate) fn client_config(
     settings: &dyn SslSettings,
     checks_names: bool,
     java: &JavaProperties,
-) -> Result<Loaded<ClientConfig>, TlsError> {
-    let keys = stores::own_keys(settings)?;
+) -> Result<Arc<ClientConfig>, TlsError> {
+    let keys = stores::own_keys(settings)?.map(Arc::new);
     let trusted = stores::trusted(settings)?.map_or_else(|| stores::trusted_by_default(settings, java), Ok)?;
+    build(settings, keys, trusted, checks_names).map(Arc::new)
+}
+
+pub(crate) fn build(
+    settings: &dyn SslSettings,
+    keys: Option<Arc<OwnKeys>>,
+    trusted: Vec<CertificateDer<'static>>,
+    checks_names: bool,
+) -> Result<ClientConfig, TlsError> {
     let mut provider = settings.provider()?;
     // Only clients offer this slow group: a server would prefer it to faster ones.
     provider.kx_groups.push(&KeyExchange);
     let builder = ClientConfig::builder_with_provider(provider.into()).with_protocol_versions(&settings.protocols()?);
     let builder = builder.map_err(|error| settings.invalid(&error.to_string()))?;
     let builder = builder.dangerous().with_custom_certificate_verifier(verifier::of_servers(trusted, checks_names));
-    let certificate = keys.as_ref().and_then(|keys| keys.chain().first().cloned());
-    let tls = match keys {
-        Some(keys) => builder.with_client_cert_resolver(Arc::new(keys)),
+    Ok(match keys {
+        Some(keys) => builder.with_client_cert_resolver(keys),
         None => builder.with_no_client_auth(),
-    };
-    Ok(Loaded { tls: Arc::new(tls), certificate })
+    })
+}
+
+/// Notes that a server has asked for a certificate. A broker's settings need not say whether its controllers do.
+#[derive(Debug)]
+pub(crate) struct NotingResolver {
+    pub(crate) keys: Arc<dyn ResolvesClientCert>,
+    pub(crate) was_asked: Arc<AtomicBool>,
+}
+
+impl ResolvesClientCert for NotingResolver {
+    fn resolve(&self, authorities: &[&[u8]], schemes: &[SignatureScheme]) -> Option<Arc<CertifiedKey>> {
+        self.was_asked.store(true, Relaxed);
+        self.keys.resolve(authorities, schemes)
+    }
+
+    fn has_certs(&self) -> bool {
+        self.keys.has_certs()
+    }
 }

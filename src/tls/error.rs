@@ -21,4 +21,7 @@ pub enum TlsError {
     /// A key store or trust store is damaged, unsafe or in an unknown format, or its password is wrong.
     #[error("{0}")]
     Store(String),
+    /// A handshake that succeeds with the stores in use fails with the new ones.
+    #[error("{0}")]
+    Handshake(String),
 }

@@ -6,13 +6,18 @@
 //!    the read and write halves of the encrypted stream.
 //! 3. [`distinguished_name`] returns the subject of a client's certificate.
 //!
+//! A node first loads its [`ListenerTls`], which both sides then share, and which tells what is wrong with the stores.
+//!
 //! [`https`] fetches documents from web servers, and [`signatures`] also verifies those of tokens.
 
 mod client;
 mod distinguished_name;
 mod error;
+mod expiry;
 pub mod fuzzing;
 pub mod https;
+mod listener;
+mod loaded;
 mod own_keys;
 mod path_rules;
 mod reload;
@@ -24,12 +29,14 @@ mod stores;
 mod stream;
 #[cfg(test)]
 mod tests;
+mod trial;
 mod verifier;
 mod x509;
 
 pub use client::ClientTls;
 pub use distinguished_name::{distinguished_name, subject_alternative_names};
 pub use error::TlsError;
+pub use listener::ListenerTls;
 pub use reload::SharedConfig;
 pub use server::{ServerTls, check_default_trust};
 pub use stores::inline::inline_stores;

@@ -52,6 +52,11 @@ impl OwnKeys {
         &self.0[0].cert
     }
 
+    /// Returns the chains of all entries.
+    pub(crate) fn chains(&self) -> impl Iterator<Item = &[CertificateDer<'static>]> {
+        self.0.iter().map(|entry| &entry.cert[..])
+    }
+
     /// Returns the first entry that suits a peer. If none does, the peer gets to reject the first.
     fn choose(&self, schemes: &[SignatureScheme], authorities: &[&[u8]]) -> Option<Arc<CertifiedKey>> {
         let is_known = |certificate: &CertificateDer<'_>| {

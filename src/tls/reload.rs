@@ -1,83 +1,117 @@
 //! Certificate rotation without a restart (`SslFactory.reconfigure`, KIP-226). Before a handshake, the TLS
 //! configuration is reloaded if a setting or a store file has changed. Apache Kafka, by contrast, reloads a changed
 //! file only after an IncrementalAlterConfigs request.
+//!
+//! New stores must pass the [`trial`]. If they fail it together, one of them may still be taken.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering::Relaxed};
+use std::sync::{Arc, Weak};
 
 use arc_swap::ArcSwap;
 use config::NodeConfig;
 use host::fs::FileStamp;
-use host::troubles::Trouble;
-use rustls::pki_types::CertificateDer;
+use host::system::PerProcess;
+use parking_lot::Mutex;
 
+use crate::loaded::{Loaded, Roles, Stores};
 use crate::settings::{Settings, SslSettings};
-use crate::{TlsError, distinguished_name, stores, subject_alternative_names};
+use crate::{TlsError, distinguished_name, stores, subject_alternative_names, trial};
 
 /// The node's current configuration, swapped at each dynamic change.
 pub type SharedConfig = Arc<ArcSwap<NodeConfig>>;
 
 /// The minimum interval between checks for changed files, in milliseconds.
 const CHECK_INTERVAL_MS: i64 = 1_000;
+/// The interval between trials of stores that have failed one, in milliseconds.
+const RETRIAL_INTERVAL_MS: i64 = 10_000;
 
 /// The configuration keys whose values are file paths.
 const FILES: [&str; 2] = ["ssl.keystore.location", "ssl.truststore.location"];
 
-/// A client or server TLS configuration, with the certificate that it presents.
-pub(crate) struct Loaded<T> {
-    pub(crate) tls: Arc<T>,
-    pub(crate) certificate: Option<CertificateDer<'static>>,
-}
-
-/// Loads a client or server TLS configuration.
-type Read<T> = fn(&Settings<'_>) -> Result<Loaded<T>, TlsError>;
+/// The stores in use. All users of a node's listener share them, so that its two roles cannot drift apart.
+static IN_USE: PerProcess<Mutex<Vec<Weak<Reloading>>>> = PerProcess::new(Mutex::default);
 
 /// A TLS configuration that is reloaded when its files or settings change.
-pub(crate) struct Reloading<T> {
+pub(crate) struct Reloading {
     config: SharedConfig,
-    listener: String,
-    read: Read<T>,
-    current: ArcSwap<Version<T>>,
+    pub(crate) listener: String,
+    roles: Roles,
+    pub(crate) current: ArcSwap<Version>,
+    /// Held during a reload, so that a slow one cannot overwrite a later one.
+    reloading: Mutex<()>,
     /// The time of the next check for changed files, as a value of [`host::clock::uptime`].
     next_check: AtomicI64,
+    /// True once a server has asked for this node's certificate.
+    pub(crate) was_asked: Arc<AtomicBool>,
+    /// True if the cluster has other nodes.
+    pub(crate) has_peers: AtomicBool,
 }
 
-struct Version<T> {
-    loaded: Loaded<T>,
+/// The result of a reload.
+pub(crate) struct Version {
+    pub(crate) generation: u64,
+    pub(crate) loaded: Arc<Loaded>,
+    /// Why `loaded` lacks some of what `config` and `files` have.
+    pub(crate) refusal: Option<String>,
     config: Arc<NodeConfig>,
     files: [Option<FileStamp>; 2],
-    /// True if a file could not be read. If so, the next check retries even if the files look unchanged, because a fix
-    /// such as `chmod` need not change a [`FileStamp`].
-    needs_retry: bool,
+    /// The uptime from which to reload even if nothing looks changed.
+    retry_at: Option<i64>,
 }
 
-impl<T: Send + Sync + 'static> Reloading<T> {
-    pub(crate) fn new(config: &SharedConfig, listener: &str, read: Read<T>) -> Result<Arc<Self>, TlsError> {
-        let initial = config.load_full();
-        let settings = Settings { config: &initial, listener };
-        let files = stamps(&settings);
-        let version = Version { files, loaded: read(&settings)?, config: initial.clone(), needs_retry: false };
-        Ok(Arc::new(Self {
-            config: config.clone(),
-            listener: listener.to_owned(),
-            read,
-            current: ArcSwap::from_pointee(version),
-            next_check: AtomicI64::new(host::clock::uptime().0 + CHECK_INTERVAL_MS),
-        }))
+impl Reloading {
+    /// Returns the stores of a listener. Reads them unless they are in use for these roles already.
+    pub(crate) fn shared(config: &SharedConfig, listener: &str, roles: Roles) -> Result<Arc<Self>, TlsError> {
+        let in_use = IN_USE.get();
+        for other in in_use.lock().iter().filter_map(Weak::upgrade) {
+            let is_same = Arc::ptr_eq(&other.config, config) && other.listener.eq_ignore_ascii_case(listener);
+            if is_same && other.roles.include(roles) {
+                return Ok(other);
+            }
+        }
+        let new = Arc::new(Self::new(config, listener, roles)?);
+        let mut in_use = in_use.lock();
+        in_use.retain(|other| other.strong_count() > 0);
+        in_use.push(Arc::downgrade(&new));
+        Ok(new)
     }
 
-    /// Returns the current TLS configuration, after reloading it if necessary. An invalid new configuration is logged,
-    /// and the previous one stays in effect.
-    pub(crate) async fn current(self: &Arc<Self>) -> Arc<T> {
+    fn new(config: &SharedConfig, listener: &str, roles: Roles) -> Result<Self, TlsError> {
+        let initial = config.load_full();
+        let files = stamps(&Settings { config: &initial, listener });
+        let was_asked = Arc::default();
+        let loaded = Arc::new(Stores::read(&initial, listener, roles)?.load(&was_asked)?);
+        Ok(Self {
+            config: config.clone(),
+            listener: listener.to_owned(),
+            roles,
+            current: ArcSwap::from_pointee(Version {
+                generation: 0,
+                loaded,
+                refusal: None,
+                config: initial,
+                files,
+                retry_at: None,
+            }),
+            reloading: Mutex::default(),
+            next_check: AtomicI64::new(host::clock::uptime().0 + CHECK_INTERVAL_MS),
+            was_asked,
+            has_peers: AtomicBool::new(false),
+        })
+    }
+
+    /// Returns the current TLS configuration, after reloading it if necessary.
+    pub(crate) async fn current(self: &Arc<Self>) -> Arc<Loaded> {
         let now = host::clock::uptime().0;
         let has_config_changed = !Arc::ptr_eq(&self.current.load().config, &self.config.load());
-        if has_config_changed || now >= self.next_check.load(Relaxed) {
+        let is_due = now >= self.next_check.load(Relaxed) && !self.reloading.is_locked();
+        if has_config_changed || is_due {
             self.next_check.store(now + CHECK_INTERVAL_MS, Relaxed);
             let this = self.clone();
             // Reload on the blocking pool, so that other handshakes can continue meanwhile.
             let _ = host::task::blocking(move || this.reload_if_changed()).await;
         }
-        self.current.load().loaded.tls.clone()
+        self.current.load().loaded.clone()
     }
 
     /// Checks that a reload with `proposed` would succeed. Skips the check if the listener's `ssl.*` settings are
@@ -87,48 +121,75 @@ impl<T: Send + Sync + 'static> Reloading<T> {
         if !settings.differ_from(&self.config.load_full()) {
             return Ok(());
         }
-        // Reloads normally wait for the next handshake, so an earlier change may still be pending. Apply it first.
+        // An earlier change may still be pending. Apply it first.
         self.reload_if_changed();
-        // Check the trust store even if the listener has `ssl.client.auth=none`: connections to other nodes use it too.
+        // Check the trust store even if the listener has `ssl.client.auth=none`: the console may use it too.
         stores::trusted(&settings)?;
-        self.read_compatible(&settings, &self.current.load_full().loaded).map(drop)
+        let new = Stores::read(&Arc::new(proposed.clone()), &self.listener, self.roles)?;
+        self.tried(&self.current.load_full().loaded.stores, new, self.has_peers.load(Relaxed)).map(drop)
     }
 
-    fn read_compatible(&self, settings: &Settings<'_>, before: &Loaded<T>) -> Result<Loaded<T>, TlsError> {
-        let loaded = (self.read)(settings)?;
-        is_compatible(settings, before, &loaded).map_err(|reason| settings.invalid(&reason))?;
+    /// Loads new stores if they may replace the old ones.
+    fn tried(&self, old: &Stores, new: Stores, has_old_peers: bool) -> Result<Arc<Loaded>, TlsError> {
+        let loaded = Arc::new(new.load(&self.was_asked)?);
+        let new = &loaded.stores;
+        let settings = new.settings();
+        is_compatible(&settings, old, new).map_err(|reason| settings.invalid(&reason))?;
+        let was_asked = self.was_asked.load(Relaxed);
+        let failed = |reason| TlsError::Handshake(format!("{}: {reason}", settings.owner()));
+        trial::check_no_worse(old, new, was_asked).map_err(failed)?;
+        if has_old_peers && self.roles.connects {
+            trial::check_old_peers(old, new, was_asked).map_err(failed)?;
+        }
         Ok(loaded)
     }
 
-    fn reload_if_changed(&self) {
+    /// Returns the newest stores that work, and the reason if they are not all those of `config`.
+    fn newest(&self, before: &Arc<Loaded>, config: &Arc<NodeConfig>) -> (Arc<Loaded>, Option<TlsError>) {
+        let old = &before.stores;
+        // A node that starts goes from its file straight to the last dynamic config, which may be the end of a whole
+        // rotation. Its peers have left the old CA behind.
+        let has_old_peers = self.has_peers.load(Relaxed) && !old.settings().differ_from(config);
+        let attempt = |new: Result<Stores, TlsError>| self.tried(old, new?, has_old_peers);
+        let error = match attempt(Stores::read(config, &self.listener, self.roles)) {
+            Ok(loaded) => return (loaded, None),
+            Err(error) => error,
+        };
+        // A bad key store must not keep a removed CA trusted, nor a bad trust store let the certificate expire.
+        let partial = attempt(old.with_trust_of(config)).or_else(|_| attempt(old.with_keys_of(config)));
+        (partial.unwrap_or_else(|_| before.clone()), Some(error))
+    }
+
+    pub(crate) fn reload_if_changed(&self) {
+        let _reloading = self.reloading.lock();
         let (before, config) = (self.current.load_full(), self.config.load_full());
-        let settings = Settings { config: &config, listener: &self.listener };
-        let files = stamps(&settings);
+        let listener = &self.listener;
+        let files = stamps(&Settings { config: &config, listener });
+        let now = host::clock::uptime().0;
         let is_unchanged = files == before.files && Arc::ptr_eq(&config, &before.config);
-        if is_unchanged && !before.needs_retry {
+        if is_unchanged && before.retry_at.is_none_or(|at| now < at) {
             return;
         }
-        let listener = &self.listener;
-        let result = self.read_compatible(&settings, &before.loaded);
-        let needs_retry = matches!(result, Err(TlsError::File { .. }));
-        let subject = format!("the new TLS configuration of the listener {listener}");
-        let loaded = match result {
-            Ok(loaded) => {
-                Trouble::Config.end(subject);
-                if loaded.certificate != before.loaded.certificate {
-                    tracing::info!(listener, "the certificate was reloaded");
-                }
-                loaded
-            }
-            // A retry has failed too. Do not log the failure again.
-            Err(_) if is_unchanged && needs_retry => return,
-            Err(error) => {
-                tracing::warn!(listener, %error, "the new TLS configuration is invalid; the previous one stays in effect");
-                Trouble::Config.begin(subject, &error);
-                Loaded { tls: before.loaded.tls.clone(), certificate: before.loaded.certificate.clone() }
-            }
+        let (loaded, error) = self.newest(&before.loaded, &config);
+        if loaded.stores.certificate() != before.loaded.stores.certificate() {
+            tracing::info!(listener, "the certificate was reloaded");
+        }
+        if loaded.stores.trusted != before.loaded.stores.trusted {
+            tracing::info!(listener, "the trust store was reloaded");
+        }
+        if !is_unchanged && let Some(error) = &error {
+            tracing::warn!(listener, %error, "the new TLS configuration is invalid; the previous one stays in effect");
+        }
+        let retry_at = match error {
+            // A fix such as `chmod` need not change a `FileStamp`.
+            Some(TlsError::File { .. }) => Some(now + CHECK_INTERVAL_MS),
+            // The new certificate may become valid, or the old one expire.
+            Some(TlsError::Handshake(_)) => Some(now + RETRIAL_INTERVAL_MS),
+            _ => None,
         };
-        self.current.store(Arc::new(Version { loaded, config: config.clone(), files, needs_retry }));
+        let refusal = error.map(|error| error.to_string());
+        let generation = before.generation + 1;
+        self.current.store(Arc::new(Version { generation, loaded, refusal, config, files, retry_at }));
     }
 }
 
@@ -138,8 +199,8 @@ fn stamps(settings: &Settings<'_>) -> [Option<FileStamp>; 2] {
 
 /// Rejects a new certificate that changes the subject or drops an alternative name, unless the settings allow it. A
 /// certificate with the wrong names would lock out all clients (`SslFactory.CertificateEntries.ensureCompatible`).
-fn is_compatible<T>(settings: &Settings<'_>, before: &Loaded<T>, after: &Loaded<T>) -> Result<(), String> {
-    let (Some(before), Some(after)) = (&before.certificate, &after.certificate) else { return Ok(()) };
+fn is_compatible(settings: &Settings<'_>, before: &Stores, after: &Stores) -> Result<(), String> {
+    let (Some(before), Some(after)) = (before.certificate(), after.certificate()) else { return Ok(()) };
     let is_allowed = |key: &str| settings.flag(key);
     let (old, new) = (distinguished_name(before), distinguished_name(after));
     if old != new && !is_allowed("ssl.allow.dn.changes") {
@@ -155,38 +216,8 @@ fn is_compatible<T>(settings: &Settings<'_>, before: &Loaded<T>, after: &Loaded<
     Ok(())
 }
 
-impl<T> std::fmt::Debug for Reloading<T> {
+impl std::fmt::Debug for Reloading {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "Reloading({})", self.listener)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use config::preset;
-
-    use super::*;
-
-    #[tokio::test]
-    async fn a_reload_is_retried_after_an_io_error() {
-        static READS: AtomicI64 = AtomicI64::new(0);
-        fn read(_: &Settings<'_>) -> Result<Loaded<i64>, TlsError> {
-            match READS.fetch_add(1, Relaxed) {
-                1 => {
-                    let error = std::io::ErrorKind::PermissionDenied.into();
-                    Err(TlsError::File { owner: "listener TLS".into(), path: "store".into(), error })
-                }
-                number => Ok(Loaded { tls: Arc::new(number), certificate: None }),
-            }
-        }
-        let new_config = || Arc::new(NodeConfig::from_settings(preset::single_node()).unwrap());
-        let shared: SharedConfig = Arc::new(ArcSwap::new(new_config()));
-        let reloading = Reloading::<i64>::new(&shared, "TLS", read).unwrap();
-        shared.store(new_config());
-        // The first reload fails, the second succeeds, and the third is skipped because nothing has changed.
-        for expected in [0, 2, 2] {
-            reloading.next_check.store(i64::MIN, Relaxed);
-            assert_eq!(*reloading.current().await, expected);
-        }
     }
 }

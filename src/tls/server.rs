@@ -4,18 +4,21 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use config::{NodeConfig, Value};
+use config::NodeConfig;
 use host::net::Stream;
-use rustls::pki_types::{CertificateDer, UnixTime};
+use rustls::pki_types::UnixTime;
+use rustls::server::danger::ClientCertVerifier;
 use rustls::{ServerConfig, ServerConnection};
 
-use crate::reload::{Loaded, Reloading};
+use crate::loaded::Roles;
+use crate::own_keys::OwnKeys;
+use crate::reload::Reloading;
 use crate::settings::{JavaProperties, Settings, SslSettings};
 use crate::{SharedConfig, TlsError, TlsStream, stores, stream, verifier};
 
 /// The TLS configuration of a listener: its certificate, and the trust store for client certificates.
 #[derive(Clone, Debug)]
-pub struct ServerTls(Arc<Reloading<ServerConfig>>);
+pub struct ServerTls(Arc<Reloading>);
 
 impl ServerTls {
     /// Reads the `ssl.*` settings of a listener, and its key store and trust store.
@@ -23,17 +26,11 @@ impl ServerTls {
     /// # Errors
     /// An `ssl.*` setting is missing or invalid, or the key store or trust store cannot be read.
     pub fn new(config: &SharedConfig, listener: &str) -> Result<Self, TlsError> {
-        Reloading::new(config, listener, read).map(Self)
+        Reloading::shared(config, listener, Roles::SERVER).map(Self)
     }
 
-    /// Validates a dynamic configuration change without applying it (`SslFactory.validateReconfiguration`). Does
-    /// blocking disk I/O if an `ssl.*` setting of the listener changes.
-    ///
-    /// # Errors
-    /// The same as for [`Self::new`]. Also fails if the new certificate changes the subject or drops a subject
-    /// alternative name, unless the settings allow that.
-    pub fn validate(&self, proposed: &NodeConfig) -> Result<(), TlsError> {
-        self.0.validate(proposed)
+    async fn current(&self) -> io::Result<Arc<ServerConfig>> {
+        Ok(self.0.current().await.server.clone().ok_or(io::ErrorKind::Unsupported)?)
     }
 
     /// Performs the handshake with a client. Has no timeout.
@@ -41,7 +38,7 @@ impl ServerTls {
     /// # Errors
     /// The handshake failed, or the client has disconnected.
     pub async fn accept(&self, stream: Stream) -> io::Result<TlsStream> {
-        let connection = ServerConnection::new(self.0.current().await).map_err(io::Error::other)?;
+        let connection = ServerConnection::new(self.current().await?).map_err(io::Error::other)?;
         stream::handshake(stream, connection.into()).await
     }
 
@@ -53,7 +50,7 @@ impl ServerTls {
         &self,
         stream: Stream,
     ) -> io::Result<(impl tokio::io::AsyncRead + tokio::io::AsyncWrite + Send + Unpin + use<>, Option<Vec<u8>>)> {
-        let stream = tokio_rustls::TlsAcceptor::from(self.0.current().await).accept(stream.into_io()).await?;
+        let stream = tokio_rustls::TlsAcceptor::from(self.current().await?).accept(stream.into_io()).await?;
         let certificate = stream.get_ref().1.peer_certificates().and_then(<[_]>::first).map(|it| it.to_vec());
         Ok((stream, certificate))
     }
@@ -75,31 +72,18 @@ pub fn check_default_trust(config: &NodeConfig, listener: &str) -> Result<(), Tl
     })
 }
 
-pub(crate) fn read(settings: &Settings<'_>) -> Result<Loaded<ServerConfig>, TlsError> {
-    let keys = stores::own_keys(settings)?.ok_or_else(|| settings.invalid("there is no ssl.keystore.location"))?;
+/// Returns a configuration that asks for client certificates if there is a verifier for them.
+pub(crate) fn build(
+    settings: &Settings<'_>,
+    keys: Arc<OwnKeys>,
+    verifier: Option<Arc<dyn ClientCertVerifier>>,
+) -> Result<ServerConfig, TlsError> {
     let builder = ServerConfig::builder_with_provider(settings.provider()?.into());
     let builder = builder.with_protocol_versions(&settings.protocols()?);
     let builder = builder.map_err(|error| settings.invalid(&error.to_string()))?;
-    let client_auth = match settings.config.listeners.protocol(settings.listener).has_sasl() {
-        // On SASL_SSL listeners, ignore `ssl.client.auth` unless it has the listener's prefix, as Kafka does
-        // (`ChannelBuilders.create`).
-        true => settings.config.own_listener_value(settings.listener, "ssl.client.auth").and_then(Value::as_str),
-        false => settings.text("ssl.client.auth"),
+    let builder = match verifier {
+        None => builder.with_no_client_auth(),
+        Some(verifier) => builder.with_client_cert_verifier(verifier),
     };
-    let builder = match client_auth.unwrap_or("none") {
-        "none" => builder.with_no_client_auth(),
-        client_auth => {
-            let trusted = stores::trusted(settings)?.map_or_else(|| trusted_by_default(settings), Ok)?;
-            builder.with_client_cert_verifier(verifier::of_clients(trusted, client_auth == "required"))
-        }
-    };
-    let certificate = keys.chain().first().cloned();
-    Ok(Loaded { tls: Arc::new(builder.with_cert_resolver(Arc::new(keys))), certificate })
-}
-
-fn trusted_by_default(settings: &Settings<'_>) -> Result<Vec<CertificateDer<'static>>, TlsError> {
-    let trusted = stores::trusted_by_default(settings, &JavaProperties::of_process())?;
-    let warning = "ssl.client.auth has no trust store, so every CA of the default trust store can admit clients";
-    stores::warn_once(format!("{}: {warning}", settings.owner()));
-    Ok(trusted)
+    Ok(builder.with_cert_resolver(keys))
 }

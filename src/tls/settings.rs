@@ -70,6 +70,22 @@ impl Settings<'_> {
         self.config.listener_value(self.listener, key).and_then(Value::as_bool).unwrap_or(false)
     }
 
+    /// Returns the `ssl.client.auth` that applies.
+    pub(crate) fn client_auth(&self) -> &str {
+        let value = match self.config.listeners.protocol(self.listener).has_sasl() {
+            // On SASL_SSL listeners, ignore `ssl.client.auth` unless it has the listener's prefix, as Kafka does
+            // (`ChannelBuilders.create`).
+            true => self.config.own_listener_value(self.listener, "ssl.client.auth").and_then(Value::as_str),
+            false => self.text("ssl.client.auth"),
+        };
+        value.unwrap_or("none")
+    }
+
+    /// Returns true if host name verification is enabled.
+    pub(crate) fn checks_names(&self) -> bool {
+        self.text("ssl.endpoint.identification.algorithm").is_some_and(|it| !it.is_empty())
+    }
+
     /// Returns true if the listener has different `ssl.*` settings in `other`.
     pub(crate) fn differ_from(&self, other: &NodeConfig) -> bool {
         let prefix = format!("listener.name.{}.ssl.", self.listener.to_lowercase());

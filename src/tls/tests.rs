@@ -2,6 +2,7 @@
 
 pub(crate) mod forms;
 mod paths;
+mod renewal;
 
 use std::io::IoSlice;
 use std::net::Ipv4Addr;

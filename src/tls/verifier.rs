@@ -20,7 +20,7 @@ use crate::stand_in::{self, StandIns};
 use crate::x509::Fields;
 
 /// The most certificates that a peer may send (`jdk.tls.maxCertificateChainLength`).
-const MAX_CHAIN: usize = 10;
+pub(crate) const MAX_CHAIN: usize = 10;
 
 /// The certificates of a trust store.
 #[derive(Debug)]

@@ -28,15 +28,15 @@ pub struct ConfigCheck {
 /// A problem found in the file.
 #[derive(Debug, Serialize, JsonSchema)]
 struct FindingReport {
-    /// `invalid`, `unknown`, `deprecated` or `no effect`.
+    /// `invalid`, `warning`, `unknown`, `deprecated` or `no effect`.
     kind: &'static str,
     /// The configuration key; null if the finding concerns several keys.
     key: Option<String>,
     message: String,
 }
 
-/// The checks that a node runs on its settings when it starts. Returns the reason of a failure.
-pub type StartupCheck = fn(Settings) -> Result<(), String>;
+/// The checks that a node runs on its settings when it starts. Returns warnings, or the reason of a failure.
+pub type StartupCheck = fn(Settings) -> Result<Vec<String>, String>;
 
 impl CheckConfigArgs {
     /// Prints the [`findings`].
@@ -63,11 +63,14 @@ impl CheckConfigArgs {
 pub fn findings(file: &Path, startup_check: StartupCheck) -> Result<Vec<Finding>, ToolError> {
     let pairs = properties(file)?;
     let mut findings = config::lint(&pairs, &ProcessEnvironment);
-    if is_valid(&findings)
-        && let Err(message) = startup_check(pairs.into_iter().collect())
-    {
-        findings.push(Finding { kind: FindingKind::Invalid, key: None, message });
+    if !is_valid(&findings) {
+        return Ok(findings);
     }
+    let (kind, messages) = match startup_check(pairs.into_iter().collect()) {
+        Ok(warnings) => (FindingKind::Warning, warnings),
+        Err(reason) => (FindingKind::Invalid, vec![reason]),
+    };
+    findings.extend(messages.into_iter().map(|message| Finding { kind, key: None, message }));
     Ok(findings)
 }
 
@@ -78,6 +81,7 @@ fn is_valid(findings: &[Finding]) -> bool {
 fn report(finding: Finding) -> FindingReport {
     let kind = match finding.kind {
         FindingKind::Invalid => "invalid",
+        FindingKind::Warning => "warning",
         FindingKind::Unknown => "unknown",
         FindingKind::Deprecated => "deprecated",
         FindingKind::NoEffect => "no effect",

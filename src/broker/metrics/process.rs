@@ -49,6 +49,16 @@ pub fn write(page: &mut Page, rates: &Rates, logs: &LogManager) {
     spaces.iter().for_each(|(path, (_, available))| family.add(&[("directory", path)], *available as f64));
 }
 
+/// Writes when the certificates of each listener expire.
+pub fn write_certificates(page: &mut Page, listeners: &[tls::ListenerTls]) {
+    let mut family = page.family(&metrics::CERTIFICATE_EXPIRY);
+    for listener in listeners {
+        if let Some(seconds) = listener.expiry() {
+            family.add(&[("listener", listener.name())], seconds as f64);
+        }
+    }
+}
+
 /// Writes the number of lasting failures and of warnings of each kind.
 pub fn write_troubles(page: &mut Page) {
     let lasting = host::troubles::lasting();

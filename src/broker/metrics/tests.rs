@@ -87,8 +87,9 @@ async fn every_metric_is_reported_and_the_traffic_counted() {
         value(&with_queue, "kafka_server_sharegroupmetrics_recordacknowledgements_total{ackType=\"Reject\"}"),
         1.0
     );
-    // Those of mirrors need a second cluster.
-    for metric in metrics::ALL.iter().filter(|metric| !metric.source.starts_with("ottla_mirror_")) {
+    // Those of mirrors need a second cluster, and that of certificates needs TLS. System checks have both.
+    let needs_more = |name: &str| name.starts_with("ottla_mirror_") || name == metrics::CERTIFICATE_EXPIRY.source;
+    for metric in metrics::ALL.iter().filter(|metric| !needs_more(metric.source)) {
         assert!(
             with_queue.contains(&format!("\n# TYPE {} ", metric.name(Naming::Strimzi))),
             "{} is not reported",

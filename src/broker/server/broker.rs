@@ -14,7 +14,7 @@ use quorum::AppliedImage;
 use remote_storage::RemoteStore;
 use replicas::{Cleaner, ControllerLink, MetadataCache, ReplicaManager};
 use storage::manager::LogManager;
-use tls::ServerTls;
+use tls::ListenerTls;
 use tokio::sync::watch;
 
 use super::housekeeping::Housekeeping;
@@ -38,7 +38,7 @@ pub struct Parts {
     /// The builder of connections to other brokers.
     pub channel: ChannelBuilder,
     /// The TLS configurations of this node's listeners.
-    pub listener_tls: Vec<ServerTls>,
+    pub listener_tls: Vec<ListenerTls>,
 }
 
 /// A broker that serves clients.

@@ -10,7 +10,7 @@ use config::{NodeConfig, Value};
 use host::task::BoxFuture;
 use remote_storage::RemoteStore;
 use replicas::replica_selector;
-use tls::{ServerTls, SharedConfig};
+use tls::{ListenerTls, ServerTls, SharedConfig};
 use tracing::warn;
 
 use crate::metrics;
@@ -58,4 +58,18 @@ pub fn check_config(config: &NodeConfig) -> BoxFuture<'_, anyhow::Result<()>> {
         }
         Ok(())
     })
+}
+
+/// Tries a TLS handshake in each role of the node, and returns what fails or expires soon. A node starts all the same.
+///
+/// # Errors
+/// A store cannot be read.
+pub fn certificate_warnings(config: NodeConfig) -> anyhow::Result<Vec<String>> {
+    let mut warnings = Vec::new();
+    for listener in ListenerTls::of_node(&Arc::new(ArcSwap::from_pointee(config)))? {
+        for (_, cause) in listener.examine() {
+            warnings.push(format!("listener {}: {cause}", listener.name()));
+        }
+    }
+    Ok(warnings)
 }

@@ -47,7 +47,7 @@ impl<Socket: Transport> Connector<Socket> for Encrypting {
         let host = details.uri.host().unwrap_or_default().trim_matches(['[', ']']);
         let name = ServerName::try_from(host.to_owned()).map_err(invalid)?;
         // Java verifies the host name of a web server whatever `ssl.endpoint.identification.algorithm` says.
-        let config = client_config(&self.options, true, &self.java).map_err(invalid)?.tls;
+        let config = client_config(&self.options, true, &self.java).map_err(invalid)?;
         let socket = TransportAdapter::new(socket.boxed(), details.current_time.clone());
         let mut stream = StreamOwned::new(ClientConnection::new(config, name).map_err(invalid)?, socket);
         stream.sock.set_timeout(details.timeout);

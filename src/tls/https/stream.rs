@@ -23,7 +23,7 @@ impl WebTls {
     /// # Errors
     /// No CA is trusted, or the trust store cannot be read.
     pub fn load() -> Result<Self, TlsError> {
-        Ok(Self(client_config(&LoginOptions::default(), true, &JavaProperties::of_process())?.tls))
+        Ok(Self(client_config(&LoginOptions::default(), true, &JavaProperties::of_process())?))
     }
 
     /// Performs the handshake. Has no timeout.

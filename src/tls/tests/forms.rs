@@ -171,11 +171,12 @@ fn handshake(server: ServerConfig, client: ClientConfig) -> Result<(), rustls::E
 
 fn client_of(node: &SharedConfig) -> ClientConfig {
     let settings = Settings { config: &node.load_full(), listener: "TLS" };
-    Arc::unwrap_or_clone(client::client_config(&settings, true, &JavaProperties::default()).unwrap().tls)
+    Arc::unwrap_or_clone(client::client_config(&settings, true, &JavaProperties::default()).unwrap())
 }
 
 pub(crate) fn server_of(node: &SharedConfig) -> ServerConfig {
-    Arc::unwrap_or_clone(server::read(&Settings { config: &node.load_full(), listener: "TLS" }).unwrap().tls)
+    let stores = loaded::Stores::read(&node.load_full(), "TLS", loaded::Roles::SERVER).unwrap();
+    stores.server().unwrap()
 }
 
 #[test]

@@ -69,7 +69,7 @@ fn of_tiered_storage(settings: &Settings, startup_check: StartupCheck) -> Option
     let visible = settings.clone().into_iter().filter(|(name, _)| KEYS.contains(&name.as_str()));
     Some(match startup_check(preset::single_node().into_iter().chain(visible).collect()) {
         Err(message) => (Severity::Obstacle, message),
-        Ok(()) => {
+        Ok(_) => {
             let message = "tiered storage: only --config checks its options; encrypted segments cannot be read";
             (Severity::Note, message.to_owned())
         }
@@ -87,6 +87,7 @@ fn check_setting(name: &str, value: &str, startup_check: StartupCheck) -> Result
     {
         // The broker's key stores and passwords are out of reach, so the setting is tried on a node that has none.
         startup_check(preset::single_node().into_iter().chain([(name.to_owned(), value.to_owned())]).collect())
+            .map(drop)
     } else {
         Ok(())
     }

@@ -1,0 +1,85 @@
+//! Watches the key stores and trust stores of a node, and reports on them.
+//!
+//! Connections between nodes outlive their certificates. Without this task, the first sign of a bad renewal or of an
+//! expiry would be the next failover.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use host::clock::{Instant, monotonic};
+use host::task::Worker;
+use host::troubles::{Held, Trouble};
+use model::NodeId;
+use quorum::AppliedImage;
+use tls::ListenerTls;
+use tokio::sync::watch;
+
+const RELOAD_INTERVAL: Duration = Duration::from_secs(1);
+/// The interval at which unchanged stores are examined.
+const EXAMINE_INTERVAL_MS: u64 = 30_000;
+
+/// Starts the task, if a listener has TLS.
+pub fn start(id: NodeId, listeners: Vec<ListenerTls>, images: watch::Receiver<AppliedImage>) -> Option<Worker> {
+    if listeners.is_empty() {
+        return None;
+    }
+    Some(Worker::restarted("certificates", move |_| run(id, listeners.clone(), images.clone())))
+}
+
+async fn run(id: NodeId, listeners: Vec<ListenerTls>, images: watch::Receiver<AppliedImage>) {
+    let mut watched = Vec::from_iter(listeners.iter().map(Watched::new));
+    loop {
+        let has_peers = has_peers(id, &images.borrow().image);
+        let round = host::task::blocking(move || {
+            for listener in &mut watched {
+                listener.check(has_peers);
+            }
+            watched
+        });
+        watched = round.await.unwrap_or_else(|_| listeners.iter().map(Watched::new).collect());
+        host::task::sleep(RELOAD_INTERVAL).await;
+    }
+}
+
+fn has_peers(id: NodeId, image: &metadata::Image) -> bool {
+    image.brokers.keys().chain(image.controllers.keys()).any(|other| *other != id)
+}
+
+struct Watched {
+    tls: ListenerTls,
+    /// The generation of the stores that was last examined, and when.
+    examined: Option<(u64, Instant)>,
+    refusal: Option<Held>,
+    troubles: BTreeMap<Trouble, Option<Held>>,
+}
+
+impl Watched {
+    fn new(tls: &ListenerTls) -> Self {
+        Self { tls: tls.clone(), examined: None, refusal: None, troubles: BTreeMap::new() }
+    }
+
+    fn check(&mut self, has_peers: bool) {
+        self.tls.reload(has_peers);
+        let generation = self.tls.generation();
+        if self.examined.is_some_and(|(last, at)| last == generation && at.elapsed_ms() < EXAMINE_INTERVAL_MS) {
+            return;
+        }
+        self.examined = Some((generation, monotonic()));
+        let subject = format!("the listener {}", self.tls.name());
+        match self.tls.refusal() {
+            Some(cause) => {
+                Trouble::Config.keep(&mut self.refusal, format!("the new TLS configuration of {subject}"), cause);
+            }
+            None => self.refusal = None,
+        }
+        let mut before = std::mem::take(&mut self.troubles);
+        for (kind, cause) in self.tls.examine() {
+            let mut held = before.remove(&kind).flatten();
+            if held.is_none() {
+                tracing::warn!("this node {} {subject}: {cause}", kind.what());
+            }
+            kind.keep(&mut held, &subject, cause);
+            self.troubles.insert(kind, held);
+        }
+    }
+}

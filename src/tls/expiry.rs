@@ -1,0 +1,106 @@
+//! When the certificates of a node expire, and those of their issuers.
+
+use std::fmt;
+
+use rustls::pki_types::CertificateDer;
+use x509_cert::der::DateTime;
+
+use crate::loaded::Stores;
+use crate::verifier::MAX_CHAIN;
+use crate::x509::Fields;
+use crate::{distinguished_name, path_rules};
+
+/// Four weeks. Renewal jobs commonly act 30 days ahead, and then no warning appears.
+const WARNING_SECONDS: u64 = 28 * 86_400;
+
+/// The dates of a certificate.
+pub(crate) struct Validity {
+    subject: String,
+    from: DateTime,
+    until: DateTime,
+    /// True if every peer checks these dates. Many ignore those of a trusted CA, and may not need the rest of a chain.
+    pub(crate) is_essential: bool,
+}
+
+impl Validity {
+    fn of(certificate: &[u8], is_essential: bool) -> Option<Self> {
+        let parsed = path_rules::parse(certificate).ok()?;
+        let dates = parsed.tbs_certificate().validity();
+        Some(Self {
+            subject: distinguished_name(certificate).unwrap_or_default(),
+            from: dates.not_before.to_date_time(),
+            until: dates.not_after.to_date_time(),
+            is_essential,
+        })
+    }
+
+    /// Returns the expiry in seconds since 1970.
+    pub(crate) fn end(&self) -> u64 {
+        self.until.unix_duration().as_secs()
+    }
+
+    pub(crate) fn has_begun(&self) -> bool {
+        now() >= self.from.unix_duration().as_secs()
+    }
+
+    pub(crate) fn has_ended(&self) -> bool {
+        now() > self.end()
+    }
+
+    pub(crate) fn ends_soon(&self) -> bool {
+        now() + WARNING_SECONDS > self.end()
+    }
+}
+
+impl fmt::Display for Validity {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { subject, from, until, .. } = self;
+        if self.has_ended() {
+            write!(f, "the certificate {subject} expired at {until}")
+        } else if self.has_begun() {
+            write!(f, "the certificate {subject} expires at {until}")
+        } else {
+            write!(f, "the certificate {subject} is not valid before {from}")
+        }
+    }
+}
+
+fn now() -> u64 {
+    host::clock::now().0.unsigned_abs() / 1_000
+}
+
+/// Returns the dates of each key's certificate and of its issuers, the earliest expiry first. Other CAs of the trust
+/// store do not count: bundles often have some that have expired.
+pub(crate) fn of(stores: &Stores) -> Vec<Validity> {
+    let Some(keys) = &stores.keys else { return Vec::new() };
+    let mut found = Vec::new();
+    for (entry, chain) in keys.chains().enumerate() {
+        let mut next = chain.first();
+        for depth in 0..MAX_CHAIN {
+            let Some(certificate) = next else { break };
+            let is_anchor = stores.trusted.contains(certificate) || is_self_issued(certificate);
+            let is_essential = entry == 0 && (depth == 0 || (depth == 1 && !is_anchor));
+            found.extend(Validity::of(certificate, is_essential));
+            if is_anchor {
+                break;
+            }
+            next = issuer(certificate, &stores.trusted).or_else(|| issuer(certificate, chain));
+        }
+    }
+    found.sort_by_key(Validity::end);
+    found
+}
+
+pub(crate) fn is_self_issued(certificate: &[u8]) -> bool {
+    Fields::parse(certificate).is_ok_and(|fields| fields.issuer == fields.subject)
+}
+
+/// Returns the issuer that lasts longest: a CA may have been renewed with the same key.
+fn issuer<'a>(certificate: &[u8], candidates: &'a [CertificateDer<'static>]) -> Option<&'a CertificateDer<'static>> {
+    let issued = Fields::parse(certificate).ok()?;
+    let issuers = candidates.iter().filter(|candidate| {
+        let Ok(fields) = Fields::parse(candidate) else { return false };
+        fields.subject == issued.issuer && fields.public_key().is_ok_and(|key| issued.is_signed_by(&key))
+    });
+    issuers.max_by_key(|issuer| Some(Validity::of(issuer, false)?.end()))
+}

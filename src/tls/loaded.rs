@@ -1,0 +1,118 @@
+//! The key store and the trust store of a listener, as they were read at one time.
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+
+use config::NodeConfig;
+use rustls::pki_types::CertificateDer;
+use rustls::{ClientConfig, ServerConfig};
+
+use crate::client::NotingResolver;
+use crate::own_keys::OwnKeys;
+use crate::settings::{JavaProperties, Settings, SslSettings};
+use crate::{TlsError, client, server, stores, verifier};
+
+/// What the stores of a listener are used for.
+#[derive(Clone, Copy)]
+pub(crate) struct Roles {
+    pub(crate) serves: bool,
+    pub(crate) connects: bool,
+}
+
+impl Roles {
+    pub(crate) const SERVER: Self = Self { serves: true, connects: false };
+    pub(crate) const CLIENT: Self = Self { serves: false, connects: true };
+
+    pub(crate) fn include(self, other: Self) -> bool {
+        (self.serves || !other.serves) && (self.connects || !other.connects)
+    }
+}
+
+/// Both stores, with the settings that go with them.
+#[derive(Clone)]
+pub(crate) struct Stores {
+    pub(crate) config: Arc<NodeConfig>,
+    pub(crate) listener: String,
+    pub(crate) roles: Roles,
+    pub(crate) keys: Option<Arc<OwnKeys>>,
+    /// Empty if no role verifies certificates.
+    pub(crate) trusted: Vec<CertificateDer<'static>>,
+}
+
+/// Stores, and the configuration of rustls for each of their roles.
+pub(crate) struct Loaded {
+    pub(crate) stores: Stores,
+    pub(crate) server: Option<Arc<ServerConfig>>,
+    pub(crate) client: Option<Arc<ClientConfig>>,
+}
+
+impl Stores {
+    pub(crate) fn read(config: &Arc<NodeConfig>, listener: &str, roles: Roles) -> Result<Self, TlsError> {
+        let settings = Settings { config, listener };
+        let keys = stores::own_keys(&settings)?.map(Arc::new);
+        let trusted = read_trusted(&settings, roles)?;
+        Ok(Self { config: config.clone(), listener: listener.to_owned(), roles, keys, trusted })
+    }
+
+    /// Takes all but the key store from `config`.
+    pub(crate) fn with_trust_of(&self, config: &Arc<NodeConfig>) -> Result<Self, TlsError> {
+        let trusted = read_trusted(&Settings { config, listener: &self.listener }, self.roles)?;
+        Ok(Self { config: config.clone(), trusted, ..self.clone() })
+    }
+
+    /// Takes only the key store from `config`.
+    pub(crate) fn with_keys_of(&self, config: &NodeConfig) -> Result<Self, TlsError> {
+        let keys = stores::own_keys(&Settings { config, listener: &self.listener })?.map(Arc::new);
+        Ok(Self { keys, ..self.clone() })
+    }
+
+    pub(crate) fn settings(&self) -> Settings<'_> {
+        Settings { config: &self.config, listener: &self.listener }
+    }
+
+    /// Returns the certificate of the first key.
+    pub(crate) fn certificate(&self) -> Option<&CertificateDer<'static>> {
+        self.keys.as_ref()?.chain().first()
+    }
+
+    pub(crate) fn server(&self) -> Result<ServerConfig, TlsError> {
+        let settings = self.settings();
+        let keys = self.keys.clone().ok_or_else(|| settings.invalid("there is no ssl.keystore.location"))?;
+        let verifier = match settings.client_auth() {
+            "none" => None,
+            client_auth => Some(verifier::of_clients(self.trusted.clone(), client_auth == "required")),
+        };
+        server::build(&settings, keys, verifier)
+    }
+
+    fn client(&self, was_asked: &Arc<AtomicBool>) -> Result<ClientConfig, TlsError> {
+        let settings = self.settings();
+        let mut client = client::build(&settings, self.keys.clone(), self.trusted.clone(), settings.checks_names())?;
+        let resolver = NotingResolver { keys: client.client_auth_cert_resolver, was_asked: was_asked.clone() };
+        client.client_auth_cert_resolver = Arc::new(resolver);
+        Ok(client)
+    }
+
+    /// Prepares for handshakes. `was_asked` is set when a server asks for a certificate.
+    pub(crate) fn load(self, was_asked: &Arc<AtomicBool>) -> Result<Loaded, TlsError> {
+        let server = if self.roles.serves { Some(Arc::new(self.server()?)) } else { None };
+        let client = if self.roles.connects { Some(Arc::new(self.client(was_asked)?)) } else { None };
+        Ok(Loaded { stores: self, server, client })
+    }
+}
+
+fn read_trusted(settings: &Settings<'_>, roles: Roles) -> Result<Vec<CertificateDer<'static>>, TlsError> {
+    let verifies_clients = roles.serves && settings.client_auth() != "none";
+    if !verifies_clients && !roles.connects {
+        return Ok(Vec::new());
+    }
+    if let Some(trusted) = stores::trusted(settings)? {
+        return Ok(trusted);
+    }
+    let trusted = stores::trusted_by_default(settings, &JavaProperties::of_process())?;
+    if verifies_clients {
+        let warning = "ssl.client.auth has no trust store, so every CA of the default trust store can admit clients";
+        stores::warn_once(format!("{}: {warning}", settings.owner()));
+    }
+    Ok(trusted)
+}

@@ -1,0 +1,205 @@
+//! Handshakes in memory, which try stores before connections depend on them (`SslEngineValidator`).
+//!
+//! The node stands in for its peers, whose stores it cannot see. In some working clusters a node does not trust itself.
+//! So a check counts against new stores only if those in use pass it.
+
+use std::collections::BTreeMap;
+use std::error::Error;
+use std::sync::Arc;
+
+use rustls::pki_types::{CertificateDer, ServerName};
+use rustls::{ClientConfig, ClientConnection, Connection, ServerConfig, ServerConnection};
+
+use crate::loaded::Stores;
+use crate::own_keys::OwnKeys;
+use crate::path_rules::{self, Role};
+use crate::{client, expiry, server, verifier};
+
+/// More round trips than any handshake takes.
+const MAX_ROUND_TRIPS: usize = 8;
+
+type Outcome = Result<(), Box<dyn Error>>;
+
+/// What is tried. A failure of one often explains those of the later ones.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Check {
+    Dates,
+    ServerUsage,
+    ClientUsage,
+    Serving,
+    TrustedAsServer,
+    TrustedAsClient,
+    HostName,
+}
+
+impl Check {
+    fn failure(self) -> &'static str {
+        match self {
+            Self::Dates => "peers would refuse this node",
+            Self::ServerUsage => "the certificate is not for servers (serverAuth)",
+            Self::ClientUsage => "the certificate is not for clients (clientAuth), but the nodes log in with it",
+            Self::Serving => "no client could connect",
+            Self::TrustedAsServer => "a node with this trust store would refuse this node as a server",
+            Self::TrustedAsClient => "a node with this trust store would refuse this node as a client",
+            Self::HostName => "other nodes would refuse this node at its advertised address",
+        }
+    }
+}
+
+/// Returns true if the node shows its certificate to other nodes' listeners. `was_asked` is true if one has asked.
+pub(crate) fn logs_in(stores: &Stores, was_asked: bool) -> bool {
+    // A listener of this node tells what the same listener of the others asks for.
+    let is_asked = stores.settings().client_auth() != "none" || (was_asked && !stores.roles.serves);
+    stores.roles.connects && is_asked
+}
+
+/// Returns the checks that the stores fail, with the reasons.
+pub(crate) fn failures(stores: &Stores, was_asked: bool) -> BTreeMap<Check, String> {
+    let logs_in = logs_in(stores, was_asked);
+    let mut failures = BTreeMap::new();
+    let mut note = |check: Check, outcome: Outcome| {
+        if let Err(error) = outcome {
+            failures.insert(check, format!("{}: {error}", check.failure()));
+        }
+    };
+    if stores.roles.serves || logs_in {
+        note(Check::Dates, check_dates(stores));
+    }
+    if stores.roles.serves {
+        note(Check::ServerUsage, check_usage(stores, Role::Server));
+        // Which CAs the clients trust is unknown.
+        let trusting = Stores { trusted: own_certificates(stores), ..stores.clone() };
+        note(Check::Serving, try_server(stores, &trusting, None));
+    }
+    if stores.roles.serves && stores.roles.connects {
+        note(Check::TrustedAsServer, try_server(stores, stores, None));
+        if let Some(host) = verified_host(stores) {
+            note(Check::HostName, try_server(stores, stores, Some(host)));
+        }
+    }
+    if logs_in {
+        note(Check::ClientUsage, check_usage(stores, Role::Client));
+        note(Check::TrustedAsClient, try_client(stores, stores));
+    }
+    failures
+}
+
+/// Fails if the new stores fail a check that the old ones pass.
+pub(crate) fn check_no_worse(old: &Stores, new: &Stores, was_asked: bool) -> Result<(), String> {
+    let after = failures(new, was_asked);
+    if after.is_empty() {
+        return Ok(());
+    }
+    let before = failures(old, was_asked);
+    // An expired certificate works in no role, so any valid one is better.
+    if before.contains_key(&Check::Dates) && !after.contains_key(&Check::Dates) {
+        return Ok(());
+    }
+    match after.into_iter().find(|(check, _)| !before.contains_key(check)) {
+        Some((_, reason)) => Err(reason),
+        None => Ok(()),
+    }
+}
+
+/// Fails if the new stores would shut out the nodes that still have the old ones.
+pub(crate) fn check_old_peers(old: &Stores, new: &Stores, was_asked: bool) -> Result<(), String> {
+    let refusal = |error| {
+        format!("nodes that have not changed yet would be refused; trust the old CA too until all have: {error}")
+    };
+    if try_server(old, old, None).is_ok() {
+        try_server(old, new, None).map_err(refusal)?;
+    }
+    if logs_in(new, was_asked) && try_client(old, old).is_ok() {
+        try_client(old, new).map_err(refusal)?;
+    }
+    Ok(())
+}
+
+fn check_dates(stores: &Stores) -> Outcome {
+    for dates in expiry::of(stores) {
+        if dates.is_essential && (dates.has_ended() || !dates.has_begun()) {
+            return Err(dates.to_string().into());
+        }
+    }
+    Ok(())
+}
+
+/// Checks that one of the certificates may be used in a role.
+fn check_usage(stores: &Stores, role: Role) -> Outcome {
+    let mut outcome = Ok(());
+    for certificate in own_certificates(stores) {
+        // A peer that has the certificate itself in its trust store ignores its usages.
+        if stores.trusted.contains(&certificate) || expiry::is_self_issued(&certificate) {
+            return Ok(());
+        }
+        outcome = path_rules::check_leaf(&certificate, role);
+        if outcome.is_ok() {
+            break;
+        }
+    }
+    Ok(outcome?)
+}
+
+/// Returns the name that other nodes expect in the certificate, if the settings tell it.
+fn verified_host(stores: &Stores) -> Option<&str> {
+    if !stores.settings().checks_names() {
+        return None;
+    }
+    let config = &stores.config;
+    let is_controller = config.listeners.controller_names.contains(&stores.listener);
+    if is_controller && let Some(voter) = config.voters.iter().find(|voter| voter.id == config.node_id.0) {
+        return Some(&voter.address.host);
+    }
+    let mut advertised = config.listeners.advertised.iter().chain(&config.listeners.advertised_controller);
+    advertised.find(|listener| listener.name == stores.listener)?.host.as_deref()
+}
+
+fn own_certificates(stores: &Stores) -> Vec<CertificateDer<'static>> {
+    let Some(keys) = &stores.keys else { return Vec::new() };
+    keys.chains().filter_map(<[_]>::first).cloned().collect()
+}
+
+fn keys(stores: &Stores) -> Result<Arc<OwnKeys>, &'static str> {
+    stores.keys.clone().ok_or("there is no key store")
+}
+
+/// Tries whether `peer` accepts `node` as a server.
+fn try_server(node: &Stores, peer: &Stores, host: Option<&str>) -> Outcome {
+    let server = server::build(&node.settings(), keys(node)?, None)?;
+    let client = client::build(&peer.settings(), None, peer.trusted.clone(), host.is_some())?;
+    handshake(server, client, host)
+}
+
+/// Tries whether `peer` accepts `node` as a client.
+fn try_client(node: &Stores, peer: &Stores) -> Outcome {
+    let verifier = verifier::of_clients(peer.trusted.clone(), true);
+    let server = server::build(&peer.settings(), keys(node)?, Some(verifier))?;
+    let client = client::build(&node.settings(), node.keys.clone(), own_certificates(node), false)?;
+    handshake(server, client, None)
+}
+
+fn handshake(server: ServerConfig, client: ClientConfig, host: Option<&str>) -> Outcome {
+    let name = ServerName::try_from(host.unwrap_or("localhost").to_owned())?;
+    let mut client = Connection::from(ClientConnection::new(Arc::new(client), name)?);
+    let mut server = Connection::from(ServerConnection::new(Arc::new(server))?);
+    for _ in 0..MAX_ROUND_TRIPS {
+        deliver(&mut client, &mut server)?;
+        deliver(&mut server, &mut client)?;
+        if !client.is_handshaking() && !server.is_handshaking() {
+            return Ok(());
+        }
+    }
+    Err("the handshake does not end".into())
+}
+
+fn deliver(from: &mut Connection, to: &mut Connection) -> Outcome {
+    let mut bytes = Vec::new();
+    while from.wants_write() {
+        from.write_tls(&mut bytes)?;
+    }
+    let mut rest = &bytes[..];
+    while !rest.is_empty() && to.read_tls(&mut rest)? > 0 {
+        to.process_new_packets()?;
+    }
+    Ok(())
+}
