@@ -50,6 +50,7 @@ pub use observer::{MetadataFetchResponse, MetadataSource, Observer, ObserverConf
 pub use settings::{ElectionConfig, MetadataLogConfig, QuorumConfig};
 pub use state::change_history::ChangeHistory;
 pub use state::metadata_state_machine::{AppliedImage, ReplayState};
+pub use state::scrubber::report_replaced;
 pub use status::Status;
 pub use voter::change::VoterChangeError;
 pub use voter::describe::{Description, VoterState};

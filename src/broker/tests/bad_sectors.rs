@@ -98,6 +98,7 @@ fn a_running_node_renews_its_damaged_metadata_until_that_recurs() {
         paths.iter().for_each(|(id, path)| spoil(&lab, *id, path));
         lab.within(20 * SECOND, "new files", || paths.iter().all(|(id, path)| !lab.node(*id).is_spoiled(path)));
     }
+    assert!(troubles(&lab, 4, Trouble::MetadataReplaced).concat().contains(".checkpoint"));
     // The only voter starts from its new files, and serves them.
     lab.node(4).power_off();
     lab.restart(4);
@@ -123,6 +124,7 @@ fn a_node_that_starts_with_damaged_metadata_copies_it_from_the_quorum() {
         lab.world.run_for(12 * SECOND);
         assert_eq!(lab.world.panics(), [""; 0]);
         assert!(lab.node(id).is_spoiled(&find(&lab, id, "/a", "-stray").unwrap().join(name)));
+        assert!(troubles(&lab, id, Trouble::MetadataReplaced).concat().contains(name));
     }
     assert!(serves_first_record(&lab, "t"));
     lab.create("after", 1, &[1], &[]);

@@ -73,6 +73,7 @@ troubles! {
     Log "log" DEGRADED "cannot open the log of", "see \"A damaged log\" in docs/operations.md";
     Metadata "metadata" DEGRADED "has a damaged copy of the metadata in",
         "run `ottla metadata backup`, and check the disk; see \"One damaged copy\" in docs/recovery.md";
+    MetadataReplaced "metadata_replaced" WARNING "has replaced a damaged copy of the metadata in", "check the disk";
     Scrub "scrub" DEGRADED "cannot read all of", "check the disk, then restart the broker";
     Repair "repair" DEGRADED "cannot repair", RETRIES;
     Fetch "fetch" DEGRADED "cannot fetch from broker", CONNECTION;

@@ -3,6 +3,7 @@
 //! A node reads most of these files only when it starts, which is too late: the image is gone then.
 
 use std::path::Path;
+use std::time::Duration;
 
 use host::clock::{self, Instant};
 use host::sync::Mutex;
@@ -53,6 +54,12 @@ pub(crate) fn renew_now(state_machine: &Mutex<MetadataStateMachine>, cause: Stri
     scrubber.note(state_machine, cause);
     scrubber.renew_unless(state_machine, |_| false);
     scrubber.damage.is_none()
+}
+
+/// Has health warn for a day that the metadata in `dir` was damaged.
+pub fn report_replaced(dir: &Path, cause: &str) {
+    // A report lasts for two pauses.
+    Trouble::MetadataReplaced.recurs(dir.display(), cause, Duration::from_millis(DAY_MS / 2));
 }
 
 impl Scrubber {
@@ -136,6 +143,7 @@ impl Scrubber {
             return;
         }
         tracing::warn!(cause, "replaced the damaged metadata files by a new snapshot");
+        report_replaced(state_machine.dir(), cause);
         self.renewals.push(clock::monotonic());
         *self = Self { renewals: std::mem::take(&mut self.renewals), ..Self::default() };
     }

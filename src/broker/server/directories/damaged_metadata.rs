@@ -35,6 +35,7 @@ pub async fn open_or_copy_anew<T, F: Future<Output = anyhow::Result<T>>>(
         Ok(path) => tracing::warn!(path = %path.display(), "set the damaged metadata aside; fetching a new copy"),
         Err(obstacle) => return Err(error.context(format!("no new copy was fetched ({obstacle:#})"))),
     }
+    quorum::report_replaced(&dir.join(quorum::METADATA_DIR), &cause.to_string());
     drop(lock);
     open().await
 }
