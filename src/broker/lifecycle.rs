@@ -8,6 +8,7 @@
 
 mod checks;
 pub mod registration;
+mod restarted_peers;
 #[cfg(test)]
 mod tests;
 
@@ -28,13 +29,16 @@ use storage::manager::LogManager;
 use tokio::sync::{Notify, watch};
 use tracing::{info, warn};
 use wire::broker_heartbeat::BrokerHeartbeatRequest;
-use wire::own_fields::{self, BrokerState};
+use wire::own_fields::{self, AwaitsPeers, BrokerState};
 
 pub use registration::{BrokerRegistration, register};
+pub use restarted_peers::RestartedPeers;
 
 /// The shorter heartbeat interval. It applies after a failed heartbeat, and while the broker is waiting to be unfenced
 /// or to shut down.
 const RETRY_INTERVAL: Duration = Duration::from_millis(20);
+/// The heartbeat interval while other brokers have yet to reach this one.
+const AWAIT_PEERS_INTERVAL: Duration = Duration::from_millis(100);
 /// How long to wait for the controller. The broker abandons a controlled shutdown if it gets no response for this long.
 /// It also logs a warning if being unfenced takes this long.
 const UNRESPONSIVE_AFTER: Duration = Duration::from_secs(3);
@@ -46,6 +50,7 @@ pub struct BrokerLifecycle {
     due: Notify,
     ready: AtomicBool,
     stopping: AtomicBool,
+    is_reached: AtomicBool,
     response: watch::Sender<Option<HeartbeatResponse>>,
     /// True if a failed log directory could not be reported to the controller within `log.dir.failure.timeout.ms`.
     report_timed_out: watch::Sender<bool>,
@@ -67,6 +72,7 @@ impl Default for BrokerLifecycle {
             due: Notify::new(),
             ready: AtomicBool::new(false),
             stopping: AtomicBool::new(false),
+            is_reached: AtomicBool::new(false),
             response,
             report_timed_out: watch::Sender::new(false),
         }
@@ -82,6 +88,11 @@ impl BrokerLifecycle {
     /// Returns true while the broker wants to serve clients: its logs are loaded, and it is not shutting down.
     pub fn is_running(&self) -> bool {
         self.ready.load(Ordering::Acquire) && !self.stopping.load(Ordering::Acquire)
+    }
+
+    /// Returns true once the other brokers have reached this one, or the controller does not wait for that.
+    pub fn is_reached(&self) -> bool {
+        self.is_reached.load(Ordering::Acquire)
     }
 
     /// Completes with an error message if a failed log directory cannot be reported to the controller in time. The
@@ -149,11 +160,18 @@ impl BrokerLifecycle {
             ErrorCode::None => {}
             error => bail!("the controller rejected this broker's heartbeat: {}", error.name()),
         }
+        if !response.is_fenced && own_fields::get_tag::<AwaitsPeers>(&response.unknown_tags).is_none() {
+            self.is_reached.store(true, Ordering::Release);
+        }
         let response = HeartbeatResponse { fenced: response.is_fenced, should_shut_down: response.should_shut_down };
         let _ = self.response.send_replace(Some(response));
         let awaits_shutdown = self.stopping.load(Ordering::Acquire) && !response.should_shut_down;
         let awaits_unfencing = self.ready.load(Ordering::Acquire) && response.fenced;
-        Ok(if awaits_shutdown || awaits_unfencing { RETRY_INTERVAL } else { interval })
+        if awaits_shutdown || awaits_unfencing {
+            return Ok(RETRY_INTERVAL);
+        }
+        let awaits_peers = !response.fenced && !self.is_reached();
+        Ok(if awaits_peers { interval.min(AWAIT_PEERS_INTERVAL) } else { interval })
     }
 }
 
@@ -164,6 +182,7 @@ pub struct HeartbeatSender {
     pub controllers: Arc<Controllers>,
     pub logs: Arc<LogManager>,
     pub healing: Arc<Healing>,
+    pub peers: Arc<RestartedPeers>,
 }
 
 impl HeartbeatSender {
@@ -236,13 +255,16 @@ impl HeartbeatSender {
             internal_topics: crate::internal_topics::wanted_replicas(&self.metadata.config()),
             ..Default::default()
         };
+        let mut unknown_tags = Default::default();
+        own_fields::insert_tag(&mut unknown_tags, &state);
+        own_fields::insert_tag(&mut unknown_tags, &self.peers.unreached(&published.image));
         BrokerHeartbeatRequest {
             broker_id: self.metadata.id(),
             broker_epoch: self.metadata.epoch(),
             current_metadata_offset: Offset(published.offset),
             offline_log_dirs: self.logs.offline_dirs(),
             cordoned_log_dirs: can_cordon.then(|| self.logs.cordoned_dirs()),
-            unknown_tags: own_fields::with(&state).into_iter().map(|(tag, bytes)| (tag as u32, bytes)).collect(),
+            unknown_tags,
             ..Default::default()
         }
     }

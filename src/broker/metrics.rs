@@ -268,6 +268,9 @@ impl Sources {
         if !is_unfenced || !broker.lifecycle.is_running() {
             return Some("the broker is fenced");
         }
+        if !broker.lifecycle.is_reached() {
+            return Some("other brokers cannot reach this one yet");
+        }
         (!is_in_sync(&published.image, self.node_id)).then_some("some replicas on this broker are not in sync")
     }
 }

@@ -54,6 +54,10 @@ const TOPIC: &str = "copied";
 const PRODUCE: i16 = 12;
 
 pub(crate) async fn start(id: i32, dir: &tempfile::TempDir, extra: &[(&str, &str)]) -> Running {
+    Running::start(node_config(id, dir, extra)).await.unwrap()
+}
+
+fn node_config(id: i32, dir: &tempfile::TempDir, extra: &[(&str, &str)]) -> NodeConfig {
     let mut settings = preset::single_node();
     for (key, value) in [
         ("node.id", id.to_string()),
@@ -66,7 +70,7 @@ pub(crate) async fn start(id: i32, dir: &tempfile::TempDir, extra: &[(&str, &str
         settings.insert(key.into(), value);
     }
     settings.extend(extra.iter().map(|(key, value)| ((*key).into(), (*value).into())));
-    Running::start(NodeConfig::from_settings(settings).unwrap()).await.unwrap()
+    NodeConfig::from_settings(settings).unwrap()
 }
 
 pub(crate) fn node(running: &Running) -> &Arc<Node> {
@@ -114,7 +118,12 @@ impl Pair {
     /// the leader's, then the follower's.
     async fn with(topic_configs: &[(&str, &str)], extra: [&[(&str, &str)]; 2]) -> Self {
         let dirs = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
-        let (leader, follower) = (start(1, &dirs[0], extra[0]).await, start(2, &dirs[1], extra[1]).await);
+        let leader = start(1, &dirs[0], extra[0]).await;
+        // A follower fetches only from a broker with its own cluster id.
+        let config = node_config(2, &dirs[1], extra[1]);
+        let options = crate::FormatOptions { standalone: true, ..Default::default() };
+        crate::format(&config, leader.cluster_id(), options).unwrap();
+        let follower = Running::start(config).await.unwrap();
         let endpoint = BrokerEndpoint {
             name: "PLAINTEXT".into(),
             host: "127.0.0.1".into(),
@@ -161,6 +170,7 @@ impl Pair {
     /// Sends a heartbeat to the controller on behalf of the follower.
     async fn send_heartbeat(&self) {
         let event = Event::BrokerHeartbeat(controller::BrokerHeartbeat {
+            unreached: None,
             broker: NodeId(2),
             epoch: node(&self.follower).metadata.epoch(),
             metadata_offset: Offset(node(&self.leader).published().offset),

@@ -132,6 +132,9 @@ impl Running {
         let cluster_id = logs.cluster_id().clone();
 
         let controller_addresses = Arc::new(Addresses::new(&shared_config).map_err(anyhow::Error::msg)?);
+        for (host, _) in controller_addresses.bootstrap() {
+            host::net::names::look_up_ahead(host);
+        }
         let controller_node = |quorum: Option<Arc<Quorum>>, watches: MetadataWatch| {
             ControllerNode::new(quorum, watches, config.clone(), controller_addresses.clone(), cluster_id.clone())
         };
@@ -160,7 +163,8 @@ impl Running {
                 // Serve the controller listener now, so that the other voters can reach this node: the steps below need
                 // a working quorum.
                 let server = ControllerService::serve(local_node.clone(), bound_controller.listen()?);
-                let liveness_monitor = BrokerLivenessMonitor::start(quorum.clone(), config.node_id, &tasks);
+                let liveness_monitor =
+                    BrokerLivenessMonitor::start(quorum.clone(), cluster_id.clone(), config.node_id, &tasks);
                 let registration = ControllerRegistration::start(controllers(), config.node_id, endpoints);
                 let config_publisher = (!config.is_broker).then(|| {
                     let publishing = dynamic_config::publish(shared_config.clone(), limits.clone(), quorum.watch());
@@ -205,7 +209,8 @@ impl Running {
             let applied = images.borrow().clone();
             let published = Published { image: metadata::Image::clone(&applied.image), offset: applied.end.0 - 1 };
             let controllers = Controllers::new(config.node_id, local_node, (images.clone(), status), request_timeout);
-            let channel = channels::inter_broker_channel(&shared_config)?;
+            let mut channel = channels::inter_broker_channel(&shared_config)?;
+            channel.cluster_id = Some(cluster_id.0.clone());
             let metadata = Arc::new(MetadataCache::new(cluster_id.0, shared_config, published));
             let parts = broker::Parts { metadata, logs, controllers: Arc::new(controllers), channel, listener_tls };
             let broker = tokio::select! {

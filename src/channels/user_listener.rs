@@ -90,6 +90,7 @@ impl UserListener {
             login,
             metrics: None,
             shortcut: Some(self.shortcut.clone()),
+            cluster_id: None,
         };
         match self.needs_login() {
             false => vec![channel(None)],

@@ -23,6 +23,8 @@ pub struct ChannelBuilder {
     pub metrics: Option<Arc<ChannelMetrics>>,
     /// Diverts the connections to one advertised address.
     pub shortcut: Option<Shortcut>,
+    /// The cluster that the peers must belong to, for [`crate::Connection::expect_node`].
+    pub cluster_id: Option<String>,
 }
 
 /// The address at which a node reaches its own listener. TLS still verifies the advertised host name.
@@ -58,6 +60,7 @@ impl ChannelBuilder {
         stream: Stream,
         host: &str,
     ) -> io::Result<(RequestSender, ResponseReceiver, Option<Instant>)> {
+        let peer = stream.peer_addr();
         let (read, write) = match &self.tls {
             None => {
                 let (read, write) = stream.split();
@@ -70,7 +73,7 @@ impl ChannelBuilder {
         };
         let (requests, mut responses) = (
             RequestSender { write, metrics: self.metrics.clone() },
-            ResponseReceiver { read, response: BytesMut::new(), metrics: self.metrics.clone() },
+            ResponseReceiver { read, peer, response: BytesMut::new(), metrics: self.metrics.clone() },
         );
         let reauthenticate_at = match &self.login {
             Some(login) => login.authenticate(host, &requests, &mut responses).await?,

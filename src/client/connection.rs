@@ -6,10 +6,15 @@ use std::time::Duration;
 use bytes::Bytes;
 use host::clock::{Instant, monotonic};
 use host::task::BoxFuture;
-use wire::client::{self, ClientRequest, PeerVersions};
+use kafka_protocol::messages::FetchResponse;
+use model::{ErrorCode, NodeId};
+use wire::client::{self, ClientRequest, Identity, PeerVersions};
 
 use crate::frames::{RequestSender, ResponseReceiver, open};
 use crate::{ChannelBuilder, Login};
+
+/// The least time for which a connection is kept although its peer may be the wrong one.
+const DOUBT_MS: u64 = 10_000;
 
 /// A connection to another node. The connection must be replaced after an I/O error or an invalid response. If a call
 /// is cancelled or reaches its deadline while waiting for the response, the connection stays usable: the next call
@@ -34,6 +39,10 @@ pub struct Connection {
     peer_versions: Option<PeerVersions>,
     /// An API, and the version that is sent in place of the negotiated one.
     pinned: Option<(i16, i16)>,
+    /// See [`ChannelBuilder::cluster_id`].
+    cluster_id: Option<String>,
+    /// When the connection was opened; `None` once the peer has confirmed that it is the expected node.
+    unconfirmed_since: Option<Instant>,
 }
 
 /// The time limit of a call.
@@ -71,6 +80,8 @@ impl Connection {
             is_broken: false,
             peer_versions: None,
             pinned: None,
+            cluster_id: channel.cluster_id.clone(),
+            unconfirmed_since: Some(monotonic()),
         })
     }
 
@@ -81,6 +92,45 @@ impl Connection {
     /// The connection broke, the response is invalid, or it does not arrive before the deadline.
     pub async fn negotiate(&mut self, deadline: Instant) -> io::Result<()> {
         self.peer_versions(Limit::Deadline(deadline)).await.map(drop)
+    }
+
+    /// Negotiates, and asks the peer whether it is `node` of the channel's cluster, if the channel names one. Stale DNS
+    /// can lead to another node that has taken over the address. A peer that cannot tell is accepted.
+    ///
+    /// # Errors
+    /// The peer is another node, or as for [`Connection::negotiate`].
+    pub async fn expect_node(&mut self, node: NodeId, deadline: Instant) -> io::Result<()> {
+        if !Identity::can_be_asked(self.peer_versions(Limit::Deadline(deadline)).await?) {
+            return Ok(());
+        }
+        let Some(cluster_id) = self.cluster_id.clone() else { return Ok(()) };
+        match Identity::of(&self.call(&Identity::request(&cluster_id, node), deadline).await?) {
+            Identity::Confirmed => self.unconfirmed_since = None,
+            Identity::Unknown => {}
+            Identity::Wrong => {
+                self.is_broken = true;
+                return Err(io::Error::other(format!(
+                    "{} leads to {}, which is not node {node} of the cluster {cluster_id}: DNS may be stale",
+                    self.host, self.responses.peer
+                )));
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns true if the connection should be replaced after this response, which looks the peer's name up again: the
+    /// peer has not said which node it is, and does not lead what it was asked for.
+    pub fn is_doubted_after(&self, response: &FetchResponse) -> bool {
+        use ErrorCode::{NotLeaderOrFollower, UnknownTopicId, UnknownTopicOrPartition};
+        let not_led = [NotLeaderOrFollower, UnknownTopicId, UnknownTopicOrPartition].map(ErrorCode::code);
+        let mut partitions = response.responses.iter().flat_map(|topic| &topic.partitions);
+        self.unconfirmed_since.is_some_and(|since| since.elapsed_ms() >= DOUBT_MS)
+            && partitions.any(|partition| not_led.contains(&partition.error_code))
+    }
+
+    /// Returns true if the peer has not said which node it is, and its name has come to lead elsewhere.
+    pub(crate) fn has_moved(&self) -> bool {
+        self.unconfirmed_since.is_some() && host::net::names::has_moved(&self.host, self.responses.peer.ip())
     }
 
     /// Sends a request and returns its response.

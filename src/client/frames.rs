@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::{BufMut as _, Bytes, BytesMut};
 use host::clock::{Instant, monotonic};
-use host::net::{SocketOptions, Stream};
+use host::net::{SocketOptions, Stream, names};
 use telemetry::ChannelMetrics;
 
 use crate::ChannelBuilder;
@@ -18,6 +18,8 @@ use crate::channel::{ReadHalf, WriteHalf};
 const INITIAL_BUFFER: usize = 64 << 10;
 /// The size of a response's length prefix, in bytes.
 const PREFIX: usize = 4;
+/// The end of the error of a connection whose deadline passes before its host has an address.
+pub(crate) const DNS_TIMEOUT: &str = "the DNS lookup timed out";
 
 /// The sending half of a connection.
 #[derive(Debug)]
@@ -30,6 +32,7 @@ pub struct RequestSender {
 #[derive(Debug)]
 pub struct ResponseReceiver {
     pub(crate) read: ReadHalf,
+    pub(crate) peer: SocketAddr,
     /// The bytes of the next response received so far, length prefix included.
     pub(crate) response: BytesMut,
     pub(crate) metrics: Option<Arc<ChannelMetrics>>,
@@ -65,17 +68,30 @@ pub async fn open(
     deadline: Instant,
 ) -> io::Result<(RequestSender, ResponseReceiver, Option<Instant>)> {
     let options = SocketOptions { receive_buffer_bytes, send_buffer_bytes: -1, ..SocketOptions::default() };
+    let mut on_timeout = "connection timed out";
     let connect = async {
-        let addresses = match &channel.shortcut {
-            Some(shortcut) if shortcut.host == host && shortcut.port == port => vec![shortcut.bound],
-            _ => host::net::resolve(host, port).await?,
+        if let Some(shortcut) = &channel.shortcut
+            && shortcut.host == host
+            && shortcut.port == port
+        {
+            return channel.build(Stream::connect(shortcut.bound, options).await?, host).await;
+        }
+        let stream = loop {
+            on_timeout = DNS_TIMEOUT;
+            let addresses = names::look_up(host, port).await?;
+            on_timeout = "connection timed out";
+            let connecting = connect_to_any(addresses.clone(), deadline, move |to| Stream::connect(to, options));
+            tokio::select! {
+                biased;
+                stream = connecting => break stream?,
+                // Nothing may ever respond at the address of a machine that is gone.
+                () = names::until_moved(host, &addresses) => {}
+            }
         };
-        let stream = connect_to_any(addresses, deadline, move |address| Stream::connect(address, options)).await?;
         channel.build(stream, host).await
     };
-    host::task::timeout_at(deadline, connect)
-        .await
-        .map_err(|_| io::Error::new(io::ErrorKind::TimedOut, format!("{host}:{port}: connection timed out")))?
+    let connected = host::task::timeout_at(deadline, connect).await;
+    connected.map_err(|_| io::Error::new(io::ErrorKind::TimedOut, format!("{host}:{port}: {on_timeout}")))?
 }
 
 /// Tries the addresses in turn. Each attempt but the last gets half of the time left until `deadline`, so that one

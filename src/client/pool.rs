@@ -63,7 +63,7 @@ impl Pool {
         let deadline = monotonic().plus(timeout);
         let mut connection = match self.take(to, monotonic()) {
             Some(connection) => connection,
-            None => Connection::connect(&to.host, to.port, &self.channel, -1, self.client_id.clone(), deadline).await?,
+            None => self.connect(to, deadline).await?,
         };
         let response = connection.call(request, deadline).await;
         if response.is_ok() {
@@ -75,6 +75,17 @@ impl Pool {
         response
     }
 
+    /// Opens a new connection, which the pool does not keep.
+    ///
+    /// # Errors
+    /// The node does not respond before the deadline, or another one does.
+    pub async fn connect(&self, to: &Address, deadline: Instant) -> io::Result<Connection> {
+        let client_id = self.client_id.clone();
+        let mut connection = Connection::connect(&to.host, to.port, &self.channel, -1, client_id, deadline).await?;
+        connection.expect_node(to.node, deadline).await?;
+        Ok(connection)
+    }
+
     /// Takes an idle connection to `to` out of the pool. First drops all connections that have been idle for too long.
     /// Also drops a connection to this node if the node has closed it or now has a different address.
     pub(crate) fn take(&self, to: &Address, now: Instant) -> Option<Connection> {
@@ -82,6 +93,7 @@ impl Pool {
         let mut idle = self.idle.lock();
         idle.retain(|idle| now.ms_since(idle.since) < max_idle_ms);
         idle.retain(|idle| idle.address.node != to.node || (idle.address == *to && idle.connection.is_idle()));
+        idle.retain(|idle| idle.address.node != to.node || !idle.connection.has_moved());
         let newest = idle.iter().rposition(|idle| idle.address == *to)?;
         Some(idle.remove(newest).connection)
     }

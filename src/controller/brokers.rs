@@ -78,6 +78,7 @@ impl Controller {
 
         let session = self.sessions.touch(id, request.epoch);
         session.metadata_offset = request.metadata_offset;
+        session.unreached = request.unreached;
         session.may_shut_down = next == BrokerState::ShutdownNow;
         session.controlled_shutdown_offset = match next {
             BrokerState::ControlledShutdown(Some(shutdown_offset)) => Some(shutdown_offset),
@@ -89,6 +90,7 @@ impl Controller {
             fenced: matches!(next, BrokerState::Fenced | BrokerState::ShutdownNow),
             in_controlled_shutdown: matches!(next, BrokerState::ControlledShutdown(_)),
             should_shut_down: next == BrokerState::ShutdownNow,
+            awaits_peers: self.sessions.awaits_peers(image, id),
         };
         Decision::of(records, Reply::BrokerHeartbeat(Ok(status)))
     }

@@ -31,7 +31,13 @@ impl Controller {
                 let mut change = if image.has_online_dir(request.broker, directory) {
                     PartitionChange::new(image, partition, min_isr)
                 } else {
-                    after_broker_change(image, BrokerChange::Removed(request.broker), settings, partition)
+                    after_broker_change(
+                        image,
+                        &self.sessions,
+                        BrokerChange::Removed(request.broker),
+                        settings,
+                        partition,
+                    )
                 };
                 change.moved = Some((request.broker, directory));
                 records.extend(change.record(topic_id, index).map(metadata::Record::from));

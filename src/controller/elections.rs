@@ -7,6 +7,7 @@ use model::{ErrorCode, NodeId, PartitionIndex};
 use crate::effective_config::ElectionDefaults;
 use crate::partition_change::{BrokerChange, Election, PartitionChange};
 use crate::recovery::{Reports, compares_logs, running};
+use crate::sessions::BrokerSessions;
 use crate::topics::MAX_RECORDS;
 use crate::{ApiError, Controller, Decision, ElectLeaders, ElectionKind, ElectionResult, Reply};
 
@@ -28,7 +29,7 @@ impl Controller {
             for (index, partition) in topic.partitions.iter().filter(|(_, partition)| affected(partition)) {
                 let settings = *settings.get_or_insert_with(|| defaults.for_topic(image, topic));
                 records.extend(
-                    after_broker_change(image, broker_change, settings, partition)
+                    after_broker_change(image, &self.sessions, broker_change, settings, partition)
                         .record(topic.id, *index)
                         .map(Record::from),
                 );
@@ -43,6 +44,10 @@ impl Controller {
             let found = find(image, name, index);
             let result = found.and_then(|(topic, partition)| {
                 let record = elect(image, &defaults, &self.reports, topic, (index, partition), request.kind)?;
+                if request.kind == ElectionKind::Preferred && self.sessions.awaits_peers(image, record.leader) {
+                    let message = "The preferred leader has restarted, and not all brokers can reach it yet.";
+                    return Err(ApiError::new(ErrorCode::PreferredLeaderNotAvailable, message));
+                }
                 if records.len() >= MAX_RECORDS {
                     return Err(ApiError::code(ErrorCode::UnknownServerError)); // Too many metadata records.
                 }
@@ -84,6 +89,7 @@ impl Controller {
                 let (min_isr, _) = defaults.for_topic(image, topic);
                 let change = PartitionChange {
                     election: Election::Preferred,
+                    sessions: Some(&self.sessions),
                     ..PartitionChange::new(image, partition, min_isr)
                 };
                 records.extend(change.record(topic.id, *index).map(Record::from));
@@ -125,6 +131,7 @@ fn is_not_needed(result: &Result<(), ApiError>) -> bool {
 /// elected if needed.
 pub(crate) fn after_broker_change<'a>(
     image: &'a Image,
+    sessions: &'a BrokerSessions,
     broker_change: BrokerChange,
     (min_isr, unclean): (usize, bool),
     partition: &'a Partition,
@@ -132,6 +139,7 @@ pub(crate) fn after_broker_change<'a>(
     PartitionChange {
         broker_change,
         election: Election::allowing(unclean),
+        sessions: Some(sessions),
         isr: partition.isr.iter().copied().filter(|id| !broker_change.removes(*id)).collect(),
         ..PartitionChange::new(image, partition, min_isr)
     }

@@ -242,6 +242,8 @@ pub struct BrokerHeartbeat {
     pub offline_log_dirs: Vec<Uuid>,
     /// Cordoned log directories; `None` from brokers that do not report them.
     pub cordoned_log_dirs: Option<Vec<Uuid>>,
+    /// The epochs of the restarted brokers that this one has yet to reach; `None` from brokers that do not try.
+    pub unreached: Option<Vec<BrokerEpoch>>,
 }
 
 /// An UpdateFeatures request. All updates are applied, or none.

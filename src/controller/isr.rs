@@ -42,6 +42,7 @@ impl Controller {
             election: Election::allowing(unclean),
             isr: wanted.isr.iter().map(|(id, _)| *id).collect(),
             recovering: wanted.recovering,
+            sessions: Some(&self.sessions),
             ..PartitionChange::new(image, partition, min_isr)
         };
         let change = change.record(topic.id, wanted.partition);

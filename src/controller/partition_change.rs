@@ -14,6 +14,7 @@ use crate::invariants;
 use crate::placement::default_directory;
 use crate::reassignment::completed;
 use crate::recovery::compares_logs;
+use crate::sessions::BrokerSessions;
 
 /// In the record's leader field, this value means that the leader and the leader epoch stay the same
 /// (`NO_LEADER_CHANGE`).
@@ -77,6 +78,8 @@ pub(crate) struct PartitionChange<'a> {
     pub(crate) recovering: bool,
     /// A replica and its new directory.
     pub(crate) moved: Option<(NodeId, DirectoryId)>,
+    /// If set, a broker that [awaits its peers](BrokerSessions::awaits_peers) is elected only if no other one can be.
+    pub(crate) sessions: Option<&'a BrokerSessions>,
 }
 
 struct Elected {
@@ -99,6 +102,7 @@ impl<'a> PartitionChange<'a> {
             adding: partition.adding_replicas.clone(),
             recovering: partition.recovering,
             moved: None,
+            sessions: None,
         }
     }
 
@@ -196,12 +200,18 @@ impl<'a> PartitionChange<'a> {
         let is_electable =
             |id: &NodeId| (self.isr.contains(id) || (self.isr.is_empty() && elr.contains(id))) && self.may_lead(*id);
         let clean = |leader| Elected { leader, unclean: false };
+        let is_reached = |id: &NodeId| !self.sessions.is_some_and(|it| it.awaits_peers(self.image, *id));
         let preferred = self.replicas.first().filter(|id| self.election == Election::Preferred && is_electable(id));
-        if let Some(leader) = preferred {
+        if let Some(leader) = preferred
+            && is_reached(leader)
+        {
             return clean(*leader);
         }
         if is_electable(&old.leader) {
             return clean(old.leader);
+        }
+        if let Some(leader) = self.replicas.iter().find(|id| is_electable(id) && is_reached(id)) {
+            return clean(*leader);
         }
         if let Some(leader) = self.replicas.iter().find(|id| is_electable(id)) {
             return clean(*leader);

@@ -87,6 +87,7 @@ impl Controller {
             replicas,
             removing: vec![],
             adding: vec![],
+            sessions: Some(&self.sessions),
             ..PartitionChange::new(image, partition, min_isr)
         };
         Ok(change.record(topic.id, index))
@@ -110,6 +111,7 @@ impl Controller {
         }
         let (min_isr, _) = self.effective_config.election_defaults(image).for_topic(image, topic);
         let mut change = PartitionChange::new(image, partition, min_isr);
+        change.sessions = Some(&self.sessions);
         let removing = difference(&partition.replicas, target);
         let adding = difference(target, &partition.replicas);
         change.replicas = target.iter().chain(&removing).copied().collect();

@@ -182,6 +182,8 @@ pub struct BrokerStatus {
     pub in_controlled_shutdown: bool,
     /// True if the broker may shut down now.
     pub should_shut_down: bool,
+    /// True if another broker has yet to reach this one.
+    pub awaits_peers: bool,
 }
 
 /// A block of `count` consecutive producer ids, starting at `first`.

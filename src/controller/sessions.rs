@@ -20,6 +20,9 @@ const MISSED_HEARTBEATS: i64 = 3;
 /// brokers send a heartbeat as soon as they find the new controller. This timeout is needed after a cluster-wide power
 /// failure, when no node saw the broker die.
 const FIRST_HEARTBEAT_MS: i64 = 500;
+/// The longest time for which an unfenced broker awaits its peers. Kubernetes caches names for 30 seconds, in up to two
+/// places. After this time the fault may as well be the peer's.
+const AWAIT_PEERS_MS: i64 = 120_000;
 
 /// The sessions of brokers.
 pub(crate) struct BrokerSessions {
@@ -49,6 +52,10 @@ pub(crate) struct BrokerSession {
     /// True if the controller has allowed the broker to shut down: its process has ended or is about to.
     pub(crate) may_shut_down: bool,
     pub(crate) suspicion: Suspicion,
+    /// See [`crate::BrokerHeartbeat::unreached`]. It covers the registrations up to `metadata_offset`.
+    pub(crate) unreached: Option<Vec<BrokerEpoch>>,
+    /// The time at which this controller first saw the broker as unfenced.
+    unfenced_at: Option<Elapsed>,
 }
 
 impl BrokerSession {
@@ -62,6 +69,8 @@ impl BrokerSession {
             controlled_shutdown_offset: None,
             may_shut_down: false,
             suspicion: Suspicion::default(),
+            unreached: None,
+            unfenced_at: None,
         }
     }
 }
@@ -95,7 +104,8 @@ impl BrokerSessions {
             let new_session =
                 || BrokerSession { last_contact: Some(self.elapsed), ..BrokerSession::new(broker.broker_epoch) };
             if !broker.fenced {
-                self.brokers.entry(*id).or_insert_with(new_session);
+                let session = self.brokers.entry(*id).or_insert_with(new_session);
+                session.unfenced_at.get_or_insert(self.elapsed);
             }
         }
         self.elapsed
@@ -145,6 +155,21 @@ impl BrokerSessions {
     /// Returns whether the broker has sent a heartbeat to this active controller.
     pub(crate) fn has_sent_heartbeat(&self, broker: NodeId) -> bool {
         self.brokers.get(&broker).is_some_and(|session| session.has_sent_heartbeat)
+    }
+
+    /// Returns true if an active broker has not reached this one since it registered. As a leader, it would wait in vain
+    /// for that follower.
+    pub(crate) fn awaits_peers(&self, image: &Image, broker: NodeId) -> bool {
+        let Some(session) = self.brokers.get(&broker) else { return false };
+        if session.unfenced_at.is_some_and(|at| self.elapsed - at >= AWAIT_PEERS_MS) {
+            return false;
+        }
+        let registered_at = session.registration_offset.unwrap_or(Offset(session.epoch.0));
+        self.brokers.iter().any(|(id, peer)| {
+            let Some(unreached) = &peer.unreached else { return false };
+            let has_reached = peer.metadata_offset >= registered_at && !unreached.contains(&session.epoch);
+            !has_reached && image.is_active(*id)
+        })
     }
 
     /// Returns the unfenced brokers whose sessions have expired.

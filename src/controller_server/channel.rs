@@ -131,7 +131,9 @@ impl Controllers {
         (images, status): (watch::Receiver<AppliedImage>, watch::Receiver<Status>),
         request_timeout: Duration,
     ) -> Self {
-        let pool = Pool::new(format!("broker-{node_id}-to-controller"), local.addresses.channel().clone());
+        let mut channel = local.addresses.channel().clone();
+        channel.cluster_id = Some(local.cluster_id.0.clone());
+        let pool = Pool::new(format!("broker-{node_id}-to-controller"), channel);
         let (published, in_flight) = (watch::Sender::new(Offset(0)), Semaphore::new(MAX_FORWARDED));
         Self { local, node_id, status, images, published, pool, in_flight, request_timeout }
     }

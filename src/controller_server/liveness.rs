@@ -12,11 +12,13 @@ use std::time::Duration;
 
 use controller::{Event, Reply};
 use host::task::{Essential, JoinHandle};
-use model::NodeId;
+use model::{ClusterId, NodeId};
 use probes::Probes;
 use quorum::{Quorum, SubmitError};
 use tokio::sync::oneshot;
 
+/// The client id of the probes.
+pub const LIVENESS_CLIENT_ID: &str = "controller-liveness-monitor";
 /// How long to wait before retrying a failed tick.
 const RETRY_DELAY: Duration = Duration::from_millis(50);
 
@@ -29,9 +31,9 @@ pub struct BrokerLivenessMonitor {
 impl BrokerLivenessMonitor {
     /// Starts the tasks. They send ticks and report dead brokers only while this node is the active controller. A
     /// broker that runs in this process (`node_id`) is not probed.
-    pub fn start(quorum: Arc<Quorum>, node_id: NodeId, tasks: &Essential) -> Self {
+    pub fn start(quorum: Arc<Quorum>, cluster: ClusterId, node_id: NodeId, tasks: &Essential) -> Self {
         let (stop, stopped) = oneshot::channel();
-        let task = tasks.spawn("liveness of brokers", run(quorum, node_id, stopped));
+        let task = tasks.spawn("liveness of brokers", run(quorum, cluster, node_id, stopped));
         Self { stop, task }
     }
 
@@ -46,8 +48,8 @@ impl BrokerLivenessMonitor {
 
 /// Runs the probes and sends the ticks. Standby controllers run probes too, because in combined mode a broker can die
 /// together with the active controller. The next active controller then already knows that the broker is dead.
-async fn run(quorum: Arc<Quorum>, node_id: NodeId, mut stopped: oneshot::Receiver<()>) {
-    let mut probes = Probes::new(quorum.clone(), node_id);
+async fn run(quorum: Arc<Quorum>, cluster: ClusterId, node_id: NodeId, mut stopped: oneshot::Receiver<()>) {
+    let mut probes = Probes::new(quorum.clone(), cluster, node_id);
     tokio::select! {
         biased;
         _ = &mut stopped => {}

@@ -43,7 +43,7 @@ pub struct ControllerNode {
     status: watch::Receiver<Status>,
     config: Arc<NodeConfig>,
     pub(crate) addresses: Arc<Addresses>,
-    cluster_id: ClusterId,
+    pub(crate) cluster_id: ClusterId,
     observers: Mutex<Observers>,
     admission: Admission,
     /// `None` if no authorizer is configured: every request is allowed.

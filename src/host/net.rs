@@ -1,6 +1,7 @@
 //! Sockets: listeners, and streams that split into a read half and a write half for use by separate tasks.
 
 mod listener;
+pub mod names;
 mod reserved_port;
 mod stream;
 
@@ -30,18 +31,23 @@ impl Default for SocketOptions {
     }
 }
 
-/// Returns the addresses of a host name or IP literal, in the resolver's order. The list is never empty.
+/// Returns the addresses of a host name or IP literal, in the resolver's order. The list is never empty. To
+/// connect to another node, use [`names::look_up`].
 pub async fn resolve(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
     let add_context = |e: io::Error| io::Error::new(e.kind(), format!("{host}:{port}: {e}"));
     if let Ok(ip) = host.parse() {
         return Ok(vec![SocketAddr::new(ip, port)]);
     }
-    if_simulated!(process => crate::simulation::resolve(&process, host, port).map_err(add_context));
+    ask_resolver(host, port).await.map_err(add_context)
+}
+
+async fn ask_resolver(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
+    if_simulated!(process => crate::simulation::resolve(&process, host, port).await);
     let name = (host.to_owned(), port);
     let look_up = crate::task::blocking(move || std::net::ToSocketAddrs::to_socket_addrs(&name));
-    let found: Vec<SocketAddr> = look_up.await.map_err(io::Error::other).flatten().map_err(add_context)?.collect();
+    let found: Vec<SocketAddr> = look_up.await.map_err(io::Error::other)??.collect();
     if found.is_empty() {
-        return Err(add_context(io::Error::new(io::ErrorKind::NotFound, "the name has no address")));
+        return Err(io::Error::new(io::ErrorKind::NotFound, "the name has no address"));
     }
     Ok(found)
 }

@@ -6,6 +6,7 @@
 
 mod dice;
 mod disk;
+mod dns;
 mod file_system;
 mod files;
 mod machine;
@@ -21,13 +22,15 @@ mod world;
 
 pub use dice::Delay;
 pub use disk::DiskFaults;
+pub use dns::DnsFaults;
 pub use machine::{Crash, Machine, Timing};
 pub use world::World;
 
+pub(crate) use dns::resolve;
 pub(crate) use files::{Files, Mode, OpenFile};
 pub(crate) use process::{Process, note_panic, process};
 pub(crate) use scheduler::scheduled;
-pub(crate) use sockets::{Io, Port, Socket, Writer, resolve};
+pub(crate) use sockets::{Io, Port, Socket, Writer};
 pub(crate) use step::{is_any_waiting, is_in_step, wait_for_lock, wait_ms};
 
 /// The number of processors of every machine.

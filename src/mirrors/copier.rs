@@ -172,8 +172,10 @@ impl Copier {
             } else if let Some((address, source)) = listing.brokers.get(&id).zip(self.source.as_ref()) {
                 let (assignment, assignments) = watch::channel(assignment);
                 let (mirror, shared, dialer) = (self.mirror.clone(), self.shared.clone(), source.dialer().clone());
-                let (job, mut _task) =
-                    (fetcher::Job { mirror, shared, dialer, address: address.clone(), assignments }, JoinSet::new());
+                let (job, mut _task) = (
+                    fetcher::Job { mirror, shared, dialer, broker: id, address: address.clone(), assignments },
+                    JoinSet::new(),
+                );
                 _task.spawn(restart_on_panic("mirror fetcher", move || fetcher::run(job.clone())));
                 self.fetchers.insert(id, Running { address: address.clone(), assignment, _task });
             }

@@ -69,6 +69,7 @@ pub struct Job {
     pub mirror: Mirror,
     pub shared: Arc<Shared>,
     pub dialer: Dialer,
+    pub broker: i32,
     pub address: Address,
     pub assignments: watch::Receiver<Arc<Assignment>>,
 }
@@ -179,7 +180,7 @@ impl Task {
     async fn fetch(&mut self, slot: &mut Option<Connection>, request: &FetchRequestData) -> Result<()> {
         let connection = match slot {
             Some(connection) => connection,
-            None => slot.insert(self.job.dialer.connect(&self.job.address, TIMEOUT).await?),
+            None => slot.insert(self.job.dialer.connect_to_broker(self.job.broker, &self.job.address, TIMEOUT).await?),
         };
         let limit = self.job.mirror.definition.settings.max_bytes_per_second;
         if request.epoch <= 0 {
@@ -188,6 +189,7 @@ impl Task {
         let request = self.topics.fetch(connection, request, limit);
         let response = connection.call_with_idle_timeout(&request, 3 * TIMEOUT).await;
         let response = response.map_err(|error| ClientError::Connection(format!("{}: {error}", self.job.address)))?;
+        let is_doubted = connection.is_doubted_after(&response);
         let (heard_at, throttled_ms) = (monotonic(), u64::try_from(response.throttle_time_ms).unwrap_or(0));
         let error = ErrorCode::from_code(response.error_code).unwrap_or(ErrorCode::UnknownServerError);
         if self.session.on_response(SessionStatus { error, session_id: response.session_id }).is_err() {
@@ -209,6 +211,10 @@ impl Task {
         }
         self.follow_starts().await;
         self.realign(connection, outside).await?;
+        if is_doubted {
+            *slot = None;
+            self.session.restart_session();
+        }
         self.job.mirror.notes.bytes.add(bytes);
         if throttled_ms == 0 {
             *self.heard_at.lock() = heard_at;

@@ -76,7 +76,9 @@ impl Mirror {
         let addresses =
             Address::parse_list(&self.definition.settings.source).map_err(|it| ClientError::Invalid(it.to_string()))?;
         let client = secrets::open(&self.all.metadata.config(), &self.definition)?;
-        let channel = host::task::may_block(|| channels::channel_of_client(client)).map_err(ClientError::Invalid)?;
+        let mut channel =
+            host::task::may_block(|| channels::channel_of_client(client)).map_err(ClientError::Invalid)?;
+        channel.cluster_id = Some(self.definition.source_cluster_id.clone()).filter(|id| !id.is_empty());
         let dialer = Dialer { client_id: CLIENT_ID.to_owned(), ..Dialer::new(channel) };
         Ok(slot.insert(Cluster::start(addresses, dialer, TIMEOUT).await?))
     }

@@ -2,7 +2,7 @@
 //! KIP-584).
 
 use metadata::Image;
-use model::{ErrorCode, NodeId};
+use model::{ErrorCode, KafkaPrincipal, NodeId};
 use wire::messages::api_versions::{
     ApiVersion, ApiVersionsRequest, ApiVersionsResponse, FinalizedFeatureKey, SupportedFeatureKey,
 };
@@ -61,6 +61,20 @@ pub fn api_versions_response(
         finalized_features: finalized.collect(),
         ..Default::default()
     }
+}
+
+/// Returns true if the client expects another cluster or node at this address (KIP-1242). A client that has yet to log
+/// in is not told, because it could probe for the ids.
+pub fn is_mistaken_for_another(
+    context: &Context,
+    request: &ApiVersionsRequest,
+    cluster_id: &str,
+    node: NodeId,
+) -> bool {
+    let session = context.session();
+    let must_log_in = session.protocol.has_sasl() && session.principal == KafkaPrincipal::anonymous();
+    let is_other = |cluster: &String| cluster != cluster_id || request.node_id != node;
+    !must_log_in && request.cluster_id.as_ref().is_some_and(is_other)
 }
 
 /// Returns a response that has only an error.

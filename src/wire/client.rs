@@ -5,6 +5,7 @@
 //! the client's version: see [`encode_forwarded_request`] and [`decode_forwarded_response`].
 
 mod generated;
+mod identity;
 mod older_peers;
 mod peer_versions;
 
@@ -17,6 +18,7 @@ use crate::broker_heartbeat::BrokerHeartbeatRequest;
 use crate::guard::{self, Malformed, Shape};
 use crate::txn_markers::WriteTxnMarkersRequest;
 use crate::{response_shapes, tool_response_shapes};
+pub use identity::Identity;
 pub use peer_versions::{NoCommonVersion, PeerVersions};
 
 /// A request that this node can send. Its default version is the newest that all Apache Kafka 4.x releases support.

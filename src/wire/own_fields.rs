@@ -4,6 +4,7 @@
 //! ignores the empty field, and other clients ignore tags that they do not know.
 
 mod healing;
+mod peers;
 mod registry;
 mod troubles;
 
@@ -13,10 +14,11 @@ use bytes::{Bytes, BytesMut};
 use model::Timestamp;
 
 pub use self::healing::*;
+pub use self::peers::*;
 pub use self::registry::*;
 pub use self::troubles::*;
 use crate::schema;
-use crate::schema::Message;
+use crate::schema::{Message, Tags};
 
 /// The unknown tagged fields of a message, as the `kafka-protocol` crate stores them.
 pub type TaggedFields = BTreeMap<i32, Bytes>;
@@ -153,6 +155,18 @@ pub fn with<T: OwnField>(value: &T) -> TaggedFields {
 /// Returns the field `T` of a response; `None` if the broker did not send it, or it is malformed.
 pub fn get<T: OwnField>(fields: &TaggedFields) -> Option<T> {
     T::decode_body(&mut fields.get(&T::TAG)?.clone(), 0).ok()
+}
+
+/// Adds `value` to the unknown tags of one of [`crate::messages`].
+pub fn insert_tag<T: OwnField>(tags: &mut Tags, value: &T) {
+    for (tag, bytes) in with(value) {
+        tags.insert(tag as u32, bytes);
+    }
+}
+
+/// As [`get`], for the unknown tags of one of [`crate::messages`].
+pub fn get_tag<T: OwnField>(tags: &Tags) -> Option<T> {
+    T::decode_body(&mut tags.get(&(T::TAG as u32))?.clone(), 0).ok()
 }
 
 #[cfg(test)]

@@ -22,7 +22,7 @@ use super::memory::Pools;
 use super::publisher::Publisher;
 use super::service::Service;
 use super::{GRACE, listeners};
-use crate::lifecycle::{self, BrokerLifecycle, BrokerRegistration, HeartbeatSender};
+use crate::lifecycle::{self, BrokerLifecycle, BrokerRegistration, HeartbeatSender, RestartedPeers};
 use crate::metrics::BrokerSources;
 use crate::node::Node;
 use crate::peers::Connector;
@@ -98,12 +98,14 @@ impl RunningBroker {
         lifecycle::register(&metadata, &controllers, &logs, registration).await?;
         // Load the quotas that were set while this broker was not running. The publisher applies only later changes.
         node.quotas.update(&metadata.published().image);
+        let peers = RestartedPeers::new(metadata.clone(), lifecycle.clone(), images.clone(), connector.pool("reach"));
         let sender = HeartbeatSender {
             lifecycle: lifecycle.clone(),
             metadata: metadata.clone(),
             controllers,
             logs,
             healing: replicas.healing.clone(),
+            peers: peers.clone(),
         };
         let heartbeats = sender.start(tasks);
         let (loader, newest) = (publisher.clone(), images.clone());
@@ -120,6 +122,7 @@ impl RunningBroker {
         };
         let mut housekeeping = housekeeping.start(tasks);
         housekeeping.extend(replicas.healing.start());
+        housekeeping.push(peers.start(tasks));
         let cleaner = Cleaner::start(tasks, replicas.clone(), |config| Pools::of(config).cleaner);
         let isr_changes = replicas.isr.start(tasks);
         // Refuse connections until now, so that a TCP probe does not take the broker for ready (KAFKA-14658).

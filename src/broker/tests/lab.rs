@@ -29,7 +29,7 @@ pub const SECOND: Duration = Duration::from_secs(1);
 /// The first one also has the metadata log.
 pub const DIRS: [&str; 2] = ["/a", "/b"];
 
-const CLUSTER_ID: &str = "b3R0bGEtdGVzdC1vZi0zIA";
+pub const CLUSTER_ID: &str = "b3R0bGEtdGVzdC1vZi0zIA";
 
 pub struct Lab {
     pub world: World,

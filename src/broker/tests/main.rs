@@ -9,6 +9,7 @@ mod deposed;
 mod every_version;
 mod healing;
 mod lab;
+mod names;
 mod open_transactions;
 mod own_fields;
 mod secure_cluster;

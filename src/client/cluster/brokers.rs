@@ -36,7 +36,7 @@ impl Cluster {
                         return Ok((connection, response));
                     }
                 }
-                let mut connection = dialer.connect(&address?, timeout).await?;
+                let mut connection = dialer.connect_to_broker(id, &address?, timeout).await?;
                 let left = started.plus(timeout).duration_since(monotonic());
                 let response = call(&mut connection, request, left).await;
                 Ok((connection, response))
@@ -137,7 +137,7 @@ impl Cluster {
         self.brokers.remove(&id);
         let address = self.addresses_of(&[id]).await.pop().unwrap_or_else(|| Err(unavailable(id)));
         let (dialer, timeout) = (self.dialer.clone(), self.patience.for_response());
-        async move { dialer.connect(&address?, timeout).await }
+        async move { dialer.connect_to_broker(id, &address?, timeout).await }
     }
 
     /// Returns the address of each broker, or the reason not to connect to it.

@@ -6,12 +6,13 @@ use std::time::Duration;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use host::clock::monotonic;
 use kafka_protocol::messages::SaslHandshakeRequest;
-use model::ErrorCode;
+use model::{ErrorCode, NodeId};
 use wire::ApiKey;
 use wire::client::ClientRequest;
 
 use super::Address;
 use crate::error::ClientError;
+use crate::frames::DNS_TIMEOUT;
 use crate::{ChannelBuilder, Connection};
 
 /// The head start that an address gets before the next one is tried too.
@@ -76,6 +77,22 @@ impl Dialer {
         connected.await.map_err(|error| self.explain(address, &error, timeout))
     }
 
+    /// As [`Dialer::connect`], with [`Connection::expect_node`].
+    ///
+    /// # Errors
+    /// Also if the address leads to another broker.
+    pub async fn connect_to_broker(
+        &self,
+        id: i32,
+        address: &Address,
+        timeout: Duration,
+    ) -> Result<Connection, ClientError> {
+        let deadline = monotonic().plus(timeout);
+        let mut connection = self.connect(address, timeout).await?;
+        connection.expect_node(NodeId(id), deadline).await.map_err(|error| self.explain(address, &error, timeout))?;
+        Ok(connection)
+    }
+
     fn explain(&self, address: &Address, error: &io::Error, timeout: Duration) -> ClientError {
         let hint = match self.channel.tls {
             None => "if its listener uses TLS, set security.protocol to SSL or SASL_SSL",
@@ -83,6 +100,7 @@ impl Dialer {
         };
         ClientError::Connection(match error.kind() {
             ErrorKind::PermissionDenied => return ClientError::Login(error.to_string()),
+            ErrorKind::TimedOut if error.to_string().ends_with(DNS_TIMEOUT) => error.to_string(),
             _ if is_closed(error) => format!("{address} closed the connection; {hint}"),
             ErrorKind::InvalidData if self.channel.tls.is_none() => {
                 format!("{address} did not respond like a Kafka broker: {error}; {hint}")

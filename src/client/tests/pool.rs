@@ -86,3 +86,22 @@ async fn idle_connections_are_limited_in_number_and_age() {
     let _connections = call_at_once(&pool, &peer, 2).await;
     assert_eq!(drain_idle(monotonic().plus(MAX_IDLE_TIME)), 0);
 }
+
+#[tokio::test]
+async fn a_peer_that_cannot_say_who_it_is_is_doubted_if_it_goes_on_denying_that_it_leads() {
+    use kafka_protocol::messages::fetch_response::{FetchResponse, FetchableTopicResponse, PartitionData};
+    let response = |error: model::ErrorCode| {
+        let partitions = vec![PartitionData::default().with_error_code(error.code())];
+        FetchResponse::default().with_responses(vec![FetchableTopicResponse::default().with_partitions(partitions)])
+    };
+    let denial = response(model::ErrorCode::NotLeaderOrFollower);
+    let peer = Peer::bind();
+    let pool = Pool::new("test".into(), ChannelBuilder { cluster_id: Some("c".into()), ..ChannelBuilder::default() });
+    let (connection, _theirs) = tokio::join!(pool.connect(&peer.address, far()), peer.negotiate());
+    let connection = connection.unwrap();
+    tokio::time::pause();
+    assert!(!connection.is_doubted_after(&denial));
+    tokio::time::advance(TIMEOUT).await;
+    assert!(connection.is_doubted_after(&denial));
+    assert!(!connection.is_doubted_after(&response(model::ErrorCode::None)));
+}

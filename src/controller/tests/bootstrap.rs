@@ -31,9 +31,9 @@ fn a_new_cluster_writes_the_same_bootstrap_records_as_kafka() {
         > heartbeat 1
         + BrokerRegistrationChangeRecord { broker_id: 1, broker_epoch: 9, fenced: -1 }
         + BrokerRegistrationChangeRecord { broker_id: 1, broker_epoch: 9, cordoned_log_dirs: [] }
-        < Reply { to: Token(7), body: BrokerHeartbeat(Ok(BrokerStatus { caught_up: true, fenced: false, in_controlled_shutdown: false, should_shut_down: false })) }
+        < Reply { to: Token(7), body: BrokerHeartbeat(Ok(BrokerStatus { caught_up: true, fenced: false, in_controlled_shutdown: false, should_shut_down: false, awaits_peers: false })) }
         > heartbeat 1
-        < Reply { to: Token(7), body: BrokerHeartbeat(Ok(BrokerStatus { caught_up: true, fenced: false, in_controlled_shutdown: false, should_shut_down: false })) }
+        < Reply { to: Token(7), body: BrokerHeartbeat(Ok(BrokerStatus { caught_up: true, fenced: false, in_controlled_shutdown: false, should_shut_down: false, awaits_peers: false })) }
         > bootstrap again
         < Reply { to: Token(7), body: Bootstrap(Ok(())) }
     "#]].assert_eq(&script.text());

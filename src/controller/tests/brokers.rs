@@ -40,10 +40,10 @@ fn leaders_move_when_a_broker_is_fenced() {
         + BrokerRegistrationChangeRecord { broker_id: 3, broker_epoch: 15, fenced: -1 }
         + PartitionChangeRecord { partition_id: 0, topic_id: AQEBAQEBAQEBAQEBAQEBAQ, isr: [3], leader: 3, eligible_leader_replicas: [2], last_known_elr: [] }
         + PartitionChangeRecord { partition_id: 1, topic_id: AQEBAQEBAQEBAQEBAQEBAQ, isr: [3], leader: 3, eligible_leader_replicas: [2], last_known_elr: [] }
-        < Reply { to: Token(7), body: BrokerHeartbeat(Ok(BrokerStatus { caught_up: true, fenced: false, in_controlled_shutdown: false, should_shut_down: false })) }
+        < Reply { to: Token(7), body: BrokerHeartbeat(Ok(BrokerStatus { caught_up: true, fenced: false, in_controlled_shutdown: false, should_shut_down: false, awaits_peers: false })) }
         > heartbeat 1
         + BrokerRegistrationChangeRecord { broker_id: 1, broker_epoch: 9, fenced: -1 }
-        < Reply { to: Token(7), body: BrokerHeartbeat(Ok(BrokerStatus { caught_up: true, fenced: false, in_controlled_shutdown: false, should_shut_down: false })) }
+        < Reply { to: Token(7), body: BrokerHeartbeat(Ok(BrokerStatus { caught_up: true, fenced: false, in_controlled_shutdown: false, should_shut_down: false, awaits_peers: false })) }
     "#]].assert_eq(&script.text());
 }
 
@@ -69,7 +69,7 @@ fn a_partition_with_one_replica_has_no_leader_until_its_broker_returns() {
         + BrokerRegistrationChangeRecord { broker_id: 1, broker_epoch: 16, fenced: -1 }
         + PartitionChangeRecord { partition_id: 0, topic_id: AQEBAQEBAQEBAQEBAQEBAQ, isr: [1], leader: 1, leader_recovery_state: 1, last_known_elr: [] }
         + BrokerRegistrationChangeRecord { broker_id: 1, broker_epoch: 16, cordoned_log_dirs: [] }
-        < Reply { to: Token(7), body: BrokerHeartbeat(Ok(BrokerStatus { caught_up: true, fenced: false, in_controlled_shutdown: false, should_shut_down: false })) }
+        < Reply { to: Token(7), body: BrokerHeartbeat(Ok(BrokerStatus { caught_up: true, fenced: false, in_controlled_shutdown: false, should_shut_down: false, awaits_peers: false })) }
     "#]].assert_eq(&script.text());
 }
 
@@ -89,10 +89,10 @@ fn a_replica_stays_in_the_elr_after_a_clean_restart() {
         > stop
         + BrokerRegistrationChangeRecord { broker_id: 1, broker_epoch: 9, in_controlled_shutdown: 1 }
         + PartitionChangeRecord { partition_id: 0, topic_id: AQEBAQEBAQEBAQEBAQEBAQ, isr: [], leader: -1, eligible_leader_replicas: [1], last_known_elr: [1] }
-        < Reply { to: Token(7), body: BrokerHeartbeat(Ok(BrokerStatus { caught_up: true, fenced: false, in_controlled_shutdown: true, should_shut_down: false })) }
+        < Reply { to: Token(7), body: BrokerHeartbeat(Ok(BrokerStatus { caught_up: true, fenced: false, in_controlled_shutdown: true, should_shut_down: false, awaits_peers: false })) }
         > stop
         + BrokerRegistrationChangeRecord { broker_id: 1, broker_epoch: 9, fenced: 1 }
-        < Reply { to: Token(7), body: BrokerHeartbeat(Ok(BrokerStatus { caught_up: true, fenced: true, in_controlled_shutdown: false, should_shut_down: true })) }
+        < Reply { to: Token(7), body: BrokerHeartbeat(Ok(BrokerStatus { caught_up: true, fenced: true, in_controlled_shutdown: false, should_shut_down: true, awaits_peers: false })) }
         > restart
         + RegisterBrokerRecord { broker_id: 1, incarnation_id: CQkJCQkJCQkJCQkJCQkJCQ, broker_epoch: 17, end_points: [BrokerEndpoint { name: "PLAINTEXT", host: "h", port: 9092 }], features: [BrokerFeature { name: "metadata.version", min_supported_version: 7, max_supported_version: 33 }, BrokerFeature { name: "eligible.leader.replicas.version", max_supported_version: 1 }, BrokerFeature { name: "group.version", max_supported_version: 1 }, BrokerFeature { name: "share.version", max_supported_version: 2 }, BrokerFeature { name: "streams.version", max_supported_version: 1 }, BrokerFeature { name: "transaction.version", max_supported_version: 2 }], log_dirs: [ZWVlZWVlZWVlZWVlZWVlZQ] }
         < Reply { to: Token(7), body: RegisterBroker(Ok(17)) }
@@ -100,7 +100,7 @@ fn a_replica_stays_in_the_elr_after_a_clean_restart() {
         + BrokerRegistrationChangeRecord { broker_id: 1, broker_epoch: 17, fenced: -1 }
         + PartitionChangeRecord { partition_id: 0, topic_id: AQEBAQEBAQEBAQEBAQEBAQ, isr: [1], leader: 1, eligible_leader_replicas: [], last_known_elr: [] }
         + BrokerRegistrationChangeRecord { broker_id: 1, broker_epoch: 17, cordoned_log_dirs: [] }
-        < Reply { to: Token(7), body: BrokerHeartbeat(Ok(BrokerStatus { caught_up: true, fenced: false, in_controlled_shutdown: false, should_shut_down: false })) }
+        < Reply { to: Token(7), body: BrokerHeartbeat(Ok(BrokerStatus { caught_up: true, fenced: false, in_controlled_shutdown: false, should_shut_down: false, awaits_peers: false })) }
     "#]].assert_eq(&script.text());
 }
 
@@ -118,14 +118,14 @@ fn a_controlled_shutdown_waits_until_active_brokers_have_applied_the_leader_chan
         > stop 1
         + BrokerRegistrationChangeRecord { broker_id: 1, broker_epoch: 9, in_controlled_shutdown: 1 }
         + PartitionChangeRecord { partition_id: 0, topic_id: AQEBAQEBAQEBAQEBAQEBAQ, isr: [2], leader: 2 }
-        < Reply { to: Token(7), body: BrokerHeartbeat(Ok(BrokerStatus { caught_up: true, fenced: false, in_controlled_shutdown: true, should_shut_down: false })) }
+        < Reply { to: Token(7), body: BrokerHeartbeat(Ok(BrokerStatus { caught_up: true, fenced: false, in_controlled_shutdown: true, should_shut_down: false, awaits_peers: false })) }
         > stop 1
-        < Reply { to: Token(7), body: BrokerHeartbeat(Ok(BrokerStatus { caught_up: true, fenced: false, in_controlled_shutdown: true, should_shut_down: false })) }
+        < Reply { to: Token(7), body: BrokerHeartbeat(Ok(BrokerStatus { caught_up: true, fenced: false, in_controlled_shutdown: true, should_shut_down: false, awaits_peers: false })) }
         > heartbeat 2
-        < Reply { to: Token(7), body: BrokerHeartbeat(Ok(BrokerStatus { caught_up: true, fenced: false, in_controlled_shutdown: false, should_shut_down: false })) }
+        < Reply { to: Token(7), body: BrokerHeartbeat(Ok(BrokerStatus { caught_up: true, fenced: false, in_controlled_shutdown: false, should_shut_down: false, awaits_peers: false })) }
         > stop 1
         + BrokerRegistrationChangeRecord { broker_id: 1, broker_epoch: 9, fenced: 1 }
-        < Reply { to: Token(7), body: BrokerHeartbeat(Ok(BrokerStatus { caught_up: true, fenced: true, in_controlled_shutdown: false, should_shut_down: true })) }
+        < Reply { to: Token(7), body: BrokerHeartbeat(Ok(BrokerStatus { caught_up: true, fenced: true, in_controlled_shutdown: false, should_shut_down: true, awaits_peers: false })) }
     "#]].assert_eq(&script.text());
 }
 
@@ -142,7 +142,7 @@ fn replicas_in_a_failed_directory_leave_the_isr() {
         > directory fails
         + PartitionChangeRecord { partition_id: 0, topic_id: AQEBAQEBAQEBAQEBAQEBAQ, isr: [2], leader: 2 }
         + BrokerRegistrationChangeRecord { broker_id: 1, broker_epoch: 9 }
-        < Reply { to: Token(7), body: BrokerHeartbeat(Ok(BrokerStatus { caught_up: true, fenced: false, in_controlled_shutdown: false, should_shut_down: false })) }
+        < Reply { to: Token(7), body: BrokerHeartbeat(Ok(BrokerStatus { caught_up: true, fenced: false, in_controlled_shutdown: false, should_shut_down: false, awaits_peers: false })) }
         > unregister
         + PartitionChangeRecord { partition_id: 0, topic_id: AQEBAQEBAQEBAQEBAQEBAQ, isr: [], leader: -1, eligible_leader_replicas: [2], last_known_elr: [2] }
         + UnregisterBrokerRecord { broker_id: 2, broker_epoch: 12 }
@@ -176,7 +176,7 @@ fn unclean_leaders_are_elected_only_where_allowed() {
         > heartbeat 2
         + BrokerRegistrationChangeRecord { broker_id: 2, broker_epoch: 12, fenced: -1 }
         + PartitionChangeRecord { partition_id: 0, topic_id: AQEBAQEBAQEBAQEBAQEBAQ, isr: [2], leader: 2, leader_recovery_state: 1, last_known_elr: [] }
-        < Reply { to: Token(7), body: BrokerHeartbeat(Ok(BrokerStatus { caught_up: true, fenced: false, in_controlled_shutdown: false, should_shut_down: false })) }
+        < Reply { to: Token(7), body: BrokerHeartbeat(Ok(BrokerStatus { caught_up: true, fenced: false, in_controlled_shutdown: false, should_shut_down: false, awaits_peers: false })) }
     "#]].assert_eq(&script.text());
 }
 

@@ -71,7 +71,7 @@ fn unclean_leaders_are_elected_on_request() {
         < Reply { to: Token(7), body: ElectLeaders([ElectionResult { topic: "t", partitions: [(0, Err(ELIGIBLE_LEADERS_NOT_AVAILABLE "Eligible topic partition leaders are not available."))] }]) }
         > heartbeat 2
         + BrokerRegistrationChangeRecord { broker_id: 2, broker_epoch: 12, fenced: -1 }
-        < Reply { to: Token(7), body: BrokerHeartbeat(Ok(BrokerStatus { caught_up: true, fenced: false, in_controlled_shutdown: false, should_shut_down: false })) }
+        < Reply { to: Token(7), body: BrokerHeartbeat(Ok(BrokerStatus { caught_up: true, fenced: false, in_controlled_shutdown: false, should_shut_down: false, awaits_peers: false })) }
         > elect Unclean
         + PartitionChangeRecord { partition_id: 0, topic_id: AQEBAQEBAQEBAQEBAQEBAQ, isr: [2], leader: 2, leader_recovery_state: 1, eligible_leader_replicas: [], last_known_elr: [] }
         < Reply { to: Token(7), body: ElectLeaders([ElectionResult { topic: "t", partitions: [(0, Ok(()))] }]) }

@@ -105,6 +105,7 @@ pub(super) fn heartbeat(script: &Script, broker: i32) -> BrokerHeartbeat {
         broker: NodeId(broker),
         epoch,
         metadata_offset: Offset(script.shard.next_offset().0 - 1),
+        unreached: None,
         want_fence: false,
         want_shut_down: false,
         offline_log_dirs: vec![],

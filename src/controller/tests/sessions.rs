@@ -29,9 +29,9 @@ fn a_silent_broker_is_fenced_when_its_session_expires() {
     pass_seconds(&mut script, 1, &[2, 3]);
     expect![[r#"
         > heartbeat 2
-        < Reply { to: Token(7), body: BrokerHeartbeat(Ok(BrokerStatus { caught_up: true, fenced: false, in_controlled_shutdown: false, should_shut_down: false })) }
+        < Reply { to: Token(7), body: BrokerHeartbeat(Ok(BrokerStatus { caught_up: true, fenced: false, in_controlled_shutdown: false, should_shut_down: false, awaits_peers: false })) }
         > heartbeat 3
-        < Reply { to: Token(7), body: BrokerHeartbeat(Ok(BrokerStatus { caught_up: true, fenced: false, in_controlled_shutdown: false, should_shut_down: false })) }
+        < Reply { to: Token(7), body: BrokerHeartbeat(Ok(BrokerStatus { caught_up: true, fenced: false, in_controlled_shutdown: false, should_shut_down: false, awaits_peers: false })) }
         > tick
         + PartitionChangeRecord { partition_id: 0, topic_id: AQEBAQEBAQEBAQEBAQEBAQ, isr: [2, 3], leader: 2 }
         + PartitionChangeRecord { partition_id: 1, topic_id: AQEBAQEBAQEBAQEBAQEBAQ, isr: [3, 2] }
@@ -106,7 +106,7 @@ fn a_controlled_shutdown_continues_with_a_new_active_controller() {
     expect![[r#"
         > stop 1
         + BrokerRegistrationChangeRecord { broker_id: 1, broker_epoch: 9, fenced: 1 }
-        < Reply { to: Token(7), body: BrokerHeartbeat(Ok(BrokerStatus { caught_up: true, fenced: true, in_controlled_shutdown: false, should_shut_down: true })) }
+        < Reply { to: Token(7), body: BrokerHeartbeat(Ok(BrokerStatus { caught_up: true, fenced: true, in_controlled_shutdown: false, should_shut_down: true, awaits_peers: false })) }
     "#]].assert_eq(&script.text());
 }
 
@@ -324,9 +324,9 @@ fn a_broker_is_unfenced_once_it_has_applied_its_registration() {
     expect![[r#"
         > heartbeat
         + BrokerRegistrationChangeRecord { broker_id: 1, broker_epoch: 18, cordoned_log_dirs: [] }
-        < Reply { to: Token(7), body: BrokerHeartbeat(Ok(BrokerStatus { caught_up: false, fenced: true, in_controlled_shutdown: false, should_shut_down: false })) }
+        < Reply { to: Token(7), body: BrokerHeartbeat(Ok(BrokerStatus { caught_up: false, fenced: true, in_controlled_shutdown: false, should_shut_down: false, awaits_peers: false })) }
         > heartbeat
         + BrokerRegistrationChangeRecord { broker_id: 1, broker_epoch: 18, fenced: -1 }
-        < Reply { to: Token(7), body: BrokerHeartbeat(Ok(BrokerStatus { caught_up: true, fenced: false, in_controlled_shutdown: false, should_shut_down: false })) }
+        < Reply { to: Token(7), body: BrokerHeartbeat(Ok(BrokerStatus { caught_up: true, fenced: false, in_controlled_shutdown: false, should_shut_down: false, awaits_peers: false })) }
     "#]].assert_eq(&script.text());
 }

@@ -127,6 +127,8 @@ impl MetadataFetcher {
     /// Forgets the leader, so that the next request goes to the next configured controller.
     fn forget_leader(&self) {
         let mut state = self.state.lock();
+        // The name may have led to another node. A new connection looks it up again.
+        state.connection = None;
         state.failures = state.failures.saturating_add(1);
         if let Some(leader) = state.leader.take().filter(|_| state.failures > PATIENCE) {
             self.addresses.try_other_address(leader);
@@ -164,6 +166,7 @@ impl MetadataFetcher {
     async fn fetch_once(&self, request: &FetchRequest) -> io::Result<Result<MetadataFetchResponse, Redirect>> {
         let response: FetchResponse = self.call(request).await?;
         if response.error_code != 0 {
+            self.forget_leader();
             return Err(self.to_error(response.error_code));
         }
         let FetchResponse { responses, node_endpoints, .. } = response;

@@ -80,6 +80,12 @@ impl Transport for VoterTransport {
         route.call(target, channel, message)
     }
 
+    fn reconnect(&self, target: NodeId, channel: Channel) {
+        if let Some(route) = self.voters.get(&target) {
+            route.reconnect(target, channel);
+        }
+    }
+
     fn accepts_parts(&self, target: NodeId) -> bool {
         self.voters.get(&target).is_none_or(|route| route.accepts_parts(target))
     }
@@ -99,15 +105,19 @@ impl Route {
         let channel = || Arc::new(VoterChannel { listener: listener.clone(), current: Mutex::default() });
         Self { control: channel(), replication: channel(), introductions: channel(), listener }
     }
+
+    fn channel(&self, channel: Channel) -> &Arc<VoterChannel> {
+        match channel {
+            Channel::Control => &self.control,
+            Channel::Replication => &self.replication,
+            Channel::Introductions => &self.introductions,
+        }
+    }
 }
 
 impl Transport for Route {
     fn call(&self, _: NodeId, channel: Channel, message: Bytes) -> ResponseFuture {
-        let voter_channel = Arc::clone(match channel {
-            Channel::Control => &self.control,
-            Channel::Replication => &self.replication,
-            Channel::Introductions => &self.introductions,
-        });
+        let voter_channel = Arc::clone(self.channel(channel));
         let queued = voter_channel.enqueue(message);
         Box::pin(async move {
             let (connection, receiver) = queued?;
@@ -118,6 +128,10 @@ impl Transport for Route {
             guard.connection = None;
             response.map_err(|_| io::Error::from(io::ErrorKind::ConnectionReset))?
         })
+    }
+
+    fn reconnect(&self, _: NodeId, channel: Channel) {
+        *self.channel(channel).current.lock() = None;
     }
 
     fn accepts_parts(&self, _: NodeId) -> bool {

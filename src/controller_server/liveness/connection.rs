@@ -7,11 +7,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use client::RequestSender;
-use host::net::{ReadHalf, SocketOptions, Stream};
+use host::net::{ReadHalf, SocketOptions, Stream, names};
 use host::task::timeout;
 use metadata::records::BrokerEndpoint;
-use model::SecurityProtocol;
-use wire::client::PeerVersions;
+use model::{ClusterId, NodeId, SecurityProtocol};
+use wire::client::Identity;
+
+use super::LIVENESS_CLIENT_ID;
 
 /// Timeout for resolving a host name, and for connecting to one address.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -19,7 +21,6 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 const MAX_BYTES: usize = 16 << 10;
 /// Security protocols whose listeners respond to ApiVersions without a TLS handshake: PLAINTEXT and SASL_PLAINTEXT.
 const UNENCRYPTED: [i16; 2] = [SecurityProtocol::Plaintext.id(), SecurityProtocol::SaslPlaintext.id()];
-const CLIENT_ID: &str = "controller-liveness-monitor";
 
 /// Result of an attempt to connect.
 pub enum ConnectResult {
@@ -38,6 +39,9 @@ pub enum ConnectionEnd {
     ClosedByBroker,
     /// The network failed, or the peer does not behave like a broker.
     Lost,
+    /// The peer says that it is another node, or the broker's name has come to lead elsewhere. The end of such a peer
+    /// would say nothing about the broker.
+    WrongPeer,
 }
 
 /// An established connection.
@@ -45,6 +49,8 @@ pub struct Connection {
     read: ReadHalf,
     requests: RequestSender,
     is_unencrypted: bool,
+    host: String,
+    address: SocketAddr,
 }
 
 /// Tries all addresses in turn until one accepts the connection.
@@ -62,7 +68,8 @@ pub async fn connect(end_points: &[BrokerEndpoint]) -> ConnectResult {
                     let is_unencrypted = UNENCRYPTED.contains(&end_point.security_protocol);
                     let (read, write) = stream.split();
                     let requests = RequestSender::new(write);
-                    return ConnectResult::Connection(Connection { read, requests, is_unencrypted });
+                    let host = end_point.host.clone();
+                    return ConnectResult::Connection(Connection { read, requests, is_unencrypted, host, address });
                 }
                 Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused => any_refused = true,
                 Ok(Err(_)) | Err(_) => all_refused = false,
@@ -78,7 +85,7 @@ async fn addresses(end_point: &BrokerEndpoint) -> Option<Vec<SocketAddr>> {
     if end_point.host.is_empty() || end_point.port == 0 {
         return None;
     }
-    let resolved = timeout(CONNECT_TIMEOUT, host::net::resolve(&end_point.host, end_point.port)).await.ok()?.ok()?;
+    let resolved = timeout(CONNECT_TIMEOUT, names::look_up(&end_point.host, end_point.port)).await.ok()?.ok()?;
     let is_wildcard = |address: &SocketAddr| address.ip().to_canonical().is_unspecified();
     (!resolved.iter().any(is_wildcard)).then_some(resolved)
 }
@@ -101,8 +108,14 @@ impl Connection {
 
     /// Sends one ApiVersions request, like any new client, then reads until the connection ends. Sets `responded` when
     /// any bytes arrive. Sends nothing to TLS listeners.
-    pub async fn until_end(self, responded: &AtomicBool) -> ConnectionEnd {
-        match self.read_until_end(responded).await {
+    pub async fn until_end(self, cluster: &ClusterId, broker: NodeId, responded: &AtomicBool) -> ConnectionEnd {
+        let ended = tokio::select! {
+            biased;
+            ended = self.read_until_end(cluster, broker, responded) => ended,
+            // A peer does not say who it is before a TLS handshake or a login.
+            () = names::until_moved(&self.host, std::slice::from_ref(&self.address)) => Ok(ConnectionEnd::WrongPeer),
+        };
+        match ended {
             Ok(end) => end,
             Err(error) => match error.kind() {
                 ErrorKind::ConnectionReset | ErrorKind::BrokenPipe => ConnectionEnd::ClosedByBroker,
@@ -111,11 +124,17 @@ impl Connection {
         }
     }
 
-    async fn read_until_end(&self, responded: &AtomicBool) -> io::Result<ConnectionEnd> {
+    async fn read_until_end(
+        &self,
+        cluster: &ClusterId,
+        broker: NodeId,
+        responded: &AtomicBool,
+    ) -> io::Result<ConnectionEnd> {
         if self.is_unencrypted {
-            self.requests.send(&PeerVersions::request(0, CLIENT_ID).map_err(io::Error::other)?).await?;
+            let request = Identity::first_frame(&cluster.0, broker, LIVENESS_CLIENT_ID).map_err(io::Error::other)?;
+            self.requests.send(&request).await?;
         }
-        let mut received = 0;
+        let mut received = Vec::new();
         // `readable` may wake spuriously, so ignore `WouldBlock`. The loop does not spin: after that error, `readable`
         // waits again.
         loop {
@@ -124,13 +143,16 @@ impl Connection {
             match self.read.try_read(&mut &mut buffer[..]) {
                 Ok(0) => return Ok(ConnectionEnd::ClosedByBroker),
                 Ok(read) => {
-                    received += read;
+                    received.extend_from_slice(&buffer[..read]);
                     responded.store(true, Ordering::Relaxed);
                 }
                 Err(error) if error.kind() == ErrorKind::WouldBlock => {}
                 Err(error) => return Err(error),
             }
-            if received > MAX_BYTES {
+            if Identity::is_denied_in(&received) {
+                return Ok(ConnectionEnd::WrongPeer);
+            }
+            if received.len() > MAX_BYTES {
                 return Ok(ConnectionEnd::Lost);
             }
         }

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use controller::{BrokerUnreachable, Event, Evidence};
 use metadata::records::RegisterBrokerRecord;
-use model::LeaderEpoch;
+use model::{ClusterId, LeaderEpoch};
 use quorum::{AppliedImage, Quorum, Status};
 
 use super::connection::{self, ConnectResult, ConnectionEnd};
@@ -21,6 +21,8 @@ const CLOSED_MS: &[u64] = &[0, 20, 50, 100, 250, 500, 1_000];
 const REFUSED_MS: &[u64] = &[20, 50, 100, 250];
 /// Delays after inconclusive attempts, such as timeouts, which do not show whether the broker is dead or alive.
 const INCONCLUSIVE_MS: &[u64] = &[100, 250, 500, 1_000];
+/// The delay after a connection to another node than the broker.
+const WRONG_PEER_DELAY: Duration = Duration::from_secs(1);
 /// After a reconnect, a broker that does not respond to ApiVersions within this time is reported as not serving.
 const RESPONSE_TIMEOUT: Duration = Duration::from_millis(100);
 /// A connection that lasts this long counts as stable, and resets the reconnect backoff.
@@ -60,7 +62,7 @@ impl RetryDelay {
 }
 
 /// Watches the broker until the task is aborted.
-pub async fn watch(quorum: Arc<Quorum>, broker: Arc<RegisterBrokerRecord>) {
+pub async fn watch(quorum: Arc<Quorum>, cluster: ClusterId, broker: Arc<RegisterBrokerRecord>) {
     let (mut status, mut images) = (quorum.watch_status(), quorum.watch());
     let is_fenced = |applied: &AppliedImage| applied.image.brokers.get(&broker.broker_id).is_none_or(|it| it.fenced);
     let report = async |evidence| {
@@ -86,7 +88,7 @@ pub async fn watch(quorum: Arc<Quorum>, broker: Arc<RegisterBrokerRecord>) {
             ConnectResult::Connection(connection) => {
                 let since = host::clock::monotonic();
                 let (sends_request, responded) = (connection.sends_request(), AtomicBool::new(false));
-                let mut ended = std::pin::pin!(connection.until_end(&responded));
+                let mut ended = std::pin::pin!(connection.until_end(&cluster, broker.broker_id, &responded));
                 let end = loop {
                     let is_new = since.elapsed_ms() < STABLE_CONNECTION_MS;
                     let is_silent = || history.was_closed && sends_request && !responded.load(Ordering::Relaxed);
@@ -133,6 +135,8 @@ pub async fn watch(quorum: Arc<Quorum>, broker: Arc<RegisterBrokerRecord>) {
                     }
                     report(Evidence::Disconnected).await;
                     next_delay
+                } else if end == ConnectionEnd::WrongPeer {
+                    WRONG_PEER_DELAY
                 } else {
                     other_backoff.next_delay(INCONCLUSIVE_MS)
                 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use host::task::JoinHandle;
 use metadata::Image;
 use metadata::records::RegisterBrokerRecord;
-use model::NodeId;
+use model::{ClusterId, NodeId};
 use quorum::Quorum;
 
 use super::probe;
@@ -14,6 +14,7 @@ use super::probe;
 /// The running probes.
 pub struct Probes {
     quorum: Arc<Quorum>,
+    cluster: ClusterId,
     node_id: NodeId,
     by_broker: BTreeMap<NodeId, Probe>,
 }
@@ -39,8 +40,8 @@ impl Probe {
 
 impl Probes {
     /// Creates an empty set of probes. This node's own broker, `node_id`, is never probed.
-    pub fn new(quorum: Arc<Quorum>, node_id: NodeId) -> Self {
-        Self { quorum, node_id, by_broker: BTreeMap::new() }
+    pub fn new(quorum: Arc<Quorum>, cluster: ClusterId, node_id: NodeId) -> Self {
+        Self { quorum, cluster, node_id, by_broker: BTreeMap::new() }
     }
 
     /// Keeps one probe for each unfenced broker in the metadata. Returns when the quorum has shut down.
@@ -70,7 +71,8 @@ impl Probes {
         for (id, broker) in image.brokers.iter().filter_map(|(id, _)| Some((id, to_probe(id)?))) {
             self.by_broker.entry(*id).or_insert_with(|| {
                 let (quorum, watched) = (self.quorum.clone(), broker.clone());
-                let watch = move || probe::watch(quorum.clone(), watched.clone());
+                let cluster = self.cluster.clone();
+                let watch = move || probe::watch(quorum.clone(), cluster.clone(), watched.clone());
                 let task = host::task::spawn(host::task::restart_on_panic("liveness of a broker", watch));
                 Probe { broker: broker.clone(), task }
             });

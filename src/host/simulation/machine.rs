@@ -12,6 +12,7 @@ use parking_lot::{Mutex, MutexGuard};
 
 use super::dice::{Delay, Dice};
 use super::disk::{Disk, DiskFaults};
+use super::dns::DnsFaults;
 use super::network::ip_of;
 use super::world::Core;
 use super::{OPEN_FILES, Process};
@@ -78,6 +79,7 @@ struct State {
     running: Option<(Arc<Process>, System)>,
     wall_clock_shift_ms: i64,
     timing: Timing,
+    dns_faults: DnsFaults,
     /// Seeds for inspections. They have their own, so that looking at a machine does not change its history.
     inspections: Dice,
 }
@@ -87,7 +89,13 @@ impl Machine {
         let index = core.network.lock().add_host(name);
         let inspections = Dice::new(core.dice.lock().seed());
         let disk = Mutex::new(Disk::new(core.dice.lock().seed()));
-        let state = Mutex::new(State { running: None, wall_clock_shift_ms: 0, timing: Timing::default(), inspections });
+        let state = Mutex::new(State {
+            running: None,
+            wall_clock_shift_ms: 0,
+            timing: Timing::default(),
+            dns_faults: DnsFaults::default(),
+            inspections,
+        });
         let (name, steps, mount) = (name.to_owned(), AtomicU64::new(0), OnceLock::new());
         let (second_disk, max_open_files) = (OnceLock::new(), AtomicU64::new(OPEN_FILES));
         Self(Arc::new(Parts { core, index, name, steps, disk, second_disk, mount, max_open_files, state }))
@@ -295,6 +303,15 @@ impl Machine {
     /// Resets all connections between two machines at both ends, and loses the bytes on their way.
     pub fn reset_connections(&self, other: &Self) {
         self.core().network.lock().reset_between(self.index(), other.index());
+    }
+
+    /// Changes the lookups that this machine begins from here on. The faults outlast the process.
+    pub fn set_dns_faults(&self, faults: DnsFaults) {
+        self.0.state.lock().dns_faults = faults;
+    }
+
+    pub(super) fn dns_faults(&self) -> DnsFaults {
+        self.0.state.lock().dns_faults.clone()
     }
 
     /// Makes the wall clock jump. The shift outlasts the process.

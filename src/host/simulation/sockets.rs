@@ -1,7 +1,7 @@
 //! The calls of [`crate::net`] for a simulated process.
 
 use std::future::poll_fn;
-use std::io::{self, ErrorKind, IoSlice};
+use std::io::{self, IoSlice};
 use std::net::{Shutdown, SocketAddr};
 use std::pin::Pin;
 use std::sync::Arc;
@@ -24,12 +24,6 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(127);
 fn network(process: &Process) -> io::Result<MutexGuard<'_, Network>> {
     process.check_alive()?;
     Ok(process.core().network.lock())
-}
-
-/// Returns the address of a machine's name, or of `localhost`.
-pub(crate) fn resolve(process: &Process, host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
-    let ip = network(process)?.resolve(host);
-    Ok(vec![SocketAddr::new(ip.ok_or_else(|| io::Error::new(ErrorKind::NotFound, "no machine has this name"))?, port)])
 }
 
 /// A bound socket.

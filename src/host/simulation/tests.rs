@@ -1,6 +1,7 @@
 //! Tests of the simulated machine, through the calls that a node makes.
 
 mod disks;
+mod names;
 mod networks;
 mod waits;
 

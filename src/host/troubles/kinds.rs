@@ -67,6 +67,9 @@ troubles! {
     Producers "producers" OUTAGE "cannot serve producers that need", CONNECTION;
     Accept "accept" OUTAGE "cannot accept connections on", "close connections, or raise its limit on open files";
     Controller "controller" DEGRADED "cannot work with the active controller for", CONNECTION;
+    Dns "dns" WARNING "gets slow or no answers from DNS for", "check its name servers; see docs/dns.md";
+    Unreached "unreached" DEGRADED "cannot reach the restarted broker",
+        "check that DNS has its new address, and the logins between the nodes";
     Split "split" DEGRADED "sees a second cluster with this cluster's id at",
         "stop the wrong one: see \"A second cluster with the same id\" in docs/controllers.md";
     Disk "disk" DEGRADED "waits for the disk of", "check the disk; its replicas catch up when it answers";

@@ -36,6 +36,9 @@ pub trait Transport: Send + Sync + 'static {
     /// - An error of kind `ConnectionRefused` or `ConnectionReset` means that the voter's process is not running.
     fn call(&self, target: NodeId, channel: Channel, message: Bytes) -> ResponseFuture;
 
+    /// Makes the next message on a channel use a new connection, because another node has responded on this one.
+    fn reconnect(&self, _target: NodeId, _channel: Channel) {}
+
     /// Returns false if the voter is known to run a release that needs each message whole.
     fn accepts_parts(&self, _target: NodeId) -> bool {
         true

@@ -102,6 +102,7 @@ async fn fetch(local: Weak<LocalReplicas>, leader: Arc<LeaderFetcher>) {
         match outcome {
             Some(Ok(response)) => {
                 (failing, errors) = (None, 0);
+                let is_doubted = connection.as_ref().is_some_and(|it| it.is_doubted_after(&response));
                 let out_of_range = leader.handle_response(&local, response).await;
                 if let Some(connection) = &mut connection {
                     for (key, epoch, next) in out_of_range {
@@ -110,6 +111,10 @@ async fn fetch(local: Weak<LocalReplicas>, leader: Arc<LeaderFetcher>) {
                             next => leader.realign(&local, connection, key, epoch, next).await,
                         }
                     }
+                }
+                if is_doubted {
+                    connection = None;
+                    leader.fetcher.lock().restart_session();
                 }
             }
             Some(Err(error)) => {
@@ -169,7 +174,11 @@ pub(super) async fn connect(local: &LocalReplicas, leader: &LeaderFetcher) -> io
     // and Kafka's default is small.
     let is_configured = config.settings().contains_key("replica.socket.receive.buffer.bytes");
     let receive_buffer_bytes = if is_configured { config.replication.socket_receive_buffer_bytes } else { -1 };
-    Connection::connect(&host, port, &local.channel, receive_buffer_bytes, client_id, deadline(local)).await
+    let deadline = deadline(local);
+    let mut connection =
+        Connection::connect(&host, port, &local.channel, receive_buffer_bytes, client_id, deadline).await?;
+    connection.expect_node(leader.node, deadline).await?;
+    Ok(connection)
 }
 
 /// Returns the deadline of a request that is sent now (`replica.socket.timeout.ms`).

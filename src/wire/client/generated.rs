@@ -18,6 +18,7 @@ macro_rules! client_requests {
 client_requests! {
     AddRaftVoter(add_raft_voter::AddRaftVoterRequest);
     AlterShareGroupOffsets(alter_share_group_offsets::AlterShareGroupOffsetsRequest);
+    ApiVersions(api_versions::ApiVersionsRequest);
     DeleteShareGroupOffsets(delete_share_group_offsets::DeleteShareGroupOffsetsRequest);
     DeleteShareGroupState(delete_share_group_state::DeleteShareGroupStateRequest);
     DescribeShareGroupOffsets(describe_share_group_offsets::DescribeShareGroupOffsetsRequest);

@@ -2,9 +2,9 @@
 
 use std::sync::LazyLock;
 
-use model::{ErrorCode, KafkaPrincipal};
+use model::ErrorCode;
 use requests::FileSlice;
-use requests::api_versions::{ListenerApis, api_versions_response, error_response};
+use requests::api_versions::{ListenerApis, api_versions_response, error_response, is_mistaken_for_another};
 use wire::messages::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
 use wire::{Api, ApiKey, Context, Handle, HandlerResponse};
 
@@ -36,20 +36,11 @@ impl Handle<ApiVersionsRequest> for Node {
             kraft_version: self.controllers.kraft_version(),
         };
         let response = api_versions_response(context, &request, &listener_apis);
-        if response.error_code == ErrorCode::None.code() && self.is_mistaken_for_another(context, &request) {
+        if response.error_code == ErrorCode::None.code()
+            && is_mistaken_for_another(context, &request, self.metadata.cluster_id(), self.id())
+        {
             return error_response(ErrorCode::RebootstrapRequired).into();
         }
         response.into()
-    }
-}
-
-impl Node {
-    /// Returns true if the client expects another cluster or broker at this address (KIP-1242). A client that has yet
-    /// to log in is not told, because it could probe for the ids.
-    fn is_mistaken_for_another(&self, context: &Context, request: &ApiVersionsRequest) -> bool {
-        let session = context.session();
-        let must_log_in = session.protocol.has_sasl() && session.principal == KafkaPrincipal::anonymous();
-        let is_other = |cluster: &String| *cluster != self.metadata.cluster_id() || request.node_id != self.id();
-        !must_log_in && request.cluster_id.as_ref().is_some_and(is_other)
     }
 }

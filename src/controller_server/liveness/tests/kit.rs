@@ -77,7 +77,8 @@ impl TestController {
         let controller = move || Controller::new(settings.clone());
         let (quorum, _) = Quorum::start(config, None, controller, transport, |_| {}).await.unwrap();
         let quorum = Arc::new(quorum);
-        let monitor = Some(BrokerLivenessMonitor::start(quorum.clone(), id, &Essential::default()));
+        let monitor =
+            Some(BrokerLivenessMonitor::start(quorum.clone(), ClusterId(CLUSTER.into()), id, &Essential::default()));
         Self { quorum, monitor, _dir: dir }
     }
 
@@ -113,6 +114,7 @@ impl TestController {
             want_shut_down: false,
             offline_log_dirs: vec![],
             cordoned_log_dirs: None,
+            unreached: None,
         };
         match self.quorum.submit(Event::BrokerHeartbeat(heartbeat)).await.unwrap() {
             Reply::BrokerHeartbeat(status) => assert!(!status.unwrap().fenced),

@@ -6,7 +6,7 @@ use model::acl::AclOperation;
 use model::{ErrorCode, InternalTopic};
 use requests::FileSlice;
 use wire::broker_heartbeat::{BrokerHeartbeatRequest, BrokerHeartbeatResponse};
-use wire::own_fields::{self, BrokerState};
+use wire::own_fields::{self, AwaitsPeers, BrokerState, UnreachedBrokers};
 use wire::{Context, Handle, HandlerResponse};
 
 use crate::server::ControllerNode;
@@ -29,8 +29,9 @@ impl Handle<BrokerHeartbeatRequest> for ControllerNode {
             want_shut_down: request.want_shut_down,
             offline_log_dirs: request.offline_log_dirs,
             cordoned_log_dirs: request.cordoned_log_dirs,
+            unreached: own_fields::get_tag::<UnreachedBrokers>(&request.unknown_tags).map(|it| it.epochs),
         };
-        let response = BrokerHeartbeatResponse::default();
+        let mut response = BrokerHeartbeatResponse::default();
         let reply = self.submit(Event::BrokerHeartbeat(heartbeat)).await;
         if let Some((report, node)) = report.zip(self.me.upgrade()).filter(|_| reply.is_ok()) {
             // The heartbeat does not wait for the elections.
@@ -39,6 +40,11 @@ impl Handle<BrokerHeartbeatRequest> for ControllerNode {
                     notices.iter().for_each(|notice| tracing::warn!("{notice}"));
                 }
             });
+        }
+        if let Ok(Reply::BrokerHeartbeat(Ok(status))) = &reply
+            && status.awaits_peers
+        {
+            own_fields::insert_tag(&mut response.unknown_tags, &AwaitsPeers::default());
         }
         match reply {
             Ok(Reply::BrokerHeartbeat(Ok(status))) => BrokerHeartbeatResponse {

@@ -203,10 +203,15 @@ impl Peers {
         message: &Message,
         timeout: u64,
     ) -> io::Result<(Envelope, Message)> {
-        let call = route.call(to, message.channel(), self.encode(to, message));
+        let channel = message.channel();
+        let call = route.call(to, channel, self.encode(to, message));
         let response = host::task::timeout(Duration::from_millis(timeout), call).await;
         let response = response.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))??;
         let (envelope, message) = Message::decode(&response).map_err(|e| invalid(e.to_string()))?;
+        let is_other_node = to != NodeId::NONE && envelope.from != to;
+        if is_other_node || envelope.cluster != self.cluster {
+            route.reconnect(to, channel);
+        }
         if envelope.cluster != self.cluster {
             let (theirs, own) = (envelope.cluster, &self.cluster);
             return Err(invalid(format!("it has the cluster id {theirs}, and this node has {own}")));
