@@ -8,6 +8,7 @@ use seed::Dice;
 
 use crate::cluster::Cluster;
 use crate::dice::Draw;
+use crate::dns::Dns;
 use crate::journal::Seconds;
 use crate::node::BROKER_PORT;
 use crate::plan::{Crashes, INTERNAL_PARTITIONS, Shape, TOPIC};
@@ -89,6 +90,7 @@ enum Kind {
     FailingDisk,
     FullDisk,
     ClockJump,
+    Dns(Dns),
     /// Errors and delays of the remote storage.
     FailingStore,
 }
@@ -98,10 +100,34 @@ pub type Repair = Box<dyn FnOnce(&mut Cluster)>;
 
 /// Draws the faults of a run.
 pub fn draw(dice: &mut Dice, shape: &Shape) -> Vec<Fault> {
-    match shape.outcast {
+    let mut faults = match shape.outcast {
         Some(outcast) => draw_siege(dice, outcast),
         None => draw_storm(dice, shape),
+    };
+    if shape.crashes != Crashes::Never && dice.one_in(2) {
+        faults.extend(draw_dns(dice, shape, &faults));
     }
+    faults
+}
+
+/// Draws slow DNS for a whole siege, or faults of DNS that begin just before other faults of a storm.
+fn draw_dns(dice: &mut Dice, shape: &Shape, others: &[Fault]) -> Vec<Fault> {
+    let mut faults = Vec::new();
+    let mut free_from_ms = 0;
+    for other in others {
+        let at_ms = other.at_ms.saturating_sub(1);
+        if at_ms < free_from_ms {
+            continue;
+        }
+        let (dns, end_ms) = match shape.outcast {
+            Some(_) => (Dns::Slow, SIEGE_MS),
+            None => (dice.pick(&[Dns::Slow, Dns::Failing, Dns::Stale]), STORM_MS.min(at_ms + dice.within(1..=20_000))),
+        };
+        let kind = Kind::Dns(dns);
+        faults.push(Fault { at_ms, lasts_ms: end_ms - at_ms, warning_ms: 0, kind, seed: dice.next_u64(), ..*other });
+        free_from_ms = end_ms + 10_000;
+    }
+    faults
 }
 
 /// Draws one fault that lasts throughout, or one after the other.
@@ -353,6 +379,10 @@ impl Fault {
                 let faults = DiskFaults { read_errors, write_errors, sync_errors, sync_delay, ..DiskFaults::default() };
                 cluster.store.set_disk_faults(faults);
                 return Some(Box::new(|cluster| cluster.store.set_disk_faults(DiskFaults::default())));
+            }
+            Kind::Dns(dns) => {
+                dns.begin(&machine, &others, &mut dice);
+                return Some(Box::new(move |_| Dns::end(&all)));
             }
             Kind::ClockJump => {
                 let ms = dice.pick(&[-600_000, -5_000, 5_000, 600_000]);

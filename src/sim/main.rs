@@ -11,6 +11,7 @@ mod clients;
 mod cluster;
 mod destination;
 mod dice;
+mod dns;
 mod faults;
 mod invariants;
 mod journal;

@@ -43,6 +43,8 @@ events! {
     Mended "a segment is repaired from its own batches", logged "repaired a damaged segment";
     Filled "a hole is filled from another copy", logged "repaired missing records";
     ProducersRestored "the producer state is restored after a repair", logged "restored the producer state";
+    LastGoodAddress "a node uses the last good address of a name", logged "DNS is slow or fails";
+    Unreached "a restarted broker cannot be reached", logged "cannot reach a restarted broker";
     TwoLeaders "a deposed leader still leads";
     TornSegment "recovery cuts off a torn batch", logged "truncating invalid bytes";
     LostSegmentEnd "recovery finds a hole before a segment", logged "the previous segment has lost its last records";
