@@ -29,10 +29,35 @@ pub fn open_files() -> u64 {
     getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX)
 }
 
-/// Returns true if `descriptor` is in the last eighth of `limit`, which is kept for files that are open for a moment.
-/// The system gives out the lowest free number, so all lower ones were in use.
-pub(crate) fn is_reserved(descriptor: RawFd, limit: u64) -> bool {
-    u64::try_from(descriptor).is_ok_and(|number| number >= limit - limit / 8)
+/// What a descriptor may be used for. The system gives out the lowest free number, so a high one shows that all lower
+/// ones are in use.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Reserved {
+    /// Anything, including a client's connection.
+    No,
+    /// The connections of other nodes and of health checks: the [`reserved_for_peers`] below the last eighth.
+    ForPeers,
+    /// Files that are open for a moment, and the node's own connections to others: the last eighth.
+    ForOwnUse,
+}
+
+impl Reserved {
+    pub(crate) fn of(descriptor: RawFd, limit: u64) -> Self {
+        let number = u64::try_from(descriptor).unwrap_or(0);
+        let last_eighth = limit - limit / 8;
+        if number >= last_eighth {
+            Self::ForOwnUse
+        } else if number >= last_eighth - reserved_for_peers(limit) {
+            Self::ForPeers
+        } else {
+            Self::No
+        }
+    }
+}
+
+/// Returns how many of `limit` descriptors are [`Reserved::ForPeers`].
+pub fn reserved_for_peers(limit: u64) -> u64 {
+    (limit / 8).min(1_024)
 }
 
 /// Returns the number of processors this process may use, at least 1.

@@ -8,10 +8,11 @@ mod tests;
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::net::IpAddr;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use host::clock::{Instant, monotonic};
+use host::limits::{Reserved, open_files, reserved_for_peers};
 use host::net::{Listener, Stream};
 use host::task::JoinSet;
 use host::troubles::Trouble;
@@ -21,10 +22,13 @@ use crate::connection_rates::Admission;
 use crate::limits::Limits;
 use crate::registry::Registry;
 use crate::transport::{ChannelBuilder, Transport};
-use crate::{ListenerSpec, PeerInfo, Service};
+use crate::trials::{Pass, Trials};
+use crate::{Callers, ListenerSpec, PeerInfo, Service};
 
 /// The delay after a failed accept, for example when the process is out of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+/// The least time between two warnings that descriptors are short.
+const WARNING_INTERVAL_MS: u64 = 10_000;
 /// A listener has `Limits::max_handshakes` handshake slots, and each handshake in progress occupies one. For each slot,
 /// this many connections may wait in a queue. Further connections are closed.
 const QUEUE_FACTOR: usize = 10;
@@ -54,6 +58,8 @@ pub(crate) struct Acceptor {
     pending: BTreeMap<IpAddr, PendingConnections>,
     /// The time until which accepting is paused by the connection rate limit.
     paused_until: Option<Instant>,
+    trials: Trials,
+    warned_at: Option<Instant>,
 }
 
 impl Acceptor {
@@ -67,6 +73,9 @@ impl Acceptor {
             handshakes: JoinSet::new(),
             pending: BTreeMap::new(),
             paused_until: None,
+            // Leave most of the reserve to connections that are known to need it.
+            trials: Trials::new((reserved_for_peers(open_files()) as usize / 4).max(1)),
+            warned_at: None,
         }
     }
 
@@ -75,13 +84,13 @@ impl Acceptor {
     pub(crate) async fn run<S: Service>(mut self, registry: Arc<Registry>, service: Arc<S>) {
         loop {
             registry.wait_until_may_accept(&self.name, self.is_evictable).await;
-            let transport = self.next(&registry).await;
-            self.admit(transport, &registry, &service);
+            let transport = self.next(&registry, &service).await;
+            admit(transport, (&self.name, self.is_evictable), &registry, &service, None);
         }
     }
 
     /// Waits for the next connection whose handshake is complete.
-    async fn next(&mut self, registry: &Registry) -> Transport {
+    async fn next<S: Service>(&mut self, registry: &Arc<Registry>, service: &Arc<S>) -> Transport {
         loop {
             let has_room = self.handshakes.len() < 2 * registry.limits.load().max_handshakes.max(1);
             tokio::select! {
@@ -95,8 +104,8 @@ impl Acceptor {
                     }
                 }
                 accepted = accept(&self.listener, self.paused_until), if has_room => match accepted {
-                    Ok(stream) => {
-                        if let Some(transport) = self.accepted(stream, registry).await {
+                    Ok((stream, reserved)) => {
+                        if let Some(transport) = self.accepted(stream, reserved, registry, service).await {
                             return transport;
                         }
                     }
@@ -112,7 +121,22 @@ impl Acceptor {
 
     /// Counts a new connection towards the connection rate quotas, and starts its handshake. Returns the connection if
     /// it needs no handshake; `None` if the handshake is in progress or queued, or the connection was rejected.
-    async fn accepted(&mut self, stream: Stream, registry: &Registry) -> Option<Transport> {
+    async fn accepted<S: Service>(
+        &mut self,
+        stream: Stream,
+        reserved: Reserved,
+        registry: &Arc<Registry>,
+        service: &Arc<S>,
+    ) -> Option<Transport> {
+        let needs_trial = match (reserved, service.callers(&self.name)) {
+            (Reserved::No, _) | (Reserved::ForPeers, Callers::Peers) => false,
+            (Reserved::ForPeers, Callers::Mixed) => true,
+            (Reserved::ForPeers, Callers::Clients) | (Reserved::ForOwnUse, _) => {
+                // Do not pause: a peer or a probe may be next in the backlog.
+                self.report_shortage();
+                return None;
+            }
+        };
         let limits = registry.limits.load_full();
         let ip = stream.peer_addr().ip();
         match registry.connection_rates.record(&limits, &self.name, !self.is_evictable, ip) {
@@ -130,6 +154,11 @@ impl Acceptor {
                 }
                 return None;
             }
+        }
+        if needs_trial {
+            self.report_shortage();
+            self.start_trial(stream, registry.clone(), service.clone()).await;
+            return None;
         }
         if self.channel_builder.has_handshake() {
             self.start_or_queue_handshake(stream, registry, &limits);
@@ -211,26 +240,55 @@ impl Acceptor {
         });
     }
 
-    /// Counts the connection towards the limits and starts its tasks, or closes it.
-    fn admit<S: Service>(&self, transport: Transport, registry: &Arc<Registry>, service: &Arc<S>) {
-        let Transport { peer, local, certificate, read, write } = transport;
-        let Some(slot) = registry.admit(peer.ip(), &self.name, self.is_evictable) else {
-            tracing::info!(listener = %self.name, %peer, "connection rejected: max.connections.per.ip is reached");
-            return;
+    async fn start_trial<S: Service>(&mut self, stream: Stream, registry: Arc<Registry>, service: Arc<S>) {
+        let name = self.name.clone();
+        let is_evictable = self.is_evictable;
+        let handshake = self.channel_builder.clone().handshake(stream);
+        let serve = move |pass| async move {
+            let transport = handshake.await.ok()?;
+            registry.wait_until_may_accept(&name, is_evictable).await;
+            admit(transport, (&name, is_evictable), &registry, &service, Some(pass))
         };
-        let info = PeerInfo { listener: Arc::clone(&self.name), peer, local, certificate, number: slot.number };
-        let shared = Shared::new(registry, slot);
-        if !self.is_evictable {
-            registry.evict_if_full();
+        self.trials.start(serve).await;
+    }
+
+    fn report_shortage(&mut self) {
+        let cause = format!("the limit of {} open files is nearly reached", open_files());
+        Trouble::Accept.recurs(&self.name, &cause, ACCEPT_PAUSE);
+        if self.warned_at.is_none_or(|at| at.elapsed_ms() >= WARNING_INTERVAL_MS) {
+            self.warned_at = Some(monotonic());
+            tracing::warn!(listener = %self.name, cause, "closing the new connections of clients");
         }
-        connection::start((read, write), info, shared, Arc::clone(service));
     }
 }
 
+/// Counts a connection towards the limits and starts its tasks, or closes it.
+fn admit<S: Service>(
+    transport: Transport,
+    (listener, is_evictable): (&Arc<str>, bool),
+    registry: &Arc<Registry>,
+    service: &Arc<S>,
+    trial: Option<Pass>,
+) -> Option<Weak<Shared>> {
+    let Transport { peer, local, certificate, read, write } = transport;
+    let Some(slot) = registry.admit(peer.ip(), listener, is_evictable) else {
+        tracing::info!(%listener, %peer, "connection rejected: max.connections.per.ip is reached");
+        return None;
+    };
+    let info = PeerInfo { listener: Arc::clone(listener), peer, local, certificate, number: slot.number };
+    let shared = Shared::new(registry, slot);
+    if !is_evictable {
+        registry.evict_if_full();
+    }
+    let admitted = Arc::downgrade(&shared);
+    connection::start((read, write), info, shared, Arc::clone(service), trial);
+    Some(admitted)
+}
+
 /// Waits until `paused_until`, then accepts a connection.
-async fn accept(listener: &Listener, paused_until: Option<Instant>) -> io::Result<Stream> {
+async fn accept(listener: &Listener, paused_until: Option<Instant>) -> io::Result<(Stream, Reserved)> {
     if let Some(until) = paused_until {
         host::task::sleep_until(until).await;
     }
-    listener.accept().await
+    listener.accept_any().await
 }

@@ -8,6 +8,7 @@ use crate::reader::Reader;
 use crate::registry::{Registry, Slot};
 use crate::responses::ResponseQueue;
 use crate::transport::{ReadHalf, WriteHalf};
+use crate::trials::Pass;
 use crate::writer::Writer;
 use crate::{PeerInfo, Service};
 
@@ -58,9 +59,10 @@ pub(crate) fn start<S: Service>(
     peer: PeerInfo,
     shared: Arc<Shared>,
     service: Arc<S>,
+    trial: Option<Pass>,
 ) {
     let connection = service.connected(peer);
     let metrics = service.request_metrics();
-    host::task::spawn(Reader::new(read, Arc::clone(&shared), service, connection).run());
+    host::task::spawn(Reader::new(read, Arc::clone(&shared), service, connection, trial).run());
     host::task::spawn(Writer::new(write, shared, metrics).run());
 }

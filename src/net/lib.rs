@@ -30,6 +30,7 @@ mod server;
 mod service;
 mod timer;
 mod transport;
+mod trials;
 mod writer;
 
 pub use frame::Frame;
@@ -37,4 +38,4 @@ pub use limits::{DEFAULT_POOL_BYTES, Limits, SharedLimits};
 pub use memory_pool::Permit;
 pub use registry::{ConnectionCounts, Stats};
 pub use server::{BoundListeners, ListenerSpec, Listening, Server};
-pub use service::{Chunk, PeerInfo, RequestOutcome, Response, Service};
+pub use service::{Caller, Callers, Chunk, PeerInfo, RequestOutcome, Response, Service};

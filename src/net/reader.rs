@@ -19,7 +19,8 @@ use crate::memory_pool::Permit;
 use crate::responses::Phase;
 use crate::timer::Timer;
 use crate::transport::ReadHalf;
-use crate::{Frame, RequestOutcome, Response, Service};
+use crate::trials::Pass;
+use crate::{Caller, Frame, RequestOutcome, Response, Service};
 
 /// Size of each frame's length prefix, in bytes.
 const PREFIX: usize = 4;
@@ -40,6 +41,8 @@ pub(crate) struct Reader<S: Service> {
     login_deadline: Option<Instant>,
     /// True if pending responses are still sent after reading has ended.
     drains_responses: bool,
+    /// Set while the connection is [on trial](crate::trials).
+    trial: Option<Pass>,
 }
 
 /// Reason why reading ends.
@@ -53,7 +56,13 @@ enum End {
 type Step<T = ()> = ControlFlow<End, T>;
 
 impl<S: Service> Reader<S> {
-    pub(crate) fn new(read: ReadHalf, shared: Arc<Shared>, service: Arc<S>, connection: S::Connection) -> Self {
+    pub(crate) fn new(
+        read: ReadHalf,
+        shared: Arc<Shared>,
+        service: Arc<S>,
+        connection: S::Connection,
+        trial: Option<Pass>,
+    ) -> Self {
         let (buffer, read_size) = (BytesMut::new(), FIRST_READ);
         let login_ms = shared.registry.limits.load().login_ms;
         // `request_max_bytes` returns `Some` only while the client has yet to authenticate.
@@ -68,6 +77,7 @@ impl<S: Service> Reader<S> {
             largest: 0,
             login_deadline,
             drains_responses: false,
+            trial,
         }
     }
 
@@ -278,8 +288,26 @@ impl<S: Service> Reader<S> {
         self.service.measures_requests().then(monotonic)
     }
 
+    /// Ends the connection's trial if a request shows who has sent it. What is sent before a login shows nothing.
+    fn judge(&mut self, request: &[u8]) -> Step {
+        if self.trial.is_none() || self.service.request_max_bytes(&self.connection).is_some() {
+            return Continue(());
+        }
+        match self.service.caller(request) {
+            Caller::Client => return Break(End::Close),
+            Caller::Tool => {}
+            Caller::Peer => {
+                if let Some(pass) = self.trial.take() {
+                    let _ = pass.send(());
+                }
+            }
+        }
+        Continue(())
+    }
+
     /// Passes a request to the service, and its response to the writing task.
     async fn hand_over(&mut self, frame: Frame, arrived: Option<Instant>) -> Step {
+        self.judge(&frame.bytes)?;
         let responses = &self.shared.responses;
         if !responses.register() {
             return Break(End::Drain);

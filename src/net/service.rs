@@ -25,6 +25,16 @@ pub trait Service: Send + Sync + 'static {
         None
     }
 
+    /// Returns who connects to a listener. It matters when only the descriptors reserved for peers are left.
+    fn callers(&self, _listener: &str) -> Callers {
+        Callers::Clients
+    }
+
+    /// Returns who has sent a request to a listener with [`Callers::Mixed`].
+    fn caller(&self, _request: &[u8]) -> Caller {
+        Caller::Client
+    }
+
     /// Returns true if the next request must wait until all earlier ones are answered, because one of their responses
     /// may mute the connection.
     fn expects_throttle(&self, _connection: &Self::Connection) -> bool {
@@ -53,6 +63,28 @@ pub trait Service: Send + Sync + 'static {
     /// Drop the frame as soon as its bytes are no longer needed: it counts against the request memory limit.
     /// Slices of `frame.bytes` keep the whole read buffer alive, so copy bytes that are kept for long.
     fn request(&self, connection: &mut Self::Connection, frame: Frame) -> impl Future<Output = RequestOutcome> + Send;
+}
+
+/// Who connects to a listener.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Callers {
+    /// Only clients.
+    Clients,
+    /// Clients and other nodes.
+    Mixed,
+    /// Only other nodes, and operators.
+    Peers,
+}
+
+/// Who has opened a connection with a reserved descriptor.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Caller {
+    /// It is closed at once.
+    Client,
+    /// It is served for a few seconds, which is enough for a health check.
+    Tool,
+    /// It is served like any connection.
+    Peer,
 }
 
 /// The endpoints of a connection.

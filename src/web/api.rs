@@ -108,7 +108,7 @@ impl Request {
 
 /// Accepts connections until the future is dropped.
 pub async fn accept(listener: &Listener, serve: &ServeConnection<'_>) {
-    crate::accept(listener, MAX_CONNECTIONS, serve).await;
+    crate::accept(listener, MAX_CONNECTIONS, false, serve).await;
 }
 
 /// Answers requests until the connection ends.

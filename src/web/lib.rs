@@ -20,6 +20,7 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use bytes::Bytes;
 use flate2::Compression;
 use flate2::write::GzEncoder;
+use host::limits::Reserved;
 use host::net::{Listener, Stream};
 use host::task::BoxFuture;
 use http_body_util::Full;
@@ -48,6 +49,8 @@ const MAX_CONNECTIONS_PER_ADDRESS: usize = 32;
 const HEAD_TIMEOUT: Duration = Duration::from_secs(10);
 /// Time limit for a connection, so that slow clients do not hold all connection slots forever.
 const CONNECTION_TIMEOUT: Duration = Duration::from_secs(300);
+/// Time limit for a connection with a reserved descriptor.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Backoff after a failed accept, as when the process is out of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// Pages of at least this size are compressed, if the client accepts gzip.
@@ -203,10 +206,16 @@ fn credentials(header: &str) -> Option<Credentials> {
 /// Accepts connections and answers their requests, until the future is dropped.
 pub async fn serve(listener: Arc<Listener>, pages: Arc<dyn Pages>) {
     let serve = |stream| -> BoxFuture<'static, ()> { Box::pin(serve_connection(stream, pages.clone())) };
-    accept(&listener, [MAX_CONNECTIONS, MAX_CONNECTIONS_PER_ADDRESS], &serve).await;
+    accept(&listener, [MAX_CONNECTIONS, MAX_CONNECTIONS_PER_ADDRESS], true, &serve).await;
 }
 
-async fn accept(listener: &Listener, [in_all, per_address]: [usize; 2], serve: &api::ServeConnection<'_>) {
+/// A listener that `has_probes` may use the descriptors that are reserved for them.
+async fn accept(
+    listener: &Listener,
+    [in_all, per_address]: [usize; 2],
+    has_probes: bool,
+    serve: &api::ServeConnection<'_>,
+) {
     let slots = Arc::new(Semaphore::new(in_all));
     let mut connections = host::task::JoinSet::new();
     let mut addresses = BTreeMap::<IpAddr, Weak<()>>::new();
@@ -214,8 +223,17 @@ async fn accept(listener: &Listener, [in_all, per_address]: [usize; 2], serve: &
         // Wait for a free connection slot. This cannot fail, because the semaphore is never closed.
         let Ok(slot) = slots.clone().acquire_owned().await else { return };
         while connections.try_join_next().is_some() {}
-        match listener.accept().await {
-            Ok(stream) => {
+        let accepted = match has_probes {
+            true => listener.accept_any().await,
+            false => listener.accept().await.map(|stream| (stream, Reserved::No)),
+        };
+        match accepted {
+            Ok((stream, reserved)) => {
+                let time_limit = match reserved {
+                    Reserved::No => CONNECTION_TIMEOUT,
+                    Reserved::ForPeers => PROBE_TIMEOUT,
+                    Reserved::ForOwnUse => continue,
+                };
                 addresses.retain(|_, open| open.strong_count() > 0);
                 let open = addresses.entry(stream.peer_addr().ip()).or_default();
                 if open.strong_count() >= per_address {
@@ -225,7 +243,7 @@ async fn accept(listener: &Listener, [in_all, per_address]: [usize; 2], serve: &
                 *open = Arc::downgrade(&address_slot);
                 let served = serve(stream);
                 connections.spawn(async move {
-                    let _ = host::task::timeout(CONNECTION_TIMEOUT, served).await;
+                    let _ = host::task::timeout(time_limit, served).await;
                     drop((slot, address_slot));
                 });
             }

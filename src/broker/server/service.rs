@@ -4,7 +4,9 @@ use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::Arc;
 
-use net::{Frame, PeerInfo};
+use controller_server::LIVENESS_CLIENT_ID;
+use model::NodeId;
+use net::{Caller, Callers, Frame, PeerInfo};
 use requests::Connection;
 use telemetry::RequestMetrics;
 
@@ -24,6 +26,23 @@ impl net::Service for Service {
 
     fn request_max_bytes(&self, connection: &Connection) -> Option<i32> {
         connection.request_max_bytes()
+    }
+
+    fn callers(&self, listener: &str) -> Callers {
+        if listener == self.0.config().listeners.inter_broker { Callers::Mixed } else { Callers::Clients }
+    }
+
+    /// Goes by the client id. That is no proof, but all it grants is a descriptor.
+    fn caller(&self, request: &[u8]) -> Caller {
+        let client_id = client_id(request).unwrap_or_default();
+        let is_registered = |id| self.0.metadata.with_image(|image| image.brokers.contains_key(&id));
+        if client_id == LIVENESS_CLIENT_ID || broker_named_in(client_id).is_some_and(is_registered) {
+            Caller::Peer
+        } else if client_id.starts_with("ottla") {
+            Caller::Tool
+        } else {
+            Caller::Client
+        }
     }
 
     fn expects_throttle(&self, connection: &Connection) -> bool {
@@ -62,4 +81,17 @@ impl net::Service for Service {
         connection.expects_throttle = is_pending && limited.is_some_and(|it| self.0.quotas.expects_throttle(&it));
         connection.writes.track(key, outcome)
     }
+}
+
+/// Reads the client id, which follows the API key, version and correlation id in every request header.
+fn client_id(request: &[u8]) -> Option<&str> {
+    let (length, rest) = request.get(8..)?.split_first_chunk()?;
+    let length = usize::try_from(i16::from_be_bytes(*length)).ok()?;
+    str::from_utf8(rest.get(..length)?).ok()
+}
+
+/// Returns the broker in a client id such as `broker-3-fetcher-0`, which Apache Kafka's followers send too.
+fn broker_named_in(client_id: &str) -> Option<NodeId> {
+    let (id, _) = client_id.strip_prefix("broker-")?.split_once('-')?;
+    id.parse().ok().map(NodeId)
 }

@@ -31,6 +31,10 @@ impl net::Service for ControllerService {
         Connection::new(peer, &self.0.config, &self.0.logins, || self.0.clone())
     }
 
+    fn callers(&self, _: &str) -> net::Callers {
+        net::Callers::Peers
+    }
+
     fn request_max_bytes(&self, connection: &Connection) -> Option<i32> {
         connection.request_max_bytes()
     }

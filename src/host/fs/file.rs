@@ -15,6 +15,7 @@ use model::Timestamp;
 
 use super::unreadable::{ReadWatcher, is_refusal, retried, unreadable};
 use super::{Change, record, since_epoch, system_time, with_path};
+use crate::limits::Reserved;
 use crate::os::{self, Durable};
 #[cfg(feature = "simulation")]
 use crate::simulation::{Mode, OpenFile};
@@ -129,7 +130,7 @@ impl File {
     /// Returns true if the file that was opened last got one of the last few of `limit` descriptors.
     pub fn has_reached_reserve(limit: usize) -> bool {
         if_simulated!(_ => false);
-        crate::limits::is_reserved(NEWEST.load(Ordering::Relaxed), limit as u64)
+        Reserved::of(NEWEST.load(Ordering::Relaxed), limit as u64) != Reserved::No
     }
 
     /// Opens an existing file for reading.

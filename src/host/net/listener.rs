@@ -7,6 +7,7 @@ use std::os::fd::AsRawFd;
 use socket2::{Domain, Protocol, Socket, Type};
 
 use super::{SocketOptions, Stream};
+use crate::limits::{self, Reserved};
 #[cfg(feature = "simulation")]
 use crate::simulation::Port;
 
@@ -96,15 +97,21 @@ impl Listener {
     /// Waits for the next connection. An error means that one connection failed or that file descriptors ran out. The
     /// listener is still usable, so back off and retry.
     pub async fn accept(&self) -> io::Result<Stream> {
-        let listener = real_or!(Listening, &self.inner, port => port.accept().await.map(Stream::simulated));
-        let (stream, peer) = listener.accept().await?;
-        // A file that cannot be opened would take its log directory offline.
-        let limit = crate::limits::open_files();
-        if crate::limits::is_reserved(stream.as_raw_fd(), limit) {
-            return Err(io::Error::other(format!("the limit of {limit} open files is nearly reached")));
+        match self.accept_any().await? {
+            (stream, Reserved::No) => Ok(stream),
+            _ => Err(io::Error::other(format!("the limit of {} open files is nearly reached", limits::open_files()))),
         }
+    }
+
+    /// As [`Listener::accept`], but also returns a connection with a reserved descriptor. The caller must close it at
+    /// once if that is reserved for something else: a file that cannot be opened takes its log directory offline.
+    pub async fn accept_any(&self) -> io::Result<(Stream, Reserved)> {
+        let listener =
+            real_or!(Listening, &self.inner, port => Ok((Stream::simulated(port.accept().await?), Reserved::No)));
+        let (stream, peer) = listener.accept().await?;
+        let reserved = Reserved::of(stream.as_raw_fd(), limits::open_files());
         // A dual-stack socket reports IPv4 clients as IPv4-mapped IPv6 addresses, so convert those back to IPv4.
-        Stream::set_up(stream, canonical(peer), self.options)
+        Ok((Stream::set_up(stream, canonical(peer), self.options)?, reserved))
     }
 
     /// Returns the bound address, with the real port if 0 was requested.

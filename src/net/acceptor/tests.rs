@@ -10,7 +10,7 @@ use tokio::net::{TcpSocket, TcpStream};
 
 use super::*;
 use crate::transport::scrambled::{HELLO, scramble};
-use crate::{Chunk, Frame, RequestOutcome, Response};
+use crate::{Caller, Chunk, Frame, RequestOutcome, Response};
 
 /// Responds to an empty request with these chunks, and echoes any other request.
 struct Files(Vec<Chunk>);
@@ -223,4 +223,74 @@ async fn a_listener_pauses_when_its_connection_creation_rate_is_exceeded() {
         assert_eq!(receive(&mut client, 9).await, b"\0\0\0\x05hello");
     }
     assert!((1_000..3_000).contains(&start.elapsed_ms()), "{}", start.elapsed_ms());
+}
+
+/// Takes a connection's first request for its login, and each later one for the name of its caller.
+struct Door;
+
+impl Service for Door {
+    type Connection = bool;
+
+    fn connected(&self, _: PeerInfo) -> bool {
+        false
+    }
+
+    fn request_max_bytes(&self, has_logged_in: &bool) -> Option<i32> {
+        (!has_logged_in).then_some(100)
+    }
+
+    fn callers(&self, _: &str) -> Callers {
+        Callers::Mixed
+    }
+
+    fn caller(&self, request: &[u8]) -> Caller {
+        match request {
+            b"peer" => Caller::Peer,
+            b"tool" => Caller::Tool,
+            _ => Caller::Client,
+        }
+    }
+
+    async fn request(&self, has_logged_in: &mut bool, _: Frame) -> RequestOutcome {
+        *has_logged_in = true;
+        RequestOutcome::Ready(Response::Chunks(vec![Chunk::Bytes(Bytes::from_static(b"k"))]))
+    }
+}
+
+#[tokio::test]
+async fn only_a_peer_that_has_logged_in_keeps_a_reserved_descriptor() {
+    let address = (Ipv4Addr::LOCALHOST, 0).into();
+    let spec = ListenerSpec { name: "SCRAMBLED".to_owned(), address, tls: None, is_protected: false };
+    let mut acceptor = Acceptor::new(&spec, Listener::bind(address, Default::default()).unwrap());
+    acceptor.channel_builder = ChannelBuilder::Scrambled;
+    acceptor.trials = Trials::new(2);
+    let registry = Registry::new(Limits::default().shared());
+    let mut connect = async |hello: &[u8], requests: &[&str]| {
+        let mut client = TcpStream::connect(acceptor.listener.local_addr().unwrap()).await.unwrap();
+        let stream = acceptor.listener.accept().await.unwrap();
+        assert!(acceptor.accepted(stream, Reserved::ForPeers, &registry, &Arc::new(Door)).await.is_none());
+        assert!(registry.stats().connections <= 4);
+        client.write_all(hello).await.unwrap();
+        for request in requests {
+            send(&mut client, request.as_bytes()).await;
+            assert_eq!(is_closed(&mut client).await, *request == "client");
+        }
+        client
+    };
+    let mut peer = connect(&[HELLO], &["login", "peer"]).await;
+    connect(&[HELLO], &["login", "client"]).await;
+    let mut others = Vec::new();
+    for _ in 0..3 {
+        others.push(connect(b"", &[]).await);
+        others.push(connect(&[HELLO], &["peer"]).await);
+        others.push(connect(&[HELLO], &["login", "tool"]).await);
+    }
+    tokio::time::pause();
+    tokio::time::advance(Duration::from_secs(11)).await;
+    tokio::time::resume();
+    for other in &mut others {
+        assert!(is_closed(other).await);
+    }
+    send(&mut peer, b"anything").await;
+    assert!(!is_closed(&mut peer).await);
 }

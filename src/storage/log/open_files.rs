@@ -3,7 +3,7 @@
 //!
 //! A third of the limit is for this cache. Responses hold files until they are sent, and may fill up to one half, at
 //! the cache's expense. The rest is for sockets, and for files that are open for a moment. If sockets take more, the
-//! cache gives way, and listeners leave the last eighth.
+//! cache gives way, and listeners leave what is [reserved](host::limits::Reserved).
 
 use std::collections::VecDeque;
 use std::io;

@@ -1,0 +1,83 @@
+//! Keeps the descriptors that are reserved for peers from clients that use the same listener.
+//!
+//! Only a request shows who has connected. Until then, a connection with such a descriptor is on trial: it lasts for a
+//! limited time, and the oldest gives way to a new one. So silent clients cannot use up the reserve either.
+
+use std::collections::VecDeque;
+use std::sync::Weak;
+use std::time::Duration;
+
+use host::task::JoinHandle;
+use tokio::sync::oneshot;
+
+use crate::connection::Shared;
+use crate::responses::Phase;
+
+/// The time for the TLS handshake, the login and the first request.
+const TIME_LIMIT: Duration = Duration::from_secs(10);
+/// The pause after a connection has given way. It lets that one close, and the newer ones send their requests.
+const PAUSE: Duration = Duration::from_millis(5);
+
+/// Tells a trial that its connection is a peer's.
+pub(crate) type Pass = oneshot::Sender<()>;
+
+/// The connections of a listener that are on trial. Dropping it closes them.
+pub(crate) struct Trials {
+    /// Oldest first.
+    running: VecDeque<Trial>,
+    capacity: usize,
+}
+
+struct Trial(JoinHandle<()>);
+
+/// Closes a connection when it is dropped, unless that has passed.
+struct Pending {
+    connection: Weak<Shared>,
+    passed: oneshot::Receiver<()>,
+}
+
+impl Trials {
+    pub(crate) fn new(capacity: usize) -> Self {
+        Self { running: VecDeque::new(), capacity }
+    }
+
+    /// Starts a trial. `serve` performs the handshake, and starts the connection's tasks.
+    pub(crate) async fn start<F>(&mut self, serve: impl FnOnce(Pass) -> F)
+    where
+        F: Future<Output = Option<Weak<Shared>>> + Send + 'static,
+    {
+        let (pass, passed) = oneshot::channel();
+        let serving = serve(pass);
+        let trial = async move {
+            let Some(connection) = serving.await else { return };
+            let mut pending = Pending { connection, passed };
+            if (&mut pending.passed).await.is_ok() {
+                pending.connection = Weak::new();
+            }
+        };
+        self.running.retain(|trial| !trial.0.is_finished());
+        self.running.push_back(Trial(host::task::spawn(async {
+            let _ = host::task::timeout(TIME_LIMIT, trial).await;
+        })));
+        if self.running.len() > self.capacity {
+            self.running.pop_front();
+            host::task::sleep(PAUSE).await;
+        }
+    }
+}
+
+impl Drop for Trial {
+    fn drop(&mut self) {
+        self.0.abort();
+    }
+}
+
+impl Drop for Pending {
+    fn drop(&mut self) {
+        if let Some(connection) = self.connection.upgrade()
+            && self.passed.try_recv().is_err()
+        {
+            connection.responses.enter(Phase::Closed);
+        }
+    }
+}
