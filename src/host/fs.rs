@@ -6,6 +6,7 @@ mod file;
 mod lock;
 #[cfg(feature = "power-cuts")]
 pub mod power;
+mod reserve;
 mod unreadable;
 
 pub use dir::{
@@ -16,6 +17,7 @@ pub use dir::{
 #[cfg(feature = "simulation")]
 pub(crate) use file::outside_only_cached;
 pub use file::{File, UNCACHED_ALIGNMENT, only_cached, read_uncached};
+pub use reserve::{Reserve, is_out_of_space};
 pub use unreadable::{ReadWatcher, is_unreadable, unreadable};
 
 /// Prefixes the error message with the path, and preserves the error kind.

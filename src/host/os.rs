@@ -52,6 +52,11 @@ pub(crate) fn start_write_back(file: &File, bytes: Range<u64>) -> io::Result<()>
     either!(start_write_back(file, bytes))
 }
 
+/// Extends a file by a range that takes disk space.
+pub(crate) fn occupy(file: &File, bytes: Range<u64>) -> io::Result<()> {
+    either!(occupy(file, bytes))
+}
+
 /// Reads from the page cache. Returns `None` if the read would block. Where the system cannot tell, it blocks.
 pub(crate) fn read_cached_at(file: &File, buffer: &mut [u8], position: u64) -> io::Result<Option<usize>> {
     either!(read_cached_at(file, buffer, position))

@@ -152,7 +152,8 @@ impl Register {
             for ((subject, _), entry) in entries {
                 let known_until = if entry.expires.is_some() { entry.last } else { now };
                 // A wrong setting does not pass by itself, and must stop a rolling restart at the first node.
-                let is_immediate = matches!(kind, Trouble::Config | Trouble::CertificateExpired) || kind.is_warning();
+                let is_immediate = matches!(kind, Trouble::Config | Trouble::CertificateExpired | Trouble::DiskFull)
+                    || kind.is_warning();
                 let needed_ms = if is_immediate { 0 } else { LASTING_MS };
                 let has_lasted = entry.is_current(now) && known_until >= entry.first.plus_ms(needed_ms);
                 // The log repeats what other kinds say better.

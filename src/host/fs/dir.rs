@@ -5,7 +5,7 @@ use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-use super::{Change, record, with_path};
+use super::{Change, record, reserve, with_path};
 use crate::os::{self, Durable};
 use crate::task::may_block;
 
@@ -24,11 +24,13 @@ pub struct DirEntryInfo {
 
 /// Creates a directory and its parents; does nothing if it exists.
 pub fn create_dir_all(path: impl AsRef<Path>) -> io::Result<()> {
-    if_simulated!(process => process.files().create_dir_all(path.as_ref()));
     let path = path.as_ref();
-    may_block(|| std::fs::create_dir_all(path)).map_err(|e| with_path(path, e))?;
-    record(|| Change::Directory(path));
-    Ok(())
+    reserve::creating(path, 0, || {
+        if_simulated!(process => process.files().create_dir_all(path));
+        may_block(|| std::fs::create_dir_all(path)).map_err(|e| with_path(path, e))?;
+        record(|| Change::Directory(path));
+        Ok(())
+    })
 }
 
 /// Like [`create_dir_all`], and syncs the name of each new directory, which a power failure could otherwise lose.
@@ -45,26 +47,30 @@ pub fn create_dir_all_durably(path: impl AsRef<Path>) -> io::Result<()> {
 
 /// Creates a directory whose parent exists. Returns false if the directory already exists.
 pub fn create_dir(path: impl AsRef<Path>) -> io::Result<bool> {
-    if_simulated!(process => process.files().create_dir(path.as_ref()));
     let path = path.as_ref();
-    match may_block(|| std::fs::create_dir(path)) {
-        Ok(()) => {
-            record(|| Change::Directory(path));
-            Ok(true)
+    reserve::creating(path, 0, || {
+        if_simulated!(process => process.files().create_dir(path));
+        match may_block(|| std::fs::create_dir(path)) {
+            Ok(()) => {
+                record(|| Change::Directory(path));
+                Ok(true)
+            }
+            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => Ok(false),
+            Err(error) => Err(with_path(path, error)),
         }
-        Err(error) if error.kind() == io::ErrorKind::AlreadyExists => Ok(false),
-        Err(error) => Err(with_path(path, error)),
-    }
+    })
 }
 
 /// Creates a hard link. Not every file system supports it.
 pub fn hard_link(from: impl AsRef<Path>, to: impl AsRef<Path>) -> io::Result<()> {
-    if_simulated!(process => process.files().hard_link(from.as_ref(), to.as_ref()));
     let (from, to) = (from.as_ref(), to.as_ref());
-    may_block(|| std::fs::hard_link(from, to))
-        .map_err(|e| io::Error::new(e.kind(), format!("{} -> {}: {e}", from.display(), to.display())))?;
-    record(|| Change::Link(from, to));
-    Ok(())
+    reserve::creating(to, 0, || {
+        if_simulated!(process => process.files().hard_link(from, to));
+        may_block(|| std::fs::hard_link(from, to))
+            .map_err(|e| io::Error::new(e.kind(), format!("{} -> {}: {e}", from.display(), to.display())))?;
+        record(|| Change::Link(from, to));
+        Ok(())
+    })
 }
 
 /// Reads a whole file.
@@ -107,10 +113,15 @@ fn write(path: &Path, bytes: &[u8], sync: bool) -> io::Result<()> {
     let mut temporary = path.as_os_str().to_owned();
     temporary.push(".tmp");
     let temporary = PathBuf::from(temporary);
-    if_simulated!(process => process.files().write(&temporary, bytes, sync).and_then(|()| rename(&temporary, path)));
+    reserve::creating(path, bytes.len() as u64, || write_temporary(&temporary, bytes, sync))?;
+    rename(&temporary, path)
+}
+
+fn write_temporary(temporary: &Path, bytes: &[u8], sync: bool) -> io::Result<()> {
+    if_simulated!(process => process.files().write(temporary, bytes, sync));
     may_block(|| {
-        let mut file = std::fs::File::create(&temporary)?;
-        record(|| Change::Open(&temporary, &file));
+        let mut file = std::fs::File::create(temporary)?;
+        record(|| Change::Open(temporary, &file));
         record(|| Change::Length(&file, 0));
         io::Write::write_all(&mut file, bytes)?;
         record(|| Change::Write(&file, 0, bytes.to_vec()));
@@ -120,18 +131,19 @@ fn write(path: &Path, bytes: &[u8], sync: bool) -> io::Result<()> {
         }
         Ok(())
     })
-    .map_err(|e| with_path(&temporary, e))?;
-    rename(&temporary, path)
+    .map_err(|e| with_path(temporary, e))
 }
 
 /// Renames a file or directory, replacing an existing file. Durable only after [`sync_dir`] of the parent.
 pub fn rename(from: impl AsRef<Path>, to: impl AsRef<Path>) -> io::Result<()> {
-    if_simulated!(process => process.files().rename(from.as_ref(), to.as_ref()));
     let (from, to) = (from.as_ref(), to.as_ref());
-    may_block(|| std::fs::rename(from, to))
-        .map_err(|e| io::Error::new(e.kind(), format!("{} -> {}: {e}", from.display(), to.display())))?;
-    record(|| Change::Rename(from, to));
-    Ok(())
+    reserve::creating(to, 0, || {
+        if_simulated!(process => process.files().rename(from, to));
+        may_block(|| std::fs::rename(from, to))
+            .map_err(|e| io::Error::new(e.kind(), format!("{} -> {}: {e}", from.display(), to.display())))?;
+        record(|| Change::Rename(from, to));
+        Ok(())
+    })
 }
 
 /// Removes a file; `NotFound` if it does not exist.
@@ -239,6 +251,12 @@ pub fn is_mount_point(path: impl AsRef<Path>) -> bool {
     matches!((device(path.as_ref()), device(&path.as_ref().join(".."))), (Ok(own), Ok(parent)) if own != parent)
 }
 
+/// Returns the number of the file system that has a path.
+pub(super) fn device(path: &Path) -> io::Result<u64> {
+    if_simulated!(process => process.files().device(path));
+    may_block(|| std::fs::metadata(path)).map(|metadata| metadata.dev()).map_err(|e| with_path(path, e))
+}
+
 /// Returns the length of a file in bytes.
 pub fn metadata_len(path: impl AsRef<Path>) -> io::Result<u64> {
     if_simulated!(process => process.files().stat(path.as_ref()).map(|(_, len)| len));
@@ -255,7 +273,7 @@ pub fn total_and_usable_space(path: impl AsRef<Path>) -> io::Result<(u64, u64)> 
 }
 
 /// Returns the directory that holds a path; the current one for a bare file name.
-fn parent(path: &Path) -> &Path {
+pub(super) fn parent(path: &Path) -> &Path {
     path.parent().filter(|p| !p.as_os_str().is_empty()).unwrap_or_else(|| Path::new("."))
 }
 

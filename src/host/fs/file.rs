@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::io::{self, ErrorKind, IoSlice};
 use std::ops::Range;
 use std::os::fd::AsRawFd;
-use std::os::unix::fs::FileExt;
+use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI32, AtomicUsize, Ordering};
@@ -14,7 +14,7 @@ use rustix::io::Errno;
 use model::Timestamp;
 
 use super::unreadable::{ReadWatcher, is_refusal, retried, unreadable};
-use super::{Change, record, since_epoch, system_time, with_path};
+use super::{Change, record, reserve, since_epoch, system_time, with_path};
 use crate::limits::Reserved;
 use crate::os::{self, Durable};
 #[cfg(feature = "simulation")]
@@ -142,13 +142,15 @@ impl File {
 
     /// Opens a file for reading and writing; creates an empty one if it does not exist, and keeps existing content.
     pub fn open_append_rw(path: impl AsRef<Path>) -> io::Result<Self> {
-        if_simulated!(process => process.files().open(path.as_ref(), Mode::WriteOrCreate).map(Self::simulated));
         let path = path.as_ref();
-        let mut options = std::fs::OpenOptions::new();
-        options.read(true).write(true).create(true).truncate(false);
-        let file = may_block(|| options.open(path)).map_err(|e| with_path(path, e))?;
-        record(|| Change::Open(path, &file));
-        Ok(Self::counted(file, path))
+        reserve::creating(path, 0, || {
+            if_simulated!(process => process.files().open(path, Mode::WriteOrCreate).map(Self::simulated));
+            let mut options = std::fs::OpenOptions::new();
+            options.read(true).write(true).create(true).truncate(false);
+            let file = may_block(|| options.open(path)).map_err(|e| with_path(path, e))?;
+            record(|| Change::Open(path, &file));
+            Ok(Self::counted(file, path))
+        })
     }
 
     /// Opens an existing file for reading and writing; `NotFound` if it does not exist.
@@ -162,11 +164,13 @@ impl File {
 
     /// Creates a file for reading and writing; `AlreadyExists` if it exists.
     pub fn create_new(path: impl AsRef<Path>) -> io::Result<Self> {
-        if_simulated!(process => process.files().open(path.as_ref(), Mode::CreateNew).map(Self::simulated));
         let path = path.as_ref();
-        let file = may_block(|| std::fs::File::create_new(path)).map_err(|e| with_path(path, e))?;
-        record(|| Change::Open(path, &file));
-        Ok(Self::counted(file, path))
+        reserve::creating(path, 0, || {
+            if_simulated!(process => process.files().open(path, Mode::CreateNew).map(Self::simulated));
+            let file = may_block(|| std::fs::File::create_new(path)).map_err(|e| with_path(path, e))?;
+            record(|| Change::Open(path, &file));
+            Ok(Self::counted(file, path))
+        })
     }
 
     /// Reads some bytes at a position; returns how many, 0 at the end of the file.
@@ -196,15 +200,26 @@ impl File {
 
     /// Writes all bytes at a position. After an error the write may be partial.
     pub fn write_all_at(&self, bytes: &[u8], position: u64) -> io::Result<()> {
-        let file = real_or!(Handle, &self.0, file => file.write_all_at(bytes, position));
-        may_block(|| file.write_all_at(bytes, position))?;
-        record(|| Change::Write(file, position, bytes.to_vec()));
-        Ok(())
+        reserve::writing(
+            || self.device(),
+            bytes.len() as u64,
+            || {
+                let file = real_or!(Handle, &self.0, file => file.write_all_at(bytes, position));
+                may_block(|| file.write_all_at(bytes, position))?;
+                record(|| Change::Write(file, position, bytes.to_vec()));
+                Ok(())
+            },
+        )
     }
 
     /// Writes all slices one after the other at a position, in as few system calls as possible. After an error the
     /// write may be partial.
-    pub fn write_vectored_at(&self, slices: &[IoSlice<'_>], mut position: u64) -> io::Result<()> {
+    pub fn write_vectored_at(&self, slices: &[IoSlice<'_>], position: u64) -> io::Result<()> {
+        let bytes = slices.iter().map(|slice| slice.len() as u64).sum();
+        reserve::writing(|| self.device(), bytes, || self.write_slices(slices, position))
+    }
+
+    fn write_slices(&self, slices: &[IoSlice<'_>], mut position: u64) -> io::Result<()> {
         let file = real_or!(Handle, &self.0, file => file.write_all_at(&joined(slices), position));
         let begin = position;
         for group in slices.chunks(MAX_SLICES) {
@@ -264,6 +279,18 @@ impl File {
     pub fn len(&self) -> io::Result<u64> {
         let file = real_or!(Handle, &self.0, file => file.len());
         file.metadata().map(|m| m.len())
+    }
+
+    /// Returns the number of the file system.
+    fn device(&self) -> io::Result<u64> {
+        let file = real_or!(Handle, &self.0, file => file.device());
+        file.metadata().map(|metadata| metadata.dev())
+    }
+
+    /// Extends the file by a range that takes disk space. Draws on no reserve.
+    pub(super) fn occupy(&self, bytes: Range<u64>) -> io::Result<()> {
+        let file = real_or!(Handle, &self.0, file => file.occupy(bytes));
+        may_block(|| os::occupy(file, bytes))
     }
 
     /// Returns the modification time (mtime).

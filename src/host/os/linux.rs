@@ -44,6 +44,18 @@ pub(super) fn start_write_back(file: &File, bytes: Range<u64>) -> io::Result<()>
     }
 }
 
+pub(super) fn occupy(file: &File, bytes: Range<u64>) -> io::Result<()> {
+    use rustix::fs::{FallocateFlags, fallocate};
+    use std::os::unix::fs::MetadataExt;
+    const BLOCK: u64 = 512;
+    match retry_on_intr(|| fallocate(file, FallocateFlags::empty(), bytes.start, bytes.end - bytes.start)) {
+        // ZFS accepts the call, and allocates nothing.
+        Ok(()) if file.metadata()?.blocks() * BLOCK >= bytes.end => Ok(()),
+        Err(error) if !is_unsupported(error) => Err(error.into()),
+        _ => portable::occupy(file, bytes),
+    }
+}
+
 pub(super) fn read_cached_at(file: &File, buffer: &mut [u8], position: u64) -> io::Result<Option<usize>> {
     let read = || rustix::io::preadv2(file, &mut [IoSliceMut::new(buffer)], position, ReadWriteFlags::NOWAIT);
     match retry_on_intr(read) {

@@ -78,3 +78,14 @@ pub(super) fn usage_with_descriptors_in(descriptors: &str) -> Usage {
         disk_write_bytes: None,
     }
 }
+
+/// Writes random bytes, which a file system cannot compress.
+pub(super) fn occupy(file: &File, bytes: Range<u64>) -> io::Result<()> {
+    const PIECE: u64 = 256 << 10;
+    for position in bytes.clone().step_by(PIECE as usize) {
+        let mut piece = vec![0; PIECE.min(bytes.end - position) as usize];
+        crate::random::fill(&mut piece);
+        std::os::unix::fs::FileExt::write_all_at(file, &piece, position)?;
+    }
+    Ok(())
+}

@@ -43,6 +43,8 @@ pub struct DiskFaults {
 
 #[derive(Debug)]
 pub(super) struct Disk {
+    /// Tells it from other disks.
+    pub(super) device: u64,
     pub(super) files: FileSystem,
     pub(super) faults: DiskFaults,
     pub(super) dice: Dice,
@@ -59,7 +61,7 @@ pub(super) fn is_caller_exposed() -> bool {
 impl Disk {
     pub(super) fn new(seed: u64) -> Self {
         let (files, faults, dice) = (FileSystem::new(), DiskFaults::default(), Dice::new(seed));
-        Self { files, faults, dice, crash_in: None, locks: BTreeSet::new() }
+        Self { device: seed, files, faults, dice, crash_in: None, locks: BTreeSet::new() }
     }
 
     fn is_faulty(&self, path: &Path) -> bool {

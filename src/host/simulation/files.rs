@@ -195,6 +195,10 @@ impl Files {
         })
     }
 
+    pub(crate) fn device(&self, path: &Path) -> io::Result<u64> {
+        self.look(path, |disk| Ok(disk.device))
+    }
+
     pub(crate) fn total_and_usable_space(&self, path: &Path) -> io::Result<(u64, u64)> {
         self.look(path, |disk| {
             disk.files.find(path)?;
@@ -287,6 +291,18 @@ impl OpenFile {
 
     pub(crate) fn len(&self) -> io::Result<u64> {
         Ok(self.files.disk(&self.path)?.files.inode(self.inode).content.len() as u64)
+    }
+
+    pub(crate) fn device(&self) -> io::Result<u64> {
+        self.files.device(&self.path)
+    }
+
+    pub(crate) fn occupy(&self, bytes: std::ops::Range<u64>) -> io::Result<()> {
+        let space = self.files.disk(&self.path)?.space(&self.path);
+        if space.is_some_and(|(_, free)| free < bytes.end - bytes.start) {
+            return Err(Errno::NOSPC.into());
+        }
+        self.set_len(bytes.end)
     }
 
     pub(crate) fn modified(&self) -> io::Result<Timestamp> {

@@ -278,6 +278,11 @@ impl Machine {
         disk.files.find_file(path).is_ok_and(|inode| !disk.files.inode(inode).unreadable.is_empty())
     }
 
+    /// Ends [`DiskFaults::capacity`], and keeps the other faults.
+    pub fn lift_disk_capacity(&self) {
+        self.disks().for_each(|mut disk| disk.faults.capacity = None);
+    }
+
     /// Returns the total length of the files from `path` down, on the disk that has it.
     pub fn disk_used(&self, path: impl AsRef<Path>) -> u64 {
         self.disk_with(path.as_ref()).files.used(path.as_ref())

@@ -57,6 +57,7 @@ const WARNING: Effect = Effect::Warning;
 const RENEW: &str = "renew it; see \"Renewing certificates\" in docs/security.md";
 const RETRIES: &str = "remove the cause; the node keeps trying";
 const CONNECTION: &str = "check the addresses, logins and rights between the nodes";
+const FREE_SPACE: &str = "trim or delete a topic, or add space; see \"The disk is full\" in docs/operations.md";
 
 troubles! {
     InternalTopic "internal_topic" OUTAGE "cannot create",
@@ -73,6 +74,8 @@ troubles! {
     Split "split" DEGRADED "sees a second cluster with this cluster's id at",
         "stop the wrong one: see \"A second cluster with the same id\" in docs/controllers.md";
     Disk "disk" DEGRADED "waits for the disk of", "check the disk; its replicas catch up when it answers";
+    DiskFull "disk_full" OUTAGE "has a full disk at", FREE_SPACE;
+    DiskFilling "disk_filling" WARNING "is running out of space at", FREE_SPACE;
     Log "log" DEGRADED "cannot open the log of", "see \"A damaged log\" in docs/operations.md";
     Metadata "metadata" DEGRADED "has a damaged copy of the metadata in",
         "run `ottla metadata backup`, and check the disk; see \"One damaged copy\" in docs/recovery.md";

@@ -1,0 +1,150 @@
+//! A file that holds disk space for the day on which something else fills the file system.
+//!
+//! When a call of [`crate::fs`] finds no space, a part of a reserve on that file system is given up, and the call is
+//! repeated. Only a part, because whatever has filled the disk may take the rest too.
+
+use std::io::{self, ErrorKind};
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, Weak};
+
+use super::File;
+use super::dir::{device, metadata_len, parent};
+use crate::sync::Mutex;
+use crate::system::PerProcess;
+
+/// What is given up besides the bytes of a write: the file system rounds up, and has its own records to keep.
+const OVERHEAD: u64 = 16 << 10;
+/// A write up to this size may use the last of a reserve.
+const SMALL_WRITE: u64 = 64 << 10;
+/// A larger one may use this part of what is left, so that a few batches of records cannot empty it.
+const LARGE_WRITE_SHARE: u64 = 8;
+
+static RESERVES: PerProcess<Mutex<Vec<Weak<Reserve>>>> = PerProcess::new(Mutex::default);
+
+/// A reserve file. The process draws on it until this is dropped; the file stays.
+#[derive(Debug)]
+pub struct Reserve {
+    path: PathBuf,
+    device: u64,
+    size: AtomicU64,
+    resizing: Mutex<()>,
+    has_run_out: AtomicBool,
+}
+
+impl Reserve {
+    /// Takes charge of the file at `path`, which need not exist yet. Writes nothing.
+    pub fn adopt(path: PathBuf) -> io::Result<Arc<Self>> {
+        let reserve = Arc::new(Self {
+            device: device(parent(&path))?,
+            path,
+            size: AtomicU64::new(0),
+            resizing: Mutex::default(),
+            has_run_out: AtomicBool::new(false),
+        });
+        reserve.measure();
+        let all = RESERVES.get();
+        let mut all = all.lock();
+        all.retain(|other| other.strong_count() > 0);
+        all.push(Arc::downgrade(&reserve));
+        Ok(reserve)
+    }
+
+    /// Returns the number of the file system.
+    pub fn device(&self) -> u64 {
+        self.device
+    }
+
+    /// Returns the directory that has the file.
+    pub fn dir(&self) -> &Path {
+        parent(&self.path)
+    }
+
+    /// Returns the bytes that the file holds. An operator may have removed it.
+    pub fn measure(&self) -> u64 {
+        let size = metadata_len(&self.path).unwrap_or(0);
+        self.size.store(size, Relaxed);
+        size
+    }
+
+    /// Makes the file hold `size` bytes. After an error it holds what it did before.
+    pub fn resize(&self, size: u64) -> io::Result<()> {
+        // Before the lock, because the creation of the file may draw on a reserve.
+        let file = File::open_append_rw(&self.path)?;
+        let _resizing = self.resizing.lock();
+        let before = file.len()?;
+        if size <= before {
+            file.set_len(size)?;
+        } else if let Err(error) = file.occupy(before..size).and_then(|()| file.sync_all()) {
+            file.set_len(before)?;
+            return Err(error);
+        }
+        self.size.store(size, Relaxed);
+        Ok(())
+    }
+
+    /// Returns true if a call has found no space on this file system since [`Reserve::clear_run_out`].
+    pub fn has_run_out(&self) -> bool {
+        self.has_run_out.load(Relaxed)
+    }
+
+    /// Clears [`Reserve::has_run_out`].
+    pub fn clear_run_out(&self) {
+        self.has_run_out.store(false, Relaxed);
+    }
+
+    fn covers(&self, write: u64) -> bool {
+        let size = self.size.load(Relaxed);
+        size > 0 && write <= SMALL_WRITE.max(size / LARGE_WRITE_SHARE)
+    }
+
+    fn give_up(&self, bytes: u64) -> io::Result<()> {
+        let _resizing = self.resizing.lock();
+        let file = File::open_rw(&self.path)?;
+        let size = file.len()?.saturating_sub(bytes);
+        file.set_len(size)?;
+        self.size.store(size, Relaxed);
+        // Some file systems reuse blocks only after their journal has the change.
+        file.sync_all()
+    }
+}
+
+/// Returns true if an error means that the file system, or the user's quota on it, is full.
+pub fn is_out_of_space(error: &io::Error) -> bool {
+    matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded)
+}
+
+/// Makes a call that writes `bytes` to the file system `device`. It must be safe to repeat after a failure.
+pub(super) fn writing<T>(
+    device: impl Fn() -> io::Result<u64>,
+    bytes: u64,
+    mut call: impl FnMut() -> io::Result<T>,
+) -> io::Result<T> {
+    let mut part = bytes + OVERHEAD;
+    loop {
+        let error = match call() {
+            Err(error) if is_out_of_space(&error) => error,
+            result => return result,
+        };
+        let Ok(device) = device() else { return Err(error) };
+        if !draw(device, bytes, part) {
+            return Err(error);
+        }
+        part = part.saturating_mul(2);
+    }
+}
+
+/// As [`writing`], for a call that creates the name `path`.
+pub(super) fn creating<T>(path: &Path, bytes: u64, call: impl FnMut() -> io::Result<T>) -> io::Result<T> {
+    writing(|| device(parent(path)), bytes, call)
+}
+
+/// Gives up `part` bytes for a write. Returns false if no reserve can.
+fn draw(device: u64, write: u64, part: u64) -> bool {
+    let mut reserves: Vec<_> = RESERVES.get().lock().iter().filter_map(Weak::upgrade).collect();
+    reserves.retain(|reserve| reserve.device == device);
+    for reserve in &reserves {
+        reserve.has_run_out.store(true, Relaxed);
+    }
+    reserves.iter().any(|reserve| reserve.covers(write) && reserve.give_up(part).is_ok())
+}
