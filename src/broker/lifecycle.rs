@@ -251,7 +251,7 @@ impl HeartbeatSender {
         let can_cordon = published.image.metadata_version().is_some_and(MetadataVersion::has_cordoned_directories);
         let state = BrokerState {
             leaderless: self.healing.leaderless(),
-            usable_bytes: self.healing.usable_bytes().map_or(-1, |bytes| i64::try_from(bytes).unwrap_or(i64::MAX)),
+            usable_bytes: self.logs.room_for_replicas().map_or(-1, |bytes| i64::try_from(bytes).unwrap_or(i64::MAX)),
             internal_topics: crate::internal_topics::wanted_replicas(&self.metadata.config()),
             ..Default::default()
         };

@@ -13,6 +13,7 @@ mod remote_storage;
 mod replicas;
 mod requests;
 mod share_groups;
+mod space;
 mod streams_groups;
 mod subscriptions;
 #[cfg(test)]
@@ -209,6 +210,7 @@ impl NodePages {
             &self.sources;
         let mut page = Page::new(*naming);
         process::write(&mut page, &self.rates, logs);
+        space::write(&mut page, logs);
         process::write_troubles(&mut page);
         process::write_certificates(&mut page, listener_tls);
         let applied = images.borrow().clone();

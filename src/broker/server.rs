@@ -11,6 +11,7 @@ mod memory;
 pub(crate) mod publisher;
 pub(crate) mod recovery;
 mod service;
+mod space;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -57,6 +58,8 @@ pub struct Running {
     controller: Option<RunningController>,
     /// Keeps the broker's metadata up to date while the disk of the metadata log is slow.
     lookahead: Option<Worker>,
+    /// Watch the space on the disks.
+    space: Vec<Worker>,
     pub(crate) broker: Option<RunningBroker>,
     /// Serves metrics, if `ottla.metrics.listener` is set.
     metrics: Option<Worker>,
@@ -184,6 +187,7 @@ impl Running {
             tasks: tasks.clone(),
             controller,
             lookahead: None,
+            space: space::start(&tasks, &logs),
             broker: None,
             metrics: None,
             console: metrics::Console::default(),
@@ -386,6 +390,7 @@ impl Running {
             controller.liveness_monitor.stop().await;
             controller.server.stop(GRACE).await;
         }
+        Worker::stop_all(self.space).await;
         let logs = self.logs;
         host::task::blocking(move || logs.shutdown(epoch)).await?;
         info!("stopped");

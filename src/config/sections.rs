@@ -82,6 +82,8 @@ sections! {
         segment_delete_delay_ms: i64 = "log.segment.delete.delay.ms",
         retention_check_interval_ms: i64 = "log.retention.check.interval.ms",
         write_back_bytes: i64 = "ottla.log.write.back.bytes",
+        min_free_bytes: i64 = "ottla.disk.min.free.bytes",
+        reserve_bytes: i64 = "ottla.disk.reserve.bytes",
         flush_scheduler_interval_ms: i64 = "log.flush.scheduler.interval.ms",
         flush_offset_checkpoint_interval_ms: i32 = "log.flush.offset.checkpoint.interval.ms",
         flush_start_offset_checkpoint_interval_ms: i32 = "log.flush.start.offset.checkpoint.interval.ms",

@@ -1,5 +1,7 @@
 //! Replica placement for new partitions, striped over racks and brokers (`StripedReplicaPlacer`).
 
+use std::collections::BTreeSet;
+
 use metadata::Image;
 use metadata::records::RegisterBrokerRecord;
 use model::{DirectoryId, ErrorCode, NodeId, Uuid};
@@ -29,14 +31,24 @@ impl Random {
 }
 
 /// Places `partitions` partitions with `replicas` replicas each. The first replica of each is its preferred leader.
+///
+/// The brokers that are `short` of disk space get none, unless that would cost a running replica or a rack.
 pub(crate) fn place(
     image: &Image,
+    short: &BTreeSet<NodeId>,
     partitions: usize,
     replicas: i16,
     random: &mut Random,
 ) -> Result<Vec<Vec<NodeId>>, ApiError> {
-    let mut racks = RackList::new(image, random);
+    let mut racks = RackList::new(image, &BTreeSet::new(), random);
     racks.check(replicas)?;
+    if !short.is_empty() {
+        let roomy = RackList::new(image, short, random);
+        let wanted = replicas as usize;
+        if roomy.unfenced >= wanted && roomy.racks.len() >= wanted.min(racks.racks.len()) {
+            racks = roomy;
+        }
+    }
     Ok((0..partitions).map(|_| racks.next(replicas as usize, random)).collect())
 }
 
@@ -107,10 +119,10 @@ struct RackList {
 }
 
 impl RackList {
-    fn new(image: &Image, random: &mut Random) -> Self {
+    fn new(image: &Image, without: &BTreeSet<NodeId>, random: &mut Random) -> Self {
         let mut racks: Vec<Rack> = Vec::new();
         let (mut total, mut unfenced) = (0, 0);
-        for (id, broker) in image.brokers.iter().filter(|(_, it)| is_usable(it)) {
+        for (id, broker) in image.brokers.iter().filter(|(id, it)| is_usable(it) && !without.contains(id)) {
             let at = racks.iter().position(|rack| rack.name == broker.rack).unwrap_or_else(|| {
                 racks.push(Rack { name: broker.rack.clone(), ..Rack::default() });
                 racks.len() - 1

@@ -3,7 +3,7 @@
 //! Brokers report the logs of such partitions with their heartbeats. If a replica's broker cannot do that, as Apache
 //! Kafka's cannot, `partition_change.rs` elects by Kafka's rules instead.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use machine::EventContext;
 use metadata::records::PartitionChangeRecord;
@@ -51,6 +51,12 @@ pub(crate) fn running<'a>(image: &'a Image, partition: &'a Partition) -> impl It
 impl Reports {
     pub(crate) fn of(&self, image: &Image, broker: NodeId) -> Option<&BrokerReport> {
         self.by_broker.get(&broker).filter(|report| check_epoch(image, broker, report.epoch).is_ok())
+    }
+
+    /// Returns the brokers whose disks are all short of space.
+    pub(crate) fn short_of_space(&self, image: &Image) -> BTreeSet<NodeId> {
+        let is_short = |id: &NodeId| self.of(image, *id).is_some_and(|report| report.usable_bytes == Some(0));
+        self.by_broker.keys().copied().filter(is_short).collect()
     }
 
     /// Returns `None` until all replicas that run have reported.

@@ -353,7 +353,8 @@ async fn replies_and_commands_wait_until_the_loaded_records_are_committed() {
     assert_eq!(send(&second, COMMAND).await, error, "the reply should time out: the loaded record is uncommitted");
     assert_eq!(partition.log().end_offset(), Offset(1), "the command should wait for the loaded record's commit");
     let (fetch_offset, log_start) = (Offset(1), Offset(0));
-    let fetch = FollowerFetch { follower: NodeId(2), broker_epoch: BrokerEpoch(-1), fetch_offset, log_start };
+    let fetch =
+        FollowerFetch { follower: NodeId(2), broker_epoch: BrokerEpoch(-1), fetch_offset, log_start, is_spared: false };
     partition.on_follower_fetch(fetch, EPOCH.0).unwrap();
     while partition.log().end_offset() != Offset(2) {
         host::task::yield_now().await;

@@ -169,6 +169,9 @@ fn write(
         Err(LeaderAppendError::Log(AppendError::Storage(StorageError::Closed))) => {
             Err(WriteError::Rejected(ErrorCode::NotLeaderOrFollower))
         }
+        Err(LeaderAppendError::Log(AppendError::Storage(StorageError::Full(_)))) => {
+            Err(WriteError::Rejected(ErrorCode::NotEnoughReplicas))
+        }
         Err(LeaderAppendError::Log(AppendError::Storage(error))) => Err(WriteError::Diverged(error.to_string())),
         Err(LeaderAppendError::Log(error)) => Err(WriteError::Rejected(error.code())),
     }

@@ -18,9 +18,10 @@ use kafka_protocol::messages::fetch_response::PartitionData;
 use model::batch::{BatchError, Batches};
 use model::{ErrorCode, LeaderEpoch, Offset, TopicId};
 use replicas::delayed_produce::{DelayedProduce, wait_for_isr};
-use replicas::{Copied, LeaderAppendError, Partition};
+use replicas::{Copied, DiskFull, LeaderAppendError, Partition};
 use replication::follower::{FetchRequestData, Fetcher, SessionStatus, TopicIdPartition as Key};
 use storage::log::AppendError;
+use storage::space::Writer;
 use tokio::sync::{Notify, watch};
 
 use crate::source::Obstacle;
@@ -29,6 +30,8 @@ use requests::Position;
 
 /// How long an append waits for the followers to get the one before. A first copy must not run away from them.
 const PATIENCE: Duration = Duration::from_secs(1);
+/// How long a partition rests whose records were fetched in vain, because a disk here has no room.
+const ROOM_PAUSE: Duration = Duration::from_secs(5);
 const FORGOTTEN: &str = "the logs may have diverged: the source has lost the copy's last leader epoch, \
                          or compacted all of its records away";
 
@@ -247,6 +250,10 @@ impl Task {
         self.check_deletes(&route, &position, data).await?;
         // An empty response may only be full. The first batch decides where the log starts.
         if !bytes.is_empty() || (position.from != position.log_end && data.high_watermark <= position.from.0) {
+            if let Err(full) = self.job.mirror.all.partitions.room.admit(partition, Writer::Mirror) {
+                self.wait_for_room(key, data, full).await;
+                return Ok(());
+            }
             let _turn = partition.write_turn().await.ok_or_else(|| self.explain(partition, None))?;
             let copied = Copied { end: position.log_end, from: position.from, bytes };
             let append = partition.append_copied(route.epoch, &copied, host::clock::now());
@@ -266,6 +273,14 @@ impl Task {
             note.on_copied(log.end_offset(), Offset(data.high_watermark), &self.heard_at);
         });
         Ok(())
+    }
+
+    /// Lets a partition rest for lack of space. It still deletes what the source has deleted, which may free some.
+    async fn wait_for_room(&mut self, key: Key, data: &PartitionData, DiskFull(broker): DiskFull) {
+        self.starts.insert(key, Offset(data.log_start_offset));
+        self.follow_starts().await;
+        self.rest(key, &Obstacle::Passing(format!("it waits for space on the disk of broker {broker} here")));
+        self.resting.insert(key, monotonic().plus(ROOM_PAUSE));
     }
 
     /// Tells the copier of leader epochs and producer ids that this cluster must stay above.

@@ -8,6 +8,7 @@
 mod fetcher_task;
 mod mirrored_tails;
 pub mod request;
+mod space;
 mod tier;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -29,7 +30,7 @@ use crate::assignments::Assignments;
 use crate::metadata_cache::MetadataCache;
 use crate::metrics::ReplicaMetrics;
 use crate::other_replicas::OtherReplicas;
-use crate::partition::{FollowerError, Partition};
+use crate::partition::{FollowerError, Membership, Partition};
 use crate::partitions::Partitions;
 use crate::read::remote::RemoteReads;
 use crate::throttles::Throttles;
@@ -84,6 +85,7 @@ struct LeaderFetcher {
     held: Notify,
     /// The partitions whose log start offsets the leader may learn once they are stored.
     unstored: Mutex<BTreeSet<TopicIdPartition>>,
+    sizes: space::LeaderSizes,
 }
 
 /// How a follower's log is truncated.
@@ -116,8 +118,9 @@ impl Fetchers {
                 continue;
             }
             let task = tasks.entry(id).or_insert_with(|| {
-                let (fetcher, changed, held, unstored) = Default::default();
-                let state = Arc::new(LeaderFetcher { node: id.0, number: id.1, fetcher, changed, held, unstored });
+                let (fetcher, changed, held, unstored, sizes) = Default::default();
+                let state =
+                    Arc::new(LeaderFetcher { node: id.0, number: id.1, fetcher, changed, held, unstored, sizes });
                 let (weak, task_state) = (Arc::downgrade(local), state.clone());
                 let run = move |stop| fetcher_task::run(weak.clone(), task_state.clone(), stop);
                 FetcherTask { leader: state, worker: Worker::restarted("fetcher", run) }
@@ -291,12 +294,36 @@ impl LeaderFetcher {
             {
                 self.pause(local, partition, epoch, error);
             }
+            FollowerError::Storage(StorageError::Full(_))
+            | FollowerError::Append(AppendError::Storage(StorageError::Full(_))) => {
+                self.pause(local, partition, epoch, error);
+            }
             FollowerError::Storage(error) | FollowerError::Append(AppendError::Storage(error)) => {
                 local.partitions.storage_failed(&partition.id, error);
                 local.assignments.report(partition);
                 self.fetcher.lock().remove_in_epoch(key, epoch);
             }
             FollowerError::Append(_) => self.pause(local, partition, epoch, error),
+        }
+    }
+
+    /// Delays the next fetch of a partition whose records were not appended for lack of space.
+    fn wait_for_room(&self, local: &LocalReplicas, partition: &Partition, epoch: LeaderEpoch, cause: &space::Refusal) {
+        // A full disk is reported once, not for each of its replicas.
+        if let space::Refusal::NoRoomForReplica(_) = cause {
+            Trouble::Follower.recurs(&partition.id, cause, space::PAUSE);
+        }
+        let backoff = local.metadata.backoff();
+        let is_news = self.update(partition, epoch, |follower| {
+            let is_news = follower.is_newly_stuck(backoff);
+            // An in-sync replica fetches again soon, so that its leader can go on without it.
+            if partition.membership() != Membership::InSync {
+                let _ = follower.wait(backoff.now.plus_ms(space::PAUSE.as_millis() as i64));
+            }
+            is_news
+        });
+        if is_news == Some(true) {
+            tracing::warn!(partition = %partition.id, leader = %self.node, %cause, "the follower waits for disk space");
         }
     }
 

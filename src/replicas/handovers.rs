@@ -3,7 +3,7 @@
 //! The directory does not go offline, which would last until a restart. Its replicas are only reported as being in a
 //! lost directory (KIP-858), for which any controller elects another leader. No acknowledged record is lost on the way,
 //! whatever its `acks`: each step waits for evidence (see [`Standing`]). A leader with a damaged log (`unfit.rs`)
-//! takes the same steps.
+//! or a full disk (`room.rs`) takes the same steps.
 
 use std::sync::Arc;
 
@@ -13,6 +13,7 @@ use model::DirectoryId;
 use replication::alter_log_dirs::AssignedDirectory;
 use storage::dirs::LogDir;
 use storage::disk::STALL_MS;
+use storage::space::Level;
 
 use crate::manager::ReplicaManager;
 use crate::partition::{Partition, Standing};
@@ -22,6 +23,9 @@ const MAX_LAG_MS: i64 = 3_000;
 /// A disk counts as working again after this many checks without a write that is half way to a stall. This only keeps
 /// the leaderships from going back and forth.
 const CALM_CHECKS: u32 = 6;
+/// The leaders on a full disk look for successors after this many checks. By then, followers whose disks have filled
+/// up at the same time have said so.
+const FULL_CHECKS: u32 = 4;
 
 /// Watches one log directory.
 pub struct Handovers {
@@ -30,18 +34,20 @@ pub struct Handovers {
     handed_over: Vec<(Arc<Partition>, Cause)>,
     stall: Option<Held>,
     calm_checks: u32,
+    full_checks: u32,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Cause {
     Stall,
     Damage,
+    FullDisk,
 }
 
 impl Handovers {
     /// Starts with a disk that works.
     pub fn new(dir: Arc<LogDir>) -> Self {
-        Self { dir, handed_over: Vec::new(), stall: None, calm_checks: 0 }
+        Self { dir, handed_over: Vec::new(), stall: None, calm_checks: 0, full_checks: 0 }
     }
 
     /// Looks at the disk, without touching it. Call it twice a second.
@@ -58,6 +64,11 @@ impl Handovers {
         for partition in replicas.partitions.unfit.take_due(|it| self.can_begin(replicas, it)) {
             tracing::warn!(partition = %partition.id, "the log cannot be used; handing over the leadership");
             self.begin(partition, Cause::Damage);
+        }
+        self.full_checks = if self.dir.disk().volume.level() >= Level::Tight { self.full_checks + 1 } else { 0 };
+        if self.full_checks == FULL_CHECKS {
+            self.full_checks = 0;
+            self.leave_full_disk(replicas);
         }
         for (partition, cause) in &self.handed_over {
             self.advance(replicas, partition, *cause);
@@ -76,6 +87,18 @@ impl Handovers {
         }
         Trouble::Disk.keep(&mut self.stall, self.dir.path().display(), format_args!("a write took {waited_ms} ms"));
         partitions.into_iter().for_each(|partition| self.begin(partition, Cause::Stall));
+    }
+
+    fn leave_full_disk(&mut self, replicas: &ReplicaManager) {
+        let mut partitions = replicas.partitions.all();
+        partitions.retain(|it| replicas.partitions.room.wants_successor(it) && self.can_begin(replicas, it));
+        if !partitions.is_empty() {
+            tracing::warn!(
+                dir = %self.dir.path().display(), partitions = partitions.len(),
+                "the disk is full; handing over leaderships to replicas that have room"
+            );
+        }
+        partitions.into_iter().for_each(|partition| self.begin(partition, Cause::FullDisk));
     }
 
     fn can_begin(&self, replicas: &ReplicaManager, partition: &Arc<Partition>) -> bool {

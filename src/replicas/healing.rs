@@ -9,14 +9,12 @@ mod scrubber;
 mod sources;
 mod verification;
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use host::clock::monotonic;
 use host::sync::Mutex;
 use host::task::{StopSignal, Worker};
-use model::DirectoryId;
 use storage::dirs::LogDir;
 use storage::log::CleanError;
 use storage::manager::LogManager;
@@ -42,8 +40,6 @@ pub struct Healing {
     metrics: Arc<ReplicaMetrics>,
     repair_pace: Pace,
     verifications: verification::Queue,
-    /// The usable space of each log directory, when it was last measured.
-    usable_bytes: Mutex<BTreeMap<DirectoryId, u64>>,
 }
 
 impl Healing {
@@ -56,8 +52,8 @@ impl Healing {
         metrics: Arc<ReplicaMetrics>,
     ) -> Self {
         let repair_pace = Pace::new(metadata.config().healing.repair_max_bytes_per_second);
-        let (verifications, usable_bytes) = Default::default();
-        Self { metadata, logs, partitions, others, remote, metrics, repair_pace, verifications, usable_bytes }
+        let verifications = Default::default();
+        Self { metadata, logs, partitions, others, remote, metrics, repair_pace, verifications }
     }
 
     /// Starts the tasks. The logs must be loaded.

@@ -1,10 +1,12 @@
 //! Asks the other replicas of a partition what they have. They may run Apache Kafka, or an older release.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
 use client::{Address, ChannelBuilder, Pool};
+use kafka_protocol::messages::describe_log_dirs_request::DescribableLogDirTopic;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::fetch_response::PartitionData;
 use kafka_protocol::messages::{DescribeLogDirsRequest, FetchRequest};
@@ -75,6 +77,27 @@ impl OtherReplicas {
             }
             None => Ok(Producers::starting_at(offset)),
         }
+    }
+
+    /// Returns the sizes of some logs on a broker, in bytes.
+    pub async fn sizes(
+        &self,
+        node: NodeId,
+        partitions: &BTreeSet<TopicPartition>,
+    ) -> io::Result<BTreeMap<TopicPartition, u64>> {
+        let topics = partitions.iter().map(|id| {
+            let topic = DescribableLogDirTopic::default().with_topic(client::protocol::topic_name(&id.topic));
+            topic.with_partitions(vec![id.partition.0])
+        });
+        let response = self.call(node, &DescribeLogDirsRequest::default().with_topics(Some(topics.collect()))).await?;
+        let mut sizes = BTreeMap::new();
+        for topic in response.results.iter().flat_map(|dir| &dir.topics) {
+            for log in topic.partitions.iter().filter(|log| !log.is_future_key) {
+                let id = TopicPartition::new(topic.name.as_str(), log.partition_index);
+                sizes.insert(id, u64::try_from(log.partition_size).unwrap_or(0));
+            }
+        }
+        Ok(sizes)
     }
 
     /// Reads a replica as a consumer does, but up to its end. `wanted` has the offset, and any epochs to check.

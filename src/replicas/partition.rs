@@ -8,6 +8,7 @@ mod mirrored;
 mod queries;
 mod rest;
 mod role_lock;
+mod space;
 mod standing;
 #[cfg(test)]
 mod tests;
@@ -26,6 +27,7 @@ use replication::leader::{
 };
 use replication::validate::{Rules, Validated, Writers};
 use storage::log::{AppendError, Log, LogAppendInfo, StorageError};
+use storage::space::Writer;
 use telemetry::TopicMetrics;
 
 use crate::brokers::Brokers;
@@ -34,6 +36,7 @@ pub use following::{FetchedRecords, FollowerError};
 pub use future_replica::{FutureReplica, ReplaceLogError};
 pub use mirrored::Copied;
 use role_lock::RoleLock;
+pub use space::Membership;
 pub use standing::Standing;
 
 /// How often a request that waits for a stalled disk checks whether the leadership has moved.
@@ -85,6 +88,7 @@ pub struct Partition {
     pub(crate) fetching: Mutex<u64>,
     /// Held while a request starts or cancels a move to another log directory.
     pub(crate) altering: Mutex<()>,
+    membership: Mutex<Membership>,
     /// The [`Standing`].
     standing: AtomicUsize,
     /// True while `role` is outdated, and cannot be changed because a write to this replica's log holds it.
@@ -130,7 +134,7 @@ pub struct LeaderAppend {
 
 /// The error of an append by the leader; nothing was appended, unless the leadership ended during the write.
 pub enum LeaderAppendError {
-    /// This broker does not lead the partition, or the ISR is smaller than `min.insync.replicas`.
+    /// This broker does not lead the partition, the ISR is smaller than `min.insync.replicas`, or the disk is full.
     Rejected(ErrorCode),
     /// The log rejected the records.
     Log(AppendError),
@@ -158,6 +162,7 @@ impl Partition {
             is_being_added: AtomicBool::new(false),
             fetching: Mutex::default(),
             altering: Mutex::default(),
+            membership: Mutex::default(),
             standing: AtomicUsize::new(Standing::Serving as usize),
             is_suspended: AtomicBool::new(false),
             role: RoleLock::new(Role::Follower { last_term: 0 }),
@@ -335,6 +340,9 @@ impl Partition {
         }
         if acks_all {
             leader.lock().check_min_isr().map_err(LeaderAppendError::Rejected)?;
+        }
+        if !self.has_room_for(Writer::Coordinator) {
+            return Err(LeaderAppendError::Rejected(ErrorCode::NotEnoughReplicas));
         }
         let log = self.log();
         log.set_mirrored_tail(false).map_err(|error| LeaderAppendError::Log(error.into()))?;

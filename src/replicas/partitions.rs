@@ -11,12 +11,15 @@ use tokio::sync::Notify;
 
 use crate::metadata_cache::MetadataCache;
 use crate::partition::Partition;
+use crate::room::Room;
 use crate::unfit::UnfitLeaders;
 
 /// The hosted partitions (`ReplicaManager.allPartitions`).
 pub struct Partitions {
     /// The leaders whose logs are damaged.
     pub unfit: Arc<UnfitLeaders>,
+    /// The space on the disks of the followers.
+    pub room: Room,
     /// The replicas whose partitions had no leader when their roles were last applied.
     pub(crate) leaderless: Mutex<BTreeSet<(TopicId, PartitionIndex)>>,
     metadata: Arc<MetadataCache>,
@@ -30,7 +33,8 @@ pub struct Partitions {
 impl Partitions {
     pub(crate) fn new(metadata: Arc<MetadataCache>, logs: Arc<LogManager>) -> Self {
         let (unfit, leaderless, hosted, postponed) = Default::default();
-        Self { unfit, leaderless, metadata, logs, hosted, postponed, on_postponed: Notify::new() }
+        let room = Room::new(metadata.clone());
+        Self { unfit, room, leaderless, metadata, logs, hosted, postponed, on_postponed: Notify::new() }
     }
 
     /// Returns a partition that this broker leads.

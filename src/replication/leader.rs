@@ -214,8 +214,10 @@ impl Leader {
         }
         let start_moved = progress.start() != fetch.log_start;
         let end_moved = progress.on_fetch(&fetch, self.end, now);
-        let isr_change = self.expand(fetch.follower, brokers);
-        let effects = if end_moved { self.advance_high_watermark(now, brokers) } else { LeaderEffects::default() };
+        let isr_change =
+            if fetch.is_spared { self.spare(fetch.follower, brokers) } else { self.expand(fetch.follower, brokers) };
+        let may_advance = end_moved || fetch.is_spared;
+        let effects = if may_advance { self.advance_high_watermark(now, brokers) } else { LeaderEffects::default() };
         Ok(LeaderEffects { isr_change, start_moved, ..effects })
     }
 

@@ -9,6 +9,7 @@ use host::task::Failure;
 use model::{BrokerEpoch, DirectoryId};
 
 use crate::disk::Disk;
+use crate::space::Volume;
 
 /// The lock file: locked while a broker uses the directory.
 pub const LOCK_FILE: &str = ".lock";
@@ -50,8 +51,9 @@ pub struct LogDir {
 
 impl LogDir {
     /// Returns an online directory. `path` should be absolute, since tools display it.
-    pub fn new(path: PathBuf, id: DirectoryId) -> Arc<Self> {
-        Arc::new(Self { path, id, failure: Failure::default(), cordoned: AtomicBool::new(false), disk: Arc::default() })
+    pub fn new(path: PathBuf, id: DirectoryId, volume: Arc<Volume>) -> Arc<Self> {
+        let disk = Arc::new(Disk { volume, ..Disk::default() });
+        Arc::new(Self { path, id, failure: Failure::default(), cordoned: AtomicBool::new(false), disk })
     }
 
     /// The directory's path.
@@ -185,7 +187,7 @@ mod tests {
 
     #[test]
     fn only_the_first_failure_is_reported() {
-        let dir = LogDir::new("/data".into(), DirectoryId::ZERO);
+        let dir = LogDir::new("/data".into(), DirectoryId::ZERO, Arc::default());
         assert!(dir.is_online());
         assert!(dir.watch(Err::<(), _>("disk on fire")).is_err());
         assert!(!dir.fail("again"));

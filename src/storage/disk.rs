@@ -7,6 +7,7 @@ use host::task::Turns;
 
 use crate::log::WriteBack;
 use crate::read_errors::ReadErrors;
+use crate::space::Volume;
 
 /// A write that has lasted for this many milliseconds makes its disk count as slow.
 const SLOW_MS: i64 = 500;
@@ -22,6 +23,8 @@ pub struct Disk {
     pub reads: Arc<Turns>,
     /// The appended records that should go to the disk now.
     pub write_back: WriteBack,
+    /// The file system, which other directories may share.
+    pub volume: Arc<Volume>,
     /// A log may have failed, or have files to remove or a cleaner checkpoint to write.
     pub(crate) has_chores: Hint,
     /// A log may have sealed segments to flush.
@@ -30,6 +33,8 @@ pub struct Disk {
     pub(crate) has_new_high_watermarks: Hint,
     /// A log start offset may have risen since it was stored.
     pub(crate) has_new_starts: Hint,
+    /// A log may have segments below its start offset.
+    pub(crate) has_trimmed: Hint,
     /// A log may have new damage.
     pub(crate) has_damage: Hint,
     pub(crate) read_errors: ReadErrors,
@@ -44,10 +49,12 @@ impl Default for Disk {
             writes,
             reads,
             write_back,
+            volume: Arc::default(),
             has_chores,
             has_unflushed,
             has_new_high_watermarks,
             has_new_starts,
+            has_trimmed: Hint::default(),
             has_damage,
             read_errors: ReadErrors::default(),
         }

@@ -12,6 +12,8 @@
 //!
 //! [`log::Log`] is the log of one partition. It also works without a manager: the metadata log is opened that way.
 //!
+//! [`space`] decides who may write when a disk fills up.
+//!
 //! [`verify`], [`remains`] and [`log::inspect`] read the files of logs that are not open.
 
 pub mod checkpoints;
@@ -23,4 +25,5 @@ pub mod meta_properties;
 mod properties;
 mod read_errors;
 pub mod remains;
+pub mod space;
 pub mod verify;

@@ -14,6 +14,7 @@ mod lifecycle;
 mod load;
 pub(crate) mod names;
 mod open;
+mod space;
 mod survey;
 #[cfg(test)]
 mod tests;
@@ -31,6 +32,7 @@ use model::{BrokerEpoch, ClusterId, DirectoryId, NodeId, Timestamp, TopicPartiti
 use crate::checkpoints::{self, DirCheckpoints};
 use crate::dirs::{CleanShutdown, DirLock, LogDir};
 use crate::log::{Log, StorageError};
+use crate::space::{SpaceConfig, Volume};
 
 pub use cleaner::CleaningJob;
 pub use create::{CreateError, LogSpec};
@@ -68,6 +70,10 @@ pub struct LogManagerConfig {
     pub producer_expiration_check_ms: i64,
     /// `log.segment.delete.delay.ms`: how long the files of a deleted partition stay on disk.
     pub file_delete_delay_ms: i64,
+    /// `metadata.log.dir`. Only its space is managed here.
+    pub metadata_dir: Option<PathBuf>,
+    /// How much space is kept free.
+    pub space: SpaceConfig,
 }
 
 impl LogManagerConfig {
@@ -85,6 +91,8 @@ impl LogManagerConfig {
             high_watermark_ms: 5_000,
             producer_expiration_check_ms: 600_000,
             file_delete_delay_ms: 60_000,
+            metadata_dir: None,
+            space: SpaceConfig::default(),
         }
     }
 }
@@ -95,6 +103,7 @@ pub struct LogManager {
     config: LogManagerConfig,
     cluster_id: ClusterId,
     dirs: Vec<Directory>,
+    volumes: Vec<Arc<Volume>>,
     logs: RwLock<BTreeMap<TopicPartition, Hosted>>,
     /// Future logs: copies of logs that are moving between log directories. To hold both locks, lock `logs` first.
     future_logs: RwLock<BTreeMap<TopicPartition, Hosted>>,
@@ -108,6 +117,7 @@ pub struct LogManager {
     /// See [`LogManager::set_in_sync_elsewhere`].
     in_sync_elsewhere: Mutex<std::collections::BTreeSet<TopicPartition>>,
     starts_version: AtomicU64,
+    waiting_compactions: Mutex<BTreeMap<TopicPartition, cleaner::Waiting>>,
 }
 
 /// A log directory, and its runtime state.
@@ -146,11 +156,12 @@ struct Deleted {
     due: Timestamp,
 }
 
-/// A log that could not be opened, because its files are corrupt.
+/// A log that could not be opened, because its files are corrupt or its recovery has no room.
 #[derive(Debug)]
 struct Unopened {
     path: PathBuf,
     dir: Arc<LogDir>,
+    awaited: Option<space::AwaitedRecovery>,
     _trouble: Held,
 }
 
@@ -261,6 +272,8 @@ impl LogManager {
         match error {
             // Nothing to do: the log has been deleted, or the broker is shutting down.
             StorageError::Closed => {}
+            // Nothing has changed, and the watch of the file system reports its state.
+            StorageError::Full(_) => {}
             StorageError::Corrupt(reason) => {
                 // Report the corruption at error level only once: clients keep retrying the read.
                 if log.mark_corruption_reported() {

@@ -375,6 +375,12 @@ metrics! {
     Counter REPAIRS "ottla_repairs_total" "Damaged segments and missing stretches of records that were repaired.";
     Counter REPAIRED_BYTES "ottla_repaired_bytes_total" "Bytes that repairs have copied from other replicas or from the tier.";
     Counter SCRUBBED_BYTES "ottla_scrubbed_bytes_total" "Bytes that the scrubber and ottla partition verify have checked.";
+    Gauge DIRECTORY_FULL "ottla_log_directory_full" "1 while a directory refuses some or all producers for lack of space.";
+    Gauge DIRECTORY_FULL_IN "ottla_log_directory_full_in_seconds"
+        "Time until a directory refuses producers, at the recent rate; +Inf if that is not in sight.";
+    Gauge DIRECTORY_GROWTH "ottla_log_directory_topic_growth_ratio"
+        "A topic's part of the recent growth in the file system of a directory, for up to five topics.";
+    Gauge DIRECTORY_RESERVE "ottla_log_directory_reserve_bytes" "What is left of the reserve in the file system of a directory, in bytes.";
     Gauge DIRECTORY_CAPACITY "ottla_log_directory_capacity_bytes" "Size of the file system of a log directory, in bytes.";
     Gauge DIRECTORY_AVAILABLE "ottla_log_directory_available_bytes"
         "Free space in the file system of a log directory, in bytes.";

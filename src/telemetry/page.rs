@@ -106,7 +106,11 @@ impl Family<'_> {
         if separator == ',' {
             text.push('}');
         }
-        let _ = writeln!(text, " {value}");
+        if value == f64::INFINITY {
+            text.push_str(" +Inf\n");
+        } else {
+            let _ = writeln!(text, " {value}");
+        }
     }
 }
 

@@ -6,6 +6,7 @@
 mod healing;
 mod peers;
 mod registry;
+mod space;
 mod troubles;
 
 use std::collections::BTreeMap;
@@ -16,6 +17,7 @@ use model::Timestamp;
 pub use self::healing::*;
 pub use self::peers::*;
 pub use self::registry::*;
+pub use self::space::*;
 pub use self::troubles::*;
 use crate::schema;
 use crate::schema::{Message, Tags};

@@ -20,6 +20,7 @@ use quorum::{
 use security::add_scram::NewUser;
 use storage::manager::{LogManager, LogManagerConfig};
 use storage::meta_properties::MetaProperties;
+use storage::space::SpaceConfig;
 
 pub use damaged_metadata::open_or_copy_anew;
 
@@ -98,6 +99,11 @@ pub async fn open(config: Arc<NodeConfig>) -> anyhow::Result<LogManager> {
             log_start_ms: i64::from(logs.flush_start_offset_checkpoint_interval_ms),
             high_watermark_ms: config.replication.high_watermark_checkpoint_interval_ms,
             producer_expiration_check_ms: i64::from(config.transactions.producer_id_expiration_check_interval_ms),
+            metadata_dir: Some(absolute(&config.metadata_log_dir)?),
+            space: SpaceConfig {
+                min_free_bytes: logs.min_free_bytes.try_into().ok(),
+                reserve_bytes: logs.reserve_bytes.try_into().ok(),
+            },
             ..LogManagerConfig::new(config.node_id, dirs)
         };
         Ok(LogManager::open(settings, host::clock::now())?)

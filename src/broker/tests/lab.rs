@@ -205,7 +205,8 @@ fn start_node(world: &World, id: i32, controllers: &[i32], settings: &str) -> (M
         if controllers.contains(&id) { ("controller", "CONTROLLER://:9093") } else { ("broker", "PLAINTEXT://:9092") };
     let text = format!(
         "process.roles={role}\nnode.id={id}\nlisteners={listener}\ncontroller.listener.names=CONTROLLER\n\
-         controller.quorum.voters={}\nlog.dirs={}\nmin.insync.replicas=2\n{settings}",
+         controller.quorum.voters={}\nlog.dirs={}\nmin.insync.replicas=2\n\
+         ottla.disk.reserve.bytes=262144\n{settings}",
         joined(controllers.iter().map(|id| format!("{id}@node{id}:9093"))),
         joined(DIRS),
     );

@@ -90,7 +90,7 @@ pub struct BrokerReport {
     pub epoch: BrokerEpoch,
     /// Its logs of partitions without a leader, each with the leader epoch in which the broker has seen that.
     pub leaderless: BTreeMap<(TopicId, PartitionIndex), (LeaderEpoch, LogSummary)>,
-    /// The usable space of its emptiest log directory.
+    /// The usable space of its emptiest log directory; 0 if all are short of space.
     pub usable_bytes: Option<u64>,
     /// The replication factors in its configuration.
     pub wanted_replicas: BTreeMap<InternalTopic, usize>,

@@ -87,7 +87,9 @@ impl Controller {
                 count: topic.partitions.min(current + STEP),
                 assignments: None,
             };
-            let new = new_partitions(image, &wanted, MAX_RECORDS, &mut Random::new(seed), &mut self.partition_quota)?;
+            let short = self.reports.short_of_space(image);
+            let mut random = Random::new(seed);
+            let new = new_partitions(image, &short, &wanted, MAX_RECORDS, &mut random, &mut self.partition_quota)?;
             return Ok(new.into_iter().map(Record::from).collect());
         }
         let changes = topic

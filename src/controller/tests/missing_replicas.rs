@@ -55,3 +55,30 @@ fn nothing_moves_while_two_racks_or_more_than_a_third_of_the_brokers_are_down() 
 fn a_cordoned_broker_keeps_its_replica_and_gets_no_new_one() {
     assert_eq!(added_with_cordons("abcaabc", &[1], &[2, 5]), [4]);
 }
+
+/// Returns the brokers of a new topic with three replicas, while broker 1 is short of space.
+fn placed_beside_full_disk(racks: &str) -> Vec<i32> {
+    let script = &mut cluster_with(0, "");
+    for (id, rack) in (1..).zip(racks.chars()) {
+        send(script, "", Event::RegisterBroker(RegisterBroker { rack: Some(rack.into()), ..registration(id) }));
+        send_heartbeat(script, id);
+    }
+    let report = BrokerReport {
+        broker: NodeId(1),
+        epoch: heartbeat(script, 1).epoch,
+        leaderless: Default::default(),
+        usable_bytes: Some(0),
+        wanted_replicas: Default::default(),
+    };
+    send(script, "", Event::BrokerReport(report));
+    send(script, "", create(vec![crate::NewTopic { partitions: 8, replication_factor: 3, ..assigned("t", 1, &[]) }]));
+    let replicas = (0..8).flat_map(|index| partition(script.shard.latest(), "t", index).replicas.clone());
+    Vec::from_iter(std::collections::BTreeSet::from_iter(replicas.map(|id| id.0)))
+}
+
+#[test]
+fn a_new_topic_avoids_a_full_disk_unless_that_costs_a_replica_or_a_rack() {
+    assert_eq!(placed_beside_full_disk("aabc"), [2, 3, 4]);
+    assert_eq!(placed_beside_full_disk("aaa"), [1, 2, 3]);
+    assert_eq!(placed_beside_full_disk("abbc"), [1, 2, 3, 4]);
+}

@@ -1,8 +1,10 @@
 //! CreatePartitions.
 
+use std::collections::BTreeSet;
+
 use metadata::records::PartitionRecord;
 use metadata::{Image, Record};
-use model::ErrorCode;
+use model::{ErrorCode, NodeId};
 
 use super::{MAX_RECORDS, assignment, create::repeated, duplicate};
 use crate::partition_quota::PartitionQuota;
@@ -12,13 +14,14 @@ use crate::{ApiError, Controller, CreatePartitions, Decision, NewPartitions, Rep
 impl Controller {
     pub(crate) fn create_partitions(&mut self, image: &Image, request: CreatePartitions) -> Decision {
         let duplicates = repeated(request.topics.iter().map(|topic| topic.topic.as_str()));
+        let short = self.reports.short_of_space(image);
         let mut random = Random::new(request.seed);
         let mut records = Vec::new();
         let mut results: Vec<_> = duplicates.iter().map(|name| ((*name).to_owned(), Err(duplicate()))).collect();
         for topic in request.topics.iter().filter(|topic| !duplicates.contains(topic.topic.as_str())) {
             let room = MAX_RECORDS.saturating_sub(records.len());
             let result = crate::mirrors::check_growth(image, &topic.topic)
-                .and_then(|()| new_partitions(image, topic, room, &mut random, &mut self.partition_quota))
+                .and_then(|()| new_partitions(image, &short, topic, room, &mut random, &mut self.partition_quota))
                 .map(|new| records.extend(new.into_iter().map(Record::from)));
             results.push((topic.topic.clone(), result));
         }
@@ -31,6 +34,7 @@ impl Controller {
 
 pub(crate) fn new_partitions(
     image: &Image,
+    short: &BTreeSet<NodeId>,
     request: &NewPartitions,
     room: usize,
     random: &mut Random,
@@ -72,7 +76,7 @@ pub(crate) fn new_partitions(
             }
             given.clone()
         }
-        None => place(image, additional, i16::try_from(factor).unwrap_or(i16::MAX), random)?,
+        None => place(image, short, additional, i16::try_from(factor).unwrap_or(i16::MAX), random)?,
     };
     let partition = |(index, replicas): (usize, Vec<_>)| {
         let isr = assignment::active_replicas(image, &replicas);

@@ -99,7 +99,10 @@ pub(crate) fn write(
     records: impl IntoIterator<Item = Bytes>,
 ) -> io::Result<u64> {
     let part = dir.join(id.file_name().replace(SUFFIX, PART));
-    let written = write_file(&part, id.epoch, (last_contained, now), kraft_state, records)?;
+    let written = write_file(&part, id.epoch, (last_contained, now), kraft_state, records).inspect_err(|_| {
+        // The node may go on, and need the space. Otherwise its next start removes the file.
+        let _ = host::fs::remove_file(&part);
+    })?;
     host::fs::rename(&part, dir.join(id.file_name()))?;
     host::fs::sync_dir(dir)?;
     Ok(written)

@@ -10,7 +10,7 @@ use host::sync::Mutex;
 use host::troubles::Trouble;
 use model::{Offset, Timestamp};
 
-use super::metadata_state_machine::{self, MetadataSnapshot, MetadataStateMachine};
+use super::metadata_state_machine::{self, MetadataSnapshot, MetadataStateMachine, Occasion};
 use crate::files::disk;
 use crate::files::log::{LogError, MetadataLog};
 use crate::files::snapshot::{self, SnapshotError, SnapshotId};
@@ -146,10 +146,23 @@ pub(crate) fn snapshot_if_due(state_machine: &Mutex<MetadataStateMachine>, now: 
 pub(crate) async fn take_snapshot(state_machine: &Arc<Mutex<MetadataStateMachine>>, now: Instant) -> io::Result<bool> {
     let Some(snapshot) = snapshot_if_due(state_machine, now) else { return Ok(false) };
     let state_machine = state_machine.clone();
-    let written =
-        disk::blocking(move || metadata_state_machine::write_snapshot(&state_machine, &snapshot, clock::now()));
+    let written = disk::blocking(move || write_if_room(&state_machine, &snapshot));
     written.await.map_err(io::Error::other)??;
     Ok(true)
+}
+
+/// Writes a snapshot that is due. Without room it is left out, and the log is kept until the next one. Blocks on the disk.
+pub(crate) fn write_if_room(
+    state_machine: &Mutex<MetadataStateMachine>,
+    snapshot: &MetadataSnapshot,
+) -> io::Result<()> {
+    match metadata_state_machine::write_snapshot(state_machine, snapshot, Occasion::Due, clock::now()) {
+        Err(error) if host::fs::is_out_of_space(&error) => {
+            tracing::warn!(%error, "a metadata snapshot is left out for lack of disk space");
+            Ok(())
+        }
+        written => written.map(drop),
+    }
 }
 
 /// Looks for damage, removes old snapshots and segments, and flushes the log. Blocks on the disk.

@@ -352,7 +352,7 @@ impl MetadataStateMachine {
         let id = from.mark.position.id();
         if id > self.mark.position.id() {
             if !self.snapshots.has(id) {
-                from.write(&self.dir, now)?;
+                from.write(&self.dir, Occasion::Needed, now)?;
                 self.snapshots.add(id);
             }
             self.log.restart_at(id.end, now)?;
@@ -402,9 +402,12 @@ impl MetadataStateMachine {
 
 impl MetadataSnapshot {
     /// Writes a snapshot file and returns its size in bytes. Blocks on the disk.
-    fn write(&self, dir: &Path, now: Timestamp) -> io::Result<u64> {
+    fn write(&self, dir: &Path, occasion: Occasion, now: Timestamp) -> io::Result<u64> {
         let (id, encoded) = (self.id(), self.encode()?);
         let count = encoded.len();
+        if occasion == Occasion::Due {
+            storage::space::check_room_for_snapshot(dir, encoded.iter().map(|record| record.len() as u64).sum())?;
+        }
         let len = snapshot::write(dir, id, (self.last_contained, now), &self.kraft_state, encoded)?;
         tracing::info!(snapshot = id.file_name(), bytes = len, records = count, "took a snapshot");
         Ok(len)
@@ -440,12 +443,22 @@ impl MetadataSnapshot {
     }
 }
 
+/// Why a snapshot is written.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Occasion {
+    /// It only shortens the log, so it asks for room first.
+    Due,
+    /// A voter cannot go on without it.
+    Needed,
+}
+
 /// Writes a snapshot file unless it exists, and returns its path. A snapshot of an unconfirmed log is written to
 /// [`foreign_log::offer_path`] instead of the regular path. Blocks on the disk, but without holding the state
 /// machine's lock.
 pub(crate) fn write_snapshot(
     state_machine: &Mutex<MetadataStateMachine>,
     snapshot: &MetadataSnapshot,
+    occasion: Occasion,
     now: Timestamp,
 ) -> io::Result<PathBuf> {
     let (dir, writing) = {
@@ -462,7 +475,7 @@ pub(crate) fn write_snapshot(
     }
     let exists = state_machine.lock().snapshots.has(snapshot.id());
     if !exists {
-        snapshot.write(&dir, now)?;
+        snapshot.write(&dir, occasion, now)?;
         state_machine.lock().snapshots.add(snapshot.id());
     }
     Ok(dir.join(snapshot.id().file_name()))

@@ -33,7 +33,7 @@ use crate::files::voter_set::{Node, ReplicaKey};
 use crate::lasting_wait::LastingWait;
 use crate::settings::QuorumConfig;
 use crate::state::cleaner::{self, HOUSEKEEPING_MS};
-use crate::state::metadata_state_machine::{self, MetadataStateMachine};
+use crate::state::metadata_state_machine::MetadataStateMachine;
 use crate::status::Status;
 
 /// Maximum number of events that the controller processes in one batch.
@@ -330,7 +330,7 @@ impl Driver {
         let (state_machine, store) = (self.state_machine.clone(), self.store.clone());
         let work = disk::blocking(move || {
             if let Some(snapshot) = snapshot {
-                metadata_state_machine::write_snapshot(&state_machine, &snapshot, clock::now())?;
+                cleaner::write_if_room(&state_machine, &snapshot)?;
             }
             store.write_leader()?;
             Ok(cleaner::flush_and_clean(&state_machine)?)

@@ -6,7 +6,7 @@ use std::time::Duration;
 use host::clock::Instant;
 use host::troubles::Trouble;
 use replication::alter_log_dirs::PromotionStep;
-use storage::log::{AppendError, CopyError, CopyStep};
+use storage::log::{AppendError, CopyError, CopyStep, StorageError};
 use storage::manager::ReplaceError;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, watch};
 use tracing::{error, info, warn};
@@ -16,6 +16,8 @@ use crate::partition::{FutureReplica, Partition, ReplaceLogError, Standing};
 
 /// Time to wait for a directory assignment to appear in the metadata before resending it to the controller.
 const ASSIGN_RETRY: Duration = Duration::from_secs(1);
+/// Time after which a move without room asks again.
+const ROOM_RETRY: Duration = Duration::from_secs(1);
 
 /// The move of one replica.
 pub(super) struct AlterLogDirsTask {
@@ -26,6 +28,7 @@ pub(super) struct AlterLogDirsTask {
     wakeup: Arc<Notify>,
     /// When the directory assignment was last sent to the controller.
     assigned: Instant,
+    has_waited_for_room: bool,
 }
 
 /// What the task does after a step of the move.
@@ -34,6 +37,8 @@ enum NextStep {
     Continue,
     /// Wait for new records or new metadata, up to this timeout.
     Wait(Duration),
+    /// Wait for disk space, and let other moves copy meanwhile.
+    WaitForRoom,
     /// End the task: the replica has moved, the move was cancelled, or the node stops.
     Stop,
 }
@@ -41,7 +46,15 @@ enum NextStep {
 impl AlterLogDirsTask {
     pub(super) fn new(moves: &Arc<AlterLogDirsManager>, partition: Arc<Partition>, future: Arc<FutureReplica>) -> Self {
         let (stop, assigned) = (moves.stop.subscribe(), host::clock::monotonic());
-        Self { moves: Arc::downgrade(moves), partition, future, stop, wakeup: Arc::default(), assigned }
+        Self {
+            moves: Arc::downgrade(moves),
+            partition,
+            future,
+            stop,
+            wakeup: Arc::default(),
+            assigned,
+            has_waited_for_room: false,
+        }
     }
 
     pub(super) async fn run(mut self, permits: Arc<Semaphore>) {
@@ -75,6 +88,10 @@ impl AlterLogDirsTask {
             match next {
                 NextStep::Continue => {}
                 NextStep::Stop => return,
+                NextStep::WaitForRoom => {
+                    permit = None;
+                    self.sleep(ROOM_RETRY).await;
+                }
                 NextStep::Wait(max_wait) => {
                     let ended = &self.future.ended;
                     tokio::select! {
@@ -185,7 +202,7 @@ impl AlterLogDirsTask {
         moves.assignments.send().await;
     }
 
-    async fn replace(&self, moves: &AlterLogDirsManager) -> NextStep {
+    async fn replace(&mut self, moves: &AlterLogDirsManager) -> NextStep {
         let logs = moves.logs.clone();
         let replaced = self.on_disk(move |replicas| {
             let swap = || logs.replace_current_with_future_log(&replicas.partition.id);
@@ -213,7 +230,7 @@ impl AlterLogDirsTask {
         }
     }
 
-    fn failed(&self, moves: &AlterLogDirsManager, error: &CopyError) -> NextStep {
+    fn failed(&mut self, moves: &AlterLogDirsManager, error: &CopyError) -> NextStep {
         let partition = &self.partition;
         let log = partition.log();
         let may_heal = log.has_suspects() || (log.has_damage() && partition.expects_repair());
@@ -229,6 +246,13 @@ impl AlterLogDirsTask {
                 warn!(partition = %partition.id, %error, "copying to the future replica failed; retrying");
                 Trouble::DirectoryMove.recurs(&partition.id, error, self.backoff(moves));
                 return NextStep::Wait(self.backoff(moves));
+            }
+            CopyError::Future(StorageError::Full(cause)) => {
+                if !std::mem::replace(&mut self.has_waited_for_room, true) {
+                    warn!(partition = %partition.id, %cause, "the move to another log directory waits for disk space");
+                }
+                Trouble::DirectoryMove.recurs(&partition.id, cause, ROOM_RETRY);
+                return NextStep::WaitForRoom;
             }
             CopyError::Current(cause) => moves.logs.failed(&partition.id, cause),
             CopyError::Future(cause) => moves.logs.future_log_failed(&partition.id, cause),

@@ -16,8 +16,9 @@ use model::{ErrorCode, LeaderEpoch, Offset, Timestamp};
 use replication::follower::{Follower, FollowerStep, PartitionResponse, SessionStatus, TopicIdPartition};
 
 use super::tier::Restarts;
-use super::{Cut, LeaderFetcher, LocalReplicas, mirrored_tails, request};
+use super::{Cut, LeaderFetcher, LocalReplicas, mirrored_tails, request, space};
 use crate::partition::{FetchedRecords, Partition};
+use crate::room;
 use crate::special_timestamps::{EARLIEST, LATEST};
 use crate::throttles::Rate;
 
@@ -36,6 +37,7 @@ pub async fn run(local: Weak<LocalReplicas>, leader: Arc<LeaderFetcher>, stop: S
         biased;
         () = stop.wait() => {}
         () = fetch(local.clone(), leader.clone()) => {}
+        () = space::ask_for_sizes(local.clone(), leader.clone()) => {}
         () = mirrored_tails::compare_held(local, leader) => {}
     }
 }
@@ -90,6 +92,7 @@ async fn fetch(local: Weak<LocalReplicas>, leader: Arc<LeaderFetcher>) {
             let Some(connection) = &mut connection else { return Err(io::ErrorKind::NotConnected.into()) };
             let ready_ms = if is_short_poll { Some(0) } else { wake.map(|wake| wake.ms_since(now)) };
             let fetch = request::fetch(&local.metadata, &request, ready_ms);
+            let fetch = fetch.with_unknown_tagged_fields(room::fetch_fields(&local.logs));
             connection.call::<FetchRequest>(&fetch, deadline(&local)).await
         };
         let outcome = tokio::select! {
@@ -249,20 +252,24 @@ impl LeaderFetcher {
         }
         match step {
             FollowerStep::Append => {
+                let records = data.records.as_deref().unwrap_or_default();
+                let room = space::check(&partition, records.len(), &self.sizes);
+                // Without room, the follower still learns what it may delete.
                 let fetched = FetchedRecords {
-                    bytes: data.records.as_deref().unwrap_or_default(),
+                    bytes: if room.is_ok() { records } else { &[] },
                     high_watermark: Offset(data.high_watermark),
                     log_start: Offset(data.log_start_offset),
                 };
-                match partition.append_as_follower(epoch, &fetched, host::clock::now()) {
-                    Ok(()) => {
+                match (partition.append_as_follower(epoch, &fetched, host::clock::now()), room) {
+                    (Ok(()), Err(refusal)) => self.wait_for_room(local, &partition, epoch, &refusal),
+                    (Ok(()), Ok(())) => {
                         local.metrics.topics.replication_bytes_in.add(fetched.bytes.len() as u64);
                         throttle_of(local, &partition).inspect(|rate| rate.record(fetched.bytes.len()));
                         let log = partition.log();
                         let (end, last_epoch) = (log.end_offset(), log.latest_epoch());
                         self.update(&partition, epoch, |it| it.appended(end, last_epoch, fetched.high_watermark));
                     }
-                    Err(error) => self.failed(local, &partition, epoch, &error),
+                    (Err(error), _) => self.failed(local, &partition, epoch, &error),
                 }
                 None
             }

@@ -8,16 +8,12 @@ use tracing::{debug, info};
 
 use super::{Healing, on_disk};
 
-/// The files go while less than this part of the disk is free.
-const MIN_FREE_SHARE: u64 = 20;
-
 impl Healing {
-    /// Also measures the free space.
     pub(super) async fn tidy(self: &Arc<Self>, dir: &Arc<LogDir>) {
         let (this, dir) = (self.clone(), dir.clone());
         let tidied = on_disk(move || {
-            let (config, (total, mut usable)) = (this.metadata.config(), host::fs::total_and_usable_space(dir.path())?);
-            this.usable_bytes.lock().insert(dir.id(), usable);
+            let config = this.metadata.config();
+            let mut lacking = dir.disk().volume.lacking_bytes();
             let mut files = Vec::new();
             for log in this.replicas_in(&dir).iter().map(|partition| partition.log()) {
                 files.extend(log.files_set_aside().into_iter().map(|file| (log.has_damage(), file, log.clone())));
@@ -31,10 +27,11 @@ impl Healing {
                 }
                 let is_old = now().ms_since(file.since) > config.healing.set_aside_retention_ms;
                 let is_surplus = size > config.healing.set_aside_retention_bytes.unsigned_abs();
-                if is_surplus || (!is_needed && (is_old || usable < total / MIN_FREE_SHARE)) {
+                if is_surplus || (!is_needed && (is_old || lacking > 0)) {
                     log.remove_set_aside(&file)?;
                     info!(path = %log.dir().join(&file.name).display(), "removed a file that was set aside");
-                    (size, usable) = (size - file.size, usable.saturating_add(file.size));
+                    size -= file.size;
+                    lacking = lacking.saturating_sub(file.size);
                 }
             }
             Ok(())

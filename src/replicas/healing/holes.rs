@@ -10,6 +10,7 @@ use model::batch::Batch;
 use model::{ErrorCode, Offset};
 use replication::repair::Wanted;
 use storage::log::{CleanError, Hole, Log, ReadError, Search};
+use storage::space::Work;
 use tiering::Lineage;
 use tracing::{error, info, warn};
 
@@ -29,6 +30,8 @@ struct Quest<'a> {
     /// The one that has helped last comes first.
     sources: Vec<Source>,
     wanted: Wanted,
+    /// The bytes that have been repaired so far.
+    filled: u64,
 }
 
 /// Batches, and the offsets that they account for.
@@ -62,7 +65,7 @@ impl Healing {
             trusted_below: Offset::NONE,
             epochs: log.leader_epochs(),
         };
-        let mut quest = Quest { healing: self, partition, log, truncations, sources, wanted };
+        let mut quest = Quest { healing: self, partition, log, truncations, sources, wanted, filled: 0 };
         let mut missed: Vec<(Range<Offset>, Miss)> = Vec::new();
         while !quest.wanted.offsets.is_empty() {
             let from = quest.wanted.offsets.start;
@@ -206,6 +209,8 @@ impl Quest<'_> {
 
     /// Writes one segment: up to the end of the hole, the next offset that no source has, or `segment.bytes`.
     async fn fill(&mut self, first: Found) -> Result<(), CleanError> {
+        let room = self.log.disk().volume.check_room(Work::Copy, self.filled, self.bytes_left(&first));
+        room.map_err(|refused| CleanError::NoSpace(refused.into()))?;
         let (log, truncations, from, end) =
             (self.log.clone(), self.truncations, first.1.start, self.wanted.offsets.end);
         let mut filling = on_disk(move || log.begin_filling(from..end, truncations, now())).await?;
@@ -227,8 +232,25 @@ impl Quest<'_> {
         on_disk(move || filling.finish(is_complete)).await?;
         let (partition, source) = (&self.partition.id, self.sources[0]);
         warn!(%partition, first = %from, %last, bytes = size, %source, "repaired missing records from another copy");
+        self.filled += size;
         self.healing.count_repair(self.partition, size);
         Ok(())
+    }
+
+    /// Estimates the size of the rest of the hole, so that segments which an operator has deleted to free the disk stay
+    /// away until all of them fit. It errs on the low side: each write asks for room again.
+    fn bytes_left(&self, (bytes, offsets): &Found) -> u64 {
+        let count = |offsets: &Range<Offset>| (offsets.end.0 - offsets.start.0) as f64;
+        let mut per_offset = bytes.len() as f64 / count(offsets);
+        let missing: f64 = self.log.holes().iter().map(|hole| count(&hole.offsets)).sum();
+        let present = count(&(self.log.local_start_offset()..self.log.end_offset())) - missing;
+        if present > 0.0 {
+            per_offset = per_offset.min(self.log.size() as f64 / present);
+        }
+        let estimate = (per_offset * count(&self.wanted.offsets)) as u64;
+        // The offsets of a compacted log say nothing of its size, and the records have been on this disk before.
+        let is_credible = !self.wanted.allows_gaps && estimate < self.log.disk().volume.capacity();
+        if is_credible { estimate.max(bytes.len() as u64) } else { bytes.len() as u64 }
     }
 
     async fn drop_head(&self, start: Offset) -> Result<(), CleanError> {

@@ -10,6 +10,7 @@ use model::Offset;
 use replication::follower::TopicIdPartition;
 use storage::dirs::LogDir;
 use storage::log::{CleanError, Log, Mended, MendingStep, Search};
+use storage::space::NoRoom;
 use tracing::{info, warn};
 
 use super::{Healing, on_disk};
@@ -17,12 +18,14 @@ use crate::partition::Partition;
 use crate::read::remote::producers_in_tier;
 
 const TICK: Duration = Duration::from_millis(500);
-/// The time between two looks at all logs, at the free space and at the files that were set aside.
+/// The time between two looks at all logs and at the files that were set aside.
 const ROUND_MS: u64 = 60_000;
 /// The longest pause between two attempts while another replica is awaited.
 const MAX_PAUSE_MS: u64 = 4_000;
 /// The same after the disk has been read in vain, or when no replica has the records.
 const MAX_HOPELESS_PAUSE_MS: u64 = 30_000;
+/// The same while there is no room. An attempt may find that the records are deleted by now.
+const MAX_ROOMLESS_PAUSE_MS: u64 = 120_000;
 
 /// A replica that is still damaged after an attempt.
 struct Retry {
@@ -31,13 +34,18 @@ struct Retry {
     /// The last failure, which is logged once.
     failure: Option<String>,
     trouble: Option<Held>,
+    /// The room that the repair waits for.
+    refused: Option<NoRoom>,
 }
 
 impl Healing {
     pub(super) async fn repair_all(self: Arc<Self>, dir: Arc<LogDir>) {
         let (mut retries, mut next_round) = (BTreeMap::<TopicIdPartition, Retry>::new(), monotonic());
+        let mut was_short = false;
         while dir.is_online() {
-            let is_round = monotonic() >= next_round;
+            let is_short = dir.disk().volume.is_short();
+            let is_round = monotonic() >= next_round || (is_short && !was_short);
+            was_short = is_short;
             if is_round {
                 next_round = monotonic().plus_ms(ROUND_MS);
                 self.tidy(&dir).await;
@@ -55,11 +63,14 @@ impl Healing {
 
     async fn attempt(&self, partition: &Arc<Partition>, earlier: Option<Retry>) -> Option<Retry> {
         let log = partition.log();
-        let has_news =
-            |retry: &Retry| retry.failure.is_none() && (log.has_suspects() || restorable_from(&log).is_some());
+        let has_news = |retry: &Retry| match &retry.refused {
+            Some(refused) => log.disk().volume.has_room_for(refused),
+            None => retry.failure.is_none() && (log.has_suspects() || restorable_from(&log).is_some()),
+        };
         if earlier.as_ref().is_some_and(|retry| monotonic() < retry.due && !has_news(retry)) {
             return earlier;
         }
+        let mut refused = None;
         let failure = match self.repair(partition, &log).await {
             Ok(()) | Err(CleanError::Interrupted) => None,
             Err(CleanError::Storage(error)) => {
@@ -68,15 +79,22 @@ impl Healing {
                 }
                 None
             }
-            Err(CleanError::NoSpace(error)) => Some(error.to_string()),
+            Err(CleanError::NoSpace(error)) => {
+                refused = NoRoom::within(&error).cloned();
+                Some(error.to_string())
+            }
             Err(CleanError::Uncleanable(reason)) => Some(reason),
         };
         partition.wake();
-        if let Some(failure) = failure.as_ref().filter(|_| earlier.as_ref().is_none_or(|it| it.failure != failure)) {
+        // The missing room differs from one attempt to the next.
+        let is_known = |it: &Retry| it.failure == failure || (it.refused.is_some() && refused.is_some());
+        if let Some(failure) = &failure
+            && !earlier.as_ref().is_some_and(is_known)
+        {
             warn!(partition = %partition.id, failure, "the repair has failed, and will be tried again");
         }
         let stays_in_doubt = failure.is_some() && earlier.is_some() && log.producers_doubted_from().is_some();
-        if (stays_in_doubt || partition.is_blocked_by_damage()) && partition.is_leader() {
+        if (stays_in_doubt || refused.is_some() || partition.is_blocked_by_damage()) && partition.is_leader() {
             self.partitions.unfit.ask_for_successor(partition, partition.leader_epoch());
         }
         let is_hopeless = failure.is_some() || log.holes().iter().all(|hole| hole.search == Search::Lost);
@@ -85,8 +103,12 @@ impl Healing {
             Some(failure) => Trouble::Repair.keep(&mut trouble, &partition.id, failure),
             None => trouble = None,
         }
-        let pause_ms = pause_ms.min(if is_hopeless { MAX_HOPELESS_PAUSE_MS } else { MAX_PAUSE_MS });
-        log.has_damage().then(|| Retry { due: monotonic().plus_ms(pause_ms), pause_ms, failure, trouble })
+        let pause_ms = pause_ms.min(match refused {
+            Some(_) => MAX_ROOMLESS_PAUSE_MS,
+            None if is_hopeless => MAX_HOPELESS_PAUSE_MS,
+            None => MAX_PAUSE_MS,
+        });
+        log.has_damage().then(|| Retry { due: monotonic().plus_ms(pause_ms), pause_ms, failure, trouble, refused })
     }
 
     async fn repair(&self, partition: &Partition, log: &Arc<Log>) -> Result<(), CleanError> {

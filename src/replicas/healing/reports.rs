@@ -52,12 +52,6 @@ impl Healing {
         });
         extents.collect()
     }
-
-    /// Returns the usable space of the emptiest log directory that takes new replicas, as of a minute ago.
-    pub fn usable_bytes(&self) -> Option<u64> {
-        let open = self.logs.dirs().filter(|dir| dir.is_online() && !dir.is_cordoned());
-        open.filter_map(|dir| self.usable_bytes.lock().get(&dir.id()).copied()).max()
-    }
 }
 
 fn extent(partition: &Partition) -> LogExtent {

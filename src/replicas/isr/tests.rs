@@ -42,6 +42,7 @@ impl Case {
             broker_epoch: BrokerEpoch(-1),
             fetch_offset: Offset(0),
             log_start: Offset(0),
+            is_spared: false,
         };
         let (manager, count) = (&self.broker.replicas.isr, || self.broker.replicas.isr.unsent.lock().len());
         let before = count();

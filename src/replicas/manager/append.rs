@@ -3,11 +3,13 @@
 use bytes::Bytes;
 use host::task::Turn;
 use model::{ErrorCode, TransactionCheck};
-use replication::validate::{self, Rules, Validated, ValidationError};
-use storage::log::AppendError;
+use replication::validate::{self, Rules, Validated, ValidationError, Writers};
+use storage::log::{AppendError, StorageError};
+use storage::space::Writer;
 
 use super::ReplicaManager;
 use crate::partition::{LeaderAppend, LeaderAppendError, Partition};
+use crate::room::DiskFull;
 
 /// What an append takes from its request.
 #[derive(Clone, Copy, Debug)]
@@ -44,7 +46,7 @@ impl ReplicaManager {
     /// [`wait_for_isr`](super::delayed_produce::wait_for_isr) unless it is acknowledged already.
     ///
     /// # Errors
-    /// The records are invalid, this broker does not lead, the ISR is too small, or the disk has failed.
+    /// The records are invalid, this broker does not lead, the ISR is too small, or a disk is full or has failed.
     pub fn append(
         &self,
         turn: &Turn,
@@ -88,6 +90,15 @@ impl ReplicaManager {
             validate::validate(records, &Rules { zstd_allowed: false, ..Rules::clone(&rules) }, now)
         };
         let validated = Validated { transaction: params.transaction, ..validated.map_err(to_produce_error)? };
+        // Clients retry after this error, and keep their records in order.
+        let refuse = |full: DiskFull| ProduceError {
+            log_start_offset,
+            message: Some(full.to_string()),
+            ..ErrorCode::NotEnoughReplicas.into()
+        };
+        if partition.writers() == Writers::Clients {
+            self.partitions.room.admit(partition, Writer::Client).map_err(refuse)?;
+        }
         partition.append(turn, &validated, None, params.acks_all, now).map_err(|error| match error {
             LeaderAppendError::Rejected(error @ ErrorCode::NotEnoughReplicas) => {
                 ProduceError { log_start_offset, ..error.into() }
@@ -100,6 +111,7 @@ impl ReplicaManager {
             LeaderAppendError::Log(AppendError::Producer(error)) => {
                 ProduceError { log_start_offset, ..error.code().into() }
             }
+            LeaderAppendError::Log(AppendError::Storage(StorageError::Full(_))) => refuse(DiskFull(self.metadata.id())),
             LeaderAppendError::Log(AppendError::Storage(error)) => {
                 self.partitions.storage_failed(&partition.id, &error).into()
             }

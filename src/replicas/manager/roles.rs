@@ -11,13 +11,13 @@ use metadata::{Delta, Image, MetadataVersion, Partition as PartitionRegistration
 use model::InternalTopic;
 use model::{BrokerEpoch, DirectoryId, NodeId, PartitionIndex, TopicId, TopicPartition};
 use replication::leader::{BrokerView, PartitionLeadership};
-use storage::log::{Log, LogConfig};
+use storage::log::{Log, LogConfig, OpenError};
 use storage::manager::{CreateError, LogSpec};
 use tracing::{debug, info, warn};
 
 use super::ReplicaManager;
 use crate::fetchers::FollowerPartition;
-use crate::partition::{Partition, Standing};
+use crate::partition::{Membership, Partition, Standing};
 use crate::topic_settings::TopicSettings;
 
 /// Changed partitions by topic.
@@ -125,11 +125,18 @@ impl ReplicaManager {
             warn!(partition = %at, "the partition is offline until its disk has created its log");
         }
         self.partitions.postpone(key.0, key.1);
+        if self.log_errands.is_stalled(at) {
+            self.give_up_unopened(it);
+        }
+    }
+
+    /// Lets another replica lead in place of one that has no log, if enough are in sync.
+    fn give_up_unopened(&self, it: &LogToOpen<'_>) {
+        let key = (it.topic.id, it.index);
         let has_successors = it.registered.isr.len() > it.settings.min_insync_replicas.max(1) as usize;
         let can_report =
             self.metadata.with_image(Image::metadata_version).is_some_and(MetadataVersion::has_directories);
-        if it.registered.leader == self.metadata.id() && has_successors && can_report && self.log_errands.is_stalled(at)
-        {
+        if it.registered.leader == self.metadata.id() && has_successors && can_report {
             self.given_up_unopened.lock().insert(key);
             self.assignments.add(key.0, key.1, DirectoryId::LOST_DIR);
         }
@@ -158,6 +165,9 @@ impl ReplicaManager {
             debug!(partition = %at, %error, "the partition's log still cannot be opened");
         } else {
             warn!(partition = %at, %error, "the partition's log cannot be opened; the partition is offline");
+        }
+        if matches!(error, CreateError::Open(OpenError::NoRoom(_))) {
+            return self.give_up_unopened(it);
         }
         let is_damaged_and_replicated = matches!(error, CreateError::Corrupt(_)) && it.registered.replicas.len() > 1;
         if is_damaged_and_replicated || self.logs.get(at).is_none() && self.logs.future_log(at).is_some() {
@@ -210,6 +220,13 @@ impl ReplicaManager {
             ref removed => healing.broker_replace_after_ms > 0 && removed.iter().all(|id| !self.brokers.is_alive(*id)),
         };
         let is_added = registered.adding_replicas.contains(&self.metadata.id());
+        partition.set_membership(if registered.isr.contains(&self.metadata.id()) {
+            Membership::InSync
+        } else if is_added {
+            Membership::Adding
+        } else {
+            Membership::Lagging
+        });
         partition.is_being_added.store(is_added && is_automatic(&self.metadata.config().healing), Relaxed);
     }
 

@@ -44,6 +44,12 @@ impl Partition {
         self.while_following(epoch, || {
             let log = self.log();
             if !fetched.bytes.is_empty() {
+                // The start first, so that the new records do not go into a segment that could be deleted whole.
+                if log.disk().volume.is_short()
+                    && let Err(ReadError::Storage(error)) = log.increment_log_start_offset(fetched.log_start)
+                {
+                    return Err(error.into());
+                }
                 log.set_mirrored_tail(self.is_compacted_copy(&log))?;
                 match log.append_as_follower(fetched.bytes, epoch, now) {
                     // The first fetched batch may begin below the log start offset. If the log is empty, or has only

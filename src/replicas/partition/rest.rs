@@ -20,7 +20,13 @@ impl Partition {
         if !knows_all || log.is_offline() || self.is_suspended() {
             return false;
         }
-        let fetch = FollowerFetch { follower, broker_epoch, fetch_offset, log_start: quiet.fetch.log_start_offset };
+        let fetch = FollowerFetch {
+            follower,
+            broker_epoch,
+            fetch_offset,
+            log_start: quiet.fetch.log_start_offset,
+            is_spared: false,
+        };
         let repeated = self.decide(|leader, now| {
             // Only a read may report progress, because it compares the logs first.
             let is_repetition = quiet.fetch.leader_epoch == Some(leader.leader_epoch())

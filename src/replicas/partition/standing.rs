@@ -43,7 +43,8 @@ impl Partition {
     /// Returns true if a consumer may read here although this broker does not lead. One that stayed with a replica
     /// that cannot write would wait in vain.
     pub(crate) fn keeps_up(&self) -> bool {
-        !self.is_suspended() && self.standing() == Standing::Serving && !self.log.load().disk().is_stalled()
+        let is_serving = !self.is_suspended() && self.standing() == Standing::Serving;
+        is_serving && !self.log.load().disk().is_stalled() && !self.waits_for_room()
     }
 
     /// Returns true if the leader takes no write, although `role` does not say so. A successor would lack one that is

@@ -74,7 +74,13 @@ impl Case {
 
     fn fetch_in(&self, epoch: i32, from: i64) -> Result<Option<IsrChange>, ErrorCode> {
         let (fetch_offset, log_start) = (Offset(from), Offset(0));
-        let fetch = FollowerFetch { follower: NodeId(2), broker_epoch: BrokerEpoch(-1), fetch_offset, log_start };
+        let fetch = FollowerFetch {
+            follower: NodeId(2),
+            broker_epoch: BrokerEpoch(-1),
+            fetch_offset,
+            log_start,
+            is_spared: false,
+        };
         self.partition.on_follower_fetch(fetch, epoch)
     }
 
@@ -149,7 +155,7 @@ fn a_moved_log_keeps_what_changed_while_its_directories_were_renamed() {
     case.append();
     case.append();
     let log = Arc::new(Log::open(OpenOptions::new(target.path(), LogConfig::default()), Timestamp(0)).unwrap());
-    let dir = storage::dirs::LogDir::new(target.path().to_owned(), host::random::uuid());
+    let dir = storage::dirs::LogDir::new(target.path().to_owned(), host::random::uuid(), Arc::default());
     let future = Arc::new(FutureReplica::new(log.clone(), dir));
     case.partition.begin_move(future.clone());
     let swap = || {

@@ -131,9 +131,21 @@ impl Leader {
         (isr.len() < self.isr.len()).then(|| self.propose(isr, None, brokers))
     }
 
-    /// Returns true if a follower may join the ISR: its broker is active, and its last fetch carried the registered
-    /// broker epoch or -1 (KIP-903).
+    /// Proposes an ISR without a follower whose disk is full, unless that would stop the high watermark.
+    pub(super) fn spare(&mut self, follower: NodeId, brokers: &impl BrokerView) -> Option<IsrChange> {
+        if self.pending.is_some() || !self.isr.contains(&follower) || self.isr.len() <= self.effective_min_isr() {
+            return None;
+        }
+        let isr = self.isr.iter().copied().filter(|id| *id != follower).collect();
+        Some(self.propose(isr, None, brokers))
+    }
+
+    /// Returns true if a follower may join the ISR: it is not spared, its broker is active, and its last fetch carried
+    /// the registered broker epoch or -1 (KIP-903).
     pub(super) fn is_eligible(&self, id: NodeId, progress: &Progress, brokers: &impl BrokerView) -> bool {
+        if progress.is_spared {
+            return false;
+        }
         match (progress.broker_epoch(), brokers.active(id)) {
             (Some(seen), Some(registered)) => seen.0 == -1 || seen == registered,
             _ => false,

@@ -13,6 +13,8 @@ pub struct FollowerFetch {
     pub fetch_offset: Offset,
     /// The follower's log start offset.
     pub log_start: Offset,
+    /// True if its disk is full, and the partition should go on without it.
+    pub is_spared: bool,
 }
 
 /// The progress of a follower, from its fetches.
@@ -28,6 +30,7 @@ pub(super) struct Progress {
     fetched_at: Timestamp,
     caught_up_at: Timestamp,
     broker_epoch: Option<BrokerEpoch>,
+    pub(super) is_spared: bool,
 }
 
 impl Default for Progress {
@@ -39,6 +42,7 @@ impl Default for Progress {
             fetched_at: LONG_AGO,
             caught_up_at: LONG_AGO,
             broker_epoch: None,
+            is_spared: false,
         }
     }
 }
@@ -71,6 +75,7 @@ impl Progress {
         self.leader_end = self.leader_end.max(leader_end);
         self.fetched_at = now;
         self.broker_epoch = Some(fetch.broker_epoch);
+        self.is_spared = fetch.is_spared;
         moved
     }
 

@@ -79,6 +79,7 @@ impl Case {
             broker_epoch: BrokerEpoch(broker_epoch),
             fetch_offset: Offset(from),
             log_start: Offset(0),
+            is_spared: false,
         };
         self.leader.on_follower_fetch(fetch, Timestamp(self.now), &self.brokers)
     }
@@ -331,6 +332,7 @@ fn the_low_watermark_is_the_lowest_log_start_offset_of_live_replicas() {
             broker_epoch: BrokerEpoch(-1),
             fetch_offset: Offset(10),
             log_start: Offset(log_start),
+            is_spared: false,
         };
         case.leader.on_follower_fetch(fetch, Timestamp(0), &case.brokers).unwrap().start_moved
     };

@@ -284,6 +284,7 @@ impl Cluster {
                 broker_epoch,
                 fetch_offset: request.fetch_offset,
                 log_start: request.log_start,
+                is_spared: false,
             },
             request,
             max,

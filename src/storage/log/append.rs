@@ -201,12 +201,19 @@ impl Log {
         let file = active.file().map_err(|error| StorageError::from(self.blame(&active, error)))?;
         if let Err(error) = file.write_vectored_at(slices, position) {
             // Remove any partly written bytes, so that later batches do not follow a torn batch.
-            return Err(match file.set_len(position) {
-                Ok(()) => StorageError::Io(error),
-                Err(_) => self.fail(error),
+            if file.set_len(position).is_err() {
+                return Err(self.fail(error).into());
             }
-            .into());
+            if !host::fs::is_out_of_space(&error) {
+                return Err(StorageError::Io(error).into());
+            }
+            // The log goes on, so it must not claim the epochs of fetched batches that it does not have.
+            if epoch_start.is_none() && self.epochs.write().truncate_from_end(first.base) {
+                *self.epoch_file.lock() = EpochFile::Outdated;
+            }
+            return Err(StorageError::Full(error).into());
         }
+        self.disk.volume.charge(bytes);
         self.index_batches(writer, placed, position).map_err(|error| self.fail(error))?;
         active.set_size(position + bytes);
         self.note_fresh(first.base, now);

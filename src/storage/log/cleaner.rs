@@ -34,6 +34,7 @@ use model::{Offset, ProducerId, Timestamp};
 use super::output::{self, Output};
 use super::segment::Segment;
 use super::{Check, CheckStep, Log, Source, StorageError};
+use crate::space::Work;
 use group::{SegmentSize, groups};
 use offset_map::OffsetMap;
 pub use range::CleanableRange;
@@ -85,6 +86,7 @@ impl From<StorageError> for CleanError {
     fn from(error: StorageError) -> Self {
         match error {
             StorageError::Corrupt(reason) => Self::Uncleanable(reason),
+            StorageError::Full(error) => Self::NoSpace(error),
             error => Self::Storage(error),
         }
     }
@@ -92,10 +94,7 @@ impl From<StorageError> for CleanError {
 
 impl From<io::Error> for CleanError {
     fn from(error: io::Error) -> Self {
-        match error.kind() {
-            io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => Self::NoSpace(error),
-            _ => StorageError::from(error).into(),
-        }
+        if host::fs::is_out_of_space(&error) { Self::NoSpace(error) } else { StorageError::from(error).into() }
     }
 }
 
@@ -415,7 +414,8 @@ impl Cleaning {
             })
             .collect();
         let index_bytes = config.segment_index_bytes;
-        let groups = groups(&sizes, config.segment_bytes, index_bytes, self.range.first_uncleanable);
+        let log_bytes = config.segment_bytes.min(self.log.disk.volume.max_segment_bytes());
+        let groups = groups(&sizes, log_bytes, index_bytes, self.range.first_uncleanable);
         let left = groups.into_iter().filter_map(|range| segments.get(range).map(<[_]>::to_vec)).collect();
         self.transactions = Transactions::default();
         self.stage = Stage::Copy { left, group: None };
@@ -529,8 +529,8 @@ impl SegmentGroup {
         now: Timestamp,
     ) -> Result<Self, CleanError> {
         let base = segments.first().map_or(Offset(0), |first| first.base);
-        let output =
-            Output::begin(&log.partition_dir, base, log.config().index_interval_bytes, max_segment_bytes, now)?;
+        let interval = log.config().index_interval_bytes;
+        let output = Output::begin(&log.partition_dir, Work::Compaction, base, interval, max_segment_bytes, now)?;
         let producers = log.active_producers().into_iter().map(|producer| {
             let data = Some(producer.last_data_offset).filter(|offset| offset.0 >= 0);
             (producer.producer_id, LastRecord { data, epoch: producer.producer_epoch })

@@ -9,6 +9,7 @@ use replication::alter_log_dirs::{self, FutureLogStep};
 use replication::follower::LogView;
 
 use super::{AppendError, Log, ReadError, StorageError};
+use crate::space::Work;
 
 /// The result of a copy step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -68,6 +69,8 @@ impl Log {
     pub fn copy_from(&self, current: &Self, max_bytes: usize, now: Timestamp) -> Result<CopyStep, CopyError> {
         // Before the comparison, which does not vouch for what is replaced and committed after it.
         let (committed, has_mirrored_tail) = (Log::high_watermark(current), current.has_mirrored_tail());
+        let copied = self.size();
+        let room = self.disk.volume.check_room(Work::Copy, copied, current.size().saturating_sub(copied));
         let step = match self.next_copy_step(current)? {
             FutureLogStep::Copy(from) if from < current.local_start_offset() => {
                 match current.remote_aux_state(now).map_err(CopyError::Current)? {
@@ -87,6 +90,8 @@ impl Log {
                 self.start_over(current.producers_below(offset), now).map_err(CopyError::Future)?;
                 CopyStep::Copied(0)
             }
+            // The log start offset is copied all the same: DeleteRecords waits for it.
+            FutureLogStep::Copy(_) if room.is_err() => CopyStep::NotReady,
             FutureLogStep::Copy(from) => {
                 let limit = max_bytes.min(usize::try_from(self.config().segment_bytes).unwrap_or(max_bytes));
                 let bytes = current.read_untruncated(from, limit).map_err(CopyError::Current)?;
@@ -100,8 +105,12 @@ impl Log {
         self.set_mirrored_tail(has_mirrored_tail || current.has_mirrored_tail()).map_err(CopyError::Future)?;
         self.set_high_watermark(committed.min(Log::high_watermark(current)));
         match self.increment_log_start_offset(current.start_offset()) {
-            Ok(()) | Err(ReadError::OutOfRange { .. }) => Ok(step),
-            Err(ReadError::Storage(error)) => Err(CopyError::Future(error)),
+            Ok(()) | Err(ReadError::OutOfRange { .. }) => {}
+            Err(ReadError::Storage(error)) => return Err(CopyError::Future(error)),
+        }
+        match (step, room) {
+            (CopyStep::NotReady, Err(refused)) => Err(CopyError::Future(StorageError::Full(refused.into()))),
+            _ => Ok(step),
         }
     }
 

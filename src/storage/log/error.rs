@@ -11,6 +11,8 @@ use model::batch::BatchError;
 use model::{ErrorCode, LeaderEpoch, Offset};
 use replication::producers::ProducerError;
 
+use crate::space::NoRoom;
+
 /// Errors of the disk or of a log's files. [`LogManager::failed`](crate::manager::LogManager::failed) handles them.
 #[derive(Debug, thiserror::Error)]
 pub enum StorageError {
@@ -23,6 +25,9 @@ pub enum StorageError {
     /// Part of the log is corrupt. The rest of the log, and all other logs, stay usable.
     #[error("the log is corrupt: {0}")]
     Corrupt(String),
+    /// The disk has no room. The log is as it was, and the call may be repeated.
+    #[error(transparent)]
+    Full(io::Error),
     /// The log was closed or deleted.
     #[error("the log is closed")]
     Closed,
@@ -30,6 +35,9 @@ pub enum StorageError {
 
 impl From<io::Error> for StorageError {
     fn from(error: io::Error) -> Self {
+        if NoRoom::within(&error).is_some() {
+            return Self::Full(error);
+        }
         if is_corruption(&error) { Self::Corrupt(error.to_string()) } else { Self::Io(error) }
     }
 }
@@ -39,6 +47,7 @@ impl StorageError {
     pub fn code(&self) -> ErrorCode {
         match self {
             Self::Corrupt(_) => ErrorCode::CorruptMessage,
+            Self::Full(_) => ErrorCode::NotEnoughReplicas,
             Self::Io(_) | Self::Failed(_) | Self::Closed => ErrorCode::KafkaStorageError,
         }
     }
@@ -69,6 +78,9 @@ pub enum OpenError {
     /// An I/O error.
     #[error(transparent)]
     Io(io::Error),
+    /// The disk has no room for a new log, or for the copies that recovery has to make.
+    #[error(transparent)]
+    NoRoom(NoRoom),
     /// The log's files are corrupt and cannot be recovered.
     #[error("the log is corrupt: {0}")]
     Corrupt(String),
@@ -84,6 +96,10 @@ impl From<StorageError> for OpenError {
     fn from(error: StorageError) -> Self {
         match error {
             StorageError::Io(error) => Self::Io(error),
+            StorageError::Full(error) => match NoRoom::within(&error) {
+                Some(refused) => Self::NoRoom(refused.clone()),
+                None => Self::Io(error),
+            },
             StorageError::Corrupt(reason) => Self::Corrupt(reason),
             other => Self::Io(io::Error::other(other.to_string())),
         }

@@ -10,6 +10,7 @@ use model::{Offset, Timestamp};
 use crate::log::files::{CLEANED, LOG, PartitionDir};
 use crate::log::segment::Segment;
 use crate::log::{AbortedTxn, CleanError, Log, files};
+use crate::space::Work;
 
 /// The largest file position that an index can store, and also the largest relative offset.
 pub(super) const MAX_POSITION: u64 = i32::MAX as u64;
@@ -18,6 +19,9 @@ pub(super) const MAX_POSITION: u64 = i32::MAX as u64;
 /// `Output` removes their files, unless the segments were swapped into the log.
 pub(super) struct Output {
     partition_dir: Arc<PartitionDir>,
+    work: Work,
+    /// The bytes in all segments so far.
+    written: u64,
     index_interval_bytes: u64,
     /// The maximum size of a segment, in bytes.
     max_segment_bytes: u64,
@@ -33,6 +37,7 @@ pub(super) struct Output {
 impl Output {
     pub(super) fn begin(
         partition_dir: &Arc<PartitionDir>,
+        work: Work,
         base: Offset,
         index_interval_bytes: u64,
         max_segment_bytes: u64,
@@ -40,6 +45,8 @@ impl Output {
     ) -> io::Result<Self> {
         Ok(Self {
             partition_dir: partition_dir.clone(),
+            work,
+            written: 0,
             index_interval_bytes,
             max_segment_bytes,
             now,
@@ -77,9 +84,12 @@ impl Output {
         Ok(())
     }
 
-    /// Writes the buffered batches; returns their size in bytes.
+    /// Writes the buffered batches if there is room; returns their size in bytes.
     pub(super) fn write(&mut self) -> io::Result<u64> {
         let len = self.waiting.len() as u64;
+        self.partition_dir.disk.volume.check_room(self.work, self.written, len)?;
+        self.partition_dir.disk.volume.charge(len);
+        self.written += len;
         self.current.file()?.write_all_at(&self.waiting, self.current.size())?;
         self.current.set_size(self.current.size() + len);
         self.waiting.clear();

@@ -102,6 +102,27 @@ impl Log {
         self.delete_while(&mut writer, now, Scope::Whole, |_, next| Ok(next.is_some_and(|next| next.base <= start)))
     }
 
+    /// Returns true if [`Log::delete_trimmed`] would free space, and no compaction is reading the segments.
+    pub(crate) fn has_trimmed_segments(&self) -> bool {
+        let start = self.start_offset();
+        let has_sealed = self.segments.read().get(1).is_some_and(|second| second.base <= start);
+        (has_sealed || self.is_active_trimmed()) && !self.cleaning.load(Ordering::Acquire)
+    }
+
+    /// Returns true if the active segment has records, and all of them are below the log start offset.
+    pub(super) fn is_active_trimmed(&self) -> bool {
+        let log_end = *self.log_end.read();
+        log_end.size > 0 && log_end.end <= self.start_offset()
+    }
+
+    /// As [`Log::delete_before_start`], but also deletes the active segment if nothing in it is left to read.
+    pub(crate) fn delete_trimmed(&self, now: Timestamp) -> Result<(), StorageError> {
+        if self.is_active_trimmed() {
+            self.roll(now)?;
+        }
+        self.delete_before_start(now).map(drop)
+    }
+
     /// Raises the log start offset to `offset` (KIP-107, `maybeIncrementLogStartOffset`). The next
     /// [`Log::enforce_retention`] deletes the segments below it. Does nothing if the log start offset is higher
     /// already.
@@ -160,6 +181,7 @@ impl Log {
     fn on_log_start(&self, writer: &mut Writer, offset: Offset) -> io::Result<()> {
         self.change_producers(|producers| producers.on_log_start(offset));
         self.disk.has_new_high_watermarks.set();
+        self.disk.has_trimmed.set();
         self.disk.has_new_starts.set();
         if self.epochs.write().truncate_from_start(offset) {
             self.write_epochs(writer)?;

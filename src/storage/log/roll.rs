@@ -39,7 +39,10 @@ impl Log {
         // Roll if `last` is too far from the base offset: the indexes store relative offsets in 31 bits.
         let offset_overflows = last.0 - active.base.0 > i64::from(i32::MAX);
         let is_index_full = size > 0 && active.is_index_full(config.segment_index_bytes);
-        if size + bytes > config.segment_bytes || is_old || is_index_full || offset_overflows {
+        // One new record would keep a trimmed segment on the disk.
+        let volume = &self.disk.volume;
+        let lacks_space = size > volume.max_segment_bytes() || (volume.is_short() && self.is_active_trimmed());
+        if size + bytes > config.segment_bytes || is_old || is_index_full || offset_overflows || lacks_space {
             // Start the new segment at the log end offset even if `first` is higher, because recovery would mistake a
             // gap between segments for lost records. The exception: start at `first` if `last` would still be too far
             // from the new base offset.

@@ -4,13 +4,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use host::clock::Instant;
-use host::troubles::Trouble;
+use host::troubles::{Held, Trouble};
 use model::{Offset, Timestamp, TopicPartition};
 
 use super::{Hosted, LogManager};
 use crate::checkpoints;
 use crate::dirs::LogDir;
 use crate::log::{CleanError, CleanStep, CleanableRange, CleanerConfig, Cleaning, Log};
+use crate::space::NoRoom;
 
 /// The compaction of one log. Call [`LogManager::clean_step`] until it returns `None`. Dropping the job aborts it.
 pub struct CleaningJob {
@@ -46,11 +47,25 @@ impl CleaningJob {
 
 /// The default of `log.cleaner.backoff.ms`.
 const BACKOFF: Duration = Duration::from_secs(15);
+/// A compaction without room is tried again after this time even if there is no more: it may keep fewer records then.
+const ROOM_RETRY_MS: u64 = 600_000;
+
+/// A compaction that has found no room. The cleaner works on other logs meanwhile.
+#[derive(Debug)]
+pub(super) struct Waiting {
+    refused: NoRoom,
+    since: Instant,
+    _trouble: Held,
+}
 
 impl LogManager {
     /// Starts to compact the log with the highest dirty ratio; `None` if no compaction is due
     /// (`grabFilthiestCompactedLog`).
     pub fn clean_filthiest(&self, cleaner_config: CleanerConfig, now: Timestamp) -> Option<CleaningJob> {
+        self.waiting_compactions.lock().retain(|at, waiting| {
+            let lacks_room = self.get(at).is_some_and(|log| !log.disk().volume.has_room_for(&waiting.refused));
+            lacks_room && waiting.since.elapsed_ms() < ROOM_RETRY_MS
+        });
         loop {
             let (at, Hosted { log, dir }, range) = self.filthiest(now)?;
             // If another thread has just started to compact this log, choose again.
@@ -63,6 +78,9 @@ impl LogManager {
     fn filthiest(&self, now: Timestamp) -> Option<(TopicPartition, Hosted, CleanableRange)> {
         let mut filthiest: Option<(TopicPartition, Hosted, CleanableRange)> = None;
         for (at, hosted) in self.compacted_unless(Log::is_cleaning_blocked) {
+            if self.waiting_compactions.lock().contains_key(&at) {
+                continue;
+            }
             let range = match hosted.log.cleanable(now) {
                 Ok(range) => range,
                 Err(error) => {
@@ -109,9 +127,15 @@ impl LogManager {
             CleanError::Interrupted => {
                 tracing::debug!(partition = %at, "compaction aborted: the log has changed");
             }
-            CleanError::NoSpace(_) => {
-                tracing::warn!(partition = %at, %error, "compaction failed");
-                Trouble::Compaction.recurs(at, &error, BACKOFF + Duration::from_millis(job.started.elapsed_ms()));
+            CleanError::NoSpace(cause) => {
+                tracing::warn!(partition = %at, %cause, "compaction waits for disk space");
+                if let Some(refused) = NoRoom::within(&cause).cloned() {
+                    let since = host::clock::monotonic();
+                    let waiting = Waiting { refused, since, _trouble: Trouble::Compaction.hold(at, &cause) };
+                    self.waiting_compactions.lock().insert(at.clone(), waiting);
+                } else {
+                    Trouble::Compaction.recurs(at, &cause, BACKOFF + Duration::from_millis(job.started.elapsed_ms()));
+                }
             }
             CleanError::Uncleanable(_) => {
                 tracing::error!(partition = %at, %error, "log marked as uncleanable until it is repaired or the broker restarts");

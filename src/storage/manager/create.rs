@@ -12,6 +12,7 @@ use super::changes::Change;
 use super::{Hosted, LogManager};
 use crate::dirs::LogDir;
 use crate::log::{Log, LogConfig, OpenError, OpenOptions};
+use crate::space::{BYTES_PER_LOG, TopicKind, Work};
 
 /// Why a log could not be created.
 #[derive(Debug, thiserror::Error)]
@@ -103,8 +104,8 @@ impl LogManager {
     ///
     /// A new log goes into its preferred directory ([`LogManager::set_preferred_dir`]), or else its assigned directory,
     /// or else the directory with the fewest logs. Offline directories are skipped. When the choice is by number of
-    /// logs, cordoned and slow directories are avoided if possible. If a directory fails during the call, the same rules
-    /// choose another directory.
+    /// logs, cordoned, full and slow directories are avoided if possible. If a directory fails during the call, the same
+    /// rules choose another directory.
     ///
     /// A stricter rule applies while any directory is offline: a log with an assigned directory is created only if that
     /// directory is online on this broker. If it is not, the log may already exist on the failed disk.
@@ -147,6 +148,7 @@ impl LogManager {
     /// Returns the existing log, or `None` if a new one should be created.
     fn find(&self, change: &Change<'_>, spec: &LogSpec) -> Result<Option<Arc<Log>>, CreateError> {
         let at = &spec.at;
+        self.resume_recovery(spec)?;
         let hosted = self.logs.read().get(at).cloned();
         if let Some(Hosted { log, dir }) = hosted {
             match log.topic_id() {
@@ -205,8 +207,8 @@ impl LogManager {
         let preferred = spec.placed.clone().or_else(|| self.preferred_dirs.lock().remove(&spec.at));
         let preferred = preferred.filter(|dir| dir.is_online());
         let online = self.dirs().zip(counts.iter()).filter(|(dir, _)| dir.is_online());
-        let least_used =
-            || online.min_by_key(|(dir, count)| (dir.is_cordoned(), dir.disk().is_slow(), **count)).map(|(dir, _)| dir);
+        let drawbacks = |dir: &LogDir| (dir.is_cordoned(), dir.disk().volume.level(), dir.disk().is_slow());
+        let least_used = || online.min_by_key(|(dir, count)| (drawbacks(dir), **count)).map(|(dir, _)| dir);
         let dir = preferred.as_ref().or(assigned_dir).or_else(least_used)?.clone();
         let count = self.dirs().zip(counts).find(|(other, _)| Arc::ptr_eq(other, &dir));
         count.into_iter().for_each(|(_, count)| *count += 1);
@@ -283,11 +285,19 @@ impl LogManager {
         mut options: OpenOptions,
         sibling: Option<&Path>,
     ) -> Result<Arc<Log>, CreateError> {
+        let volume = &dir.disk().volume;
+        let work = Work::NewLog(TopicKind::of(&at.topic, false));
+        volume.check_room(work, 0, BYTES_PER_LOG).map_err(OpenError::NoRoom)?;
+        volume.charge(BYTES_PER_LOG);
         // The turn shows a stall to those who place the next logs.
         let _turn = dir.disk().writes.try_take();
         if let Some(directory) = self.directory(dir) {
             for name in directory.checkpoints.forget(at) {
-                self.write_checkpoint(dir, name).map_err(|()| CreateError::Offline(at.clone()))?;
+                if self.write_checkpoint(dir, name).is_err() {
+                    // After a write that found no space, the caller must try again.
+                    volume.check_room(Work::Copy, 0, BYTES_PER_LOG).map_err(OpenError::NoRoom)?;
+                    return Err(CreateError::Offline(at.clone()));
+                }
             }
             options.checkpoints = Some((directory.checkpoints.clone(), at.clone()));
         }

@@ -10,11 +10,16 @@ use super::{Directory, Hosted, LogManager, LogManagerConfig};
 use crate::checkpoints;
 use crate::dirs::LogDir;
 use crate::log::{Log, StorageError};
+use crate::space::Level;
+
+/// The time between two runs of retention on a disk that is short of space.
+const SHORT_RETENTION_MS: i64 = 5_000;
 
 /// The time at which each periodic task is next due.
 #[derive(Debug)]
 pub(super) struct Schedule {
     retention: Timestamp,
+    retention_if_short: Timestamp,
     flush: Timestamp,
     recovery_point: Timestamp,
     log_start: Timestamp,
@@ -27,6 +32,7 @@ impl Schedule {
         let first = now.plus_ms(config.initial_task_delay_ms);
         Self {
             retention: first,
+            retention_if_short: now,
             flush: first,
             recovery_point: first,
             log_start: first,
@@ -68,7 +74,10 @@ impl LogManager {
             let _ = self.write_checkpoint(dir, checkpoints::CLEANED);
         }
         self.write_checkpoints_if_stale(directory);
-        if due(&mut schedule.retention, config.retention_check_ms) {
+        let level = dir.disk().volume.level();
+        let is_short = level > Level::Ample;
+        let is_urgent = is_short && is_due(&mut schedule.retention_if_short, SHORT_RETENTION_MS, 0, now);
+        if due(&mut schedule.retention, config.retention_check_ms) || is_urgent {
             // Skip compacted logs, because a compaction may be reading their segments. The cleaner enforces retention
             // for those logs instead.
             // A future log takes its start offset from the current log, and only deletes segments below that offset.
@@ -79,6 +88,9 @@ impl LogManager {
             });
         }
         self.store_starts(dir);
+        if is_short && (dir.disk().has_trimmed.take() || is_urgent) {
+            self.for_logs(dir, Log::has_trimmed_segments, |log, _| log.delete_trimmed(now));
+        }
         if due(&mut schedule.flush, config.flush_check_ms) {
             self.for_each_log(dir, |log, _| log.flush_if_due(now).map(drop));
         }
@@ -88,21 +100,25 @@ impl LogManager {
                 Ok(())
             });
         }
+        // Whatever fills the disk would take the block of each replaced checkpoint, until the reserve is gone.
+        let may_checkpoint = level < Level::Exhausted;
         for (is_due, name) in [
             (due(&mut schedule.recovery_point, config.recovery_point_ms), checkpoints::RECOVERY_POINT),
             (due(&mut schedule.log_start, config.log_start_ms), checkpoints::LOG_START),
         ] {
-            if is_due && dir.is_online() {
+            if is_due && may_checkpoint && dir.is_online() {
                 let _ = self.write_checkpoint(dir, name);
             }
         }
-        if due(&mut schedule.high_watermark, config.high_watermark_ms) && dir.is_online() {
+        if due(&mut schedule.high_watermark, config.high_watermark_ms) && may_checkpoint && dir.is_online() {
             self.checkpoint_high_watermarks(dir);
         }
+        // Readers keep deleted files open, so nothing depends on the delay.
+        let removed_until = if is_short { Timestamp(i64::MAX) } else { now };
         if has_chores || dir.disk().has_chores.is_set() {
-            self.remove_deleted_segments(dir, now);
+            self.remove_deleted_segments(dir, removed_until);
         }
-        self.remove_deleted_logs(directory, now);
+        self.remove_deleted_logs(directory, removed_until);
     }
 
     /// Makes the log start offsets of a directory survive a crash, if any has risen. Blocks on the disk.
@@ -117,9 +133,14 @@ impl LogManager {
                 Err(error) => self.handle_error(&at, &hosted, &error),
             }
         }
-        if !risen.is_empty() && self.write_checkpoint(dir, checkpoints::LOG_START).is_ok() {
+        if risen.is_empty() {
+            return;
+        }
+        if self.write_checkpoint(dir, checkpoints::LOG_START).is_ok() {
             risen.into_iter().for_each(|(log, prepared)| log.set_stored_start(prepared));
             self.starts_version.fetch_add(1, Ordering::AcqRel);
+        } else {
+            dir.disk().has_new_starts.set();
         }
     }
 
@@ -165,8 +186,10 @@ impl LogManager {
                 let _ = self.write_checkpoint(dir, checkpoints::HIGH_WATERMARK);
             }
         } else if let Some(directory) = self.directory(dir)
-            && dir.watch(directory.checkpoints.try_writing()).is_err()
+            && let Err(error) = directory.checkpoints.try_writing()
+            && !host::fs::is_out_of_space(&error)
         {
+            dir.fail(error);
             self.take_logs_offline(dir);
         }
     }

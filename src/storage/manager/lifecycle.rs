@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 use model::{BrokerEpoch, Offset, TopicPartition};
 
 use super::{CreateError, Directory, Hosted, LogManager, Unopened, names};
-use crate::checkpoints::{self, Offsets};
+use crate::checkpoints::{self, CheckpointError, Offsets};
 use crate::dirs::{self, LogDir};
 use crate::log::{Log, OpenError, StorageError};
 
@@ -88,20 +88,22 @@ impl LogManager {
     }
 
     /// Returns true if the directory needs recovery at the next startup. That is the case if a log is corrupt (and so
-    /// was not flushed), or if a log could not be opened after an unclean shutdown.
+    /// was not flushed), or if a log could not be opened after an unclean shutdown or for lack of room.
     fn needs_recovery(&self, directory: &Directory) -> bool {
         let is_here = |dir: &Arc<LogDir>| Arc::ptr_eq(dir, &directory.dir);
         let has_unopened = self.unopened.lock().values().any(|unopened| is_here(&unopened.dir));
         let mut logs = self.all_hosted().into_iter().chain(self.all_future_logs());
         let has_corrupt = logs.any(|(_, hosted)| is_here(&hosted.dir) && hosted.log.is_corrupt());
-        has_corrupt || (has_unopened && directory.clean.is_none())
+        let awaits_room = self.unopened.lock().values().any(|it| is_here(&it.dir) && it.awaited.is_some());
+        has_corrupt || awaits_room || (has_unopened && directory.clean.is_none())
     }
 
     pub(super) fn write_checkpoints(&self, dir: &Arc<LogDir>) -> bool {
         checkpoints::ALL.into_iter().all(|name| self.write_checkpoint(dir, name).is_ok())
     }
 
-    /// Writes one checkpoint file of a directory. If the write fails, the directory goes offline.
+    /// Writes one checkpoint file of a directory. If the write fails, the directory goes offline. If it only finds
+    /// no space, the old file stays, and the write is tried again later.
     pub(super) fn write_checkpoint(&self, dir: &Arc<LogDir>, name: &'static str) -> Result<(), ()> {
         let Some(directory) = self.directory(dir) else { return Ok(()) };
         let offsets = |on_disk: &Offsets| -> Offsets {
@@ -113,7 +115,12 @@ impl LogManager {
             offsets.extend(here.filter_map(|(at, hosted)| Some((at.clone(), point(&hosted.log, name)?))));
             offsets
         };
-        dir.watch(directory.checkpoints.write(name, offsets)).map_err(|_| self.take_logs_offline(dir))
+        let written = directory.checkpoints.write(name, offsets);
+        if matches!(&written, Err(CheckpointError::Io(error)) if host::fs::is_out_of_space(error)) {
+            directory.checkpoints_stale.store(true, Ordering::Release);
+            return Err(());
+        }
+        dir.watch(written).map_err(|_| self.take_logs_offline(dir))
     }
 
     pub(super) fn directory(&self, dir: &Arc<LogDir>) -> Option<&Directory> {

@@ -10,6 +10,7 @@ use host::troubles::Trouble;
 use model::{CLUSTER_METADATA, DirectoryId, Offset, Timestamp, TopicId, TopicName, TopicPartition};
 
 use super::names::{self, DirKind};
+use super::space::AwaitedRecovery;
 use super::{Deleted, Directory, Hosted, LogManager, Unopened};
 use crate::checkpoints::{self, Offsets};
 use crate::dirs;
@@ -113,14 +114,17 @@ impl LogManager {
                 strays.fetch_add(1, Ordering::Relaxed);
                 return mark_stray(&job).map_or_else(|error| Self::fail_dir(&job, &error), |()| Ok(None));
             }
-            match id.and_then(|id| open(&job, config_of(&job.at.topic), id, in_sync_elsewhere.contains(&job.at), now)) {
+            let options = open_options(&job, config_of(&job.at.topic), id.as_ref().ok().copied().flatten());
+            // This holds only now, so a log that has to wait for room is opened without it.
+            let is_in_sync_elsewhere = in_sync_elsewhere.contains(&job.at);
+            match id.and_then(|_| Log::open(OpenOptions { is_in_sync_elsewhere, ..options.clone() }, now)) {
                 Ok(log) => {
                     let hosted = Hosted { log: log.into(), dir: job.directory.dir.clone() };
                     Ok(Some((job.at, job.is_future, hosted)))
                 }
                 Err(OpenError::Io(error)) => Self::fail_dir(&job, &error),
                 Err(error) => {
-                    self.leave_unopened(job, &error);
+                    self.leave_unopened(job, options, &error);
                     Ok(None)
                 }
             }
@@ -226,11 +230,20 @@ impl LogManager {
 
     /// Keeps the files of a log that cannot be opened, and leaves its partition offline. The other logs of the
     /// directory are not affected. A future log that cannot be opened is deleted instead, since it is only a copy.
-    fn leave_unopened(&self, Job { directory, at, is_future, path, .. }: Job<'_>, error: &OpenError) {
+    fn leave_unopened(
+        &self,
+        Job { directory, at, is_future, path, .. }: Job<'_>,
+        options: OpenOptions,
+        error: &OpenError,
+    ) {
         let dir = directory.dir.clone();
         if !is_future {
             tracing::error!(partition = %at, %error, "the partition's log cannot be opened; the partition is offline");
-            let unopened = Unopened { path, dir, _trouble: Trouble::Log.hold(&at, error) };
+            let awaited = match error {
+                OpenError::NoRoom(refused) => Some(AwaitedRecovery { refused: refused.clone(), options }),
+                _ => None,
+            };
+            let unopened = Unopened { path, dir, awaited, _trouble: Trouble::Log.hold(&at, error) };
             self.unopened.lock().insert(at, unopened);
             return;
         }
@@ -303,28 +316,21 @@ impl CheckpointOffsets {
     }
 }
 
-fn open(
-    job: &Job<'_>,
-    config: LogConfig,
-    topic_id: Option<TopicId>,
-    is_in_sync_elsewhere: bool,
-    now: Timestamp,
-) -> Result<Log, OpenError> {
+fn open_options(job: &Job<'_>, config: LogConfig, topic_id: Option<TopicId>) -> OpenOptions {
     let offset_in = |offsets: &Offsets| offsets.get(&job.at).copied().unwrap_or(Offset(0));
-    let options = OpenOptions {
+    OpenOptions {
         dir: job.path.clone(),
         topic_id,
         config,
         clean: job.directory.clean.is_some(),
-        is_in_sync_elsewhere,
+        is_in_sync_elsewhere: false,
         recovery_point: offset_in(&job.offsets.recovery),
         log_start: offset_in(&job.offsets.start),
         high_watermark: offset_in(&job.offsets.high_watermark),
         cleaner_checkpoint: job.offsets.cleaned.get(&job.at).copied(),
         checkpoints: Some((job.directory.checkpoints.clone(), job.at.clone())),
         disk: job.directory.dir.disk().clone(),
-    };
-    Log::open(options, now)
+    }
 }
 
 fn mark_stray(job: &Job<'_>) -> std::io::Result<()> {

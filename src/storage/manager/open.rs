@@ -12,6 +12,7 @@ use super::{Directory, LogManager, LogManagerConfig};
 use crate::checkpoints::DirCheckpoints;
 use crate::dirs::{self, DirLock, LockError, LogDir};
 use crate::meta_properties::{MetaProperties, MetaPropertiesError};
+use crate::space::Volume;
 
 /// Why the log directories cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -64,9 +65,13 @@ impl LogManager {
     /// Locks the log directories and checks their `meta.properties`. Formats a new directory with the cluster id of the
     /// others. A directory with an I/O error is offline from the start. Call [`LogManager::load`] next.
     pub fn open(config: LogManagerConfig, now: Timestamp) -> Result<Self, LogManagerError> {
+        let created: Vec<_> = config.log_dirs.iter().map(host::fs::create_dir_all_durably).collect();
+        // Before the first write, which may need the reserve.
+        let volumes = volumes(&config);
         let mut locked: Vec<Result<LockedDir, (PathBuf, io::Error)>> = Vec::new();
-        for path in &config.log_dirs {
-            locked.push(match lock_dir(path) {
+        for (path, created) in config.log_dirs.iter().zip(created) {
+            let created = created.map_err(|error| LockError::Io(error).into());
+            locked.push(match created.and_then(|()| lock_dir(path)) {
                 Ok(one) => Ok(one),
                 Err(LogManagerError::Lock(LockError::Io(error))) => Err((path.clone(), error)),
                 Err(LogManagerError::MetaProperties(_, MetaPropertiesError::Io(error))) => Err((path.clone(), error)),
@@ -82,7 +87,7 @@ impl LogManager {
             });
         };
         let directories = locked.into_iter().map(|one| match one {
-            Ok(one) => directory(one, &config, &cluster_id, now),
+            Ok(one) => directory(one, &volumes, &config, &cluster_id, now),
             Err((path, error)) => Ok(offline(path, &error, Schedule::new(&config, now))),
         });
         let dirs = directories.collect::<Result<Vec<_>, LogManagerError>>()?;
@@ -95,6 +100,7 @@ impl LogManager {
             config,
             cluster_id,
             dirs,
+            volumes,
             logs: RwLock::default(),
             future_logs: RwLock::default(),
             preferred_dirs: Mutex::default(),
@@ -103,12 +109,22 @@ impl LogManager {
             unopened: Mutex::default(),
             in_sync_elsewhere: Mutex::default(),
             starts_version: 0.into(),
+            waiting_compactions: Mutex::default(),
         })
     }
 }
 
+fn volumes(config: &LogManagerConfig) -> Vec<Arc<Volume>> {
+    let mut dirs = config.log_dirs.clone();
+    if let Some(metadata_dir) = &config.metadata_dir
+        && !dirs.contains(metadata_dir)
+    {
+        dirs.push(metadata_dir.clone());
+    }
+    Volume::of_dirs(&dirs, config.space)
+}
+
 fn lock_dir(path: &Path) -> Result<LockedDir, LogManagerError> {
-    host::fs::create_dir_all_durably(path).map_err(LockError::Io)?;
     let lock = DirLock::acquire(path)?;
     let meta = MetaProperties::read(path).map_err(|e| LogManagerError::MetaProperties(path.to_owned(), e))?;
     Ok(LockedDir { path: path.to_owned(), lock, meta })
@@ -146,13 +162,15 @@ fn common_cluster_id<'a>(
 
 fn directory(
     locked: LockedDir,
+    volumes: &[Arc<Volume>],
     config: &LogManagerConfig,
     cluster: &ClusterId,
     now: Timestamp,
 ) -> Result<Directory, LogManagerError> {
     let stored_id = locked.meta.as_ref().and_then(|meta| meta.directory_id);
     let id = stored_id.unwrap_or_else(host::random::uuid);
-    let dir = LogDir::new(locked.path.clone(), id);
+    let volume = volumes.iter().find(|volume| volume.dirs().any(|dir| dir == locked.path));
+    let dir = LogDir::new(locked.path.clone(), id, volume.cloned().unwrap_or_default());
     if stored_id.is_none() {
         let meta = MetaProperties { cluster_id: cluster.clone(), node_id: config.node_id, directory_id: Some(id) };
         if dir.watch(meta.write(&locked.path, now)).is_ok() {
@@ -168,7 +186,7 @@ fn directory(
 }
 
 fn offline(path: PathBuf, error: &io::Error, schedule: Schedule) -> Directory {
-    let dir = LogDir::new(path, DirectoryId::ZERO);
+    let dir = LogDir::new(path, DirectoryId::ZERO, Arc::default());
     dir.fail(error);
     let dir: Arc<LogDir> = dir;
     let (loaded, changed, checkpoints_stale) = Default::default();

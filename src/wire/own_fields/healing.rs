@@ -147,7 +147,7 @@ schema! {
     message BrokerState versions 0-0, flexible 0+ {
         /// The replicas whose partitions have no leader.
         leaderless: Vec<LogExtent>, 0+;
-        /// The usable space of the emptiest log directory, or -1.
+        /// The usable space of the emptiest log directory, or -1. It is 0 if all are short of space.
         usable_bytes: i64, 0+;
         /// The replication factors that the broker's configuration gives the internal topics.
         internal_topics: Vec<WantedReplicas>, 0+;

@@ -34,6 +34,9 @@ impl Handle<FetchRequest> for Node {
         // because an incremental request lists only some of the partitions. Keep an authorized follower's fetch on the
         // network thread: otherwise it could queue behind other expensive requests and delay acks=all writes.
         let is_follower = replica_of(&request) >= 0 && self.security.may_replicate(context);
+        if is_follower {
+            self.replicas.partitions.room.note_fetch(NodeId(replica_of(&request)), &request.unknown_tagged_fields);
+        }
         let is_long = !is_follower && self.fetches.sessions.size_of(request.session_id) > LONG_REQUEST_ENTRIES;
         if !is_long {
             return self.fetch(context, request);

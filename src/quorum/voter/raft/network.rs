@@ -157,7 +157,8 @@ fn snapshot_file(
     if snapshot.id().end.0 == 0 {
         return Ok(None);
     }
-    let path = metadata_state_machine::write_snapshot(state_machine, snapshot, clock::now())?;
+    let occasion = metadata_state_machine::Occasion::Needed;
+    let path = metadata_state_machine::write_snapshot(state_machine, snapshot, occasion, clock::now())?;
     host::fs::File::open_read(path).map(Some)
 }
 

@@ -12,6 +12,7 @@ use crate::partition::Partition;
 use crate::purgatory::{DelayedFetch, FetchIsolation};
 use crate::read::{Pending, Read, ReadFailure, Records, Wanted, local};
 use crate::replica_selector::ReplicaSelector;
+use crate::room::Treatment;
 
 /// The size of a response whose records are copied to memory. Its first batch may be larger.
 const COPIED_BYTES: usize = 4 << 20;
@@ -122,8 +123,13 @@ impl ReplicaManager {
             Err(error) => return Err(self.reads.failure(partition, &error)),
         }
         let (from, own_max) = (requested.fetch_offset, requested.max_bytes.max(0) as usize);
+        let treatment = match params.reader {
+            Reader::Follower(follower, _) => self.partitions.room.treatment(partition, follower),
+            Reader::Consumer { .. } | Reader::Repairer => Treatment::default(),
+        };
         let wanted = Wanted {
-            offsets: from..end,
+            // An empty read still checks the offset.
+            offsets: if treatment.is_paused { from..from.min(end) } else { from..end },
             size: ReadSize { max_bytes: max_bytes.min(own_max), min_bytes: params.min_bytes, min_one_batch },
             with_aborted: params.committed_only,
             purpose: params.reader.purpose(),
@@ -148,6 +154,7 @@ impl ReplicaManager {
                 broker_epoch,
                 fetch_offset: requested.fetch_offset,
                 log_start: requested.log_start,
+                is_spared: treatment.is_spared,
             };
             // No epoch vouches for records below the log start. Such a follower joins the ISR when it has dropped them.
             let has_only_deleted = fetch.fetch_offset == log_start && (0..log_start.0).contains(&fetch.log_start.0);

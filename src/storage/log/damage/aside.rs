@@ -14,6 +14,7 @@ use crate::log::error::{corrupt, unless_corrupt};
 use crate::log::files::{self, LOG, PartitionDir};
 use crate::log::segment::Segment;
 use crate::log::{Log, StorageError};
+use crate::space::Work;
 
 const SUFFIX: &str = ".aside";
 const UNREADABLE: &str = ".unreadable";
@@ -80,7 +81,7 @@ impl Damage {
         self.note(dir, aside)
     }
 
-    /// Keeps bytes of a segment that is about to be truncated, unless the disk has no room for them.
+    /// Keeps bytes of a segment that is about to be truncated. Without room for them, the truncation has to wait.
     pub(in crate::log) fn copy_aside(
         &self,
         dir: &PartitionDir,
@@ -93,6 +94,9 @@ impl Damage {
         if aside.size == 0 {
             return Ok(());
         }
+        let check_room = || dir.disk.volume.check_room(Work::Recovery, 0, aside.size);
+        check_room()?;
+        dir.disk.volume.charge(aside.size);
         let copy = || {
             let to = File::create_new(dir.path(&aside.name))?;
             for at in (0..aside.size).step_by(STEP_BYTES as usize) {
@@ -103,9 +107,10 @@ impl Damage {
             to.sync_data()
         };
         match copy() {
-            Err(error) if matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded) => {
-                tracing::warn!(path = %segment.path(LOG).display(), %error, "the removed bytes cannot be set aside");
-                files::remove_if_there(&dir.path(&aside.name)).map(drop)
+            Err(error) if host::fs::is_out_of_space(&error) => {
+                files::remove_if_there(&dir.path(&aside.name))?;
+                check_room()?;
+                Err(error)
             }
             Err(error) if host::fs::is_unreadable(&error) => {
                 files::remove_if_there(&dir.path(&aside.name))?;

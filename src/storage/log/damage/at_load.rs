@@ -21,6 +21,7 @@ use crate::log::files::{PartitionDir, SWAP};
 use crate::log::rebuild::starts_with_old_message;
 use crate::log::recovery::{Candidate, LogLoader, Unsound};
 use crate::log::segment::Segment;
+use crate::space::Work;
 
 /// A power cut leaves zeros up to a multiple of this many bytes.
 const SECTOR: u64 = 512;
@@ -216,7 +217,7 @@ impl LogLoader<'_> {
             candidates.drain(at + 1..).rev().try_for_each(|(later, _)| self.drop_segment(&later))?;
         }
         tracing::error!(dir = %self.options.dir.display(), base = %old.base, "a segment is damaged; keeping its good batches");
-        let mut rewrite = Rewrite::new(&survey, self.partition_dir, &self.options.config, self.now)?;
+        let mut rewrite = Rewrite::new(&survey, self.partition_dir, Work::Recovery, &self.options.config, self.now)?;
         while rewrite.step(&mut survey)? > 0 {}
         let gap = end.map(|end| survey.walk.next..end).filter(|gap| !self.damage.gaps.lock().explains(gap));
         // Above the recovery point, an intact end may still lack its last batches after a power cut.

@@ -15,6 +15,7 @@ use crate::log::output::{MAX_POSITION, Output};
 use crate::log::rebuild::advance;
 use crate::log::segment::Segment;
 use crate::log::{CleanError, Log};
+use crate::space::Work;
 
 /// A segment in the making. Dropping it leaves the hole as it is.
 pub struct Filling {
@@ -57,7 +58,7 @@ impl Log {
         let empty = self.split_hole(&mut writer, from, now)?;
         let snapshot = writer.snapshots.between(Offset::NONE, from).last();
         let interval = self.config().index_interval_bytes;
-        let output = Output::begin(&self.partition_dir, offsets.start, interval, MAX_POSITION, now)?;
+        let output = Output::begin(&self.partition_dir, Work::Copy, offsets.start, interval, MAX_POSITION, now)?;
         drop(writer);
         let aborted = AbortedCheck::new(self.transactions_before(from, snapshot)?, true, &[]);
         let (log, other_epochs) = (self.clone(), Vec::new());

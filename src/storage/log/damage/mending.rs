@@ -19,6 +19,7 @@ use crate::log::files::PartitionDir;
 use crate::log::output::{MAX_POSITION, Output};
 use crate::log::segment::Segment;
 use crate::log::{CleanError, Log, LogConfig, StorageError};
+use crate::space::Work;
 
 const SNAPSHOT: &str = "producer snapshot";
 
@@ -155,7 +156,8 @@ impl Mending {
         }
         if self.check.is_sealed {
             let no_cleaning = NoCleaning::take(log)?;
-            self.rewrite = Some((Rewrite::new(survey, &log.partition_dir, &log.config(), self.now)?, no_cleaning));
+            let rewrite = Rewrite::new(survey, &log.partition_dir, Work::Copy, &log.config(), self.now)?;
+            self.rewrite = Some((rewrite, no_cleaning));
         } else {
             log.seal_damaged(segment, self.now)?;
             self.check = log.begin_check(segment.base, Source::PageCache)?;
@@ -221,11 +223,17 @@ impl Rewrite {
     pub(super) fn new(
         survey: &Survey,
         dir: &Arc<PartitionDir>,
+        work: Work,
         config: &LogConfig,
         now: Timestamp,
     ) -> io::Result<Self> {
         dir.disk.read_errors.check()?;
-        let output = Output::begin(dir, survey.segment.base, config.index_interval_bytes, MAX_POSITION, now)?;
+        let copied = survey.parts.iter().map(|part| match part {
+            Part::Intact(bytes) | Part::Mendable(bytes, ..) => bytes.end - bytes.start,
+            Part::Garbage(..) => 0,
+        });
+        dir.disk.volume.check_room(work, 0, copied.sum())?;
+        let output = Output::begin(dir, work, survey.segment.base, config.index_interval_bytes, MAX_POSITION, now)?;
         Ok(Self { output, left: survey.parts.iter().cloned().collect(), next: survey.segment.base })
     }
 

@@ -1,0 +1,182 @@
+//! What a leader does about replicas whose disks are short of space. `storage::space` has the rule for one disk.
+//!
+//! | in-sync replicas with room for the topic | the leader |
+//! |---|---|
+//! | at least `min.insync.replicas` | goes on without the followers that have none, or hands over if it has none itself |
+//! | fewer | refuses clients and keeps its ISR, so that the high watermark reaches the end and records can be deleted |
+//!
+//! A follower that reports nothing, such as Apache Kafka, counts as having room.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use arc_swap::ArcSwap;
+use metadata::Partition as PartitionRegistration;
+use model::{DirectoryId, NodeId, TopicName};
+use storage::manager::LogManager;
+use storage::space::{Shortage, Writer};
+use wire::own_fields::{self, ShortDirectories, ShortDirectory, TaggedFields};
+
+use crate::metadata_cache::MetadataCache;
+use crate::partition::Partition;
+
+/// The directories of one broker that are short of space.
+type Shortages = BTreeMap<DirectoryId, Shortage>;
+
+/// The space on the disks of this broker's followers.
+pub struct Room {
+    metadata: Arc<MetadataCache>,
+    /// Empty on all but a bad day, and then nothing else is looked at.
+    followers: ArcSwap<BTreeMap<NodeId, Shortages>>,
+}
+
+/// Records are refused because of the disk of this broker.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("the disk of broker {0} is full; writes go on when space is freed (see `ottla cluster health`)")]
+pub struct DiskFull(pub NodeId);
+
+/// How a leader treats a follower.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Treatment {
+    /// It stays out of the ISR.
+    pub is_spared: bool,
+    /// It gets no records, which it could not append.
+    pub is_paused: bool,
+}
+
+impl Room {
+    pub(crate) fn new(metadata: Arc<MetadataCache>) -> Self {
+        Self { metadata, followers: ArcSwap::default() }
+    }
+
+    /// Takes the tagged fields of a Fetch request from an authorized follower.
+    pub fn note_fetch(&self, follower: NodeId, fields: &TaggedFields) {
+        let reported = own_fields::get(fields).map(shortages);
+        if self.followers.load().get(&follower) == reported.as_ref() {
+            return;
+        }
+        let published = self.metadata.published();
+        self.followers.rcu(|before| {
+            let mut followers = BTreeMap::clone(before);
+            match &reported {
+                Some(reported) => followers.insert(follower, reported.clone()),
+                None => followers.remove(&follower),
+            };
+            followers.retain(|id, _| published.image.brokers.contains_key(id));
+            followers
+        });
+    }
+
+    /// Decides whether this leader takes the records of a client or a mirror.
+    pub fn admit(&self, partition: &Partition, writer: Writer) -> Result<(), DiskFull> {
+        if !partition.has_room_for(writer) {
+            return Err(DiskFull(self.metadata.id()));
+        }
+        if self.followers.load().is_empty() {
+            return Ok(());
+        }
+        match self.look(partition, |replicas| replicas.blocker(writer)).flatten() {
+            Some(follower) => Err(DiskFull(follower)),
+            None => Ok(()),
+        }
+    }
+
+    pub(crate) fn treatment(&self, partition: &Partition, follower: NodeId) -> Treatment {
+        if !self.followers.load().contains_key(&follower) {
+            return Treatment::default();
+        }
+        self.look(partition, |replicas| replicas.treatment(follower)).unwrap_or_default()
+    }
+
+    /// Returns true if this leader has no room for clients, and enough followers have plenty. With less than plenty, the
+    /// leadership would go round the disks that fill up together.
+    pub(crate) fn wants_successor(&self, partition: &Partition) -> bool {
+        partition.is_leader()
+            && !partition.has_room_for(Writer::Client)
+            && self.look(partition, |replicas| replicas.ample_followers() >= replicas.min_isr()) == Some(true)
+    }
+
+    fn look<T>(&self, partition: &Partition, look: impl FnOnce(&Replicas<'_>) -> T) -> Option<T> {
+        let published = self.metadata.published();
+        let registered = published.image.topic_by_id(partition.topic_id)?.partitions.get(&partition.id.partition)?;
+        Some(look(&Replicas { me: self.metadata.id(), partition, registered, followers: &self.followers.load() }))
+    }
+}
+
+/// The replicas of a partition that this broker leads.
+struct Replicas<'a> {
+    me: NodeId,
+    partition: &'a Partition,
+    registered: &'a PartitionRegistration,
+    followers: &'a BTreeMap<NodeId, Shortages>,
+}
+
+impl Replicas<'_> {
+    /// Returns an in-sync replica without room, if too few others have some.
+    fn blocker(&self, writer: Writer) -> Option<NodeId> {
+        if self.have_enough_room(writer) {
+            return None;
+        }
+        self.registered.isr.iter().copied().find(|id| !self.has_room(*id, writer))
+    }
+
+    fn treatment(&self, follower: NodeId) -> Treatment {
+        let writer = if self.registered.isr.contains(&follower) { Writer::InSyncFollower } else { Writer::Follower };
+        Treatment {
+            is_spared: !self.has_room(follower, Writer::Follower) && self.have_enough_room(Writer::Client),
+            is_paused: !self.has_room(follower, writer),
+        }
+    }
+
+    fn have_enough_room(&self, writer: Writer) -> bool {
+        self.registered.isr.iter().filter(|id| self.has_room(**id, writer)).count() >= self.min_isr()
+    }
+
+    fn ample_followers(&self) -> usize {
+        self.registered.isr.iter().filter(|id| **id != self.me && self.shortage(**id).is_none()).count()
+    }
+
+    fn min_isr(&self) -> usize {
+        self.partition.min_insync_replicas().min(self.registered.replicas.len()).max(1)
+    }
+
+    fn has_room(&self, replica: NodeId, writer: Writer) -> bool {
+        if replica == self.me {
+            return self.partition.has_room_for(writer);
+        }
+        self.shortage(replica).is_none_or(|shortage| shortage.admits(writer, &self.partition.id.topic))
+    }
+
+    fn shortage(&self, follower: NodeId) -> Option<&Shortage> {
+        let shortages = self.followers.get(&follower)?;
+        let unknown = [DirectoryId::UNASSIGNED_DIR, DirectoryId::LOST_DIR, DirectoryId::MIGRATING_DIR];
+        match self.registered.directory(follower) {
+            Some(directory) if !unknown.contains(&directory) => shortages.get(&directory),
+            _ => shortages.values().max_by_key(|shortage| shortage.level),
+        }
+    }
+}
+
+/// Returns the tagged fields for this broker's Fetch requests.
+pub(crate) fn fetch_fields(logs: &LogManager) -> TaggedFields {
+    let mut directories = Vec::new();
+    for dir in logs.dirs().filter(|dir| dir.disk().volume.is_short()) {
+        let Shortage { level, fastest } = dir.disk().volume.shortage();
+        let fastest = fastest.iter().map(ToString::to_string).collect();
+        directories.push(ShortDirectory { id: dir.id(), level: level as i8, fastest, ..Default::default() });
+    }
+    if directories.is_empty() {
+        return TaggedFields::new();
+    }
+    own_fields::with(&ShortDirectories { directories, ..Default::default() })
+}
+
+fn shortages(reported: ShortDirectories) -> Shortages {
+    let mut shortages = Shortages::new();
+    for directory in reported.directories {
+        let level = storage::space::Level::from_number(directory.level);
+        let fastest = directory.fastest.iter().map(|name| TopicName::from(name.as_str())).collect();
+        shortages.insert(directory.id, Shortage { level, fastest });
+    }
+    shortages
+}

@@ -1,0 +1,245 @@
+//! The space on the file systems of a node. Whoever writes more than a few bytes asks its [`Volume`] first.
+//!
+//! `rule` decides, `watch` measures twice a second and keeps the reserve file, and `report` tells the operator. Between
+//! two measurements, a volume counts what the node writes.
+
+mod forecast;
+mod growth;
+mod report;
+mod rule;
+#[cfg(test)]
+mod tests;
+mod watch;
+
+use std::collections::BTreeSet;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::time::Duration;
+
+use arc_swap::ArcSwap;
+use host::fs::Reserve;
+use host::sync::Mutex;
+use model::{InternalTopic, TopicName};
+
+pub use growth::GrowingTopic;
+pub use report::NoRoom;
+pub(crate) use rule::BYTES_PER_LOG;
+use rule::Marks;
+pub use rule::{Level, TopicKind, Work, Writer};
+pub(crate) use watch::LogSizes;
+
+/// The name of the reserve file in each directory. Apache Kafka ignores it.
+pub const RESERVE_FILE: &str = "ottla-reserve";
+
+/// Stands for a size that is not known. Sums of a few such values do not overflow.
+const UNLIMITED: i64 = 1 << 59;
+
+/// The settings for all file systems of a node. `None` lets the node choose.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct SpaceConfig {
+    /// `ottla.disk.min.free.bytes`.
+    pub min_free_bytes: Option<u64>,
+    /// `ottla.disk.reserve.bytes`.
+    pub reserve_bytes: Option<u64>,
+}
+
+/// A file system with some of the node's directories. The default has room for everything.
+#[derive(Debug)]
+pub struct Volume {
+    config: SpaceConfig,
+    /// One for each directory.
+    reserves: Vec<Arc<Reserve>>,
+    /// All bytes that were charged.
+    written: AtomicU64,
+    /// The level is `Ample` while `written` is below this.
+    ample_until: AtomicU64,
+    max_segment_bytes: AtomicU64,
+    status: ArcSwap<Status>,
+    watch: Mutex<watch::Watch>,
+}
+
+/// The last measurement of a [`Volume`].
+#[derive(Clone, Debug, Default)]
+pub struct Status {
+    /// Who may write.
+    pub shortage: Shortage,
+    /// The time until producers are refused; `None` if that is not in sight.
+    pub full_in: Option<Duration>,
+    /// The topics that have grown most, the fastest first.
+    pub growing: Vec<GrowingTopic>,
+    /// The bytes in the reserve files.
+    pub reserve_bytes: u64,
+    capacity: u64,
+    log_bytes: u64,
+    balance: i64,
+    marks: Marks,
+    /// `Volume::written` before the measurement.
+    written: u64,
+}
+
+/// All that decides who may append on a file system. Followers send it to their leaders.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Shortage {
+    /// How short the space is.
+    pub level: Level,
+    /// The topics that stop first.
+    pub fastest: BTreeSet<TopicName>,
+}
+
+impl Shortage {
+    /// Returns true if a writer may append to a topic.
+    pub fn admits(&self, writer: Writer, topic: &TopicName) -> bool {
+        self.level.admits(writer, TopicKind::of(topic, self.fastest.contains(topic)))
+    }
+
+    fn first_refusing_level(&self) -> Level {
+        if self.fastest.is_empty() { Level::Full } else { Level::Tight }
+    }
+}
+
+impl TopicKind {
+    pub(crate) fn of(topic: &TopicName, is_fastest: bool) -> Self {
+        if InternalTopic::named_or_schemas(topic).is_some() {
+            Self::Internal
+        } else if is_fastest {
+            Self::Fastest
+        } else {
+            Self::Ordinary
+        }
+    }
+}
+
+impl Default for Volume {
+    fn default() -> Self {
+        Self {
+            config: SpaceConfig::default(),
+            reserves: Vec::new(),
+            written: AtomicU64::new(0),
+            ample_until: AtomicU64::new(u64::MAX),
+            max_segment_bytes: AtomicU64::new(u64::MAX),
+            status: ArcSwap::from_pointee(Status { balance: UNLIMITED, ..Status::default() }),
+            watch: Mutex::default(),
+        }
+    }
+}
+
+impl Volume {
+    /// Returns the node's directories on this file system.
+    pub fn dirs(&self) -> impl Iterator<Item = &Path> {
+        self.reserves.iter().map(|reserve| reserve.dir())
+    }
+
+    /// Returns the last measurement.
+    pub fn status(&self) -> Arc<Status> {
+        self.status.load_full()
+    }
+
+    /// Returns true if the level is not [`Level::Ample`]. Takes no lock.
+    pub fn is_short(&self) -> bool {
+        self.written.load(Relaxed) >= self.ample_until.load(Relaxed) || self.has_run_out()
+    }
+
+    /// Returns the level at this moment.
+    pub fn level(&self) -> Level {
+        if !self.is_short() {
+            return Level::Ample;
+        }
+        let status = self.status.load();
+        status.marks.level(self.balance_after(&status), status.shortage.level)
+    }
+
+    /// Returns the shortage at this moment.
+    pub fn shortage(&self) -> Shortage {
+        Shortage { level: self.level(), fastest: self.status.load().shortage.fastest.clone() }
+    }
+
+    /// Returns true if a writer may append to a topic.
+    pub fn admits(&self, writer: Writer, topic: &TopicName) -> bool {
+        if !self.is_short() {
+            return true;
+        }
+        let status = self.status.load();
+        // In a flood, any topic may have become the fastest. All wait for the next measurement.
+        let is_flood = writer == Writer::Client && self.written_after(&status) > status.marks.step;
+        let is_fastest = is_flood || status.shortage.fastest.contains(topic);
+        self.level().admits(writer, TopicKind::of(topic, is_fastest))
+    }
+
+    /// Asks whether work that has written `done` bytes has room for `left` more. Nothing is set aside for it, so long
+    /// work asks again before each write.
+    pub fn check_room(&self, work: Work, done: u64, left: u64) -> Result<(), NoRoom> {
+        let status = self.status.load();
+        let needed = status.marks.needed_for(work, signed(done), signed(left));
+        let balance = self.balance_after(&status);
+        if left == 0 || balance >= needed {
+            return Ok(());
+        }
+        let dir = self.dirs().next().map(PathBuf::from).unwrap_or_default();
+        // Work that gives up removes what it has written, and begins anew.
+        Err(NoRoom { dir, work, size: done.saturating_add(left), lacking: needed.abs_diff(balance) })
+    }
+
+    /// Returns true if work that was refused would be admitted now.
+    pub fn has_room_for(&self, refused: &NoRoom) -> bool {
+        self.check_room(refused.work, 0, refused.size).is_ok()
+    }
+
+    /// Returns the size of the file system in bytes; 0 if it is not known.
+    pub fn capacity(&self) -> u64 {
+        self.status.load().capacity
+    }
+
+    /// Returns the bytes that are free at this moment.
+    pub fn free_bytes(&self) -> u64 {
+        self.balance_after(&self.status.load()).max(0).unsigned_abs()
+    }
+
+    /// Returns the bytes that must be freed before the level is [`Level::Ample`].
+    pub fn lacking_bytes(&self) -> u64 {
+        if !self.is_short() {
+            return 0;
+        }
+        let status = self.status.load();
+        status.marks.end_of(Level::Low).abs_diff(self.balance_after(&status))
+    }
+
+    /// Counts bytes that were written.
+    pub(crate) fn charge(&self, bytes: u64) {
+        self.written.fetch_add(bytes, Relaxed);
+    }
+
+    /// Returns the size at which a segment ends for want of space.
+    pub(crate) fn max_segment_bytes(&self) -> u64 {
+        self.max_segment_bytes.load(Relaxed)
+    }
+
+    fn has_run_out(&self) -> bool {
+        self.reserves.iter().any(|reserve| reserve.has_run_out())
+    }
+
+    fn written_after(&self, status: &Status) -> i64 {
+        signed(self.written.load(Relaxed).saturating_sub(status.written))
+    }
+
+    fn balance_after(&self, status: &Status) -> i64 {
+        let balance = status.balance - self.written_after(status);
+        if self.has_run_out() { balance.min(0) } else { balance }
+    }
+}
+
+/// Asks whether the file system of `dir` has room for a metadata snapshot. Blocks on the disk.
+pub fn check_room_for_snapshot(dir: &Path, size: u64) -> io::Result<()> {
+    let Some((_, free)) = watch::capacity_and_free(dir) else { return Ok(()) };
+    let work = Work::Compaction;
+    let needed = Marks::default().needed_for(work, 0, signed(size)).unsigned_abs();
+    if free < needed {
+        return Err(NoRoom { dir: dir.to_owned(), work, size, lacking: needed - free }.into());
+    }
+    Ok(())
+}
+
+fn signed(bytes: u64) -> i64 {
+    i64::try_from(bytes).unwrap_or(UNLIMITED).min(UNLIMITED)
+}

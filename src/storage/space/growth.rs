@@ -1,0 +1,77 @@
+//! Which topics fill a file system. It does no I/O.
+//!
+//! The past fades as the logs grow, not as time passes. So a topic that is being refused stays the fastest, and a slow
+//! one takes its place only after it has used a comparable amount of space.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use model::{InternalTopic, TopicName};
+
+/// A topic with a smaller share of the growth is never singled out.
+const MIN_SHARE: f64 = 0.1;
+/// The number of topics in reports.
+const LISTED: usize = 5;
+/// Reports leave out a topic with a smaller share.
+const MIN_LISTED_SHARE: f64 = 0.01;
+
+/// A topic that fills a file system.
+#[derive(Clone, Debug, PartialEq)]
+pub struct GrowingTopic {
+    /// Its name.
+    pub name: TopicName,
+    /// The size of its logs there, in bytes.
+    pub size: u64,
+    /// Its part of the recent growth, from 0 to 1.
+    pub share: f64,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Growth {
+    topics: BTreeMap<TopicName, GrowingTopic>,
+    pub fastest: BTreeSet<TopicName>,
+}
+
+impl Growth {
+    /// Takes the sizes of all topics. The first call after a start counts all that they have as growth.
+    ///
+    /// Earlier growth counts half after each `half_life` bytes. While `is_refusing`, a topic stays among the fastest
+    /// until it shrinks.
+    pub fn update(&mut self, sizes: BTreeMap<TopicName, u64>, half_life: u64, is_refusing: bool) {
+        let earlier = std::mem::take(&mut self.topics);
+        let size_before = |name: &TopicName| earlier.get(name).map_or(0, |topic| topic.size);
+        let all_growth: u64 = sizes.iter().map(|(name, size)| size.saturating_sub(size_before(name))).sum();
+        let kept = 0.5_f64.powf(all_growth as f64 / half_life.max(1) as f64);
+        self.fastest.retain(|name| is_refusing && sizes.get(name).is_some_and(|size| *size > size_before(name) / 2));
+
+        for (name, size) in sizes {
+            let before = size_before(&name);
+            let mut share = kept * earlier.get(&name).map_or(0.0, |topic| topic.share);
+            if size > before {
+                share += (1.0 - kept) * (size - before) as f64 / all_growth as f64;
+            } else if size < before {
+                share *= size as f64 / before as f64;
+            }
+            self.topics.insert(name.clone(), GrowingTopic { name, size, share });
+        }
+
+        let highest = self.topics.values().map(|topic| topic.share).fold(0.0, f64::max);
+        for topic in self.topics.values() {
+            let is_fast = topic.share >= MIN_SHARE.max(highest / 2.0);
+            if is_fast && InternalTopic::named_or_schemas(&topic.name).is_none() {
+                self.fastest.insert(topic.name.clone());
+            }
+        }
+    }
+
+    /// Returns the topics that have grown most, with shares that are relative to the growth of all.
+    pub fn leading(&self) -> Vec<GrowingTopic> {
+        let all: f64 = self.topics.values().map(|topic| topic.share).sum();
+        let mut leading = Vec::new();
+        for topic in self.topics.values().filter(|topic| topic.share > MIN_LISTED_SHARE * all) {
+            leading.push(GrowingTopic { share: topic.share / all, ..topic.clone() });
+        }
+        leading.sort_by(|one, other| other.share.total_cmp(&one.share));
+        leading.truncate(LISTED);
+        leading
+    }
+}

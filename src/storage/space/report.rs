@@ -1,0 +1,124 @@
+//! Tells the log and health of a file system that is filling up, and says what waiting work needs.
+
+use std::fmt::{self, Write};
+use std::io;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use host::troubles::{Held, Trouble};
+
+use super::{Level, Status, Volume, Work};
+
+/// Work cannot begin or go on for lack of space. The disk has not failed.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("there is no room for {} in {}: free at least {} more", Size(*.size), .dir.display(), Size(*.lacking))]
+pub struct NoRoom {
+    pub(super) dir: PathBuf,
+    pub(super) work: Work,
+    pub(super) size: u64,
+    pub(super) lacking: u64,
+}
+
+impl NoRoom {
+    /// Returns the refusal that an error was made from, if it was.
+    pub fn within(error: &io::Error) -> Option<&Self> {
+        error.get_ref()?.downcast_ref()
+    }
+}
+
+impl From<NoRoom> for io::Error {
+    fn from(refused: NoRoom) -> Self {
+        Self::new(io::ErrorKind::StorageFull, refused)
+    }
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Reporter {
+    logged: Level,
+    full: Option<Held>,
+    filling: Option<Held>,
+}
+
+impl Reporter {
+    pub fn update(&mut self, volume: &Volume) {
+        let status = volume.status();
+        let level = status.shortage.level;
+        let dirs = || Vec::from_iter(volume.dirs().map(|dir| dir.display().to_string())).join(", ");
+        if level > self.logged {
+            tracing::warn!(dir = dirs(), "the disk is short of space: {}", describe(&status));
+        } else if level < self.logged {
+            tracing::info!(dir = dirs(), "the disk has more space again: {}", describe(&status));
+        }
+        self.logged = level;
+
+        if status.refuses_clients() {
+            self.filling = None;
+            Trouble::DiskFull.keep(&mut self.full, dirs(), describe(&status));
+            return;
+        }
+        self.full = None;
+        if level > Level::Ample || status.full_in.is_some() {
+            Trouble::DiskFilling.keep(&mut self.filling, dirs(), describe(&status));
+        } else {
+            self.filling = None;
+        }
+    }
+}
+
+impl Status {
+    /// Returns true if producers of some or all topics are refused.
+    pub fn refuses_clients(&self) -> bool {
+        self.shortage.level >= self.shortage.first_refusing_level()
+    }
+}
+
+fn describe(status: &Status) -> String {
+    let free = Size(status.balance.max(0).unsigned_abs());
+    let mut text = format!("{free} of {} are free, and topics take {}", Size(status.capacity), Size(status.log_bytes));
+    let level = status.shortage.level;
+    if status.refuses_clients() {
+        let refused = match level {
+            Level::Exhausted => "all records and offset commits".to_owned(),
+            Level::Full | Level::Critical | Level::Depleted => "all producers".to_owned(),
+            _ => {
+                let names = Vec::from_iter(status.shortage.fastest.iter().map(|name| name.as_str()));
+                format!("the producers of {}", names.join(", "))
+            }
+        };
+        let lacking = Size(status.marks.end_of(Level::Tight).abs_diff(status.balance));
+        let _ = write!(text, "; it refuses {refused}, and needs {lacking} more");
+    } else if let Some(time) = status.full_in {
+        let _ = write!(text, "; at this rate it refuses producers in {}", in_words(time));
+    } else if level > Level::Ample {
+        text += "; repairs, moves and mirrors wait";
+    }
+    for (place, topic) in status.growing.iter().enumerate() {
+        text += if place == 0 { "; it is filled by " } else { ", " };
+        let _ = write!(text, "{} ({}, {:.0} % of the growth)", topic.name, Size(topic.size), topic.share * 100.0);
+    }
+    text
+}
+
+fn in_words(time: Duration) -> String {
+    match time.as_secs() / 60 {
+        0..2 => "less than 2 minutes".to_owned(),
+        minutes @ 2..120 => format!("about {minutes} minutes"),
+        minutes => format!("about {} hours", minutes / 60),
+    }
+}
+
+/// A number of bytes for people.
+struct Size(u64);
+
+impl fmt::Display for Size {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mib = self.0 as f64 / f64::from(1 << 20);
+        if mib < 1.0 {
+            write!(f, "{} KiB", self.0.div_ceil(1024))
+        } else if mib < 1024.0 {
+            write!(f, "{mib:.1} MiB")
+        } else {
+            write!(f, "{:.1} GiB", mib / 1024.0)
+        }
+    }
+}

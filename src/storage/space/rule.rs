@@ -1,0 +1,188 @@
+//! The rule for disk space: who may still write, and which work has room. It does no I/O.
+//!
+//! Writers stop in the order in which the cluster can do without them. Clients stop before followers, because below
+//! `min.insync.replicas` the high watermark stands still, and nothing above it can be deleted.
+
+const MIB: u64 = 1 << 20;
+
+/// How short of space a file system is. Each level stops one more kind of [`Writer`].
+///
+/// The numbers are sent to other brokers.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Level {
+    /// More than five steps are free.
+    #[default]
+    Ample = 0,
+    /// At most five steps are free.
+    Low = 1,
+    /// At most four.
+    Tight = 2,
+    /// At most three.
+    Scarce = 3,
+    /// At most two, which is `ottla.disk.min.free.bytes`.
+    Full = 4,
+    /// At most one.
+    Critical = 5,
+    /// A quarter of the reserve file is used up.
+    Depleted = 6,
+    /// Half of it is. The rest is for the metadata log, deletions and restarts.
+    Exhausted = 7,
+}
+
+/// Who wants to append to a log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Writer {
+    /// A mirror.
+    Mirror,
+    /// A producer.
+    Client,
+    /// A follower outside the ISR.
+    Follower,
+    /// A follower in the ISR. Its leader removes it from there if enough others have room. If not, the leader refuses
+    /// clients, so that only transaction markers and the batches on their way are left to copy.
+    InSyncFollower,
+    /// A coordinator, with its records or transaction markers.
+    Coordinator,
+}
+
+/// What the rule knows of a topic.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TopicKind {
+    /// It is among those that have filled the disk fastest.
+    Fastest,
+    /// Any other topic of a user.
+    Ordinary,
+    /// The cluster needs it, as it does `__consumer_offsets`.
+    Internal,
+}
+
+/// Work that writes a known amount, and can wait.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Work {
+    /// A repair, a move or an added replica. It keeps what it writes, so it must stay clear of the clients' marks.
+    Copy,
+    /// A compaction or a metadata snapshot. It frees space afterwards, so it may borrow half of what is left.
+    Compaction,
+    /// A copy without which a log cannot be opened or truncated.
+    Recovery,
+    /// The files of an empty log.
+    NewLog(TopicKind),
+}
+
+impl Level {
+    const ALL: [Self; 8] = [
+        Self::Ample,
+        Self::Low,
+        Self::Tight,
+        Self::Scarce,
+        Self::Full,
+        Self::Critical,
+        Self::Depleted,
+        Self::Exhausted,
+    ];
+
+    /// Returns the level with a number. An unknown one counts as the worst.
+    pub fn from_number(number: i8) -> Self {
+        Self::ALL.into_iter().find(|level| *level as i8 == number).unwrap_or(Self::Exhausted)
+    }
+
+    /// Returns true if a writer may append at this level.
+    pub fn admits(self, writer: Writer, topic: TopicKind) -> bool {
+        let stops_at = match (writer, topic) {
+            (Writer::Client | Writer::Follower | Writer::Mirror, TopicKind::Internal) => Self::Depleted,
+            (Writer::InSyncFollower, TopicKind::Internal) | (Writer::Coordinator, _) => Self::Exhausted,
+            (Writer::Mirror, _) => Self::Low,
+            (Writer::Client, TopicKind::Fastest) => Self::Tight,
+            (Writer::Follower, TopicKind::Fastest) => Self::Scarce,
+            (Writer::Client, TopicKind::Ordinary) => Self::Full,
+            (Writer::Follower, TopicKind::Ordinary) => Self::Critical,
+            (Writer::InSyncFollower, _) => Self::Depleted,
+        };
+        self < stops_at
+    }
+}
+
+/// The marks of one file system.
+///
+/// They are compared with its *balance*: the free bytes, less what the reserve file lacks. It is negative while the
+/// node lives on the reserve.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Marks {
+    /// The distance between two levels, in bytes.
+    pub step: i64,
+    /// The size that the reserve file should have.
+    pub reserve: i64,
+}
+
+impl Marks {
+    /// Returns the balance at and below which a level holds.
+    pub fn of(self, level: Level) -> i64 {
+        match level {
+            Level::Ample => i64::MAX,
+            Level::Low => 5 * self.step,
+            Level::Tight => 4 * self.step,
+            Level::Scarce => 3 * self.step,
+            Level::Full => 2 * self.step,
+            Level::Critical => self.step,
+            Level::Depleted => -self.reserve / 4,
+            Level::Exhausted => -self.reserve / 2,
+        }
+    }
+
+    /// Returns the balance above which a level ends: half way to the next mark, so that writers do not stop and go
+    /// with every checkpoint.
+    pub fn end_of(self, level: Level) -> i64 {
+        let margin = if level >= Level::Depleted { self.reserve / 8 } else { self.step / 2 };
+        self.of(level).saturating_add(margin)
+    }
+
+    /// Returns the level that follows on `before`.
+    pub fn level(self, balance: i64, before: Level) -> Level {
+        for level in Level::ALL.into_iter().rev() {
+            let mark = if level <= before { self.end_of(level) } else { self.of(level) };
+            if balance <= mark {
+                return level;
+            }
+        }
+        Level::Ample
+    }
+
+    /// Returns the balance that work needs in order to write `left` more bytes, after `done` ones.
+    pub fn needed_for(self, work: Work, done: i64, left: i64) -> i64 {
+        let size = done + left;
+        let kept_free = match work {
+            Work::Copy if size <= self.step / 4 => self.of(Level::Full),
+            Work::Copy => self.of(Level::Low),
+            Work::Compaction => size,
+            Work::Recovery if size <= self.reserve / 8 => self.of(Level::Exhausted),
+            Work::Recovery => self.of(Level::Full),
+            Work::NewLog(TopicKind::Internal) => self.of(Level::Depleted),
+            Work::NewLog(_) => self.of(Level::Critical),
+        };
+        left + kept_free
+    }
+
+    /// Returns the size at which a segment ends, whatever `segment.bytes` says. Space is freed only in whole segments,
+    /// so a disk must not be filled by a few active ones.
+    pub fn max_segment_bytes(self, balance: i64) -> u64 {
+        if self.step == 0 {
+            return u64::MAX;
+        }
+        (balance / 8).max(self.step / 2).unsigned_abs()
+    }
+}
+
+/// Returns the default of `ottla.disk.min.free.bytes`: 1 % of a disk, but a fixed amount for small and large ones.
+pub(super) fn default_min_free(capacity: u64) -> u64 {
+    let least = (capacity / 16).min(16 * MIB);
+    (capacity / 100).clamp(least, 1024 * MIB)
+}
+
+/// The space that a log needs besides its records: its folder, and a few small files at each start and stop.
+pub(crate) const BYTES_PER_LOG: u64 = 16 << 10;
+
+/// Returns the default of `ottla.disk.reserve.bytes`. It grows with the node, so that a broker for tests stays small.
+pub(super) fn default_reserve(capacity: u64, logs: u64, log_bytes: u64) -> u64 {
+    let for_commits = (log_bytes / 100).min(256 * MIB);
+    (4 * MIB + logs * BYTES_PER_LOG + for_commits).min(capacity / 16)
+}

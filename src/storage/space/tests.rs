@@ -1,0 +1,77 @@
+//! The marks, the growth of topics and the forecast. `broker/tests/full_disks.rs` fills the disks of whole nodes.
+
+use model::Timestamp;
+
+use super::forecast::Forecast;
+use super::growth::Growth;
+use super::rule::{default_min_free, default_reserve};
+use super::*;
+
+const MIB: u64 = 1 << 20;
+const GIB: u64 = 1 << 30;
+
+fn marks(capacity: u64) -> Marks {
+    Marks { step: signed(default_min_free(capacity) / 2), reserve: signed(default_reserve(capacity, 0, 0)) }
+}
+
+#[test]
+fn a_disk_that_is_97_percent_full_is_not_short_and_a_large_one_loses_little() {
+    for capacity in [2 * GIB, 20 * GIB, 256 * GIB, 16_000 * GIB] {
+        assert_eq!(marks(capacity).level(signed(capacity * 3 / 100), Level::Full), Level::Ample, "{capacity}");
+        assert_eq!(marks(capacity).level(signed(3 * GIB), Level::Full), Level::Ample, "{capacity}");
+        assert_eq!(marks(capacity).reserve, signed(4 * MIB));
+    }
+}
+
+#[test]
+fn a_level_ends_only_half_way_to_the_next_mark() {
+    let marks = Marks { step: 100, reserve: 80 };
+    let mut level = Level::Ample;
+    let levels = [501, 400, 450, 451, 200, 0, -20, -40, -30, -29, 551].map(|balance| {
+        level = marks.level(balance, level);
+        level
+    });
+    use Level::*;
+    assert_eq!(levels, [Ample, Tight, Tight, Low, Full, Critical, Depleted, Exhausted, Exhausted, Depleted, Ample]);
+}
+
+#[test]
+fn clients_stop_before_followers_and_those_before_coordinators() {
+    for topic in [TopicKind::Fastest, TopicKind::Ordinary] {
+        let writers = [Writer::Mirror, Writer::Client, Writer::Follower, Writer::InSyncFollower, Writer::Coordinator];
+        let stops = writers.map(|writer| (0..8).find(|number| !Level::from_number(*number).admits(writer, topic)));
+        assert!(stops[0] > Some(0) && stops.is_sorted_by(|earlier, later| earlier < later), "{stops:?}");
+    }
+}
+
+fn fastest_after(growth: &mut Growth, sizes: &[(&str, u64)]) -> Vec<String> {
+    growth.update(sizes.iter().map(|(name, size)| (TopicName::from(*name), *size)).collect(), 100, true);
+    growth.fastest.iter().map(ToString::to_string).collect()
+}
+
+#[test]
+fn a_slow_topic_joins_the_fastest_only_when_it_takes_space_too() {
+    let growth = &mut Growth::default();
+    assert_eq!(fastest_after(growth, &[("flood", 1_000), ("slow", 10)]), ["flood"]);
+    for size in 11..40 {
+        assert_eq!(fastest_after(growth, &[("flood", 1_000), ("slow", size)]), ["flood"]);
+    }
+    assert_eq!(fastest_after(growth, &[("flood", 1_000), ("slow", 200)]), ["flood", "slow"]);
+    assert_eq!(fastest_after(growth, &[("flood", 0), ("slow", 200)]), ["slow"]);
+}
+
+#[test]
+fn a_topic_that_has_hardly_grown_is_not_blamed() {
+    assert_eq!(fastest_after(&mut Growth::default(), &[("tiny", 5)]), [""; 0]);
+}
+
+#[test]
+fn a_steady_rate_is_foreseen_and_what_retention_frees_again_is_not() {
+    let last = |balance_at: fn(i64) -> i64| {
+        let mut forecast = Forecast::default();
+        (0..=7_200).map(|second| forecast.update(Timestamp(second * 1_000), balance_at(second), 0)).collect::<Vec<_>>()
+    };
+    assert_eq!(last(|second| 36_000 - second)[7_200], Some(Duration::from_secs(8 * 3_600)));
+    assert_eq!(last(|second| 300 - second)[30], Some(Duration::from_secs(270)));
+    assert!(last(|second| 5_000 - second % 300).iter().all(Option::is_none));
+}

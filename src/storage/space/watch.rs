@@ -1,0 +1,202 @@
+//! Measures a file system, and keeps its reserve files filled.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+
+use host::fs::{Reserve, is_out_of_space};
+use model::{Timestamp, TopicName};
+
+use super::forecast::Forecast;
+use super::growth::{GrowingTopic, Growth};
+use super::report::Reporter;
+use super::rule::{Marks, default_min_free, default_reserve};
+use super::{Level, RESERVE_FILE, Shortage, SpaceConfig, Status, UNLIMITED, Volume, signed};
+
+/// The longest time between two looks at the sizes of all logs, while the node writes or is short of space.
+const SURVEY_MS: i64 = 10_000;
+/// The same for an idle node.
+const IDLE_SURVEY_MS: i64 = 300_000;
+/// The most that a reserve file grows by in one round.
+const REFILL_BYTES: u64 = 16 << 20;
+/// A reserve file leaves this much free, or it would take back what it has just given up.
+const SLACK_BYTES: u64 = 1 << 20;
+/// A quota has room again when this much can be written.
+const PROBE_BYTES: u64 = 4 << 20;
+
+/// The logs on a file system.
+#[derive(Debug, Default)]
+pub(crate) struct LogSizes {
+    pub logs: u64,
+    pub by_topic: BTreeMap<TopicName, u64>,
+}
+
+/// What one measurement leaves for the next.
+#[derive(Debug, Default)]
+pub(super) struct Watch {
+    growth: Growth,
+    forecast: Forecast,
+    reporter: Reporter,
+    survey: Survey,
+    /// The size that the reserve files should have together.
+    reserve_target: u64,
+    /// True after a write has found no space, until a test succeeds. The free space does not show a user's quota.
+    is_doubted: bool,
+}
+
+/// The last look at the sizes of all logs.
+#[derive(Debug, Default)]
+struct Survey {
+    at: Option<Timestamp>,
+    /// `Volume::written` at that time.
+    written: u64,
+    logs: u64,
+    log_bytes: u64,
+    growing: Vec<GrowingTopic>,
+}
+
+impl Volume {
+    /// Returns the file systems of those directories that work. Writes nothing, but from now on a call that finds no
+    /// space draws on their reserve files.
+    pub(crate) fn of_dirs(dirs: &[PathBuf], config: SpaceConfig) -> Vec<Arc<Self>> {
+        let mut found: Vec<((u64, Option<u64>), Self)> = Vec::new();
+        for dir in dirs {
+            let Ok(reserve) = Reserve::adopt(dir.join(RESERVE_FILE)) else { continue };
+            // A directory with a project quota shares the device, but shows the quota as its capacity.
+            let key = (reserve.device(), capacity_and_free(dir).map(|(capacity, _)| capacity));
+            match found.iter_mut().find(|(other, _)| *other == key) {
+                Some((_, volume)) => volume.reserves.push(reserve),
+                None => found.push((key, Self { config, reserves: vec![reserve], ..Self::default() })),
+            }
+        }
+        for (_, volume) in &found {
+            volume.measure(&mut volume.watch.lock());
+        }
+        found.into_iter().map(|(_, volume)| Arc::new(volume)).collect()
+    }
+
+    /// Measures, refills the reserve, and reports. `sizes` returns `None` until the logs are loaded. Blocks on the disk.
+    pub(crate) fn watch(&self, sizes: impl FnOnce() -> Option<LogSizes>) {
+        let mut watch = self.watch.lock();
+        let written = self.written.load(Relaxed);
+        if self.is_survey_due(&watch.survey, written)
+            && let Some(sizes) = sizes()
+        {
+            self.note_sizes(&mut watch, sizes, written);
+        }
+        self.measure(&mut watch);
+        if watch.is_doubted || self.status().reserve_bytes != watch.reserve_target {
+            watch.is_doubted = match self.refill(&watch) {
+                Ok(()) => false,
+                Err(error) => {
+                    tracing::debug!(%error, "the reserve file cannot be filled");
+                    is_out_of_space(&error)
+                }
+            };
+            self.measure(&mut watch);
+        }
+        watch.reporter.update(self);
+    }
+
+    /// Returns true more often the nearer the marks come, so that the fastest topics are known in time.
+    fn is_survey_due(&self, last: &Survey, written: u64) -> bool {
+        let Some(at) = last.at else { return true };
+        let status = self.status.load();
+        let grown = signed(written - last.written);
+        let room = status.balance - status.marks.of(Level::Low);
+        let interval_ms = if grown > 0 || self.is_short() { SURVEY_MS } else { IDLE_SURVEY_MS };
+        grown > room.max(status.marks.step) / 4 || host::clock::uptime().ms_since(at) >= interval_ms
+    }
+
+    fn note_sizes(&self, watch: &mut Watch, sizes: LogSizes, written: u64) {
+        let status = self.status();
+        let log_bytes = sizes.by_topic.values().sum();
+        let is_refusing = status.shortage.level >= Level::Tight;
+        watch.growth.update(sizes.by_topic, status.marks.step.unsigned_abs(), is_refusing);
+        let growing = watch.growth.leading();
+        watch.survey = Survey { at: Some(host::clock::uptime()), written, logs: sizes.logs, log_bytes, growing };
+    }
+
+    /// Publishes a new status.
+    fn measure(&self, watch: &mut Watch) {
+        let written = self.written.load(Relaxed);
+        let has_run_out = self.has_run_out();
+        watch.is_doubted |= has_run_out;
+        let (capacity, free) = self.capacity_and_free();
+        let reserve_bytes = self.reserves.iter().map(|reserve| reserve.measure()).sum();
+        let min_free = self.config.min_free_bytes.unwrap_or_else(|| default_min_free(capacity));
+        let mut marks = Marks { step: signed(min_free) / 2, reserve: 0 };
+        let spare = free.saturating_sub(marks.end_of(Level::Low).unsigned_abs());
+        watch.reserve_target = self.reserve_target(watch, capacity, reserve_bytes, spare);
+        marks.reserve = signed(watch.reserve_target);
+
+        // A little free space after a failed write is what the reserve has given up. Much of it is a quota's illusion.
+        let believed = if watch.is_doubted && free > SLACK_BYTES + PROBE_BYTES { 0 } else { free };
+        let balance = signed(believed) + signed(reserve_bytes) - marks.reserve;
+        let level = marks.level(balance, self.status.load().shortage.level);
+        let shortage = Shortage { level, fastest: watch.growth.fastest.clone() };
+        let refusing = shortage.first_refusing_level();
+        let forecast = watch.forecast.update(host::clock::uptime(), balance, marks.of(refusing));
+        self.status.store(Arc::new(Status {
+            shortage,
+            full_in: if level >= refusing { Some(Duration::ZERO) } else { forecast },
+            growing: watch.survey.growing.clone(),
+            reserve_bytes,
+            capacity,
+            log_bytes: watch.survey.log_bytes,
+            balance,
+            marks,
+            written,
+        }));
+        let ample_until = if level == Level::Ample { written + balance.abs_diff(marks.of(Level::Low)) } else { 0 };
+        self.ample_until.store(ample_until, Relaxed);
+        self.max_segment_bytes.store(marks.max_segment_bytes(balance), Relaxed);
+        if has_run_out {
+            // Only now, so that writers never see the old status without the flag.
+            self.reserves.iter().for_each(|reserve| reserve.clear_run_out());
+        }
+    }
+
+    /// Returns the size that the reserve files should have. Beyond the least, they grow only into `spare` bytes.
+    fn reserve_target(&self, watch: &Watch, capacity: u64, held: u64, spare: u64) -> u64 {
+        if let Some(bytes) = self.config.reserve_bytes {
+            return bytes.min(capacity / 2).max(bytes.min(held));
+        }
+        let target = watch.reserve_target.max(held).max(default_reserve(capacity, 0, 0));
+        let wanted = default_reserve(capacity, watch.survey.logs, watch.survey.log_bytes);
+        let is_worth_a_sync = wanted > target + target / 8;
+        if is_worth_a_sync && wanted - held <= spare { wanted } else { target }
+    }
+
+    /// Brings the reserve files nearer to their size. After a write has found no space, also tests what is said to be free.
+    fn refill(&self, watch: &Watch) -> io::Result<()> {
+        let (_, free) = self.capacity_and_free();
+        let held: u64 = self.reserves.iter().map(|reserve| reserve.measure()).sum();
+        let surplus = held.saturating_sub(watch.reserve_target);
+        let usable = free.saturating_sub(SLACK_BYTES);
+        let added = watch.reserve_target.saturating_sub(held).min(usable).min(REFILL_BYTES);
+        // One file serves the whole file system. Others are left from an earlier order of `log.dirs`.
+        let Some(reserve) = self.reserves.iter().rev().max_by_key(|reserve| reserve.measure()) else { return Ok(()) };
+        let size = reserve.measure();
+        let must_probe = watch.is_doubted && usable > PROBE_BYTES;
+        if must_probe {
+            reserve.resize(size + PROBE_BYTES)?;
+        }
+        if must_probe || added > 0 || surplus > 0 {
+            reserve.resize((size + added).saturating_sub(surplus))?;
+        }
+        Ok(())
+    }
+
+    fn capacity_and_free(&self) -> (u64, u64) {
+        self.dirs().find_map(capacity_and_free).unwrap_or((0, UNLIMITED.unsigned_abs()))
+    }
+}
+
+/// Returns `None` if the file system fails, or does not tell its size.
+pub(super) fn capacity_and_free(dir: &Path) -> Option<(u64, u64)> {
+    host::fs::total_and_usable_space(dir).ok().filter(|(capacity, _)| *capacity > 0)
+}
