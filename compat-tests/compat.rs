@@ -12,6 +12,7 @@ mod directory;
 mod dump;
 mod entry;
 mod faults;
+mod full_disks;
 mod groups;
 mod harness;
 mod health;

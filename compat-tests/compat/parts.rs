@@ -25,7 +25,13 @@ pub fn entries(part: SystemPart, options: &Options) -> Result<Vec<Entry>> {
             replicas::entries(),
         ],
         SystemPart::Clusters => {
-            vec![replication::entries(), migration::entries(), open_files::entries(), stalls::entries()]
+            vec![
+                replication::entries(),
+                migration::entries(),
+                open_files::entries(),
+                stalls::entries(),
+                full_disks::entries(),
+            ]
         }
         SystemPart::Applications => {
             vec![compaction::entries(), groups::entries(), queues::entries(), applications::entries()]

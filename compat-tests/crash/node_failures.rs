@@ -6,7 +6,7 @@ mod choice;
 mod consumer;
 mod cut;
 pub mod figures;
-mod full;
+pub mod full;
 mod kill;
 pub mod link;
 pub mod member;

@@ -9,6 +9,7 @@ use seed::Dice;
 use crate::cluster::Cluster;
 use crate::dice::Draw;
 use crate::dns::Dns;
+use crate::full_disk;
 use crate::journal::Seconds;
 use crate::node::BROKER_PORT;
 use crate::plan::{Crashes, INTERNAL_PARTITIONS, Shape, TOPIC};
@@ -88,7 +89,10 @@ enum Kind {
     /// A slow disk, and at the end a crash: of the node, or of all nodes if any may crash at once.
     SlowDiskThenCrash(Crash),
     FailingDisk,
+    /// Something else fills a disk, to the last byte or nearly. The node must stay up.
     FullDisk,
+    /// The same on all nodes.
+    FullDisks,
     ClockJump,
     Dns(Dns),
     /// Errors and delays of the remote storage.
@@ -133,7 +137,7 @@ fn draw_dns(dice: &mut Dice, shape: &Shape, others: &[Fault]) -> Vec<Fault> {
 /// Draws one fault that lasts throughout, or one after the other.
 fn draw_siege(dice: &mut Dice, outcast: i32) -> Vec<Fault> {
     use Kind as K;
-    let crashes = [K::Stop, K::Crash(Crash::Kill), K::Crash(Crash::PowerOff), K::FailingDisk];
+    let crashes = [K::Stop, K::Crash(Crash::Kill), K::Crash(Crash::PowerOff), K::FailingDisk, K::FullDisk];
     let kinds = [&crashes[..], &[K::Pause, K::Unplug, K::SluggishDisk, K::SluggishDisk], &[K::FrozenDisk; 4]].concat();
     let (mut faults, mut at_ms, is_endless) = (Vec::new(), PEACE_MS, dice.one_in(2));
     while at_ms < SIEGE_MS {
@@ -153,7 +157,7 @@ fn draw_kinds(dice: &mut Dice, shape: &Shape) -> Vec<Kind> {
         return vec![K::SlowDisk, K::FrozenDisk];
     }
     let crash = if shape.crashes == Crashes::KillsOnly { Crash::Kill } else { Crash::PowerOff };
-    let mut crashes = vec![K::Stop, K::Crash(Crash::Kill), K::Crash(crash), K::FailingDisk, K::FullDisk];
+    let mut crashes = vec![K::Stop, K::Crash(Crash::Kill), K::Crash(crash), K::FailingDisk];
     crashes.extend([K::CrashAtWrite(crash), K::SlowDiskThenCrash(crash), K::SlowDiskThenCrash(Crash::Kill)]);
     if shape.crashes == Crashes::OneAtATime {
         crashes.push(K::Wipe);
@@ -171,6 +175,9 @@ fn draw_kinds(dice: &mut Dice, shape: &Shape) -> Vec<Kind> {
     // The source's nodes count among the destination's clients.
     if shape.site == Site::Destination {
         kinds.push(dice.pick(&[K::CutClients, K::Unplug]));
+    }
+    if dice.one_in(4) {
+        kinds.extend([K::FullDisk, K::FullDisks]);
     }
     kinds.extend(shape.has_store.then_some(K::FailingStore));
     kinds.extend(dice.one_in(4).then_some(K::LateRequests));
@@ -207,7 +214,9 @@ fn draw_storm(dice: &mut Dice, shape: &Shape) -> Vec<Fault> {
                 }
                 (victim, lasts_ms + dice.within(5_000..=12_000))
             }
-            K::SlowDisk | K::FrozenDisk if dice.one_in(2) => (victim, lasts_ms + dice.within(5_000..=20_000)),
+            K::SlowDisk | K::FrozenDisk | K::FullDisk | K::FullDisks if dice.one_in(2) => {
+                (victim, lasts_ms + dice.within(5_000..=20_000))
+            }
             _ => (victim, lasts_ms),
         };
         let lasts_ms = lasts_ms.min(STORM_MS - at_ms);
@@ -253,7 +262,7 @@ impl Fault {
             Kind::BlackoutAndWipe(_) => {
                 cluster.is_whole() && !cluster.has_first_records_in_flight() && cluster.admit_wipe(id)
             }
-            Kind::Crash(_) | Kind::CrashAtWrite(_) | Kind::FailingDisk | Kind::FullDisk | Kind::WipeSecondDisk => {
+            Kind::Crash(_) | Kind::CrashAtWrite(_) | Kind::FailingDisk | Kind::WipeSecondDisk => {
                 cluster.admit_crash(id)
             }
             _ => true,
@@ -332,12 +341,7 @@ impl Fault {
                 });
                 return Some(Box::new(move |_| machine.set_timing(usual)));
             }
-            Kind::SlowDisk
-            | Kind::SluggishDisk
-            | Kind::FrozenDisk
-            | Kind::SlowDiskThenCrash(_)
-            | Kind::FailingDisk
-            | Kind::FullDisk
+            Kind::SlowDisk | Kind::SluggishDisk | Kind::FrozenDisk | Kind::SlowDiskThenCrash(_) | Kind::FailingDisk
                 if cluster.node(id).has_broken_disk() =>
             {
                 return None;
@@ -368,11 +372,8 @@ impl Fault {
                 cluster.node(id).break_disk(DiskFaults { under, read_errors, write_errors, sync_errors, ..sound });
                 return mend_disk(id);
             }
-            Kind::FullDisk => {
-                let capacity = Some(machine.disk_used(dir) + dice.below(2_000));
-                cluster.node(id).break_disk(DiskFaults { under, capacity, ..sound });
-                return mend_disk(id);
-            }
+            Kind::FullDisk => return Some(full_disk::fill(cluster, &[id], dir, &mut dice)),
+            Kind::FullDisks => return Some(full_disk::fill(cluster, &cluster.shape.nodes(), dir, &mut dice)),
             Kind::FailingStore => {
                 let [read_errors, write_errors, sync_errors] = [(); 3].map(|()| dice.pick(&[0.0, 0.1, 1.0]));
                 let sync_delay = Delay::up_to(dice.pick(&[0, 500, 4_000]));

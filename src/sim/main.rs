@@ -13,6 +13,7 @@ mod destination;
 mod dice;
 mod dns;
 mod faults;
+mod full_disk;
 mod invariants;
 mod journal;
 mod logs;

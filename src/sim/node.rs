@@ -137,6 +137,7 @@ fn config(id: i32, shape: &Shape) -> String {
     }
     lines.extend(shape.settings.iter().map(|(key, value)| format!("{key}={value}")));
     lines.extend(crate::rot::SETTINGS.iter().filter(|_| shape.has_rot).map(|line| line.to_string()));
+    lines.extend(crate::full_disk::settings());
     lines.extend(SETTINGS.lines().map(|line| line.trim().to_owned()));
     lines.join("\n")
 }
@@ -244,6 +245,7 @@ impl Node {
     pub fn wipe(&mut self) {
         self.journal.count(if self.is_controller { Rare::VoterWiped } else { Rare::BrokerWiped });
         self.machine.wipe_disk();
+        self.machine.lift_disk_capacity();
         self.format();
     }
 
@@ -251,6 +253,7 @@ impl Node {
     pub fn wipe_second_disk(&mut self) {
         self.journal.count(Rare::SecondDiskWiped);
         self.machine.wipe_second_disk();
+        self.machine.lift_disk_capacity();
         self.format();
     }
 

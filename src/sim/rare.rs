@@ -52,6 +52,8 @@ events! {
     BrokerWiped "a broker loses its disks";
     VoterWiped "a voter loses its disks";
     SecondDiskWiped "a broker loses one of its two disks";
+    DiskFilled "a disk runs short of space", logged "the disk is short of space";
+    LeftFullDisk "a leader with a full disk hands over", logged "the disk is full; handing over";
     CrashInCall "a node crashes inside a call to its disk";
     RoleWaits "a new role waits for a write", logged "the replica takes its new role when";
     CreationWaits "a new log waits for its disk", logged "the partition is offline until its disk";

@@ -1,20 +1,18 @@
-//! A crash test round that fills the disk of a node's only log directory, so that the node exits. Then space is freed
-//! and the node is restarted.
+//! A crash test round that fills the disk of a node's only log directory, and then frees the space.
 
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 
-use super::Cluster;
 use super::figures::ms;
+use super::state::Partitions;
+use super::{Cluster, TOPIC};
+use crate::kit::Kind;
 
 /// The mount option that sets the disk size. The disk is large enough for the records of a few test rounds.
 const SIZE: &str = "size=256m";
-/// Time limit for a node to exit by itself once its disk is full.
-const ENDS: Duration = Duration::from_secs(20);
 
 /// A small tmpfs that is mounted over a directory. It is unmounted on drop.
 #[derive(Debug)]
@@ -33,22 +31,18 @@ impl SmallDisk {
     fn filler(&self) -> PathBuf {
         self.0.join("filler")
     }
+}
 
-    /// Fills the disk completely.
-    fn fill(&self) -> Result<()> {
-        let mut filler = std::fs::File::create(self.filler())?;
-        let mut piece = vec![7; 1 << 20];
-        while !piece.is_empty() {
-            if filler.write(&piece).is_err() {
-                piece.truncate(piece.len() / 2);
-            }
+/// Writes a file that takes all space of its disk.
+pub fn fill(path: &Path) -> Result<()> {
+    let mut filler = std::fs::File::create(path)?;
+    let mut piece = vec![7; 1 << 20];
+    while !piece.is_empty() {
+        if filler.write(&piece).is_err() {
+            piece.truncate(piece.len() / 2);
         }
-        Ok(())
     }
-
-    fn clear(&self) -> Result<()> {
-        Ok(std::fs::remove_file(self.filler())?)
-    }
+    Ok(())
 }
 
 impl Drop for SmallDisk {
@@ -59,30 +53,33 @@ impl Drop for SmallDisk {
 }
 
 impl Cluster<'_> {
-    /// Fills the disk of node 1 under load, then frees the space and restarts the node. The full disk must make the
-    /// node exit with status 1. A node that kept running would be listed as a live broker although it could not serve
-    /// any partition.
+    /// Fills the disk of node 1 under load. The topic must go on without the node, which must keep running, and catch
+    /// up by itself when the space is freed. Apache Kafka exits, and is restarted.
     pub fn full_round(&mut self) -> Result<String> {
         let target = self.choose_node(1)?;
         let id = target.id;
         let event = format!("{id} ({}) has a full disk", target.role);
-        let disk = self.disk.as_ref().context("no small disk is mounted")?;
+        let filler = self.disk.as_ref().context("no small disk is mounted")?.filler();
         let at = self.run.now();
         self.timelines.iter().for_each(|timeline| timeline.discard_before(at));
-        disk.fill()?;
-        let time_to_leave = self.wait_without(id, at, &event)?;
-        let ended = self.nodes.process(id)?.wait(ENDS);
-        let ended = ended.with_context(|| format!("{event}, but still runs after {} s", ENDS.as_secs()))?;
-        ensure!(ended.code() == Some(1), "{event}, and exited with {ended} instead of status 1");
+        fill(&filler)?;
+        let has_left =
+            |all: &Partitions| all.iter().all(|((topic, _), it)| topic != TOPIC || !it.in_sync.contains(&id));
+        self.wait_until("the node is in no ISR of the topic", id, has_left).with_context(|| event.clone())?;
+        let left_at = self.run.now();
+        self.wait_for_responses(left_at, &event)?;
         let mut summary = format!("{event}:");
         summary += &self.measure_outage("full disk", &target, at)?;
-        summary += &format!(" in no ISR after {} ms;", ms(time_to_leave));
-        summary += &format!(" exited with {ended};");
-        self.nodes.kill(id)?;
-        self.disk.as_ref().context("no small disk is mounted")?.clear()?;
-        let (time_to_rejoin, longest_gap) = self.restart(id)?;
+        summary += &format!(" in no ISR of the topic after {} ms;", ms(left_at.saturating_sub(at)));
+
+        std::fs::remove_file(filler)?;
+        let time_to_rejoin = if self.nodes.has(Kind::Kafka) {
+            self.nodes.kill(id)?;
+            self.restart(id)?.0
+        } else {
+            self.wait_back_in_sync(id, self.run.now())?
+        };
         self.figures.add("back in every ISR after a full disk", time_to_rejoin);
-        self.figures.add("longest response gap while one comes back", longest_gap);
-        Ok(summary + &format!(" back in every ISR {} ms after restarting with free space", ms(time_to_rejoin)))
+        Ok(summary + &format!(" back in every ISR {} ms after the space was freed", ms(time_to_rejoin)))
     }
 }

@@ -88,9 +88,14 @@ impl Disk {
     /// # Errors
     /// Mounting is not permitted; it requires root.
     pub fn new(kind: FileSystem, at: &Path, rng: &mut Dice) -> Result<Self> {
+        Self::sized(kind, at, SIZE, rng)
+    }
+
+    /// As [`Disk::new`], with a size in bytes.
+    pub fn sized(kind: FileSystem, at: &Path, size: u64, rng: &mut Dice) -> Result<Self> {
         std::fs::create_dir_all(at)?;
         let mut disk = Self { kind, at: at.to_owned(), options: "" };
-        std::fs::File::create(disk.image())?.set_len(SIZE)?;
+        std::fs::File::create(disk.image())?.set_len(size)?;
         let (program, args) = kind.mkfs();
         run(Command::new(program).args(args).arg(disk.image()))?;
         disk.mount(rng)?;
