@@ -48,6 +48,23 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "{{ $labels.directory }} on {{ $labels.instance }} is almost full, or will be within four hours"
+      - alert: DiskFull
+        expr: ottla_log_directory_full == 1
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $labels.directory }} on {{ $labels.instance }} is full, and refuses producers"
+      - alert: TopicFillsDisk
+        expr: >
+          (ottla_log_directory_full_in_seconds < 4 * 3600)
+          * on (instance, directory) group_right
+          ceil(ottla_log_directory_topic_growth_ratio > 0.2)
+        for: 2m
+        labels: {severity: page}
+        annotations:
+          summary: >-
+            {{ $labels.directory }} on {{ $labels.instance }} refuses producers in {{ $value | humanizeDuration }};
+            {{ $labels.topic }} fills it
   - name: needs attention
     rules:
       - alert: UnderReplicatedPartitions
