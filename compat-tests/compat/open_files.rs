@@ -66,7 +66,7 @@ fn use_up_descriptors(address: &str, limit: usize) -> Result<Vec<TcpStream>> {
 
 /// The first node needs new connections from the third, both for a quorum and for an ISR of two.
 fn peers(harness: &Harness, name: &str) -> Result<String> {
-    const LIMIT: usize = 256;
+    const LIMIT: usize = 512;
     let folder = harness.folder(name)?;
     let extra = vec![("ottla.metrics.listener".to_owned(), "127.0.0.1:0".to_owned())];
     let mut nodes = Cluster::prepare(&folder, &Layout { extra, ..Layout::default() })?;
@@ -83,7 +83,7 @@ fn peers(harness: &Harness, name: &str) -> Result<String> {
 
     let mut clients = use_up_descriptors(&address, LIMIT)?;
     // More silent clients than there are reserved descriptors.
-    for _ in 0..LIMIT / 6 {
+    for _ in 0..LIMIT / 12 {
         clients.push(TcpStream::connect(&address)?);
     }
     let _process = cluster.nodes()[2].spawn(Kind::Ottla)?;

@@ -81,10 +81,16 @@ impl Controller {
     pub(crate) fn balance_leaders(&mut self, image: &Image, records: &mut Vec<Record>) -> bool {
         let defaults = self.effective_config.election_defaults(image);
         let initial_len = records.len();
+        let short = self.reports.short_of_space(image);
         for topic in image.topics() {
             for (index, partition) in topic.partitions.iter().filter(|(_, it)| !it.has_preferred_leader()) {
                 if records.len() - initial_len >= MAX_ELECTIONS {
                     return true;
+                }
+                // It would refuse the producers, and hand the partition back.
+                let is_preferred_short = partition.replicas.first().is_some_and(|id| short.contains(id));
+                if is_preferred_short && partition.leader != NodeId::NONE && !short.contains(&partition.leader) {
+                    continue;
                 }
                 let (min_isr, _) = defaults.for_topic(image, topic);
                 let change = PartitionChange {

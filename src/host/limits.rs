@@ -35,9 +35,9 @@ pub fn open_files() -> u64 {
 pub enum Reserved {
     /// Anything, including a client's connection.
     No,
-    /// The connections of other nodes and of health checks: the [`reserved_for_peers`] below the last eighth.
+    /// The connections of other nodes and of health checks: the first [`reserved_for_peers`] of the last eighth.
     ForPeers,
-    /// Files that are open for a moment, and the node's own connections to others: the last eighth.
+    /// Files that are open for a moment, and the node's own connections to others: the rest of it.
     ForOwnUse,
 }
 
@@ -45,9 +45,9 @@ impl Reserved {
     pub(crate) fn of(descriptor: RawFd, limit: u64) -> Self {
         let number = u64::try_from(descriptor).unwrap_or(0);
         let last_eighth = limit - limit / 8;
-        if number >= last_eighth {
+        if number >= last_eighth + reserved_for_peers(limit) {
             Self::ForOwnUse
-        } else if number >= last_eighth - reserved_for_peers(limit) {
+        } else if number >= last_eighth {
             Self::ForPeers
         } else {
             Self::No
@@ -57,7 +57,7 @@ impl Reserved {
 
 /// Returns how many of `limit` descriptors are [`Reserved::ForPeers`].
 pub fn reserved_for_peers(limit: u64) -> u64 {
-    (limit / 8).min(1_024)
+    (limit / 16).min(1_024)
 }
 
 /// Returns the number of processors this process may use, at least 1.

@@ -2,7 +2,7 @@
 //!
 //! | in-sync replicas with room for the topic | the leader |
 //! |---|---|
-//! | at least `min.insync.replicas` | goes on without the followers that have none, or hands over if it has none itself |
+//! | enough ([`Replicas::needed`]) | goes on without the followers that have none, or hands over if it has none itself |
 //! | fewer | refuses clients and keeps its ISR, so that the high watermark reaches the end and records can be deleted |
 //!
 //! A follower that reports nothing, such as Apache Kafka, counts as having room.
@@ -38,7 +38,7 @@ pub struct DiskFull(pub NodeId);
 /// How a leader treats a follower.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Treatment {
-    /// It stays out of the ISR.
+    /// It leaves the ISR as soon as it lacks a record.
     pub is_spared: bool,
     /// It gets no records, which it could not append.
     pub is_paused: bool,
@@ -93,7 +93,7 @@ impl Room {
     pub(crate) fn wants_successor(&self, partition: &Partition) -> bool {
         partition.is_leader()
             && !partition.has_room_for(Writer::Client)
-            && self.look(partition, |replicas| replicas.ample_followers() >= replicas.min_isr()) == Some(true)
+            && self.look(partition, |replicas| replicas.ample_followers() >= replicas.needed()) == Some(true)
     }
 
     fn look<T>(&self, partition: &Partition, look: impl FnOnce(&Replicas<'_>) -> T) -> Option<T> {
@@ -122,22 +122,24 @@ impl Replicas<'_> {
 
     fn treatment(&self, follower: NodeId) -> Treatment {
         let writer = if self.registered.isr.contains(&follower) { Writer::InSyncFollower } else { Writer::Follower };
-        Treatment {
-            is_spared: !self.has_room(follower, Writer::Follower) && self.have_enough_room(Writer::Client),
-            is_paused: !self.has_room(follower, writer),
-        }
+        let is_spared = !self.has_room(follower, Writer::Follower) && self.have_enough_room(Writer::Client);
+        Treatment { is_spared, is_paused: is_spared || !self.has_room(follower, writer) }
     }
 
     fn have_enough_room(&self, writer: Writer) -> bool {
-        self.registered.isr.iter().filter(|id| self.has_room(**id, writer)).count() >= self.min_isr()
+        self.registered.isr.iter().filter(|id| self.has_room(**id, writer)).count() >= self.needed()
     }
 
     fn ample_followers(&self) -> usize {
         self.registered.isr.iter().filter(|id| **id != self.me && self.shortage(**id).is_none()).count()
     }
 
-    fn min_isr(&self) -> usize {
-        self.partition.min_insync_replicas().min(self.registered.replicas.len()).max(1)
+    /// Returns how many in-sync replicas must have room. Whatever `min.insync.replicas` allows, disks that fill up
+    /// together do not turn three copies into one.
+    fn needed(&self) -> usize {
+        let replicas = self.registered.replicas.len();
+        let least = if replicas >= 3 { 2 } else { 1 };
+        self.partition.min_insync_replicas().min(replicas).max(least)
     }
 
     fn has_room(&self, replica: NodeId, writer: Writer) -> bool {

@@ -3,6 +3,7 @@
 //! `rule` decides, `watch` measures twice a second and keeps the reserve file, and `report` tells the operator. Between
 //! two measurements, a volume counts what the node writes.
 
+mod claims;
 mod forecast;
 mod growth;
 mod report;
@@ -25,8 +26,8 @@ use model::{InternalTopic, TopicName};
 
 pub use growth::GrowingTopic;
 pub use report::NoRoom;
-pub(crate) use rule::BYTES_PER_LOG;
 use rule::Marks;
+pub(crate) use rule::{BYTES_PER_LOG, MIN_ROLLED_BYTES};
 pub use rule::{Level, TopicKind, Work, Writer};
 pub(crate) use watch::LogSizes;
 
@@ -58,6 +59,7 @@ pub struct Volume {
     max_segment_bytes: AtomicU64,
     status: ArcSwap<Status>,
     watch: Mutex<watch::Watch>,
+    claims: Mutex<claims::Claims>,
 }
 
 /// The last measurement of a [`Volume`].
@@ -71,6 +73,8 @@ pub struct Status {
     pub growing: Vec<GrowingTopic>,
     /// The bytes in the reserve files.
     pub reserve_bytes: u64,
+    /// Active segments of this size are to be rolled, because together they hold too much of the disk.
+    pub(crate) roll_from_bytes: Option<u64>,
     capacity: u64,
     log_bytes: u64,
     balance: i64,
@@ -121,6 +125,7 @@ impl Default for Volume {
             max_segment_bytes: AtomicU64::new(u64::MAX),
             status: ArcSwap::from_pointee(Status { balance: UNLIMITED, ..Status::default() }),
             watch: Mutex::default(),
+            claims: Mutex::default(),
         }
     }
 }

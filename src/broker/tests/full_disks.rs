@@ -221,3 +221,57 @@ fn retention_frees_a_full_disk_without_waiting_for_its_intervals() {
         lab.within(7 * SECOND, "writes go on", || write_bytes(&lab, 1, "flood", 0, RECORD_BYTES).error_code == 0);
     }
 }
+
+#[test]
+fn a_full_follower_stays_in_sync_while_it_lacks_nothing() {
+    let lab = with_topics();
+    leave_free(&lab, &[2], 0);
+    lab.world.run_for(40 * SECOND);
+    assert_eq!(isr(&lab, "t"), [1, 2, 3]);
+    assert_eq!(lab.write(1, "t", 0, -1), (0, 1));
+    lab.within(SECOND, "it has left", || isr(&lab, "t") == [1, 3]);
+}
+
+#[test]
+fn full_disks_do_not_turn_three_copies_into_one() {
+    let lab = lab_with("");
+    lab.create("flood", 1, &[1, 2, 3], &[("min.insync.replicas", "1")]);
+    leave_free(&lab, &[2, 3], 1_000 * KIB);
+    flood(&lab);
+    assert_eq!(isr(&lab, "flood"), [1, 2, 3]);
+}
+
+#[test]
+fn a_full_broker_gets_its_leaderships_back_only_with_room() {
+    let lab = lab_with("auto.leader.rebalance.enable=true\nleader.imbalance.check.interval.seconds=1");
+    lab.create("t", 1, &[1, 2, 3], &[]);
+    leave_free(&lab, &[1], 100 * KIB);
+    lab.world.run_for(15 * SECOND);
+    for _ in 0..20 {
+        assert_eq!((leader(&lab, "t"), isr(&lab, "t")), (2, vec![1, 2, 3]));
+        lab.world.run_for(SECOND / 2);
+    }
+    lab.node(1).lift_disk_capacity();
+    lab.within(20 * SECOND, "it leads again", || leader(&lab, "t") == 1);
+}
+
+#[test]
+fn a_partial_trim_frees_space_among_many_small_logs() {
+    let lab = lab_with("");
+    let topics = Vec::from_iter((0..20).map(|number| format!("t{number}")));
+    for topic in &topics {
+        lab.create(topic, 1, &[1], &[]);
+    }
+    leave_free(&lab, &[1], 8_000 * KIB);
+    for _ in 0..2 {
+        for topic in &topics {
+            assert_eq!(write_bytes(&lab, 1, topic, 0, 120 * KIB).error_code, 0);
+        }
+        lab.world.run_for(12 * SECOND);
+    }
+    leave_free(&lab, &[1], 100 * KIB);
+    lab.world.run_for(SECOND);
+    assert_eq!(lab.write(1, "t0", 0, -1).0, refused());
+    topics.iter().for_each(|topic| trim(&lab, topic, 1));
+    assert_resumes(&lab, "t0", 2);
+}

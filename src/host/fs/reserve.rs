@@ -1,12 +1,14 @@
 //! A file that holds disk space for the day on which something else fills the file system.
 //!
 //! When a call of [`crate::fs`] finds no space, a part of a reserve on that file system is given up, and the call is
-//! repeated. Only a part, because whatever has filled the disk may take the rest too.
+//! repeated. Only a part, because whatever has filled the disk may take the rest too. When the reserve is gone, a
+//! small write waits for space: a node outlives a stalled disk, but not one whose writes fail.
 
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Weak};
+use std::time::Duration;
 
 use super::File;
 use super::dir::{device, metadata_len, parent};
@@ -19,6 +21,8 @@ const OVERHEAD: u64 = 16 << 10;
 const SMALL_WRITE: u64 = 64 << 10;
 /// A larger one may use this part of what is left, so that a few batches of records cannot empty it.
 const LARGE_WRITE_SHARE: u64 = 8;
+/// The pause between the attempts of a write that waits.
+const RETRY: Duration = Duration::from_millis(250);
 
 static RESERVES: PerProcess<Mutex<Vec<Weak<Reserve>>>> = PerProcess::new(Mutex::default);
 
@@ -98,6 +102,10 @@ impl Reserve {
         size > 0 && write <= SMALL_WRITE.max(size / LARGE_WRITE_SHARE)
     }
 
+    fn is_used_up(&self) -> bool {
+        matches!(metadata_len(&self.path), Ok(0))
+    }
+
     fn give_up(&self, bytes: u64) -> io::Result<()> {
         let _resizing = self.resizing.lock();
         let file = File::open_rw(&self.path)?;
@@ -121,16 +129,28 @@ pub(super) fn writing<T>(
     mut call: impl FnMut() -> io::Result<T>,
 ) -> io::Result<T> {
     let mut part = bytes + OVERHEAD;
+    let mut has_warned = false;
     loop {
         let error = match call() {
             Err(error) if is_out_of_space(&error) => error,
             result => return result,
         };
         let Ok(device) = device() else { return Err(error) };
-        if !draw(device, bytes, part) {
+        let reserves = note_run_out(device);
+        if reserves.iter().any(|reserve| reserve.covers(bytes) && reserve.give_up(part).is_ok()) {
+            part = part.saturating_mul(2);
+            continue;
+        }
+        let Some(used_up) = reserves.iter().find(|reserve| reserve.is_used_up()) else { return Err(error) };
+        if bytes > SMALL_WRITE || !pause() {
             return Err(error);
         }
-        part = part.saturating_mul(2);
+        if !has_warned {
+            let dir = used_up.dir().display();
+            tracing::error!(%dir, "the disk is full and its reserve is used up; a write waits until space is freed");
+            has_warned = true;
+        }
+        part = bytes + OVERHEAD;
     }
 }
 
@@ -139,12 +159,40 @@ pub(super) fn creating<T>(path: &Path, bytes: u64, call: impl FnMut() -> io::Res
     writing(|| device(parent(path)), bytes, call)
 }
 
-/// Gives up `part` bytes for a write. Returns false if no reserve can.
-fn draw(device: u64, write: u64, part: u64) -> bool {
+/// Returns the reserves of a file system on which a call has found no space.
+fn note_run_out(device: u64) -> Vec<Arc<Reserve>> {
     let mut reserves: Vec<_> = RESERVES.get().lock().iter().filter_map(Weak::upgrade).collect();
     reserves.retain(|reserve| reserve.device == device);
     for reserve in &reserves {
         reserve.has_run_out.store(true, Relaxed);
     }
-    reserves.iter().any(|reserve| reserve.covers(write) && reserve.give_up(part).is_ok())
+    reserves
+}
+
+/// Returns false for a simulated process, which must get by on its reserve.
+#[allow(clippy::disallowed_methods, reason = "the call blocks as it would on a slow disk")]
+fn pause() -> bool {
+    if_simulated!(_ => false);
+    crate::task::may_block(|| std::thread::sleep(RETRY));
+    true
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_small_write_waits_when_the_reserve_frees_nothing() {
+        let dir = tempfile::tempdir().unwrap();
+        let reserve = Reserve::adopt(dir.path().join("reserve")).unwrap();
+        let write = |bytes| {
+            let mut failures = (0..3).map(|_| Err(ErrorKind::StorageFull.into()));
+            creating(&dir.path().join("vote"), bytes, || failures.next().unwrap_or(Ok(())))
+        };
+        assert!(write(100).is_err());
+        reserve.resize(OVERHEAD).unwrap();
+        assert!(write(100).is_ok());
+        assert_eq!((reserve.measure(), reserve.has_run_out()), (0, true));
+        assert!(write(SMALL_WRITE + 1).is_err());
+    }
 }

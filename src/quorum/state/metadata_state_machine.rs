@@ -375,7 +375,7 @@ impl MetadataStateMachine {
         let id = snapshot.id();
         // The bootstrap snapshot has records that are not in the image yet.
         if id.end > Offset(0) {
-            snapshot.write(&self.dir, now)?;
+            snapshot.write(&self.dir, Occasion::Due, now)?;
             let verified = snapshot::verify(&self.dir.join(id.file_name()));
             if verified.is_err() && !self.snapshots.has(id) {
                 snapshot::remove(&self.dir, id)?;

@@ -5,9 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use host::clock::{self, Instant};
 use host::sync::Mutex;
 use model::TopicPartition;
-use storage::space::{NoRoom, Work, Writer};
+use storage::space::{NoRoom, Writer};
 use tokio::sync::Notify;
 
 use super::{LeaderFetcher, LocalReplicas};
@@ -16,7 +17,10 @@ use crate::partition::{Membership, Partition};
 /// How long a follower without room waits. It fetches all the same, to learn which records it may delete.
 pub(super) const PAUSE: Duration = Duration::from_secs(3);
 /// The least time between two requests for the sizes of a leader's logs.
-const ASK_INTERVAL: Duration = Duration::from_secs(5);
+const ASK_INTERVAL: Duration = Duration::from_millis(100);
+/// A size is asked for again at this age.
+const FRESH_MS: u64 = 5_000;
+const FORGOTTEN_MS: u64 = 60_000;
 
 /// Why fetched records are not appended.
 #[derive(Debug, thiserror::Error)]
@@ -30,7 +34,7 @@ pub(super) enum Refusal {
 /// The sizes of one leader's logs, for the replicas that are being added here.
 #[derive(Default)]
 pub(super) struct LeaderSizes {
-    known: Mutex<BTreeMap<TopicPartition, u64>>,
+    known: Mutex<BTreeMap<TopicPartition, (u64, Instant)>>,
     wanted: Mutex<BTreeSet<TopicPartition>>,
     on_wanted: Notify,
 }
@@ -38,10 +42,23 @@ pub(super) struct LeaderSizes {
 impl LeaderSizes {
     /// Returns what is known now, and has the leader asked.
     fn of(&self, id: &TopicPartition) -> Option<u64> {
-        if self.wanted.lock().insert(id.clone()) {
+        let known = self.known.lock().get(id).copied();
+        let is_fresh = known.is_some_and(|(_, at)| at.elapsed_ms() < FRESH_MS);
+        if !is_fresh && self.wanted.lock().insert(id.clone()) {
             self.on_wanted.notify_one();
         }
-        self.known.lock().get(id).copied()
+        known.map(|(size, _)| size)
+    }
+
+    /// Takes the leader's answer. A log that is not in it keeps its last size.
+    fn note(&self, asked: BTreeSet<TopicPartition>, answer: &BTreeMap<TopicPartition, u64>) {
+        let mut known = self.known.lock();
+        known.retain(|_, (_, at)| at.elapsed_ms() < FORGOTTEN_MS);
+        for id in asked {
+            let before = known.get(&id).map_or(0, |(size, _)| *size);
+            let size = answer.get(&id).copied().unwrap_or(before);
+            known.insert(id, (size, clock::monotonic()));
+        }
     }
 }
 
@@ -57,7 +74,7 @@ pub(super) fn check(partition: &Partition, bytes: usize, sizes: &LeaderSizes) ->
             let log = partition.log();
             let copied = log.size();
             let left = sizes.of(&partition.id).unwrap_or(0).saturating_sub(copied);
-            return Ok(log.disk().volume.check_room(Work::Copy, copied, left.max(bytes as u64))?);
+            return Ok(log.disk().volume.claim_room(log.dir(), copied, left.max(bytes as u64))?);
         }
     };
     if partition.has_room_for(writer) { Ok(()) } else { Err(Refusal::DiskFull) }
@@ -69,12 +86,11 @@ pub(super) async fn ask_for_sizes(local: Weak<LocalReplicas>, leader: Arc<Leader
         leader.sizes.on_wanted.notified().await;
         let Some(local) = local.upgrade() else { return };
         let wanted = std::mem::take(&mut *leader.sizes.wanted.lock());
-        match local.others.sizes(leader.node, &wanted).await {
-            Ok(sizes) => *leader.sizes.known.lock() = sizes,
-            Err(error) => {
-                tracing::debug!(leader = %leader.node, %error, "the sizes of the leader's logs are not known")
-            }
+        let answer = local.others.sizes(leader.node, &wanted).await;
+        if let Err(error) = &answer {
+            tracing::debug!(leader = %leader.node, %error, "the sizes of the leader's logs are not known");
         }
+        leader.sizes.note(wanted, &answer.unwrap_or_default());
         drop(local);
         host::task::sleep(ASK_INTERVAL).await;
     }

@@ -9,7 +9,6 @@ use replication::alter_log_dirs::{self, FutureLogStep};
 use replication::follower::LogView;
 
 use super::{AppendError, Log, ReadError, StorageError};
-use crate::space::Work;
 
 /// The result of a copy step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -70,7 +69,7 @@ impl Log {
         // Before the comparison, which does not vouch for what is replaced and committed after it.
         let (committed, has_mirrored_tail) = (Log::high_watermark(current), current.has_mirrored_tail());
         let copied = self.size();
-        let room = self.disk.volume.check_room(Work::Copy, copied, current.size().saturating_sub(copied));
+        let room = self.disk.volume.claim_room(self.dir(), copied, current.size().saturating_sub(copied));
         let step = match self.next_copy_step(current)? {
             FutureLogStep::Copy(from) if from < current.local_start_offset() => {
                 match current.remote_aux_state(now).map_err(CopyError::Current)? {

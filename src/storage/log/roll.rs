@@ -8,6 +8,7 @@ use model::{Offset, Timestamp};
 
 use super::segment::Segment;
 use super::{Log, LogEnd, StorageError, Writer};
+use crate::space::{BYTES_PER_LOG, TopicKind, Work};
 
 impl Log {
     /// Rolls a new segment at the log end offset. Does nothing if the active segment is empty.
@@ -15,6 +16,22 @@ impl Log {
         let mut writer = self.writer.lock();
         self.check(&writer)?;
         self.roll_at(&mut writer, self.end_offset(), now)
+    }
+
+    /// Returns the size of the active segment.
+    pub(crate) fn active_bytes(&self) -> u64 {
+        self.log_end.read().size
+    }
+
+    /// Rolls an active segment of at least `min_bytes`, so that retention or compaction can free its space.
+    pub(crate) fn roll_to_free_space(&self, min_bytes: u64, now: Timestamp) -> Result<(), StorageError> {
+        let volume = &self.disk.volume;
+        let new_files = Work::NewLog(TopicKind::Ordinary);
+        if self.active_bytes() < min_bytes || volume.check_room(new_files, 0, BYTES_PER_LOG).is_err() {
+            return Ok(());
+        }
+        volume.charge(BYTES_PER_LOG);
+        self.roll(now)
     }
 
     /// Rolls if the active segment is too full or too old for the next append. That append has size `bytes`, offsets

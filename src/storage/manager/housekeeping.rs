@@ -10,7 +10,7 @@ use super::{Directory, Hosted, LogManager, LogManagerConfig};
 use crate::checkpoints;
 use crate::dirs::LogDir;
 use crate::log::{Log, StorageError};
-use crate::space::Level;
+use crate::space::{Level, MIN_ROLLED_BYTES};
 
 /// The time between two runs of retention on a disk that is short of space.
 const SHORT_RETENTION_MS: i64 = 5_000;
@@ -77,6 +77,13 @@ impl LogManager {
         let level = dir.disk().volume.level();
         let is_short = level > Level::Ample;
         let is_urgent = is_short && is_due(&mut schedule.retention_if_short, SHORT_RETENTION_MS, 0, now);
+        if let Some(min_bytes) = dir.disk().volume.status().roll_from_bytes {
+            self.for_each_log(dir, |log, _| log.roll_to_free_space(min_bytes, now));
+        }
+        if is_urgent && level >= Level::Tight {
+            // No append may come that would roll them.
+            self.for_logs(dir, |log| log.config().compact, |log, _| log.roll_to_free_space(MIN_ROLLED_BYTES, now));
+        }
         if due(&mut schedule.retention, config.retention_check_ms) || is_urgent {
             // Skip compacted logs, because a compaction may be reading their segments. The cleaner enforces retention
             // for those logs instead.

@@ -39,6 +39,7 @@ impl LogManager {
         for (at, Hosted { log, .. }) in self.all_hosted().into_iter().chain(self.all_future_logs()) {
             if Arc::ptr_eq(&log.disk().volume, volume) {
                 sizes.logs += 1;
+                sizes.active_bytes += log.active_bytes();
                 *sizes.by_topic.entry(at.topic).or_default() += log.size();
             }
         }

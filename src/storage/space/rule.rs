@@ -181,6 +181,16 @@ pub(super) fn default_min_free(capacity: u64) -> u64 {
 /// The space that a log needs besides its records: its folder, and a few small files at each start and stop.
 pub(crate) const BYTES_PER_LOG: u64 = 16 << 10;
 
+/// A smaller segment is not worth the files of a new one.
+pub(crate) const MIN_ROLLED_BYTES: u64 = 4 * BYTES_PER_LOG;
+
+/// Returns the size from which active segments are rolled, if together they hold more than a quarter of the `space` that
+/// the logs have. That seals at least half of their bytes.
+pub(super) fn roll_from_bytes(space: u64, logs: u64, active_bytes: u64) -> Option<u64> {
+    let mean = active_bytes.checked_div(logs)?;
+    (active_bytes > space / 4).then_some((mean / 2).max(MIN_ROLLED_BYTES))
+}
+
 /// Returns the default of `ottla.disk.reserve.bytes`. It grows with the node, so that a broker for tests stays small.
 pub(super) fn default_reserve(capacity: u64, logs: u64, log_bytes: u64) -> u64 {
     let for_commits = (log_bytes / 100).min(256 * MIB);

@@ -75,3 +75,20 @@ fn a_steady_rate_is_foreseen_and_what_retention_frees_again_is_not() {
     assert_eq!(last(|second| 300 - second)[30], Some(Duration::from_secs(270)));
     assert!(last(|second| 5_000 - second % 300).iter().all(Option::is_none));
 }
+
+#[test]
+fn copies_run_only_as_far_as_they_fit_together() {
+    let status = ArcSwap::from_pointee(Status { balance: 100, ..Status::default() });
+    let volume = Volume { status, ..Volume::default() };
+    let claim = |log: &str, left| volume.claim_room(log.into(), 0, left).map_err(|refused| refused.lacking);
+    assert_eq!([claim("a", 60), claim("b", 60), claim("c", 40), claim("a", 60)], [Ok(()), Err(20), Ok(()), Ok(())]);
+    assert_eq!([claim("a", 0), claim("b", 60)], [Ok(()), Ok(())]);
+}
+
+#[test]
+fn a_snapshot_is_refused_if_it_would_fill_the_disk() {
+    let dir = tempfile::tempdir().unwrap();
+    let (capacity, _) = host::fs::total_and_usable_space(dir.path()).unwrap();
+    assert!(host::fs::is_out_of_space(&check_room_for_snapshot(dir.path(), capacity).unwrap_err()));
+    check_room_for_snapshot(dir.path(), 1).unwrap();
+}

@@ -13,7 +13,7 @@ use model::{Timestamp, TopicName};
 use super::forecast::Forecast;
 use super::growth::{GrowingTopic, Growth};
 use super::report::Reporter;
-use super::rule::{Marks, default_min_free, default_reserve};
+use super::rule::{Marks, default_min_free, default_reserve, roll_from_bytes};
 use super::{Level, RESERVE_FILE, Shortage, SpaceConfig, Status, UNLIMITED, Volume, signed};
 
 /// The longest time between two looks at the sizes of all logs, while the node writes or is short of space.
@@ -31,6 +31,8 @@ const PROBE_BYTES: u64 = 4 << 20;
 #[derive(Debug, Default)]
 pub(crate) struct LogSizes {
     pub logs: u64,
+    /// The bytes in active segments.
+    pub active_bytes: u64,
     pub by_topic: BTreeMap<TopicName, u64>,
 }
 
@@ -55,6 +57,7 @@ struct Survey {
     written: u64,
     logs: u64,
     log_bytes: u64,
+    roll_from_bytes: Option<u64>,
     growing: Vec<GrowingTopic>,
 }
 
@@ -113,11 +116,13 @@ impl Volume {
 
     fn note_sizes(&self, watch: &mut Watch, sizes: LogSizes, written: u64) {
         let status = self.status();
-        let log_bytes = sizes.by_topic.values().sum();
+        let log_bytes: u64 = sizes.by_topic.values().sum();
+        let roll_from_bytes = roll_from_bytes(log_bytes + self.free_bytes(), sizes.logs, sizes.active_bytes);
         let is_refusing = status.shortage.level >= Level::Tight;
         watch.growth.update(sizes.by_topic, status.marks.step.unsigned_abs(), is_refusing);
         let growing = watch.growth.leading();
-        watch.survey = Survey { at: Some(host::clock::uptime()), written, logs: sizes.logs, log_bytes, growing };
+        watch.survey =
+            Survey { at: Some(host::clock::uptime()), written, logs: sizes.logs, log_bytes, roll_from_bytes, growing };
     }
 
     /// Publishes a new status.
@@ -145,6 +150,7 @@ impl Volume {
             full_in: if level >= refusing { Some(Duration::ZERO) } else { forecast },
             growing: watch.survey.growing.clone(),
             reserve_bytes,
+            roll_from_bytes: watch.survey.roll_from_bytes,
             capacity,
             log_bytes: watch.survey.log_bytes,
             balance,

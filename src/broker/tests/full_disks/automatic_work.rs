@@ -112,3 +112,16 @@ fn new_logs_wait_for_room() {
     lab.node(1).lift_disk_capacity();
     assert_resumes(&lab, "t", 0);
 }
+
+#[test]
+fn a_full_disk_has_active_segments_compacted() {
+    let lab = lab_with("");
+    fill(&lab, &[1], "delete");
+    lab.create("state", 1, &[1], &[("cleanup.policy", "compact")]);
+    for _ in 0..10 {
+        assert_eq!(write_bytes(&lab, 1, "state", 0, RECORD_BYTES).error_code, 0);
+    }
+    leave_free(&lab, &[1], 120 * KIB);
+    lab.within(40 * SECOND, "it is compacted", || lab.node(1).disk_used("/a/state-0") < 2 * RECORD_BYTES);
+    assert_resumes(&lab, "state", 10);
+}

@@ -154,7 +154,7 @@ impl ReplicaManager {
                 broker_epoch,
                 fetch_offset: requested.fetch_offset,
                 log_start: requested.log_start,
-                is_spared: treatment.is_spared,
+                is_spared: treatment.is_spared && from < end,
             };
             // No epoch vouches for records below the log start. Such a follower joins the ISR when it has dropped them.
             let has_only_deleted = fetch.fetch_offset == log_start && (0..log_start.0).contains(&fetch.log_start.0);

@@ -1,0 +1,39 @@
+//! Lets as many copies of logs run as fit together. Otherwise they would all stop half way, each for want of the space
+//! that the others have taken.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+use host::clock::{self, Instant};
+
+use super::{NoRoom, Volume, Work};
+
+/// A copy that has not asked for this long has ended, or is stuck.
+const CLAIM_MS: u64 = 15_000;
+
+/// The copies that run, by the directories of their logs.
+pub(super) type Claims = BTreeMap<PathBuf, Claim>;
+
+#[derive(Debug)]
+pub(super) struct Claim {
+    bytes: u64,
+    renewed: Instant,
+}
+
+impl Volume {
+    /// As [`Volume::check_room`] for a copy to `log_dir`, but keeps the `left` bytes from other such copies.
+    pub fn claim_room(&self, log_dir: PathBuf, done: u64, left: u64) -> Result<(), NoRoom> {
+        let mut claims = self.claims.lock();
+        claims.remove(&log_dir);
+        if left == 0 {
+            return Ok(());
+        }
+        claims.retain(|_, claim| claim.renewed.elapsed_ms() < CLAIM_MS);
+        let claimed = claims.values().fold(left, |sum, claim| sum.saturating_add(claim.bytes));
+        if let Err(refused) = self.check_room(Work::Copy, done, claimed) {
+            return Err(NoRoom { size: done.saturating_add(left), ..refused });
+        }
+        claims.insert(log_dir, Claim { bytes: left, renewed: clock::monotonic() });
+        Ok(())
+    }
+}
