@@ -193,7 +193,7 @@ impl Running {
             console: metrics::Console::default(),
             activity: None,
             listener_tls: listener_tls.clone(),
-            certificates: certificates::start(config.node_id, listener_tls.clone(), metadata.watch().0),
+            certificates: certificates::start(listener_tls.clone()),
             metadata,
             raft_channel: controller_addresses.raft_metrics().clone(),
         };

@@ -55,9 +55,8 @@ impl ListenerTls {
         self.0.validate(proposed)
     }
 
-    /// Reloads the stores if they have changed. A node without peers may replace its CA in one step. Blocks on the disk.
-    pub fn reload(&self, has_peers: bool) {
-        self.0.has_peers.store(has_peers, Relaxed);
+    /// Reloads the stores if they have changed. Blocks on the disk.
+    pub fn reload(&self) {
         self.0.reload_if_changed();
     }
 

@@ -43,8 +43,6 @@ pub(crate) struct Reloading {
     next_check: AtomicI64,
     /// True once a server has asked for this node's certificate.
     pub(crate) was_asked: Arc<AtomicBool>,
-    /// True if the cluster has other nodes.
-    pub(crate) has_peers: AtomicBool,
 }
 
 /// The result of a reload.
@@ -96,7 +94,6 @@ impl Reloading {
             reloading: Mutex::default(),
             next_check: AtomicI64::new(host::clock::uptime().0 + CHECK_INTERVAL_MS),
             was_asked,
-            has_peers: AtomicBool::new(false),
         })
     }
 
@@ -126,11 +123,11 @@ impl Reloading {
         // Check the trust store even if the listener has `ssl.client.auth=none`: the console may use it too.
         stores::trusted(&settings)?;
         let new = Stores::read(&Arc::new(proposed.clone()), &self.listener, self.roles)?;
-        self.tried(&self.current.load_full().loaded.stores, new, self.has_peers.load(Relaxed)).map(drop)
+        self.tried(&self.current.load_full().loaded.stores, new).map(drop)
     }
 
     /// Loads new stores if they may replace the old ones.
-    fn tried(&self, old: &Stores, new: Stores, has_old_peers: bool) -> Result<Arc<Loaded>, TlsError> {
+    fn tried(&self, old: &Stores, new: Stores) -> Result<Arc<Loaded>, TlsError> {
         let loaded = Arc::new(new.load(&self.was_asked)?);
         let new = &loaded.stores;
         let settings = new.settings();
@@ -138,19 +135,13 @@ impl Reloading {
         let was_asked = self.was_asked.load(Relaxed);
         let failed = |reason| TlsError::Handshake(format!("{}: {reason}", settings.owner()));
         trial::check_no_worse(old, new, was_asked).map_err(failed)?;
-        if has_old_peers && self.roles.connects {
-            trial::check_old_peers(old, new, was_asked).map_err(failed)?;
-        }
         Ok(loaded)
     }
 
     /// Returns the newest stores that work, and the reason if they are not all those of `config`.
     fn newest(&self, before: &Arc<Loaded>, config: &Arc<NodeConfig>) -> (Arc<Loaded>, Option<TlsError>) {
         let old = &before.stores;
-        // A node that starts goes from its file straight to the last dynamic config, which may be the end of a whole
-        // rotation. Its peers have left the old CA behind.
-        let has_old_peers = self.has_peers.load(Relaxed) && !old.settings().differ_from(config);
-        let attempt = |new: Result<Stores, TlsError>| self.tried(old, new?, has_old_peers);
+        let attempt = |new: Result<Stores, TlsError>| self.tried(old, new?);
         let error = match attempt(Stores::read(config, &self.listener, self.roles)) {
             Ok(loaded) => return (loaded, None),
             Err(error) => error,

@@ -79,7 +79,7 @@ pub(crate) fn failures(stores: &Stores, was_asked: bool) -> BTreeMap<Check, Stri
     }
     if logs_in {
         note(Check::ClientUsage, check_usage(stores, Role::Client));
-        note(Check::TrustedAsClient, try_client(stores, stores));
+        note(Check::TrustedAsClient, try_client(stores));
     }
     failures
 }
@@ -99,20 +99,6 @@ pub(crate) fn check_no_worse(old: &Stores, new: &Stores, was_asked: bool) -> Res
         Some((_, reason)) => Err(reason),
         None => Ok(()),
     }
-}
-
-/// Fails if the new stores would shut out the nodes that still have the old ones.
-pub(crate) fn check_old_peers(old: &Stores, new: &Stores, was_asked: bool) -> Result<(), String> {
-    let refusal = |error| {
-        format!("nodes that have not changed yet would be refused; trust the old CA too until all have: {error}")
-    };
-    if try_server(old, old, None).is_ok() {
-        try_server(old, new, None).map_err(refusal)?;
-    }
-    if logs_in(new, was_asked) && try_client(old, old).is_ok() {
-        try_client(old, new).map_err(refusal)?;
-    }
-    Ok(())
 }
 
 fn check_dates(stores: &Stores) -> Outcome {
@@ -170,10 +156,10 @@ fn try_server(node: &Stores, peer: &Stores, host: Option<&str>) -> Outcome {
     handshake(server, client, host)
 }
 
-/// Tries whether `peer` accepts `node` as a client.
-fn try_client(node: &Stores, peer: &Stores) -> Outcome {
-    let verifier = verifier::of_clients(peer.trusted.clone(), true);
-    let server = server::build(&peer.settings(), keys(node)?, Some(verifier))?;
+/// Tries whether a peer with the same stores accepts `node` as a client.
+fn try_client(node: &Stores) -> Outcome {
+    let verifier = verifier::of_clients(node.trusted.clone(), true);
+    let server = server::build(&node.settings(), keys(node)?, Some(verifier))?;
     let client = client::build(&node.settings(), node.keys.clone(), own_certificates(node), false)?;
     handshake(server, client, None)
 }

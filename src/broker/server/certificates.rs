@@ -9,40 +9,32 @@ use std::time::Duration;
 use host::clock::{Instant, monotonic};
 use host::task::Worker;
 use host::troubles::{Held, Trouble};
-use model::NodeId;
-use quorum::AppliedImage;
 use tls::ListenerTls;
-use tokio::sync::watch;
 
 const RELOAD_INTERVAL: Duration = Duration::from_secs(1);
 /// The interval at which unchanged stores are examined.
 const EXAMINE_INTERVAL_MS: u64 = 30_000;
 
 /// Starts the task, if a listener has TLS.
-pub fn start(id: NodeId, listeners: Vec<ListenerTls>, images: watch::Receiver<AppliedImage>) -> Option<Worker> {
+pub fn start(listeners: Vec<ListenerTls>) -> Option<Worker> {
     if listeners.is_empty() {
         return None;
     }
-    Some(Worker::restarted("certificates", move |_| run(id, listeners.clone(), images.clone())))
+    Some(Worker::restarted("certificates", move |_| run(listeners.clone())))
 }
 
-async fn run(id: NodeId, listeners: Vec<ListenerTls>, images: watch::Receiver<AppliedImage>) {
+async fn run(listeners: Vec<ListenerTls>) {
     let mut watched = Vec::from_iter(listeners.iter().map(Watched::new));
     loop {
-        let has_peers = has_peers(id, &images.borrow().image);
         let round = host::task::blocking(move || {
             for listener in &mut watched {
-                listener.check(has_peers);
+                listener.check();
             }
             watched
         });
         watched = round.await.unwrap_or_else(|_| listeners.iter().map(Watched::new).collect());
         host::task::sleep(RELOAD_INTERVAL).await;
     }
-}
-
-fn has_peers(id: NodeId, image: &metadata::Image) -> bool {
-    image.brokers.keys().chain(image.controllers.keys()).any(|other| *other != id)
 }
 
 struct Watched {
@@ -58,8 +50,8 @@ impl Watched {
         Self { tls: tls.clone(), examined: None, refusal: None, troubles: BTreeMap::new() }
     }
 
-    fn check(&mut self, has_peers: bool) {
-        self.tls.reload(has_peers);
+    fn check(&mut self) {
+        self.tls.reload();
         let generation = self.tls.generation();
         if self.examined.is_some_and(|(last, at)| last == generation && at.elapsed_ms() < EXAMINE_INTERVAL_MS) {
             return;

@@ -98,7 +98,7 @@ impl Node {
         settings.extend(usual.iter().chain(more).map(|(key, value)| (key.to_string(), value.to_string())));
         let config = Arc::new(ArcSwap::from_pointee(NodeConfig::from_settings(settings.clone()).unwrap()));
         let tls = ListenerTls::of_node(&config).unwrap().remove(0);
-        tls.reload(true);
+        tls.reload();
         Self { dir, settings, config, tls, writes: Cell::new(0) }
     }
 
@@ -115,7 +115,7 @@ impl Node {
     /// Replaces a store, and returns the refusal.
     fn replace(&self, file: &str, text: &str) -> Option<String> {
         self.write(file, text);
-        self.tls.reload(true);
+        self.tls.reload();
         self.tls.refusal()
     }
 
@@ -186,21 +186,18 @@ async fn nodes_reach_each_other_at_each_step_of_a_rotation_of_the_ca() {
 }
 
 #[tokio::test]
-async fn the_ca_is_replaced_in_one_step_only_without_peers_or_by_a_stored_config() {
+async fn another_ca_is_taken_only_together_with_a_key_from_it() {
     let [ca, next] = authorities();
-    let [node, alone, restarted, old_peer] = [0; 4].map(|_| Node::new(&ca.issue(USUAL), &ca.pem, &[]));
+    let [by_file, by_config] = [0; 2].map(|_| Node::new(&ca.issue(USUAL), &ca.pem, &[]));
     let keys = next.issue(USUAL);
-    assert!(node.tls.validate(&node.proposal(&keys, &next.pem)).is_err());
-    assert!(node.replace(TRUST, &next.pem).is_some());
-    assert!(node.replace(KEYS, &keys).unwrap().contains("trust the old CA too"));
-    assert!(node.works_with(&old_peer).await);
-    assert_eq!(node.replace(TRUST, &(ca.pem.clone() + &next.pem)), None);
+    assert!(by_file.replace(TRUST, &next.pem).is_some());
+    assert!(by_file.works_with(&by_config).await);
+    assert_eq!(by_file.replace(KEYS, &keys), None);
 
-    alone.write(KEYS, &keys);
-    alone.write(TRUST, &next.pem);
-    alone.tls.reload(false);
-    restarted.config.store(Arc::new(restarted.proposal(&keys, &next.pem)));
-    assert!(alone.works_with(&node).await && restarted.works_with(&node).await);
+    let proposal = by_config.proposal(&keys, &next.pem);
+    by_config.tls.validate(&proposal).unwrap();
+    by_config.config.store(Arc::new(proposal));
+    assert!(by_config.works_with(&by_file).await);
 }
 
 #[tokio::test]
@@ -277,10 +274,10 @@ async fn a_refused_change_is_tried_again_although_its_files_look_the_same() {
     let [ca, _] = authorities();
     let node = Node::new(&ca.issue(USUAL), &ca.pem, &[]);
     let is_retried_after = async |seconds| {
-        node.tls.reload(true);
+        node.tls.reload();
         let before = node.tls.generation();
         host::task::sleep(Duration::from_secs(seconds)).await;
-        node.tls.reload(true);
+        node.tls.reload();
         node.tls.generation() > before
     };
     assert!(!is_retried_after(60).await);
