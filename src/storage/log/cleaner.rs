@@ -146,7 +146,7 @@ enum Stage {
     /// Builds the offset map from these segments, each paired with its exclusive end offset.
     Map { left: VecDeque<(Arc<Segment>, Offset)>, reader: Option<SegmentReader> },
     /// Copies these groups of segments, each into one or more new segments.
-    Copy { left: VecDeque<Vec<Arc<Segment>>>, group: Option<SegmentGroup> },
+    Copy { left: VecDeque<Vec<Arc<Segment>>>, group: Option<Box<SegmentGroup>> },
 }
 
 /// A group of segments that is copied together.
@@ -428,7 +428,7 @@ impl Cleaning {
         let Stage::Copy { left, group } = &mut self.stage else { return Ok(CleanStep::More(0)) };
         let Some(mut current) = group.take() else {
             let Some(segments) = left.pop_front() else { return self.finish() };
-            *group = Some(SegmentGroup::begin(&self.log, segments, self.max_segment_bytes, self.now)?);
+            *group = Some(Box::new(SegmentGroup::begin(&self.log, segments, self.max_segment_bytes, self.now)?));
             return Ok(CleanStep::More(0));
         };
         if current.at == current.segments.len() {

@@ -151,7 +151,8 @@ mod tests {
              listener.name.a.oauthbearer.sasl.server.callback.handler.class=org.apache.kafka.common.security.oauthbearer.X \
              zookeeper.metadata.migration.enable=true",
         );
-        let check = |settings| config::NodeConfig::from_settings(settings).map(drop).map_err(|error| error.plain());
+        let check =
+            |settings| config::NodeConfig::from_settings(settings).map(|_| Vec::new()).map_err(|error| error.plain());
         expect![[r#"
             Obstacle: create.topic.policy.class.name: x.Policy is not supported; Java classes cannot be loaded
             Obstacle: listener.name.a.plain.sasl.server.callback.handler.class: x.Handler is not supported; Java classes cannot be loaded
@@ -162,7 +163,8 @@ mod tests {
 
     #[test]
     fn tiered_storage_is_an_obstacle_unless_its_plug_ins_are_built_in() {
-        let check = |settings| config::NodeConfig::from_settings(settings).map(drop).map_err(|error| error.plain());
+        let check =
+            |settings| config::NodeConfig::from_settings(settings).map(|_| Vec::new()).map_err(|error| error.plain());
         let of = |is_on: bool, manager: &str, class: &str| {
             let text =
                 format!("remote.log.storage.system.enable={is_on} remote.log.{manager}.manager.class.name={class}");
