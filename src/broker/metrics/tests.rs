@@ -80,6 +80,10 @@ async fn every_metric_is_reported_and_the_traffic_counted() {
 
     let pages = NodePages::new(running.metrics_sources().unwrap(), Console::default());
     let page = pages.collect().await;
+    // The sizes of the logs are surveyed only now and then.
+    while !pages.collect().await.contains(metrics::DIRECTORY_GROWTH.source) {
+        host::task::sleep(std::time::Duration::from_millis(200)).await;
+    }
     let _worker = share_fetches::reject_a_record(&running).await;
     let with_queue = pages.collect().await;
     assert_eq!(value(&with_queue, "kafka_server_sharesessioncache_sharesessionscount"), 1.0);
