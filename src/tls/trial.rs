@@ -86,6 +86,9 @@ pub(crate) fn failures(stores: &Stores, was_asked: bool) -> BTreeMap<Check, Stri
 
 /// Fails if the new stores fail a check that the old ones pass.
 pub(crate) fn check_no_worse(old: &Stores, new: &Stores, was_asked: bool) -> Result<(), String> {
+    if new.roles.connects && !new.roles.serves {
+        check_trusts_controllers(old, new)?;
+    }
     let after = failures(new, was_asked);
     if after.is_empty() {
         return Ok(());
@@ -99,6 +102,14 @@ pub(crate) fn check_no_worse(old: &Stores, new: &Stores, was_asked: bool) -> Res
         Some((_, reason)) => Err(reason),
         None => Ok(()),
     }
+}
+
+/// A broker's own certificate stands in for those of its controllers, if it has trusted that so far.
+fn check_trusts_controllers(old: &Stores, new: &Stores) -> Result<(), String> {
+    if try_server(old, old, None).is_err() || try_server(old, new, None).is_ok() {
+        return Ok(());
+    }
+    try_server(new, new, None).map_err(|error| format!("this node would refuse the controllers: {error}"))
 }
 
 fn check_dates(stores: &Stores) -> Outcome {

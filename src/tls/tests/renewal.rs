@@ -242,6 +242,16 @@ async fn a_broker_keeps_a_certificate_that_its_controllers_have_asked_for() {
 }
 
 #[tokio::test]
+async fn a_broker_keeps_the_trust_store_that_accepts_its_controllers() {
+    let [ca, next] = authorities();
+    let controller = Node::new(&ca.issue(USUAL), &ca.pem, &[("ssl.client.auth", "none")]);
+    let broker = Node::new(&ca.issue(USUAL), &ca.pem, BROKER_ONLY);
+    assert!(broker.replace(TRUST, &next.pem).unwrap().contains("would refuse the controllers"));
+    assert!(broker.reaches(&controller).await);
+    assert_eq!(broker.replace(KEYS, &next.issue(USUAL)), None);
+}
+
+#[tokio::test]
 async fn nodes_that_trust_only_each_other_can_renew() {
     let [one, other] = authorities();
     let node = Node::new(&one.issue(USUAL), &other.pem, &[]);
