@@ -1,4 +1,4 @@
-//! The space on the file systems of a node. Whoever writes more than a few bytes asks its [`Volume`] first.
+//! The space on the file systems of a node. Whoever appends or copies records asks its [`Volume`] first.
 //!
 //! `rule` decides, `watch` measures twice a second and keeps the reserve file, and `report` tells the operator. Between
 //! two measurements, a volume counts what the node writes.

@@ -57,7 +57,7 @@ struct Survey {
     written: u64,
     logs: u64,
     log_bytes: u64,
-    roll_from_bytes: Option<u64>,
+    active_bytes: u64,
     growing: Vec<GrowingTopic>,
 }
 
@@ -117,12 +117,11 @@ impl Volume {
     fn note_sizes(&self, watch: &mut Watch, sizes: LogSizes, written: u64) {
         let status = self.status();
         let log_bytes: u64 = sizes.by_topic.values().sum();
-        let roll_from_bytes = roll_from_bytes(log_bytes + self.free_bytes(), sizes.logs, sizes.active_bytes);
+        let LogSizes { logs, active_bytes, .. } = sizes;
         let is_refusing = status.shortage.level >= Level::Tight;
         watch.growth.update(sizes.by_topic, status.marks.step.unsigned_abs(), is_refusing);
         let growing = watch.growth.leading();
-        watch.survey =
-            Survey { at: Some(host::clock::uptime()), written, logs: sizes.logs, log_bytes, roll_from_bytes, growing };
+        watch.survey = Survey { at: Some(host::clock::uptime()), written, logs, log_bytes, active_bytes, growing };
     }
 
     /// Publishes a new status.
@@ -145,14 +144,15 @@ impl Volume {
         let shortage = Shortage { level, fastest: watch.growth.fastest.clone() };
         let refusing = shortage.first_refusing_level();
         let forecast = watch.forecast.update(host::clock::uptime(), balance, marks.of(refusing));
+        let Survey { logs, log_bytes, active_bytes, .. } = watch.survey;
         self.status.store(Arc::new(Status {
             shortage,
             full_in: if level >= refusing { Some(Duration::ZERO) } else { forecast },
             growing: watch.survey.growing.clone(),
             reserve_bytes,
-            roll_from_bytes: watch.survey.roll_from_bytes,
+            roll_from_bytes: roll_from_bytes(log_bytes.saturating_add(free), logs, active_bytes),
             capacity,
-            log_bytes: watch.survey.log_bytes,
+            log_bytes,
             balance,
             marks,
             written,
