@@ -169,6 +169,10 @@ impl web::Pages for NodePages {
                 // Always report healthy: after a fatal error the process would have exited.
                 "/healthy" => Some(web::Page::text(StatusCode::OK, "healthy")),
                 "/ready" => Some(match self.sources.missing() {
+                    // Only on request: where traffic goes only to ready brokers, each would wait for the other.
+                    None if request.parameter("reached") == Some("true") && !self.sources.is_reached() => {
+                        web::Page::text(StatusCode::SERVICE_UNAVAILABLE, "other brokers cannot reach this one yet")
+                    }
                     None => web::Page::text(StatusCode::OK, "ready"),
                     Some(missing) => web::Page::text(StatusCode::SERVICE_UNAVAILABLE, missing),
                 }),
@@ -259,6 +263,10 @@ impl Sources {
         self.images.borrow().image.acls.iter().any(|(acl, _)| acl.host != model::acl::WILDCARD)
     }
 
+    fn is_reached(&self) -> bool {
+        self.broker.as_ref().is_none_or(|(broker, _)| broker.lifecycle.is_reached())
+    }
+
     /// Returns why this node is not ready, or `None` if it is. A rolling restart must wait until the node is ready.
     fn missing(&self) -> Option<&'static str> {
         if self.status.borrow().leader.is_none() {
@@ -269,9 +277,6 @@ impl Sources {
         let is_unfenced = published.image.brokers.get(&self.node_id).is_some_and(|broker| !broker.fenced);
         if !is_unfenced || !broker.lifecycle.is_running() {
             return Some("the broker is fenced");
-        }
-        if !broker.lifecycle.is_reached() {
-            return Some("other brokers cannot reach this one yet");
         }
         (!is_in_sync(&published.image, self.node_id)).then_some("some replicas on this broker are not in sync")
     }

@@ -100,9 +100,9 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 10
             failureThreshold: 6
-          # A broker is ready when it is back in its ISRs. Rolling updates and evictions wait for that.
+          # A broker is ready when it is back in its ISRs, and its peers reach it. Rolling updates and evictions wait for that.
           readinessProbe:
-            httpGet: { path: /ready, port: metrics }
+            httpGet: { path: "/ready?reached=true", port: metrics }
             periodSeconds: 2
             timeoutSeconds: 2
             failureThreshold: 3

@@ -50,11 +50,15 @@ impl Lab {
     }
 
     fn is_ready(&self, id: i32) -> bool {
-        let asking = async {
+        self.is_ok(id, b"GET /ready?reached=true HTTP/1.0\r\n\r\n")
+    }
+
+    fn is_ok(&self, id: i32, request: &'static [u8]) -> bool {
+        let asking = async move {
             let stream = Stream::connect(([127, 0, 0, 1], 9404).into(), Default::default()).await.unwrap();
             let (mut read, write) = stream.split();
             let requests = client::RequestSender::new(write);
-            requests.send(b"GET /ready HTTP/1.0\r\n\r\n").await.unwrap();
+            requests.send(request).await.unwrap();
             let mut response = Vec::new();
             while read.read(&mut response).await.unwrap() > 0 {}
             response.starts_with(b"HTTP/1.0 200")
@@ -176,6 +180,7 @@ fn with_an_unreached_broker() -> Lab {
     lab.world.run_for(20 * SECOND);
     assert_eq!((lab.in_sync(), lab.leader(2, "t")), (3, Some(3)));
     assert!(!lab.is_ready(1) && lab.is_ready(2) && lab.is_ready(3));
+    assert!(lab.is_ok(1, b"GET /ready HTTP/1.0\r\n\r\n"));
     lab
 }
 

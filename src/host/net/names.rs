@@ -23,6 +23,8 @@ const PATIENCE_MS: u64 = 50;
 const SLOW: Duration = Duration::from_secs(1);
 /// The last good addresses are dropped when lookups have failed for this long: they may be another machine's by then.
 const MAX_FAILING_MS: u64 = 3_600_000;
+/// Lookups that are further apart say nothing about the time between them.
+const MAX_GAP_MS: u64 = 600_000;
 /// The least time between two warnings about a name.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 /// The least time between two lookups for [`has_moved`].
@@ -129,6 +131,9 @@ fn start_or_join(host: &str) -> Lookup {
         && lookup.is_running()
     {
         return lookup.clone();
+    }
+    if name.looked_up_at().is_some_and(|at| at.elapsed_ms() > MAX_GAP_MS) {
+        name.failing_since = None;
     }
     let (sender, answer) = watch::channel(None);
     task::spawn(run(host.to_owned(), sender));

@@ -58,9 +58,12 @@ fn the_last_good_address_outlasts_an_hour_of_failures_and_no_more() {
     let case = Case::new();
     case.look_up();
     case.node.set_dns_faults(DnsFaults { fails: true, ..DnsFaults::default() });
-    for _ in 0..2 {
+    // A failure of long ago does not count.
+    case.look_up();
+    case.world.run_for(9_000 * SECOND);
+    for _ in 0..8 {
         assert_eq!(case.look_up(), Some(Ok(case.peer)));
-        case.world.run_for(3_500 * SECOND);
+        case.world.run_for(500 * SECOND);
     }
     case.look_up();
     assert_eq!(case.look_up(), Some(Err("peer:1: DNS: the name server does not respond".to_owned())));
