@@ -177,9 +177,9 @@ fn has_file(folders: &[PathBuf], suffix: &str) -> bool {
     entries.into_iter().any(|file| is_of_segment(&file.file_name().to_string_lossy(), suffix))
 }
 
-/// `ottla-gaps.deleted` belongs to no segment, and stays.
+/// Ottla's own files, such as `ottla-gaps.deleted`, belong to no segment, and stay.
 fn is_of_segment(name: &str, suffix: &str) -> bool {
-    name.ends_with(suffix) && name != "ottla-gaps.deleted"
+    name.ends_with(suffix) && !name.starts_with("ottla-")
 }
 
 /// Returns the files with an [`UNFINISHED`] suffix. Includes their inode numbers, because a later compaction may reuse

@@ -84,16 +84,16 @@ const BUGS: &[Bug] = &[
     },
     Bug {
         name: "recovery-forgets-aborts",
-        file: "src/storage/log/rebuild.rs",
+        file: "src/storage/log/derived.rs",
         sound: "Some(ended) if ended.aborted =>",
         broken: "Some(ended) if ended.aborted && !PLANTED =>",
         found_as: "read_committed gets an open or aborted record",
     },
     Bug {
         name: "recovery-forgets-producers",
-        file: "src/storage/log/rebuild.rs",
-        sound: "update_producers(producers, segment, &batch)?;",
-        broken: "if !PLANTED || batch.is_transactional() { update_producers(producers, segment, &batch)?; }",
+        file: "src/storage/log/derived.rs",
+        sound: "update_producers(producers, &mut self.aborted, batch)?;",
+        broken: "if !PLANTED || batch.is_transactional() { update_producers(producers, &mut self.aborted, batch)?; }",
         found_as: "is duplicated",
     },
     Bug {

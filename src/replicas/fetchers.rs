@@ -22,7 +22,7 @@ use host::troubles::Trouble;
 use model::{LeaderEpoch, NodeId, Offset, PartitionIndex, TopicId};
 use replication::follower::{Fetcher, Follower, FollowerStep, TopicIdPartition};
 use replication::producers::Producers;
-use storage::log::{AppendError, StorageError};
+use storage::log::{AppendError, Beginning, StorageError};
 use storage::manager::LogManager;
 use tokio::sync::Notify;
 
@@ -255,7 +255,7 @@ impl LeaderFetcher {
         let high_watermark = partition.log().high_watermark();
         let (target, result) = match cut {
             Cut::At(offset) => (offset, partition.truncate_to(epoch, offset, now)),
-            Cut::Fully(producers) => (producers.end_offset(), partition.truncate_and_start_at(epoch, producers, now)),
+            Cut::Fully(producers) => (producers.end_offset(), partition.reset(epoch, Beginning::after(producers), now)),
         };
         let log = partition.log();
         match result {

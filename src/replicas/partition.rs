@@ -218,6 +218,7 @@ impl Partition {
             // previous epoch ended.
             self.log().begin_epoch(epoch)?;
         }
+        self.log().set_leading(true, host::clock::now());
         let effects = match &mut *role {
             Role::Leader { leader, .. } => update(leader.get_mut(), leadership),
             Role::Follower { last_term } => {
@@ -253,6 +254,7 @@ impl Partition {
         let Some(mut role) = self.role.try_write(self.role_patience()) else { return self.suspend() };
         if let Role::Leader { leader_term, .. } = *role {
             *role = Role::Follower { last_term: leader_term };
+            self.log().set_leading(false, host::clock::now());
         }
         self.leader_epoch.store(epoch.0, Ordering::Release);
         self.is_suspended.store(false, Ordering::Release);

@@ -9,6 +9,7 @@
 //!   transactions. Call `check` before each append and `append` after it.
 //! - [`verification_queue`] collects transactions that are to be verified with their coordinators (KIP-890).
 //! - [`epochs`] tracks the leader epochs of a log and their start offsets (`LeaderEpochFileCache`).
+//! - [`head`] says where a log starts, and what it begins with when it starts over.
 //! - [`leader`] is the leader's view of a partition (`Partition`): follower progress, high watermark, ISR. Its event
 //!   handlers return the new high watermark, and any ISR change to send to the controller.
 //! - [`follower`] is the follower's side of replication (`AbstractFetcherThread`): the next fetch request for a
@@ -22,6 +23,7 @@ pub mod alter_log_dirs;
 pub mod epochs;
 pub mod fetch_sessions;
 pub mod follower;
+pub mod head;
 pub mod leader;
 pub mod producers;
 pub mod repair;

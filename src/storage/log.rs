@@ -6,19 +6,25 @@
 //! `sendfile`. [`Log::close`] flushes everything.
 //!
 //! Segments are named after their base offset. Appends, rolls, truncations and deletions share one lock. Readers use
-//! the indexes and never wait for a write.
+//! the indexes and never wait for a write. They see the log through `view.rs`; its start moves only in `change.rs`.
 
 mod append;
+mod candidates;
+mod change;
 mod cleaner;
 mod config;
 mod copy;
 mod damage;
+mod derived;
 mod divergence;
+mod durability;
 mod epoch_file;
 mod error;
 mod files;
 mod flush;
 mod gaps;
+mod head_at_load;
+mod head_file;
 mod index;
 pub mod inspect;
 mod invariants;
@@ -28,19 +34,23 @@ mod offset_index;
 mod open;
 mod open_files;
 mod output;
+mod own_file;
 mod positions;
 mod producers;
 mod read;
 mod read_on;
+mod readers;
 mod rebuild;
 mod recovery;
 pub mod remote_index;
 mod retention;
 mod roll;
+mod savepoints;
 mod scan;
 mod sealed;
 mod segment;
 mod segment_files;
+mod segment_list;
 mod snapshots;
 mod swap;
 mod temporary;
@@ -49,20 +59,19 @@ mod tests;
 mod tier;
 mod time_index;
 mod timestamps;
-mod truncate;
 mod txn_index;
+mod view;
 mod write_back;
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use arc_swap::ArcSwap;
-use host::sync::{Mutex, RwLock};
-use host::troubles::Held;
-use model::{LeaderEpoch, Offset, Timestamp, TopicId, TopicPartition};
-use replication::epochs::EpochCache;
-use replication::producers::Producers;
+use host::sync::Mutex;
+use model::{LeaderEpoch, Offset, Timestamp, TopicId};
+use replication::head::Head;
 
 pub use append::LogAppendInfo;
 pub use cleaner::{CleanError, CleanStep, CleanableRange, CleanerConfig, CleanerStats, Cleaning};
@@ -77,78 +86,46 @@ pub use open::OpenOptions;
 pub use open_files::are_files_scarce;
 pub use read::{Boundary, Slice};
 pub use read_on::ReadSize;
+pub use replication::head::Beginning;
 pub use sealed::{SealedSegment, SegmentData};
-pub use tier::RemoteLogAuxState;
 pub use timestamps::{TimestampAndOffset, first_record_in};
 pub use txn_index::AbortedTxn;
 pub use write_back::WriteBack;
 
-use crate::checkpoints::DirCheckpoints;
 use crate::disk::Disk;
+use cleaner::CompactionState;
+use durability::Durability;
+use epoch_file::LeaderEpochs;
 use files::{DeletedFiles, PartitionDir};
 use flush::Unsynced;
-use segment::Segment;
+use head_file::HeadFile;
+use producers::ProducerState;
+use readers::Readers;
+use savepoints::Savepoints;
 use snapshots::Snapshots;
+use view::{LogEnd, View};
 
 /// The log of one partition. All methods take `&self` and may be called from any thread.
 ///
-/// Lock order: `flushing`, `writer`, `checkpoints`, `producers`, `segments`, then `epochs` or `log_end`. Only the first
-/// three are held during slow disk I/O.
+/// Lock order: a flush, `writer`, `head_file`, the checkpoints, `producers`, `epochs`, `view`. Only the first four are
+/// held during slow disk I/O.
 #[derive(Debug)]
 pub struct Log {
     partition_dir: Arc<PartitionDir>,
     disk: Arc<Disk>,
     topic_id: OnceLock<TopicId>,
     config: ArcSwap<LogConfig>,
-    /// Sorted by base offset, never empty. The last one is the active segment.
-    segments: RwLock<Vec<Arc<Segment>>>,
-    log_end: RwLock<LogEnd>,
-    /// A recent append's time and first offset, for [`Log::is_fresh`].
-    fresh: [AtomicI64; 2],
-    start: AtomicI64,
-    /// The log start offset that a crash cannot undo.
-    stored_start: AtomicI64,
-    /// The base offset of the oldest segment, raised before segments are removed. Above `start` only in a tiered log.
-    first_base: AtomicI64,
+    view: View,
+    head_file: HeadFile,
+    epochs: LeaderEpochs,
+    producers: ProducerState,
+    writer: Mutex<Writer>,
+    durability: Durability,
+    compaction: CompactionState,
+    readers: Readers,
     /// The last record that is known to be in remote storage: its leader epoch and offset.
     highest_remote: Mutex<Option<(LeaderEpoch, Offset)>>,
-    high_watermark: AtomicI64,
-    /// The first offset of the oldest transaction that is open or whose marker is not replicated yet; `i64::MAX` if
-    /// there is none.
-    first_unstable: AtomicI64,
-    recovery_point: AtomicI64,
-    epochs: RwLock<EpochCache>,
-    epoch_file: Mutex<epoch_file::EpochFile>,
-    writer: Mutex<Writer>,
-    /// Changed under `writer` too, except when the high watermark advances, which must not wait for a write.
-    producers: Mutex<Producers>,
-    /// Serializes flushes, so that one flush cannot advance the recovery point while another is still syncing.
-    flushing: Mutex<()>,
-    /// The number of rolls that no finished flush has covered. While there is one, a sealed (no longer active) segment
-    /// has unsynced files, for example its indexes.
-    unsynced_rolls: AtomicU64,
-    /// The checkpoints of the log directory, and this log's key in them; `None` once the log is deleted. The read lock
-    /// is held while the log writes a checkpoint, so that deleting the log waits for that write.
-    checkpoints: RwLock<Option<(Arc<DirCheckpoints>, TopicPartition)>>,
-    /// Incremented before each truncation. A flush or a step of a log copy discards its result if a truncation happened
-    /// while it was running.
-    truncations: AtomicU64,
-    /// The offset up to which the log is compacted, or -1.
-    cleaner_checkpoint: AtomicI64,
-    /// True if `cleaner_checkpoint` was lowered, which leaves the value on disk too high.
-    cleaner_checkpoint_lowered: AtomicBool,
-    /// Incremented to abort the running compaction.
-    cleaning_generation: AtomicU64,
-    /// True while a compaction is running.
-    cleaning: AtomicBool,
-    /// True if a compaction failed on corrupt records; the cleaner skips this log until a repair or a restart.
-    uncleanable: Mutex<Option<Held>>,
-    /// True while compaction is paused because the log is being copied to another log directory.
-    cleaning_paused: AtomicBool,
-    /// Sealed segments whose files are kept open for readers.
-    recently_read: Mutex<Vec<Arc<Segment>>>,
-    /// True once corruption has been reported at error level.
-    corruption_reported: AtomicBool,
+    is_leading: AtomicBool,
     damage: damage::Damage,
     failure: OnceLock<Failure>,
 }
@@ -161,20 +138,13 @@ struct Failure {
     is_corruption: bool,
 }
 
-/// The log end offset and its position in the active segment, which change together.
-#[derive(Clone, Copy, Debug)]
-struct LogEnd {
-    /// The log end offset.
-    end: Offset,
-    /// The base offset of the active segment, and its size in bytes up to `end`.
-    base: Offset,
-    size: u64,
-}
-
 /// State that only appends, rolls, truncations and deletions use.
 #[derive(Debug)]
 struct Writer {
     snapshots: Snapshots,
+    savepoints: Savepoints,
+    /// The base offsets of the segments that have a `.txnindex` according to the segment list.
+    listed_with_aborted: BTreeSet<Offset>,
     bytes_since_index: u64,
     roll_jitter_ms: i64,
     deleted_files: DeletedFiles,
@@ -214,7 +184,7 @@ impl Log {
         let (compact, is_tiered) = (config.compact, config.tier.is_some());
         let before = self.config.swap(Arc::new(config));
         if before.compact && !compact {
-            self.abort_cleaning();
+            self.compaction.abort();
         }
         if before.tier.is_some() && !is_tiered {
             self.leave_tier();
@@ -223,17 +193,57 @@ impl Log {
 
     /// The log start offset. In a tiered log, its record may be only in remote storage.
     pub fn start_offset(&self) -> Offset {
-        Offset(self.start.load(Ordering::Acquire))
+        self.view.start()
+    }
+
+    /// The log start offset that a crash cannot undo. `LogManager::store_starts` raises it.
+    pub fn stored_start_offset(&self) -> Offset {
+        self.head_file.confirmed_start().min(self.start_offset())
+    }
+
+    /// Returns true if [`Log::store_head`] and [`Log::confirm_start`] are due. Does not wait for the disk.
+    pub(crate) fn has_unstored_head(&self) -> bool {
+        !self.head_file.has(&self.head())
+    }
+
+    /// Notes that `log-start-offset-checkpoint` has been written after [`Log::store_head`].
+    pub(crate) fn confirm_start(&self) {
+        self.head_file.confirm();
+    }
+
+    /// Returns where and why the log starts, and which records it has dropped.
+    pub fn head(&self) -> Head {
+        self.view.head()
+    }
+
+    /// Returns the offset that the log has once committed or synced, if it is shorter now. That lasts across restarts,
+    /// until it has reached the offset again, or until [`Log::give_up`].
+    pub fn lost_end(&self) -> Option<Offset> {
+        self.view.lost_end()
+    }
+
+    /// Says whether this replica leads, and so whether its retention moves the start. A leader goes on from its own end,
+    /// so it gives up what it has lost.
+    pub fn set_leading(&self, is_leading: bool, now: Timestamp) {
+        self.is_leading.store(is_leading, Ordering::Release);
+        if is_leading && let Some(had) = self.lost_end() {
+            self.give_up(self.end_offset()..had, now);
+        }
     }
 
     /// The log end offset: the offset of the next record.
     pub fn end_offset(&self) -> Offset {
-        self.log_end.read().end
+        self.view.end().end
     }
 
     /// The high watermark: records below it are committed.
     pub fn high_watermark(&self) -> Offset {
-        Offset(self.high_watermark.load(Ordering::Acquire))
+        self.view.high_watermark()
+    }
+
+    /// Returns the value for `replication-offset-checkpoint`.
+    pub(crate) fn high_watermark_checkpoint(&self) -> Offset {
+        self.high_watermark().min(self.durability.high_watermark_cap())
     }
 
     /// The last stable offset: the high watermark, or the first unstable offset if that is lower.
@@ -242,47 +252,43 @@ impl Log {
         // it cannot lower the result.
         let high_watermark = self.high_watermark().0;
         let doubted = self.producers_doubted_from().map_or(i64::MAX, |from| from.0);
-        let unstable = self.first_unstable.load(Ordering::Acquire).min(doubted).max(self.start_offset().0);
+        let unstable = self.producers.first_unstable().min(doubted).max(self.start_offset().0);
         Offset(unstable.min(high_watermark))
     }
 
     /// The recovery point: records below it are flushed, and recovery after a crash starts there.
     pub fn recovery_point(&self) -> Offset {
-        Offset(self.recovery_point.load(Ordering::Acquire))
+        self.durability.recovery_point()
     }
 
     /// The size of all local segments, in bytes.
     pub fn size(&self) -> u64 {
-        self.segments.read().iter().map(|segment| segment.size()).sum()
+        self.view.segments().iter().map(|segment| segment.size()).sum()
     }
 
     /// The number of segments.
     pub fn segment_count(&self) -> usize {
-        self.segments.read().len()
+        self.view.segments().len()
     }
 
     /// Raises the high watermark, at most to the log end offset. An offset below the current high watermark is ignored,
     /// so concurrent calls cannot move it backwards.
     pub fn set_high_watermark(&self, offset: Offset) {
-        {
-            let log_end = self.log_end.read();
-            let offset = offset.min(log_end.end).0;
-            if self.high_watermark.fetch_max(offset, Ordering::SeqCst) < offset {
-                self.disk.has_new_high_watermarks.set();
-            }
+        if self.view.commit(offset) {
+            self.disk.has_new_high_watermarks.set();
         }
         // Update the first unstable offset. To avoid taking a lock needlessly, do so only while a transaction
         // is open or its marker is not replicated yet.
-        if self.first_unstable.load(Ordering::Acquire) != i64::MAX {
-            self.change_producers(|producers| producers.on_high_watermark(self.high_watermark()));
+        if self.producers.first_unstable() != i64::MAX {
+            self.producers.change(|producers| producers.on_high_watermark(self.high_watermark()));
         }
     }
 
     /// Returns the log's largest leader epoch at or below `epoch`, and the offset where it ends. Both are -1 if `epoch`
     /// is above the log's latest epoch (`LeaderEpochFileCache.endOffsetFor`).
     pub fn end_offset_for_epoch(&self, epoch: LeaderEpoch) -> (LeaderEpoch, Offset) {
-        let end = self.end_offset();
-        self.epochs.read().end_offset_for(epoch, end)
+        let epochs = self.epochs.read();
+        epochs.end_offset_for(epoch, self.end_offset())
     }
 
     /// Returns the leader epoch of the record at `offset`.
@@ -308,7 +314,7 @@ impl Log {
     /// Marks the log's corruption as reported; returns true the first time. The log stays online, and
     /// [`Log::is_corrupt`] is not affected.
     pub fn mark_corruption_reported(&self) -> bool {
-        !self.corruption_reported.swap(true, Ordering::AcqRel)
+        !self.damage.is_reported.swap(true, Ordering::AcqRel)
     }
 
     /// Why the log is offline, if it is.
@@ -329,16 +335,7 @@ impl Log {
 
     /// The base offset of the oldest segment. The log start offset may be higher.
     pub fn first_segment_base(&self) -> Offset {
-        self.segments.read().first().map_or(Offset(0), |segment| segment.base)
-    }
-
-    /// Changes the producer state, and publishes its first unstable offset.
-    fn change_producers<T>(&self, change: impl FnOnce(&mut Producers) -> T) -> T {
-        let mut producers = self.producers.lock();
-        let result = change(&mut producers);
-        let unstable = producers.first_unstable_offset().map_or(i64::MAX, |offset| offset.0);
-        self.first_unstable.store(unstable, Ordering::Release);
-        result
+        self.view.segments()[0].base
     }
 
     /// Takes the log offline after a change failed midway: neither reads nor appends are possible any more.
@@ -363,10 +360,5 @@ impl Log {
     fn check(&self, writer: &Writer) -> Result<(), StorageError> {
         self.check_online()?;
         if writer.closed { Err(StorageError::Closed) } else { Ok(()) }
-    }
-
-    /// The active segment.
-    fn active(&self) -> Option<Arc<Segment>> {
-        self.segments.read().last().cloned()
     }
 }

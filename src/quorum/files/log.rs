@@ -6,7 +6,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use model::batch::{Batch, BatchError, Batches};
 use model::{LeaderEpoch, Offset, Timestamp, Uuid};
-use storage::log::{AppendError, Check, Log, LogConfig, OpenError, OpenOptions, ReadError, Source, StorageError};
+use storage::log::{
+    AppendError, Beginning, Check, Log, LogConfig, OpenError, OpenOptions, ReadError, Source, StorageError,
+};
 
 use super::batches::{self, Damaged, Entry};
 use crate::settings::MetadataLogConfig;
@@ -150,7 +152,7 @@ impl MetadataLog {
 
     /// Deletes all records and restarts the log at `offset`.
     pub(crate) fn restart_at(&self, offset: Offset, now: Timestamp) -> Result<(), LogError> {
-        self.log.truncate_fully_and_start_at(offset, now)?;
+        self.log.reset(Beginning::at(offset), now)?;
         self.log.set_high_watermark(offset);
         Ok(())
     }

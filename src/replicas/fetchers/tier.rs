@@ -11,7 +11,7 @@ use host::task::JoinSet;
 use host::troubles::Trouble;
 use model::{LeaderEpoch, Offset};
 use replication::follower::TopicIdPartition;
-use storage::log::RemoteLogAuxState;
+use storage::log::Beginning;
 use tokio::sync::Semaphore;
 
 use super::fetcher_task::{connect, leader_offset};
@@ -98,7 +98,7 @@ impl LeaderFetcher {
         local: &LocalReplicas,
         partition: &Partition,
         epoch: LeaderEpoch,
-    ) -> Result<Option<RemoteLogAuxState>, RestartError> {
+    ) -> Result<Option<Beginning>, RestartError> {
         if !partition.log().is_tiered() {
             return Err(RestartError::NotTiered);
         }
@@ -118,15 +118,15 @@ impl LeaderFetcher {
         Ok(Some(local.remote_reads.aux_state(partition, leader, from_last_tiered).await?))
     }
 
-    fn restart(&self, local: &LocalReplicas, partition: &Partition, epoch: LeaderEpoch, state: RemoteLogAuxState) {
+    fn restart(&self, local: &LocalReplicas, partition: &Partition, epoch: LeaderEpoch, state: Beginning) {
         let key = (partition.topic_id, partition.id.partition);
         let _fetching = partition.fetching.lock();
-        let (end, last_epoch) = (state.local_start(), state.last_epoch());
+        let (end, last_epoch) = (state.base(), state.last_epoch());
         let is_fetched = self.fetcher.lock().follower(key).is_some_and(|follower| follower.leader_epoch() == epoch);
         if !is_fetched || partition.log().end_offset() >= end {
             return;
         }
-        if let Err(error) = partition.restart_from_tier(epoch, state, host::clock::now()) {
+        if let Err(error) = partition.reset(epoch, state, host::clock::now()) {
             return self.failed(local, partition, epoch, &error);
         }
         let start = partition.log().start_offset();

@@ -67,8 +67,8 @@ fn extent(partition: &Partition) -> LogExtent {
         high_watermark: log.high_watermark(),
         end,
         epochs: epochs.split_off(epochs.len().saturating_sub(MAX_EPOCHS)),
-        was_cut: log.was_cut(),
-        was_emptied: log.was_emptied(),
+        was_cut: log.lost_end().is_some(),
+        was_emptied: log.lost_end().is_some() && log.end_offset() == Offset(0),
         ..Default::default()
     }
 }

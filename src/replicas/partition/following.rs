@@ -1,8 +1,8 @@
 //! Changes to the log of a follower: append, truncate, and start over at a new offset.
 
 use model::{LeaderEpoch, Offset, Timestamp};
-use replication::producers::Producers;
-use storage::log::{AppendError, ReadError, RemoteLogAuxState, StorageError};
+use replication::validate::Writers;
+use storage::log::{AppendError, Beginning, StorageError};
 
 use super::{Partition, Role};
 
@@ -45,31 +45,15 @@ impl Partition {
             let log = self.log();
             if !fetched.bytes.is_empty() {
                 // The start first, so that the new records do not go into a segment that could be deleted whole.
-                if log.disk().volume.is_short()
-                    && let Err(ReadError::Storage(error)) = log.increment_log_start_offset(fetched.log_start)
-                {
-                    return Err(error.into());
+                if log.disk().volume.is_short() {
+                    log.follow(fetched.log_start, log.high_watermark())?;
                 }
                 log.set_mirrored_tail(self.is_compacted_copy(&log))?;
-                match log.append_as_follower(fetched.bytes, epoch, now) {
-                    // The first fetched batch may begin below the log start offset. If the log is empty, or has only
-                    // what the leader has deleted, restart it at that batch's base offset, and append again.
-                    Err(AppendError::OutOfOrder { offset, end })
-                        if log.start_offset() == end || end <= fetched.log_start =>
-                    {
-                        log.start_over(log.producers_below(offset), now)?;
-                        log.append_as_follower(fetched.bytes, epoch, now)?
-                    }
-                    appended => appended?,
-                };
+                log.append_fetched(fetched.bytes, fetched.log_start, epoch, now)?;
                 self.log_dir_move.wake();
             }
             let before = log.high_watermark();
-            log.set_high_watermark(fetched.high_watermark);
-            match log.increment_log_start_offset(fetched.log_start) {
-                Ok(()) | Err(ReadError::OutOfRange { .. }) => {}
-                Err(ReadError::Storage(error)) => return Err(error.into()),
-            }
+            log.follow(fetched.log_start, fetched.high_watermark)?;
             if log.high_watermark() > before {
                 self.consumer_fetches.on_new_records(&log);
             }
@@ -86,31 +70,13 @@ impl Partition {
         self.while_following(epoch, || Ok(self.log().truncate_to(offset, now).map(drop)?))
     }
 
-    /// Deletes all records and restarts the log at the end offset of `producers` (`truncateFullyAndStartAt`). Used when
-    /// the leader has no records below that offset.
+    /// Deletes all records and starts over, because the leader's disk lacks the next ones.
     ///
     /// # Errors
     /// The leader epoch has changed, or the disk failed.
-    pub fn truncate_and_start_at(
-        &self,
-        epoch: LeaderEpoch,
-        producers: Producers,
-        now: Timestamp,
-    ) -> Result<(), FollowerError> {
-        self.while_following(epoch, || Ok(self.log().start_over(producers, now)?))
-    }
-
-    /// Deletes all records and restarts the log behind the remote segments that `state` describes.
-    ///
-    /// # Errors
-    /// The leader epoch has changed, or the disk failed.
-    pub fn restart_from_tier(
-        &self,
-        epoch: LeaderEpoch,
-        state: RemoteLogAuxState,
-        now: Timestamp,
-    ) -> Result<(), FollowerError> {
-        self.while_following(epoch, || Ok(self.log().restart_from_tier(state, now)?))
+    pub fn reset(&self, epoch: LeaderEpoch, beginning: Beginning, now: Timestamp) -> Result<(), FollowerError> {
+        let beginning = if self.writers() == Writers::Clients { beginning } else { beginning.skipped() };
+        self.while_following(epoch, || Ok(self.log().reset(beginning, now)?))
     }
 
     /// See [`Log::replace_tail`](storage::log::Log::replace_tail). This replica cannot become the leader halfway.

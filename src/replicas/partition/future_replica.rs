@@ -128,8 +128,7 @@ impl Partition {
         // watermark. A failure takes the promoted log offline, and it replaces the current one all the same.
         let role = loop {
             let start = current.start_offset();
-            promoted.set_high_watermark(current.high_watermark());
-            let has_failed = promoted.increment_log_start_offset(start).is_err();
+            let has_failed = promoted.follow(start, current.high_watermark()).is_err();
             let role = no_writes.exclude_readers();
             if has_failed || current.start_offset() == start {
                 break role;

@@ -7,7 +7,7 @@ use model::batch::{Batch, BatchError, EndTransactionMarker, LEADER_EPOCH_AT};
 use model::{ErrorCode, LeaderEpoch, Offset, Timestamp};
 use replication::producers::end_of_mirror;
 use replication::validate::Writers;
-use storage::log::{AppendError, Log, LogAppendInfo, ReadError};
+use storage::log::{AppendError, Beginning, Log, LogAppendInfo};
 
 use super::{LeaderAppend, LeaderAppendError, Partition, Role};
 
@@ -34,24 +34,16 @@ impl Partition {
     ) -> Result<LeaderAppend, LeaderAppendError> {
         self.as_mirror(epoch, Writers::Mirror, copied.end, |log| {
             // The source's log may start within a batch.
-            let announced = log.start_offset();
             let first = Batch::first(copied.bytes).ok().filter(|batch| batch.last_offset() >= copied.from);
             let start = first.map_or(copied.from, |batch| batch.base_offset().clamp(Offset(0), copied.from));
-            if start > copied.end || (start < copied.end && log.start_offset() == copied.end) {
+            if start > copied.end {
                 if let Some(batch) = first {
                     batch.check_crc()?;
                 }
-                log.start_over(log.producers_below(start), now)?;
+                log.reset(Beginning::after(log.producers_below(start)).skipped(), now)?;
             }
             log.set_mirrored_tail(self.is_compacted_copy(log))?;
-            let appended = log.append_as_follower(copied.bytes, LeaderEpoch(epoch.0 - 1), now)?;
-            if log.start_offset() < announced {
-                log.set_high_watermark(announced);
-                if let Err(ReadError::Storage(error)) = log.increment_log_start_offset(announced) {
-                    return Err(error.into());
-                }
-            }
-            Ok(appended)
+            log.append_fetched(copied.bytes, log.start_offset(), LeaderEpoch(epoch.0 - 1), now)
         })
     }
 
@@ -74,7 +66,7 @@ impl Partition {
         let (end, mut aborted) = (self.log().end_offset(), 0);
         let append = self.as_mirror(epoch, Writers::EndingMirror, end, |log| {
             if end < skipped_to {
-                log.truncate_fully_and_start_at(skipped_to, now)?;
+                log.reset(Beginning::at(skipped_to).skipped(), now)?;
             }
             let (end, batches, mut bytes) = (log.end_offset(), last_batches(log, now)?, Vec::new());
             aborted = batches.len() - 1;

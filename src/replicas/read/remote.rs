@@ -18,7 +18,7 @@ use bytes::Bytes;
 use host::sync::Mutex;
 use model::{ErrorCode, LeaderEpoch, Offset, Timestamp};
 use replication::throttle::Throttle;
-use storage::log::{AbortedTxn, ReadError, RemoteLogAuxState, TimestampAndOffset};
+use storage::log::{AbortedTxn, Beginning, ReadError, TimestampAndOffset};
 
 use crate::metadata_cache::MetadataCache;
 use crate::partition::Partition;
@@ -214,7 +214,7 @@ impl RemoteReads {
         partition: &Partition,
         leader: LeaderTiers,
         from_last_tiered: bool,
-    ) -> Result<RemoteLogAuxState, RemoteReadError> {
+    ) -> Result<Beginning, RemoteReadError> {
         let metrics = &partition.metrics.remote;
         metrics.build_aux_state_requests.increment();
         let state = aux_state::download(&self.remote, partition, leader, from_last_tiered).await;

@@ -7,10 +7,10 @@ use std::ops::RangeInclusive;
 use model::batch::{Batch, BatchError, Batches, LEADER_EPOCH_AT};
 use model::{LeaderEpoch, Offset, Timestamp};
 use replication::AppendOrigin;
+use replication::head::{Beginning, Origin};
 use replication::producers::{BatchCheck, ProducerError};
 use replication::validate::{BatchInfo, Validated};
 
-use super::epoch_file::EpochFile;
 use super::positions::Mark;
 use super::{AppendError, Log, LogEnd, StorageError, Writer};
 
@@ -148,10 +148,8 @@ impl Log {
             self.change_gaps(|gaps| gaps.add_empty(gap)).map_err(|error| self.fail(error))?;
         }
         // A mirror's batches have the lower epochs of their source. They replace an epoch that has no record.
-        if placed.first().is_some_and(|first| Some(first.info.leader_epoch) < self.latest_epoch())
-            && self.epochs.write().truncate_from_end(end)
-        {
-            *self.epoch_file.lock() = EpochFile::Outdated;
+        if placed.first().is_some_and(|first| Some(first.info.leader_epoch) < self.latest_epoch()) {
+            self.epochs.forget_from(end);
         }
         let at = placed.last().map_or(0, |last| last.info.at + last.info.len);
         let slices = [IoSlice::new(bytes.get(..at).unwrap_or_default())];
@@ -160,11 +158,46 @@ impl Log {
         Ok(appended)
     }
 
+    /// As [`Log::append_as_follower`], for batches from a log that starts at `source_start`.
+    ///
+    /// A start may cut a batch in two, which is fetched whole. If this log is empty, or has only what the source has
+    /// deleted, it starts over with that batch.
+    pub fn append_fetched(
+        &self,
+        bytes: &[u8],
+        source_start: Offset,
+        epoch: LeaderEpoch,
+        now: Timestamp,
+    ) -> Result<LogAppendInfo, AppendError> {
+        let end = self.end_offset();
+        let has_nothing_to_keep = self.start_offset() == end || end <= source_start;
+        let first = match Batch::first(bytes) {
+            Ok(first) if has_nothing_to_keep && first.base_offset() < end && end <= first.last_offset() => first,
+            _ => return self.append_as_follower(bytes, epoch, now),
+        };
+        let placed = place_replicated(&first, 0, Offset(0), epoch)?;
+        let mut beginning = Beginning::within(&first, source_start, self.producers_below(placed.base));
+        if self.head().origin == Origin::Skipped {
+            beginning = beginning.skipped();
+        }
+        self.reset(beginning, now)?;
+        self.flush_if_many(self.writer.lock())?;
+        let rest = &bytes[first.len()..];
+        // The next fetch meets a gap or an invalid batch again, and has it judged.
+        if Batch::first(rest).is_ok_and(|next| next.base_offset() == first.next_offset())
+            && let Err(error @ AppendError::Storage(StorageError::Io(_))) = self.append_as_follower(rest, epoch, now)
+        {
+            return Err(error);
+        }
+        self.check_online()?;
+        Ok(self.appended(placed.base, self.end_offset().plus(-1), Timestamp::NONE))
+    }
+
     /// Starts `epoch` at the log end offset, even if no record follows (`UnifiedLog.assignEpochStartOffset`). Called
     /// when this replica becomes the leader, while nothing appends or truncates. Waits for no disk.
     pub fn begin_epoch(&self, epoch: LeaderEpoch) -> Result<(), StorageError> {
         self.check_online()?;
-        self.add_epoch(epoch, self.end_offset());
+        self.epochs.add(epoch, self.end_offset());
         Ok(())
     }
 
@@ -196,7 +229,7 @@ impl Log {
                 }
             }
         }
-        let active = self.active().ok_or(StorageError::Closed)?;
+        let active = self.view.active();
         let position = active.size();
         let file = active.file().map_err(|error| StorageError::from(self.blame(&active, error)))?;
         if let Err(error) = file.write_vectored_at(slices, position) {
@@ -208,19 +241,19 @@ impl Log {
                 return Err(StorageError::Io(error).into());
             }
             // The log goes on, so it must not claim the epochs of fetched batches that it does not have.
-            if epoch_start.is_none() && self.epochs.write().truncate_from_end(first.base) {
-                *self.epoch_file.lock() = EpochFile::Outdated;
+            if epoch_start.is_none() {
+                self.epochs.forget_from(first.base);
             }
             return Err(StorageError::Full(error).into());
         }
         self.disk.volume.charge(bytes);
         self.index_batches(writer, placed, position).map_err(|error| self.fail(error))?;
         active.set_size(position + bytes);
-        self.note_fresh(first.base, now);
+        self.readers.note_append(first.base, now);
         let end = last.last().plus(1);
         // The first unstable offset is published by now. Otherwise a follower's fetch could advance the high watermark
         // first, which would move the last stable offset into an open transaction.
-        *self.log_end.write() = LogEnd { end, base: active.base, size: position + bytes };
+        self.view.extend(LogEnd { end, base: active.base, size: position + bytes });
         self.disk.write_back.note_append(&active, position..position + bytes);
         self.assert_invariants(writer);
         Ok(self.appended(first.base, last.last(), append_time))
@@ -228,21 +261,26 @@ impl Log {
 
     /// Updates the indexes and the producer state with the batches written from `position` on.
     fn index_batches(&self, writer: &mut Writer, placed: &[PlacedBatch], mut position: u64) -> io::Result<()> {
-        let interval = self.config.load().index_interval_bytes;
-        let Some(active) = self.active() else { return Ok(()) };
+        let config = self.config.load();
+        let active = self.view.active();
         for batch in placed {
             active.note_timestamp(batch.info.max_timestamp, batch.last());
-            if writer.bytes_since_index > interval {
+            if writer.bytes_since_index > config.index_interval_bytes {
                 active.add_to_indexes(batch.last(), position)?;
                 writer.bytes_since_index = 0;
             }
             position += batch.info.len as u64;
             active.mark_end(Mark { offset: batch.last().plus(1), position });
             writer.bytes_since_index += batch.info.len as u64;
-            if let Some(ended) = self.change_producers(|producers| producers.append(&batch.info, batch.base))
+            if let Some(ended) = self.producers.change(|producers| producers.append(&batch.info, batch.base))
                 && ended.aborted
             {
                 active.add_aborted(ended.into())?;
+            }
+            if config.is_replicated
+                && writer.savepoints.count(batch.info.len as u64, config.segment_bytes, self.high_watermark())
+            {
+                writer.savepoints.take(&self.producers.lock());
             }
         }
         Ok(())

@@ -17,6 +17,7 @@ mod range;
 mod record_filter;
 mod rewrite;
 mod segment_reader;
+mod state;
 #[cfg(test)]
 mod tests;
 mod transactions;
@@ -25,7 +26,6 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
 use std::ops::Range;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use host::troubles::Held;
 use model::batch::{Batch, BatchError, Batches, for_each_record};
@@ -42,6 +42,7 @@ use range::LogState;
 use record_filter::{LastRecord, RecordFilter};
 use rewrite::{Kept, filter_batch};
 use segment_reader::SegmentReader;
+pub(super) use state::CompactionState;
 use transactions::Transactions;
 
 /// Limits of one compaction (`CleanerConfig`).
@@ -170,8 +171,8 @@ impl Log {
     pub fn cleanable(&self, now: Timestamp) -> io::Result<CleanableRange> {
         // The generation is a counter that is bumped to abort compactions, for example on truncation. Read it before
         // the segments, so that any later truncation invalidates the range.
-        let generation = self.cleaning_generation();
-        let segments = self.segments.read().clone();
+        let generation = self.compaction.generation();
+        let segments = self.view.segments();
         let config = self.config();
         let state = LogState {
             segments: segments.iter().map(|segment| (segment.base, segment.size())).collect(),
@@ -207,29 +208,29 @@ impl Log {
     /// Returns whether the log must not be compacted now: a compaction is running, compaction is paused, or the log is
     /// uncleanable or damaged.
     pub fn is_cleaning_blocked(&self) -> bool {
-        self.is_being_copied() || self.uncleanable.lock().is_some() || self.has_damage()
+        self.is_being_copied() || self.compaction.is_uncleanable() || self.has_damage()
     }
 
     /// Returns true during a compaction, a repair, or a move to another log directory.
     pub(crate) fn is_being_copied(&self) -> bool {
-        [&self.cleaning, &self.cleaning_paused].into_iter().any(|it| it.load(Ordering::Acquire))
+        self.compaction.is_claimed() || self.compaction.is_paused()
     }
 
     /// Aborts a running compaction and prevents new ones until [`Log::resume_cleaning`]
     /// (`LogCleaner.abortAndPauseCleaning`).
     pub fn pause_cleaning(&self) {
-        self.cleaning_paused.store(true, Ordering::Release);
-        self.abort_cleaning();
+        self.compaction.set_paused(true);
+        self.compaction.abort();
     }
 
     /// Allows compactions again.
     pub fn resume_cleaning(&self) {
-        self.cleaning_paused.store(false, Ordering::Release);
+        self.compaction.set_paused(false);
     }
 
     /// Marks the log as uncleanable: it is not compacted until it is repaired, or the broker restarts.
     pub fn set_uncleanable(&self, reason: Held) {
-        *self.uncleanable.lock() = Some(reason);
+        self.compaction.set_uncleanable(Some(reason));
     }
 
     /// Starts compacting `range`, the result of [`Log::cleanable`]; `None` if another compaction is running,
@@ -240,17 +241,17 @@ impl Log {
         cleaner_config: CleanerConfig,
         now: Timestamp,
     ) -> Option<Cleaning> {
-        if self.cleaning.swap(true, Ordering::AcqRel) {
+        if !self.compaction.claim() {
             return None;
         }
         let generation = range.generation;
         // Give up if compaction was switched off, paused or aborted. If that happens later, `step` detects it.
         if !self.config().compact
-            || self.cleaning_paused.load(Ordering::Acquire)
-            || self.is_aborted(generation)
+            || self.compaction.is_paused()
+            || self.compaction.is_aborted(generation)
             || self.has_damage()
         {
-            self.cleaning.store(false, Ordering::Release);
+            self.compaction.release();
             return None;
         }
         let max_keys = u64::try_from(range.first_uncleanable.0 - range.first_dirty.0).unwrap_or(0);
@@ -273,7 +274,7 @@ impl Log {
 
     /// Returns the segments from the one that contains `from` up to the last one with a base offset below `to`.
     fn segments_within(&self, from: Offset, to: Offset) -> Vec<Arc<Segment>> {
-        self.segments_from(from).into_iter().take_while(|segment| segment.base < to).collect()
+        self.view.segments_from(from).into_iter().take_while(|segment| segment.base < to).collect()
     }
 }
 
@@ -288,7 +289,7 @@ impl Cleaning {
         step.map_err(|error| match error {
             CleanError::Uncleanable(_) if self.log.has_read_errors() => CleanError::Interrupted,
             CleanError::Uncleanable(_) if self.log.has_damage() => error,
-            _ if self.log.is_aborted(self.generation) => CleanError::Interrupted,
+            _ if self.log.compaction.is_aborted(self.generation) => CleanError::Interrupted,
             error => error,
         })
     }
@@ -315,7 +316,7 @@ impl Cleaning {
     }
 
     fn is_aborted(&self) -> bool {
-        self.log.is_aborted(self.generation) || self.log.is_offline()
+        self.log.compaction.is_aborted(self.generation) || self.log.is_offline()
     }
 
     fn proceed(&mut self) -> Result<CleanStep, CleanError> {
@@ -405,7 +406,7 @@ impl Cleaning {
         self.log.delete_before_start(self.now)?;
         let config = self.log.config();
         let end = self.map.latest().plus(1);
-        let segments: Vec<_> = self.log.segments.read().iter().take_while(|it| it.base < end).cloned().collect();
+        let segments: Vec<_> = self.log.view.segments().iter().take_while(|it| it.base < end).cloned().collect();
         let sizes: Vec<SegmentSize> = segments
             .iter()
             .map(|segment| {
@@ -453,7 +454,7 @@ impl Cleaning {
         let mut reading = match group.reader.take() {
             Some(reader) => reader,
             None => {
-                let end = log.segments_from(segment.base).get(1).map_or(log.end_offset(), |next| next.base);
+                let end = log.view.segments_from(segment.base).get(1).map_or(log.end_offset(), |next| next.base);
                 group.bounds = segment.base..end;
                 self.transactions.add_aborted(aborted(log, segment.base, end)?);
                 SegmentReader::new(segment.file_uncached()?, 0, segment.size())
@@ -550,7 +551,7 @@ impl SegmentGroup {
             empty.push(segment.scan_tail()?.next_offset..next);
             segment.close_file();
         }
-        let bases = log.segments.read().iter().chain(&new).map(|segment| segment.base).collect();
+        let bases = log.view.segments().iter().chain(&new).map(|segment| segment.base).collect();
         log.change_gaps(|gaps| {
             empty.into_iter().for_each(|offsets| gaps.add_empty(offsets));
             gaps.keep_only(&bases);
@@ -565,7 +566,7 @@ impl Drop for Cleaning {
         // Dropping the current stage removes its unfinished files. Do that before clearing `cleaning`, because the next
         // compaction may create files with the same names.
         self.stage = Stage::Copy { left: VecDeque::new(), group: None };
-        self.log.cleaning.store(false, Ordering::Release);
+        self.log.compaction.release();
     }
 }
 

@@ -8,7 +8,7 @@ use model::{LeaderEpoch, Offset, Timestamp};
 use replication::alter_log_dirs::{self, FutureLogStep};
 use replication::follower::LogView;
 
-use super::{AppendError, Log, ReadError, StorageError};
+use super::{AppendError, Beginning, Log, ReadError, StorageError};
 
 /// The result of a copy step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -60,7 +60,7 @@ impl LogView for Log {
 impl Log {
     /// The number of truncations since the log was opened, including any that is in progress.
     pub fn truncations(&self) -> u64 {
-        self.truncations.load(Ordering::Acquire)
+        self.view.truncations()
     }
 
     /// Does one copy step. If this future log diverges from `current`, truncates it. Otherwise copies up to
@@ -72,10 +72,8 @@ impl Log {
         let room = self.disk.volume.claim_room(self.dir(), copied, current.size().saturating_sub(copied));
         let step = match self.next_copy_step(current)? {
             FutureLogStep::Copy(from) if from < current.local_start_offset() => {
-                match current.remote_aux_state(now).map_err(CopyError::Current)? {
-                    Some(state) => {
-                        self.restart_from_tier(state, now).map(|()| CopyStep::Copied(0)).map_err(CopyError::Future)?
-                    }
+                match current.beginning_behind_tier(now).map_err(CopyError::Current)? {
+                    Some(state) => self.reset(state, now).map(|()| CopyStep::Copied(0)).map_err(CopyError::Future)?,
                     None => CopyStep::NotReady,
                 }
             }
@@ -86,7 +84,7 @@ impl Log {
                 return Ok(CopyStep::Copied(0));
             }
             FutureLogStep::StartAt(offset) => {
-                self.start_over(current.producers_below(offset), now).map_err(CopyError::Future)?;
+                self.reset(Beginning::after(current.producers_below(offset)), now).map_err(CopyError::Future)?;
                 CopyStep::Copied(0)
             }
             // The log start offset is copied all the same: DeleteRecords waits for it.
@@ -102,11 +100,7 @@ impl Log {
             }
         };
         self.set_mirrored_tail(has_mirrored_tail || current.has_mirrored_tail()).map_err(CopyError::Future)?;
-        self.set_high_watermark(committed.min(Log::high_watermark(current)));
-        match self.increment_log_start_offset(current.start_offset()) {
-            Ok(()) | Err(ReadError::OutOfRange { .. }) => {}
-            Err(ReadError::Storage(error)) => return Err(CopyError::Future(error)),
-        }
+        self.follow(current.start_offset(), committed.min(Log::high_watermark(current))).map_err(CopyError::Future)?;
         match (step, room) {
             (CopyStep::NotReady, Err(refused)) => Err(CopyError::Future(StorageError::Full(refused.into()))),
             _ => Ok(step),
@@ -146,8 +140,8 @@ impl Log {
         Ok(None)
     }
 
-    /// Copies the state that does not come with the records: the cleaner checkpoint, the highest remote offset, and the
-    /// latest leader epoch if that epoch has no records yet. Called once this future log has caught up with `current`.
+    /// Copies the state that does not come with the records: the head, the cleaner checkpoint, the highest remote
+    /// offset, and a leader epoch that has no records yet. Called once this future log has caught up with `current`.
     ///
     /// # Errors
     /// The disk failed.
@@ -159,6 +153,8 @@ impl Log {
         // its records, and the copy must be just as durable.
         self.flush(self.end_offset())?;
         self.copy_cleaner_checkpoint(current);
+        self.inherit_head(current.head())?;
+        self.is_leading.store(current.is_leading.load(Ordering::Acquire), Ordering::Release);
         let highest_remote = *current.highest_remote.lock();
         *self.highest_remote.lock() = highest_remote;
         Ok(())
@@ -182,18 +178,7 @@ impl Log {
 
     fn append_copy(&self, bytes: &[u8], current_start: Offset, now: Timestamp) -> Result<CopyStep, CopyError> {
         let any_epoch = LeaderEpoch(i32::MAX);
-        let appended = match self.append_as_follower(bytes, any_epoch, now) {
-            // The future log is empty, or has only what the current log has deleted, and the first batch begins below
-            // its end. Restart the future log at that batch's base offset, and append again.
-            Err(AppendError::OutOfOrder { offset, end })
-                if (self.start_offset() == end || end <= current_start) && offset < end =>
-            {
-                self.start_over(self.producers_below(offset), now).map_err(CopyError::Future)?;
-                self.append_as_follower(bytes, any_epoch, now)
-            }
-            appended => appended,
-        };
-        match appended {
+        match self.append_fetched(bytes, current_start, any_epoch, now) {
             Ok(_) => Ok(CopyStep::Copied(bytes.len() as u64)),
             Err(AppendError::Storage(error)) => Err(CopyError::Future(error)),
             Err(error) => Err(CopyError::Rejected(error)),

@@ -21,6 +21,7 @@ mod replay;
 mod salvage;
 mod survey;
 pub(super) mod surviving;
+pub(super) mod torn;
 mod walk;
 mod watcher;
 mod window;
@@ -93,8 +94,8 @@ pub(super) struct Damage {
     salvage: Mutex<salvage::Progress>,
     /// True if the producer state may have been restored as if the holes were empty.
     may_have_replayed_holes: AtomicBool,
-    /// True if the log has been opened without records that it had taken for committed.
-    pub(super) was_cut: bool,
+    /// True once corruption has been reported at error level.
+    pub(super) is_reported: AtomicBool,
 }
 
 impl Default for Damage {
@@ -108,7 +109,7 @@ impl Default for Damage {
             set_aside,
             salvage,
             may_have_replayed_holes,
-            was_cut: false,
+            is_reported: false.into(),
         }
     }
 }
@@ -148,19 +149,19 @@ impl Log {
 
     /// Returns the number of such segments.
     pub fn suspect_count(&self) -> usize {
-        self.segments.read().iter().filter(|segment| segment.condition.lock().is_suspect).count()
+        self.view.segments().iter().filter(|segment| segment.condition.lock().is_suspect).count()
     }
 
     /// Returns true if a segment is suspect because the disk has refused a read, which may work the next time.
     pub(super) fn has_read_errors(&self) -> bool {
-        self.segments.read().iter().any(|segment| segment.condition.lock().had_read_error)
+        self.view.segments().iter().any(|segment| segment.condition.lock().had_read_error)
     }
 
     fn first_suspect(&self) -> Option<Arc<Segment>> {
         if !self.damage.may_exist.load(SeqCst) && !self.partition_dir.had_read_error.load(SeqCst) {
             return None;
         }
-        self.segments.read().iter().find(|segment| segment.condition.lock().is_suspect).cloned()
+        self.view.segments().iter().find(|segment| segment.condition.lock().is_suspect).cloned()
     }
 
     /// Returns the holes above the log start offset, in order.
@@ -168,7 +169,7 @@ impl Log {
         if !self.damage.may_exist.load(SeqCst) {
             return Vec::new();
         }
-        let (start, segments) = (self.start_offset(), self.segments.read());
+        let (start, segments) = (self.start_offset(), self.view.segments());
         let holes = segments.iter().zip(segments.iter().skip(1)).filter_map(|(segment, next)| {
             let condition = *segment.condition.lock();
             Some(Hole { offsets: condition.missing_from?.max(start)..next.base, search: condition.search })
@@ -178,15 +179,9 @@ impl Log {
 
     /// Records the state of the search for the hole that includes `offset`.
     pub fn set_search(&self, offset: Offset, search: Search) {
-        if let Some((segment, _)) = self.segment_with(offset) {
-            let mut condition = segment.condition.lock();
-            condition.search = condition.missing_from.map_or(Search::New, |_| search);
-        }
-    }
-
-    /// Returns true if the log has been opened without records that it had taken for committed.
-    pub fn was_cut(&self) -> bool {
-        self.damage.was_cut
+        let (segment, _) = self.view.segment_with(offset);
+        let mut condition = segment.condition.lock();
+        condition.search = if condition.missing_from.is_some() { search } else { Search::New };
     }
 
     /// Takes the offsets from `from` to the first segment for a hole. A tiered log cannot tell by itself that they are
@@ -203,7 +198,7 @@ impl Log {
     /// Has a segment examined, and stops the cleaner meanwhile.
     pub(super) fn suspect(&self, segment: &Segment) {
         if !std::mem::replace(&mut segment.condition.lock().is_suspect, true) {
-            self.abort_cleaning();
+            self.compaction.abort();
         }
         self.announce_damage();
     }
@@ -224,15 +219,15 @@ impl Log {
 
     /// Lets the cleaner and the error log start afresh, after damage was repaired or deleted.
     pub(super) fn note_repair(&self) {
-        *self.uncleanable.lock() = None;
-        self.corruption_reported.store(false, SeqCst);
+        self.compaction.set_uncleanable(None);
+        self.damage.is_reported.store(false, SeqCst);
     }
 
     /// Returns the empty segment at `offset`, which lies in a hole or below the first segment, and creates it if needed.
     pub(super) fn split_hole(&self, writer: &mut Writer, offset: Offset, now: Timestamp) -> io::Result<Arc<Segment>> {
-        let before = self.segment_with(offset).map(|(segment, _)| segment).filter(|segment| segment.base <= offset);
-        if let Some(empty) = before.as_ref().filter(|segment| segment.base == offset) {
-            return Ok(empty.clone());
+        let (neighbour, _) = self.view.segment_with(offset);
+        if neighbour.base == offset {
+            return Ok(neighbour);
         }
         self.change_gaps(|gaps| gaps.hole_ends.extend([offset]))?;
         let empty = Arc::new(Segment::create(&self.partition_dir, offset, now, None)?);
@@ -240,15 +235,14 @@ impl Log {
         empty.close_file();
         empty.set_missing_from(Some(offset));
         writer.unsynced.files = true;
-        let mut segments = self.segments.write();
-        let at = segments.partition_point(|segment| segment.base < offset);
-        segments.insert(at, empty.clone());
-        if self.first_base.fetch_min(offset.0, SeqCst) > offset.0 {
+        let at = self.view.segments().partition_point(|segment| segment.base < offset);
+        self.view.splice(at..at, std::slice::from_ref(&empty));
+        if at == 0 {
             // It was counted from the old local start. The store lacks what a repair puts below that.
             *self.highest_remote.lock() = None;
         }
-        if let Some(before) = before.filter(|segment| segment.missing_from() == Some(offset)) {
-            before.set_missing_from(None);
+        if neighbour.missing_from() == Some(offset) {
+            neighbour.set_missing_from(None);
         }
         self.announce_damage();
         Ok(empty)

@@ -27,8 +27,8 @@ impl Log {
             _ => Ok(end),
         });
         match proven.and_then(|proven| if proven < end { self.confirm_gap(proven, epoch_end) } else { Ok(end) }) {
-            // A mirror's leader has no segments while it starts over, and raises its start offset only afterwards.
-            Ok(_) if self.active().is_none() || end <= self.local_start_offset() => Ok(None),
+            // The start may have moved meanwhile.
+            Ok(_) if end <= self.local_start_offset() => Ok(None),
             Ok(proven) => Ok((proven < end).then_some(proven)),
             // Neither is a gap. The read of the records reports them, if they concern it.
             Err(ReadError::OutOfRange { .. } | ReadError::Storage(StorageError::Corrupt(_))) => Ok(None),
@@ -46,7 +46,11 @@ impl Log {
     /// Returns the offset after the last batch that begins below `limit`, and at least the local log start offset.
     fn end_of_batches_below(&self, limit: Offset) -> Result<Offset, ReadError> {
         let mut below = limit;
-        while let Some((segment, _)) = self.segment_with(below.plus(-1)).filter(|(segment, _)| segment.base < below) {
+        loop {
+            let (segment, _) = self.view.segment_with(below.plus(-1));
+            if segment.base >= below {
+                break;
+            }
             let file = segment.file_uncached()?;
             let mut headers = segment.headers(&file, segment.position_before(limit.plus(-1))?, segment.size());
             let mut end = None;

@@ -5,13 +5,15 @@
 
 use std::io;
 
+use host::sync::{Mutex, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use model::{LeaderEpoch, Offset};
+use replication::epochs::EpochCache;
 
 use super::{Log, StorageError, Writer, files};
 
 /// How the file differs from the epochs in memory. A flush writes it in any case.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum EpochFile {
+enum EpochFile {
     Current,
     /// It lacks only the newest epoch, which has no record.
     LacksEmpty,
@@ -21,18 +23,48 @@ pub(super) enum EpochFile {
     Outdated,
 }
 
-impl Log {
-    /// Notes in memory that `epoch` starts at `start`.
-    pub(super) fn add_epoch(&self, epoch: LeaderEpoch, start: Offset) {
-        let mut epochs = self.epochs.write();
-        // The first entry also says where the log starts.
-        let follows = epochs.earliest().is_some_and(|(_, first)| first < start) && epochs.latest_epoch() < Some(epoch);
-        if epochs.assign(epoch, start) {
-            let mut file = self.epoch_file.lock();
-            *file = if follows { EpochFile::LacksEmpty.max(*file) } else { EpochFile::Outdated };
+/// The leader epochs of a log.
+#[derive(Debug)]
+pub(super) struct LeaderEpochs {
+    cache: RwLock<EpochCache>,
+    file: Mutex<EpochFile>,
+}
+
+impl LeaderEpochs {
+    pub(super) fn new(cache: EpochCache, is_file_outdated: bool) -> Self {
+        let file = if is_file_outdated { EpochFile::Outdated } else { EpochFile::Current };
+        Self { cache: RwLock::new(cache), file: Mutex::new(file) }
+    }
+
+    pub(super) fn read(&self) -> RwLockReadGuard<'_, EpochCache> {
+        self.cache.read()
+    }
+
+    /// Locks the epochs for a change, after which the caller writes the file.
+    pub(super) fn write(&self) -> RwLockWriteGuard<'_, EpochCache> {
+        self.cache.write()
+    }
+
+    /// Removes the epochs that start at or above `end`. The file follows before the next append.
+    pub(super) fn forget_from(&self, end: Offset) {
+        if self.write().truncate_from_end(end) {
+            *self.file.lock() = EpochFile::Outdated;
         }
     }
 
+    /// Notes in memory that `epoch` starts at `start`.
+    pub(super) fn add(&self, epoch: LeaderEpoch, start: Offset) {
+        let mut epochs = self.write();
+        // The first entry also says where the log starts.
+        let follows = epochs.earliest().is_some_and(|(_, first)| first < start) && epochs.latest_epoch() < Some(epoch);
+        if epochs.assign(epoch, start) {
+            let mut file = self.file.lock();
+            *file = if follows { EpochFile::LacksEmpty.max(*file) } else { EpochFile::Outdated };
+        }
+    }
+}
+
+impl Log {
     /// Prepares for a batch of `epoch` at `start`.
     pub(super) fn assign_epoch(
         &self,
@@ -42,13 +74,13 @@ impl Log {
     ) -> Result<(), StorageError> {
         // Check before taking the write lock, which blocks readers: the epoch is usually unchanged.
         if self.latest_epoch() != Some(epoch) {
-            self.add_epoch(epoch, start);
+            self.epochs.add(epoch, start);
         }
         let may_wait = || {
             let config = self.config.load();
             config.is_replicated && config.tier.is_none()
         };
-        let mut file = self.epoch_file.lock();
+        let mut file = self.epochs.file.lock();
         match *file {
             EpochFile::Current => {}
             EpochFile::LacksEmpty | EpochFile::LacksNewest if may_wait() => *file = EpochFile::LacksNewest,
@@ -62,7 +94,7 @@ impl Log {
 
     /// Returns true if [`Log::store_epochs`] is due. Does not wait for the disk.
     pub(crate) fn has_unstored_epochs(&self) -> bool {
-        *self.epoch_file.lock() == EpochFile::LacksNewest
+        *self.epochs.file.lock() == EpochFile::LacksNewest
     }
 
     /// Writes the epochs that appends have left for later.
@@ -72,28 +104,16 @@ impl Log {
         self.write_epochs_if_changed(&mut writer).map_err(|error| self.fail(error))
     }
 
-    /// Empties the file durably, before a log without segments gets one at `base`. To recovery, an epoch below the first
-    /// segment means that records are lost or in the tier.
-    pub(super) fn erase_epoch_file_below(&self, base: Offset) -> io::Result<()> {
-        let mut epochs = self.leader_epochs();
-        if epochs.earliest().is_some_and(|(_, from)| from < base) {
-            epochs.clear();
-            files::write_epochs(&self.partition_dir, &epochs.to_checkpoint(), &self.config.load())?;
-            self.partition_dir.open("", host::fs::sync_dir)?;
-        }
-        Ok(())
-    }
-
     /// Writes the file unless it is current.
     pub(super) fn write_epochs_if_changed(&self, writer: &mut Writer) -> io::Result<()> {
-        let is_current = *self.epoch_file.lock() == EpochFile::Current;
+        let is_current = *self.epochs.file.lock() == EpochFile::Current;
         if is_current { Ok(()) } else { self.write_epochs(writer) }
     }
 
     /// Writes the file. It is not synced here: the next flush syncs it, and only then advances the recovery point.
     pub(super) fn write_epochs(&self, writer: &mut Writer) -> io::Result<()> {
         writer.unsynced.epochs = true;
-        *self.epoch_file.lock() = EpochFile::Current;
+        *self.epochs.file.lock() = EpochFile::Current;
         let text = self.epochs.read().to_checkpoint();
         files::write_epochs(&self.partition_dir, &text, &self.config.load())
     }

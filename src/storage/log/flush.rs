@@ -7,12 +7,12 @@
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use host::sync::MutexGuard;
 use model::{Offset, Timestamp};
 
 use super::segment::Segment;
+use super::segment_list::SegmentList;
 use super::{CleanError, Log, StorageError, Writer, files};
 
 /// Unsynced changes outside of the segments.
@@ -59,16 +59,14 @@ impl Log {
     pub fn flush_sealed(&self) -> Result<bool, StorageError> {
         let has_unflushed = self.has_unflushed_segments();
         if has_unflushed {
-            // Copy the offset out, so that the `log_end` lock is released before `flush` takes the writer lock.
-            let base = self.log_end.read().base;
-            self.flush(base)?;
+            self.flush(self.view.end().base)?;
         }
         Ok(has_unflushed)
     }
 
     /// Returns whether a sealed segment is unsynced.
     pub fn has_unflushed_segments(&self) -> bool {
-        self.log_end.read().base > self.recovery_point() || self.unsynced_rolls.load(Ordering::Acquire) > 0
+        self.view.end().base > self.recovery_point() || self.durability.unsynced_rolls() > 0
     }
 
     /// Syncs the sealed segments and writes the recovery point to disk. Called before compacted segments are swapped
@@ -77,9 +75,7 @@ impl Log {
     /// would mistake them for data loss.
     pub(super) fn secure_sealed(&self) -> Result<(), CleanError> {
         self.flush_sealed()?;
-        let attached = self.checkpoints.read();
-        let Some((checkpoints, partition)) = &*attached else { return Ok(()) };
-        Ok(checkpoints.set_recovery_point(partition, || self.recovery_checkpoint())?)
+        Ok(self.durability.store_recovery_point(|| self.recovery_checkpoint())?)
     }
 
     /// Syncs if at least `flush.messages` records are unsynced.
@@ -96,23 +92,26 @@ impl Log {
         drop(writer);
         // Wait for any concurrent flush to finish. It may still be syncing files that must be on disk before this flush
         // advances the recovery point.
-        let _flushing = self.flushing.lock();
+        let _flushing = self.durability.begin_flush();
         let mut writer = self.writer.lock();
         self.check(&writer)?;
-        let log_end = *self.log_end.read();
+        let log_end = self.view.end();
         // If the active segment has to be synced anyway, extend the flush to everything appended meanwhile.
         let upto = if upto > log_end.base { log_end.end } else { upto };
         let from = self.recovery_point();
-        let rolls = self.unsynced_rolls.load(Ordering::Acquire);
+        let rolls = self.durability.unsynced_rolls();
         if upto <= from && rolls == 0 {
             return Ok(());
         }
         // Rewrite the leader epoch checkpoint if it is stale, for example after recovery.
         self.write_epochs_if_changed(&mut writer).map_err(|error| self.fail(error))?;
+        if rolls > 0 {
+            self.list_segments(&mut writer).map_err(|error| self.fail(error))?;
+        }
         let unsynced = writer.take_unsynced();
         let segments = self.unsynced_segments(from, upto);
         let snapshots: Vec<_> = writer.snapshots.between(from.plus(-1), upto).collect();
-        let truncations = self.truncations.load(Ordering::Acquire);
+        let truncations = self.truncations();
         drop(writer);
         let synced = self.sync(&unsynced, &segments, log_end.base, &snapshots);
         let writer = self.writer.lock();
@@ -120,9 +119,18 @@ impl Log {
             // If the log was closed meanwhile, do not report a disk failure: its files may have been deleted.
             return Err(if writer.closed { StorageError::Closed } else { self.fail(error) });
         }
-        if self.truncations.load(Ordering::Acquire) == truncations {
-            self.recovery_point.fetch_max(upto.0, Ordering::AcqRel);
-            self.unsynced_rolls.fetch_sub(rolls, Ordering::AcqRel);
+        if self.truncations() == truncations {
+            self.durability.note_flush(upto, rolls);
+        }
+        Ok(())
+    }
+
+    /// Updates the list of the segments that have a `.txnindex`, before recovery stops rebuilding theirs.
+    pub(super) fn list_segments(&self, writer: &mut Writer) -> io::Result<()> {
+        let list = SegmentList::of_open(&self.view.segments());
+        if self.durability.has_checkpoints() && list.with_aborted != writer.listed_with_aborted {
+            list.write(&self.partition_dir)?;
+            writer.listed_with_aborted = list.with_aborted;
         }
         Ok(())
     }
@@ -133,14 +141,14 @@ impl Log {
     pub fn recovery_checkpoint(&self) -> Offset {
         let point = self.recovery_point();
         let last = point.plus(-1);
-        let is_dirty = |segment: &Arc<Segment>| segment.base <= last && segment.is_dirty();
-        if self.segment_with(last).is_some_and(|(segment, _)| is_dirty(&segment)) { last } else { point }
+        let (segment, _) = self.view.segment_with(last);
+        if segment.base <= last && segment.is_dirty() { last } else { point }
     }
 
     /// Returns the unsynced segments that overlap the offset range `from..upto`. Also includes an unsynced segment that
     /// ends exactly at `from`: its records are on disk, but its indexes may not be.
     fn unsynced_segments(&self, from: Offset, upto: Offset) -> Vec<Arc<Segment>> {
-        let segments = self.segments_from(from.plus(-1)).into_iter();
+        let segments = self.view.segments_from(from.plus(-1)).into_iter();
         segments.take_while(|segment| segment.base < upto.max(from)).filter(|segment| segment.is_dirty()).collect()
     }
 

@@ -57,6 +57,12 @@ impl<E: Entry> Index<E> {
         Ok(Some(index))
     }
 
+    /// Returns the index of a file whose size and last entry are known.
+    pub(super) fn known(base: Offset, bytes: u64, last: E) -> Self {
+        let entries = bytes as usize / E::LEN;
+        Self { in_memory_from: entries, written: entries, last: (entries > 0).then_some(last), ..Self::empty(base) }
+    }
+
     pub(super) fn len(&self) -> usize {
         self.in_memory_from + self.in_memory.len()
     }

@@ -11,7 +11,8 @@ use replication::epochs::EpochCache;
 
 pub(crate) use super::damage::aborted::AbortedCheck;
 pub(crate) use super::damage::gap_file::{GAP_FILE, GapFile};
-pub(crate) use super::damage::surviving::{Checkpointed, for_each_surviving};
+pub(crate) use super::damage::surviving::for_each_surviving;
+pub(crate) use super::damage::torn::Checkpointed;
 pub use super::files::parse as parse_file_name;
 use super::index::Entry;
 use super::offset_index::OffsetEntry;

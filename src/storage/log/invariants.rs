@@ -1,7 +1,5 @@
 //! The invariants of a log, as debug assertions.
 
-use std::sync::atomic::Ordering;
-
 use super::{Log, Writer};
 
 impl Log {
@@ -12,7 +10,7 @@ impl Log {
             return;
         }
         let (start, stable) = (self.start_offset(), self.last_stable_offset());
-        let (high_watermark, log_end) = (self.high_watermark(), *self.log_end.read());
+        let (high_watermark, log_end) = (self.high_watermark(), self.view.end());
         let end = log_end.end;
         debug_assert!(start <= end, "the log start offset {start} should not pass the log end offset {end}");
         debug_assert!(
@@ -31,13 +29,13 @@ impl Log {
         );
         let producers = self.producers.lock();
         debug_assert_eq!(
-            self.first_unstable.load(Ordering::Acquire),
+            self.producers.first_unstable(),
             producers.first_unstable_offset().map_or(i64::MAX, |offset| offset.0),
             "readers should see the first unstable offset of the producer state"
         );
         debug_assert_eq!(
-            self.active().map(|active| (active.base, active.size())),
-            Some((log_end.base, log_end.size)),
+            (self.view.active().base, self.view.active().size()),
+            (log_end.base, log_end.size),
             "the log should end where its active segment ends"
         );
     }

@@ -2,31 +2,31 @@
 
 use std::io;
 use std::path::PathBuf;
-use std::sync::atomic::Ordering;
 
 use model::{Offset, Timestamp};
 
 use super::flush::Unsynced;
+use super::segment_list::SegmentList;
 use super::{Log, StorageError, Writer, files};
 
 impl Log {
     /// Flushes everything, so that the next startup needs no recovery, and rejects appends from then on. Does nothing
     /// if the log is already closed.
     pub fn close(&self) -> Result<(), StorageError> {
-        let _flushing = self.flushing.lock();
+        let _flushing = self.durability.begin_flush();
         let mut guard = self.writer.lock();
         let writer = &mut *guard;
         if writer.closed {
             return Ok(());
         }
         self.check(writer)?;
-        self.abort_cleaning();
+        self.compaction.abort();
         let finished = self.finish(writer);
         writer.closed = true;
-        for segment in self.segments.read().iter() {
+        for segment in self.view.segments().iter() {
             segment.close_file();
         }
-        self.recently_read.lock().clear();
+        self.readers.forget_all();
         finished.map_err(|error| self.fail(error))
     }
 
@@ -36,27 +36,30 @@ impl Log {
         let end = self.end_offset();
         self.write_epochs_if_changed(writer)?;
         self.snapshot_producers(writer, end)?;
-        if let Some(active) = self.active() {
-            active.complete_indexes()?;
-            active.trim()?;
+        let active = self.view.active();
+        active.complete_indexes()?;
+        active.trim()?;
+        self.write_head_if_changed()?;
+        if self.durability.has_checkpoints() {
+            SegmentList::of_closed(&self.view.segments(), self.damage.has_gap_file()).write(&self.partition_dir)?;
         }
         for name in writer.deleted_files.take_due(Timestamp(i64::MAX)) {
             files::remove_if_there(&self.partition_dir.path(&name))?;
         }
         let unsynced = Unsynced { files: true, ..writer.take_unsynced() };
-        let dirty: Vec<_> = self.segments.read().iter().filter(|segment| segment.is_dirty()).cloned().collect();
+        let dirty: Vec<_> = self.view.segments().iter().filter(|segment| segment.is_dirty()).cloned().collect();
         // Also sync the producer snapshots that were taken at each roll since the last flush.
         let from = self.recovery_point().plus(-1);
         let snapshots: Vec<_> = writer.snapshots.between(from, end).collect();
         self.sync(&unsynced, &dirty, Offset::NONE, &snapshots)?;
-        self.recovery_point.fetch_max(end.0, Ordering::AcqRel);
+        self.durability.note_flush(end, 0);
         Ok(())
     }
 
     /// Renames the partition's directory. Readers are not affected.
     pub fn rename_dir(&self, to: PathBuf) -> Result<(), StorageError> {
         let mut writer = self.writer.lock();
-        self.abort_cleaning();
+        self.compaction.abort();
         writer.unsynced.name = true;
         self.partition_dir.rename(to).map_err(|error| self.fail(error))
     }
@@ -65,18 +68,18 @@ impl Log {
     /// Called when the log is deleted, so that a compaction or append that is still running cannot overwrite the
     /// checkpoints of a new log for the same partition.
     pub(crate) fn detach_checkpoints(&self) {
-        *self.checkpoints.write() = None;
+        self.durability.detach_checkpoints();
     }
 
     /// Deletes the log and its directory immediately. Readers can still read the files that they have open.
     pub fn delete(&self) -> io::Result<()> {
         let mut writer = self.writer.lock();
-        self.abort_cleaning();
+        self.compaction.abort();
         writer.closed = true;
-        for segment in self.segments.read().iter() {
+        for segment in self.view.segments().iter() {
             segment.close_file();
         }
-        self.recently_read.lock().clear();
+        self.readers.forget_all();
         match host::fs::remove_dir_all(self.partition_dir.dir()) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
             removed => removed,

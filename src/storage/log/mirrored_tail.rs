@@ -67,10 +67,6 @@ impl Log {
         }
         self.flush(self.end_offset())?;
         // Either may have been in a gap, or within the first replaced batch.
-        self.set_high_watermark(high_watermark);
-        match self.increment_log_start_offset(start) {
-            Ok(()) | Err(ReadError::OutOfRange { .. }) => Ok(()),
-            Err(ReadError::Storage(error)) => Err(error.into()),
-        }
+        Ok(self.follow(start, high_watermark)?)
     }
 }

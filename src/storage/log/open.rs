@@ -2,18 +2,24 @@
 
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use arc_swap::ArcSwap;
-use host::sync::{Mutex, RwLock};
+use host::sync::Mutex;
 use model::{Offset, Timestamp, TopicId, TopicPartition};
 
-use super::epoch_file::EpochFile;
+use super::change::reset;
+use super::cleaner::CompactionState;
+use super::durability::Durability;
+use super::epoch_file::LeaderEpochs;
 use super::files::PartitionDir;
 use super::flush::Unsynced;
+use super::head_file::{self, HeadFile};
+use super::producers::ProducerState;
 use super::recovery::{LoadedLog, LogLoader};
-use super::{Log, LogConfig, LogEnd, OpenError, StorageError, Writer, files};
+use super::view::{Shape, View};
+use super::{Log, LogConfig, LogEnd, OpenError, StorageError, Writer, files, head_at_load};
 use crate::checkpoints::{DirCheckpoints, Limit};
 use crate::disk::Disk;
 
@@ -84,17 +90,23 @@ impl Log {
     /// # Errors
     /// [`OpenError::Metadata`] if the directory belongs to another topic, [`OpenError::Format`] for records of Kafka
     /// 0.10 or older, [`OpenError::Io`] if the disk fails.
-    pub fn open(options: OpenOptions, now: Timestamp) -> Result<Self, OpenError> {
+    pub fn open(mut options: OpenOptions, now: Timestamp) -> Result<Self, OpenError> {
         let topic_id = claim(&options)?;
         let partition_dir = Arc::new(PartitionDir::new(options.dir.clone(), options.disk.clone()));
-        let load = || LogLoader::new(&options, &partition_dir, now).load();
+        let (head, interrupted) = head_file::read(&partition_dir)?.unzip();
+        if let Some(head) = &head
+            && let Some(beginning) = interrupted.flatten()
+        {
+            reset::finish(&mut options, &partition_dir, head, &beginning, now)?;
+        }
+        let load = || LogLoader::new(&options, &partition_dir, head.clone(), now).load();
         let loaded = match load() {
             // The loader looks for bad sectors above the checkpoints only once it has met one.
             Err(OpenError::Corrupt(_)) if partition_dir.had_read_error.load(Ordering::SeqCst) => load()?,
             loaded => loaded?,
         };
         let may_have_gaps = options.is_compacted_without_checkpoint();
-        let log = Self::assemble(options, partition_dir, topic_id, loaded, now);
+        let log = Self::assemble(options, partition_dir, topic_id, loaded, now)?;
         if may_have_gaps {
             // Compaction may have left offset gaps. Flush now, so that the first checkpointed recovery point lies
             // beyond the gaps. Otherwise the next recovery would mistake a gap above the recovery point for lost
@@ -127,7 +139,7 @@ impl Log {
         let partition_dir = Arc::new(PartitionDir::new(options.dir.clone(), options.disk.clone()));
         let loaded = LoadedLog::new(&options, &partition_dir, now)?;
         let topic_id = options.topic_id;
-        Ok(Self::assemble(options, partition_dir, topic_id, loaded, now))
+        Ok(Self::assemble(options, partition_dir, topic_id, loaded, now)?)
     }
 
     /// Writes `partition.metadata` if the log was opened without it, as after a crash during its creation
@@ -146,31 +158,23 @@ impl Log {
         topic_id: Option<TopicId>,
         loaded: LoadedLog,
         now: Timestamp,
-    ) -> Self {
+    ) -> io::Result<Self> {
         let (base, size) = loaded.segments.last().map_or((loaded.end, 0), |active| (active.base, active.size()));
-        let first_base = loaded.segments.first().map_or(loaded.end, |first| first.base);
-        // Records leave the disk only when they are committed.
-        let high_watermark = options.high_watermark.min(loaded.end).max(loaded.start).max(first_base);
+        let end = LogEnd { end: loaded.end, base, size };
+        let (head, durable_head) = head_at_load::heads(&options, loaded.stored_head, loaded.start..loaded.end);
         let is_sealed_dirty = loaded.segments.iter().rev().skip(1).any(|segment| segment.is_dirty());
         let log = Self {
             partition_dir,
             disk: options.disk,
             topic_id: topic_id.map(OnceLock::from).unwrap_or_default(),
-            segments: RwLock::new(loaded.segments),
-            log_end: RwLock::new(LogEnd { end: loaded.end, base, size }),
-            start: AtomicI64::new(loaded.start.0),
-            stored_start: AtomicI64::new(if options.clean { loaded.start } else { options.log_start }.0),
-            fresh: Default::default(),
-            first_base: AtomicI64::new(first_base.0),
-            highest_remote: Mutex::new(None),
-            high_watermark: AtomicI64::new(high_watermark.0),
-            first_unstable: AtomicI64::new(i64::MAX),
-            recovery_point: AtomicI64::new(loaded.recovery_point.0),
-            epochs: RwLock::new(loaded.epochs),
-            epoch_file: Mutex::new(if loaded.epochs_changed { EpochFile::Outdated } else { EpochFile::Current }),
-            producers: Mutex::new(loaded.producers),
+            view: View::new(Shape { head, segments: loaded.segments.into(), end }, options.high_watermark),
+            head_file: HeadFile::new(durable_head),
+            epochs: LeaderEpochs::new(loaded.epochs, loaded.epochs_changed),
+            producers: ProducerState::new(loaded.producers),
             writer: Mutex::new(Writer {
                 snapshots: loaded.snapshots,
+                savepoints: loaded.savepoints,
+                listed_with_aborted: loaded.listed_with_aborted,
                 bytes_since_index: 0,
                 roll_jitter_ms: options.config.random_jitter_ms(),
                 deleted_files: loaded.deleted_files,
@@ -181,35 +185,38 @@ impl Log {
                 has_pending_limit: false,
                 closed: false,
             }),
-            flushing: Mutex::new(()),
-            unsynced_rolls: AtomicU64::new(is_sealed_dirty.into()),
-            checkpoints: RwLock::new(options.checkpoints),
-            cleaner_checkpoint: AtomicI64::new(options.cleaner_checkpoint.map_or(-1, |offset| offset.0)),
-            cleaner_checkpoint_lowered: AtomicBool::new(false),
-            cleaning_generation: AtomicU64::new(0),
-            cleaning: AtomicBool::new(false),
-            uncleanable: Default::default(),
-            cleaning_paused: AtomicBool::new(false),
-            truncations: AtomicU64::new(0),
-            recently_read: Mutex::new(Vec::new()),
-            corruption_reported: AtomicBool::new(false),
+            durability: Durability::new(loaded.recovery_point, options.checkpoints),
+            compaction: CompactionState::new(options.cleaner_checkpoint),
+            readers: Default::default(),
+            highest_remote: Mutex::new(None),
+            is_leading: AtomicBool::new(false),
             damage: loaded.damage,
             failure: OnceLock::new(),
             config: ArcSwap::from_pointee(options.config),
         };
         let mut writer = log.writer.lock();
-        log.change_producers(|producers| producers.on_high_watermark(high_watermark));
+        log.producers.change(|producers| producers.on_high_watermark(log.high_watermark()));
+        if is_sealed_dirty {
+            log.durability.note_roll();
+        }
+        if let Some(had) = log.lost_end() {
+            tracing::warn!(dir = %log.dir().display(), end = %log.end_offset(), %had, "the log is shorter than it was");
+            // The next checkpoints will not show it.
+            log.write_head_if_changed()?;
+        }
+        log.list_segments(&mut writer)?;
         if options.recovery_point > log.recovery_checkpoint() {
-            log.limit_checkpoints(Limit { recovery_point: log.recovery_checkpoint(), end: Offset(i64::MAX) });
+            log.durability
+                .limit_checkpoints(Limit { recovery_point: log.recovery_checkpoint(), end: Offset(i64::MAX) });
             writer.has_pending_limit = true;
         }
-        if log.producers_doubted_from().is_some() || !log.segments.read().iter().all(|segment| segment.is_sound()) {
+        if log.producers_doubted_from().is_some() || !log.view.segments().iter().all(|segment| segment.is_sound()) {
             log.announce_damage();
         }
         log.disk.has_new_starts.set();
         log.assert_invariants(&writer);
         drop(writer);
-        log
+        Ok(log)
     }
 }
 

@@ -1,9 +1,59 @@
 //! Lists and expires a log's producers, and checks their transactions.
 
+use std::sync::atomic::{AtomicI64, Ordering};
+
+use host::sync::{Mutex, MutexGuard};
 use model::{Offset, ProducerIdAndEpoch, Sequence, Timestamp, TransactionCheck, VerificationGuard};
 use replication::producers::{ActiveProducer, ProducerError, Producers};
 
 use super::{Log, Writer};
+
+/// The producer state of a log. It changes under the writer lock, except when the high watermark advances, which must
+/// not wait for a write.
+#[derive(Debug)]
+pub(super) struct ProducerState {
+    state: Mutex<Producers>,
+    first_unstable: AtomicI64,
+}
+
+impl ProducerState {
+    pub(super) fn new(producers: Producers) -> Self {
+        Self { first_unstable: first_unstable_of(&producers).into(), state: Mutex::new(producers) }
+    }
+
+    /// Locks the state for a query, or for a change that opens and ends no transaction.
+    pub(super) fn lock(&self) -> MutexGuard<'_, Producers> {
+        self.state.lock()
+    }
+
+    /// Changes the state, and publishes its first unstable offset.
+    pub(super) fn change<T>(&self, change: impl FnOnce(&mut Producers) -> T) -> T {
+        let mut producers = self.state.lock();
+        let result = change(&mut producers);
+        self.first_unstable.store(first_unstable_of(&producers), Ordering::Release);
+        result
+    }
+
+    /// Replaces the state while `publish` replaces the records, and returns their high watermark. Meanwhile the last
+    /// stable offset passes no transaction of either state.
+    pub(super) fn replace_during(&self, mut new: Producers, publish: impl FnOnce() -> Offset) {
+        self.change(|producers| {
+            self.first_unstable.fetch_min(first_unstable_of(&new), Ordering::AcqRel);
+            new.on_high_watermark(publish());
+            *producers = new;
+        });
+    }
+
+    /// The first offset of the oldest transaction that is open or whose marker is not replicated yet; `i64::MAX` if
+    /// there is none. Takes no lock.
+    pub(super) fn first_unstable(&self) -> i64 {
+        self.first_unstable.load(Ordering::Acquire)
+    }
+}
+
+fn first_unstable_of(producers: &Producers) -> i64 {
+    producers.first_unstable_offset().map_or(i64::MAX, |offset| offset.0)
+}
 
 impl Log {
     /// Returns all active producers, for DescribeProducers (KIP-664).

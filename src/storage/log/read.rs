@@ -5,7 +5,6 @@ use std::cell::Cell;
 use std::io;
 use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
-use std::sync::atomic::Ordering::Relaxed;
 
 use bytes::Bytes;
 use host::fs::File;
@@ -16,11 +15,6 @@ use super::error::is_corruption;
 use super::scan::{BatchHeader, BatchHeaders};
 use super::segment::Segment;
 use super::{AbortedTxn, Log, ReadError, StorageError};
-
-/// The number of sealed (no longer active) segments per log whose files stay open for readers.
-const KEPT_OPEN: usize = 2;
-/// For how many milliseconds appended batches count as too new to be damaged.
-const FRESH_MS: i64 = 1_000;
 
 /// A range of complete batches in a segment file. The file stays readable after the log has deleted it.
 #[derive(Clone, Debug)]
@@ -142,23 +136,14 @@ impl Log {
             self.retry_if_corrupt(|| self.plan(offsets.clone(), max_bytes, min_one_batch, &should_check, &culprit));
         self.check_retained(offsets.start)?;
         if let (Err(ReadError::Storage(StorageError::Corrupt(_))), Some(base)) = (&slice, culprit.get()) {
-            self.segment_with(base).inspect(|(segment, _)| self.suspect(segment));
+            self.suspect(&self.view.segment_with(base).0);
         }
         slice
     }
 
     /// Returns true if the active segment has got all records from `offset` on within the last second.
     pub fn is_fresh(&self, offset: Offset, now: Timestamp) -> bool {
-        let [at, from] = self.fresh.each_ref().map(|it| it.load(Relaxed));
-        (0..FRESH_MS).contains(&now.ms_since(Timestamp(at))) && offset.0 >= from.max(self.log_end.read().base.0)
-    }
-
-    pub(super) fn note_fresh(&self, offset: Offset, now: Timestamp) {
-        let [at, from] = &self.fresh;
-        if !(0..FRESH_MS).contains(&now.ms_since(Timestamp(at.load(Relaxed)))) {
-            from.store(offset.0, Relaxed);
-            at.store(now.0, Relaxed);
-        }
+        self.readers.is_fresh(offset, now) && offset >= self.view.end().base
     }
 
     /// Returns an error if `offset` is below the local log start offset. Called after a read, because a read silently
@@ -194,7 +179,7 @@ impl Log {
         should_check: impl Fn(&Slice) -> bool,
         culprit: &Cell<Option<Offset>>,
     ) -> Result<Slice, ReadError> {
-        let log_end = *self.log_end.read();
+        let log_end = self.view.end();
         let start = self.local_start_offset();
         if from < start || from > log_end.end {
             return Err(ReadError::OutOfRange { offset: from, start, end: log_end.end });
@@ -203,7 +188,7 @@ impl Log {
         if from >= upto {
             return Ok(Slice::empty(from));
         }
-        let mut here = self.segment_with(from);
+        let mut here = Some(self.view.segment_with(from));
         while let Some((segment, next_base)) = here {
             if segment.base >= upto {
                 break;
@@ -232,7 +217,7 @@ impl Log {
                     return Err(StorageError::Corrupt(format!("no batch has offset {from}")).into());
                 }
                 // This segment has no record at or after `from`: continue with the next segment.
-                here = next_base.and_then(|base| self.segment_with(base));
+                here = next_base.map(|base| self.view.segment_with(base));
                 continue;
             };
             let segment_end = next_base.unwrap_or(log_end.end).min(log_end.end);
@@ -317,7 +302,7 @@ impl Log {
     }
 
     fn find_aborted(&self, from: Offset, upto: Offset, culprit: &Culprit) -> Result<Vec<AbortedTxn>, ReadError> {
-        let segments = self.segments_from(from);
+        let segments = self.view.segments_from(from);
         let mut found = Vec::new();
         for segment in segments {
             if !segment.is_sound() || self.producers_doubted_from().is_some() {
@@ -336,42 +321,15 @@ impl Log {
         Ok(found)
     }
 
-    /// Returns the segment that may contain `offset`, and all later segments.
-    pub(super) fn segments_from(&self, offset: Offset) -> Vec<Arc<Segment>> {
-        let segments = self.segments.read();
-        let at = segments.partition_point(|segment| segment.base <= offset).saturating_sub(1);
-        segments.get(at..).unwrap_or_default().to_vec()
-    }
-
-    /// Returns the segment that may contain `offset`, and the base offset of the next one.
-    pub(super) fn segment_with(&self, offset: Offset) -> Option<(Arc<Segment>, Option<Offset>)> {
-        let segments = self.segments.read();
-        let after = segments.partition_point(|segment| segment.base <= offset).max(1);
-        let segment = segments.get(after - 1)?.clone();
-        Some((segment, segments.get(after).map(|next| next.base)))
-    }
-
     /// Returns the file of a segment. Files of sealed segments go into a small cache of open files. `active` is the
     /// base offset of the active segment.
     pub(super) fn file_of(&self, segment: &Arc<Segment>, active: Offset) -> io::Result<Arc<File>> {
         let was_open = segment.is_open();
         let file = segment.file()?;
         if !was_open && segment.base != active {
-            self.keep_open(segment);
+            self.readers.keep_open(segment, active);
         }
         Ok(file)
-    }
-
-    /// Adds a sealed segment to the cache of open files, and evicts the oldest entry if the cache is full.
-    pub(super) fn keep_open(&self, segment: &Arc<Segment>) {
-        let mut recent = self.recently_read.lock();
-        recent.push(segment.clone());
-        if recent.len() > KEPT_OPEN {
-            let oldest = recent.remove(0);
-            if self.active().is_none_or(|active| active.base != oldest.base) {
-                oldest.close_file();
-            }
-        }
     }
 }
 

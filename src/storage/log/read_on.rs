@@ -49,7 +49,7 @@ impl Log {
         if offsets.is_empty() {
             return from_file();
         }
-        let Some((segment, _)) = self.segment_with(offsets.start) else { return from_file() };
+        let (segment, _) = self.view.segment_with(offsets.start);
         let version = segment.positions.lock().version();
         let slice = match self.plan_from_bookmark(&segment, offsets.clone(), size) {
             Some(slice) if !should_check(&slice) && (self.is_fresh(slice.from, now) || begins_as_planned(&slice)) => {
@@ -69,8 +69,8 @@ impl Log {
     fn plan_from_bookmark(&self, segment: &Arc<Segment>, offsets: Range<Offset>, size: ReadSize) -> Option<Slice> {
         let Range { start: from, end: upto } = offsets;
         let position = segment.positions.lock().take_bookmark(from)?;
-        let log_end = *self.log_end.read();
-        let (current, next_base) = self.segment_with(from)?;
+        let log_end = self.view.end();
+        let (current, next_base) = self.view.segment_with(from);
         if !Arc::ptr_eq(segment, &current) || *segment.condition.lock() != Condition::default() {
             return None;
         }

@@ -5,25 +5,19 @@ use std::io;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
+use model::Offset;
 use model::batch::{Batch, BatchError, LOG_OVERHEAD};
-use model::{LeaderEpoch, Offset};
 use replication::epochs::EpochCache;
 use replication::producers::Producers;
 use replication::validate::BatchInfo;
 
+use super::candidates::Unsound;
+use super::derived::{Derived, Replayed};
 use super::error::unless_corrupt;
-use super::files::{self, INDEX, LOG};
-use super::recovery::{LogLoader, Unsound};
+use super::files::{self, LOG};
+use super::recovery::LogLoader;
 use super::segment::Segment;
 use super::{OpenError, scan};
-
-/// A batch whose leader epoch waits to be compared with that of the next one.
-struct Unnoted {
-    /// The last epoch that was believed.
-    before: LeaderEpoch,
-    /// Its epoch, and its first and last offset.
-    batch: Option<(LeaderEpoch, Offset, Offset)>,
-}
 
 impl LogLoader<'_> {
     /// Recovers a whole segment, starting at its first byte. Returns true if invalid bytes follow the last valid batch.
@@ -75,23 +69,16 @@ impl LogLoader<'_> {
     fn reindex(&mut self, segment: &Segment, mut producers: Option<&mut Producers>) -> Result<bool, OpenError> {
         let (base, size) = (segment.base, segment.size());
         tracing::debug!(dir = %self.options.dir.display(), %base, bytes = size, "recovering a segment");
-        segment.reset_indexes()?;
         if let Some(producers) = &mut producers {
-            segment.reset_aborted()?;
             producers.set_end_offset(producers.end_offset().max(base));
         }
-        let rebuilds_aborted = producers.is_some();
-        let (end, problem) = match self.rebuild(segment, producers) {
-            Err(error) if host::fs::is_unreadable(&error) => {
-                // The next attempt must not take the unfinished indexes for whole ones.
-                files::remove_if_there(&segment.path(INDEX))?;
-                if rebuilds_aborted {
-                    segment.reset_aborted()?;
-                }
-                return Err(error.into());
-            }
-            rebuilt => rebuilt?,
+        let initial = Replayed { epochs: self.epochs.clone(), producers: producers.as_deref().cloned() };
+        let mut derived = match self.derived.remove(&base) {
+            Some(derived) if derived.initial == initial => derived,
+            _ => Derived::new(base, initial),
         };
+        let problem = self.read_rest(segment, &mut derived)?;
+        let end = derived.position;
         // A power cut can leave a zero in the place of the magic byte of a batch that was not synced.
         let was_synced = self.options.clean || base < self.options.recovery_point;
         if let (0, Some(BatchError::Magic(magic @ 0..=1))) = (end, problem)
@@ -107,76 +94,47 @@ impl LogLoader<'_> {
                 "truncating invalid bytes at the end of a segment"
             );
         }
-        segment.set_size(end);
-        segment.complete_indexes()?;
+        derived.write_indexes(segment)?;
         segment.close_file();
+        let outcome = derived.outcome();
+        self.epochs = outcome.epochs;
+        self.dense_end = derived.is_dense.then_some(derived.next);
+        self.savepoints = derived.savepoints;
+        if let Some((producers, replayed)) = producers.zip(outcome.producers) {
+            *producers = replayed;
+        }
         Ok(has_invalid_tail)
     }
 
-    /// Rebuilds the indexes of a segment, up to the first invalid batch. Returns the end position of the valid batches,
-    /// and the parse or checksum error that stopped the scan, if any.
-    fn rebuild(
-        &mut self,
-        segment: &Segment,
-        mut producers: Option<&mut Producers>,
-    ) -> io::Result<(u64, Option<BatchError>)> {
-        let file = segment.file()?;
-        let (mut last, mut indexed_at, mut problem, mut is_dense) = (segment.base.plus(-1), 0, None, true);
-        let mut unnoted = Unnoted { before: LeaderEpoch::NONE, batch: None };
-        let (end, scan_error) = scan::batches(&file, 0, segment.size(), |position, batch| {
-            let offset = batch.last_offset();
-            if let Err(error) = batch.check_crc() {
-                problem = Some(error);
-            }
-            let fits = batch.last_offset_delta() >= 0 && offset.0 - segment.base.0 <= i64::from(i32::MAX);
-            if problem.is_some() || batch.base_offset() <= last || !fits {
+    /// Gives `derived` the batches that it has not had, up to the first invalid one. Returns the parse or checksum error
+    /// that stopped the scan, if any.
+    fn read_rest(&self, segment: &Segment, derived: &mut Derived) -> io::Result<Option<BatchError>> {
+        let mut problem = None;
+        let (_, scan_error) = scan::batches(&*segment.file()?, derived.position, segment.size(), |position, batch| {
+            problem = batch.check_crc().err();
+            if problem.is_some() || batch.base_offset() < derived.next || !fits(segment, &batch) {
                 return Ok(ControlFlow::Break(()));
             }
             // Ask only at the first gap: a compacted segment may have one before each batch.
-            if is_dense && segment.is_misplaced(&batch, position, last.plus(1))? {
+            if derived.is_dense && segment.is_misplaced(&batch, position, derived.next)? {
                 return Ok(ControlFlow::Break(()));
             }
-            is_dense &= batch.base_offset() == last.plus(1);
-            last = offset;
-            segment.note_timestamp(batch.max_timestamp(), offset);
-            if position - indexed_at > self.options.config.index_interval_bytes {
-                segment.add_to_indexes(offset, position)?;
-                indexed_at = position;
-            }
-            self.note_in_order(&mut unnoted, batch.leader_epoch());
-            unnoted.batch = Some((batch.leader_epoch(), batch.base_offset(), offset));
-            if let Some(producers) = &mut producers {
-                update_producers(producers, segment, &batch)?;
-            }
+            derived.accept(&batch, self.options)?;
             Ok(ControlFlow::Continue(()))
         })?;
-        self.note_in_order(&mut unnoted, LeaderEpoch::NONE);
-        self.dense_end = is_dense.then(|| last.plus(1));
-        Ok((end, problem.or(scan_error)))
+        Ok(problem.or(scan_error))
     }
 
-    /// Notes a batch's epoch, unless both a neighbour and the cache contradict it. No checksum covers it.
-    fn note_in_order(&mut self, unnoted: &mut Unnoted, after: LeaderEpoch) {
-        let Some((epoch, first, last)) = unnoted.batch.take() else { return };
-        let is_in_order = unnoted.before <= epoch && (epoch <= after || after.0 < unnoted.before.0.max(0));
-        if is_in_order || self.epochs.epoch_for_offset(first) == Some(epoch) {
-            self.note_epoch(epoch, first, last);
-            unnoted.before = epoch;
+    /// Returns the state with which [`LogLoader::recover_segment`] will probably begin at `base`. Changes nothing.
+    pub(super) fn expected_state(&self, base: Offset) -> Replayed {
+        if let Some((_, before)) = self.derived.last_key_value()
+            && before.next == base
+        {
+            return before.outcome();
         }
-    }
-
-    /// Adds the leader epoch of a batch to the epoch cache. If the batch contradicts `leader-epoch-checkpoint`, the
-    /// batch is trusted. After a power cut, that file can still list epochs that a truncation removed from the log.
-    fn note_epoch(&mut self, epoch: LeaderEpoch, first: Offset, last: Offset) {
-        if epoch.0 >= 0 && self.epochs.latest_epoch().is_some_and(|latest| latest > epoch) {
-            let stale = self.epochs.entries().find(|(known, start)| *known > epoch && *start <= last);
-            if let Some((_, start)) = stale {
-                self.epochs.truncate_from_end(start);
-            }
-        }
-        if self.epochs.latest_epoch().is_none_or(|latest| epoch > latest) {
-            self.epochs.assign(epoch, first);
-        }
+        let snapshot = host::fs::read(self.partition_dir.file(base, files::SNAPSHOT)).unwrap_or_default();
+        let stored = Producers::from_snapshot(&snapshot, base, self.now, self.options.config.producer_expiration_ms);
+        Replayed { epochs: self.epochs.clone(), producers: Some(stored.unwrap_or(Producers::starting_at(base))) }
     }
 
     /// Reads the leader epochs of the batches between `start` and the first known epoch. A higher log start offset
@@ -260,7 +218,7 @@ fn replay(producers: &mut Producers, segment: &Segment, upto: Offset) -> io::Res
         } else if let Ok(info) = BatchInfo::of(&batch, 0) {
             producers.append(&info, batch.base_offset());
         }
-        Ok(ControlFlow::Continue(()))
+        Ok(if producers.end_offset() < upto { ControlFlow::Continue(()) } else { ControlFlow::Break(()) })
     })?;
     Ok(is_whole && unreadable.is_none())
 }
@@ -281,14 +239,7 @@ pub(super) fn starts_with_old_message(segment: &Segment) -> io::Result<bool> {
     Ok(at > head.len() as u64 && checksum.finalize() == u32::from_be_bytes([crc_a, crc_b, crc_c, crc_d]))
 }
 
-/// Adds a batch to the producer state. For an abort marker, also adds the transaction to the `.txnindex`.
-fn update_producers(producers: &mut Producers, segment: &Segment, batch: &Batch<'_>) -> io::Result<()> {
-    match producers.append(&info(batch)?, batch.base_offset()) {
-        Some(ended) if ended.aborted => segment.add_aborted(ended.into()),
-        _ => Ok(()),
-    }
-}
-
-fn info(batch: &Batch<'_>) -> io::Result<BatchInfo> {
-    BatchInfo::of(batch, 0).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
+/// Returns true if the indexes of `segment` can hold the offsets of `batch`.
+pub(super) fn fits(segment: &Segment, batch: &Batch<'_>) -> bool {
+    batch.last_offset_delta() >= 0 && batch.last_offset().0 - segment.base.0 <= i64::from(i32::MAX)
 }

@@ -1,29 +1,34 @@
 //! Loads the files of a log: truncates incomplete batches, and rebuilds missing or corrupt files (`LogLoader`).
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::path::Path;
 use std::sync::Arc;
 
-use host::fs::DirEntryInfo;
 use model::{Offset, Timestamp};
 use replication::epochs::EpochCache;
+use replication::head::Head;
 use replication::producers::Producers;
 
+use super::candidates::{self, Candidate, Unsound};
 use super::damage::Damage;
-use super::error::{is_corruption, unless_corrupt};
-use super::files::{self, DeletedFiles, INDEX, LOG, PartitionDir, SNAPSHOT, TIME_INDEX};
-use super::index::{Entry, Index};
-use super::offset_index::OffsetEntry;
+use super::derived::Derived;
+use super::error::is_corruption;
+use super::files::{self, DeletedFiles, LOG, PartitionDir, SNAPSHOT};
+use super::head_at_load::{self, BeforeSegments, FoundStart};
+use super::index::Entry;
 use super::rebuild::advance;
+use super::savepoints::Savepoints;
 use super::segment::{Segment, Tail};
+use super::segment_list::SegmentList;
 use super::snapshots::Snapshots;
-use super::time_index::TimeEntry;
-use super::{OpenError, OpenOptions, temporary, txn_index};
+use super::{OpenError, OpenOptions, temporary};
 use crate::checkpoints::Limit;
 
 /// The loaded state of a log (`LoadedLogOffsets`).
 pub(super) struct LoadedLog {
+    pub(super) stored_head: Option<Head>,
+    pub(super) savepoints: Savepoints,
+    pub(super) listed_with_aborted: BTreeSet<Offset>,
     pub(super) segments: Vec<Arc<Segment>>,
     pub(super) snapshots: Snapshots,
     pub(super) epochs: EpochCache,
@@ -45,6 +50,9 @@ impl LoadedLog {
         let segment = Segment::create_first(partition_dir, start, now, preallocate)?;
         segment.close_file();
         Ok(Self {
+            stored_head: None,
+            savepoints: Savepoints::default(),
+            listed_with_aborted: BTreeSet::new(),
             segments: vec![Arc::new(segment)],
             snapshots: Snapshots::default(),
             epochs: EpochCache::default(),
@@ -59,25 +67,18 @@ impl LoadedLog {
     }
 }
 
-/// A segment that was found on the disk.
-pub(super) type Candidate = (Arc<Segment>, Unsound);
-
-/// The index files of a segment that must be rebuilt.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Unsound {
-    Nothing,
-    OffsetsAndTimes,
-    /// Also the `.txnindex`.
-    All,
-}
-
 /// Loads one log: create it with [`LogLoader::new`], then call [`LogLoader::load`].
 pub(super) struct LogLoader<'a> {
     pub(super) options: &'a OpenOptions,
     pub(super) partition_dir: &'a Arc<PartitionDir>,
     pub(super) now: Timestamp,
-    /// The stored log start offset, as far as it can be trusted.
-    pub(super) log_start: Offset,
+    stored_head: Option<Head>,
+    pub(super) start: FoundStart,
+    /// The base offsets of the sealed segments that are as the log has left them when it was closed.
+    pub(super) unread: BTreeSet<Offset>,
+    /// What the search for damage has derived from intact segments, by base offset.
+    pub(super) derived: BTreeMap<Offset, Derived>,
+    pub(super) savepoints: Savepoints,
     pub(super) damage: Damage,
     /// True if gaps between segments count as compaction's, because nothing says otherwise.
     pub(super) trusts_gaps: bool,
@@ -97,19 +98,24 @@ pub(super) struct LogLoader<'a> {
     trust_flushed: bool,
     /// True if `leader-epoch-checkpoint` is complete.
     pub(super) has_stored_epochs: bool,
-    /// True if some index had to be rebuilt. Missing snapshots may then have been lost along with it.
-    has_repaired: bool,
-    /// The base offset of the first segment, if the tier has records below it.
-    tier_end: Option<Offset>,
 }
 
 impl<'a> LogLoader<'a> {
-    pub(super) fn new(options: &'a OpenOptions, partition_dir: &'a Arc<PartitionDir>, now: Timestamp) -> Self {
+    pub(super) fn new(
+        options: &'a OpenOptions,
+        partition_dir: &'a Arc<PartitionDir>,
+        stored_head: Option<Head>,
+        now: Timestamp,
+    ) -> Self {
         Self {
             options,
             partition_dir,
             now,
-            log_start: options.log_start,
+            stored_head,
+            start: FoundStart::default(),
+            unread: BTreeSet::new(),
+            derived: BTreeMap::new(),
+            savepoints: Savepoints::default(),
             damage: Damage::default(),
             trusts_gaps: false,
             snapshots: Snapshots::default(),
@@ -121,8 +127,6 @@ impl<'a> LogLoader<'a> {
             recovery_point: if options.clean { Offset(i64::MAX) } else { options.recovery_point },
             trust_flushed: true,
             has_stored_epochs: false,
-            has_repaired: false,
-            tier_end: None,
         }
     }
 
@@ -133,29 +137,28 @@ impl<'a> LogLoader<'a> {
             parsed.filter(move |(_, file_suffix)| *file_suffix == suffix).map(|(offset, _)| offset)
         };
         self.snapshots = Snapshots::new(offsets_of(SNAPSHOT));
-        let stored_epochs = self.read_epochs(offsets_of(LOG).next())?;
-        self.damage = Damage::load(self.partition_dir, &found)?;
-        // The epochs are stored first. A checkpoint that damage has raised would delete records on all replicas.
-        if let Some((_, first)) = stored_epochs.earliest().filter(|_| self.options.config.is_replicated) {
-            self.log_start = self.log_start.min(first);
+        let first_base = offsets_of(LOG).next();
+        let stored_epochs = self.read_epochs(first_base)?;
+        if !self.has_stored_epochs {
+            head_at_load::check_needs_no_epochs(self.options, self.stored_head.as_ref(), first_base)?;
         }
-        let mut candidates = self.segments(&found)?;
-        let first_base = candidates.first().map(|(segment, _)| segment.base);
-        self.check_remote_epochs(first_base)?;
-        let first_epoch = self.options.config.tier.and(stored_epochs.earliest());
-        self.tier_end = first_base.filter(|base| first_epoch.is_some_and(|(_, from)| from.max(self.log_start) < *base));
+        self.find_start(first_base);
+        self.damage = Damage::load(self.partition_dir, &found)?;
+        let mut list = SegmentList::read(self.partition_dir)?;
+        if !self.options.clean || list.has_gap_file != self.damage.has_gap_file() {
+            list.sealed.clear();
+        }
+        let (mut candidates, unread) = candidates::find(self.partition_dir, &found, &list, self.now)?;
+        self.unread = unread;
         let flushed = self.recovery_point;
         self.isolate_damage(&mut candidates)?;
         let mut segments = self.recover(candidates)?;
         let end = self.end(&mut segments)?;
-        self.damage.was_cut = end < self.options.high_watermark;
         let unflushed = segments.windows(2).filter(|pair| pair[1].base > flushed);
         self.mark_holes(&Vec::from_iter(unflushed.map(|pair| (pair[0].clone(), pair[1].base))))?;
         let first = segments.first().map_or(end, |segment| segment.base);
         self.epochs.truncate_from_end(end);
-        // The epochs of a tiered log begin at its start offset. The checkpoint may be older, or from before it was tiered.
-        let remote_start = self.options.config.tier.and(self.epochs.earliest()).map(|(_, offset)| offset);
-        let start = self.log_start.max(remote_start.map_or(first, |offset| offset.min(first)));
+        let start = self.start.settle(self.options, first, &self.epochs);
         self.restore_first_epochs(&segments, start, end)?;
         self.epochs.truncate_from_start(start);
         let mut epochs_changed = self.epochs != stored_epochs;
@@ -171,8 +174,11 @@ impl<'a> LogLoader<'a> {
             segment.close_file();
         }
         let recovery_point = self.recovery_point.min(end);
-        let Self { snapshots, epochs, deleted_files, damage, .. } = self;
+        let Self { snapshots, epochs, deleted_files, damage, stored_head, savepoints, .. } = self;
         Ok(LoadedLog {
+            stored_head,
+            savepoints,
+            listed_with_aborted: list.with_aborted,
             segments,
             snapshots,
             epochs,
@@ -186,26 +192,13 @@ impl<'a> LogLoader<'a> {
         })
     }
 
-    /// Refuses a tiered log that has lost the leader epochs of the offsets below its first segment. As a leader, it would
-    /// take the remote segments for those of another history, and delete them.
-    fn check_remote_epochs(&self, first_base: Option<Offset>) -> Result<(), OpenError> {
-        let OpenOptions { config, checkpoints, log_start, .. } = self.options;
-        let has_remote_part = config.tier.is_some()
-            && first_base.is_some_and(|first| *log_start < first)
-            && checkpoints.as_ref().is_some_and(|(checkpoints, partition)| checkpoints.has_log_start(partition));
-        if has_remote_part && !self.has_stored_epochs {
-            return Err(OpenError::Corrupt(format!(
-                "{} is missing or damaged, and the records that it describes are in remote storage: copy that file from \
-                 another replica, or move the partition's directory away if another broker leads it",
-                files::EPOCHS
-            )));
-        }
-        Ok(())
+    pub(super) fn find_start(&mut self, first_base: Option<Offset>) {
+        self.start = FoundStart::new(self.options, self.stored_head.as_ref(), &self.epochs, first_base);
     }
 
     fn read_epochs(&mut self, first_base: Option<Offset>) -> io::Result<EpochCache> {
         let text = host::fs::read_to_string(self.partition_dir.path(files::EPOCHS));
-        let may_have_remote_part = self.options.config.tier.is_some() && first_base > Some(self.log_start);
+        let may_have_remote_part = self.options.config.tier.is_some() && first_base > Some(self.options.log_start);
         let read = match &text {
             // No segment has the epochs of the records in remote storage, and the error may pass.
             Err(error) if host::fs::is_unreadable(error) && may_have_remote_part => {
@@ -229,60 +222,6 @@ impl<'a> LogLoader<'a> {
             }
         }
         Ok(self.epochs.clone())
-    }
-
-    /// Returns all segments, each with the indexes that are invalid.
-    fn segments(&self, found: &[DirEntryInfo]) -> io::Result<Vec<(Arc<Segment>, Unsound)>> {
-        let logs = found.iter().filter_map(|entry| match files::parse(&entry.name) {
-            Some((base, LOG)) => Some((base, entry.len)),
-            _ => None,
-        });
-        let bases: BTreeSet<Offset> = logs.clone().map(|(base, _)| base).collect();
-        for entry in found {
-            if let Some((base, suffix)) = files::parse(&entry.name)
-                && files::OF_SEGMENT.contains(&suffix)
-                && !bases.contains(&base)
-            {
-                tracing::warn!(path = %entry.path.display(), "removing an index without a .log file");
-                files::remove_if_there(&entry.path)?;
-            }
-        }
-        // No sorting is needed: the files are already in name order, which is also base offset order.
-        logs.map(|(base, size)| self.segment(base, size)).collect()
-    }
-
-    fn segment(&self, base: Offset, size: u64) -> io::Result<(Arc<Segment>, Unsound)> {
-        let offsets = load_index::<OffsetEntry>(self.partition_dir, base, INDEX)?;
-        let times = load_index::<TimeEntry>(self.partition_dir, base, TIME_INDEX)?;
-        let last_fits = |entry: OffsetEntry| entry.last_offset >= base && (1..size).contains(&entry.position);
-        // Check that the timestamps increase: after a crash, Apache Kafka can leave a time index full of zeros.
-        let grows = |times: &Index<TimeEntry>| -> io::Result<bool> {
-            let (first, last) = (times.first(&self.partition_dir.file(base, TIME_INDEX))?, times.last());
-            let grows = first.zip(last).is_none_or(|(first, last)| first.timestamp < last.timestamp);
-            Ok((times.len() < 2 || grows) && last.is_none_or(|last| last.offset >= base))
-        };
-        let txns = txn_index::read(&self.partition_dir.file(base, files::TXN_INDEX));
-        let txns_are_sound = match txns {
-            Err(error) if !is_corruption(&error) => return Err(error),
-            txns => txns.is_ok_and(|txns| txns.iter().all(|txn| txn.last_offset >= base)),
-        };
-        let is_sound = offsets.as_ref().is_some_and(|index| index.last().is_none_or(last_fits))
-            && unless_corrupt(times.as_ref().map_or(Ok(false), grows))? == Some(true)
-            && txns_are_sound;
-        let (offsets, times) = match is_sound {
-            true => (offsets, times),
-            false => (None, None),
-        };
-        let offsets = offsets.unwrap_or_else(|| Index::empty(base));
-        let times = times.unwrap_or_else(|| Index::empty(base));
-        // A segment without aborted transactions has no `.txnindex`. But if other indexes are lost, so may that one be.
-        let has_txns = || host::fs::exists(self.partition_dir.file(base, files::TXN_INDEX));
-        let unsound = match (is_sound, !is_sound && txns_are_sound && has_txns()) {
-            (true, _) => Unsound::Nothing,
-            (false, true) => Unsound::OffsetsAndTimes,
-            (false, false) => Unsound::All,
-        };
-        Ok((Arc::new(Segment::existing(self.partition_dir, base, size, offsets, times, self.now)), unsound))
     }
 
     fn first_unflushed(&self, candidates: &[Candidate]) -> usize {
@@ -323,7 +262,6 @@ impl<'a> LogLoader<'a> {
                     self.lower_recovery_point(segment.base)?;
                 }
                 let is_flushed = self.options.clean || index < first_unflushed;
-                self.has_repaired |= is_flushed;
                 let mut was_truncated = is_flushed && self.repair_segment(&segment, &segments, unsound)?;
                 // If the log will end in this segment, the stored producer state may describe records that are gone.
                 if !is_flushed || was_truncated && (index >= recover_from || index + 1 == count) {
@@ -373,16 +311,16 @@ impl<'a> LogLoader<'a> {
     /// recovery point or the cleaner checkpoint is not data loss. Nor is a gap below the log start offset.
     fn is_after_lost_records(&self, base: Offset) -> bool {
         let OpenOptions { recovery_point, cleaner_checkpoint, .. } = self.options;
-        let safe = (*recovery_point).max(self.log_start).max(cleaner_checkpoint.unwrap_or(Offset(0)));
+        let safe = (*recovery_point).max(self.start.deleted_below).max(cleaner_checkpoint.unwrap_or(Offset(0)));
         base > safe
             && !self.damage.may_have_hole_before(base)
-            && self.dense_end.is_some_and(|end| base > end)
+            && self.dense_end.is_some_and(|end| base > end && !self.damage.is_compacted_gap(end..base))
             && !self.options.is_compacted_without_checkpoint()
     }
 
     /// Returns the log end offset. Creates the first segment if there is none.
     fn end(&mut self, segments: &mut Vec<Arc<Segment>>) -> Result<Offset, OpenError> {
-        let log_start = self.log_start;
+        let log_start = self.start.deleted_below;
         if let Some(last) = segments.last().cloned() {
             let tail = last.scan_tail();
             let end = match tail {
@@ -409,7 +347,8 @@ impl<'a> LogLoader<'a> {
             }
             self.epochs.clear();
             self.snapshots.remove(self.partition_dir, |_| true)?;
-            (self.producers, self.tier_end) = (None, None);
+            self.producers = None;
+            self.start.before_segments = BeforeSegments::Nothing;
         }
         let preallocate = self.options.config.preallocate.then_some(self.options.config.segment_bytes);
         segments.push(Arc::new(Segment::create(self.partition_dir, log_start, self.now, preallocate)?));
@@ -421,20 +360,9 @@ impl<'a> LogLoader<'a> {
         let bases: BTreeSet<Offset> = segments.iter().map(|segment| segment.base).collect();
         let newest: BTreeSet<Offset> = bases.iter().rev().take(2).copied().collect();
         self.snapshots.remove_strays(self.partition_dir, &bases)?;
-        let had_no_snapshots = self.snapshots.is_empty();
         self.snapshots.remove(self.partition_dir, |offset| offset > end || offset < start)?;
         let mut producers = match self.producers.take() {
             Some(producers) if producers.end_offset() == end => producers,
-            _ if had_no_snapshots && self.options.clean && self.trust_flushed && !self.has_repaired => {
-                // The shutdown was clean, but there are no snapshots. Either no batch ever had a producer id, or the
-                // snapshots were removed on purpose. So do not rebuild the state from the log.
-                let mut producers = Producers::starting_at(start);
-                for base in newest {
-                    producers.set_end_offset(base);
-                    self.snapshots.take(self.partition_dir, &producers)?;
-                }
-                producers
-            }
             _ => {
                 let mut producers = self.load_producers(start, end)?;
                 let (partition_dir, snapshots) = (self.partition_dir, &mut self.snapshots);
@@ -454,12 +382,14 @@ impl<'a> LogLoader<'a> {
     /// Returns the producer state of the newest snapshot at or below `max_offset`.
     pub(super) fn load_producers(&mut self, start: Offset, max_offset: Offset) -> io::Result<Producers> {
         let expiration = self.options.config.producer_expiration_ms;
-        let had_first = self.snapshots.has_any(Offset(1), start.min(max_offset));
+        // Both a roll and a reset leave a snapshot at the base offset. Apache Kafka may start over without one.
+        let had_first = (self.stored_head.is_some() && start > Offset(0))
+            || self.snapshots.has_any(Offset(1), start.min(max_offset));
         let producers = self.snapshots.load(self.partition_dir, start, max_offset, self.now, expiration)?;
-        if !self.snapshots.has_any(self.tier_end.unwrap_or(Offset(0)), max_offset) {
+        if !self.snapshots.has_any(self.start.tier_end().unwrap_or(Offset(0)), max_offset) {
             // Only the tier or another replica knows the producers of the batches before the first segment.
             let deleted = (had_first && self.options.config.is_replicated).then(|| start.plus(-1));
-            self.doubt_producers(self.tier_end.or(deleted))?;
+            self.doubt_producers(self.start.tier_end().or(deleted))?;
         }
         Ok(producers)
     }
@@ -492,17 +422,5 @@ impl<'a> LogLoader<'a> {
         segment.close_file();
         self.deleted_files.renamed(segment.mark_deleted()?, due);
         self.snapshots.delete_later(self.partition_dir, &mut self.deleted_files, segment.base, due)
-    }
-}
-
-/// Loads an index; `None` if the file is missing or corrupt.
-fn load_index<E: Entry>(partition_dir: &PartitionDir, base: Offset, suffix: &str) -> io::Result<Option<Index<E>>> {
-    match Index::load(base, Path::new(&partition_dir.file(base, suffix))) {
-        Err(error) if host::fs::is_unreadable(&error) => {
-            tracing::warn!(%error, "rebuilding an unreadable index");
-            Ok(None)
-        }
-        Err(error) if error.kind() == io::ErrorKind::NotFound || is_corruption(&error) => Ok(None),
-        loaded => loaded,
     }
 }

@@ -2,12 +2,11 @@
 
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use model::{Offset, Timestamp};
 
 use super::segment::Segment;
-use super::{Log, LogEnd, StorageError, Writer};
+use super::{Log, StorageError, Writer};
 use crate::space::{BYTES_PER_LOG, TopicKind, Work};
 
 impl Log {
@@ -20,7 +19,7 @@ impl Log {
 
     /// Returns the size of the active segment.
     pub(crate) fn active_bytes(&self) -> u64 {
-        self.log_end.read().size
+        self.view.end().size
     }
 
     /// Rolls an active segment of at least `min_bytes`, so that retention or compaction can free its space.
@@ -45,7 +44,7 @@ impl Log {
         newest: Timestamp,
         now: Timestamp,
     ) -> Result<(), StorageError> {
-        let Some(active) = self.active() else { return Err(StorageError::Closed) };
+        let active = self.view.active();
         let config = self.config.load();
         let size = active.size();
         let age_ms = match active.first_timestamp()? {
@@ -71,7 +70,7 @@ impl Log {
     }
 
     pub(super) fn roll_at(&self, writer: &mut Writer, offset: Offset, now: Timestamp) -> Result<(), StorageError> {
-        let Some(active) = self.active() else { return Err(StorageError::Closed) };
+        let active = self.view.active();
         if active.size() == 0 && active.base == offset {
             return Ok(());
         }
@@ -89,20 +88,16 @@ impl Log {
         // is about to be sealed, but its indexes are not synced yet. Recovery could trust those indexes if the
         // checkpoint still held the higher recovery point.
         if std::mem::take(&mut writer.has_pending_limit) {
-            self.apply_checkpoint_limits()?;
+            self.durability.apply_checkpoint_limits()?;
         }
         let config = self.config.load();
         // An offset gap between segments may come from compaction or from lost records. Recovery can tell the two apart
         // only if the compacted log has a recovery point on disk. So write the recovery point before the first roll,
         // unless the periodic checkpoint has already written it.
-        if config.compact
-            && self.segment_count() == 1
-            && let Some((checkpoints, partition)) = &*self.checkpoints.read()
-            && !checkpoints.has_recovery_point(partition)
-        {
-            checkpoints.set_recovery_point(partition, || self.recovery_checkpoint())?;
-        }
         if config.compact && self.segment_count() == 1 {
+            if self.durability.lacks_stored_recovery_point() {
+                self.durability.store_recovery_point(|| self.recovery_checkpoint())?;
+            }
             self.change_gaps(|_| {})?;
         }
         old.complete_indexes()?;
@@ -113,13 +108,11 @@ impl Log {
         writer.bytes_since_index = 0;
         writer.roll_jitter_ms = config.random_jitter_ms();
         writer.unsynced.files = true;
-        self.unsynced_rolls.fetch_add(1, Ordering::AcqRel);
-        self.segments.write().push(segment);
-        let end = self.end_offset();
-        *self.log_end.write() = LogEnd { end, base, size: 0 };
+        self.durability.note_roll();
+        self.view.roll(segment);
         self.assert_invariants(writer);
         old.positions.lock().seal();
-        self.keep_open(old);
+        self.readers.keep_open(old, base);
         self.disk.note_change();
         tracing::debug!(dir = %self.dir().display(), %base, "rolled a new segment");
         Ok(())

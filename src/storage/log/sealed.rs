@@ -48,7 +48,7 @@ pub struct SegmentData {
 impl Log {
     /// Returns the sealed segments that have offsets at or above `from`, oldest first. Does not block.
     pub fn sealed_segments(&self, from: Offset) -> Vec<SealedSegment> {
-        let segments = self.segments_from(from);
+        let segments = self.view.segments_from(from);
         segments.iter().zip(segments.iter().skip(1)).map(|(segment, next)| segment.sealed(next.base)).collect()
     }
 
@@ -58,8 +58,7 @@ impl Log {
     /// [`StorageError::Corrupt`] if it is damaged; [`StorageError::Closed`] if the log no longer has it.
     pub fn verify_copied(self: &Arc<Self>, data: &SegmentData) -> Result<(), StorageError> {
         let mut check = self.begin_check(data.segment.base, Source::PageCache)?;
-        let is_same = |(segment, _): (Arc<Segment>, _)| Arc::as_ptr(&segment) == data.source.as_ptr();
-        while self.segment_with(data.segment.base).is_some_and(is_same) {
+        while Arc::as_ptr(&self.view.segment_with(data.segment.base).0) == data.source.as_ptr() {
             match check.step(|_| {})? {
                 CheckStep::More(_) => {}
                 CheckStep::Sound => return Ok(()),
@@ -77,10 +76,11 @@ impl Log {
         let (truncations, found, mut leader_epochs) = {
             let writer = self.writer.lock();
             self.check(&writer)?;
-            (self.truncations(), self.segment_with(base), self.leader_epochs())
+            (self.truncations(), self.view.segment_with(base), self.leader_epochs())
         };
-        let Some((segment, Some(next_base))) = found.filter(|(segment, _)| segment.base == base) else {
-            return Ok(None);
+        let (segment, next_base) = match found {
+            (segment, Some(next_base)) if segment.base == base => (segment, next_base),
+            _ => return Ok(None),
         };
         if !segment.is_sound() {
             return Err(StorageError::Corrupt(format!("the segment at offset {base} waits for its repair")));

@@ -109,13 +109,11 @@ impl Segment {
         partition_dir: &Arc<PartitionDir>,
         base: Offset,
         size: u64,
-        offsets: Index<OffsetEntry>,
-        times: Index<TimeEntry>,
+        indexes: (Index<OffsetEntry>, Index<TimeEntry>),
+        has_txns: bool,
         now: Timestamp,
     ) -> Self {
-        let files = SegmentFiles::new(partition_dir, base, "");
-        let has_txns = host::fs::exists(files.path(TXN_INDEX));
-        Self::with_indexes(files, base, size, (offsets, times), has_txns, now)
+        Self::with_indexes(SegmentFiles::new(partition_dir, base, ""), base, size, indexes, has_txns, now)
     }
 
     fn with_indexes(
@@ -222,6 +220,12 @@ impl Segment {
     /// The largest timestamp (-1 if no record has one), and the last offset of the batch that contains it.
     pub(super) fn max_timestamp_so_far(&self) -> TimeEntry {
         *self.max_timestamp_so_far.lock()
+    }
+
+    /// Returns true if the time index ends with the largest timestamp, as it does after a roll.
+    pub(super) fn has_indexed_max_timestamp(&self) -> bool {
+        let newest = self.max_timestamp_so_far();
+        self.times.read().last().map_or(newest.timestamp == Timestamp::NONE, |last| last == newest)
     }
 
     /// Raises the segment's largest timestamp if a batch has a larger one.

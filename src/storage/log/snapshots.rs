@@ -19,10 +19,6 @@ impl Snapshots {
         Self(offsets.into_iter().collect())
     }
 
-    pub(super) fn is_empty(&self) -> bool {
-        self.0.is_empty()
-    }
-
     pub(super) fn latest(&self) -> Option<Offset> {
         self.0.last().copied()
     }

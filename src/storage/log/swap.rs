@@ -2,7 +2,6 @@
 
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use model::{Offset, Timestamp};
 
@@ -11,23 +10,6 @@ use super::segment::Segment;
 use super::{Log, StorageError};
 
 impl Log {
-    /// Returns the cleaning generation. This counter increases when the log is truncated, moved, closed or deleted. It
-    /// also increases when compaction is paused or switched off. A compaction aborts if the generation has changed
-    /// since it started.
-    pub(super) fn cleaning_generation(&self) -> u64 {
-        self.cleaning_generation.load(Ordering::Acquire)
-    }
-
-    /// Returns whether a compaction that started in `generation` has been aborted.
-    pub(super) fn is_aborted(&self, generation: u64) -> bool {
-        self.cleaning_generation() != generation
-    }
-
-    /// Aborts the running compaction, because the data that it has read may be stale.
-    pub(super) fn abort_cleaning(&self) {
-        self.cleaning_generation.fetch_add(1, Ordering::AcqRel);
-    }
-
     /// Replaces `old`, a sequence of segments, by `new`, whose files must already be synced and named `*.cleaned`.
     /// Returns false if the compaction was aborted. Reads in progress on the old segments are not interrupted.
     ///
@@ -43,12 +25,14 @@ impl Log {
     ) -> Result<bool, StorageError> {
         let mut writer = self.writer.lock();
         self.check(&writer)?;
-        let Some(at) = self.index_of(&old).filter(|_| !self.is_aborted(generation)) else { return Ok(false) };
+        let Some(at) = self.index_of(&old).filter(|_| !self.compaction.is_aborted(generation)) else {
+            return Ok(false);
+        };
         let swap = || -> io::Result<()> {
             for segment in new.iter().rev() {
                 segment.rename(SWAP)?;
             }
-            self.segments.write().splice(at..at + old.len(), new.iter().cloned());
+            self.view.splice(at..at + old.len(), new);
             for segment in old {
                 let base = segment.base;
                 self.delete_segment_files(&mut writer, segment, now)?;
@@ -59,7 +43,7 @@ impl Log {
             for segment in new {
                 segment.rename("")?;
             }
-            Ok(())
+            self.list_segments(&mut writer)
         };
         swap().map_err(|error| self.fail(error))?;
         self.assert_invariants(&writer);
@@ -67,7 +51,7 @@ impl Log {
         // Sync the renames without the writer lock, so that appends continue. A power cut before the sync leaves a
         // partial swap, which recovery resolves.
         match self.partition_dir.open("", host::fs::sync_dir) {
-            Err(error) if self.is_aborted(generation) => {
+            Err(error) if self.compaction.is_aborted(generation) => {
                 tracing::debug!(%error, "ignoring a failed directory sync: the log may have been moved or deleted");
             }
             synced => synced.map_err(|error| self.fail(error))?,
@@ -78,7 +62,7 @@ impl Log {
     /// Returns the index at which `old` starts in the segment list. Returns `None` if a segment of `old` is no longer
     /// in the list, or is the active segment.
     fn index_of(&self, old: &[Arc<Segment>]) -> Option<usize> {
-        let segments = self.segments.read();
+        let segments = self.view.segments();
         let first = old.first()?;
         let at = segments.iter().position(|segment| Arc::ptr_eq(segment, first))?;
         let current = segments.get(at..at + old.len()).filter(|_| at + old.len() < segments.len())?;
@@ -87,25 +71,24 @@ impl Log {
 
     /// The offset up to which the log is compacted, for `cleaner-offset-checkpoint`.
     pub fn cleaner_checkpoint(&self) -> Option<Offset> {
-        Some(Offset(self.cleaner_checkpoint.load(Ordering::Acquire))).filter(|offset| offset.0 >= 0)
+        self.compaction.checkpoint()
     }
 
     /// Takes over the cleaner checkpoint of `other`, the log from which this one was copied.
     pub fn copy_cleaner_checkpoint(&self, other: &Self) {
         let _writer = self.writer.lock();
-        self.cleaner_checkpoint.store(other.cleaner_checkpoint.load(Ordering::Acquire), Ordering::Release);
+        self.compaction.set_checkpoint(other.cleaner_checkpoint());
     }
 
     /// Returns whether the cleaner checkpoint was lowered since the last call. If so, `cleaner-offset-checkpoint` must
     /// be rewritten.
     pub fn take_cleaner_checkpoint_lowered(&self) -> bool {
-        self.cleaner_checkpoint_lowered.swap(false, Ordering::AcqRel)
+        self.compaction.take_lowered()
     }
 
     /// Lowers the cleaner checkpoint to at most `offset`, so that the records from `offset` onward count as dirty.
     pub(super) fn lower_cleaner_checkpoint(&self, offset: Offset) {
-        if self.cleaner_checkpoint.fetch_min(offset.0, Ordering::AcqRel) > offset.0 {
-            self.cleaner_checkpoint_lowered.store(true, Ordering::Release);
+        if self.compaction.lower_checkpoint(offset) {
             self.disk.note_change();
         }
     }
@@ -113,9 +96,9 @@ impl Log {
     /// Sets the cleaner checkpoint after a compaction; returns false if the compaction was aborted.
     pub(super) fn set_cleaner_checkpoint(&self, offset: Offset, generation: u64) -> bool {
         let _writer = self.writer.lock();
-        let is_current = !self.is_aborted(generation);
+        let is_current = !self.compaction.is_aborted(generation);
         if is_current {
-            self.cleaner_checkpoint.store(offset.0, Ordering::Release);
+            self.compaction.set_checkpoint(Some(offset));
         }
         is_current
     }

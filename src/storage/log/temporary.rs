@@ -10,7 +10,9 @@ use model::Offset;
 use super::damage::GAP_FILE;
 use super::error::is_corruption;
 use super::files::{self, CLEANED, DELETED, LOG, SNAPSHOT, SWAP};
+use super::head_file::HEAD_FILE;
 use super::scan::BatchHeaders;
+use super::segment_list::SEGMENT_LIST;
 
 /// The suffix of deleted metadata snapshots. They are left alone here: the `quorum` crate removes them.
 const KEPT: &str = ".checkpoint.deleted";
@@ -33,7 +35,8 @@ pub(super) fn tidy(dir: &Path) -> io::Result<Vec<DirEntryInfo>> {
     }
     for entry in &found {
         let name = entry.name.as_str();
-        let is_deleted = name.ends_with(DELETED) && !name.ends_with(KEPT) && name != GAP_FILE;
+        let is_deleted =
+            name.ends_with(DELETED) && !name.ends_with(KEPT) && ![GAP_FILE, HEAD_FILE, SEGMENT_LIST].contains(&name);
         if is_unfinished(entry) {
             changed = true;
         } else if is_deleted || name.ends_with(CLEANED) {

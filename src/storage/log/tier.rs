@@ -4,66 +4,17 @@
 //! The log start offset, the leader epochs and the producer state cover both tiers. Only segments are missing below the
 //! local log start offset. The epochs of those offsets cannot be rebuilt from local files, so a tiered log syncs them.
 
-use std::io;
 use std::ops::ControlFlow;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use model::{LeaderEpoch, Offset, Timestamp};
 use replication::epochs::EpochCache;
-use replication::producers::Producers;
 
+use super::change::Change;
+use super::error::corrupt;
 use super::files::SNAPSHOT;
-use super::segment::Segment;
-use super::{Log, LogEnd, StorageError, Writer, scan, snapshots};
-
-/// What a replica must know of the records that it leaves in remote storage (`TierStateMachine`).
-#[derive(Debug)]
-pub struct RemoteLogAuxState {
-    start: Offset,
-    epochs: EpochCache,
-    producers: Producers,
-    snapshot: Bytes,
-}
-
-impl RemoteLogAuxState {
-    /// Checks the leader epoch checkpoint and the producer snapshot of the offsets `start..local_start`.
-    ///
-    /// # Errors
-    /// `InvalidData` if either is damaged, or has nothing to say about these offsets.
-    pub fn parse(
-        start: Offset,
-        local_start: Offset,
-        leader_epochs: &[u8],
-        snapshot: Bytes,
-        now: Timestamp,
-    ) -> io::Result<Self> {
-        let invalid = |what: String| io::Error::new(io::ErrorKind::InvalidData, what);
-        let mut epochs = EpochCache::from_checkpoint(&String::from_utf8_lossy(leader_epochs))
-            .map_err(|error| invalid(format!("the leader epochs are damaged: {error}")))?;
-        epochs.truncate_from_end(local_start);
-        epochs.truncate_from_start(start);
-        // The broker that copied the segment may have had a higher start offset than today's leader.
-        let Some(start) = epochs.earliest().map(|(_, first)| first.max(start)).filter(|it| *it < local_start) else {
-            return Err(invalid(format!("there is no leader epoch for the offsets from {start} to {local_start}")));
-        };
-        // Idle producers expire at the next periodic check.
-        let producers = Producers::from_snapshot(&snapshot, local_start, now, i64::MAX)
-            .map_err(|error| invalid(format!("the producer snapshot is damaged: {error}")))?;
-        Ok(Self { start, epochs, producers, snapshot })
-    }
-
-    /// The first offset that the replica will have on its disk.
-    pub fn local_start(&self) -> Offset {
-        self.producers.end_offset()
-    }
-
-    /// The leader epoch of the last record that stays in remote storage.
-    pub fn last_epoch(&self) -> Option<LeaderEpoch> {
-        self.epochs.latest_epoch()
-    }
-}
+use super::{Beginning, Log, StorageError, scan};
 
 impl Log {
     /// Returns whether the log has a remote tier.
@@ -73,7 +24,7 @@ impl Log {
 
     /// The first offset that can be read from this disk. It is the log start offset, unless the log is tiered.
     pub fn local_start_offset(&self) -> Offset {
-        Offset(self.first_base.load(Ordering::Acquire)).max(self.start_offset())
+        self.view.local_start()
     }
 
     /// Returns a copy of the leader epochs, which cover both tiers.
@@ -109,7 +60,7 @@ impl Log {
         if known <= start || self.local_start_offset() > start {
             return Ok(());
         }
-        for segment in self.segments_from(start).iter().take_while(|segment| segment.base < known) {
+        for segment in self.view.segments_from(start).iter().take_while(|segment| segment.base < known) {
             let mut has_record = false;
             let (_, damage) = scan::batches(&*segment.file_uncached()?, 0, segment.size(), |_, batch| {
                 if batch.last_offset() < start {
@@ -130,48 +81,13 @@ impl Log {
     pub(super) fn leave_tier(&self) {
         let mut writer = self.writer.lock();
         *self.highest_remote.lock() = None;
-        if self.check(&writer).is_ok()
-            && let Err(error) = self.move_start(&mut writer, self.local_start_offset())
-        {
-            self.fail(error);
-        }
-    }
-
-    /// Removes all records, and restarts the log behind those that `state` describes. A crash on the way leaves a log
-    /// that lacks its end, never one that lacks its beginning: as a leader, that one would expire the remote segments.
-    pub fn restart_from_tier(&self, state: RemoteLogAuxState, now: Timestamp) -> Result<(), StorageError> {
-        let mut writer = self.writer.lock();
-        self.check(&writer)?;
-        self.truncate_fully(&mut writer, Producers::starting_at(state.start), now).map_err(|error| self.fail(error))?;
-        self.skip_remote_offsets(&mut writer, state, now).map_err(|error| self.fail(error))?;
-        self.assert_invariants(&writer);
-        Ok(())
-    }
-
-    fn skip_remote_offsets(&self, writer: &mut Writer, state: RemoteLogAuxState, now: Timestamp) -> io::Result<()> {
-        let base = state.local_start();
-        if let Some(empty) = self.active() {
-            self.delete_segment(writer, empty, now)?;
-        }
-        writer.snapshots.take_with(&self.partition_dir, base, || state.snapshot)?;
-        snapshots::sync(&self.partition_dir, base)?;
-        host::fs::write_atomically(
-            self.partition_dir.path(super::files::EPOCHS),
-            state.epochs.to_checkpoint().as_bytes(),
-        )?;
-        let segment = Arc::new(Segment::create(&self.partition_dir, base, now, None)?);
-        self.first_base.store(base.0, Ordering::Release);
-        *self.segments.write() = vec![segment];
-        *self.epochs.write() = state.epochs;
-        self.change_producers(|producers| *producers = state.producers);
-        *self.log_end.write() = LogEnd { end: base, base, size: 0 };
-        self.set_high_watermark(base);
-        Ok(())
+        // After an error the log is offline or closed, which its next use reports.
+        let _ = self.apply(&mut writer, Change::Advance(self.local_start_offset()));
     }
 
     /// Returns what a copy of this log needs in order to begin at the same local segment; `None` if nothing is only in
     /// remote storage.
-    pub(super) fn remote_aux_state(&self, now: Timestamp) -> Result<Option<RemoteLogAuxState>, StorageError> {
+    pub(super) fn beginning_behind_tier(&self, now: Timestamp) -> Result<Option<Beginning>, StorageError> {
         let (start, base, epochs) = {
             let _writer = self.writer.lock();
             (self.start_offset(), self.local_start_offset(), self.leader_epochs())
@@ -180,7 +96,7 @@ impl Log {
             return Ok(None);
         }
         let Some(snapshot) = self.producer_snapshot_at(base, now)? else { return Ok(None) };
-        Ok(Some(RemoteLogAuxState::parse(start, base, epochs.to_checkpoint().as_bytes(), snapshot, now)?))
+        Ok(Some(Beginning::behind_tier(start..base, epochs.to_checkpoint().as_bytes(), &snapshot).map_err(corrupt)?))
     }
 
     /// Returns the producer snapshot at a segment's base offset; `None` if there is no such segment. A snapshot that is
@@ -188,7 +104,7 @@ impl Log {
     pub(super) fn producer_snapshot_at(&self, base: Offset, now: Timestamp) -> Result<Option<Bytes>, StorageError> {
         let mut writer = self.writer.lock();
         self.check(&writer)?;
-        let segments = self.segments.read().clone();
+        let segments = self.view.segments();
         if !segments.iter().any(|segment| segment.base == base) {
             return Ok(None);
         }
@@ -210,8 +126,8 @@ impl Log {
         // Keep it, so that the next segment's snapshot is not rebuilt from the start too.
         let mut writer = self.writer.lock();
         self.check(&writer)?;
-        let is_there = |old: &Arc<Segment>| self.segment_with(base).is_some_and(|(it, _)| Arc::ptr_eq(&it, old));
-        if !segments.iter().any(|segment| segment.base == base && is_there(segment)) {
+        let (current, _) = self.view.segment_with(base);
+        if !segments.iter().any(|segment| segment.base == base && Arc::ptr_eq(segment, &current)) {
             return Ok(None);
         }
         writer.snapshots.restore(&self.partition_dir, base, &snapshot)?;

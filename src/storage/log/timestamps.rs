@@ -31,9 +31,9 @@ impl Log {
     }
 
     fn find_timestamp(&self, timestamp: Timestamp, culprit: &Culprit) -> Result<TimestampAndOffset, ReadError> {
-        let log_end = *self.log_end.read();
+        let log_end = self.view.end();
         let start = self.start_offset();
-        for segment in self.segments_from(start) {
+        for segment in self.view.segments_from(start) {
             if segment.max_timestamp_so_far().timestamp < timestamp || segment.size() == 0 {
                 continue;
             }
@@ -63,13 +63,13 @@ impl Log {
 
     /// Returns the largest timestamp of the last segment that has one. Reads no file.
     pub fn latest_timestamp(&self) -> Option<Timestamp> {
-        let segments = self.segments_from(self.start_offset());
+        let segments = self.view.segments_from(self.start_offset());
         segments.iter().rev().map(|segment| segment.max_timestamp_so_far().timestamp).find(|it| it.0 >= 0)
     }
 
     fn find_max_timestamp(&self, culprit: &Culprit) -> Result<TimestampAndOffset, ReadError> {
-        let log_end = *self.log_end.read();
-        let segments = self.segments_from(self.start_offset());
+        let log_end = self.view.end();
+        let segments = self.view.segments_from(self.start_offset());
         // Iterate in reverse so that the first segment wins a tie: `max_by_key` returns the last maximum.
         let Some(segment) = segments.iter().rev().max_by_key(|segment| segment.max_timestamp_so_far().timestamp) else {
             return Ok(None);

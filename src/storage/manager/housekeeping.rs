@@ -128,15 +128,15 @@ impl LogManager {
         self.remove_deleted_logs(directory, removed_until);
     }
 
-    /// Makes the log start offsets of a directory survive a crash, if any has risen. Blocks on the disk.
+    /// Makes the heads of a directory's logs survive a crash, if any has changed. Blocks on the disk.
     pub fn store_starts(&self, dir: &Arc<LogDir>) {
         if !dir.disk().has_new_starts.take() {
             return;
         }
         let mut risen = Vec::new();
-        for (at, hosted, _) in self.logs_in(dir, |log| log.stored_start_offset() < log.start_offset()) {
-            match hosted.log.prepare_start() {
-                Ok(prepared) => risen.push((hosted.log, prepared)),
+        for (at, hosted, _) in self.logs_in(dir, Log::has_unstored_head) {
+            match hosted.log.store_head() {
+                Ok(()) => risen.push(hosted.log),
                 Err(error) => self.handle_error(&at, &hosted, &error),
             }
         }
@@ -144,7 +144,7 @@ impl LogManager {
             return;
         }
         if self.write_checkpoint(dir, checkpoints::LOG_START).is_ok() {
-            risen.into_iter().for_each(|(log, prepared)| log.set_stored_start(prepared));
+            risen.iter().for_each(|log| log.confirm_start());
             self.starts_version.fetch_add(1, Ordering::AcqRel);
         } else {
             dir.disk().has_new_starts.set();

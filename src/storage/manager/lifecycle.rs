@@ -141,7 +141,7 @@ impl LogManager {
 fn point(log: &Log, name: &str) -> Option<Offset> {
     match name {
         checkpoints::RECOVERY_POINT => Some(log.recovery_checkpoint()),
-        checkpoints::HIGH_WATERMARK => Some(log.high_watermark()),
+        checkpoints::HIGH_WATERMARK => Some(log.high_watermark_checkpoint()),
         checkpoints::CLEANED => log.cleaner_checkpoint(),
         _ => Some(log.start_offset()).filter(|start| log.is_tiered() || start.0 > 0),
     }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use model::batch::{BatchBuilder, BatchSettings};
 use model::{LeaderEpoch, Offset, Timestamp};
-use storage::log::{CleanStep, CleanerConfig, Log, LogConfig, OpenOptions};
+use storage::log::{Beginning, CleanStep, CleanerConfig, Log, LogConfig, OpenOptions};
 
 const NOW: Timestamp = Timestamp(1_700_000_000_000);
 /// The number of sealed segments, and also the limit on open files.
@@ -57,7 +57,7 @@ fn a_truncation_needs_few_open_files() {
 
 #[test]
 fn a_full_truncation_needs_few_open_files() {
-    with_few_open_files(|log| log.truncate_fully_and_start_at(Offset(1000), NOW).unwrap());
+    with_few_open_files(|log| log.reset(Beginning::at(Offset(1000)), NOW).unwrap());
 }
 
 #[test]

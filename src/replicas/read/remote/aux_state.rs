@@ -3,7 +3,7 @@
 
 use remote_storage::IndexKind;
 use replication::epochs::EpochCache;
-use storage::log::RemoteLogAuxState;
+use storage::log::Beginning;
 use tiering::SegmentState;
 
 use super::search::{current_segments, store_of};
@@ -17,7 +17,7 @@ pub async fn download(
     partition: &Partition,
     LeaderTiers { start, local_start, last_tiered: (last_epoch, last_offset) }: LeaderTiers,
     from_last_tiered: bool,
-) -> Result<RemoteLogAuxState, RemoteReadError> {
+) -> Result<Beginning, RemoteReadError> {
     let (store, segments) = (store_of(remote)?, current_segments(remote, partition).await?);
     // Any segment with the leader's last tiered record has the leader's epochs up to that record.
     let last = segments.holding(last_epoch, last_offset).min_by_key(|it| segments.absent_at(it));
@@ -40,6 +40,6 @@ pub async fn download(
     let chosen = chosen.ok_or(RemoteReadError::NoSegmentEnd(local_start, last_offset))?;
     let chosen_reader = SegmentReader::new(&store, chosen);
     let snapshot = chosen_reader.index(IndexKind::ProducerSnapshot).await?;
-    RemoteLogAuxState::parse(start, chosen.end_offset.plus(1), &checkpoint, snapshot, host::clock::now())
+    Beginning::behind_tier(start..chosen.end_offset.plus(1), &checkpoint, &snapshot)
         .map_err(|error| chosen_reader.damaged(error))
 }

@@ -6,7 +6,7 @@ use std::io;
 use std::ops::Range;
 
 use host::fs::{DirEntryInfo, File};
-use model::{Offset, Timestamp};
+use model::Timestamp;
 
 use super::Damage;
 use super::survey::STEP_BYTES;
@@ -157,12 +157,6 @@ impl Log {
         }
         *self.damage.salvage.lock() = Default::default();
         Ok(())
-    }
-
-    /// Returns true if the log ends at offset 0, and what it began with was set aside.
-    pub fn was_emptied(&self) -> bool {
-        let is_first = |file: &SetAside| files::parse(&file.name).is_some_and(|(base, _)| base == Offset(0));
-        self.end_offset() == Offset(0) && self.damage.set_aside.lock().iter().any(is_first)
     }
 
     /// Removes one of [`Log::files_set_aside`]. Blocks on the disk.

@@ -7,26 +7,28 @@ use std::sync::atomic::Ordering::SeqCst;
 
 use host::fs::DirEntryInfo;
 use model::Offset;
-use model::batch::LOG_OVERHEAD;
+use model::batch::Batch;
 
 use super::gap_file::{GAP_FILE, GapFile};
 use super::mending::Rewrite;
 use super::survey::{Part, Survey};
+use super::torn::{Checkpointed, Flaw, is_torn};
 use super::walk::Expected;
 use super::window::Window;
 use super::{Damage, SetAside};
 use crate::log::OpenOptions;
+use crate::log::candidates::{Candidate, Unsound};
+use crate::log::derived::Derived;
 use crate::log::error::{corrupt, unless_corrupt};
 use crate::log::files::{PartitionDir, SWAP};
-use crate::log::rebuild::starts_with_old_message;
-use crate::log::recovery::{Candidate, LogLoader, Unsound};
+use crate::log::head_at_load::BeforeSegments;
+use crate::log::rebuild::{fits, starts_with_old_message};
+use crate::log::recovery::LogLoader;
 use crate::log::segment::Segment;
 use crate::space::Work;
 
-/// A power cut leaves zeros up to a multiple of this many bytes.
-const SECTOR: u64 = 512;
-/// An intact batch may begin or end with this many zeros.
-const OWN_ZEROS: u64 = 8;
+/// The number of segments whose new indexes may wait in memory. Later ones are read twice.
+const MAX_DERIVED: usize = 16;
 
 impl Damage {
     pub(in crate::log) fn load(dir: &PartitionDir, found: &[DirEntryInfo]) -> io::Result<Self> {
@@ -48,6 +50,16 @@ impl Damage {
         Ok(damage)
     }
 
+    pub(in crate::log) fn has_gap_file(&self) -> bool {
+        self.gaps.lock().is_stored
+    }
+
+    /// Returns true if the cleaner has left `offsets` without records.
+    pub(in crate::log) fn is_compacted_gap(&self, offsets: Range<Offset>) -> bool {
+        let gaps = self.gaps.lock();
+        Some(offsets.end) <= gaps.cleaned_below && gaps.explains(&offsets)
+    }
+
     pub(in crate::log) fn may_have_hole_before(&self, base: Offset) -> bool {
         self.gaps.lock().hole_ends.contains(&base)
     }
@@ -63,7 +75,9 @@ impl LogLoader<'_> {
         }
         if is_repairable {
             self.keep_end(candidates)?;
-            self.keep_start(candidates)?;
+            if let BeforeSegments::Lost(lost) = &self.start.before_segments {
+                candidates.insert(0, self.empty_segment(lost.start, lost.end)?);
+            }
         }
         let is_flushed = |next: Offset| self.options.clean || next <= self.options.recovery_point;
         let sealed = candidates.windows(2).map(|pair| (pair[0].0.clone(), pair[1].0.base));
@@ -74,7 +88,8 @@ impl LogLoader<'_> {
         let mut at = 0;
         while let Some((segment, unsound)) = candidates.get(at).filter(|_| is_repairable) {
             let is_read = *unsound != Unsound::Nothing || first_read.is_some_and(|first| segment.base >= first);
-            let may_have_damage = segment.base < self.kept_below() || self.partition_dir.had_read_error.load(SeqCst);
+            let is_checkpointed = segment.base < self.options.recovery_point.max(self.options.high_watermark);
+            let may_have_damage = is_checkpointed || self.partition_dir.had_read_error.load(SeqCst);
             if is_read && may_have_damage && !self.isolate(candidates, at)? {
                 break;
             }
@@ -88,10 +103,8 @@ impl LogLoader<'_> {
         config.compact || cleaner_checkpoint.is_some() || self.damage.gaps.lock().shows_removals()
     }
 
-    /// Damage below this offset is not a torn write: the records were synced, or another replica has them.
-    fn kept_below(&self) -> Offset {
-        let OpenOptions { config, recovery_point, high_watermark, .. } = self.options;
-        if config.is_replicated { *recovery_point.max(high_watermark) } else { *recovery_point }
+    fn checkpointed(&self) -> Checkpointed {
+        Checkpointed { recovery_point: self.options.recovery_point, high_watermark: self.options.high_watermark }
     }
 
     /// After a clean shutdown this replica may be elected, so it must not forget where its log has ended.
@@ -107,23 +120,14 @@ impl LogLoader<'_> {
             }
             *unsound = Unsound::OffsetsAndTimes.max(*unsound);
             let reaches_end = |survey: Option<Survey>| survey.is_none_or(|survey| survey.walk.next >= end);
-            if reaches_end(self.survey(last, None)?) && reaches_end(self.survey(last, Some(end))?) {
+            if reaches_end(self.survey(last, None, |_| {})?) && reaches_end(self.survey(last, Some(end), |_| {})?) {
                 return Ok(());
             }
         }
-        candidates.push(self.empty_segment(end, end)?);
-        Ok(())
-    }
-
-    /// As a leader, a replica that has lost its first segments would make the others delete theirs.
-    fn keep_start(&mut self, candidates: &mut Vec<Candidate>) -> io::Result<()> {
-        let config = &self.options.config;
-        if let Some((_, from)) = self.epochs.earliest().filter(|_| config.is_replicated && config.tier.is_none())
-            && let start = from.max(self.log_start)
-            && let Some(first) = candidates.first().map(|(first, _)| first.base).filter(|first| start < *first)
-        {
-            candidates.insert(0, self.empty_segment(start, first)?);
+        if candidates.is_empty() {
+            self.find_start(Some(end));
         }
+        candidates.push(self.empty_segment(end, end)?);
         Ok(())
     }
 
@@ -138,6 +142,9 @@ impl LogLoader<'_> {
     pub(in crate::log) fn mark_holes(&mut self, sealed: &[(Arc<Segment>, Offset)]) -> io::Result<()> {
         let (mut gaps, mut unexplained) = (self.damage.gaps.lock().clone(), Vec::new());
         for (segment, next) in sealed {
+            if self.unread.contains(&segment.base) {
+                continue;
+            }
             let tail = unless_corrupt(segment.scan_tail())?.filter(|tail| tail.next_offset <= *next);
             segment.close_file();
             segment.set_missing_from(None);
@@ -182,17 +189,21 @@ impl LogLoader<'_> {
         // A checkpoint that is torn within its last number still parses, and must not outvote a batch.
         let epochs = if self.has_stored_epochs { self.epochs.clone() } else { Default::default() };
         let stale_epochs_from = self.options.recovery_point;
-        let boundary =
-            end.unwrap_or(if self.options.config.is_replicated { self.options.high_watermark } else { Offset::NONE });
+        let boundary = end.unwrap_or(self.options.high_watermark);
         let (is_dense, is_replicated) = (!self.was_compacted(), self.options.config.is_replicated);
         let expected = Expected { end, epochs, stale_epochs_from, boundary, is_dense, is_replicated };
         Survey::new(segment.clone(), Window::new(Some(segment.file_uncached()?), segment.size()), expected, None)
     }
 
     /// Returns `None` for a segment in an old record format.
-    fn survey(&self, segment: &Arc<Segment>, end: Option<Offset>) -> io::Result<Option<Survey>> {
+    fn survey(
+        &self,
+        segment: &Arc<Segment>,
+        end: Option<Offset>,
+        mut visit: impl FnMut(&Batch<'_>),
+    ) -> io::Result<Option<Survey>> {
         let mut survey = self.begin_survey(segment, end)?;
-        while survey.step(|_| {})? > 0 {}
+        while survey.step(&mut visit)? > 0 {}
         let is_old = survey.has_damaged_bytes() && unless_corrupt(starts_with_old_message(segment))? == Some(true);
         Ok((!is_old).then_some(survey))
     }
@@ -200,7 +211,14 @@ impl LogLoader<'_> {
     /// Replaces a damaged segment by its good parts. Returns false if the log ends in it.
     fn isolate(&mut self, candidates: &mut Vec<Candidate>, at: usize) -> io::Result<bool> {
         let ((old, unsound), end) = (candidates[at].clone(), candidates.get(at + 1).map(|(next, _)| next.base));
-        let Some(mut survey) = self.survey(&old, end)? else { return Ok(false) };
+        let mut derived = Derived::new(old.base, self.expected_state(old.base));
+        let mut is_following = true;
+        let derive = |batch: &Batch<'_>| {
+            // Recovery judges a gap by itself.
+            let is_next = is_following && batch.base_offset() == derived.next && fits(&old, batch);
+            is_following = is_next && derived.accept(batch, self.options).is_ok();
+        };
+        let Some(mut survey) = self.survey(&old, end, derive)? else { return Ok(false) };
         let torn = self.cut_torn_end(&mut survey)?;
         if end.is_none() || torn.is_some() {
             self.cut_unreadable_end(&mut survey)?;
@@ -210,6 +228,11 @@ impl LogLoader<'_> {
         let window = &mut survey.walk.window;
         let is_last_batch = |bytes: &Range<u64>| window.end_of_batch(bytes.start).is_ok_and(|it| it == Some(bytes.end));
         if !torn.as_ref().filter(|_| end.is_none()).is_some_and(is_last_batch) && !is_damaged {
+            let is_of_intact =
+                matches!(survey.parts.first(), Some(Part::Intact(bytes)) if derived.position <= bytes.end);
+            if is_of_intact && !self.options.clean && self.derived.len() < MAX_DERIVED {
+                self.derived.insert(old.base, derived);
+            }
             return Ok(torn.is_none());
         }
         let end = end.filter(|_| torn.is_none());
@@ -259,23 +282,16 @@ impl LogLoader<'_> {
     fn cut_torn_end(&self, survey: &mut Survey) -> io::Result<Option<Range<u64>>> {
         for (at, part) in survey.parts.iter().enumerate() {
             let window = &mut survey.walk.window;
-            let (bytes, offset) = match part {
+            let is_at_end = |bytes: &Range<u64>| bytes.end == window.size && survey.walk.expected.end.is_none();
+            let (bytes, due, flaw) = match part.clone() {
                 Part::Intact(_) => continue,
-                Part::Garbage(bytes, _) if window.is_unreadable(bytes) => continue,
-                Part::Mendable(bytes, base, _) => (bytes.clone(), *base),
-                Part::Garbage(bytes, missing) => (bytes.clone(), missing.start),
+                Part::Mendable(bytes, base, _) => (bytes, base, Flaw::Header),
+                Part::Garbage(bytes, missing) if missing.is_empty() && is_at_end(&bytes) => {
+                    (bytes, missing.start, Flaw::GarbageAtEnd)
+                }
+                Part::Garbage(bytes, missing) => (bytes, missing.start, Flaw::Garbage),
             };
-            let has_no_offsets = matches!(part, Part::Garbage(_, missing) if missing.is_empty());
-            let is_synced = offset < self.options.recovery_point;
-            let mut looks_torn = || match part {
-                // Its checksum is right, so only zeros that reach its leader epoch can have taken anything.
-                Part::Mendable(..) => is_zero(window, bytes.start..bytes.start + LOG_OVERHEAD as u64),
-                _ => may_be_unwritten(window, bytes.clone(), offset),
-            };
-            if (!is_synced && looks_torn()?)
-                || (has_no_offsets && bytes.end == window.size && survey.walk.expected.end.is_none())
-                || offset >= self.kept_below()
-            {
+            if is_torn(window, bytes.clone(), due, flaw, self.checkpointed())? {
                 survey.parts.truncate(at);
                 return Ok(Some(bytes));
             }
@@ -288,28 +304,4 @@ impl LogLoader<'_> {
 fn has_readable_end(segment: &Segment) -> io::Result<bool> {
     let Some(last) = segment.size().checked_sub(1) else { return Ok(true) };
     Ok(unless_corrupt(segment.file()?.read_at(&mut [0], last))?.is_some())
-}
-
-fn is_zero(window: &mut Window, bytes: Range<u64>) -> io::Result<bool> {
-    Ok(window.bytes(bytes)?.iter().all(|byte| *byte == 0))
-}
-
-/// Returns true if `bytes`, which should begin at the offset `due`, have zeros before the end of a sector, or end in an
-/// incomplete batch.
-pub(super) fn may_be_unwritten(window: &mut Window, bytes: Range<u64>, due: Offset) -> io::Result<bool> {
-    let ends = ((bytes.start + 1).next_multiple_of(SECTOR)..bytes.end).step_by(SECTOR as usize);
-    for end in ends.chain([bytes.end]) {
-        let start = ((end - 1) / SECTOR * SECTOR).max(bytes.start);
-        // The base offset is right, or the next batch has reached the same sector.
-        let was_written = end - start <= OWN_ZEROS
-            && if start == bytes.start {
-                window.claimed_base(start)? == Some(due)
-            } else {
-                window.intact_at(end)?.is_some()
-            };
-        if !was_written && is_zero(window, start..end)? {
-            return Ok(true);
-        }
-    }
-    Ok(bytes.end == window.size && window.end_of_batch(bytes.start)?.is_none())
 }

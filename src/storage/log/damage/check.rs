@@ -71,7 +71,7 @@ impl Log {
     pub fn begin_check(self: &Arc<Self>, offset: Offset, source: Source) -> Result<Check, StorageError> {
         let writer = self.writer.lock();
         self.check(&writer)?;
-        let (segment, next_base) = self.segment_with(offset).ok_or(StorageError::Closed)?;
+        let (segment, next_base) = self.view.segment_with(offset);
         let (offsets, size) = (segment.base..next_base.unwrap_or(self.end_offset()), segment.size());
         let snapshot = writer.snapshots.between(Offset::NONE, segment.base).last();
         let (truncations, expected) = (self.truncations(), self.expected_upto(offsets.end));
@@ -109,6 +109,21 @@ impl Log {
         !self.config.load().compact && self.cleaner_checkpoint().is_none() && !self.damage.gaps.lock().shows_removals()
     }
 
+    /// Returns true if both the cache and a batch from `offset` on have a leader epoch below `epoch`.
+    ///
+    /// The epochs of a log fall where its files were restored into a new topic. The cache rightly lacks the old ones:
+    /// they would displace those by which the replicas compare their logs.
+    fn has_lower_epoch_after(&self, epoch: LeaderEpoch, offset: Offset) -> bool {
+        let (_, end) = self.epochs.read().entries().find(|(cached, _)| *cached >= epoch).unzip();
+        let last = end.unwrap_or(self.end_offset()).plus(-1);
+        if last < offset {
+            return false;
+        }
+        let (segment, _) = self.view.segment_with(last);
+        let found = segment.file_uncached().and_then(|file| segment.find(&file, last, segment.size()));
+        matches!(found, Ok(Some(batch)) if Some(batch.leader_epoch) == self.epoch_at(last))
+    }
+
     pub(super) fn expected_upto(&self, end: Offset) -> Expected {
         Expected {
             end: Some(end),
@@ -124,9 +139,7 @@ impl Log {
         match self.partition_dir.open(&files::name(offset, SNAPSHOT), host::fs::read) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
             Err(error) if host::fs::is_unreadable(&error) => {
-                if let Some((segment, _)) = self.segment_with(offset) {
-                    segment.note_unreadable(&error);
-                }
+                self.view.segment_with(offset).0.note_unreadable(&error);
                 Ok(None)
             }
             bytes => Ok(Producers::from_snapshot(&bytes?, offset, Timestamp(0), i64::MAX).ok()),
@@ -136,7 +149,8 @@ impl Log {
     /// Returns the producer state at a segment's base offset, if at most one full segment leads there from `snapshot`.
     fn producers_before(&self, base: Offset, snapshot: Option<Offset>) -> io::Result<Option<Producers>> {
         let from = snapshot.unwrap_or(Offset(0));
-        let between = Vec::from_iter(self.segments_from(from).into_iter().take_while(|segment| segment.base < base));
+        let between =
+            Vec::from_iter(self.view.segments_from(from).into_iter().take_while(|segment| segment.base < base));
         let is_far = between.iter().map(|segment| segment.size()).sum::<u64>() > self.config.load().segment_bytes;
         if is_far || from < self.first_segment_base() || self.producers_doubted_from().is_some_and(|it| it < base) {
             return Ok(None);
@@ -182,11 +196,19 @@ impl Check {
         if self.has_changed() {
             return Ok(Some(CheckStep::Changed));
         }
-        Ok(Some(read?).filter(|bytes| *bytes > 0).map(CheckStep::More))
+        match read? {
+            0 => {
+                self.survey
+                    .other_epochs
+                    .retain(|(epoch, offsets)| !self.log.has_lower_epoch_after(*epoch, offsets.end));
+                Ok(None)
+            }
+            bytes => Ok(Some(CheckStep::More(bytes))),
+        }
     }
 
     pub(super) fn has_changed(&self) -> bool {
-        let Some((current, next_base)) = self.log.segment_with(self.offsets.start) else { return true };
+        let (current, next_base) = self.log.view.segment_with(self.offsets.start);
         self.log.truncations() != self.truncations
             || !Arc::ptr_eq(&current, &self.survey.segment)
             || (self.is_sealed && next_base != Some(self.offsets.end))

@@ -48,10 +48,10 @@ impl Log {
         let mut writer = self.writer.lock();
         self.check(&writer)?;
         let from = offsets.start.max(self.first_segment_base());
-        let is_hole = self.segment_with(from).is_some_and(|(segment, next_base)| {
-            let is_suspect = segment.condition.lock().is_suspect;
-            !is_suspect && next_base == Some(offsets.end) && segment.missing_from().is_some_and(|it| it <= from)
-        });
+        let (segment, next_base) = self.view.segment_with(from);
+        let is_suspect = segment.condition.lock().is_suspect;
+        let is_hole =
+            !is_suspect && next_base == Some(offsets.end) && segment.missing_from().is_some_and(|it| it <= from);
         if !is_hole || self.truncations() != truncations {
             return Err(CleanError::Interrupted);
         }
@@ -78,7 +78,7 @@ impl Log {
     /// Returns the producer state at `base` at any cost, and without the batches of earlier holes.
     fn transactions_before(&self, base: Offset, snapshot: Option<Offset>) -> Result<Producers, CleanError> {
         let stored = snapshot.map(|offset| self.read_snapshot(offset)).transpose()?.flatten();
-        let (mut producers, segments) = (stored.unwrap_or_default(), self.segments.read().clone());
+        let (mut producers, segments) = (stored.unwrap_or_default(), self.view.segments());
         self.doubt_producers(self.first_base_if_lacks_tier(&producers))?;
         advance(&mut producers, &segments, base, |_| Ok(()))?;
         Ok(producers)
@@ -134,7 +134,7 @@ impl Filling {
             }
             log.secure_sealed()?;
             let mut writer = log.writer.lock();
-            if !this.other_epochs.is_empty() && !log.is_aborted(this.no_cleaning.generation) {
+            if !this.other_epochs.is_empty() && !log.compaction.is_aborted(this.no_cleaning.generation) {
                 this.other_epochs.drain(..).for_each(|(epoch, offsets)| log.epochs.write().correct(epoch, offsets));
                 log.epochs.write().truncate_from_start(log.start_offset());
                 log.write_epochs(&mut writer)?;
@@ -143,8 +143,10 @@ impl Filling {
             // The other replica may have compacted less.
             log.lower_cleaner_checkpoint(this.empty.base);
             // The aborted transactions of the next segment may have been worked out without these batches.
-            let next = log.segment_with(rest.end).filter(|_| this.aborted.has_open_transactions());
-            next.inspect(|(segment, _)| segment.condition.lock().is_suspect = true);
+            if this.aborted.has_open_transactions() {
+                let (next, _) = log.view.segment_with(rest.end);
+                next.condition.lock().is_suspect = true;
+            }
             // The cleaner may have removed these transactions from the indexes, together with their records.
             let may_lack_aborted = this.aborted.has_open_transactions() && !log.is_dense();
             let was_given_up = this.has_producers && log.damage.may_have_replayed_holes.load(SeqCst);
@@ -160,8 +162,8 @@ impl Filling {
     /// The files of a log that has moved or was deleted may be gone, which is no failure of the disk.
     fn unless_interrupted(&mut self, work: impl FnOnce(&mut Self) -> Result<(), CleanError>) -> Result<(), CleanError> {
         let result = work(self);
-        result.map_err(
-            |error| if self.log.is_aborted(self.no_cleaning.generation) { CleanError::Interrupted } else { error },
-        )
+        result.map_err(|error| {
+            if self.log.compaction.is_aborted(self.no_cleaning.generation) { CleanError::Interrupted } else { error }
+        })
     }
 }

@@ -40,7 +40,11 @@ impl GapFile {
     /// Reads the file; one that is damaged counts as missing.
     pub(super) fn read(dir: &PartitionDir) -> io::Result<Self> {
         let bytes = host::fs::read(dir.path(GAP_FILE))?;
-        Ok(str::from_utf8(&bytes).ok().and_then(Self::parse).unwrap_or_default())
+        let parsed = str::from_utf8(&bytes).ok().and_then(Self::parse);
+        if parsed.is_none() {
+            tracing::warn!(path = %dir.path(GAP_FILE).display(), "the file is damaged; working out the log's gaps again");
+        }
+        Ok(parsed.unwrap_or_default())
     }
 
     pub(crate) fn parse(text: &str) -> Option<Self> {
@@ -128,7 +132,7 @@ impl Log {
 
     /// Records gaps before the segments get them. A log without checkpoints trusts all gaps when it is opened.
     pub(in crate::log) fn change_gaps(&self, change: impl FnOnce(&mut GapFile)) -> io::Result<()> {
-        if self.checkpoints.read().is_none() {
+        if !self.durability.has_checkpoints() {
             change(&mut self.damage.gaps.lock());
             return Ok(());
         }

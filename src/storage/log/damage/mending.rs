@@ -61,17 +61,17 @@ pub(super) struct NoCleaning {
 
 impl NoCleaning {
     pub(super) fn take(log: &Arc<Log>) -> Result<Self, CleanError> {
-        if log.cleaning.swap(true, SeqCst) {
-            log.abort_cleaning();
+        if !log.compaction.claim() {
+            log.compaction.abort();
             return Err(CleanError::Interrupted);
         }
-        Ok(Self { log: log.clone(), generation: log.cleaning_generation() })
+        Ok(Self { log: log.clone(), generation: log.compaction.generation() })
     }
 }
 
 impl Drop for NoCleaning {
     fn drop(&mut self) {
-        self.log.cleaning.store(false, SeqCst);
+        self.log.compaction.release();
     }
 }
 
@@ -91,10 +91,12 @@ impl Mending {
     /// # Errors
     /// The segment stays suspect. After [`CleanError::Interrupted`], begin again.
     pub fn step(&mut self) -> Result<MendingStep, CleanError> {
-        let generation = self.rewrite.as_ref().map_or(self.check.log.cleaning_generation(), |(_, it)| it.generation);
+        let generation = self.rewrite.as_ref().map_or(self.check.log.compaction.generation(), |(_, it)| it.generation);
         let step = self.proceed();
         // The files of a log that has moved or was deleted may be gone.
-        step.map_err(|error| if self.check.log.is_aborted(generation) { CleanError::Interrupted } else { error })
+        step.map_err(
+            |error| if self.check.log.compaction.is_aborted(generation) { CleanError::Interrupted } else { error },
+        )
     }
 
     fn proceed(&mut self) -> Result<MendingStep, CleanError> {
@@ -198,7 +200,7 @@ impl Log {
     fn seal_damaged(&self, segment: &Arc<Segment>, now: Timestamp) -> Result<(), StorageError> {
         let mut writer = self.writer.lock();
         self.check(&writer)?;
-        if !self.active().is_some_and(|active| Arc::ptr_eq(&active, segment)) {
+        if !Arc::ptr_eq(&self.view.active(), segment) {
             return Ok(());
         }
         if segment.size() > 0 {
@@ -206,7 +208,8 @@ impl Log {
         }
         let new = Segment::create(&self.partition_dir, segment.base, now, None).map_err(|error| self.fail(error))?;
         writer.unsynced.files = true;
-        self.segments.write().last_mut().into_iter().zip([new]).for_each(|(active, new)| *active = Arc::new(new));
+        let count = self.segment_count();
+        self.view.splice(count - 1..count, &[Arc::new(new)]);
         Ok(())
     }
 }

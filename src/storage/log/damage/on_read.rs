@@ -10,6 +10,7 @@ use model::Offset;
 use super::walk::Walk;
 use super::window::Window;
 use crate::log::error::{corrupt, unless_corrupt};
+use crate::log::rebuild::starts_with_old_message;
 use crate::log::segment::Segment;
 use crate::log::{Log, Slice};
 
@@ -85,9 +86,11 @@ impl Log {
         }
         let found = segment.file_uncached().and_then(|file| segment.find(&file, newest.offset, segment.size()));
         let is_confirmed = unless_corrupt(found)?.flatten().is_some_and(|it| it.max_timestamp == newest.timestamp);
-        if !is_confirmed {
-            self.suspect(segment);
+        // Only the index tells the age of a segment in an old record format.
+        if is_confirmed || unless_corrupt(starts_with_old_message(segment))? == Some(true) {
+            return Ok(true);
         }
-        Ok(is_confirmed)
+        self.suspect(segment);
+        Ok(false)
     }
 }

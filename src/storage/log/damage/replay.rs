@@ -36,7 +36,7 @@ impl Log {
 
     /// Notes that the producer state or the aborted transactions may be wrong from the segment at `base` on.
     pub(in crate::log) fn doubt_producers(&self, base: Option<Offset>) -> io::Result<()> {
-        if let Some(base) = base.filter(|_| self.checkpoints.read().is_some()) {
+        if let Some(base) = base.filter(|_| self.durability.has_checkpoints()) {
             self.damage.doubt_producers(&self.partition_dir, base)?;
             self.announce_damage();
         }
@@ -71,7 +71,7 @@ impl Log {
 
     fn needed_from_tier(&self, writer: &mut Writer, now: Timestamp) -> io::Result<Option<Offset>> {
         let Some(from) = self.producers_doubted_from() else { return Ok(None) };
-        let base = self.segment_with(from).map_or(from, |(segment, _)| segment.base.min(from));
+        let base = self.view.segment_with(from).0.base.min(from);
         let stored = writer.snapshots.load(&self.partition_dir, Offset(0), base, now, i64::MAX)?;
         Ok(self.first_base_if_lacks_tier(&stored))
     }
@@ -95,8 +95,9 @@ impl Log {
             writer.snapshots.restore(dir, first, &in_tier.to_snapshot())?;
             from = from.max(first);
         }
-        let (all, segments) = (self.segments.read().clone(), self.segments_from(from));
+        let (all, segments) = (self.view.segments(), self.view.segments_from(from));
         let base = segments.first().map_or(end, |first| first.base);
+        writer.savepoints = Default::default();
         writer.snapshots.remove(dir, |offset| offset > from.min(base))?;
         let expiration_ms = self.config.load().producer_expiration_ms;
         let mut producers = self.stored_producers(&mut writer, base, now, expiration_ms)?;
@@ -121,10 +122,11 @@ impl Log {
             lacks_deleted = segment.missing_from().is_some() && segment_end <= start;
         }
         producers.set_end_offset(end);
-        self.change_producers(|state| {
+        self.producers.change(|state| {
             state.replace(producers);
             state.on_high_watermark(self.high_watermark());
         });
+        self.list_segments(&mut writer)?;
         dir.open("", host::fs::sync_dir)?;
         Ok(self.damage.store_gaps(dir, |gaps| gaps.replay_from = None)?)
     }

@@ -9,26 +9,19 @@ use model::Offset;
 use model::batch::Batch;
 use replication::epochs::EpochCache;
 
-use super::at_load::may_be_unwritten;
+use super::torn::{Checkpointed, Flaw, is_torn};
 use super::walk::{Expected, Found, Walk, mended};
 use super::window::Window;
-
-/// The stored offsets below which damage is no torn write.
-#[derive(Clone, Copy)]
-pub(crate) struct Checkpointed {
-    pub(crate) recovery_point: Offset,
-    pub(crate) high_watermark: Offset,
-}
 
 /// Calls `visit` with each batch that survives, also behind damage. Returns false if the log ends in this segment.
 pub(crate) fn for_each_surviving(
     (base, path): (Offset, &Path),
     epochs: EpochCache,
-    Checkpointed { recovery_point, high_watermark }: Checkpointed,
+    stored: Checkpointed,
     mut visit: impl FnMut(&Batch<'_>),
 ) -> io::Result<bool> {
     let file = File::open_read(path)?;
-    let (size, stale_epochs_from, boundary) = (file.len()?, recovery_point, high_watermark);
+    let (size, stale_epochs_from, boundary) = (file.len()?, stored.recovery_point, stored.high_watermark);
     let expected = Expected { end: None, epochs, stale_epochs_from, boundary, is_dense: false, is_replicated: true };
     let mut walk = Walk::new(Window::new(Some(Arc::new(file)), size), expected, 0, base);
     while let Some(found) = walk.advance(&[])? {
@@ -37,10 +30,8 @@ pub(crate) fn for_each_surviving(
             Found::Mendable(bytes, base, epoch) => {
                 Batch::first(&mended(walk.window.bytes(bytes)?, base, epoch)).iter().for_each(&mut visit);
             }
-            Found::Garbage(_) if walk.next < recovery_point => {}
-            Found::Garbage(bytes) if walk.window.is_unreadable(&bytes) => {}
             Found::Garbage(bytes) => {
-                if walk.next >= high_watermark || may_be_unwritten(&mut walk.window, bytes, walk.next)? {
+                if is_torn(&mut walk.window, bytes, walk.next, Flaw::Garbage, stored)? {
                     return Ok(false);
                 }
             }

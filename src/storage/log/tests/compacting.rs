@@ -5,7 +5,7 @@ use model::{Offset, ProducerId, Timestamp};
 
 use super::keyed::*;
 use super::kit::*;
-use crate::log::{CleanError, CleanStep, CleanerConfig, Log, LogConfig};
+use crate::log::{Beginning, CleanError, CleanStep, CleanerConfig, Log, LogConfig};
 
 /// Appends `count` batches of two records each, cycling through ten keys. Then rolls a new segment.
 fn fill(log: &Log, count: usize) {
@@ -239,7 +239,7 @@ fn truncating_closing_deleting_or_moving_the_log_aborts_a_compaction() {
     type Disturb = fn(&Log, &tempfile::TempDir);
     let disturbances: [(&str, Disturb); 5] = [
         ("truncated", |log, _| assert!(log.truncate_to(Offset(70), NOW).unwrap())),
-        ("fully truncated", |log, _| log.truncate_fully_and_start_at(Offset(500), NOW).unwrap()),
+        ("fully truncated", |log, _| log.reset(Beginning::at(Offset(500)), NOW).unwrap()),
         ("closed", |log, _| log.close().unwrap()),
         ("deleted", |log, _| log.delete().unwrap()),
         ("moved", |log, dir| log.rename_dir(dir.path().join("elsewhere")).unwrap()),
@@ -308,7 +308,7 @@ fn a_truncation_lowers_the_cleaner_checkpoint() {
     log.truncate_to(Offset(115), NOW).unwrap();
     let checkpoint = log.cleaner_checkpoint().unwrap();
     assert!(checkpoint < Offset(115), "the whole active segment should be dirty: {checkpoint}");
-    log.truncate_fully_and_start_at(Offset(7), NOW).unwrap();
+    log.reset(Beginning::at(Offset(7)), NOW).unwrap();
     assert_eq!(log.cleaner_checkpoint(), Some(Offset(7)));
 }
 
@@ -381,7 +381,7 @@ fn a_hole_below_the_log_start_offset_does_not_stop_compaction() {
     let dir = tempfile::tempdir().unwrap();
     let log = fresh(&dir);
     fill(&log, 40);
-    let (first, next) = log.segment_with(Offset(0)).unwrap();
+    let (first, next) = log.view.segment_with(Offset(0));
     first.set_missing_from(Some(Offset(2)));
     log.announce_damage();
     log.increment_log_start_offset(next.unwrap()).unwrap();

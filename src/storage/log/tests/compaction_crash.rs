@@ -76,7 +76,7 @@ fn survives(dir: &Path, original: &Log, expected: &[(String, String)], when: &st
         assert_eq!(committed(&log), expected, "{when}, round {round}");
         assert_eq!(log.end_offset(), original.end_offset(), "{when}, round {round}");
         assert!(left_over(dir.path()).is_empty(), "{when}");
-        let bases: Vec<_> = log.segments.read().iter().map(|segment| (segment.base, segment.size())).collect();
+        let bases: Vec<_> = log.view.segments().iter().map(|segment| (segment.base, segment.size())).collect();
         assert!(bases.windows(2).all(|pair| pair[0].0 < pair[1].0), "{when}: {bases:?}");
         let offsets: Vec<i64> = read_contents(&log, Offset(0), 1 << 20).iter().map(|(offset, _)| *offset).collect();
         assert!(offsets.windows(2).all(|pair| pair[0] < pair[1]), "{when}: offsets should strictly increase");
@@ -103,7 +103,7 @@ fn begin_as(log: &Arc<Log>, (config, max_segment_bytes): &(LogConfig, Option<u64
 }
 
 fn bases(log: &Log) -> BTreeSet<i64> {
-    log.segments.read().iter().map(|segment| segment.base.0).collect()
+    log.view.segments().iter().map(|segment| segment.base.0).collect()
 }
 
 #[test]
@@ -170,7 +170,7 @@ fn a_crash_while_swap_files_are_renamed_loses_nothing() {
     for shape in &shapes()[..2] {
         let dir = tempfile::tempdir().unwrap();
         let log = filled(&dir);
-        let (expected, active) = (committed(&log), log.active().unwrap().base.0);
+        let (expected, active) = (committed(&log), log.view.active().base.0);
         finish(begin_as(&log, shape)).unwrap();
         log.remove_due_files(NOW.plus_ms(1 << 40)).unwrap();
         let new = bases(&log).into_iter().filter(|base| *base != active);

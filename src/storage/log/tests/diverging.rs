@@ -90,12 +90,10 @@ fn a_future_log_follows_the_replacement_of_a_mirrored_tail() {
 }
 
 #[test]
-fn a_log_that_is_starting_over_has_no_gap() {
+fn a_log_that_has_started_over_has_no_gap() {
     let dir = tempfile::tempdir().unwrap();
     let log = written(&dir, &[("a", 1), ("b", 1)]);
     log.begin_epoch(LeaderEpoch(2)).unwrap();
-    // What readers see while the files are deleted.
-    log.segments.write().clear();
-    *log.log_end.write() = crate::log::LogEnd { end: Offset(9), base: Offset(9), size: 0 };
+    log.reset(crate::log::Beginning::at(Offset(9)), NOW).unwrap();
     assert_eq!(log.unproven_tail(LeaderEpoch(1), Offset(2)).unwrap(), None);
 }

@@ -122,7 +122,7 @@ impl World {
                 self.batches.retain(|(base, _)| *base < to);
                 self.epochs.retain(|(_, start)| *start < to);
                 // A gap before `to` goes too.
-                let base = self.log.active().unwrap().base.0;
+                let base = self.log.view.active().base.0;
                 self.end = self.batches.last().map_or(base, |(_, last)| base.max(last + 1));
                 self.start = self.start.min(self.end);
             }
@@ -201,8 +201,8 @@ impl World {
     fn check(&self) {
         assert_eq!((self.log.start_offset().0, self.log.end_offset().0), (self.start, self.end));
         assert!(self.log.failure().is_none());
-        let log_end = *self.log.log_end.read();
-        let active = self.log.active().unwrap();
+        let log_end = self.log.view.end();
+        let active = self.log.view.active();
         assert_eq!((log_end.base, log_end.size), (active.base, active.size()));
         assert_eq!(
             host::fs::metadata_len(self.dir.path().join(format!("{:020}.log", active.base.0))).unwrap(),

@@ -16,7 +16,7 @@ use seed::Dice;
 use super::keyed::SETTINGS;
 use super::kit::*;
 use crate::dirs::CLEAN_SHUTDOWN_FILE;
-use crate::log::{CopyStep, Log, LogConfig};
+use crate::log::{Beginning, CopyStep, Log, LogConfig};
 use crate::manager::{LogManager, LogManagerConfig};
 use crate::meta_properties::MetaProperties;
 use expected::ExpectedLog;
@@ -180,7 +180,7 @@ impl World {
             15 => {
                 let to = log.end_offset().plus(dice.below(30) as i64 - 10).max(Offset(0));
                 expected.restart(&log, to);
-                log.truncate_fully_and_start_at(to, self.now).unwrap();
+                log.reset(Beginning::at(to), self.now).unwrap();
                 format!("truncate fully and start at {to}")
             }
             16 => {

@@ -273,7 +273,7 @@ fn the_recovery_point_does_not_advance_while_an_earlier_flush_is_running() {
     std::thread::scope(|scope| {
         // Simulate a flush that is in progress and has not yet synced the leader epochs and the directory. A second
         // flush must wait for the first.
-        let flushing = log.flushing.lock();
+        let flushing = log.durability.begin_flush();
         let unsynced = log.writer.lock().take_unsynced();
         assert!(unsynced.epochs && unsynced.files);
         let (done, second_flush) = std::sync::mpsc::channel();

@@ -14,7 +14,7 @@ use replication::repair::Wanted;
 
 use super::kit::*;
 use crate::checkpoints::DirCheckpoints;
-use crate::log::{CheckStep, CleanError, Log, LogConfig, MendingStep, OpenOptions, Source};
+use crate::log::{Beginning, CheckStep, CleanError, Log, LogConfig, MendingStep, OpenOptions, Source};
 
 /// Three segments of four batches. In each, a transaction is aborted that has begun in the segment before.
 const END: Offset = Offset(21);
@@ -278,7 +278,7 @@ fn an_aborted_batch_that_a_repair_brings_back_stays_aborted() {
         log.set_config(LogConfig { compact: true, segment_bytes: 400, ..LogConfig::clone(&log.config()) });
         assert!(super::keyed::compact(&log, NOW));
         // What is left once the producer's batches are gone altogether.
-        log.segment_with(Offset(7)).unwrap().0.replace_aborted(&[]).unwrap();
+        log.view.segment_with(Offset(7)).0.replace_aborted(&[]).unwrap();
         fs::File::open_rw(file(0, "log")).unwrap().set_len(0).unwrap();
         heal(&log, &good).unwrap();
         assert_eq!(log.aborted_txns(Offset(3), Offset(5)).unwrap().len(), 1);
@@ -294,7 +294,7 @@ fn a_late_event_does_not_expire_a_damaged_segment_before_it() {
             log.roll(now).unwrap();
         }
         log.set_high_watermark(Offset(2));
-        log.suspect(&log.segment_with(Offset(0)).unwrap().0);
+        log.suspect(&log.view.segment_with(Offset(0)).0);
         assert_eq!(log.enforce_retention(now).unwrap(), 0);
         assert_eq!(log.enforce_retention(now.plus_ms(2 * log.config().retention_ms)).unwrap(), 2);
     });
@@ -322,10 +322,10 @@ fn a_transaction_whose_commit_marker_is_damaged_does_not_join_the_next_abort() {
             log.append_as_follower(&bytes, LeaderEpoch(4), NOW).unwrap();
         }
         flip(&file(14, "log"), (position + 65) * 8);
-        log.suspect(&log.segment_with(END).unwrap().0);
+        log.suspect(&log.view.segment_with(END).0);
         let mut mending = log.begin_mending(NOW).unwrap().unwrap();
         while let MendingStep::More(_) = mending.step().unwrap() {}
-        let (after, _) = log.segment_with(END.plus(1)).unwrap();
+        let (after, _) = log.view.segment_with(END.plus(1));
         assert_eq!(after.base, END.plus(1));
         assert!(after.aborted().unwrap().iter().all(|txn| txn.first_offset > END));
     });
@@ -390,7 +390,7 @@ fn a_search_by_time_has_the_damage_that_it_meets_examined() {
 fn damage_that_appears_during_a_truncation_does_not_stop_it() {
     for suffix in ["index", "timeindex", "txnindex"] {
         in_memory(|| {
-            let (segment, _) = filled("/bad").segment_with(Offset(7)).unwrap();
+            let (segment, _) = filled("/bad").view.segment_with(Offset(7));
             let tail = segment.end_below(Offset(12)).unwrap();
             fs::File::open_rw(file(7, suffix)).unwrap().set_len(3).unwrap();
             assert!(!segment.truncate(tail).unwrap(), "{suffix}");
@@ -443,7 +443,7 @@ fn a_hole_does_not_expire_by_files_that_were_written_while_the_clock_was_behind(
             log.set_high_watermark(log.end_offset());
             log.roll(NOW).unwrap();
             flip(&file(0, "log"), 65 * 8);
-            log.suspect(&log.segment_with(Offset(0)).unwrap().0);
+            log.suspect(&log.view.segment_with(Offset(0)).0);
             while let Some(mut mending) = log.begin_mending(NOW).unwrap() {
                 while let MendingStep::More(_) = mending.step().unwrap() {}
             }
@@ -461,7 +461,7 @@ fn a_flipped_bit_below_the_high_watermark_is_no_torn_write() {
     for (size, byte) in (355..445).flat_map(|size| [(size, 10), (size, 30)]) {
         in_memory(|| {
             let log = open("/bad", Restart::None);
-            log.truncate_fully_and_start_at(Offset(14), NOW).unwrap();
+            log.reset(Beginning::at(Offset(14)), NOW).unwrap();
             append(&log, &[&"a".repeat(size)]);
             let position = log.size();
             // A wrong length is most like a torn write in the last batch of a file.

@@ -3,7 +3,7 @@
 use model::{LeaderEpoch, Offset, Timestamp};
 
 use super::kit::*;
-use crate::log::{Log, LogConfig, OpenOptions};
+use crate::log::{Beginning, Log, LogConfig, OpenOptions};
 
 fn filled(dir: &tempfile::TempDir, config: LogConfig, count: i64) -> Log {
     let log = unclean(dir, config);
@@ -100,7 +100,7 @@ fn a_truncated_log_ends_at_the_requested_offset() {
 fn a_fully_truncated_log_starts_at_the_given_offset() {
     let dir = tempfile::tempdir().unwrap();
     let log = filled(&dir, small(), 100);
-    log.truncate_fully_and_start_at(Offset(5000), NOW).unwrap();
+    log.reset(Beginning::at(Offset(5000)), NOW).unwrap();
     assert_eq!(
         (log.start_offset(), log.end_offset(), log.high_watermark()),
         (Offset(5000), Offset(5000), Offset(5000))

@@ -9,7 +9,7 @@ use model::{Offset, TopicPartition};
 
 use super::kit::{EPOCH, NOW, append, plain};
 use crate::checkpoints::DirCheckpoints;
-use crate::log::{Log, LogConfig, OpenOptions};
+use crate::log::{Beginning, Log, LogConfig, OpenOptions};
 
 const MINUTE: Duration = Duration::from_secs(60);
 
@@ -62,7 +62,7 @@ fn a_log_that_starts_over_commits_nothing_while_its_old_records_are_on_the_disk(
         .inspect(|| (append(&log, &["a"]), log.append_as_leader(&plain(&["uncommitted"], NOW), EPOCH, NOW).unwrap()));
     machine.set_disk_faults(DiskFaults { frozen_until: world.elapsed() + 2 * MINUTE, ..DiskFaults::default() });
     let restarting = log.clone();
-    machine.spawn(async move { restarting.truncate_fully_and_start_at(Offset(2), NOW).unwrap() });
+    machine.spawn(async move { restarting.reset(Beginning::at(Offset(2)), NOW).unwrap() });
     for (wait, expected) in [(MINUTE, Offset(1)), (2 * MINUTE, Offset(2))] {
         world.run_for(wait);
         assert_eq!((log.start_offset(), log.high_watermark()), (expected, expected));
@@ -100,7 +100,7 @@ fn a_crash_while_a_log_starts_over_leaves_no_hole() {
         log.flush(log.end_offset()).unwrap();
         let disk = Disk::watch(root.path()).unwrap();
         disk.cut_in(changes);
-        log.truncate_fully_and_start_at(Offset(9), NOW).unwrap();
+        log.reset(Beginning::at(Offset(9)), NOW).unwrap();
         for seed in 0..8 {
             let after = tempfile::tempdir().unwrap();
             disk.leave(after.path(), Names::Posix, seed).unwrap();

@@ -7,9 +7,7 @@ use model::{LeaderEpoch, Offset, TopicPartition};
 
 use super::kit::*;
 use crate::checkpoints::{DirCheckpoints, LOG_START};
-use crate::log::{
-    CopyStep, Log, LogConfig, OpenError, OpenOptions, ReadError, RemoteLogAuxState, TierConfig, remote_index,
-};
+use crate::log::{Beginning, CopyStep, Log, LogConfig, OpenError, OpenOptions, ReadError, TierConfig, remote_index};
 
 pub(super) fn tiered() -> LogConfig {
     let tier = TierConfig {
@@ -113,10 +111,10 @@ fn a_replica_restarts_behind_a_copied_segment() {
     );
     assert_eq!(remote_index::offset_before(&data.time_index, Offset(3), NOW.plus_ms(5)).unwrap(), Offset(5));
     let epochs = data.leader_epochs.to_checkpoint();
-    let parse = |snapshot| RemoteLogAuxState::parse(Offset(1), Offset(6), epochs.as_bytes(), snapshot, NOW);
+    let parse = |snapshot: bytes::Bytes| Beginning::behind_tier(Offset(1)..Offset(6), epochs.as_bytes(), &snapshot);
     assert!(parse(data.producer_snapshot.slice(1..)).is_err());
     let log = unclean(&other, tiered());
-    log.restart_from_tier(parse(data.producer_snapshot.clone()).unwrap(), NOW).unwrap();
+    log.reset(parse(data.producer_snapshot.clone()).unwrap(), NOW).unwrap();
     let assert_restarted = |log: Log| {
         assert_eq!((offsets(&log), log.high_watermark()), ([1, 6, 6], Offset(6)));
         assert_eq!((log.epoch_at(Offset(1)), log.latest_epoch()), (Some(LeaderEpoch(0)), Some(LeaderEpoch(1))));
@@ -133,9 +131,9 @@ fn a_restarted_replica_starts_no_earlier_than_its_epochs() {
     uploader.increment_log_start_offset(Offset(2)).unwrap();
     let data = uploader.segment_data(Offset(3), NOW).unwrap().unwrap();
     let epochs = data.leader_epochs.to_checkpoint();
-    let state = RemoteLogAuxState::parse(Offset(0), Offset(6), epochs.as_bytes(), data.producer_snapshot, NOW);
+    let state = Beginning::behind_tier(Offset(0)..Offset(6), epochs.as_bytes(), &data.producer_snapshot);
     let log = unclean(&other, tiered());
-    log.restart_from_tier(state.unwrap(), NOW).unwrap();
+    log.reset(state.unwrap(), NOW).unwrap();
     assert_eq!(offsets(&log), [2, 6, 6]);
 }
 

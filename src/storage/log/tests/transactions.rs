@@ -107,7 +107,7 @@ fn readers_do_not_open_a_transaction_index_before_it_exists() {
         last_offset: Offset(1),
         last_stable_offset: Offset(2),
     };
-    assert!(log.active().unwrap().add_aborted(txn).is_err());
+    assert!(log.view.active().add_aborted(txn).is_err());
     assert_eq!(aborted(&log, 0, 2), []);
 }
 

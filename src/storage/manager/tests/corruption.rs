@@ -8,7 +8,7 @@ use replication::validate::{Rules, Validated, validate};
 use seed::Dice;
 
 use super::*;
-use crate::log::{CleanerConfig, CopyStep, ReadError};
+use crate::log::{Beginning, CleanerConfig, CopyStep, ReadError};
 
 const RECORDS: i64 = 90;
 const CLEANER: CleanerConfig = CleanerConfig { map_bytes: 1 << 16, load_factor: 0.9, buffer_bytes: 512 };
@@ -199,7 +199,7 @@ impl Node {
     fn follow(&self, leader: &Log) {
         let dir = tempfile::tempdir().unwrap();
         let log = Log::open(crate::log::OpenOptions::new(dir.path(), settings(false)), now()).unwrap();
-        log.truncate_fully_and_start_at(leader.start_offset(), now()).unwrap();
+        log.reset(Beginning::at(leader.start_offset()), now()).unwrap();
         for _ in 0..10 * RECORDS {
             let Some(slice) = self.note(leader.read(log.end_offset(), 1000, leader.end_offset(), true)) else { return };
             if slice.len == 0 {

@@ -5,6 +5,7 @@ use std::os::unix::fs::MetadataExt;
 use host::fs::power::{Disk, Names};
 
 use super::*;
+use crate::log::Beginning;
 
 /// Simulates a SIGKILL and a restart. `ids` lists the partitions in the metadata, with their topic ids.
 fn kill(root: &Path, logs: LogManager, ids: &[(TopicPartition, TopicId)]) -> LogManager {
@@ -85,7 +86,7 @@ fn a_truncation_lowers_the_checkpoints() {
     assert_eq!(offsets(), [Some(10), Some(7), Some(10), None]);
     log.truncate_to(Offset(8), now()).unwrap();
     assert_eq!(offsets(), [Some(7), Some(7), Some(8), None], "the recovery point should be below the new log end");
-    log.truncate_fully_and_start_at(Offset(5), now()).unwrap();
+    log.reset(Beginning::at(Offset(5)), now()).unwrap();
     assert_eq!(offsets(), [Some(4), Some(5), Some(5), None]);
 }
 

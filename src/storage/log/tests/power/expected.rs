@@ -98,7 +98,7 @@ impl ExpectedLog {
         self.former.push(records(log));
         self.records.retain(|record| record.offset < to.0);
         // The log ends after its last batch, which lies before any gap below `to`.
-        let end = log.segment_with(to).unwrap().0.end_below(to).unwrap().next_offset;
+        let end = log.view.segment_with(to).0.end_below(to).unwrap().next_offset;
         self.synced = (self.synced.0.min(end.0), self.synced.1.min(end.0));
         log.truncate_to(to, now).unwrap();
         if self.compacted {
@@ -110,7 +110,7 @@ impl ExpectedLog {
     }
 
     /// Resets the expected content to an empty log that starts at `at`. Call this method before
-    /// `truncate_fully_and_start_at`.
+    /// `reset`.
     pub(super) fn restart(&mut self, log: &Log, at: Offset) {
         self.former.extend([std::mem::take(&mut self.records), records(log)]);
         (self.synced, self.start) = ((0, 0), self.start.max(at.0));

@@ -1,0 +1,224 @@
+//! The one way in which a log's start moves and records leave it: [`Log::apply`].
+//!
+//! Each change is worked out while the log is as it was, shown to readers in one step, and then carried out on the files.
+//!
+//! | change | after a crash on the way, the log |
+//! |---|---|
+//! | `Advance` | has the stored start, and all records from there on |
+//! | `DropSegments` | has the same start, and perhaps some of those segments |
+//! | `Truncate` | ends at a batch between the new end and the old one |
+//! | `Reset` | is the old one or the new one: the head file has the intent, and the next start finishes it |
+
+pub(super) mod reset;
+mod truncate;
+
+use std::io;
+use std::ops::Range;
+use std::sync::Arc;
+
+use model::{Offset, Timestamp};
+use replication::epochs::EpochCache;
+use replication::head::{Beginning, Head};
+use replication::producers::Producers;
+
+use super::segment::Segment;
+use super::view::{self, Shape};
+use super::{Log, ReadError, StorageError, Writer, head_file};
+
+pub(super) enum Change {
+    /// Raises the log start offset, at most to the high watermark. No segment goes yet.
+    Advance(Offset),
+    /// Removes the segments that end at or below this offset. They are below the stored start, or in the tier.
+    DropSegments(Offset, Timestamp),
+    /// Removes the records from this offset on.
+    Truncate(Offset, Timestamp),
+    /// Removes all records, and starts over.
+    Reset(Box<Beginning>, Timestamp),
+}
+
+impl Log {
+    /// Raises the log start offset to `offset` (KIP-107, `maybeIncrementLogStartOffset`). The next
+    /// [`Log::enforce_retention`] deletes the segments below it. Does nothing if the start is higher already.
+    ///
+    /// # Errors
+    /// [`ReadError::OutOfRange`] if `offset` is above the high watermark.
+    pub fn increment_log_start_offset(&self, offset: Offset) -> Result<(), ReadError> {
+        let mut writer = self.writer.lock();
+        self.check(&writer)?;
+        if offset > self.high_watermark() {
+            return Err(ReadError::OutOfRange { offset, start: self.start_offset(), end: self.high_watermark() });
+        }
+        Ok(self.apply(&mut writer, Change::Advance(offset))?)
+    }
+
+    /// Takes over the high watermark and the start of the log that this one copies, as far as it has got.
+    pub fn follow(&self, start: Offset, high_watermark: Offset) -> Result<(), StorageError> {
+        self.set_high_watermark(high_watermark);
+        match self.increment_log_start_offset(start) {
+            Ok(()) | Err(ReadError::OutOfRange { .. }) => Ok(()),
+            Err(ReadError::Storage(error)) => Err(error),
+        }
+    }
+
+    /// Removes all records from `offset` on, including the whole batch that contains `offset`. Returns false if
+    /// `offset` is at or above the log end offset. A tiered log that has no segment for `offset` loses all records.
+    ///
+    /// The log then ends after its last remaining batch, which may be below `offset`. A follower must fetch the offsets
+    /// in between: only its leader knows whether they have records. Committed records are set aside, and leave the log
+    /// [short](Log::lost_end).
+    ///
+    /// # Errors
+    /// [`StorageError::Corrupt`] while the log stays online: the segment must be mended first.
+    pub fn truncate_to(&self, offset: Offset, now: Timestamp) -> Result<bool, StorageError> {
+        let mut writer = self.writer.lock();
+        let has_records = offset < self.end_offset();
+        self.apply(&mut writer, Change::Truncate(offset, now))?;
+        Ok(has_records)
+    }
+
+    /// Removes all records, and starts over.
+    pub fn reset(&self, beginning: Beginning, now: Timestamp) -> Result<(), StorageError> {
+        self.apply(&mut self.writer.lock(), Change::Reset(beginning.into(), now))
+    }
+
+    /// Notes that the partition goes on without these committed records, so that the log is not short any more. An empty
+    /// range only does the latter. Does not wait for the disk.
+    pub fn give_up(&self, offsets: Range<Offset>, now: Timestamp) {
+        if !offsets.is_empty() {
+            let last = offsets.end.plus(-1);
+            tracing::error!(dir = %self.dir().display(), first = %offsets.start, %last, "committed records are dropped");
+        }
+        self.view.publish(|shape| shape.head.give_up(offsets, now));
+        self.disk.has_new_starts.set();
+    }
+
+    /// Takes over what the log that this one replaces knows of its past.
+    pub(super) fn inherit_head(&self, replaced: Head) -> Result<(), StorageError> {
+        self.view.publish(|shape| shape.head = Head { start: shape.head.start, ..replaced });
+        self.store_head()
+    }
+
+    pub(super) fn apply(&self, writer: &mut Writer, change: Change) -> Result<(), StorageError> {
+        self.check(writer)?;
+        match change {
+            Change::Advance(start) => self.advance(writer, start).map_err(|error| self.fail(error))?,
+            Change::DropSegments(below, now) => {
+                self.drop_segments(writer, below, now).map_err(|error| self.fail(error))?;
+            }
+            Change::Truncate(offset, now) => truncate::apply(self, writer, offset, now)?,
+            Change::Reset(beginning, now) => reset::apply(self, writer, &beginning, now)?,
+        }
+        self.assert_invariants(writer);
+        Ok(())
+    }
+
+    fn advance(&self, writer: &mut Writer, start: Offset) -> io::Result<()> {
+        if start <= self.start_offset() {
+            return Ok(());
+        }
+        debug_assert!(start <= self.high_watermark(), "only committed records should be deleted");
+        let mut epochs = self.epochs.write();
+        let has_new_epochs = epochs.truncate_from_start(start);
+        self.view.publish(|shape| shape.head.advance(start));
+        drop(epochs);
+        self.producers.change(|producers| producers.on_log_start(start));
+        self.disk.has_new_high_watermarks.set();
+        self.disk.has_trimmed.set();
+        self.disk.has_new_starts.set();
+        if has_new_epochs {
+            self.write_epochs(writer)?;
+        }
+        Ok(())
+    }
+
+    fn drop_segments(&self, writer: &mut Writer, below: Offset, now: Timestamp) -> io::Result<()> {
+        let count = view::index_of(&self.view.segments(), below);
+        if count == 0 {
+            return Ok(());
+        }
+        // The next segment's name may be all that tells where the log ends. Without it, offsets would begin again at 0.
+        if below >= self.recovery_point() && self.has_unflushed_segments() {
+            self.partition_dir.open("", host::fs::sync_dir)?;
+        }
+        let dropped = self.view.splice(0..count, &[]);
+        if !dropped.iter().all(|segment| segment.is_sound()) {
+            self.note_repair();
+        }
+        for segment in dropped {
+            self.delete_segment(writer, segment, now)?;
+        }
+        Ok(())
+    }
+
+    /// Shows readers a log whose records from `cut` on are gone, with its leader epochs and its producer state.
+    fn publish_cut(&self, cut: Offset, epochs: EpochCache, producers: Producers, change: impl FnOnce(&mut Shape)) {
+        self.durability.lower_recovery_point(cut);
+        self.producers.replace_during(producers, || {
+            let mut published = self.epochs.write();
+            *published = epochs;
+            self.view.publish(change);
+            self.high_watermark()
+        });
+        self.view.count_truncation();
+        self.compaction.abort();
+    }
+
+    /// Makes the head survive a crash. Appends go on meanwhile.
+    pub(crate) fn store_head(&self) -> Result<(), StorageError> {
+        self.check_online()?;
+        let Err(error) = self.write_head_if_changed() else { return Ok(()) };
+        // The directory of a deleted log may be gone.
+        self.check(&self.writer.lock())?;
+        Err(self.fail(error))
+    }
+
+    pub(super) fn write_head_if_changed(&self) -> io::Result<()> {
+        let mut stored = self.head_file.lock();
+        let head = self.view.head();
+        // A reset that has failed must keep its intent.
+        if head == *stored || self.is_offline() {
+            return Ok(());
+        }
+        self.write_head(&head, None)?;
+        self.head_file.note(&mut stored, head);
+        Ok(())
+    }
+
+    /// A log without checkpoints is told its start by its owner, and has no head file.
+    fn write_head(&self, head: &Head, reset: Option<&Beginning>) -> io::Result<()> {
+        if self.durability.has_checkpoints() { head_file::write(&self.partition_dir, head, reset) } else { Ok(()) }
+    }
+
+    /// Deletes the files and the producer snapshot of a segment that is no longer in the segment list. All files are
+    /// renamed first and removed later.
+    ///
+    /// The segment keeps the renamed files open for readers until it is dropped. The caller must not keep a reference
+    /// to it, or deleting many segments would exceed the limit on open files.
+    fn delete_segment(&self, writer: &mut Writer, segment: Arc<Segment>, now: Timestamp) -> io::Result<()> {
+        let base = segment.base;
+        self.delete_segment_files(writer, segment, now)?;
+        self.delete_snapshot(writer, base, now)
+    }
+
+    /// Deletes the producer snapshot at a segment's base offset. It is renamed first and removed later.
+    pub(super) fn delete_snapshot(&self, writer: &mut Writer, base: Offset, now: Timestamp) -> io::Result<()> {
+        let due = now.plus_ms(self.config.load().file_delete_delay_ms);
+        writer.snapshots.delete_later(&self.partition_dir, &mut writer.deleted_files, base, due)
+    }
+
+    /// Like [`Log::delete_segment`], but keeps the producer snapshot.
+    pub(super) fn delete_segment_files(
+        &self,
+        writer: &mut Writer,
+        segment: Arc<Segment>,
+        now: Timestamp,
+    ) -> io::Result<()> {
+        let due = now.plus_ms(self.config.load().file_delete_delay_ms);
+        writer.deleted_files.renamed(segment.mark_deleted()?, due);
+        self.readers.forget(&segment);
+        segment.close_file();
+        writer.unsynced.files = true;
+        self.disk.note_change();
+        Ok(())
+    }
+}

@@ -1,0 +1,148 @@
+//! Removes the end of a log, where it diverges from the leader's (`UnifiedLog.truncateTo`).
+
+use std::io;
+use std::sync::Arc;
+
+use model::{Offset, Timestamp};
+use replication::head::{Beginning, Origin};
+use replication::producers::Producers;
+
+use super::reset;
+use crate::log::rebuild::advance;
+use crate::log::segment::{Segment, Tail};
+use crate::log::view::{self, LogEnd};
+use crate::log::{Log, StorageError, Writer};
+
+pub(super) fn apply(log: &Log, writer: &mut Writer, offset: Offset, now: Timestamp) -> Result<(), StorageError> {
+    let old_end = log.end_offset();
+    if offset >= old_end {
+        // There are no records to remove, but drop a leader epoch that starts at the log end offset.
+        if log.epochs.write().truncate_from_end(old_end) {
+            log.write_epochs(writer).map_err(|error| log.fail(error))?;
+        }
+        return Ok(());
+    }
+    let first_base = log.first_segment_base();
+    prepare(log, writer, offset.max(first_base), now)?;
+    if offset < first_base {
+        // A tiered log keeps its start offset, so that it never disowns remote segments. Its leader has the rest.
+        let start = if log.is_tiered() { offset.min(log.start_offset()) } else { offset };
+        let mut beginning = Beginning::after(log.producers_below(start));
+        if log.head().origin == Origin::Skipped {
+            beginning = beginning.skipped();
+        }
+        return reset::apply(log, writer, &beginning, now);
+    }
+
+    let mut kept = log.view.segments().to_vec();
+    let last = view::index_of(&kept, offset);
+    let removed = kept.split_off(last + 1);
+    let active = kept[last].clone();
+    let tail = active.end_below(offset).map_err(|error| log.blame(&active, error))?;
+    let end = tail.next_offset;
+    let producers = producers_at(log, writer, &kept, end, now)?;
+    let mut epochs = log.leader_epochs();
+    let has_new_epochs = epochs.truncate_from_end(end);
+
+    // Once the checkpoints are lower, only the head remembers that the log has had more.
+    let high_watermark = log.high_watermark();
+    log.view.publish(|shape| shape.head.cut(offset, high_watermark..old_end));
+    if log.head().had.is_some() {
+        log.write_head_if_changed().map_err(|error| log.fail(error))?;
+    }
+    log.publish_cut(end, epochs, producers, |shape| {
+        if end < shape.head.start {
+            shape.head.restart(end, shape.head.origin);
+        }
+        shape.segments = kept.into();
+        shape.end = LogEnd { end, base: active.base, size: tail.end };
+    });
+    active.set_missing_from(None);
+    cut_files(log, writer, removed, tail, has_new_epochs, now).map_err(|error| log.fail(error))
+}
+
+/// Makes sure that a truncation at `offset` removes no more than it should, and sets committed records aside.
+fn prepare(log: &Log, writer: &mut Writer, offset: Offset, now: Timestamp) -> io::Result<()> {
+    if !log.durability.has_checkpoints() {
+        return Ok(());
+    }
+    let (segment, next_base) = log.view.segment_with(offset);
+    let segment_end = next_base.unwrap_or(log.end_offset());
+    log.check_cut(&segment, segment_end, offset).map_err(|error| log.blame(&segment, error))?;
+    if offset.max(log.start_offset()) < log.high_watermark() {
+        if let Some(first) = segment.find(&*segment.file()?, offset, segment.size())? {
+            log.damage.copy_aside(&log.partition_dir, &segment, first.position..segment.size(), now)?;
+        }
+        for later in log.view.segments_from(offset).iter().skip(1) {
+            log.damage.set_aside(&log.partition_dir, later, now)?;
+        }
+    }
+    // The log must not end before its hole: it may be elected, and the others would then drop what it lacks.
+    if segment.missing_from().is_some_and(|from| from < offset) {
+        log.split_hole(writer, offset, now)?;
+    }
+    Ok(())
+}
+
+/// Works out the producer state at `end`, from the newest snapshot or savepoint before it and the batches in between.
+fn producers_at(
+    log: &Log,
+    writer: &mut Writer,
+    segments: &[Arc<Segment>],
+    end: Offset,
+    now: Timestamp,
+) -> io::Result<Producers> {
+    // Begin with the first segment. A transaction below the log start offset may be open, and a crash can bring its
+    // records back.
+    let start = log.first_segment_base().min(log.start_offset());
+    let expiration_ms = log.config.load().producer_expiration_ms;
+    writer.snapshots.remove(&log.partition_dir, |offset| offset < start)?;
+    let mut producers = log.stored_producers(writer, end, now, expiration_ms)?;
+    // A later savepoint would not tell which markers are committed.
+    let usable = producers.end_offset().max(log.first_segment_base())..=end.min(log.high_watermark());
+    if let Some(saved) = writer.savepoints.newest_in(usable, now, expiration_ms) {
+        producers = saved;
+    }
+    log.doubt_producers(log.first_base_if_lacks_tier(&producers))?;
+    log.doubt_producers(advance(&mut producers, segments, end, |_| Ok(()))?)?;
+    Ok(producers)
+}
+
+fn cut_files(
+    log: &Log,
+    writer: &mut Writer,
+    removed: Vec<Arc<Segment>>,
+    tail: Tail,
+    has_new_epochs: bool,
+    now: Timestamp,
+) -> io::Result<()> {
+    let end = tail.next_offset;
+    let active = log.view.active();
+    let was_compacted = log.cleaner_checkpoint().is_some_and(|checkpoint| checkpoint > active.base);
+    // Records that are appended to the new active segment must get compacted (`maybeTruncateCheckpoint`).
+    log.lower_cleaner_checkpoint(active.base);
+    log.write_head_if_changed()?;
+    log.durability.lower_checkpoints(end, active.base)?;
+    // Newest first: a crash in between must not leave a gap in the log.
+    for segment in removed.into_iter().rev() {
+        log.delete_segment(writer, segment, now)?;
+    }
+    if !active.truncate(tail)? {
+        log.suspect(&active);
+    }
+    // Again, for the reads that have seen the old log end.
+    active.positions.lock().clear();
+    writer.bytes_since_index = 0;
+    writer.savepoints.forget_above(end);
+    if has_new_epochs {
+        log.write_epochs(writer)?;
+    }
+    writer.snapshots.remove(&log.partition_dir, |offset| offset > end)?;
+    log.snapshot_producers(writer, end)?;
+    log.disk.note_change();
+    // Append nothing to a segment with offset gaps: recovery could not tell if a power cut took its last records.
+    if was_compacted && end > active.base {
+        log.begin_segment(writer, &active, end, now)?;
+    }
+    Ok(())
+}

@@ -1,0 +1,117 @@
+//! Finds where a log starts when it is opened.
+//!
+//! The stored head says so. A directory that Apache Kafka or an earlier release has written has none, and only this
+//! module then infers the start from the checkpoint, the leader epochs and the first segment.
+
+use std::ops::Range;
+
+use model::Offset;
+use replication::epochs::EpochCache;
+use replication::head::Head;
+
+use super::{OpenError, OpenOptions, files};
+
+/// What the files say of a log's start, before its segments are recovered.
+#[derive(Default)]
+pub(super) struct FoundStart {
+    /// The records below this offset are deleted for certain.
+    pub(super) deleted_below: Offset,
+    /// What has become of those from there to the first segment.
+    pub(super) before_segments: BeforeSegments,
+}
+
+#[derive(Default)]
+pub(super) enum BeforeSegments {
+    /// There are none, or no other copy could bring them back.
+    #[default]
+    Nothing,
+    /// They are in remote storage, up to this offset.
+    Tiered(Offset),
+    /// Their files are gone. As a leader, a replica that took them for deleted would make the others delete theirs.
+    Lost(Range<Offset>),
+}
+
+impl FoundStart {
+    pub(super) fn new(
+        options: &OpenOptions,
+        stored: Option<&Head>,
+        epochs: &EpochCache,
+        first_base: Option<Offset>,
+    ) -> Self {
+        let config = &options.config;
+        let first_epoch = epochs.earliest().map(|(_, from)| from);
+        let deleted_below = match (stored, first_epoch) {
+            (Some(head), _) => head.start,
+            // No checksum covers the checkpoint. One that damage has raised would delete records on all replicas.
+            (None, Some(from)) if config.is_replicated => options.log_start.min(from),
+            (None, _) => options.log_start,
+        };
+        // Remote records are of no use without their leader epochs, which may have been trimmed ahead of the head.
+        let expected_from = match stored {
+            Some(head) if config.tier.is_none() => Some(head.start),
+            _ => first_epoch.map(|from| from.max(deleted_below)),
+        };
+        let before_segments = match (expected_from, first_base) {
+            (Some(from), Some(base)) if from < base && config.tier.is_some() => BeforeSegments::Tiered(base),
+            (Some(from), Some(base)) if from < base && config.is_replicated => BeforeSegments::Lost(from..base),
+            _ => BeforeSegments::Nothing,
+        };
+        Self { deleted_below, before_segments }
+    }
+
+    /// Returns the base offset of the first segment, if the tier has records below it.
+    pub(super) fn tier_end(&self) -> Option<Offset> {
+        match self.before_segments {
+            BeforeSegments::Tiered(end) => Some(end),
+            BeforeSegments::Nothing | BeforeSegments::Lost(_) => None,
+        }
+    }
+
+    /// Returns the log start offset, from the first segment and the leader epochs that recovery has left.
+    pub(super) fn settle(&self, options: &OpenOptions, first_base: Offset, epochs: &EpochCache) -> Offset {
+        let readable_from = match epochs.earliest() {
+            Some((_, from)) if options.config.tier.is_some() => from.min(first_base),
+            _ => first_base,
+        };
+        self.deleted_below.max(readable_from)
+    }
+}
+
+/// Refuses a tiered log that has lost the leader epochs of the offsets below its first segment. As a leader, it would
+/// take the remote segments for those of another history, and delete them.
+pub(super) fn check_needs_no_epochs(
+    options: &OpenOptions,
+    stored: Option<&Head>,
+    first_base: Option<Offset>,
+) -> Result<(), OpenError> {
+    let start = match (stored, &options.checkpoints) {
+        (Some(head), _) => head.start,
+        (None, Some((checkpoints, partition))) if checkpoints.has_log_start(partition) => options.log_start,
+        (None, _) => return Ok(()),
+    };
+    if options.config.tier.is_none() || first_base.is_none_or(|base| base <= start) {
+        return Ok(());
+    }
+    Err(OpenError::Corrupt(format!(
+        "{} is missing or damaged, and the records that it describes are in remote storage: copy that file from another \
+         replica, or move the partition's directory away if another broker leads it",
+        files::EPOCHS
+    )))
+}
+
+/// Returns the head of a log with these offsets, and the head that would survive a crash now.
+pub(super) fn heads(options: &OpenOptions, stored: Option<Head>, offsets: Range<Offset>) -> (Head, Head) {
+    let durable = stored.unwrap_or_else(|| {
+        let mut inferred = Head::default();
+        inferred.advance(if options.clean { offsets.start } else { offsets.start.min(options.log_start) });
+        inferred
+    });
+    let mut head = durable.clone();
+    head.advance(offsets.start);
+    // The checkpoints are lowered before each truncation, so a log that ends below them has lost records.
+    let checkpointed = options.high_watermark.max(options.recovery_point);
+    if options.checkpoints.is_some() && offsets.end < checkpointed {
+        head.had = head.had.max(Some(checkpointed));
+    }
+    (head, durable)
+}
