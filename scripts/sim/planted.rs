@@ -1,7 +1,10 @@
-//! `cargo x planted`: checks that the simulation finds bugs. They are planted in a copy of the sources, each behind an
-//! environment variable, so one build serves for all.
+//! `cargo x planted`: checks that the simulation and the enumerating tests find bugs. They are planted in a copy of the
+//! sources, each behind an environment variable, so one build serves for all.
+
+mod simulated;
 
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
 use anyhow::{Result, ensure};
 use checks::{Tally, paths, shell};
@@ -10,6 +13,7 @@ use super::{BUILD, command};
 
 const VARIABLE: &str = "OTTLA_PLANTED";
 const SEEDS: u64 = 1_000;
+const LISTS: &[&[Bug]] = &[simulated::BUGS];
 
 struct Bug {
     name: &'static str,
@@ -18,146 +22,31 @@ struct Bug {
     sound: &'static str,
     /// What replaces it. `PLANTED` stands for a condition that is true if this bug is chosen.
     broken: &'static str,
-    /// Part of the violation that must reveal it.
-    found_as: &'static str,
+    finder: Finder,
 }
 
-const BUGS: &[Bug] = &[
-    Bug {
-        name: "follower-skips-truncation",
-        file: "src/replicas/partition/following.rs",
-        sound: "Ok(self.log().truncate_to(offset, now).map(drop)?)",
-        broken: "if PLANTED { Ok(()) } else { Ok(self.log().truncate_to(offset, now).map(drop)?) }",
-        found_as: "the cluster does not heal",
-    },
-    Bug {
-        name: "stable-before-marker-commits",
-        file: "src/replication/producers.rs",
-        sound: "let ended = self.unreplicated.keys().next();",
-        broken: "let ended = self.unreplicated.keys().next().filter(|_| !PLANTED);",
-        found_as: "last stable offset",
-    },
-    Bug {
-        name: "isr-grows-without-epoch-check",
-        file: "src/replication/leader/isr.rs",
-        sound: "progress.end() >= self.epoch_start;",
-        broken: "(PLANTED || progress.end() >= self.epoch_start);",
-        found_as: "should join the ISR",
-    },
-    Bug {
-        name: "reply-before-commit",
-        file: "src/replication/leader/high_watermark.rs",
-        sound: "if self.high_watermark < end_offset {",
-        broken: "if self.high_watermark < end_offset && !PLANTED {",
-        found_as: "before its commit",
-    },
-    Bug {
-        name: "vote-not-synced",
-        file: "src/quorum/files/quorum_state.rs",
-        sound: "host::fs::write_atomically(dir.join(",
-        broken: "(if PLANTED { host::fs::replace } else { host::fs::write_atomically })(dir.join(",
-        found_as: "a vote is lost",
-    },
-    Bug {
-        name: "snapshot-forgets-batches",
-        file: "src/replication/producers/snapshot.rs",
-        sound: "entry.batches.splice(..0, earlier.batches);",
-        broken: "entry.batches.splice(..0, earlier.batches.into_iter().filter(|_| !PLANTED));",
-        found_as: "OUT_OF_ORDER_SEQUENCE_NUMBER",
-    },
-    Bug {
-        name: "marker-still-in-flight",
-        file: "src/broker/transactions/markers.rs",
-        sound: "attempt.unanswered.filter(|_| marker.transaction_version < 2)",
-        broken: "attempt.unanswered.filter(|_| marker.transaction_version < 2 && !PLANTED)",
-        found_as: "before its producer does",
-    },
-    Bug {
-        name: "deleted-before-copy-is-recorded",
-        file: "src/replicas/remote/copy.rs",
-        sound: "metrics.copy_bytes.add(segment.size);",
-        broken: "metrics.copy_bytes.add(segment.size);
-            if let Some((epoch, _)) = segment.leader_epochs.last().filter(|_| PLANTED) {
-                partition.log().set_highest_remote_offset(*epoch, segment.end_offset);
-            }",
-        found_as: "before its copy is recorded",
-    },
-    Bug {
-        name: "recovery-forgets-aborts",
-        file: "src/storage/log/derived.rs",
-        sound: "Some(ended) if ended.aborted =>",
-        broken: "Some(ended) if ended.aborted && !PLANTED =>",
-        found_as: "read_committed gets an open or aborted record",
-    },
-    Bug {
-        name: "recovery-forgets-producers",
-        file: "src/storage/log/derived.rs",
-        sound: "update_producers(producers, &mut self.aborted, batch)?;",
-        broken: "if !PLANTED || batch.is_transactional() { update_producers(producers, &mut self.aborted, batch)?; }",
-        found_as: "is duplicated",
-    },
-    Bug {
-        name: "compaction-counts-aborted-keys",
-        file: "src/storage/log/cleaner.rs",
-        sound: "} else if !transactions.on_data(&batch) {",
-        broken: "} else if !transactions.on_data(&batch) || PLANTED {",
-        found_as: "a committed record is missing",
-    },
-    Bug {
-        name: "compaction-drops-new-tombstones",
-        file: "src/storage/log/cleaner/record_filter.rs",
-        sound: "is_latest && !is_expired_tombstone",
-        broken: "is_latest && !is_expired_tombstone && !(PLANTED && record.value.is_none())",
-        found_as: "a committed record is missing",
-    },
-    Bug {
-        name: "compaction-drops-needed-markers",
-        file: "src/storage/log/cleaner/transactions.rs",
-        sound: "ControlRecordType::Commit => self.committed.remove(&batch.producer_id()),",
-        broken: "ControlRecordType::Commit => self.committed.remove(&batch.producer_id()) && !PLANTED,",
-        found_as: "a tombstone or marker too soon",
-    },
-    Bug {
-        name: "group-assigns-before-revocation",
-        file: "src/groups/consumer/reconcile.rs",
-        sound: "if was_revoking || !(input.is_owned)(*topic, *partition) {",
-        broken: "if was_revoking || PLANTED || !(input.is_owned)(*topic, *partition) {",
-        found_as: "a partition should have one owner",
-    },
-    Bug {
-        name: "group-keeps-aborted-offsets",
-        file: "src/groups/state.rs",
-        sound: "replay_end_transaction(producer.id, *commit)",
-        broken: "replay_end_transaction(producer.id, *commit || PLANTED)",
-        found_as: "covers the input up to",
-    },
-    Bug {
-        name: "committed-before-sync",
-        file: "src/replicas/partition.rs",
-        sound: "leader.on_appended(end, ",
-        broken: "leader.on_appended(if PLANTED { log.end_offset() } else { end }, ",
-        found_as: "committed before its sync",
-    },
-    Bug {
-        name: "deposed-leader-acknowledges",
-        file: "src/replicas/partition/standing.rs",
-        sound: "(is_handing_over && (!acks_all ||",
-        broken: "(is_handing_over && !PLANTED && (!acks_all ||",
-        found_as: "acks=1 is lost without a crash",
-    },
-    Bug {
-        name: "consumers-stay-with-stalled-disk",
-        file: "src/replicas/manager/fetch/fold.rs",
-        sound: "if partition.keeps_up() =>",
-        broken: "if partition.keeps_up() || PLANTED =>",
-        found_as: "a healthy majority does not serve",
-    },
-];
+/// What must reveal a bug.
+#[derive(Clone, Copy)]
+enum Finder {
+    /// The simulation, by a violation that contains this text.
+    Cluster(&'static str),
+    /// The same with `--mirror`.
+    Mirror(&'static str),
+    /// The unit tests of a package's library whose names contain `filter`.
+    Test { package: &'static str, filter: &'static str },
+}
+
+/// `Err` says why a bug does not count as found.
+type Verdict = Result<(), &'static str>;
+
+fn bugs() -> impl Iterator<Item = &'static Bug> {
+    LISTS.iter().copied().flatten()
+}
 
 #[derive(clap::Args)]
 pub struct Options {
     /// Only these bugs
-    #[arg(value_parser = clap::builder::PossibleValuesParser::new(BUGS.iter().map(|bug| bug.name)))]
+    #[arg(value_parser = clap::builder::PossibleValuesParser::new(bugs().map(|bug| bug.name)))]
     names: Vec<String>,
     /// The number of seeds within which each must be found
     #[arg(long, value_name = "N", default_value_t = SEEDS)]
@@ -175,57 +64,91 @@ pub fn stale() -> Result<Vec<String>> {
     let root = paths::checkout()?;
     let fits =
         |bug: &Bug| std::fs::read_to_string(root.join(bug.file)).is_ok_and(|it| it.matches(bug.sound).count() == 1);
-    let stale = BUGS.iter().filter(|bug| !fits(bug));
-    Ok(stale
-        .map(|bug| format!("{} must have `{}` once; or edit scripts/sim/planted.rs", bug.file, bug.sound))
-        .collect())
+    let stale = bugs().filter(|bug| !fits(bug));
+    Ok(stale.map(|bug| format!("{} must have `{}` once; or edit scripts/sim/planted", bug.file, bug.sound)).collect())
 }
 
 pub fn run(options: &Options) -> Result<Tally> {
-    let program = build()?;
+    let sources = plant()?;
     let mut tally = Tally::default();
-    for bug in BUGS.iter().filter(|bug| options.names.is_empty() || options.names.iter().any(|it| it == bug.name)) {
+    for bug in bugs().filter(|bug| options.names.is_empty() || options.names.iter().any(|it| it == bug.name)) {
         println!("== {}", bug.name);
-        let mut search =
-            command(&program, &["--seeds", &options.seeds.to_string(), "--until", bug.found_as, "--shrink", "0"])?;
-        search.env(VARIABLE, bug.name);
-        let mut found = None;
-        shell::watched(search, |line| {
-            let violation = line.strip_prefix("seed ").and_then(|rest| rest.split_once(':'));
-            let seed = violation.filter(|(_, violation)| violation.contains(bug.found_as)).map(|(seed, _)| seed);
-            found = found.take().or(seed.map(str::to_owned));
-        })?;
-        let verdict = match &found {
-            None => Err("NOT FOUND"),
-            Some(seed) if shell::output(command(&program, &["--seed", seed, "--shrink", "0"])?).is_ok() => Ok("found"),
-            Some(_) => Err("FAILED: the seed also fails without the bug"),
+        let verdict = match bug.finder {
+            Finder::Cluster(violation) => simulate(&sources, bug, &[], violation, options.seeds)?,
+            Finder::Mirror(violation) => simulate(&sources, bug, &["--mirror"], violation, options.seeds)?,
+            Finder::Test { package, filter } => test(&sources, bug, package, filter)?,
         };
-        println!("== {}: {}", bug.name, verdict.unwrap_or_else(|failure| failure));
+        println!("== {}: {}", bug.name, verdict.err().unwrap_or("found"));
         tally += Tally::one(verdict.is_ok());
     }
     println!("{tally}");
     Ok(tally)
 }
 
-/// Copies the sources to `target/planted`, plants all bugs there, and builds the simulation.
-fn build() -> Result<PathBuf> {
+/// Searches for a seed that fails with the `wanted` violation, and passes without the bug.
+fn simulate(sources: &Path, bug: &Bug, flags: &[&str], wanted: &str, seeds: u64) -> Result<Verdict> {
+    let program = build_simulation(sources)?;
+    let mut search = command(&program, flags)?;
+    search.args(["--seeds", &seeds.to_string(), "--until", wanted, "--shrink", "0"]).env(VARIABLE, bug.name);
+    let mut found = None;
+    shell::watched(search, |line| {
+        if let Some((seed, violation)) = line.strip_prefix("seed ").and_then(|rest| rest.split_once(':'))
+            && violation.contains(wanted)
+        {
+            found.get_or_insert(seed.to_owned());
+        }
+    })?;
+    let Some(seed) = found else { return Ok(Err("NOT FOUND")) };
+    let mut replay = command(&program, flags)?;
+    replay.args(["--seed", &seed, "--shrink", "0"]);
+    if shell::output(replay).is_err() {
+        return Ok(Err("FAILED: the seed also fails without the bug"));
+    }
+    Ok(Ok(()))
+}
+
+/// Runs unit tests, which must pass without the bug and fail with it.
+fn test(sources: &Path, bug: &Bug, package: &str, filter: &str) -> Result<Verdict> {
+    let tests = || -> Result<Command> {
+        let mut cargo = shell::cargo(&["test", "--quiet", "--lib", "--package", package, filter])?;
+        cargo.arg("--target-dir").arg(paths::target()?.join("planted/tests")).current_dir(sources);
+        cargo.env(seed::VARIABLE, seed::get().to_string());
+        Ok(cargo)
+    };
+    if !shell::succeeds(tests()?)? {
+        return Ok(Err("FAILED: the tests also fail without the bug"));
+    }
+    let mut with_bug = tests()?;
+    with_bug.env(VARIABLE, bug.name);
+    Ok(if shell::succeeds(with_bug)? { Err("NOT FOUND") } else { Ok(()) })
+}
+
+/// Copies the sources to `target/planted`, and plants all bugs there. Returns the copy's folder.
+fn plant() -> Result<PathBuf> {
     let stale = stale()?;
     ensure!(stale.is_empty(), "{}", stale.join("\n"));
-    let target = paths::target()?;
-    let (copy, program) = (target.join("planted/sources"), target.join("planted/sim"));
+    let copy = paths::target()?.join("planted/sources");
     for (path, mut text) in crate::tidy::files(|_| true)? {
-        for bug in BUGS.iter().filter(|bug| bug.file == path) {
+        for bug in bugs().filter(|bug| bug.file == path) {
+            ensure!(text.contains(bug.sound), "{} overlaps with another bug", bug.name);
             let is_chosen = format!("std::env::var({VARIABLE:?}).is_ok_and(|it| it == {:?})", bug.name);
             text = text.replace(bug.sound, &bug.broken.replace("PLANTED", &is_chosen));
         }
         write_if_changed(&copy.join(path), &text)?;
     }
+    Ok(copy)
+}
+
+fn build_simulation(sources: &Path) -> Result<PathBuf> {
+    let target = paths::target()?;
     let mut cargo = shell::cargo(&["build", "--quiet"])?;
     // Other crates are shared with the checkout's builds. Its own are kept apart by a profile that differs.
     cargo.args(BUILD).args(["--config", "profile.sim.overflow-checks=false"]);
-    cargo.arg("--target-dir").arg(&target).current_dir(copy);
+    cargo.arg("--target-dir").arg(&target).current_dir(sources);
     ensure!(shell::succeeds(cargo)?, "the sources with the planted bugs do not compile");
-    std::fs::rename(target.join("sim/sim"), &program)?;
+    let program = target.join("planted/sim");
+    std::fs::copy(target.join("sim/sim"), &program)?;
+    std::fs::remove_file(target.join("sim/sim"))?;
     Ok(program)
 }
 

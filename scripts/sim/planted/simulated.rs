@@ -1,0 +1,135 @@
+//! The bugs that the simulation must find.
+
+use super::{Bug, Finder};
+
+pub const BUGS: &[Bug] = &[
+    Bug {
+        name: "follower-skips-truncation",
+        file: "src/replicas/partition/following.rs",
+        sound: "Ok(self.log().truncate_to(offset, now).map(drop)?)",
+        broken: "if PLANTED { Ok(()) } else { Ok(self.log().truncate_to(offset, now).map(drop)?) }",
+        finder: Finder::Cluster("the cluster does not heal"),
+    },
+    Bug {
+        name: "stable-before-marker-commits",
+        file: "src/replication/producers.rs",
+        sound: "let ended = self.unreplicated.keys().next();",
+        broken: "let ended = self.unreplicated.keys().next().filter(|_| !PLANTED);",
+        finder: Finder::Cluster("last stable offset"),
+    },
+    Bug {
+        name: "isr-grows-without-epoch-check",
+        file: "src/replication/leader/isr.rs",
+        sound: "progress.end() >= self.epoch_start;",
+        broken: "(PLANTED || progress.end() >= self.epoch_start);",
+        finder: Finder::Cluster("should join the ISR"),
+    },
+    Bug {
+        name: "reply-before-commit",
+        file: "src/replication/leader/high_watermark.rs",
+        sound: "if self.high_watermark < end_offset {",
+        broken: "if self.high_watermark < end_offset && !PLANTED {",
+        finder: Finder::Cluster("before its commit"),
+    },
+    Bug {
+        name: "vote-not-synced",
+        file: "src/quorum/files/quorum_state.rs",
+        sound: "host::fs::write_atomically(dir.join(",
+        broken: "(if PLANTED { host::fs::replace } else { host::fs::write_atomically })(dir.join(",
+        finder: Finder::Cluster("a vote is lost"),
+    },
+    Bug {
+        name: "snapshot-forgets-batches",
+        file: "src/replication/producers/snapshot.rs",
+        sound: "entry.batches.splice(..0, earlier.batches);",
+        broken: "entry.batches.splice(..0, earlier.batches.into_iter().filter(|_| !PLANTED));",
+        finder: Finder::Cluster("OUT_OF_ORDER_SEQUENCE_NUMBER"),
+    },
+    Bug {
+        name: "marker-still-in-flight",
+        file: "src/broker/transactions/markers.rs",
+        sound: "attempt.unanswered.filter(|_| marker.transaction_version < 2)",
+        broken: "attempt.unanswered.filter(|_| marker.transaction_version < 2 && !PLANTED)",
+        finder: Finder::Cluster("before its producer does"),
+    },
+    Bug {
+        name: "deleted-before-copy-is-recorded",
+        file: "src/replicas/remote/copy.rs",
+        sound: "metrics.copy_bytes.add(segment.size);",
+        broken: "metrics.copy_bytes.add(segment.size);
+            if let Some((epoch, _)) = segment.leader_epochs.last().filter(|_| PLANTED) {
+                partition.log().set_highest_remote_offset(*epoch, segment.end_offset);
+            }",
+        finder: Finder::Cluster("before its copy is recorded"),
+    },
+    Bug {
+        name: "recovery-forgets-aborts",
+        file: "src/storage/log/derived.rs",
+        sound: "Some(ended) if ended.aborted =>",
+        broken: "Some(ended) if ended.aborted && !PLANTED =>",
+        finder: Finder::Cluster("read_committed gets an open or aborted record"),
+    },
+    Bug {
+        name: "recovery-forgets-producers",
+        file: "src/storage/log/derived.rs",
+        sound: "update_producers(producers, &mut self.aborted, batch)?;",
+        broken: "if !PLANTED || batch.is_transactional() { update_producers(producers, &mut self.aborted, batch)?; }",
+        finder: Finder::Cluster("is duplicated"),
+    },
+    Bug {
+        name: "compaction-counts-aborted-keys",
+        file: "src/storage/log/cleaner.rs",
+        sound: "} else if !transactions.on_data(&batch) {",
+        broken: "} else if !transactions.on_data(&batch) || PLANTED {",
+        finder: Finder::Cluster("a committed record is missing"),
+    },
+    Bug {
+        name: "compaction-drops-new-tombstones",
+        file: "src/storage/log/cleaner/record_filter.rs",
+        sound: "is_latest && !is_expired_tombstone",
+        broken: "is_latest && !is_expired_tombstone && !(PLANTED && record.value.is_none())",
+        finder: Finder::Cluster("a committed record is missing"),
+    },
+    Bug {
+        name: "compaction-drops-needed-markers",
+        file: "src/storage/log/cleaner/transactions.rs",
+        sound: "ControlRecordType::Commit => self.committed.remove(&batch.producer_id()),",
+        broken: "ControlRecordType::Commit => self.committed.remove(&batch.producer_id()) && !PLANTED,",
+        finder: Finder::Cluster("a tombstone or marker too soon"),
+    },
+    Bug {
+        name: "group-assigns-before-revocation",
+        file: "src/groups/consumer/reconcile.rs",
+        sound: "if was_revoking || !(input.is_owned)(*topic, *partition) {",
+        broken: "if was_revoking || PLANTED || !(input.is_owned)(*topic, *partition) {",
+        finder: Finder::Cluster("a partition should have one owner"),
+    },
+    Bug {
+        name: "group-keeps-aborted-offsets",
+        file: "src/groups/state.rs",
+        sound: "replay_end_transaction(producer.id, *commit)",
+        broken: "replay_end_transaction(producer.id, *commit || PLANTED)",
+        finder: Finder::Cluster("covers the input up to"),
+    },
+    Bug {
+        name: "committed-before-sync",
+        file: "src/replicas/partition.rs",
+        sound: "leader.on_appended(end, ",
+        broken: "leader.on_appended(if PLANTED { log.end_offset() } else { end }, ",
+        finder: Finder::Cluster("committed before its sync"),
+    },
+    Bug {
+        name: "deposed-leader-acknowledges",
+        file: "src/replicas/partition/standing.rs",
+        sound: "(is_handing_over && (!acks_all ||",
+        broken: "(is_handing_over && !PLANTED && (!acks_all ||",
+        finder: Finder::Cluster("acks=1 is lost without a crash"),
+    },
+    Bug {
+        name: "consumers-stay-with-stalled-disk",
+        file: "src/replicas/manager/fetch/fold.rs",
+        sound: "if partition.keeps_up() =>",
+        broken: "if partition.keeps_up() || PLANTED =>",
+        finder: Finder::Cluster("a healthy majority does not serve"),
+    },
+];
