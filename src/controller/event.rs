@@ -39,6 +39,8 @@ pub enum Event {
     BrokerHeartbeat(BrokerHeartbeat),
     /// What a broker of Ottla adds to its heartbeat.
     BrokerReport(BrokerReport),
+    /// The replicas that a broker of Ottla does not trust. It precedes the heartbeat that it came with.
+    Doubts(Doubts),
     /// Changes a mirror or its topics.
     ChangeMirror(crate::ChangeMirror),
     /// Evidence that a broker's process has ended, though its session has not expired.

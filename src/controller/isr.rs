@@ -37,6 +37,9 @@ impl Controller {
             return reject(ErrorCode::UnknownTopicOrPartition);
         };
         check(image, broker, partition, &wanted).map_err(ApiError::code)?;
+        if partition.recovering {
+            self.reports.note_unclean_election((topic.id, wanted.partition), partition.leader_epoch);
+        }
         let (min_isr, unclean) = self.effective_config.election_defaults(image).for_topic(image, topic);
         let change = PartitionChange {
             election: Election::allowing(unclean),

@@ -174,6 +174,7 @@ impl Controller {
             Event::BrokerHeartbeat(request) => self.broker_heartbeat(image, at, request),
             Event::BrokerUnreachable(report) => self.broker_unreachable(image, at, report),
             Event::BrokerReport(report) => self.broker_report(image, at, report),
+            Event::Doubts(doubts) => self.rule_on_doubts(image, doubts),
             Event::ChangeMirror(request) => self.change_mirror(image, request),
             Event::FenceBroker(broker) => self.fence_broker(image, broker),
             Event::UnregisterBroker(broker) => self.unregister_broker(image, broker),

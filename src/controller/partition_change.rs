@@ -78,6 +78,8 @@ pub(crate) struct PartitionChange<'a> {
     pub(crate) recovering: bool,
     /// A replica and its new directory.
     pub(crate) moved: Option<(NodeId, DirectoryId)>,
+    /// A follower that has lost committed records, and so is neither in sync nor eligible.
+    pub(crate) short: Option<NodeId>,
     /// If set, a broker that [awaits its peers](BrokerSessions::awaits_peers) is elected only if no other one can be.
     pub(crate) sessions: Option<&'a BrokerSessions>,
 }
@@ -102,6 +104,7 @@ impl<'a> PartitionChange<'a> {
             adding: partition.adding_replicas.clone(),
             recovering: partition.recovering,
             moved: None,
+            short: None,
             sessions: None,
         }
     }
@@ -117,7 +120,8 @@ impl<'a> PartitionChange<'a> {
     pub(crate) fn build(mut self, topic_id: TopicId, partition_id: PartitionIndex) -> Option<PartitionChangeRecord> {
         let old = self.partition;
         // Such a replica can be the last of the ISR, or eligible after a clean stop. Its log must be compared first.
-        let doubted = self.recreated_replica().filter(|id| *id != old.leader && compares_logs(self.image, old));
+        let recreated = self.recreated_replica().filter(|id| *id != old.leader && compares_logs(self.image, old));
+        let doubted = self.short.or(recreated);
         self.isr.retain(|id| Some(*id) != doubted);
         if let Some((replicas, isr)) = completed(&self.replicas, &self.removing, &self.adding, &self.isr) {
             (self.replicas, self.isr) = (replicas, isr);

@@ -2,20 +2,33 @@
 //!
 //! Brokers report the logs of such partitions with their heartbeats. If a replica's broker cannot do that, as Apache
 //! Kafka's cannot, `partition_change.rs` elects by Kafka's rules instead.
+//!
+//! | module | decides |
+//! |---|---|
+//! | [`doubts`] | which replicas stop counting as in sync or eligible, because they lack committed records |
+//! | [`LogSummary`] | which of the reported logs is the most complete |
+//! | [`evidence`] | whether a replica that has not reported could have more |
+//! | this one | whether to elect now, or to wait |
+
+mod doubts;
+mod evidence;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use machine::EventContext;
 use metadata::records::PartitionChangeRecord;
 use metadata::{Image, Partition, Record, Topic};
-use mirroring::starts;
-use model::{LeaderEpoch, LogSummary, NodeId, Offset, PartitionIndex, TopicId, TopicPartition};
+use model::{LeaderEpoch, LogSummary, NodeId, Offset, PartitionIndex, TopicId};
 
+use self::doubts::Deposition;
+use self::evidence::Evidence;
 use crate::brokers::check_epoch;
 use crate::partition_change::{Election, PartitionChange, is_replica_online};
 use crate::sessions::Elapsed;
 use crate::topics::MAX_RECORDS;
 use crate::{BrokerReport, Controller, Decision, Reply};
+
+type Key = (TopicId, PartitionIndex);
 
 /// The feature that the registration of a broker has if it sends a [`BrokerReport`]. It is never finalized.
 pub const REPORTS_FEATURE: &str = "ottla.broker.reports";
@@ -25,7 +38,12 @@ pub const REPORTS_FEATURE: &str = "ottla.broker.reports";
 pub(crate) struct Reports {
     by_broker: BTreeMap<NodeId, BrokerReport>,
     /// Since when enough replicas of a partition have been there, but not all.
-    enough_since: BTreeMap<(TopicId, PartitionIndex), (LeaderEpoch, Elapsed)>,
+    enough_since: BTreeMap<Key, (LeaderEpoch, Elapsed)>,
+    /// The replicas that are elected once they report this log start offset.
+    required_starts: BTreeMap<Key, (LeaderEpoch, NodeId, Offset)>,
+    /// The leader epoch of each partition's last unclean election. The metadata shows one only until the ISR changes.
+    unclean_elections: BTreeMap<Key, LeaderEpoch>,
+    depositions: BTreeMap<Key, Deposition>,
 }
 
 /// The most complete of the replicas that run.
@@ -33,8 +51,17 @@ pub(crate) struct Choice {
     leader: NodeId,
     /// True if it has every committed record that has reached a disk.
     is_safe: bool,
-    is_empty: bool,
+    /// True if it has every committed record, synced or not.
+    is_proven: bool,
+    are_all_blank: bool,
     has_heard_all: bool,
+    /// The offset below which it still has records that another replica has deleted.
+    required_start: Option<Offset>,
+}
+
+fn find(image: &Image, (topic, index): Key) -> Option<(&Topic, &Partition)> {
+    let topic = image.topic_by_id(topic)?;
+    Some((topic, topic.partitions.get(&index)?))
 }
 
 /// Returns true if the partition's replicas are compared before one that is not in sync is elected.
@@ -60,53 +87,46 @@ impl Reports {
     }
 
     /// Returns `None` until all replicas that run have reported.
-    pub(crate) fn choose(
-        &self,
-        image: &Image,
-        key: (TopicId, PartitionIndex),
-        partition: &Partition,
-        min_isr: usize,
-    ) -> Option<Choice> {
-        let logs = running(image, partition).map(|id| {
+    pub(crate) fn choose(&self, image: &Image, key: Key, partition: &Partition, min_isr: usize) -> Option<Choice> {
+        let mut logs = Vec::new();
+        for id in running(image, partition) {
             let (epoch, log) = self.of(image, id)?.leaderless.get(&key)?;
-            (*epoch == partition.leader_epoch).then_some((id, log))
-        });
-        let logs: Vec<_> = logs.collect::<Option<_>>()?;
+            // The log may have changed since an earlier epoch. Without a leader, it stays as it is.
+            if *epoch != partition.leader_epoch {
+                return None;
+            }
+            logs.push((id, log));
+        }
         let last_leader = partition.last_known_elr.first().copied();
-        let (leader, has_all) = LogSummary::most_complete(&logs, last_leader)?;
-        let has_heard_all = logs.len() == partition.replicas.len();
-        // An empty log may be a new disk. One that a power cut has shortened is as good as any, once all are there.
-        let is_unwritten = has_heard_all && logs.iter().all(|(_, log)| log.end == Offset(0));
-        let is_witness = |log: &LogSummary| match log.end {
-            Offset(0) => is_unwritten || (has_heard_all && log.was_emptied),
-            _ => has_heard_all || !log.was_cut,
-        };
-        let is_whole = |log: &LogSummary| !log.was_cut && !log.was_emptied;
-        let witnesses = Vec::from_iter(logs.iter().filter(|(_, log)| is_witness(log)).map(|(id, _)| *id));
-        let empty = logs.iter().filter(|(_, log)| log.end == Offset(0) && is_whole(log)).count();
-        let is_all_empty = empty == logs.len();
-        // A mirror's leader moves its high watermark to the source's log start without its followers.
-        let first = starts::skipped_to(image, &TopicPartition::new(image.topic_by_id(key.0)?.name.clone(), key.1.0));
-        let is_uncommitted =
-            logs.iter().all(|(_, log)| (Offset(0)..=first).contains(&log.high_watermark) && is_whole(log));
-        // An empty last leader may have lost only this log, unless another is empty too, and none knows of a commit.
-        let was_never_filled = empty > 1 && (is_all_empty || (has_heard_all && is_uncommitted));
-        let is_believed = |id: &NodeId| witnesses.contains(id) || was_never_filled;
-        let has_last_leader = logs.iter().any(|(id, _)| Some(*id) == last_leader && is_believed(id));
-        let is_new = |id: &&NodeId| has_heard_all && !witnesses.contains(id);
-        let absent =
-            partition.replicas.len() - witnesses.len() - partition.adding_replicas.iter().filter(is_new).count();
-        // Each committed record has been on the last leader, and on at least `min_isr` replicas.
-        let has_witness = has_last_leader || absent < min_isr;
-        // So logs that differ only beyond the end of the last leader's have the same committed records.
-        let log_of = |id: NodeId| logs.iter().find(|it| it.0 == id && witnesses.contains(&id)).map(|it| it.1);
-        let has_all = has_all
-            || last_leader.and_then(log_of).zip(log_of(leader)).is_some_and(|(last, best)| {
-                is_whole(last)
-                    && best.keeps_of(last) == last.end
-                    && logs.iter().all(|it| it.1.high_watermark <= last.end)
-            });
-        Some(Choice { leader, is_safe: has_all && has_witness, is_empty: is_all_empty, has_heard_all })
+        let (leader, covers_all) = LogSummary::most_complete(&logs, last_leader)?;
+        let deposition = self.depositions.get(&key).filter(|it| it.leaderless_epoch == partition.leader_epoch);
+        let evidence = Evidence { partition, min_isr, logs, last_leader, deposed: deposition.map(|it| it.leader) };
+
+        let best = evidence.log_of(leader)?;
+        let has_all_reported = covers_all || evidence.covers_last_leader(best);
+        let is_complete = has_all_reported && !evidence.may_find_lost_end(best);
+        let is_proven = is_complete && evidence.has_enough_intact();
+        Some(Choice {
+            leader,
+            is_safe: is_proven || (is_complete && evidence.has_enough_witnesses()),
+            is_proven,
+            are_all_blank: evidence.are_all_blank(),
+            has_heard_all: evidence.has_heard_all(),
+            required_start: evidence.required_start(best),
+        })
+    }
+
+    pub(crate) fn note_unclean_election(&mut self, key: Key, epoch: LeaderEpoch) {
+        self.unclean_elections.insert(key, epoch);
+    }
+
+    /// Forgets the elections that are over, and deleted partitions.
+    fn forget_outdated(&mut self, image: &Image) {
+        let epoch_of = |key: &Key| find(image, *key).map(|(_, partition)| partition.leader_epoch);
+        self.enough_since.retain(|key, (epoch, _)| epoch_of(key) == Some(*epoch));
+        self.required_starts.retain(|key, (epoch, ..)| epoch_of(key) == Some(*epoch));
+        self.unclean_elections.retain(|key, _| epoch_of(key).is_some());
+        self.depositions.retain(|key, _| epoch_of(key).is_some());
     }
 }
 
@@ -114,10 +134,12 @@ impl Choice {
     pub(crate) fn record(
         &self,
         image: &Image,
-        key: (TopicId, PartitionIndex),
+        key: Key,
         partition: &Partition,
         min_isr: usize,
     ) -> Option<PartitionChangeRecord> {
+        debug_assert_eq!(partition.leader, NodeId::NONE, "only logs without a leader should be compared");
+        debug_assert!(running(image, partition).any(|id| id == self.leader), "the elected replica should run");
         let election = Election::Chosen { leader: self.leader, is_safe: self.is_safe };
         PartitionChange { election, ..PartitionChange::new(image, partition, min_isr) }.record(key.0, key.1)
     }
@@ -128,16 +150,11 @@ impl Controller {
         if check_epoch(image, report.broker, report.epoch).is_err() {
             return Decision::reply(Reply::Healed(Vec::new()));
         }
-        let (now, keys) = (self.sessions.advance(image, at.now), Vec::from_iter(report.leaderless.keys().copied()));
+        let now = self.sessions.advance(image, at.now);
+        let keys = Vec::from_iter(report.leaderless.keys().copied());
         self.reports.by_broker.insert(report.broker, report);
-        let leaderless = |(topic, index): &(TopicId, PartitionIndex)| {
-            let topic = image.topic_by_id(*topic)?;
-            Some((topic, *index, topic.partitions.get(index).filter(|partition| partition.leader == NodeId::NONE)?))
-        };
-        self.reports
-            .enough_since
-            .retain(|key, (epoch, _)| leaderless(key).is_some_and(|(.., it)| it.leader_epoch == *epoch));
-        let elected = keys.iter().filter_map(leaderless).filter_map(|it| self.recover(image, now, it));
+        self.reports.forget_outdated(image);
+        let elected = keys.into_iter().filter_map(|key| self.recover(image, now, key));
         let (mut records, mut notices): (Vec<_>, Vec<_>) = elected.take(MAX_RECORDS).unzip();
         if records.is_empty() {
             (records, notices) = self.add_missing_replicas(image, now).into_iter().unzip();
@@ -145,25 +162,40 @@ impl Controller {
         Decision::of(records.into_iter().map(Record::from).collect(), Reply::Healed(notices))
     }
 
-    fn recover(
-        &mut self,
-        image: &Image,
-        now: Elapsed,
-        (topic, index, partition): (&Topic, PartitionIndex, &Partition),
-    ) -> Option<(PartitionChangeRecord, String)> {
-        let (min_isr, allows_unclean) = self.effective_config.election_defaults(image).for_topic(image, topic);
-        let key = (topic.id, index);
-        let choice = self.reports.choose(image, key, partition, min_isr).filter(|_| compares_logs(image, partition))?;
-        // An eligible replica that is down may have records that the others had not synced.
-        (allows_unclean || (choice.is_safe && partition.isr.is_empty() && partition.elr.is_empty())).then_some(())?;
-        // A broker with a new disk has nothing to recover, so it tends to be the first one back.
-        if !choice.has_heard_all && (!allows_unclean || choice.is_empty) {
-            let (_, since) = *self.reports.enough_since.entry(key).or_insert((partition.leader_epoch, now));
-            (now - since >= self.config.node.healing.leader_recovery_wait_ms).then_some(())?;
+    /// Returns the election of a partition's leader, with a line for the log, unless it has to wait.
+    fn recover(&mut self, image: &Image, now: Elapsed, key: Key) -> Option<(PartitionChangeRecord, String)> {
+        let (topic, partition) = find(image, key)?;
+        if partition.leader != NodeId::NONE || !compares_logs(image, partition) {
+            return None;
         }
+        self.reports.required_starts.remove(&key);
+        let (min_isr, allows_unclean) = self.effective_config.election_defaults(image).for_topic(image, topic);
+        let choice = self.reports.choose(image, key, partition, min_isr)?;
+
+        // An eligible replica that is down may have records that the others had not synced.
+        let has_eligible = !partition.isr.is_empty() || !partition.elr.is_empty();
+        let loses_nothing = if has_eligible { choice.is_proven } else { choice.is_safe };
+        if !loses_nothing && !allows_unclean {
+            return None;
+        }
+
+        // Even an unclean election waits for more than blank logs: a broker with a new disk tends to be back first.
+        let is_urgent = allows_unclean && !choice.are_all_blank;
+        if !choice.has_heard_all && !is_urgent {
+            let (_, since) = *self.reports.enough_since.entry(key).or_insert((partition.leader_epoch, now));
+            if now - since < self.config.node.healing.leader_recovery_wait_ms {
+                return None;
+            }
+        }
+
+        if let Some(start) = choice.required_start {
+            self.reports.required_starts.insert(key, (partition.leader_epoch, choice.leader, start));
+            return None;
+        }
+
         let risk = if choice.is_safe { "" } else { "; the election is unclean, and committed records may be lost" };
         let notice =
-            format!("the most complete replica of {}-{index} is elected: broker {}{risk}", topic.name, choice.leader);
+            format!("the most complete replica of {}-{} is elected: broker {}{risk}", topic.name, key.1, choice.leader);
         Some((choice.record(image, key, partition, min_isr)?, notice))
     }
 }

@@ -76,6 +76,8 @@ pub enum Reply {
     },
     /// The reply to a broker's report: what the controller has done about it, as lines for its log.
     Healed(Vec<String>),
+    /// The reply to a broker's doubts.
+    Rulings(crate::Rulings),
     /// The topics that could not be changed.
     ChangeMirror(Result<mirroring::Changed, mirroring::Refusal>),
 }

@@ -3,6 +3,7 @@
 
 mod dir;
 mod file;
+mod identity;
 mod lock;
 #[cfg(feature = "power-cuts")]
 pub mod power;
@@ -17,6 +18,7 @@ pub use dir::{
 #[cfg(feature = "simulation")]
 pub(crate) use file::outside_only_cached;
 pub use file::{File, UNCACHED_ALIGNMENT, only_cached, read_uncached};
+pub use identity::{cache_identity, file_identity};
 pub use reserve::{Reserve, is_out_of_space};
 pub use unreadable::{ReadWatcher, is_unreadable, unreadable};
 

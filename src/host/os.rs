@@ -52,6 +52,11 @@ pub(crate) fn start_write_back(file: &File, bytes: Range<u64>) -> io::Result<()>
     either!(start_write_back(file, bytes))
 }
 
+/// See [`crate::fs::cache_identity`].
+pub(crate) fn cache_identity(path: &std::path::Path) -> Option<String> {
+    either!(cache_identity(path))
+}
+
 /// Extends a file by a range that takes disk space.
 pub(crate) fn occupy(file: &File, bytes: Range<u64>) -> io::Result<()> {
     either!(occupy(file, bytes))

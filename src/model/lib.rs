@@ -24,7 +24,7 @@ pub use api_error::ApiError;
 pub use error::ErrorCode;
 pub use ids::{ClusterId, DirectoryId, TopicId, Uuid};
 pub use internal_topic::InternalTopic;
-pub use log_summary::LogSummary;
+pub use log_summary::{LogSummary, Origin};
 pub use numbers::{
     BrokerEpoch, LeaderEpoch, NodeId, Offset, PartitionEpoch, PartitionIndex, ProducerEpoch, ProducerId,
     ProducerIdAndEpoch, Sequence, Timestamp,

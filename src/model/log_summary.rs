@@ -5,6 +5,18 @@
 
 use crate::{LeaderEpoch, NodeId, Offset};
 
+/// Why a log has no records below its start.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Origin {
+    /// It starts at offset 0.
+    #[default]
+    New,
+    /// They were committed, and then deleted by retention or DeleteRecords.
+    Trimmed,
+    /// It is a mirror's copy, and has passed over them. So its start is no evidence of a commit.
+    Skipped,
+}
+
 /// What one replica has.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LogSummary {
@@ -16,10 +28,13 @@ pub struct LogSummary {
     pub end: Offset,
     /// The last few leader epochs that have records, with their first offsets, oldest first.
     pub epochs: Vec<(LeaderEpoch, Offset)>,
-    /// True if the replica knows that it has lost committed records at its end.
-    pub was_cut: bool,
-    /// True if the log is empty because its records were set aside. So its disk is not a new one.
-    pub was_emptied: bool,
+    /// Why the log starts where it does; `None` if the broker's release does not tell.
+    pub origin: Option<Origin>,
+    /// The offset that the log once reached, if it knows that it has lost records at its end. It is then *short*.
+    pub lost_end: Option<Offset>,
+    /// The `min.insync.replicas` under which the replica was last in sync, if it can show that it has lost nothing
+    /// since. It is then *intact*.
+    pub intact_min_isr: Option<usize>,
 }
 
 impl LogSummary {
@@ -28,45 +43,128 @@ impl LogSummary {
         self.epochs.last().map(|(epoch, _)| *epoch)
     }
 
-    /// Returns the offset from which `other` would lose its records if this replica led.
-    pub fn keeps_of(&self, other: &Self) -> Offset {
-        let end_of = |log: &Self, at: usize| log.epochs.get(at + 1).map_or(log.end, |(_, start)| *start);
-        let common = other.epochs.iter().enumerate().rev().find_map(|(theirs, (epoch, _))| {
-            let ours = self.epochs.iter().position(|(it, _)| it == epoch)?;
-            Some(end_of(self, ours).min(end_of(other, theirs)))
-        });
-        let deleted = other.start.min(self.high_watermark).max(self.start);
-        common.unwrap_or(deleted).max(deleted).min(other.end)
+    /// Returns true if the replica knows that it has lost records at its end.
+    pub fn is_short(&self) -> bool {
+        self.lost_end.is_some()
     }
 
-    fn covers(&self, other: &Self) -> bool {
+    /// Returns true if the log shows no trace of any record, like one on a new disk.
+    pub fn is_blank(&self) -> bool {
+        self.end == Offset(0) && !self.is_short()
+    }
+
+    /// Returns the offset below which the replica knows records to be committed.
+    pub fn committed_end(&self) -> Offset {
+        // A mirror's leader skips to the source's log start without its followers, and its high watermark with it.
+        let has_only_skipped = self.origin == Some(Origin::Skipped) && self.high_watermark <= self.start;
+        if has_only_skipped { Offset(0) } else { self.high_watermark }
+    }
+
+    /// Returns the offset from which `other` would lose its records if this replica led.
+    pub fn keeps_of(&self, other: &Self) -> Offset {
+        // No epoch is left to compare deleted records by. They were committed, and committed records are equal.
+        let deleted_there = other.start.min(self.high_watermark);
+        let deleted = deleted_there.max(self.start);
+        let common = self.end_of_common_epochs(other).unwrap_or(deleted);
+        common.max(deleted).min(other.end)
+    }
+
+    /// Returns true if `other` would lose nothing if this replica led.
+    pub fn covers(&self, other: &Self) -> bool {
         self.keeps_of(other) == other.end
+    }
+
+    /// Two logs are equal as far as both have records of one leader epoch (KIP-101).
+    fn end_of_common_epochs(&self, other: &Self) -> Option<Offset> {
+        for (epoch, _) in other.epochs.iter().rev() {
+            if let Some(ours) = self.end_of_epoch(*epoch) {
+                return Some(ours.min(other.end_of_epoch(*epoch)?));
+            }
+        }
+        None
+    }
+
+    fn end_of_epoch(&self, epoch: LeaderEpoch) -> Option<Offset> {
+        let position = self.epochs.iter().position(|(it, _)| *it == epoch)?;
+        Some(self.epochs.get(position + 1).map_or(self.end, |(_, start)| *start))
     }
 
     /// Returns the most complete of `logs`, and true if it has every record of the others that may be committed. The
     /// `last_leader` has had all committed records. Of equal logs, it wins, and then the first.
     pub fn most_complete(logs: &[(NodeId, &Self)], last_leader: Option<NodeId>) -> Option<(NodeId, bool)> {
-        let is_last_leader = |id: NodeId| Some(id) == last_leader;
-        let is_refuted = |(id, log): (NodeId, &Self)| {
-            let mut diverging = logs.iter().filter(|(_, other)| !other.covers(log) && !log.covers(other));
-            diverging.any(|(other_id, other)| {
-                let fork = other.keeps_of(log);
-                match (log.high_watermark > fork, other.high_watermark > fork) {
-                    // An unclean election has given one of them up, or their common epochs are too old to be listed.
-                    (true, true) => (other.last_epoch(), other.end) > (log.last_epoch(), log.end),
-                    (false, false) => is_last_leader(*other_id),
-                    (_, is_other_committed) => is_other_committed && (!is_last_leader(id) || other.end > log.end),
-                }
-            })
-        };
-        let left = Vec::from_iter(logs.iter().copied().filter(|it| !is_refuted(*it)));
-        let has_all = |log: &Self| !left.is_empty() && left.iter().all(|(_, other)| log.covers(other));
-        let best = logs.iter().rev().max_by_key(|(id, log)| {
-            // A log whose records are all deleted has no epoch, and must not lose to one that would bring them back.
-            let epoch = log.last_epoch().filter(|_| !has_all(log));
-            (!is_refuted((*id, log)), has_all(log), epoch, log.end, log.start, is_last_leader(*id))
-        });
-        best.map(|(id, log)| (*id, has_all(log)))
+        let mut replicas = Vec::new();
+        for &(id, log) in logs {
+            replicas.push(Replica { id, log, is_last_leader: Some(id) == last_leader });
+        }
+        let mut unrefuted = replicas.clone();
+        unrefuted.retain(|replica| !replicas.iter().any(|other| other.refutes(replica)));
+
+        // Of equal ranks, `max_by_key` takes the last.
+        let best = replicas.iter().rev().max_by_key(|replica| replica.rank(&unrefuted))?;
+        let rank = best.rank(&unrefuted);
+        debug_assert!(rank.is_unrefuted || unrefuted.is_empty(), "a refuted log should be the last resort: {logs:?}");
+        Some((best.id, rank.has_all))
+    }
+}
+
+#[derive(Clone, Copy)]
+struct Replica<'a> {
+    id: NodeId,
+    log: &'a LogSummary,
+    is_last_leader: bool,
+}
+
+/// What makes one log a better leader than another, by falling weight.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Rank {
+    is_unrefuted: bool,
+    /// It covers all logs that are not refuted.
+    has_all: bool,
+    /// `None` with `has_all`: a log whose records are all deleted has no epoch, and is no worse for that.
+    last_epoch: Option<LeaderEpoch>,
+    end: Offset,
+    start: Offset,
+    is_last_leader: bool,
+}
+
+impl Replica<'_> {
+    fn rank(&self, unrefuted: &[Self]) -> Rank {
+        let has_all = !unrefuted.is_empty() && unrefuted.iter().all(|other| self.log.covers(other.log));
+        Rank {
+            is_unrefuted: unrefuted.iter().any(|other| other.id == self.id),
+            has_all,
+            last_epoch: if has_all { None } else { self.log.last_epoch() },
+            end: self.log.end,
+            start: self.log.start,
+            is_last_leader: self.is_last_leader,
+        }
+    }
+
+    /// Returns true if the two logs fork, and this one shows that the other's branch is not the committed one.
+    fn refutes(&self, other: &Self) -> bool {
+        let has_fork = !self.log.covers(other.log) && !other.log.covers(self.log);
+        if !has_fork || self.may_be_older_than(other) {
+            return false;
+        }
+        let fork = self.log.keeps_of(other.log);
+        let is_other_believed = !other.may_be_older_than(self);
+        let is_ours_committed = self.log.high_watermark > fork;
+        let is_theirs_committed = other.log.high_watermark > fork && is_other_believed;
+        match (is_ours_committed, is_theirs_committed) {
+            // An unclean election has given one of them up, or their common epochs are too old to be listed.
+            (true, true) => (self.log.last_epoch(), self.log.end) > (other.log.last_epoch(), other.log.end),
+            // The same may be the case here, if the last leader's high watermark is old.
+            (true, false) if other.is_last_leader && is_other_believed => self.log.end > other.log.end,
+            (true, false) => true,
+            (false, true) => false,
+            (false, false) => self.is_last_leader,
+        }
+    }
+
+    /// A short log may be a backup, with a branch that the replica dropped later. Its high watermark, and its having
+    /// led, then speak of other records.
+    fn may_be_older_than(&self, other: &Self) -> bool {
+        self.log.is_short() && self.log.last_epoch() < other.log.last_epoch()
     }
 }
 
@@ -90,6 +188,13 @@ mod tests {
         assert_eq!(best(&[log(&[], 0, 0), log(&[(0, 0)], 2, 5), log(&[(0, 0), (1, 5)], 2, 6)], 1), (3, true));
         assert_eq!(best(&[log(&[(0, 0)], 5, 5), log(&[], 9, 9)], -1), (2, true), "all records were deleted");
         assert_eq!(best(&[log(&[(0, 0)], 9, 9), log(&[], 9, 9)], 1), (2, true), "one has missed that");
+    }
+
+    #[test]
+    fn the_dropped_branch_of_a_backup_does_not_beat_a_later_one() {
+        let restored = LogSummary { lost_end: Some(Offset(9)), ..log(&[(0, 0)], 7, 7) };
+        assert_eq!(best(&[restored.clone(), log(&[(0, 0), (1, 5)], 9, 9)], 1), (2, true));
+        assert_eq!(best(&[restored, log(&[(0, 0), (1, 5)], 5, 9)], 1), (2, false));
     }
 
     #[test]

@@ -25,11 +25,13 @@ mod fetcher;
 mod session;
 #[cfg(test)]
 mod tests;
+mod truncation;
 
 use model::{ErrorCode, LeaderEpoch, Offset, Timestamp};
 
 pub use fetcher::{FetchRequestData, Fetcher, PartitionRequest, TopicIdPartition};
 pub use session::SessionStatus;
+pub use truncation::{Cost, LogKind, Truncation};
 
 /// The parts of a log's state that replication decisions depend on.
 pub trait LogView {

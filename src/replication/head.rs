@@ -7,6 +7,7 @@
 use std::ops::Range;
 
 use bytes::Bytes;
+pub use model::Origin;
 use model::batch::Batch;
 use model::{LeaderEpoch, Offset, Timestamp};
 
@@ -24,18 +25,6 @@ pub struct Head {
     pub had: Option<Offset>,
     /// The committed records that the replica has given up most recently.
     pub dropped: Option<Dropped>,
-}
-
-/// Why a log has no records below its start.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Origin {
-    /// It starts at offset 0.
-    #[default]
-    New,
-    /// They were committed, and then deleted by retention or DeleteRecords.
-    Trimmed,
-    /// It is a mirror's copy, and has passed over them. So its start is no evidence of a commit.
-    Skipped,
 }
 
 /// Committed records that a partition goes on without.

@@ -85,7 +85,8 @@ fn read_log(dir: &Path, at: TopicPartition, stored: Checkpointed) -> io::Result<
         }
     }
     epochs.truncate_from_end(end);
-    let (epochs, was_cut) = (epochs.entries().collect(), end < high_watermark);
-    let summary = LogSummary { start, high_watermark, end, epochs, was_cut, was_emptied: false };
+    let epochs = epochs.entries().collect();
+    let lost_end = (end < high_watermark).then_some(high_watermark);
+    let summary = LogSummary { start, high_watermark, end, epochs, lost_end, ..LogSummary::default() };
     Ok(Remains { at, topic_id: read_topic_id(dir).ok().flatten(), summary, leader_epoch, producer_id })
 }

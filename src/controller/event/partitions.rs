@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use model::{
-    BrokerEpoch, DirectoryId, InternalTopic, LeaderEpoch, LogSummary, NodeId, PartitionEpoch, PartitionIndex, TopicId,
+    BrokerEpoch, DirectoryId, InternalTopic, LeaderEpoch, LogSummary, NodeId, Offset, PartitionEpoch, PartitionIndex,
+    TopicId,
 };
 
 /// An AlterPartition request: new ISRs for partitions that the broker leads.
@@ -94,4 +95,28 @@ pub struct BrokerReport {
     pub usable_bytes: Option<u64>,
     /// The replication factors in its configuration.
     pub wanted_replicas: BTreeMap<InternalTopic, usize>,
+}
+
+/// Replicas that lack committed records, although the metadata says that they have all.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Doubts {
+    /// The broker.
+    pub broker: NodeId,
+    /// The broker epoch.
+    pub epoch: BrokerEpoch,
+    /// Its own replicas that are short.
+    pub short: Vec<(TopicId, PartitionIndex)>,
+    /// Its followers that are told to drop committed records, each with the epoch of the leader that says so.
+    pub objections: BTreeMap<(TopicId, PartitionIndex), (LeaderEpoch, LogSummary)>,
+}
+
+/// What a broker has to do about its [`Doubts`], and for elections.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Rulings {
+    /// The followers that keep their records, and wait for a new leader epoch. The others obey.
+    pub upheld: Vec<(TopicId, PartitionIndex)>,
+    /// The log start offsets that replicas need to be elected, each with the leader epoch that has no leader.
+    pub starts: BTreeMap<(TopicId, PartitionIndex), (LeaderEpoch, Offset)>,
+    /// Lines for the controller's log.
+    pub notices: Vec<String>,
 }

@@ -153,7 +153,9 @@ fn a_skip_that_no_follower_has_seen_does_not_make_them_lost_disks() {
         (1..=3).for_each(|broker| restart(script, broker, 100 + broker as u8, false));
         for (broker, end) in [(1, Offset(0)), (3, Offset(0)), (2, end)] {
             send_heartbeat(script, broker);
-            report_log(script, broker, LogSummary { start: end, high_watermark: end, end, ..LogSummary::default() });
+            let origin = Some(if end == Offset(0) { model::Origin::New } else { model::Origin::Skipped });
+            let start = end.min(Offset(50));
+            report_log(script, broker, LogSummary { start, high_watermark: end, end, origin, ..LogSummary::default() });
         }
         assert_eq!(partition(script.shard.latest(), "t", 0).leader, leader);
     }

@@ -85,7 +85,7 @@ fn replicas_that_damage_has_emptied_wait_for_the_one_with_the_records() {
     (1..=3).for_each(|broker| restart(script, broker, 100 + broker as u8, false));
     for broker in [1, 3, 1, 3] {
         send_heartbeat(script, broker);
-        report_log(script, broker, LogSummary { was_emptied: true, ..LogSummary::default() });
+        report_log(script, broker, LogSummary { lost_end: Some(Offset(5)), ..LogSummary::default() });
         pass_seconds(script, 20, &[1, 3]);
     }
     assert_eq!(partition(script.shard.latest(), "t", 0).leader, NodeId::NONE);

@@ -44,6 +44,19 @@ pub(super) fn start_write_back(file: &File, bytes: Range<u64>) -> io::Result<()>
     }
 }
 
+/// ext4 and xfs make a directory in sysfs when they are mounted, and sysfs numbers its inodes consecutively. A mount id
+/// would not do: it is used again, and changes when a container restarts.
+pub(super) fn cache_identity(path: &std::path::Path) -> Option<String> {
+    use rustix::fs::{major, minor};
+    use std::os::unix::fs::MetadataExt;
+    let boot = std::fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?;
+    let number = std::fs::metadata(path).ok()?.dev();
+    let device = std::fs::read_link(format!("/sys/dev/block/{}:{}", major(number), minor(number))).ok()?;
+    let name = device.file_name()?.to_str()?;
+    let mounted = ["ext4", "xfs"].iter().find_map(|kind| std::fs::metadata(format!("/sys/fs/{kind}/{name}")).ok())?;
+    Some(format!("{}-{}", boot.trim(), mounted.ino()))
+}
+
 pub(super) fn occupy(file: &File, bytes: Range<u64>) -> io::Result<()> {
     use rustix::fs::{FallocateFlags, fallocate};
     use std::os::unix::fs::MetadataExt;

@@ -32,6 +32,10 @@ pub(super) fn start_write_back(_: &File, _: Range<u64>) -> io::Result<()> {
     Ok(())
 }
 
+pub(super) fn cache_identity(_: &std::path::Path) -> Option<String> {
+    None
+}
+
 pub(super) fn read_cached_at(file: &File, buffer: &mut [u8], position: u64) -> io::Result<Option<usize>> {
     Ok(Some(crate::task::may_block(|| retry_on_intr(|| rustix::io::pread(file, &mut *buffer, position)))?))
 }

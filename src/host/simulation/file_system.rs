@@ -27,6 +27,8 @@ pub(super) struct FileSystem {
     durable: usize,
     /// Names that were created since the last sync of their directory, each with the journal's length before.
     unsynced_names: BTreeMap<Place, usize>,
+    /// How often the page cache has been lost.
+    pub(super) mounts: u64,
 }
 
 #[derive(Debug)]
@@ -81,6 +83,7 @@ impl FileSystem {
             first: Tree::new(),
             journal: Vec::new(),
             durable: 0,
+            mounts: 0,
             unsynced_names: BTreeMap::new(),
         }
     }
@@ -282,6 +285,7 @@ impl FileSystem {
 
     /// Makes the current names durable, each file with the content that `content_of` returns.
     fn restart(&mut self, mut content_of: impl FnMut(&Node) -> Vec<u8>) {
+        self.mounts += 1;
         let reachable = self.below(ROOT);
         self.names.retain(|(dir, _), _| reachable.contains(dir));
         for (number, inode) in self.inodes.iter_mut().enumerate() {

@@ -195,6 +195,14 @@ impl Files {
         })
     }
 
+    pub(crate) fn mount_number(&self, path: &Path) -> io::Result<u64> {
+        self.look(path, |disk| Ok(disk.files.mounts))
+    }
+
+    pub(crate) fn inode_number(&self, path: &Path) -> io::Result<usize> {
+        self.look(path, |disk| disk.files.find(path))
+    }
+
     pub(crate) fn device(&self, path: &Path) -> io::Result<u64> {
         self.look(path, |disk| Ok(disk.device))
     }

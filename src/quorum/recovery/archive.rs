@@ -85,7 +85,8 @@ impl Archive {
 impl SalvagedLog {
     pub(super) fn summary(&self) -> LogSummary {
         let epochs = self.epochs.iter().map(|start| (start.epoch, start.offset)).collect();
-        let (high_watermark, was_cut) = (self.high_watermark.min(self.end), self.end < self.high_watermark);
-        LogSummary { start: self.start, high_watermark, end: self.end, epochs, was_cut, was_emptied: false }
+        let high_watermark = self.high_watermark.min(self.end);
+        let lost_end = (self.end < self.high_watermark).then_some(self.high_watermark);
+        LogSummary { start: self.start, high_watermark, end: self.end, epochs, lost_end, ..LogSummary::default() }
     }
 }

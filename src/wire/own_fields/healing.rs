@@ -1,7 +1,7 @@
 //! The fields with which replicas are checked, repaired, compared and elected.
 
 use bytes::Bytes;
-use model::{LeaderEpoch, Offset, PartitionIndex, Timestamp, TopicId};
+use model::{LeaderEpoch, Offset, Origin, PartitionIndex, Timestamp, TopicId};
 
 use super::OwnField;
 use crate::schema;
@@ -82,6 +82,12 @@ schema! {
         was_cut: bool, 0+;
         /// True if the log is empty because its records were set aside.
         was_emptied: bool, 0+, tag 0;
+        /// Why the log starts where it does, as a [`LogExtent::origin_code`]; 0 from a release that does not tell.
+        origin: i8, 0+, tag 1;
+        /// The offset that a short log once reached; otherwise 0.
+        lost_end: i64, 0+, tag 2;
+        /// See [`model::LogSummary::intact_min_isr`]; 0 for none.
+        intact_min_isr: i32, 0+, tag 3;
     }
 
     /// The start of a leader epoch.
@@ -153,6 +159,32 @@ schema! {
         internal_topics: Vec<WantedReplicas>, 0+;
     }
 
+    /// Replicas that must not be trusted, in a BrokerHeartbeat request. A broker also sends it to get [`Rulings`].
+    message Doubts versions 0-0, flexible 0+ {
+        /// Its own replicas that are short, but in sync or eligible.
+        short: Vec<PartitionId>, 0+;
+        /// Its followers whose leaders lack committed records.
+        objections: Vec<LogExtent>, 0+;
+    }
+
+    /// The answer to [`Doubts`]. A controller that understands those puts it into each response to a broker of Ottla.
+    message Rulings versions 0-0, flexible 0+ {
+        /// The followers that keep their records. All other objections of the request are overruled.
+        upheld: Vec<PartitionId>, 0+;
+        /// The replicas that must delete records before they are elected.
+        starts: Vec<RequiredStart>, 0+;
+    }
+
+    /// The log start offset of another replica.
+    struct RequiredStart {
+        /// The partition.
+        id: PartitionId, 0+;
+        /// The leader epoch in which it has no leader.
+        leader_epoch: LeaderEpoch, 0+;
+        /// The offset.
+        start: Offset, 0+;
+    }
+
     /// The replication factor of a topic.
     struct WantedReplicas {
         /// The name of the topic.
@@ -175,11 +207,29 @@ impl PartitionId {
 }
 
 impl LogExtent {
+    /// Returns the value of the field `origin`.
+    pub fn origin_code(origin: Origin) -> i8 {
+        match origin {
+            Origin::New => 1,
+            Origin::Trimmed => 2,
+            Origin::Skipped => 3,
+        }
+    }
+
     /// Returns what an election compares.
     pub fn summary(&self) -> model::LogSummary {
-        let Self { start, high_watermark, end, was_cut, was_emptied, .. } = *self;
-        let epochs = self.epochs.iter().map(|it| (it.epoch, it.start)).collect();
-        model::LogSummary { start, high_watermark, end, epochs, was_cut, was_emptied }
+        let origins = [Origin::New, Origin::Trimmed, Origin::Skipped];
+        // The two flags do not say how much is lost.
+        let is_short = self.was_cut || self.was_emptied;
+        model::LogSummary {
+            start: self.start,
+            high_watermark: self.high_watermark,
+            end: self.end,
+            epochs: self.epochs.iter().map(|it| (it.epoch, it.start)).collect(),
+            origin: origins.into_iter().find(|origin| Self::origin_code(*origin) == self.origin),
+            lost_end: is_short.then_some(Offset(self.lost_end.max(self.end.0.saturating_add(1)))),
+            intact_min_isr: usize::try_from(self.intact_min_isr).ok().filter(|count| *count > 0),
+        }
     }
 }
 
@@ -208,4 +258,12 @@ impl OwnField for ReplicaOrders {
 
 impl OwnField for BrokerState {
     const TAG: i32 = 0x4f85;
+}
+
+impl OwnField for Doubts {
+    const TAG: i32 = 0x4f88;
+}
+
+impl OwnField for Rulings {
+    const TAG: i32 = 0x4f89;
 }

@@ -1,0 +1,135 @@
+//! Takes the trust away from replicas that lack committed records.
+//!
+//! A short replica says so before its broker is unfenced, and leaves the ISR and the eligible replicas. One that does
+//! not know may get to lead. Its followers then object to their truncation, and it is deposed: the partition has no
+//! leader until the logs are compared.
+
+use metadata::records::PartitionChangeRecord;
+use metadata::{Image, Partition, Topic};
+use model::{LeaderEpoch, LogSummary, NodeId};
+
+use super::{Key, compares_logs, find};
+use crate::brokers::check_epoch;
+use crate::draft::Draft;
+use crate::partition_change::PartitionChange;
+use crate::{Controller, Decision, Doubts, Reply, Rulings, invariants};
+
+/// The last time that an objection has ended a leadership of a partition.
+pub(super) struct Deposition {
+    pub(super) leader: NodeId,
+    /// The leader epoch in which the logs are compared.
+    pub(super) leaderless_epoch: LeaderEpoch,
+    /// The followers that have caused this comparison, or those directly before it.
+    objectors: Vec<NodeId>,
+}
+
+impl Controller {
+    pub(crate) fn rule_on_doubts(&mut self, image: &Image, doubts: Doubts) -> Decision {
+        let broker = doubts.broker;
+        let mut rulings = Rulings::default();
+        if check_epoch(image, broker, doubts.epoch).is_err() {
+            rulings.upheld.extend(doubts.objections.keys());
+            return Decision::reply(Reply::Rulings(rulings));
+        }
+        let mut draft = Draft::new(image);
+        for key in doubts.short {
+            let (image, records) = draft.next_step();
+            let Some((topic, partition)) = find(image, key) else { continue };
+            if let Some(record) = self.remove_short(image, key, topic, partition, broker) {
+                records.push(record.into());
+                rulings.notices.push(format!(
+                    "broker {broker} has lost records of {}-{}, and is neither in sync nor eligible",
+                    topic.name, key.1
+                ));
+            }
+        }
+        for (key, (epoch, log)) in doubts.objections {
+            let (image, records) = draft.next_step();
+            let Some((topic, partition)) = find(image, key) else { continue };
+            let is_current = epoch == partition.leader_epoch && partition.leader != NodeId::NONE;
+            if !is_current || !partition.replicas.contains(&broker) {
+                // The follower will learn of a new epoch.
+                rulings.upheld.push(key);
+                continue;
+            }
+            let is_recurring = self.earlier_objectors(key, partition).contains(&broker);
+            if is_recurring || !compares_logs(image, partition) || self.is_loss_accepted(image, key, &log) {
+                continue;
+            }
+            records.push(self.depose(key, partition, broker).into());
+            rulings.upheld.push(key);
+            rulings.notices.push(format!(
+                "broker {} leads {}-{} without committed records that broker {broker} has; the logs are compared",
+                partition.leader, topic.name, key.1
+            ));
+        }
+        for (key, (epoch, replica, start)) in &self.reports.required_starts {
+            if *replica == broker {
+                rulings.starts.insert(*key, (*epoch, *start));
+            }
+        }
+        Decision::of(draft.into_records(), Reply::Rulings(rulings))
+    }
+
+    fn remove_short(
+        &mut self,
+        image: &Image,
+        key: Key,
+        topic: &Topic,
+        partition: &Partition,
+        broker: NodeId,
+    ) -> Option<PartitionChangeRecord> {
+        let is_trusted = partition.isr.contains(&broker) || partition.elr.contains(&broker);
+        // A leader was elected after it had sent this, for want of a better one.
+        if !is_trusted || partition.leader == broker {
+            return None;
+        }
+        // Without a comparison, no other replica could take the place of the last one.
+        let is_last = partition.isr.len() + partition.elr.len() == 1;
+        if is_last && !compares_logs(image, partition) {
+            return None;
+        }
+        let (min_isr, _) = self.effective_config.election_defaults(image).for_topic(image, topic);
+        PartitionChange { short: Some(broker), ..PartitionChange::new(image, partition, min_isr) }.record(key.0, key.1)
+    }
+
+    /// Returns true if an unclean election may have given up the records of `log`.
+    fn is_loss_accepted(&mut self, image: &Image, key: Key, log: &LogSummary) -> bool {
+        let Some((topic, partition)) = find(image, key) else { return false };
+        let (_, allows_unclean) = self.effective_config.election_defaults(image).for_topic(image, topic);
+        let has_missed_one = self.reports.unclean_elections.get(&key).copied() > log.last_epoch();
+        allows_unclean || partition.recovering || has_missed_one
+    }
+
+    /// Returns the followers whose objections have led to the election of the current leader.
+    fn earlier_objectors(&self, key: Key, partition: &Partition) -> Vec<NodeId> {
+        match self.reports.depositions.get(&key) {
+            Some(last) if next(last.leaderless_epoch) == partition.leader_epoch => last.objectors.clone(),
+            _ => Vec::new(),
+        }
+    }
+
+    /// Leaves no replica in sync or eligible: they all have that from the deposed leader.
+    fn depose(&mut self, key: Key, partition: &Partition, objector: NodeId) -> PartitionChangeRecord {
+        let mut objectors = self.earlier_objectors(key, partition);
+        debug_assert!(!objectors.contains(&objector), "a follower should get one comparison in a row");
+        objectors.push(objector);
+        let leaderless_epoch = next(partition.leader_epoch);
+        self.reports.depositions.insert(key, Deposition { leader: partition.leader, leaderless_epoch, objectors });
+        let record = PartitionChangeRecord {
+            topic_id: key.0,
+            partition_id: key.1,
+            leader: NodeId::NONE,
+            isr: Some(Vec::new()),
+            // An older metadata version lacks the field.
+            eligible_leader_replicas: if partition.elr.is_empty() { None } else { Some(Vec::new()) },
+            ..Default::default()
+        };
+        invariants::assert_change(partition, &record);
+        record
+    }
+}
+
+fn next(epoch: LeaderEpoch) -> LeaderEpoch {
+    LeaderEpoch(epoch.0.saturating_add(1))
+}

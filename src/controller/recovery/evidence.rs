@@ -1,0 +1,124 @@
+//! What the reported logs of a partition prove about the committed records.
+//!
+//! Each committed record has been on the last leader, and on at least `min.insync.replicas` replicas. So it is in a
+//! reported log if the last leader still has what it had, or if fewer than that many replicas may have lost it.
+//!
+//! | a replica is | if | and then has |
+//! |---|---|---|
+//! | intact | its broker shows that its machine and its directory are unchanged | all that it had |
+//! | a witness | its log is neither blank nor short | all that it had synced |
+//! | short | it knows that it had more | less; but once all have reported, no wait brings more |
+//! | blank | it has no trace of a record | nothing, and may be on a new disk |
+
+use metadata::Partition;
+use model::{LogSummary, NodeId, Offset, Origin};
+
+pub(super) struct Evidence<'a> {
+    pub(super) partition: &'a Partition,
+    pub(super) min_isr: usize,
+    /// The logs of the replicas that run.
+    pub(super) logs: Vec<(NodeId, &'a LogSummary)>,
+    /// The metadata forgets a last leader that returns with a new disk.
+    pub(super) last_leader: Option<NodeId>,
+    /// A leader that a follower has found to lack committed records. It is short without knowing it.
+    pub(super) deposed: Option<NodeId>,
+}
+
+impl Evidence<'_> {
+    pub(super) fn log_of(&self, replica: NodeId) -> Option<&LogSummary> {
+        self.logs.iter().find(|(id, _)| *id == replica).map(|(_, log)| *log)
+    }
+
+    pub(super) fn has_heard_all(&self) -> bool {
+        debug_assert!(self.logs.iter().all(|(id, _)| self.partition.replicas.contains(id)), "only replicas count");
+        self.logs.len() == self.partition.replicas.len()
+    }
+
+    pub(super) fn are_all_blank(&self) -> bool {
+        self.logs.iter().all(|(_, log)| log.is_blank())
+    }
+
+    /// Returns true if the replicas that are not intact are too few to have committed a record among themselves.
+    pub(super) fn has_enough_intact(&self) -> bool {
+        let intact = self.logs.iter().filter(|(id, log)| self.is_intact(*id, log)).count();
+        self.partition.replicas.len() - intact < self.min_isr
+    }
+
+    /// Returns true if each committed record that has reached a disk is in some reported log.
+    pub(super) fn has_enough_witnesses(&self) -> bool {
+        let is_nothing_left = self.has_heard_all() && self.logs.iter().all(|(_, log)| log.end == Offset(0));
+        if is_nothing_left || self.is_last_leader_a_witness() {
+            return true;
+        }
+        let mut unaccounted = self.partition.replicas.len();
+        for (id, log) in &self.logs {
+            // A replica that a move is adding is blank without having lost a disk.
+            let is_new = self.has_heard_all() && self.partition.adding_replicas.contains(id);
+            if is_new || self.is_witness(*id, log) {
+                unaccounted -= 1;
+            }
+        }
+        unaccounted < self.min_isr
+    }
+
+    /// Returns true if `best` has the last leader's whole log. What other logs have beyond that is not committed.
+    pub(super) fn covers_last_leader(&self, best: &LogSummary) -> bool {
+        let Some(last) = self.last_leader.and_then(|id| self.log_of(id)) else { return false };
+        !last.is_blank() && !last.is_short() && !self.lacks_known_commit(last) && best.covers(last)
+    }
+
+    /// Returns true if a replica has lost records that `best` lacks too, and one that is down may have them.
+    pub(super) fn may_find_lost_end(&self, best: &LogSummary) -> bool {
+        !self.has_heard_all() && self.logs.iter().any(|(_, log)| log.lost_end > Some(best.end))
+    }
+
+    /// Returns the start that `best` needs, so that it serves no record that another replica has deleted.
+    pub(super) fn required_start(&self, best: &LogSummary) -> Option<Offset> {
+        // A broker that reports no origin does not take a start either.
+        best.origin?;
+        let mut start = best.start;
+        for (_, log) in &self.logs {
+            if log.origin == Some(Origin::Trimmed) && !log.is_short() {
+                // Beyond a fork, `best` has other records than those that were deleted.
+                start = start.max(log.start.min(best.keeps_of(log)));
+            }
+        }
+        (start > best.start).then_some(start)
+    }
+
+    fn has_lost_records(&self, id: NodeId, log: &LogSummary) -> bool {
+        log.is_short() || self.deposed == Some(id)
+    }
+
+    fn is_intact(&self, id: NodeId, log: &LogSummary) -> bool {
+        // Under a lower minimum, fewer replicas could commit without this one.
+        log.intact_min_isr >= Some(self.min_isr) && !self.has_lost_records(id, log)
+    }
+
+    fn is_witness(&self, id: NodeId, log: &LogSummary) -> bool {
+        if self.has_lost_records(id, log) {
+            return self.has_heard_all();
+        }
+        !log.is_blank() || self.is_intact(id, log)
+    }
+
+    fn is_last_leader_a_witness(&self) -> bool {
+        let Some(id) = self.last_leader else { return false };
+        let Some(log) = self.log_of(id) else { return false };
+        if self.is_witness(id, log) {
+            return self.has_heard_all() || !self.lacks_known_commit(log);
+        }
+        // A log that was removed before its first checkpoint is blank too. So a second blank log must confirm that
+        // the partition has had no records, and no other may speak against that.
+        let blank = self.logs.iter().filter(|(_, other)| other.is_blank()).count();
+        let is_any_short = self.logs.iter().any(|(_, other)| other.is_short());
+        if blank < 2 || is_any_short || self.lacks_known_commit(log) {
+            return false;
+        }
+        self.has_heard_all() || self.are_all_blank()
+    }
+
+    fn lacks_known_commit(&self, log: &LogSummary) -> bool {
+        self.logs.iter().any(|(_, other)| other.committed_end() > log.end)
+    }
+}
