@@ -24,14 +24,14 @@ use host::troubles::Trouble;
 use metadata::MetadataVersion;
 use model::{ErrorCode, Offset};
 use quorum::LastingWait;
-use replicas::{Healing, MetadataCache};
+use replicas::{DoubtedReplicas, Healing, MetadataCache};
 use storage::manager::LogManager;
 use tokio::sync::{Notify, watch};
 use tracing::{info, warn};
 use wire::broker_heartbeat::BrokerHeartbeatRequest;
-use wire::own_fields::{self, AwaitsPeers, BrokerState};
+use wire::own_fields::{self, AwaitsPeers, BrokerState, Doubts, Rulings};
 
-pub use registration::{BrokerRegistration, register};
+pub use registration::{BrokerRegistration, register, register_as_unclean};
 pub use restarted_peers::RestartedPeers;
 
 /// The shorter heartbeat interval. It applies after a failed heartbeat, and while the broker is waiting to be unfenced
@@ -63,6 +63,8 @@ pub struct HeartbeatResponse {
     pub fenced: bool,
     /// The broker leads no partition any more and may exit.
     pub should_shut_down: bool,
+    /// The controller takes short replicas out of the ISR. Apache Kafka and earlier releases do not.
+    pub hears_doubts: bool,
 }
 
 impl Default for BrokerLifecycle {
@@ -102,6 +104,12 @@ impl BrokerLifecycle {
         let mut timed_out = self.report_timed_out.subscribe();
         let _ = timed_out.wait_for(|timed_out| *timed_out).await;
         "a failed log directory could not be reported to the controller within log.dir.failure.timeout.ms".to_owned()
+    }
+
+    /// Waits for the first response, and returns [`HeartbeatResponse::hears_doubts`].
+    pub async fn hears_doubts(&self) -> bool {
+        let mut response = self.response.subscribe();
+        response.wait_for(Option::is_some).await.is_ok_and(|response| response.is_some_and(|it| it.hears_doubts))
     }
 
     /// Requests to be unfenced, and returns when the controller agrees. Call it when all logs are loaded.
@@ -145,6 +153,7 @@ impl BrokerLifecycle {
         controller: &impl ControllerChannel<BrokerHeartbeatRequest>,
         interval: Duration,
         report: impl FnOnce() -> BrokerHeartbeatRequest + Send,
+        obey: impl FnOnce(&Doubts, Rulings) + Send,
     ) -> anyhow::Result<Duration> {
         let ready = self.ready.load(Ordering::Acquire);
         let report = report();
@@ -155,6 +164,7 @@ impl BrokerLifecycle {
             cordoned_log_dirs: report.cordoned_log_dirs.filter(|_| ready),
             ..report
         };
+        let doubts = own_fields::get_tag::<Doubts>(&request.unknown_tags);
         let response = controller.call(request).await?;
         match ErrorCode::from_code(response.error_code).unwrap_or(ErrorCode::UnknownServerError) {
             ErrorCode::None => {}
@@ -163,7 +173,13 @@ impl BrokerLifecycle {
         if !response.is_fenced && own_fields::get_tag::<AwaitsPeers>(&response.unknown_tags).is_none() {
             self.is_reached.store(true, Ordering::Release);
         }
-        let response = HeartbeatResponse { fenced: response.is_fenced, should_shut_down: response.should_shut_down };
+        let rulings = own_fields::get_tag::<Rulings>(&response.unknown_tags);
+        let hears_doubts = rulings.is_some();
+        if let Some(doubts) = doubts {
+            obey(&doubts, rulings.unwrap_or_default());
+        }
+        let response =
+            HeartbeatResponse { fenced: response.is_fenced, should_shut_down: response.should_shut_down, hears_doubts };
         let _ = self.response.send_replace(Some(response));
         let awaits_shutdown = self.stopping.load(Ordering::Acquire) && !response.should_shut_down;
         let awaits_unfencing = self.ready.load(Ordering::Acquire) && response.fenced;
@@ -176,12 +192,14 @@ impl BrokerLifecycle {
 }
 
 /// Sends heartbeats to the active controller.
+#[derive(Clone)]
 pub struct HeartbeatSender {
     pub lifecycle: Arc<BrokerLifecycle>,
     pub metadata: Arc<MetadataCache>,
     pub controllers: Arc<Controllers>,
     pub logs: Arc<LogManager>,
     pub healing: Arc<Healing>,
+    pub doubts: Arc<DoubtedReplicas>,
     pub peers: Arc<RestartedPeers>,
 }
 
@@ -199,6 +217,12 @@ impl HeartbeatSender {
         })
     }
 
+    /// Returns true if a short replica is eligible, and only an unclean registration can end that.
+    pub async fn must_register_as_unclean(&self) -> bool {
+        let is_eligible = self.metadata.published().image.has_elr() && !self.doubts.trusted_but_short().is_empty();
+        is_eligible && !self.lifecycle.hears_doubts().await
+    }
+
     async fn run(&self, mut reported_offline: usize) {
         let (mut failures, mut failing) = (LastingWait::default(), None);
         let mut unreported_since: Option<Instant> = None;
@@ -206,7 +230,8 @@ impl HeartbeatSender {
             let (offline, sent_at) = (self.logs.offline_dirs().len(), host::clock::monotonic());
             let interval =
                 Duration::from_millis(self.metadata.config().kraft.broker_heartbeat_interval_ms.max(1) as u64);
-            let heartbeat = self.lifecycle.heartbeat(&*self.controllers, interval, || self.report());
+            let obey = |sent: &Doubts, rulings| self.doubts.obey(sent, rulings);
+            let heartbeat = self.lifecycle.heartbeat(&*self.controllers, interval, || self.report(), obey);
             let result = host::task::timeout(interval.max(Duration::from_secs(1)), heartbeat).await;
             let result = result.unwrap_or_else(|_| Err(anyhow::anyhow!("the controller did not respond in time")));
             let delay = match result {
@@ -257,6 +282,9 @@ impl HeartbeatSender {
         };
         let mut unknown_tags = Default::default();
         own_fields::insert_tag(&mut unknown_tags, &state);
+        if let Some(doubts) = self.doubts.report() {
+            own_fields::insert_tag(&mut unknown_tags, &doubts);
+        }
         own_fields::insert_tag(&mut unknown_tags, &self.peers.unreached(&published.image));
         BrokerHeartbeatRequest {
             broker_id: self.metadata.id(),

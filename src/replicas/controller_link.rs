@@ -26,5 +26,5 @@ pub trait ControllerLink: Send + Sync {
     fn pause(&self) -> BoxFuture<'_, ()>;
 
     /// Sends the next heartbeat at once, because a log directory may have failed.
-    fn report_log_dirs(&self);
+    fn send_heartbeat(&self);
 }

@@ -10,6 +10,7 @@ mod mirrored_tails;
 pub mod request;
 mod space;
 mod tier;
+mod truncation;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -27,6 +28,7 @@ use storage::manager::LogManager;
 use tokio::sync::Notify;
 
 use crate::assignments::Assignments;
+use crate::doubts::DoubtedReplicas;
 use crate::metadata_cache::MetadataCache;
 use crate::metrics::ReplicaMetrics;
 use crate::other_replicas::OtherReplicas;
@@ -54,6 +56,7 @@ pub struct LocalReplicas {
     pub metrics: Arc<ReplicaMetrics>,
     pub remote_reads: Arc<RemoteReads>,
     pub others: Arc<OtherReplicas>,
+    pub doubts: Arc<DoubtedReplicas>,
     /// The builder of connections to leaders.
     pub channel: ChannelBuilder,
 }
@@ -261,6 +264,7 @@ impl LeaderFetcher {
         match result {
             Ok(()) => {
                 self.report_truncation(partition, target, high_watermark);
+                local.doubts.check(partition, epoch);
                 let (end, last_epoch) = (log.end_offset(), log.latest_epoch());
                 self.update(partition, epoch, |follower| follower.truncated(end, last_epoch));
             }

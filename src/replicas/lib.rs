@@ -9,6 +9,7 @@ mod assignments;
 mod brokers;
 mod cleaner;
 mod controller_link;
+mod doubts;
 mod fetchers;
 mod handovers;
 mod healing;
@@ -38,6 +39,7 @@ mod unfit;
 
 pub use cleaner::Cleaner;
 pub use controller_link::ControllerLink;
+pub use doubts::DoubtedReplicas;
 pub use handovers::Handovers;
 pub use healing::Healing;
 pub use manager::{ReplicaManager, append, delayed_produce, delete_records, fetch, offsets};

@@ -22,6 +22,7 @@ use crate::alter_log_dirs::AlterLogDirsManager;
 use crate::assignments::Assignments;
 use crate::brokers::Brokers;
 use crate::controller_link::ControllerLink;
+use crate::doubts::DoubtedReplicas;
 use crate::fetchers::{Fetchers, LocalReplicas};
 use crate::healing::Healing;
 use crate::isr::IsrManager;
@@ -59,6 +60,8 @@ pub struct ReplicaManager {
     pub reads: Reads,
     /// The search for damage, and its repair.
     pub healing: Arc<Healing>,
+    /// The replicas that lack committed records.
+    pub doubts: Arc<DoubtedReplicas>,
     /// The replication throttles.
     pub throttles: Arc<Throttles>,
     /// The counters.
@@ -92,6 +95,8 @@ impl ReplicaManager {
             remote.clone(),
             metrics.clone(),
         );
+        let doubts =
+            Arc::new(DoubtedReplicas::new(metadata.clone(), logs.clone(), partitions.clone(), controller.clone()));
         let fetchers = Fetchers::new(LocalReplicas {
             metadata: metadata.clone(),
             logs: logs.clone(),
@@ -101,6 +106,7 @@ impl ReplicaManager {
             metrics: metrics.clone(),
             remote_reads: remote_reads.clone(),
             others: others.clone(),
+            doubts: doubts.clone(),
             channel,
         });
         let isr = Arc::new(IsrManager::new(metadata.clone(), partitions.clone(), controller.clone(), metrics.clone()));
@@ -117,6 +123,7 @@ impl ReplicaManager {
             given_up_unopened: Mutex::default(),
             reads: Reads { partitions: partitions.clone(), remote: remote_reads, throttles: throttles.clone() },
             healing: Arc::new(healing),
+            doubts,
             metadata,
             logs,
             partitions,

@@ -1,5 +1,6 @@
 //! A partition with a replica on this broker, as its leader or as a follower (Kafka's `Partition`).
 
+mod extent;
 mod following;
 mod future_replica;
 mod health;

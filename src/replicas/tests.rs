@@ -114,5 +114,5 @@ impl ControllerLink for TestController {
         Box::pin(async {})
     }
 
-    fn report_log_dirs(&self) {}
+    fn send_heartbeat(&self) {}
 }

@@ -81,6 +81,7 @@ pub use damage::{
     Check, CheckStep, CheckedBatch, Filling, Hole, Mended, Mending, MendingStep, Salvaged, Search, SetAside, Source,
 };
 pub use error::{AppendError, OpenError, ReadError, StorageError};
+pub(crate) use files::mend_topic_id;
 pub use files::read_topic_id;
 pub use open::OpenOptions;
 pub use open_files::are_files_scarce;

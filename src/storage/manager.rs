@@ -10,8 +10,10 @@ mod create;
 mod describe;
 mod future_logs;
 mod housekeeping;
+mod intact;
 mod lifecycle;
 mod load;
+mod losses;
 pub(crate) mod names;
 mod open;
 mod space;
@@ -116,6 +118,8 @@ pub struct LogManager {
     unopened: Mutex<BTreeMap<TopicPartition, Unopened>>,
     /// See [`LogManager::set_in_sync_elsewhere`].
     in_sync_elsewhere: Mutex<std::collections::BTreeSet<TopicPartition>>,
+    losses: Mutex<losses::Losses>,
+    intact: Mutex<intact::IntactLogs>,
     starts_version: AtomicU64,
     waiting_compactions: Mutex<BTreeMap<TopicPartition, cleaner::Waiting>>,
 }

@@ -19,6 +19,7 @@ use wire::own_fields::{self, BrokerState};
 use super::checks;
 
 /// The registration of this incarnation of the broker.
+#[derive(Clone)]
 pub struct BrokerRegistration {
     /// Endpoints of the broker's advertised listeners.
     pub endpoints: Vec<BrokerEndpoint>,
@@ -77,6 +78,33 @@ pub async fn register(
     logs: &Arc<LogManager>,
     registration: BrokerRegistration,
 ) -> anyhow::Result<()> {
+    metadata.publish(register_incarnation(metadata, controllers, logs, registration).await?);
+    Ok(())
+}
+
+/// Registers again, as after a crash, which makes all of this broker's replicas ineligible. The heartbeats must have
+/// stopped, so that the first session can expire. The metadata publisher applies the result.
+///
+/// # Errors
+/// As [`register`].
+pub async fn register_as_unclean(
+    metadata: &MetadataCache,
+    controllers: &Controllers,
+    logs: &Arc<LogManager>,
+    first: BrokerRegistration,
+) -> anyhow::Result<()> {
+    warn!("an eligible replica has lost records since the clean shutdown; registering again, as after a crash");
+    let registration = BrokerRegistration { previous_epoch: BrokerEpoch(-1), ..first };
+    register_incarnation(metadata, controllers, logs, registration).await.map(drop)
+}
+
+/// Returns metadata that includes the new registration.
+async fn register_incarnation(
+    metadata: &MetadataCache,
+    controllers: &Controllers,
+    logs: &Arc<LogManager>,
+    registration: BrokerRegistration,
+) -> anyhow::Result<Published> {
     let request = registration_request(metadata, metadata.cluster_id(), registration);
     let timeout_ms = metadata.config().kraft.initial_broker_registration_timeout_ms.max(1);
     let deadline = host::clock::monotonic().plus_ms(timeout_ms.unsigned_abs().into());
@@ -102,9 +130,8 @@ pub async fn register(
         .await
         .context("timed out waiting for this broker's registration in the metadata log")?;
     let image = Image::clone(&applied.image);
-    metadata.publish(Published { image, offset: applied.end.0 - 1 });
     info!(epoch = epoch.0, "registered with the controller");
-    Ok(())
+    Ok(Published { image, offset: applied.end.0 - 1 })
 }
 
 /// Makes one attempt to register. The inner error is the reason to try again.

@@ -95,7 +95,7 @@ impl RunningBroker {
         publisher.apply_dynamic(&metadata.published().image);
         let (log_dirs, previous_epoch) = (logs.online_ids(), logs.previous_broker_epoch());
         let registration = BrokerRegistration { endpoints, log_dirs, previous_epoch };
-        lifecycle::register(&metadata, &controllers, &logs, registration).await?;
+        lifecycle::register(&metadata, &controllers, &logs, registration.clone()).await?;
         // Load the quotas that were set while this broker was not running. The publisher applies only later changes.
         node.quotas.update(&metadata.published().image);
         let peers = RestartedPeers::new(metadata.clone(), lifecycle.clone(), images.clone(), connector.pool("reach"));
@@ -105,12 +105,18 @@ impl RunningBroker {
             controllers,
             logs,
             healing: replicas.healing.clone(),
+            doubts: replicas.doubts.clone(),
             peers: peers.clone(),
         };
-        let heartbeats = sender.start(tasks);
+        let mut heartbeats = sender.clone().start(tasks);
         let (loader, newest) = (publisher.clone(), images.clone());
         host::task::blocking(move || loader.load(&newest)).await??;
         let publishing = publisher.start(tasks, images);
+        if sender.must_register_as_unclean().await {
+            heartbeats.stop().await;
+            lifecycle::register_as_unclean(&metadata, &sender.controllers, &sender.logs, registration).await?;
+            heartbeats = sender.start(tasks);
+        }
         let housekeeping = Housekeeping {
             replicas: replicas.clone(),
             groups: node.groups.clone(),
@@ -209,7 +215,7 @@ impl ControllerLink for Link {
         Box::pin(self.controllers.pause())
     }
 
-    fn report_log_dirs(&self) {
+    fn send_heartbeat(&self) {
         self.lifecycle.wake();
     }
 }

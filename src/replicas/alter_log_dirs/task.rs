@@ -222,7 +222,7 @@ impl AlterLogDirsTask {
             Some(Err(ReplaceLogError::Replace(error))) => {
                 error!(partition = %self.partition.id, %error, "failed to move the replica to another log directory");
                 if let ReplaceError::Storage(_) = error {
-                    moves.controller.report_log_dirs();
+                    moves.controller.send_heartbeat();
                 }
                 moves.cancel(&self.partition);
                 NextStep::Stop
@@ -259,7 +259,7 @@ impl AlterLogDirsTask {
         }
         if !*self.stop.borrow() && self.is_current(moves) {
             error!(partition = %partition.id, %error, "failed to move the replica to another log directory");
-            moves.controller.report_log_dirs();
+            moves.controller.send_heartbeat();
             moves.cancel(partition);
         }
         NextStep::Stop

@@ -13,7 +13,7 @@ use host::troubles::Trouble;
 use kafka_protocol::messages::fetch_response::PartitionData;
 use kafka_protocol::messages::{FetchRequest, FetchResponse, ListOffsetsRequest};
 use model::{ErrorCode, LeaderEpoch, Offset, Timestamp};
-use replication::follower::{Follower, FollowerStep, PartitionResponse, SessionStatus, TopicIdPartition};
+use replication::follower::{Follower, FollowerStep, PartitionResponse, SessionStatus, TopicIdPartition, Truncation};
 
 use super::tier::Restarts;
 use super::{Cut, LeaderFetcher, LocalReplicas, mirrored_tails, request, space};
@@ -260,9 +260,13 @@ impl LeaderFetcher {
                     high_watermark: Offset(data.high_watermark),
                     log_start: Offset(data.log_start_offset),
                 };
+                let lost_end = log.lost_end();
                 match (partition.append_as_follower(epoch, &fetched, host::clock::now()), room) {
                     (Ok(()), Err(refusal)) => self.wait_for_room(local, &partition, epoch, &refusal),
                     (Ok(()), Ok(())) => {
+                        if let Some(lost_end) = lost_end {
+                            local.doubts.check_refill(&partition, lost_end);
+                        }
                         local.metrics.topics.replication_bytes_in.add(fetched.bytes.len() as u64);
                         throttle_of(local, &partition).inspect(|rate| rate.record(fetched.bytes.len()));
                         let log = partition.log();
@@ -275,8 +279,11 @@ impl LeaderFetcher {
             }
             FollowerStep::ListOffsets => Some((epoch, OutOfRange::Unknown)),
             FollowerStep::StartAt(offset) => Some((epoch, OutOfRange::Below(offset, *fetching))),
-            FollowerStep::Truncate(offset) => {
-                self.truncate(local, &partition, epoch, Cut::At(offset));
+            FollowerStep::Truncate(to) => {
+                let leader_end = if let PartitionResponse::Diverging { end, .. } = response { end } else { to };
+                let leader_high_watermark = Offset(data.high_watermark);
+                let order = Truncation { to, leader_epoch: epoch, leader_end, leader_high_watermark };
+                self.truncate_or_object(local, &partition, order);
                 None
             }
             FollowerStep::Wait | FollowerStep::Stop => None,
@@ -334,7 +341,11 @@ impl LeaderFetcher {
         let decide =
             |it: &mut Follower| end.map_or(FollowerStep::StartAt(start), |end| it.on_leader_offsets(start, end, &*log));
         match self.update(&partition, epoch, decide) {
-            Some(FollowerStep::Truncate(offset)) => self.truncate(local, &partition, epoch, Cut::At(offset)),
+            Some(FollowerStep::Truncate(to)) => {
+                let leader_end = end.unwrap_or(to);
+                let order = Truncation { to, leader_epoch: epoch, leader_end, leader_high_watermark: Offset::NONE };
+                self.truncate_or_object(local, &partition, order);
+            }
             Some(FollowerStep::StartAt(_)) => self.truncate(local, &partition, epoch, Cut::Fully(producers)),
             _ => {}
         }

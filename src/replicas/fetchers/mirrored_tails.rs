@@ -122,6 +122,7 @@ impl Comparison<'_> {
         if let Some(Replacement { from, bytes }) = replacement {
             let high_watermark = partition.log().high_watermark();
             partition.replace_tail(epoch, from, &bytes, host::clock::now())?;
+            self.local.doubts.check(partition, epoch);
             if bytes.is_empty() {
                 leader.report_truncation(partition, from, high_watermark);
             } else {

@@ -5,15 +5,11 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use model::{NodeId, Offset};
 use storage::log::Search;
-use wire::own_fields::{
-    EpochStart, LogExtent, MissingOffsets, PartitionId, ReplicaQuery, ReplicaReport, ReplicaReports,
-};
+use wire::own_fields::{LogExtent, MissingOffsets, PartitionId, ReplicaQuery, ReplicaReport, ReplicaReports};
 
 use super::Healing;
 use crate::partition::Partition;
 
-/// The number of leader epochs in a report.
-const MAX_EPOCHS: usize = 16;
 /// The number of holes in a report.
 const MAX_HOLES: usize = 1_000;
 
@@ -48,28 +44,17 @@ impl Healing {
             let registered = published.image.topic_by_id(topic)?.partitions.get(&index)?;
             let partition = self.partitions.replica(topic, index).ok()?;
             let is_still = !partition.is_suspended() && partition.leader_epoch() == registered.leader_epoch;
-            (registered.leader == NodeId::NONE && is_still).then(|| extent(&partition))
+            if registered.leader != NodeId::NONE || !is_still {
+                return None;
+            }
+            let mut extent = partition.extent();
+            // A kill can fall between the truncation of a mirrored tail and the append that replaces it.
+            if !partition.has_mirrored_tail() {
+                extent.intact_min_isr = self.logs.intact_min_isr(&partition.id).unwrap_or(0).try_into().unwrap_or(0);
+            }
+            Some(extent)
         });
         extents.collect()
-    }
-}
-
-fn extent(partition: &Partition) -> LogExtent {
-    let (log, leader_epoch) = (partition.log(), partition.leader_epoch());
-    let (end, known) = (log.end_offset(), log.leader_epochs());
-    // An epoch that no leader has had yet is a damaged one.
-    let real = known.entries().filter(|(epoch, start)| *start < end && *epoch <= leader_epoch);
-    let mut epochs = Vec::from_iter(real.map(|(epoch, start)| EpochStart { epoch, start, ..Default::default() }));
-    LogExtent {
-        id: PartitionId::new(partition.topic_id, partition.id.partition),
-        leader_epoch,
-        start: log.start_offset(),
-        high_watermark: log.high_watermark(),
-        end,
-        epochs: epochs.split_off(epochs.len().saturating_sub(MAX_EPOCHS)),
-        was_cut: log.lost_end().is_some(),
-        was_emptied: log.lost_end().is_some() && log.end_offset() == Offset(0),
-        ..Default::default()
     }
 }
 
@@ -84,7 +69,7 @@ fn report(partition: &Partition) -> ReplicaReport {
     let health = partition.health.lock();
     ReplicaReport {
         name: partition.id.topic.to_string(),
-        log: extent(partition),
+        log: partition.extent(),
         local_start: log.local_start_offset(),
         compacted_upto: log.cleaner_checkpoint().unwrap_or(Offset::NONE),
         is_compacted: log.config().compact,

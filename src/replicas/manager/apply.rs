@@ -44,6 +44,7 @@ impl ReplicaManager {
             }
         }
         self.logs.set_in_sync_elsewhere(in_sync_elsewhere);
+        self.logs.set_topic_ids(image.topics().map(|topic| (topic.name.clone(), topic.id)).collect());
         self.logs.load(config_of, is_stray, assigned_dir, host::clock::now())?;
         self.brokers.update(image);
         let all = image.topics().map(|topic| (topic.id, topic.partitions.keys().copied().collect()));
@@ -101,7 +102,7 @@ impl ReplicaManager {
         let config = self.metadata.config();
         for topic in topics {
             let settings = TopicSettings::of(&config, image, &topic.name);
-            for index in topic.partitions.keys() {
+            for (index, registered) in topic.partitions.iter() {
                 let Some(partition) = self.partitions.get(topic.id, *index) else { continue };
                 partition.log().set_config(settings.log.clone());
                 if let Some(future) = partition.future() {
@@ -110,6 +111,7 @@ impl ReplicaManager {
                 partition.rules.store(Arc::new(settings.rules.clone()));
                 partition.set_isr_config(settings.min_insync_replicas, config.replication.lag_time_max_ms);
                 partition.set_throttled(settings.throttled.of(*index));
+                self.note_if_in_sync(&partition, registered);
             }
         }
     }

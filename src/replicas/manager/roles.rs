@@ -112,6 +112,7 @@ impl ReplicaManager {
         partition.set_isr_config(settings.min_insync_replicas, self.lag_max_ms());
         partition.set_throttled(settings.throttled.of(it.index));
         let partition = self.partitions.insert(partition);
+        self.doubts.check(&partition, it.registered.leader_epoch);
         let follower = self.apply_role(&partition, it.registered);
         self.assignments.report_if_changed(&partition, it.registered);
         self.moves.resume(&partition);
@@ -193,6 +194,7 @@ impl ReplicaManager {
             self.partitions.postpone(partition.topic_id, partition.id.partition);
             return None;
         }
+        self.note_if_in_sync(partition, registered);
         partition.was_last_leader.store(leader == me || registered.last_known_elr == [me], Relaxed);
         if !registered.isr.contains(&me) && leader != NodeId::NONE && partition.awaits_repair() {
             // Its next fetch could put it into the ISR.
@@ -203,6 +205,14 @@ impl ReplicaManager {
         // A replica that has handed over must not fetch: it would rejoin the ISR, and hold up the next write.
         let has_handed_over = matches!(partition.standing(), Standing::Leaving | Standing::Away);
         (leader != me && !has_handed_over).then(|| FollowerPartition { partition: partition.clone(), leader, epoch })
+    }
+
+    /// Lets an in-sync replica count as intact in an election. Without a leader, the ISR may list a crashed one.
+    pub(super) fn note_if_in_sync(&self, partition: &Partition, registered: &PartitionRegistration) {
+        let is_in_sync = registered.leader != NodeId::NONE && registered.isr.contains(&self.metadata.id());
+        if is_in_sync && partition.log().lost_end().is_none() {
+            self.logs.note_in_sync(&partition.id, partition.min_insync_replicas().min(registered.replicas.len()));
+        }
     }
 
     /// Applies what healing needs to know of a partition's other replicas.
@@ -219,6 +229,15 @@ impl ReplicaManager {
             [] => healing.add_internal_replicas && InternalTopic::named(&partition.id.topic).is_some(),
             ref removed => healing.broker_replace_after_ms > 0 && removed.iter().all(|id| !self.brokers.is_alive(*id)),
         };
+        // A log that has just been opened has no leader epoch, and has joined nothing.
+        let was_catching_up = partition.membership() != Membership::InSync && partition.leader_epoch().0 >= 0;
+        if was_catching_up
+            && registered.isr.contains(&self.metadata.id())
+            && let Some(lost_end) = log.lost_end()
+        {
+            // It has all that its leader has committed, so the rest will not come back.
+            log.give_up(log.end_offset()..lost_end, host::clock::now());
+        }
         let is_added = registered.adding_replicas.contains(&self.metadata.id());
         partition.set_membership(if registered.isr.contains(&self.metadata.id()) {
             Membership::InSync

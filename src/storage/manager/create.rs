@@ -240,8 +240,11 @@ impl LogManager {
                 return (job, Err(OpenError::Io(std::io::ErrorKind::NotFound.into()).into()));
             }
             let path = job.dir.path().join(job.spec.at.to_string());
-            let options =
-                OpenOptions { topic_id: Some(job.spec.topic_id), ..OpenOptions::new(path, job.spec.config.clone()) };
+            let mut options = OpenOptions::new(path, job.spec.config.clone());
+            options.topic_id = Some(job.spec.topic_id);
+            if let Some(had) = self.losses.lock().vanished.get(&(job.spec.topic_id, job.spec.at.partition)) {
+                options.high_watermark = *had;
+            }
             let made = self.create_log(&job.dir, &job.spec.at, options, sibling.as_deref());
             (job, made)
         };
@@ -251,6 +254,7 @@ impl LogManager {
         for (Job { result, spec, dir }, made) in made {
             match made {
                 Ok(log) => {
+                    self.losses.lock().vanished.remove(&(spec.topic_id, spec.at.partition));
                     logs.insert(spec.at, Hosted { log: log.clone(), dir });
                     log.disk().note_change();
                     set(results, result, Ok(log));

@@ -64,6 +64,7 @@ impl LogManager {
         if has_chores {
             self.take_offline_if_failed(dir);
         }
+        self.store_intact(dir);
         if !dir.is_online() {
             return;
         }

@@ -20,6 +20,7 @@ impl LogManager {
     fn delete_locked(&self, partition: &TopicPartition) -> Result<bool, CreateError> {
         // Forget the partition's preferred log directory, so that it does not apply to a later topic of the same name.
         self.preferred_dirs.lock().remove(partition);
+        self.note_not_intact(partition);
         self.discard_future_log_locked(partition);
         let Some(hosted) = self.logs.read().get(partition).cloned() else { return Ok(self.delete_unopened(partition)) };
         let Hosted { log, dir } = &hosted;
@@ -83,6 +84,7 @@ impl LogManager {
             if !marked_clean {
                 tracing::warn!(dir = %dir.path().display(), "unclean shutdown: the next startup will recover logs");
             }
+            self.store_intact(dir);
             directory.lock.lock().take();
         }
     }

@@ -14,7 +14,7 @@ use super::space::AwaitedRecovery;
 use super::{Deleted, Directory, Hosted, LogManager, Unopened};
 use crate::checkpoints::{self, Offsets};
 use crate::dirs;
-use crate::log::{self, Log, LogConfig, OpenError, OpenOptions};
+use crate::log::{Log, LogConfig, OpenError, OpenOptions};
 
 /// The result of [`LogManager::load`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -91,6 +91,7 @@ impl LogManager {
         for directory in self.dirs.iter().filter(|directory| directory.clean.is_some() && directory.dir.is_online()) {
             let _ = directory.dir.watch(dirs::remove_clean_shutdown(directory.dir.path()));
         }
+        let intact = self.take_intact_files();
         let online: Vec<&Directory> = self.dirs.iter().filter(|directory| directory.dir.is_online()).collect();
         let checkpoints: Vec<CheckpointOffsets> =
             online.iter().map(|directory| CheckpointOffsets::read(directory)).collect();
@@ -98,6 +99,8 @@ impl LogManager {
         for (directory, checkpoints) in online.iter().zip(&checkpoints) {
             jobs.extend(self.scan_dir(directory, checkpoints, now));
         }
+        let mut missing = missing_logs(&checkpoints, &jobs);
+        missing.retain(|(at, _)| !is_stray(at, None));
         let recovered = jobs.iter().filter(|job| job.directory.clean.is_none()).count();
         let threads = self.config.recovery_threads_per_dir.saturating_mul(at_least_one(online.len()));
         let in_sync_elsewhere = std::mem::take(&mut *self.in_sync_elsewhere.lock());
@@ -106,7 +109,7 @@ impl LogManager {
             if !job.directory.dir.is_online() {
                 return Ok(None);
             }
-            let id = match log::read_topic_id(&job.path) {
+            let id = match self.read_topic_id(&job.at, &job.path) {
                 Err(OpenError::Io(error)) => return Self::fail_dir(&job, &error),
                 id => id,
             };
@@ -160,6 +163,8 @@ impl LogManager {
         }
         *self.logs.write() = logs;
         *self.future_logs.write() = future_logs;
+        self.note_vanished(missing);
+        self.adopt_intact(&intact);
         self.dirs().for_each(|dir| dir.disk().note_change());
         self.take_failed_dirs_offline();
         let loaded = LoadSummary { logs: count, recovered, strays, future_logs: moving, took_ms: started.elapsed_ms() };
@@ -314,6 +319,20 @@ impl CheckpointOffsets {
             cleaned: read(checkpoints::CLEANED),
         }
     }
+}
+
+/// Returns the logs that have no directory although a checkpoint shows records, with the offset in that checkpoint.
+fn missing_logs(checkpoints: &[CheckpointOffsets], jobs: &[Job<'_>]) -> Vec<(TopicPartition, Offset)> {
+    let found = BTreeSet::from_iter(jobs.iter().map(|job| &job.at));
+    let mut missing = Vec::new();
+    for of_dir in checkpoints {
+        for (at, offset) in of_dir.high_watermark.iter().chain(&of_dir.recovery) {
+            if *offset > Offset(0) && !found.contains(at) {
+                missing.push((at.clone(), *offset));
+            }
+        }
+    }
+    missing
 }
 
 fn open_options(job: &Job<'_>, config: LogConfig, topic_id: Option<TopicId>) -> OpenOptions {

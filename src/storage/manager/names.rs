@@ -38,6 +38,12 @@ pub(crate) fn parse(name: &str) -> DirKind {
     partition(name).map_or(DirKind::Foreign, DirKind::Current)
 }
 
+/// Returns the partition in the name of a deleted or stray log.
+pub(super) fn given_up(name: &str) -> Option<TopicPartition> {
+    let rest = name.strip_suffix(DELETED).or(name.strip_suffix(STRAY))?;
+    partition(rest.rsplit_once('.')?.0)
+}
+
 fn partition(name: &str) -> Option<TopicPartition> {
     let (topic, index) = name.rsplit_once('-')?;
     let digits = !index.is_empty() && index.bytes().all(|b| b.is_ascii_digit());

@@ -108,6 +108,8 @@ impl LogManager {
             deleted: Mutex::default(),
             unopened: Mutex::default(),
             in_sync_elsewhere: Mutex::default(),
+            losses: Mutex::default(),
+            intact: Mutex::default(),
             starts_version: 0.into(),
             waiting_compactions: Mutex::default(),
         })

@@ -6,7 +6,7 @@ use model::acl::AclOperation;
 use model::{ErrorCode, InternalTopic};
 use requests::FileSlice;
 use wire::broker_heartbeat::{BrokerHeartbeatRequest, BrokerHeartbeatResponse};
-use wire::own_fields::{self, AwaitsPeers, BrokerState, UnreachedBrokers};
+use wire::own_fields::{self, AwaitsPeers, BrokerState, Doubts, PartitionId, RequiredStart, Rulings, UnreachedBrokers};
 use wire::{Context, Handle, HandlerResponse};
 
 use crate::server::ControllerNode;
@@ -21,6 +21,7 @@ impl Handle<BrokerHeartbeatRequest> for ControllerNode {
             return BrokerHeartbeatResponse { error_code: error.code.code(), ..Default::default() }.into();
         }
         let report = report(&request);
+        let doubts = doubts(&request);
         let heartbeat = BrokerHeartbeat {
             broker: request.broker_id,
             epoch: request.broker_epoch,
@@ -32,7 +33,20 @@ impl Handle<BrokerHeartbeatRequest> for ControllerNode {
             unreached: own_fields::get_tag::<UnreachedBrokers>(&request.unknown_tags).map(|it| it.epochs),
         };
         let mut response = BrokerHeartbeatResponse::default();
-        let reply = self.submit(Event::BrokerHeartbeat(heartbeat)).await;
+        let not_controller =
+            BrokerHeartbeatResponse { error_code: ErrorCode::NotController.code(), ..Default::default() };
+        let has_short = doubts.as_ref().is_some_and(|it| !it.short.is_empty());
+        let (rulings, reply) = if has_short {
+            // The heartbeat may unfence the broker, which would elect its short replicas.
+            let Some(rulings) = self.rule_on(doubts).await else { return not_controller.into() };
+            (Some(rulings), self.submit(Event::BrokerHeartbeat(heartbeat)).await)
+        } else {
+            tokio::join!(self.rule_on(doubts), self.submit(Event::BrokerHeartbeat(heartbeat)))
+        };
+        let Some(rulings) = rulings else { return not_controller.into() };
+        if report.is_some() {
+            own_fields::insert_tag(&mut response.unknown_tags, &rulings);
+        }
         if let Some((report, node)) = report.zip(self.me.upgrade()).filter(|_| reply.is_ok()) {
             // The heartbeat does not wait for the elections.
             host::task::spawn(async move {
@@ -56,10 +70,40 @@ impl Handle<BrokerHeartbeatRequest> for ControllerNode {
             Ok(Reply::BrokerHeartbeat(Err(error))) => {
                 BrokerHeartbeatResponse { error_code: error.code.code(), ..response }
             }
-            _ => BrokerHeartbeatResponse { error_code: ErrorCode::NotController.code(), ..response },
+            _ => not_controller,
         }
         .into()
     }
+}
+
+impl ControllerNode {
+    /// Returns `None` if this node is not the active controller.
+    async fn rule_on(&self, doubts: Option<controller::Doubts>) -> Option<Rulings> {
+        let mut rulings = Rulings::default();
+        let Some(doubts) = doubts else { return Some(rulings) };
+        let Ok(Reply::Rulings(decided)) = self.submit(Event::Doubts(doubts)).await else { return None };
+        for notice in decided.notices {
+            tracing::warn!("{notice}");
+        }
+        for (topic, index) in decided.upheld {
+            rulings.upheld.push(PartitionId::new(topic, index));
+        }
+        for ((topic, index), (leader_epoch, start)) in decided.starts {
+            let id = PartitionId::new(topic, index);
+            rulings.starts.push(RequiredStart { id, leader_epoch, start, ..Default::default() });
+        }
+        Some(rulings)
+    }
+}
+
+fn doubts(request: &BrokerHeartbeatRequest) -> Option<controller::Doubts> {
+    let doubts: Doubts = own_fields::get_tag(&request.unknown_tags)?;
+    Some(controller::Doubts {
+        broker: request.broker_id,
+        epoch: request.broker_epoch,
+        short: doubts.short.iter().map(PartitionId::key).collect(),
+        objections: doubts.objections.iter().map(|log| (log.id.key(), (log.leader_epoch, log.summary()))).collect(),
+    })
 }
 
 fn report(request: &BrokerHeartbeatRequest) -> Option<BrokerReport> {

@@ -1,0 +1,159 @@
+//! Replicas that lack committed records: this broker's short ones, and the leaders that its followers object to.
+//!
+//! Each heartbeat takes [`DoubtedReplicas::report`] to the controller, and its response goes to
+//! [`DoubtedReplicas::obey`].
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use host::sync::Mutex;
+use model::{LeaderEpoch, Offset};
+use replication::follower::TopicIdPartition;
+use storage::manager::LogManager;
+use wire::own_fields::{Doubts, PartitionId, RequiredStart, Rulings};
+
+use crate::controller_link::ControllerLink;
+use crate::metadata_cache::MetadataCache;
+use crate::partition::{FetchedRecords, Partition};
+use crate::partitions::Partitions;
+
+/// What this broker has to tell the controller about lost records.
+pub struct DoubtedReplicas {
+    metadata: Arc<MetadataCache>,
+    logs: Arc<LogManager>,
+    partitions: Arc<Partitions>,
+    controller: Arc<dyn ControllerLink>,
+    /// The short replicas, each with the leader epoch in which that was noticed. No lost record has a later one.
+    short: Mutex<BTreeMap<TopicIdPartition, LeaderEpoch>>,
+    objections: Mutex<BTreeMap<TopicIdPartition, Objection>>,
+}
+
+struct Objection {
+    epoch: LeaderEpoch,
+    is_overruled: bool,
+}
+
+impl DoubtedReplicas {
+    pub(crate) fn new(
+        metadata: Arc<MetadataCache>,
+        logs: Arc<LogManager>,
+        partitions: Arc<Partitions>,
+        controller: Arc<dyn ControllerLink>,
+    ) -> Self {
+        Self { metadata, logs, partitions, controller, short: Mutex::default(), objections: Mutex::default() }
+    }
+
+    /// Notes whether a replica is short, after its log was opened or cut in `epoch`.
+    pub(crate) fn check(&self, partition: &Partition, epoch: LeaderEpoch) {
+        if partition.log().lost_end().is_some() {
+            self.logs.note_not_intact(&partition.id);
+            self.short.lock().insert(partition.key(), epoch);
+            self.controller.send_heartbeat();
+        }
+    }
+
+    /// Gives up the records that a short follower has lost, if it has just fetched later ones in their place.
+    pub(crate) fn check_refill(&self, partition: &Partition, lost_end: Offset) {
+        let Some(noticed_in) = self.short.lock().get(&partition.key()).copied() else { return };
+        let log = partition.log();
+        let first_later = log.leader_epochs().entries().find(|(epoch, _)| *epoch > noticed_in);
+        if let Some((_, from)) = first_later
+            && from < lost_end
+        {
+            log.give_up(from..lost_end, host::clock::now());
+        }
+    }
+
+    /// Objects to a truncation by the leader of `epoch`. Returns false if the controller has overruled that.
+    pub(crate) fn object(&self, partition: &Partition, epoch: LeaderEpoch) -> bool {
+        let mut objections = self.objections.lock();
+        if let Some(earlier) = objections.get(&partition.key())
+            && earlier.epoch == epoch
+        {
+            return !earlier.is_overruled;
+        }
+        tracing::warn!(partition = %partition.id, %epoch, "the leader lacks committed records; asking the controller");
+        objections.insert(partition.key(), Objection { epoch, is_overruled: false });
+        self.controller.send_heartbeat();
+        true
+    }
+
+    /// Ends the objection of a follower that has dropped the records.
+    pub(crate) fn withdraw(&self, partition: &Partition) {
+        self.objections.lock().remove(&partition.key());
+    }
+
+    /// Returns the doubts for a heartbeat, or `None` if this broker needs no ruling. Does not wait for a disk.
+    pub fn report(&self) -> Option<Doubts> {
+        let mut doubts = Doubts { short: self.trusted_but_short(), ..Default::default() };
+        self.objections.lock().retain(|(topic, index), objection| {
+            let Some(partition) = self.partitions.get(*topic, *index) else { return false };
+            let extent = partition.extent();
+            let is_current = extent.leader_epoch == objection.epoch;
+            if is_current && !objection.is_overruled {
+                doubts.objections.push(extent);
+            }
+            is_current
+        });
+        let is_needed = !doubts.short.is_empty() || !doubts.objections.is_empty() || self.partitions.has_leaderless();
+        is_needed.then_some(doubts)
+    }
+
+    /// Returns the short replicas that the metadata has as in sync or eligible, of partitions that have others.
+    pub fn trusted_but_short(&self) -> Vec<PartitionId> {
+        let mut keys = self.logs.vanished();
+        let mut short = self.short.lock();
+        short.retain(|key, _| self.partitions.get(key.0, key.1).is_some_and(|it| it.log().lost_end().is_some()));
+        keys.extend(short.keys());
+        drop(short);
+
+        let published = self.metadata.published();
+        let me = self.metadata.id();
+        let mut trusted = Vec::new();
+        for (topic, index) in keys {
+            let Some(it) = published.image.topic_by_id(topic).and_then(|it| it.partitions.get(&index)) else {
+                continue;
+            };
+            if it.replicas.len() > 1 && (it.isr.contains(&me) || it.elr.contains(&me)) {
+                trusted.push(PartitionId::new(topic, index));
+            }
+        }
+        trusted
+    }
+
+    /// Carries out the answer to `sent`. A controller that cannot compare logs gives none, and so upholds nothing.
+    pub fn obey(self: &Arc<Self>, sent: &Doubts, rulings: Rulings) {
+        let upheld = std::collections::BTreeSet::from_iter(rulings.upheld.iter().map(PartitionId::key));
+        for extent in sent.objections.iter().filter(|it| !upheld.contains(&it.id.key())) {
+            if let Some(objection) = self.objections.lock().get_mut(&extent.id.key())
+                && objection.epoch == extent.leader_epoch
+            {
+                objection.is_overruled = true;
+            }
+        }
+        if !rulings.starts.is_empty() {
+            let this = self.clone();
+            host::task::spawn(async move { rulings.starts.iter().for_each(|required| this.raise_start(required)) });
+        }
+    }
+
+    /// If this fails, the next response asks again.
+    fn raise_start(&self, required: &RequiredStart) {
+        let Some(partition) = self.partitions.get(required.id.topic, required.id.partition) else { return };
+        let Some(_turn) = partition.try_write_turn() else { return };
+        let log = partition.log();
+        let start = required.start;
+        if start <= log.start_offset() || start > log.end_offset() {
+            return;
+        }
+        // Only committed records are deleted.
+        let news = FetchedRecords { bytes: &[], high_watermark: log.high_watermark().max(start), log_start: start };
+        match partition.append_as_follower(required.leader_epoch, &news, host::clock::now()) {
+            Ok(()) => {
+                tracing::info!(partition = %partition.id, %start, "took the log start offset of another replica");
+                self.controller.send_heartbeat();
+            }
+            Err(error) => tracing::warn!(partition = %partition.id, %error, "cannot raise the log start offset"),
+        }
+    }
+}

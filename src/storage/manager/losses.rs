@@ -1,0 +1,67 @@
+//! Keeps a replica whose directory has vanished, or whose topic id is damaged, from passing for a new one.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+use model::{Offset, PartitionIndex, TopicId, TopicName, TopicPartition};
+
+use super::LogManager;
+use crate::log::{self, OpenError};
+
+#[derive(Debug, Default)]
+pub(super) struct Losses {
+    topic_ids: BTreeMap<TopicName, TopicId>,
+    /// The offsets that vanished logs had reached, until they are created again.
+    pub(super) vanished: BTreeMap<(TopicId, PartitionIndex), Offset>,
+}
+
+impl LogManager {
+    /// Names the topics in the metadata, for [`LogManager::load`].
+    pub fn set_topic_ids(&self, ids: BTreeMap<TopicName, TopicId>) {
+        self.losses.lock().topic_ids = ids;
+    }
+
+    /// Returns the replicas that had records, and have no directory yet. Their new logs will be short.
+    pub fn vanished(&self) -> Vec<(TopicId, PartitionIndex)> {
+        self.losses.lock().vanished.keys().copied().collect()
+    }
+
+    /// Reads the topic id of a log, and mends slight damage. The log would otherwise be taken for a stray.
+    pub(super) fn read_topic_id(&self, at: &TopicPartition, path: &Path) -> Result<Option<TopicId>, OpenError> {
+        let found = log::read_topic_id(path);
+        let Some(expected) = self.losses.lock().topic_ids.get(&at.topic).copied() else { return found };
+        let is_wrong = match &found {
+            Ok(id) => id.is_some_and(|id| id != expected),
+            Err(_) => true,
+        };
+        if !is_wrong || !log::mend_topic_id(path, expected)? {
+            return found;
+        }
+        tracing::warn!(dir = %path.display(), id = %expected, "repaired a damaged partition.metadata");
+        Ok(Some(expected))
+    }
+
+    /// Notes the `missing` logs, which the checkpoints list with these offsets, unless this broker has renamed them.
+    pub(super) fn note_vanished(&self, missing: Vec<(TopicPartition, Offset)>) {
+        let topic_ids = std::mem::take(&mut self.losses.lock().topic_ids);
+        if missing.is_empty() {
+            return;
+        }
+        // The offsets of a deleted or stray log may be those of an earlier topic of the same name.
+        let mut renamed = BTreeSet::new();
+        for dir in self.dirs().filter(|dir| dir.is_online()) {
+            for entry in dir.watch(host::fs::list_dir(dir.path())).unwrap_or_default() {
+                if let Some(partition) = super::names::given_up(&entry.name) {
+                    renamed.insert(partition);
+                }
+            }
+        }
+        let mut losses = self.losses.lock();
+        for (at, offset) in missing.into_iter().filter(|(at, _)| !renamed.contains(at)) {
+            if let Some(id) = topic_ids.get(&at.topic) {
+                let had = losses.vanished.entry((*id, at.partition)).or_insert(offset);
+                *had = offset.max(*had);
+            }
+        }
+    }
+}
