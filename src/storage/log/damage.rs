@@ -7,6 +7,16 @@
 //! A [`Mending`] needs no other replica. It rewrites a suspect segment without its damaged bytes, and begins a new one
 //! after each stretch that it leaves out. So a [`Hole`] is always the gap between a segment's last batch and the next
 //! segment, and the next startup finds it again. No read passes over a hole. A [`Filling`] closes it.
+//!
+//! | step | modules |
+//! |---|---|
+//! | read bytes that may be wrong | `window` |
+//! | judge one batch | `walk`, with `ahead` for gaps |
+//! | judge a segment and its indexes | `survey`, with `aborted` |
+//! | notice damage | `on_read`, `watcher`, `check` (the scrubber), `at_load` with `torn` |
+//! | mend it alone | `mending`, `rewrite` |
+//! | close a hole | `filling`, `salvage`, and then `replay` for the producer state |
+//! | remember | `gap_file`, `aside` |
 
 pub(super) mod aborted;
 mod ahead;
@@ -18,6 +28,7 @@ pub(super) mod gap_file;
 mod mending;
 mod on_read;
 mod replay;
+mod rewrite;
 mod salvage;
 mod survey;
 pub(super) mod surviving;
@@ -100,15 +111,14 @@ pub(super) struct Damage {
 
 impl Default for Damage {
     fn default() -> Self {
-        let (may_exist, gaps, storing_gaps, set_aside, salvage, may_have_replayed_holes) = Default::default();
         Self {
-            may_exist,
-            gaps,
-            storing_gaps,
+            may_exist: false.into(),
+            gaps: Mutex::default(),
+            storing_gaps: Mutex::default(),
             replay_from: i64::MAX.into(),
-            set_aside,
-            salvage,
-            may_have_replayed_holes,
+            set_aside: Mutex::default(),
+            salvage: Mutex::default(),
+            may_have_replayed_holes: false.into(),
             is_reported: false.into(),
         }
     }
@@ -124,6 +134,7 @@ impl Segment {
     }
 
     pub(super) fn set_missing_from(&self, missing_from: Option<Offset>) {
+        debug_assert!(missing_from.is_none_or(|from| from >= self.base), "a hole should not begin before its segment");
         let mut condition = self.condition.lock();
         if condition.missing_from != missing_from {
             *condition = Condition { missing_from, search: Search::New, ..*condition };
@@ -169,12 +180,18 @@ impl Log {
         if !self.damage.may_exist.load(SeqCst) {
             return Vec::new();
         }
-        let (start, segments) = (self.start_offset(), self.view.segments());
-        let holes = segments.iter().zip(segments.iter().skip(1)).filter_map(|(segment, next)| {
+        let segments = self.view.segments();
+        let start = self.start_offset();
+        let mut holes = Vec::new();
+        for (segment, next) in segments.iter().zip(&segments[1..]) {
             let condition = *segment.condition.lock();
-            Some(Hole { offsets: condition.missing_from?.max(start)..next.base, search: condition.search })
-        });
-        holes.filter(|hole| !hole.offsets.is_empty()).collect()
+            let Some(from) = condition.missing_from else { continue };
+            let offsets = from.max(start)..next.base;
+            if !offsets.is_empty() {
+                holes.push(Hole { offsets, search: condition.search });
+            }
+        }
+        holes
     }
 
     /// Records the state of the search for the hole that includes `offset`.

@@ -8,6 +8,7 @@ use replication::validate::BatchInfo;
 
 use crate::log::AbortedTxn;
 
+/// Follows the transactions of one segment, and says which entry its index must have for each abort marker.
 pub(crate) struct AbortedCheck {
     producers: Producers,
     /// False if `producers` may lack batches that were there when the index was written. A stored entry then counts
@@ -29,7 +30,8 @@ impl AbortedCheck {
 
     /// Forgets the open transactions, because the damaged bytes may have committed them.
     pub(super) fn pass_damage(&mut self) {
-        (self.producers, self.is_exact) = (Producers::default(), false);
+        self.producers = Producers::default();
+        self.is_exact = false;
         self.open.clear();
     }
 
@@ -39,34 +41,53 @@ impl AbortedCheck {
 
     /// Takes the next batch, and returns the entry that the index must have for it.
     pub(crate) fn entry_for(&mut self, batch: &BatchInfo) -> Option<AbortedTxn> {
-        let (id, offset) = (batch.producer_id, batch.base_offset);
-        batch.is_transactional.then_some(())?;
+        if !batch.is_transactional {
+            return None;
+        }
+        let id = batch.producer_id;
+        let offset = batch.base_offset;
         let computed = self.producers.append(batch, offset).map(AbortedTxn::from);
         self.producers.on_high_watermark(Offset(i64::MAX));
         if !batch.is_control {
             self.open.entry(id).or_insert(offset);
         }
         let marker = batch.marker?;
-        let (first_here, previous) = (self.open.remove(&id), self.last_markers.insert(id, offset));
-        (!marker.commit).then_some(())?;
+        let first_here = self.open.remove(&id);
+        let previous_marker = self.last_markers.insert(id, offset);
+        if marker.commit {
+            return None;
+        }
         let stored = self.stored.remove(&offset);
         if self.is_exact
             && let Some(computed) = computed
         {
-            // A lower last stable offset only makes readers search further.
-            let is_same = |it: &AbortedTxn| {
-                AbortedTxn { last_stable_offset: it.last_stable_offset.max(computed.last_stable_offset), ..*it }
-                    == computed
+            return match stored {
+                Some(stored) if serves_as(stored, computed) => Some(stored),
+                _ => Some(computed),
             };
-            return stored.filter(is_same).or(Some(computed));
         }
-        let is_possible = |it: &AbortedTxn| {
-            it.producer_id == id
-                && (previous.map_or(Offset(0), |it| it.plus(1))..=first_here.unwrap_or(offset))
-                    .contains(&it.first_offset)
-                && it.last_stable_offset <= self.open.values().min().copied().unwrap_or(offset.plus(1))
-        };
-        let cautious = computed.map(|txn| AbortedTxn { last_stable_offset: Offset(0), ..txn });
-        stored.filter(is_possible).or(cautious.filter(|_| first_here.is_some() || stored.is_some()))
+
+        // The transaction has begun after its producer's previous marker, and no later than its first batch here.
+        let possible_starts = previous_marker.map_or(Offset(0), |marker| marker.plus(1))..=first_here.unwrap_or(offset);
+        let highest_stable = self.open.values().min().copied().unwrap_or(offset.plus(1));
+        match stored {
+            Some(txn)
+                if txn.producer_id == id
+                    && possible_starts.contains(&txn.first_offset)
+                    && txn.last_stable_offset <= highest_stable =>
+            {
+                Some(txn)
+            }
+            // Compaction has removed the transaction's batches, and its entry with them.
+            None if first_here.is_none() => None,
+            // Unknown transactions may be open, so readers must not stop their search at this entry.
+            _ => computed.map(|txn| AbortedTxn { last_stable_offset: Offset(0), ..txn }),
+        }
     }
+}
+
+/// Returns true if two entries differ at most by a lower last stable offset, which only makes readers search further.
+fn serves_as(stored: AbortedTxn, computed: AbortedTxn) -> bool {
+    stored.last_stable_offset <= computed.last_stable_offset
+        && AbortedTxn { last_stable_offset: computed.last_stable_offset, ..stored } == computed
 }

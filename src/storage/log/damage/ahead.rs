@@ -45,7 +45,10 @@ impl Ahead {
     /// Positions must rise from call to call.
     pub(super) fn disproves(&mut self, gap: Range<Offset>, position: u64) -> io::Result<Option<u64>> {
         if position >= self.end {
-            (self.end, self.last, self.stop) = (position, gap.clone(), Stop::NotYet);
+            // The walk has passed the last run, so begin a new one.
+            self.end = position;
+            self.last = gap.clone();
+            self.stop = Stop::NotYet;
         }
         if self.end < position + REACH {
             self.read_upto(position + 2 * REACH, gap.start)?;
@@ -58,14 +61,18 @@ impl Ahead {
             return Ok(None);
         }
         // One batch alone may have a damaged base offset.
-        Ok(self.successor(rival)?.filter(|second| second.base < self.last.end).map(|_| at))
+        match self.successor(rival)? {
+            Some(second) if second.base < self.last.end => Ok(Some(at)),
+            _ => Ok(None),
+        }
     }
 
     fn read_upto(&mut self, horizon: u64, lowest: Offset) -> io::Result<()> {
         self.window.wanted_end = horizon;
         while matches!(self.stop, Stop::NotYet) && self.end < horizon {
             if let Some(batch) = self.window.intact_at(self.end)?.filter(|batch| batch.base >= self.last.end) {
-                (self.end, self.last) = (batch.end_position, offsets(batch));
+                self.end = batch.end_position;
+                self.last = offsets(batch);
                 continue;
             }
             let rival = self.window.search(self.end..self.end + MAX_NOISE, &(lowest..self.last.end))?;

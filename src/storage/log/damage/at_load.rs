@@ -10,7 +10,7 @@ use model::Offset;
 use model::batch::Batch;
 
 use super::gap_file::{GAP_FILE, GapFile};
-use super::mending::Rewrite;
+use super::rewrite::Rewrite;
 use super::survey::{Part, Survey};
 use super::torn::{Checkpointed, Flaw, is_torn};
 use super::walk::Expected;
@@ -79,15 +79,23 @@ impl LogLoader<'_> {
                 candidates.insert(0, self.empty_segment(lost.start, lost.end)?);
             }
         }
-        let is_flushed = |next: Offset| self.options.clean || next <= self.options.recovery_point;
-        let sealed = candidates.windows(2).map(|pair| (pair[0].0.clone(), pair[1].0.base));
-        let sealed =
-            Vec::from_iter(sealed.filter(|(_, next)| is_flushed(*next) || self.damage.may_have_hole_before(*next)));
+        // Recovery judges the gaps between the other segments, which a power cut may have left.
+        let mut sealed = Vec::new();
+        for ((segment, _), (next, _)) in candidates.iter().zip(candidates.iter().skip(1)) {
+            let is_flushed = self.options.clean || next.base <= self.options.recovery_point;
+            if is_flushed || self.damage.may_have_hole_before(next.base) {
+                sealed.push((segment.clone(), next.base));
+            }
+        }
         self.mark_holes(&sealed)?;
+        if !is_repairable {
+            return Ok(());
+        }
         let first_read = candidates.get(self.first_to_recover(candidates)).map(|(segment, _)| segment.base);
         let mut at = 0;
-        while let Some((segment, unsound)) = candidates.get(at).filter(|_| is_repairable) {
+        while let Some((segment, unsound)) = candidates.get(at) {
             let is_read = *unsound != Unsound::Nothing || first_read.is_some_and(|first| segment.base >= first);
+            // Above the checkpoints, all flaws but unreadable bytes count as torn.
             let is_checkpointed = segment.base < self.options.recovery_point.max(self.options.high_watermark);
             let may_have_damage = is_checkpointed || self.partition_dir.had_read_error.load(SeqCst);
             if is_read && may_have_damage && !self.isolate(candidates, at)? {
@@ -140,7 +148,8 @@ impl LogLoader<'_> {
 
     /// Compares the end of each segment with the base offset of the next one, which comes with it.
     pub(in crate::log) fn mark_holes(&mut self, sealed: &[(Arc<Segment>, Offset)]) -> io::Result<()> {
-        let (mut gaps, mut unexplained) = (self.damage.gaps.lock().clone(), Vec::new());
+        let mut gaps = self.damage.gaps.lock().clone();
+        let mut unexplained = Vec::new();
         for (segment, next) in sealed {
             if self.unread.contains(&segment.base) {
                 continue;
@@ -154,9 +163,14 @@ impl LogLoader<'_> {
                 Some(_) => {}
             }
         }
-        let is_at_gap = |base| unexplained.iter().any(|(before, gap)| [before.base, gap.end].contains(&base));
-        for (segment, _) in sealed.iter().filter(|(segment, _)| !gaps.is_stored && is_at_gap(segment.base)) {
-            self.trusts_gaps = self.trusts_gaps || self.shows_compaction(segment)?;
+        // Without the gap file, only the segments around a gap can tell that the log was compacted.
+        if !gaps.is_stored {
+            for (segment, _) in sealed {
+                let is_at_gap = unexplained.iter().any(|(before, gap)| [before.base, gap.end].contains(&segment.base));
+                if is_at_gap && !self.trusts_gaps {
+                    self.trusts_gaps = self.shows_compaction(segment)?;
+                }
+            }
         }
         let has_news = !unexplained.is_empty() || (self.trusts_gaps && !sealed.is_empty());
         for (segment, gap) in unexplained {
@@ -179,7 +193,8 @@ impl LogLoader<'_> {
 
     /// Returns true if an undamaged segment lacks offsets before its end, as in a topic that used to be compacted.
     fn shows_compaction(&self, segment: &Arc<Segment>) -> io::Result<bool> {
-        let (mut survey, mut records) = (self.begin_survey(segment, None)?, 0);
+        let mut survey = self.begin_survey(segment, None)?;
+        let mut records = 0;
         survey.walk.expected.is_dense = false;
         while survey.step(|batch| records += i64::from(batch.count()))? > 0 {}
         Ok(!survey.has_damaged_bytes() && segment.base.plus(records) < survey.walk.next)
@@ -190,7 +205,8 @@ impl LogLoader<'_> {
         let epochs = if self.has_stored_epochs { self.epochs.clone() } else { Default::default() };
         let stale_epochs_from = self.options.recovery_point;
         let boundary = end.unwrap_or(self.options.high_watermark);
-        let (is_dense, is_replicated) = (!self.was_compacted(), self.options.config.is_replicated);
+        let is_dense = !self.was_compacted();
+        let is_replicated = self.options.config.is_replicated;
         let expected = Expected { end, epochs, stale_epochs_from, boundary, is_dense, is_replicated };
         Survey::new(segment.clone(), Window::new(Some(segment.file_uncached()?), segment.size()), expected, None)
     }
@@ -205,12 +221,13 @@ impl LogLoader<'_> {
         let mut survey = self.begin_survey(segment, end)?;
         while survey.step(&mut visit)? > 0 {}
         let is_old = survey.has_damaged_bytes() && unless_corrupt(starts_with_old_message(segment))? == Some(true);
-        Ok((!is_old).then_some(survey))
+        Ok(if is_old { None } else { Some(survey) })
     }
 
     /// Replaces a damaged segment by its good parts. Returns false if the log ends in it.
     fn isolate(&mut self, candidates: &mut Vec<Candidate>, at: usize) -> io::Result<bool> {
-        let ((old, unsound), end) = (candidates[at].clone(), candidates.get(at + 1).map(|(next, _)| next.base));
+        let (old, unsound) = candidates[at].clone();
+        let end = candidates.get(at + 1).map(|(next, _)| next.base);
         let mut derived = Derived::new(old.base, self.expected_state(old.base));
         let mut is_following = true;
         let derive = |batch: &Batch<'_>| {
@@ -225,9 +242,11 @@ impl LogLoader<'_> {
         }
         let is_damaged = survey.has_damaged_bytes() || survey.has_unreadable_bytes();
         // Recovery would keep a last batch whose base offset has jumped.
-        let window = &mut survey.walk.window;
-        let is_last_batch = |bytes: &Range<u64>| window.end_of_batch(bytes.start).is_ok_and(|it| it == Some(bytes.end));
-        if !torn.as_ref().filter(|_| end.is_none()).is_some_and(is_last_batch) && !is_damaged {
+        let is_last_batch_torn = match &torn {
+            Some(bytes) if end.is_none() => survey.walk.window.end_of_batch(bytes.start)? == Some(bytes.end),
+            _ => false,
+        };
+        if !is_last_batch_torn && !is_damaged {
             let is_of_intact =
                 matches!(survey.parts.first(), Some(Part::Intact(bytes)) if derived.position <= bytes.end);
             if is_of_intact && !self.options.clean && self.derived.len() < MAX_DERIVED {
@@ -235,17 +254,36 @@ impl LogLoader<'_> {
             }
             return Ok(torn.is_none());
         }
-        let end = end.filter(|_| torn.is_none());
+        let end = if torn.is_some() { None } else { end };
         if end.is_none() {
-            candidates.drain(at + 1..).rev().try_for_each(|(later, _)| self.drop_segment(&later))?;
+            for (later, _) in candidates.drain(at + 1..).rev() {
+                self.drop_segment(&later)?;
+            }
         }
+        let pieces = self.replace_by_good_parts(survey, end)?;
+        candidates.splice(at..=at, pieces.into_iter().map(|piece| (piece, unsound)));
+        Ok(end.is_some())
+    }
+
+    /// Returns the hole between the last good batch of a segment and the next segment at `end`, if there is one.
+    fn hole_after(&self, survey: &Survey, end: Option<Offset>) -> Option<Range<Offset>> {
+        let gap = survey.walk.next..end?;
+        if self.damage.gaps.lock().explains(&gap) {
+            return None;
+        }
+        // Above the recovery point, an intact end may still lack its last batches after a power cut.
+        let is_synced = gap.start < self.options.recovery_point;
+        let ends_in_garbage = matches!(survey.parts.last(), Some(Part::Garbage(..)));
+        if is_synced || ends_in_garbage || survey.segment.missing_from().is_some() { Some(gap) } else { None }
+    }
+
+    /// Rewrites a segment, sets its file aside, and swaps the new ones in as compaction does.
+    fn replace_by_good_parts(&mut self, mut survey: Survey, end: Option<Offset>) -> io::Result<Vec<Arc<Segment>>> {
+        let old = survey.segment.clone();
         tracing::error!(dir = %self.options.dir.display(), base = %old.base, "a segment is damaged; keeping its good batches");
         let mut rewrite = Rewrite::new(&survey, self.partition_dir, Work::Recovery, &self.options.config, self.now)?;
         while rewrite.step(&mut survey)? > 0 {}
-        let gap = end.map(|end| survey.walk.next..end).filter(|gap| !self.damage.gaps.lock().explains(gap));
-        // Above the recovery point, an intact end may still lack its last batches after a power cut.
-        let is_hole = |gap: &Range<Offset>| gap.start < self.options.recovery_point || old.missing_from().is_some();
-        let gap = gap.filter(|gap| is_hole(gap) || matches!(survey.parts.last(), Some(Part::Garbage(..))));
+        let gap = self.hole_after(&survey, end);
         let pieces = rewrite.finish(&survey, gap.as_ref().map(|gap| gap.start), self.now)?;
         let ends = pieces.iter().skip(1).map(|piece| piece.base).chain(gap.map(|gap| gap.end));
         self.damage.store_gaps(self.partition_dir, |gaps| gaps.hole_ends.extend(ends))?;
@@ -255,12 +293,15 @@ impl LogLoader<'_> {
             self.damage.set_aside(self.partition_dir, &old, self.now)?;
         }
         rewrite.output.keep();
-        pieces.iter().rev().try_for_each(|piece| piece.rename(SWAP))?;
+        for piece in pieces.iter().rev() {
+            piece.rename(SWAP)?;
+        }
         self.deleted_files.renamed(old.mark_deleted()?, self.now);
-        pieces.iter().try_for_each(|piece| piece.rename(""))?;
+        for piece in &pieces {
+            piece.rename("")?;
+        }
         host::fs::sync_dir(&self.options.dir)?;
-        candidates.splice(at..=at, pieces.into_iter().map(|piece| (piece, unsound)));
-        Ok(end.is_some())
+        Ok(pieces)
     }
 
     /// Removes unreadable bytes at the end of the log. They cannot become a hole, because nothing tells their offsets.

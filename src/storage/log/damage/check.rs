@@ -72,13 +72,19 @@ impl Log {
         let writer = self.writer.lock();
         self.check(&writer)?;
         let (segment, next_base) = self.view.segment_with(offset);
-        let (offsets, size) = (segment.base..next_base.unwrap_or(self.end_offset()), segment.size());
+        let offsets = segment.base..next_base.unwrap_or(self.end_offset());
+        let size = segment.size();
         let snapshot = writer.snapshots.between(Offset::NONE, segment.base).last();
-        let (truncations, expected) = (self.truncations(), self.expected_upto(offsets.end));
+        let truncations = self.truncations();
+        let expected = self.expected_upto(offsets.end);
         drop(writer);
         let begin = || -> io::Result<Check> {
             let own = unless_corrupt(segment.open(LOG))?;
-            own.iter().filter(|_| source == Source::Disk).for_each(Segment::bypass_cache);
+            if source == Source::Disk
+                && let Some(file) = &own
+            {
+                Segment::bypass_cache(file);
+            }
             let is_unlinked = own.is_none();
             let file = if is_unlinked { unless_corrupt(segment.file_uncached())? } else { own };
             let mut window = Window::new(file, size);
@@ -91,7 +97,8 @@ impl Log {
                 log: self.clone(),
                 has_wrong_snapshot: snapshot == Some(segment.base) && self.read_snapshot(segment.base)?.is_none(),
                 lacks_producers: producers.is_none() && !is_compacted,
-                survey: Survey::new(segment, window, expected, producers.filter(|_| !is_compacted))?,
+                // The index of a compacted segment knows of batches that a replay cannot see.
+                survey: Survey::new(segment, window, expected, if is_compacted { None } else { producers })?,
                 offsets,
                 is_sealed: next_base.is_some(),
                 is_unlinked,
@@ -114,8 +121,8 @@ impl Log {
     /// The epochs of a log fall where its files were restored into a new topic. The cache rightly lacks the old ones:
     /// they would displace those by which the replicas compare their logs.
     fn has_lower_epoch_after(&self, epoch: LeaderEpoch, offset: Offset) -> bool {
-        let (_, end) = self.epochs.read().entries().find(|(cached, _)| *cached >= epoch).unzip();
-        let last = end.unwrap_or(self.end_offset()).plus(-1);
+        let not_lower = self.epochs.read().entries().find(|(cached, _)| *cached >= epoch);
+        let last = not_lower.map_or(self.end_offset(), |(_, start)| start).plus(-1);
         if last < offset {
             return false;
         }
@@ -158,8 +165,11 @@ impl Log {
         let stored = snapshot.map_or(Ok(Some(Producers::default())), |offset| self.read_snapshot(offset))?;
         let Some(mut producers) = stored else { return Ok(None) };
         let skipped = advance(&mut producers, &between, base, |_| Ok(()))?;
-        skipped.inspect(|_| self.announce_damage());
-        Ok(skipped.is_none().then_some(producers))
+        if skipped.is_some() {
+            self.announce_damage();
+            return Ok(None);
+        }
+        Ok(Some(producers))
     }
 }
 
@@ -179,8 +189,9 @@ impl Check {
         let segment = &self.survey.segment;
         let has_wrong_state = self.has_wrong_snapshot || !self.survey.other_epochs.is_empty();
         if self.needs_rewrite() || has_wrong_state || self.missing_from() != segment.missing_from() {
-            segment.condition.lock().must_be_rewritten |=
-                self.source == Source::Disk && self.survey.has_damaged_bytes();
+            if self.source == Source::Disk && self.survey.has_damaged_bytes() {
+                segment.condition.lock().must_be_rewritten = true;
+            }
             self.log.suspect(segment);
         }
         Ok(if segment.is_sound() { CheckStep::Sound } else { CheckStep::Damaged })
@@ -222,6 +233,9 @@ impl Check {
     /// Returns the start of the hole after the last good batch, if there is one.
     pub(super) fn missing_from(&self) -> Option<Offset> {
         let gap = self.survey.walk.next..self.offsets.end;
-        (!self.is_foreign && self.is_sealed && !self.log.may_lack(gap.clone())).then_some(gap.start)
+        if self.is_foreign || !self.is_sealed || self.log.may_lack(gap.clone()) {
+            return None;
+        }
+        Some(gap.start)
     }
 }

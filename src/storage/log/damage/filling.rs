@@ -1,5 +1,6 @@
 //! Closes a hole, or a part of it, with batches from elsewhere. They go in as a new segment, by compaction's swap.
 
+use std::io;
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
@@ -61,13 +62,12 @@ impl Log {
         let output = Output::begin(&self.partition_dir, Work::Copy, offsets.start, interval, MAX_POSITION, now)?;
         drop(writer);
         let aborted = AbortedCheck::new(self.transactions_before(from, snapshot)?, true, &[]);
-        let (log, other_epochs) = (self.clone(), Vec::new());
         Ok(Filling {
-            log,
+            log: self.clone(),
             empty,
             missing: offsets,
             aborted,
-            other_epochs,
+            other_epochs: Vec::new(),
             has_producers: false,
             output,
             no_cleaning,
@@ -78,7 +78,8 @@ impl Log {
     /// Returns the producer state at `base` at any cost, and without the batches of earlier holes.
     fn transactions_before(&self, base: Offset, snapshot: Option<Offset>) -> Result<Producers, CleanError> {
         let stored = snapshot.map(|offset| self.read_snapshot(offset)).transpose()?.flatten();
-        let (mut producers, segments) = (stored.unwrap_or_default(), self.view.segments());
+        let mut producers = stored.unwrap_or_default();
+        let segments = self.view.segments();
         self.doubt_producers(self.first_base_if_lacks_tier(&producers))?;
         advance(&mut producers, &segments, base, |_| Ok(()))?;
         Ok(producers)
@@ -100,70 +101,109 @@ impl Log {
 impl Filling {
     /// Adds batches that `replication::repair` has accepted. Blocks on the disk.
     pub fn append(&mut self, batches: &[u8]) -> Result<(), CleanError> {
-        self.unless_interrupted(|this| {
-            for batch in Batches::new(batches) {
-                let batch = batch?;
-                let (offsets, epoch) = (batch.base_offset()..batch.next_offset(), batch.leader_epoch());
-                if offsets.start < this.missing.start || offsets.end > this.missing.end {
-                    return Err(CleanError::Uncleanable(format!("the batch at {} is not in the hole", offsets.start)));
-                }
-                this.missing.start = offsets.end;
-                this.has_producers |= batch.producer_id().0 >= 0;
-                // Epochs that were rebuilt from the log begin behind a hole at its start.
-                let is_unknown = this.log.epochs.read().earliest().is_some_and(|(first, from)| {
-                    offsets.start.max(this.log.start_offset()) < from && (LeaderEpoch(0)..=first).contains(&epoch)
-                });
-                if is_unknown || this.log.epoch_at(offsets.start).is_some_and(|cached| cached != epoch) {
-                    this.other_epochs.push((epoch, offsets));
-                }
-                this.output.append(batch.bytes(), this.aborted.entry_for(&BatchInfo::of(&batch, 0)?))?;
-            }
-            Ok(this.output.write().map(drop)?)
-        })
+        let appended = self.write_batches(batches);
+        self.unless_interrupted(appended)
     }
 
     /// Makes the batches part of the log. If `is_complete`, the rest of the hole never had records, or compaction has
     /// removed them. Blocks on the disk.
     pub fn finish(mut self, is_complete: bool) -> Result<(), CleanError> {
-        self.unless_interrupted(|this| {
-            let (log, rest, new) = (&this.log, this.missing.clone(), this.output.finish(this.now)?);
-            match new.last().filter(|_| !rest.is_empty()) {
-                Some(_) if is_complete => log.change_gaps(|gaps| gaps.add_empty(rest.clone()))?,
-                Some(last) => last.set_missing_from(Some(rest.start)),
-                None => {}
+        let swapped = self.swap(is_complete);
+        self.unless_interrupted(swapped)
+    }
+
+    fn write_batches(&mut self, batches: &[u8]) -> Result<(), CleanError> {
+        for batch in Batches::new(batches) {
+            let batch = batch?;
+            let offsets = batch.base_offset()..batch.next_offset();
+            if offsets.start < self.missing.start || offsets.end > self.missing.end {
+                return Err(CleanError::Uncleanable(format!("the batch at {} is not in the hole", offsets.start)));
             }
-            log.secure_sealed()?;
-            let mut writer = log.writer.lock();
-            if !this.other_epochs.is_empty() && !log.compaction.is_aborted(this.no_cleaning.generation) {
-                this.other_epochs.drain(..).for_each(|(epoch, offsets)| log.epochs.write().correct(epoch, offsets));
-                log.epochs.write().truncate_from_start(log.start_offset());
-                log.write_epochs(&mut writer)?;
+            self.missing.start = offsets.end;
+            self.has_producers |= batch.producer_id().0 >= 0;
+            if self.corrects_cache(batch.leader_epoch(), offsets.start) {
+                self.other_epochs.push((batch.leader_epoch(), offsets));
             }
-            drop(writer);
-            // The other replica may have compacted less.
-            log.lower_cleaner_checkpoint(this.empty.base);
-            // The aborted transactions of the next segment may have been worked out without these batches.
-            if this.aborted.has_open_transactions() {
-                let (next, _) = log.view.segment_with(rest.end);
-                next.condition.lock().is_suspect = true;
+            let aborted = self.aborted.entry_for(&BatchInfo::of(&batch, 0)?);
+            self.output.append(batch.bytes(), aborted)?;
+        }
+        self.output.write()?;
+        Ok(())
+    }
+
+    /// Returns true if the leader epoch cache must learn that the batch at `base` has `epoch`.
+    fn corrects_cache(&self, epoch: LeaderEpoch, base: Offset) -> bool {
+        let epochs = self.log.epochs.read();
+        match (epochs.epoch_for_offset(base), epochs.earliest()) {
+            (Some(cached), _) => cached != epoch,
+            // Epochs that were rebuilt from the log begin behind a hole at its start.
+            (None, Some((first, from))) => self.log.start_offset() < from && (LeaderEpoch(0)..=first).contains(&epoch),
+            (None, None) => false,
+        }
+    }
+
+    fn swap(&mut self, is_complete: bool) -> Result<(), CleanError> {
+        debug_assert_eq!(self.empty.size(), 0, "a filling should replace no record");
+        let log = self.log.clone();
+        let rest = self.missing.clone();
+        let new = self.output.finish(self.now)?;
+        if !rest.is_empty() {
+            if is_complete {
+                log.change_gaps(|gaps| gaps.add_empty(rest.clone()))?;
+            } else if let Some(last) = new.last() {
+                last.set_missing_from(Some(rest.start));
             }
-            // The cleaner may have removed these transactions from the indexes, together with their records.
-            let may_lack_aborted = this.aborted.has_open_transactions() && !log.is_dense();
-            let was_given_up = this.has_producers && log.damage.may_have_replayed_holes.load(SeqCst);
-            if may_lack_aborted || was_given_up {
-                log.damage.doubt_producers(&log.partition_dir, this.empty.base)?;
-            }
-            this.output.swap_in(log, vec![this.empty.clone()], &new, this.no_cleaning.generation)?;
-            log.note_repair();
-            Ok(log.retire_unreadable_files()?)
-        })
+        }
+        log.secure_sealed()?;
+        self.correct_epochs()?;
+        // The other replica may have compacted less.
+        log.lower_cleaner_checkpoint(self.empty.base);
+        self.doubt_later_state()?;
+        self.output.swap_in(&log, vec![self.empty.clone()], &new, self.no_cleaning.generation)?;
+        log.note_repair();
+        Ok(log.retire_unreadable_files()?)
+    }
+
+    fn correct_epochs(&self) -> io::Result<()> {
+        let mut writer = self.log.writer.lock();
+        if self.other_epochs.is_empty() || self.is_interrupted() {
+            return Ok(());
+        }
+        let mut epochs = self.log.epochs.write();
+        for (epoch, offsets) in &self.other_epochs {
+            epochs.correct(*epoch, offsets.clone());
+        }
+        epochs.truncate_from_start(self.log.start_offset());
+        drop(epochs);
+        self.log.write_epochs(&mut writer)
+    }
+
+    /// Has all checked again that may have been worked out without the new batches.
+    fn doubt_later_state(&self) -> io::Result<()> {
+        let log = &self.log;
+        let has_open_transactions = self.aborted.has_open_transactions();
+        if has_open_transactions {
+            let (next, _) = log.view.segment_with(self.missing.end);
+            next.condition.lock().is_suspect = true;
+        }
+        // The cleaner may have removed these transactions from the indexes, together with their records.
+        let may_lack_aborted = has_open_transactions && !log.is_dense();
+        let was_given_up = self.has_producers && log.damage.may_have_replayed_holes.load(SeqCst);
+        if may_lack_aborted || was_given_up {
+            log.damage.doubt_producers(&log.partition_dir, self.empty.base)?;
+        }
+        Ok(())
+    }
+
+    fn is_interrupted(&self) -> bool {
+        self.log.compaction.is_aborted(self.no_cleaning.generation)
     }
 
     /// The files of a log that has moved or was deleted may be gone, which is no failure of the disk.
-    fn unless_interrupted(&mut self, work: impl FnOnce(&mut Self) -> Result<(), CleanError>) -> Result<(), CleanError> {
-        let result = work(self);
-        result.map_err(|error| {
-            if self.log.compaction.is_aborted(self.no_cleaning.generation) { CleanError::Interrupted } else { error }
-        })
+    fn unless_interrupted(&self, result: Result<(), CleanError>) -> Result<(), CleanError> {
+        if result.is_err() && self.is_interrupted() {
+            return Err(CleanError::Interrupted);
+        }
+        result
     }
 }

@@ -4,7 +4,6 @@
 //! up to date. Without it, all gaps of a log that has been compacted count as compaction's.
 
 use std::collections::BTreeSet;
-use std::fmt::Write;
 use std::io;
 use std::ops::Range;
 use std::sync::atomic::Ordering::SeqCst;
@@ -49,7 +48,9 @@ impl GapFile {
 
     pub(crate) fn parse(text: &str) -> Option<Self> {
         let (checksum, lines) = text.split_once('\n')?;
-        (checksum.parse() == Ok(crc32c(lines.as_bytes()))).then_some(())?;
+        if checksum.parse() != Ok(crc32c(lines.as_bytes())) {
+            return None;
+        }
         let mut file = Self { is_stored: true, ..Self::default() };
         let offset = |word: &str| word.parse().ok().map(Offset);
         for line in lines.lines() {
@@ -67,11 +68,21 @@ impl GapFile {
 
     fn text(&self) -> String {
         let mut lines = String::new();
-        let _ = self.empty.iter().try_for_each(|(upto, from)| writeln!(lines, "empty {from} {upto}"));
-        let _ = self.hole_ends.iter().try_for_each(|base| writeln!(lines, "hole-before {base}"));
-        let _ = self.replay_from.iter().try_for_each(|from| writeln!(lines, "replay-from {from}"));
-        let _ = self.cleaned_below.iter().try_for_each(|end| writeln!(lines, "cleaned-below {end}"));
-        lines.extend(self.has_mirrored_tail.then_some("mirrored-tail\n"));
+        for (upto, from) in &self.empty {
+            lines += &format!("empty {from} {upto}\n");
+        }
+        for base in &self.hole_ends {
+            lines += &format!("hole-before {base}\n");
+        }
+        if let Some(from) = self.replay_from {
+            lines += &format!("replay-from {from}\n");
+        }
+        if let Some(end) = self.cleaned_below {
+            lines += &format!("cleaned-below {end}\n");
+        }
+        if self.has_mirrored_tail {
+            lines += "mirrored-tail\n";
+        }
         format!("{}\n{lines}", crc32c(lines.as_bytes()))
     }
 

@@ -29,11 +29,13 @@ impl Log {
         let Some(file) = &slice.file else { return Ok(slice) };
         let bytes = slice.position..slice.position + u64::from(slice.len);
         let (position, next_offset) = self.walk_intact(segment, file, (size, end), bytes.clone())?;
-        match position {
-            _ if position == bytes.end => Ok(slice),
-            _ if position == bytes.start => Err(corrupt(format!("the batch with offset {} is damaged", slice.from))),
-            _ => Ok(Slice { len: (position - bytes.start) as u32, next_offset, ends_at_roll: true, ..slice }),
+        if position == bytes.end {
+            return Ok(slice);
         }
+        if position == bytes.start {
+            return Err(corrupt(format!("the batch with offset {} is damaged", slice.from)));
+        }
+        Ok(Slice { len: (position - bytes.start) as u32, next_offset, ends_at_roll: true, ..slice })
     }
 
     /// Returns the position and the offset up to which the batches at `bytes` are intact.
@@ -47,6 +49,7 @@ impl Log {
         let mut walk =
             Walk::new(Window::new(Some(file.clone()), size), self.expected_upto(end), bytes.start, segment.base);
         walk.window.wanted_end = bytes.end;
+        // The first batch is judged by those before it, so pass over their headers from the last index entry on.
         let first = segment.boundary_before(bytes.start.saturating_sub(1))?;
         let mut before = segment.headers(file, first, bytes.start);
         while let Some(header) = before.next()? {
@@ -56,7 +59,8 @@ impl Log {
             if is_gap && walk.ahead.disproves(gap, header.position)?.is_some_and(|end| end > bytes.start) {
                 return Ok((bytes.start, walk.next));
             }
-            (walk.next, walk.epoch) = (header.last_offset.plus(1), header.leader_epoch);
+            walk.next = header.last_offset.plus(1);
+            walk.epoch = header.leader_epoch;
         }
         let mut good = (walk.position, walk.next);
         while good.0 < bytes.end && walk.next_intact()?.is_some_and(|batch| batch.end <= bytes.end) {
@@ -67,7 +71,9 @@ impl Log {
 
     /// Checks the batches around `offset`, where the log is about to be cut. The caller holds the writer lock.
     pub(in crate::log) fn check_cut(&self, segment: &Segment, end: Offset, offset: Offset) -> io::Result<()> {
-        let (file, size) = (segment.file()?, segment.size());
+        let file = segment.file()?;
+        let size = segment.size();
+        // The indexes are cut too, and must be readable.
         segment.aborted()?;
         segment.index_entries()?;
         let bytes =

@@ -36,7 +36,9 @@ impl Log {
 
     /// Notes that the producer state or the aborted transactions may be wrong from the segment at `base` on.
     pub(in crate::log) fn doubt_producers(&self, base: Option<Offset>) -> io::Result<()> {
-        if let Some(base) = base.filter(|_| self.durability.has_checkpoints()) {
+        if let Some(base) = base
+            && self.durability.has_checkpoints()
+        {
             self.damage.doubt_producers(&self.partition_dir, base)?;
             self.announce_damage();
         }
@@ -45,7 +47,9 @@ impl Log {
 
     /// Returns the base offset of the first segment, if `producers` lacks batches that only the tier has.
     pub(in crate::log) fn first_base_if_lacks_tier(&self, producers: &Producers) -> Option<Offset> {
-        Some(self.first_segment_base()).filter(|first| self.start_offset().max(producers.end_offset()) < *first)
+        let first_base = self.first_segment_base();
+        let known_below = self.start_offset().max(producers.end_offset());
+        if known_below < first_base { Some(first_base) } else { None }
     }
 
     /// Returns the state from which a replay up to `upto` begins. Without a snapshot, the present state stands in for
@@ -89,22 +93,28 @@ impl Log {
         let mut writer = self.writer.lock();
         self.check(&writer)?;
         let Some(mut from) = self.producers_doubted_from() else { return Ok(()) };
-        let (dir, start, end) = (&self.partition_dir, self.start_offset(), self.end_offset());
+        let dir = &self.partition_dir;
+        let start = self.start_offset();
+        let end = self.end_offset();
         if let Some(first) = self.needed_from_tier(&mut writer, now)? {
             let Some(in_tier) = in_tier.filter(|state| state.end_offset() == first) else { return Ok(()) };
             writer.snapshots.restore(dir, first, &in_tier.to_snapshot())?;
             from = from.max(first);
         }
-        let (all, segments) = (self.view.segments(), self.view.segments_from(from));
+        let all = self.view.segments();
+        let segments = self.view.segments_from(from);
         let base = segments.first().map_or(end, |first| first.base);
+        // Every later state was derived from the doubted one.
         writer.savepoints = Default::default();
         writer.snapshots.remove(dir, |offset| offset > from.min(base))?;
         let expiration_ms = self.config.load().producer_expiration_ms;
         let mut producers = self.stored_producers(&mut writer, base, now, expiration_ms)?;
         if let Some(earlier) = advance(&mut producers, &all, base, |_| Ok(()))? {
+            // That segment is damaged too. The next attempt begins there.
             return Ok(self.doubt_producers(Some(earlier))?);
         }
         self.damage.may_have_replayed_holes.fetch_or(!self.holes().is_empty(), SeqCst);
+        // True while batches before the next segment are deleted, so that no replay can see them.
         let mut lacks_deleted = from < base;
         for (at, segment) in segments.iter().enumerate() {
             if lacks_deleted {
@@ -133,11 +143,16 @@ impl Log {
 
     fn replay(&self, segment: &Segment, end: Offset, producers: &mut Producers) -> io::Result<Vec<AbortedTxn>> {
         let window = Window::new(Some(segment.file_uncached()?), segment.size());
-        let (mut walk, mut aborted) = (Walk::new(window, self.expected_upto(end), 0, segment.base), Vec::new());
+        let mut walk = Walk::new(window, self.expected_upto(end), 0, segment.base);
+        let mut aborted = Vec::new();
         while walk.position < segment.size() {
             let bytes = walk.next_intact()?.ok_or_else(|| corrupt("a batch is damaged"))?;
-            if let Ok(info) = Batch::first(walk.window.bytes(bytes)?).and_then(|batch| BatchInfo::of(&batch, 0)) {
-                aborted.extend(producers.append(&info, info.base_offset).filter(|it| it.aborted).map(AbortedTxn::from));
+            if let Ok(batch) = Batch::first(walk.window.bytes(bytes)?)
+                && let Ok(info) = BatchInfo::of(&batch, 0)
+                && let Some(ended) = producers.append(&info, info.base_offset)
+                && ended.aborted
+            {
+                aborted.push(ended.into());
             }
         }
         Ok(aborted)

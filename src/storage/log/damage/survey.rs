@@ -25,7 +25,9 @@ pub(super) const STEP_BYTES: u64 = 1 << 20;
 /// A stretch of a segment.
 #[derive(Clone, Debug)]
 pub(super) enum Part {
+    /// Good batches at these positions.
     Intact(Range<u64>),
+    /// One batch, with the base offset and the leader epoch that it should have.
     Mendable(Range<u64>, Offset, LeaderEpoch),
     /// Damaged bytes, and the offsets between the good batches around them.
     Garbage(Range<u64>, Range<Offset>),
@@ -42,6 +44,7 @@ pub(super) struct Survey {
     stored_aborted: Option<Vec<AbortedTxn>>,
     aborted_check: AbortedCheck,
     indexes: IndexCheck,
+    /// The positions in the offset index, at which a walk can resume after damage.
     starts: Vec<u64>,
 }
 
@@ -61,7 +64,8 @@ impl Survey {
         expected: Expected,
         producers: Option<Producers>,
     ) -> io::Result<Self> {
-        let (entries, stored_aborted) = (unless_corrupt(segment.index_entries())?, unless_corrupt(segment.aborted())?);
+        let entries = unless_corrupt(segment.index_entries())?;
+        let stored_aborted = unless_corrupt(segment.aborted())?;
         let is_unreadable = entries.is_none();
         let (offsets, times) = entries.unwrap_or_default();
         let is_wrong = is_unreadable || !offsets.is_sorted_by_key(|entry| entry.last_offset);
@@ -122,7 +126,8 @@ impl Survey {
             }
         };
         let batch = Batch::first(bytes).map_err(corrupt)?;
-        let (offsets, epoch) = (batch.base_offset()..batch.next_offset(), batch.leader_epoch());
+        let offsets = batch.base_offset()..batch.next_offset();
+        let epoch = batch.leader_epoch();
         if let Some(Part::Garbage(_, missing)) = self.parts.last_mut() {
             missing.end = offsets.start;
         }
@@ -133,7 +138,9 @@ impl Survey {
             }
         }
         self.indexes.confirm(&batch, position);
-        self.aborted.extend(BatchInfo::of(&batch, 0).ok().and_then(|info| self.aborted_check.entry_for(&info)));
+        if let Ok(info) = BatchInfo::of(&batch, 0) {
+            self.aborted.extend(self.aborted_check.entry_for(&info));
+        }
         visit(&batch);
         Ok(())
     }
@@ -150,11 +157,16 @@ impl Survey {
     /// Returns true if an index contradicts the batches. Those of the active segment may have grown meanwhile.
     pub(super) fn has_wrong_index(&self, is_sealed: bool) -> bool {
         let IndexCheck { offsets, times, newest, is_wrong } = &self.indexes;
-        *is_wrong
-            || self.has_wrong_aborted(is_sealed)
-            || offsets.iter().any(|entry| is_sealed || entry.last_offset < self.walk.next)
-            || times.iter().any(|entry| is_sealed || entry.timestamp <= *newest)
-            || (is_sealed && self.segment.max_timestamp_so_far().timestamp != *newest)
+        if *is_wrong || self.has_wrong_aborted(is_sealed) {
+            return true;
+        }
+        if is_sealed {
+            let has_unconfirmed = !offsets.is_empty() || !times.is_empty();
+            return has_unconfirmed || self.segment.max_timestamp_so_far().timestamp != *newest;
+        }
+        // An entry that is left must be of a batch that was appended since.
+        offsets.iter().any(|entry| entry.last_offset < self.walk.next)
+            || times.iter().any(|entry| entry.timestamp <= *newest)
     }
 
     /// Returns true if the `.txnindex` is unreadable, or contradicts the markers.

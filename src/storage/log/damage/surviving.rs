@@ -21,7 +21,9 @@ pub(crate) fn for_each_surviving(
     mut visit: impl FnMut(&Batch<'_>),
 ) -> io::Result<bool> {
     let file = File::open_read(path)?;
-    let (size, stale_epochs_from, boundary) = (file.len()?, stored.recovery_point, stored.high_watermark);
+    let size = file.len()?;
+    let stale_epochs_from = stored.recovery_point;
+    let boundary = stored.high_watermark;
     let expected = Expected { end: None, epochs, stale_epochs_from, boundary, is_dense: false, is_replicated: true };
     let mut walk = Walk::new(Window::new(Some(Arc::new(file)), size), expected, 0, base);
     while let Some(found) = walk.advance(&[])? {

@@ -2,6 +2,10 @@
 //!
 //! A checksum does not cover the base offset, the length, the leader epoch and the magic byte. Those are compared with
 //! the neighbouring batches and the leader epoch cache.
+//!
+//! Two faults leave a batch with a right checksum and a wrong base offset. A *flip* changes one bit, and can be undone.
+//! A *misdirected write* puts a whole other batch there, which must not be given the offsets of the one that it has
+//! replaced. In doubt, a replicated log calls the bytes garbage and fetches them again; the only copy keeps them.
 
 use std::io;
 use std::ops::Range;
@@ -39,6 +43,15 @@ pub(super) enum Found {
     Garbage(Range<u64>),
 }
 
+/// The verdict on a batch that does not simply follow on the last one.
+enum Placed {
+    /// It has this base offset.
+    At(Offset),
+    /// It is garbage, as are all bytes up to this position.
+    DoubtfulUpto(u64),
+}
+
+/// A pass over a segment, from one batch to the next.
 pub(super) struct Walk {
     pub(super) window: Window,
     pub(super) expected: Expected,
@@ -87,12 +100,8 @@ impl Walk {
             return self.judge(batch).map(Some);
         }
         let end = self.resume_after(position, starts)?;
-        // A possible length that no flip explains may be the right one, before the records of another batch.
-        let length = |end: u64| end.saturating_sub(position + LOG_OVERHEAD as u64);
-        let is_other =
-            self.window.end_of_batch(position)?.is_some_and(|it| (length(it) ^ length(end)).count_ones() > 1);
-        let Some(batch) = self.with_length(position..end)?.filter(|_| !(is_other && self.expected.is_replicated))
-        else {
+        debug_assert!(end > position, "a walk should always get on");
+        let Some(batch) = self.with_mended_length(position..end)? else {
             self.is_after_noise = true;
             return Ok(Some(self.garbage(end)));
         };
@@ -102,83 +111,137 @@ impl Walk {
         }))
     }
 
+    /// Returns `bytes` as one batch, if its length or its magic byte is all that is wrong.
+    fn with_mended_length(&mut self, bytes: Range<u64>) -> io::Result<Option<Intact>> {
+        let length = |end: u64| end.saturating_sub(bytes.start + LOG_OVERHEAD as u64);
+        // A possible length that no flip explains may be the right one, before the records of another batch.
+        let may_be_misdirected = match self.window.end_of_batch(bytes.start)? {
+            Some(declared_end) => (length(declared_end) ^ length(bytes.end)).count_ones() > 1,
+            None => false,
+        };
+        let batch = self.with_length(bytes)?;
+        Ok(if may_be_misdirected && self.expected.is_replicated { None } else { batch })
+    }
+
+    /// Judges the fields outside of the checksum of the batch at the walk's position, and moves past it.
     fn judge(&mut self, batch: Intact) -> io::Result<Found> {
-        let (bytes, last_base) = (self.position..batch.end_position, self.offset_limit().plus(-batch.width));
-        let base = if batch.base == self.due() && batch.base <= last_base && !self.is_after_garbage {
+        let bytes = self.position..batch.end_position;
+        let highest_base = self.offset_limit().plus(-batch.width);
+        let follows_on = batch.base == self.due() && batch.base <= highest_base && !self.is_after_garbage;
+        let base = if follows_on {
             batch.base
         } else {
-            match self.place(batch, last_base)? {
-                Ok(base) => base,
-                Err(end_position) => return Ok(self.garbage(end_position)),
+            match self.place(batch, highest_base)? {
+                Placed::At(base) => base,
+                Placed::DoubtfulUpto(position) => return Ok(self.garbage(position)),
             }
         };
+        debug_assert!(
+            (self.next..=highest_base).contains(&base),
+            "good batches should be in order, and in their segment"
+        );
         let epoch = self.epoch_of(Intact { base, ..batch })?;
-        self.expected.is_dense &= base == self.due() || self.is_after_garbage;
+        if base != self.due() && !self.is_after_garbage {
+            self.expected.is_dense = false;
+        }
         let end = base.plus(batch.width);
-        (self.position, self.epoch, self.is_after_garbage) = (bytes.end, epoch, false);
+        self.position = bytes.end;
+        self.epoch = epoch;
+        self.is_after_garbage = false;
         // A header that recovery finds above the recovery point may only be torn.
         let may_doubt = self.expected.is_replicated && end < self.expected.stale_epochs_from;
         if may_doubt && self.is_before_stranger(bytes.end, end)? {
             self.after_doubted = Some(end);
             return Ok(Found::Garbage(bytes));
         }
-        (self.next, self.after_doubted) = (end, None);
-        let is_intact = (base, epoch) == (batch.base, batch.epoch);
+        self.next = end;
+        self.after_doubted = None;
+        let is_intact = base == batch.base && epoch == batch.epoch;
         Ok(if is_intact { Found::Batch(bytes) } else { Found::Mendable(bytes, base, epoch) })
     }
 
-    /// Returns the base offset of a batch that does not follow on the last one, or else where the doubtful bytes end.
-    fn place(&mut self, batch: Intact, last_base: Offset) -> io::Result<Result<Offset, u64>> {
-        let (after, is_last) = (self.window.intact_at(batch.end_position)?, batch.end_position == self.window.size);
+    /// Asks the neighbours of a batch that follows a gap or garbage, or whose base offset is impossible.
+    fn place(&mut self, batch: Intact, highest_base: Offset) -> io::Result<Placed> {
+        let believed = Placed::At(batch.base);
+        let doubted = Placed::DoubtfulUpto(batch.end_position);
+        let is_last = batch.end_position == self.window.size;
+        let after = self.window.intact_at(batch.end_position)?;
         let after_base = if is_last { self.expected.end } else { after.map(|after| after.base) };
-        let (is_dense, end_without_gap) = (self.expected.is_dense, self.due().plus(batch.width));
-        let is_doubtful = std::mem::take(&mut self.is_after_noise) && self.expected.is_replicated;
-        // The batch may also be another one, written to the wrong place. One sign of a flip must do if it is the only copy.
-        let signs = [(batch.base.0 ^ self.due().0).count_ones() == 1, !(0..=last_base.0).contains(&batch.base.0)];
-        let has_flipped = if self.expected.is_replicated { signs == [true; 2] } else { signs.contains(&true) };
-        if is_dense && after_base == Some(end_without_gap) && self.due() <= last_base && !self.is_after_garbage {
-            return Ok(if has_flipped { Ok(self.due()) } else { Err(batch.end_position) });
+        let is_dense = self.expected.is_dense;
+        let is_after_garbage = self.is_after_garbage;
+        let may_share_noise = std::mem::take(&mut self.is_after_noise) && self.expected.is_replicated;
+
+        // Both neighbours leave exactly the room for it.
+        let end_without_gap = self.due().plus(batch.width);
+        if is_dense && !is_after_garbage && after_base == Some(end_without_gap) && self.due() <= highest_base {
+            return Ok(if self.has_flipped(batch, highest_base) { Placed::At(self.due()) } else { doubted });
         }
         // Garbage has had at least one offset.
-        if !(self.due().plus(self.is_after_garbage.into())..=last_base).contains(&batch.base) {
-            return Ok(Err(batch.end_position));
+        let lowest_base = self.due().plus(is_after_garbage.into());
+        if !(lowest_base..=highest_base).contains(&batch.base) {
+            return Ok(doubted);
         }
+
         let end = batch.base.plus(batch.width);
+        let overlap = end_without_gap..end;
+        let ends_at_checkpoint = end == self.expected.boundary || end == self.expected.stale_epochs_from;
         Ok(match after {
             // Either of two batches that overlap may have moved.
-            Some(after) if (end_without_gap..end).contains(&after.base) => Err(after.end_position),
-            _ if is_doubtful && after_base.is_some_and(|base| base != end) => Err(batch.end_position),
-            Some(after) if is_dense && self.is_after_garbage && after.base != end => Err(batch.end_position),
-            None if is_last && [self.expected.boundary, self.expected.stale_epochs_from].contains(&end) => {
-                Ok(batch.base)
-            }
-            None if is_dense && !self.is_after_garbage && after_base != Some(end) => Err(batch.end_position),
-            None if is_last && (end_without_gap..end).contains(&self.expected.boundary) && !self.is_after_garbage => {
-                Err(batch.end_position)
-            }
-            _ => self.ahead.disproves(self.due()..batch.base, self.position)?.map_or(Ok(batch.base), Err),
+            Some(after) if overlap.contains(&after.base) => Placed::DoubtfulUpto(after.end_position),
+            // After damage, what follows must confirm the offset.
+            _ if may_share_noise && after_base.is_some_and(|base| base != end) => doubted,
+            Some(after) if is_dense && is_after_garbage && after.base != end => doubted,
+            None if is_last && ends_at_checkpoint => believed,
+            // The first gap of a log needs a witness.
+            None if is_dense && !is_after_garbage && after_base != Some(end) => doubted,
+            // It would have jumped over an offset at which a batch has ended.
+            None if is_last && !is_after_garbage && overlap.contains(&self.expected.boundary) => doubted,
+            _ => match self.ahead.disproves(self.due()..batch.base, self.position)? {
+                Some(position) => Placed::DoubtfulUpto(position),
+                None => believed,
+            },
         })
+    }
+
+    /// Returns true if a flip explains a wrong base offset. One sign of that must do for the only copy.
+    fn has_flipped(&self, batch: Intact, highest_base: Offset) -> bool {
+        let is_one_bit_off = differ_by_one_bit(batch.base, self.due());
+        let is_of_no_other_batch = !(Offset(0)..=highest_base).contains(&batch.base);
+        if self.expected.is_replicated {
+            is_one_bit_off && is_of_no_other_batch
+        } else {
+            is_one_bit_off || is_of_no_other_batch
+        }
     }
 
     /// Returns true if a batch that ends at `position` and `end` is followed by a header from another place. That write
     /// may have begun behind the batch's base offset, and have given it the checksum and records of one of its length.
     fn is_before_stranger(&mut self, position: u64, end: Offset) -> io::Result<bool> {
-        let claimed = self.window.claimed_base(position)?;
-        let Some(base) = claimed.filter(|it| *it != end && (Offset(0)..self.offset_limit()).contains(it)) else {
-            return Ok(false);
-        };
-        let after = self.window.intact_at(position)?;
-        // One flipped bit explains it, unless the next header comes from that other place too.
-        if let Some(after) = after.filter(|_| (base.0 ^ end.0).count_ones() == 1)
-            && self.window.claimed_base(after.end_position)?.is_none_or(|it| it != base.plus(after.width) && it >= end)
-        {
+        let Some(base) = self.window.claimed_base(position)? else { return Ok(false) };
+        if base == end || !(Offset(0)..self.offset_limit()).contains(&base) {
             return Ok(false);
         }
-        Ok(match after {
-            _ if base < end => true,
-            Some(_) if !self.expected.is_dense => self.ahead.disproves(end..base, position)?.is_some(),
-            _ => self.window.search(position + 1..position + MAX_NOISE, &(end..base.plus(1)))?.is_some(),
-        })
+        let after = self.window.intact_at(position)?;
+        // One flipped bit explains it, unless the next header comes from that other place too.
+        if let Some(after) = after
+            && differ_by_one_bit(base, end)
+        {
+            let is_next_stranger = match self.window.claimed_base(after.end_position)? {
+                Some(next_base) => next_base == base.plus(after.width) || next_base < end,
+                None => false,
+            };
+            if !is_next_stranger {
+                return Ok(false);
+            }
+        }
+        if base < end {
+            return Ok(true);
+        }
+        // A higher offset may follow a gap. It does not if later batches fall back into that gap.
+        if after.is_some() && !self.expected.is_dense {
+            return Ok(self.ahead.disproves(end..base, position)?.is_some());
+        }
+        Ok(self.window.search(position + 1..position + MAX_NOISE, &(end..base.plus(1)))?.is_some())
     }
 
     /// The cache outvotes one batch, and two neighbours outvote the cache.
@@ -190,13 +253,16 @@ impl Walk {
             return Ok(batch.epoch);
         }
         let after = self.window.intact_at(batch.end_position)?;
-        let dissents =
-            |epoch, offset| epoch == batch.epoch && self.expected.epochs.epoch_for_offset(offset) != Some(epoch);
-        let is_seconded =
-            dissents(self.epoch, self.due().plus(-1)) || after.is_some_and(|after| dissents(after.epoch, after.base));
+        let seconds = |epoch, offset| epoch == batch.epoch && at(offset) != Some(epoch);
+        let is_seconded_before = seconds(self.epoch, self.due().plus(-1));
+        let is_seconded_after = after.is_some_and(|after| seconds(after.epoch, after.base));
+        if is_seconded_before || is_seconded_after {
+            return Ok(batch.epoch);
+        }
+        // One batch is enough against a cache that may be outdated, or that its neighbours rule out.
         let in_order = self.epoch..=after.map_or(LeaderEpoch(i32::MAX), |after| after.epoch);
         let is_cache_weak = batch.base >= self.expected.stale_epochs_from || !in_order.contains(&cached);
-        Ok(if is_seconded || (is_cache_weak && in_order.contains(&batch.epoch)) { batch.epoch } else { cached })
+        Ok(if is_cache_weak && in_order.contains(&batch.epoch) { batch.epoch } else { cached })
     }
 
     /// Returns the base offset of the next batch, if no gap comes first.
@@ -224,7 +290,8 @@ impl Walk {
     /// Returns the position of the first batch after the damaged one at `position`, or the end of the segment.
     fn resume_after(&mut self, position: u64, starts: &[u64]) -> io::Result<u64> {
         let declared = self.window.end_of_batch(position)?;
-        let (mut from, offsets) = (position + 1, self.due()..self.offset_limit());
+        let mut from = position + 1;
+        let offsets = self.due()..self.offset_limit();
         while let Some((at, _)) = self.window.search(from..self.window.size, &offsets)? {
             // The value of a record may look like a batch.
             if Some(at) == declared || self.leads_to_start(at, starts)? || self.with_length(position..at)?.is_some() {
@@ -243,6 +310,10 @@ impl Walk {
         }
         Ok(true)
     }
+}
+
+fn differ_by_one_bit(one: Offset, other: Offset) -> bool {
+    (one.0 ^ other.0).count_ones() == 1
 }
 
 /// Returns `bytes` with the length and the magic byte of one batch.

@@ -24,6 +24,7 @@ pub(super) const HEADER: u64 = HEADER_LENGTH as u64;
 #[derive(Clone, Copy)]
 pub(super) struct Intact {
     pub(super) base: Offset,
+    /// The number of its offsets.
     pub(super) width: i64,
     pub(super) epoch: LeaderEpoch,
     pub(super) end_position: u64,
@@ -97,7 +98,8 @@ impl Window {
 
     /// Returns the place of `positions` in the buffer, where unreadable blocks are zeros.
     fn load(&mut self, positions: Range<u64>) -> io::Result<Range<usize>> {
-        let (start, end) = (positions.start, positions.end.min(self.size).max(positions.start));
+        let start = positions.start;
+        let end = positions.end.min(self.size).max(positions.start);
         if start < self.buffered_from || end > self.buffered_from + self.filled.len() as u64 {
             self.fill(start..end.max(self.wanted_end.min(start + READ_BYTES)))?;
         }
@@ -106,14 +108,19 @@ impl Window {
     }
 
     fn fill(&mut self, positions: Range<u64>) -> io::Result<()> {
-        self.buffered_from = positions.start - positions.start % UNCACHED_ALIGNMENT as u64;
+        let from = positions.start - positions.start % BLOCK;
+        let kept = self.whole_blocks_from(from);
+        self.buffered_from = from;
         let needed = (positions.end - self.buffered_from) as usize;
         let len = needed.next_multiple_of(UNCACHED_ALIGNMENT);
         if self.buffer.len() < len + UNCACHED_ALIGNMENT {
-            self.buffer = vec![0; len + 2 * UNCACHED_ALIGNMENT];
+            let mut larger = vec![0; len + 2 * UNCACHED_ALIGNMENT];
+            larger[kept.clone()].copy_from_slice(&self.buffer[kept.clone()]);
+            self.buffer = larger;
         }
         let start = self.buffer.as_ptr().addr().wrapping_neg() % UNCACHED_ALIGNMENT;
-        self.filled = start..start;
+        self.filled = start..start + kept.len();
+        self.buffer.copy_within(kept, start);
         let Some(file) = self.file.clone() else { return Ok(()) };
         let mut is_block_by_block = self.is_unreadable(&positions);
         while self.filled.len() < needed {
@@ -135,6 +142,15 @@ impl Window {
             }
         }
         Ok(())
+    }
+
+    /// Returns the place of the buffered blocks from the one at `position` on, which need not be read again.
+    fn whole_blocks_from(&self, position: u64) -> Range<usize> {
+        let whole = self.filled.len() - self.filled.len() % UNCACHED_ALIGNMENT;
+        match position.checked_sub(self.buffered_from) {
+            Some(skipped) if skipped < whole as u64 => self.filled.start + skipped as usize..self.filled.start + whole,
+            _ => 0..0,
+        }
     }
 
     /// Reads the rest of the block with `position` into the buffer, or puts zeros there. Returns the number of bytes.
@@ -168,8 +184,12 @@ impl Window {
     /// Returns the base offset at `position`, if the bytes there have a batch's magic byte and a possible length.
     pub(super) fn claimed_base(&mut self, position: u64) -> io::Result<Option<Offset>> {
         let head = self.bytes_or_nothing(position..position + HEADER)?;
-        let base = head.first_chunk().filter(|_| head.get(MAGIC_AT) == Some(&2)).map(|it| i64::from_be_bytes(*it));
-        Ok(self.end_of_batch(position)?.and(base).map(Offset))
+        if head.get(MAGIC_AT) != Some(&2) {
+            return Ok(None);
+        }
+        let base = head.first_chunk().map(|bytes| Offset(i64::from_be_bytes(*bytes)));
+        let has_possible_length = self.end_of_batch(position)?.is_some();
+        Ok(if has_possible_length { base } else { None })
     }
 
     pub(super) fn intact_at(&mut self, position: u64) -> io::Result<Option<Intact>> {
@@ -198,7 +218,9 @@ impl Window {
                 continue;
             };
             at += skipped as u64;
-            if let Some(batch) = self.intact_at(at)?.filter(|_| at < positions.end) {
+            if let Some(batch) = self.intact_at(at)?
+                && at < positions.end
+            {
                 return Ok(Some((at, batch)));
             }
             at += 1;
@@ -209,7 +231,8 @@ impl Window {
     /// Checks a batch in pieces, so that a damaged length reserves no memory.
     fn has_right_checksum(&mut self, batch: Range<u64>) -> io::Result<bool> {
         let covered = batch.start + MAGIC_AT as u64 + 5;
-        let (stored, mut computed) = (self.bytes_or_nothing(covered - 4..covered)?.to_vec(), 0);
+        let stored = self.bytes_or_nothing(covered - 4..covered)?.to_vec();
+        let mut computed = 0;
         for at in (covered..batch.end).step_by(READ_BYTES as usize) {
             computed =
                 model::batch::crc32c_append(computed, self.bytes_or_nothing(at..batch.end.min(at + READ_BYTES))?);
