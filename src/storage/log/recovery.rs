@@ -15,7 +15,6 @@ use super::derived::Derived;
 use super::error::is_corruption;
 use super::files::{self, DeletedFiles, LOG, PartitionDir, SNAPSHOT};
 use super::head_at_load::{self, BeforeSegments, FoundStart};
-use super::index::Entry;
 use super::rebuild::advance;
 use super::savepoints::Savepoints;
 use super::segment::{Segment, Tail};

@@ -4,8 +4,11 @@ mod appending;
 mod compacting;
 mod compaction_crash;
 mod compaction_model;
+#[cfg(target_os = "linux")]
+mod costs;
 mod damage;
 mod diverging;
+mod head;
 mod keyed;
 mod kit;
 mod misdirected;

@@ -294,6 +294,7 @@ fn a_late_event_does_not_expire_a_damaged_segment_before_it() {
             log.roll(now).unwrap();
         }
         log.set_high_watermark(Offset(2));
+        log.set_leading(true, NOW);
         log.suspect(&log.view.segment_with(Offset(0)).0);
         assert_eq!(log.enforce_retention(now).unwrap(), 0);
         assert_eq!(log.enforce_retention(now.plus_ms(2 * log.config().retention_ms)).unwrap(), 2);
@@ -443,6 +444,7 @@ fn a_hole_does_not_expire_by_files_that_were_written_while_the_clock_was_behind(
             log.set_high_watermark(log.end_offset());
             log.roll(NOW).unwrap();
             flip(&file(0, "log"), 65 * 8);
+            log.set_leading(true, NOW);
             log.suspect(&log.view.segment_with(Offset(0)).0);
             while let Some(mut mending) = log.begin_mending(NOW).unwrap() {
                 while let MendingStep::More(_) = mending.step().unwrap() {}

@@ -63,9 +63,9 @@ fn a_log_that_starts_over_commits_nothing_while_its_old_records_are_on_the_disk(
     machine.set_disk_faults(DiskFaults { frozen_until: world.elapsed() + 2 * MINUTE, ..DiskFaults::default() });
     let restarting = log.clone();
     machine.spawn(async move { restarting.reset(Beginning::at(Offset(2)), NOW).unwrap() });
-    for (wait, expected) in [(MINUTE, Offset(1)), (2 * MINUTE, Offset(2))] {
+    for (wait, expected) in [(MINUTE, (Offset(0), Offset(1))), (2 * MINUTE, (Offset(2), Offset(2)))] {
         world.run_for(wait);
-        assert_eq!((log.start_offset(), log.high_watermark()), (expected, expected));
+        assert_eq!((log.start_offset(), log.high_watermark()), expected);
     }
 }
 
