@@ -1,12 +1,31 @@
 //! Finds damage in the replicas of this broker, and repairs it. `storage::log` knows what is damaged, and
 //! `replication::repair` decides which batches may take its place. Each log directory has its own tasks.
+//!
+//! ```text
+//! a read, a start,             repairs                holes               holes
+//! scrubber, verification --> suspect segment --> sound, or a hole --> filled, or lost --> skipped by an operator
+//! ```
+//!
+//! | module | job |
+//! |---|---|
+//! | `scrubber`, `verification` | read segments, on a schedule or on an operator's order |
+//! | `tiered_heads` | finds first segments that are neither on the disk nor in the tier |
+//! | `attempts`, `recurrence` | decide when a damaged replica is repaired, and when that is given up |
+//! | `repairs` | the steps of one attempt |
+//! | `holes`, `answers`, `sources` | fill a hole, choose among the other copies, and ask one of them |
+//! | `aside` | removes the bad files in the end |
+//! | `reports` | tells peers, the controller and operators |
 
+mod answers;
 mod aside;
+mod attempts;
 mod holes;
+mod recurrence;
 mod repairs;
 mod reports;
 mod scrubber;
 mod sources;
+mod tiered_heads;
 mod verification;
 
 use std::sync::Arc;
@@ -39,6 +58,7 @@ pub struct Healing {
     remote: Arc<RemoteLogManager>,
     metrics: Arc<ReplicaMetrics>,
     repair_pace: Pace,
+    recurrences: Mutex<recurrence::Recurrences>,
     verifications: verification::Queue,
 }
 
@@ -52,26 +72,41 @@ impl Healing {
         metrics: Arc<ReplicaMetrics>,
     ) -> Self {
         let repair_pace = Pace::new(metadata.config().healing.repair_max_bytes_per_second);
-        let verifications = Default::default();
-        Self { metadata, logs, partitions, others, remote, metrics, repair_pace, verifications }
+        Self {
+            metadata,
+            logs,
+            partitions,
+            others,
+            remote,
+            metrics,
+            repair_pace,
+            recurrences: Mutex::default(),
+            verifications: Default::default(),
+        }
     }
 
     /// Starts the tasks. The logs must be loaded.
     pub fn start(self: &Arc<Self>) -> Vec<Worker> {
-        let this = self.clone();
-        let mut workers =
-            vec![Worker::restarted("verification", move |stop| until(stop, this.clone().verify_queued()))];
-        let this = self.clone();
-        workers.push(Worker::restarted("search for lost segments", move |stop| {
-            until(stop, this.clone().check_tiered_heads())
-        }));
+        let mut workers = vec![
+            self.worker("verification", Self::verify_queued),
+            self.worker("search for lost segments", Self::check_tiered_heads),
+        ];
         for dir in self.logs.dirs() {
-            let (this, own) = (self.clone(), dir.clone());
-            workers.push(Worker::restarted("repairs", move |stop| until(stop, this.clone().repair_all(own.clone()))));
-            let (this, own) = (self.clone(), dir.clone());
-            workers.push(Worker::restarted("scrubber", move |stop| until(stop, this.clone().scrub(own.clone()))));
+            let repaired = dir.clone();
+            workers.push(self.worker("repairs", move |this| this.repair_all(repaired.clone())));
+            let scrubbed = dir.clone();
+            workers.push(self.worker("scrubber", move |this| this.scrub(scrubbed.clone())));
         }
         workers
+    }
+
+    /// Starts a task that begins `work` again after a panic.
+    fn worker<F>(self: &Arc<Self>, name: &'static str, work: impl Fn(Arc<Self>) -> F + Send + Sync + 'static) -> Worker
+    where
+        F: Future<Output = ()> + Send + 'static,
+    {
+        let this = self.clone();
+        Worker::restarted(name, move |stop| until(stop, work(this.clone())))
     }
 
     /// Returns the replicas in a log directory whose logs are online.
@@ -82,6 +117,7 @@ impl Healing {
     }
 }
 
+/// Drops `work` at the signal. Work that ends earlier is not begun again.
 async fn until(stop: StopSignal, work: impl Future<Output = ()>) {
     tokio::select! {
         biased;

@@ -29,7 +29,7 @@ fn serves_first_record(lab: &Lab, topic: &str) -> bool {
 }
 
 /// Returns the causes that a node reports to health.
-fn troubles(lab: &Lab, id: i32, kind: Trouble) -> Vec<String> {
+pub fn troubles(lab: &Lab, id: i32, kind: Trouble) -> Vec<String> {
     let lasting = lab.world.run(lab.node(id), SECOND, async { host::troubles::lasting() }).unwrap();
     lasting.into_iter().filter(|it| it.kind == kind).map(|it| it.cause).collect()
 }

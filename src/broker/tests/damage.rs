@@ -1,6 +1,7 @@
 //! A damaged replica is repaired from the others, and meanwhile harms none of them.
 
 use client::protocol::string;
+use host::troubles::Trouble;
 use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use kafka_protocol::messages::{
     AlterReplicaLogDirsRequest, BrokerId, ElectLeadersRequest, IncrementalAlterConfigsRequest,
@@ -9,6 +10,7 @@ use model::batch::{Batch, HEADER_LENGTH};
 use model::{ErrorCode, Offset};
 use wire::own_fields::{self, PartitionId, ReplicaOrder, ReplicaOrders};
 
+use crate::bad_sectors::troubles;
 use crate::lab::{DIRS, Lab, SECOND, batch, offset_commit};
 
 const OFFSETS: &str = "__consumer_offsets";
@@ -124,6 +126,35 @@ fn the_scrubber_repairs_what_nobody_reads_and_the_bad_file_is_kept_for_a_while()
     lab.within(45 * SECOND, "the replicas are equal", || stored(&lab, 2, ".log") == stored(&lab, 1, ".log"));
     assert_eq!(stored(&lab, 2, ".aside"), damaged);
     lab.within(130 * SECOND, "the bad file goes", || stored(&lab, 2, ".aside").is_empty());
+}
+
+#[test]
+fn a_repair_that_recurs_is_given_up_and_reported_until_an_operator_orders_a_check() {
+    let lab = with_records("", &[1, 2, 3], &[]);
+    let given_up = || troubles(&lab, 1, Trouble::RepairGivenUp);
+    // Damage in other places does not count, and heals after the tenth repair too.
+    for offset in [0; 10].into_iter().chain(1..6) {
+        damage_first_batch_of_segment(&lab, offset);
+        lab.within(10 * SECOND, "the repair", || serves(&lab, 1, offset));
+    }
+    damage_first_batch_of_segment(&lab, 0);
+    lab.within(20 * SECOND, "health is told", || !given_up().is_empty());
+    assert_eq!(given_up(), ["the segment at offset 0 is damaged again after 10 repairs"]);
+    assert!(!serves(&lab, 1, 0));
+    assert_eq!(lab.leader(2, "t"), Some(2), "a good replica should serve the readers");
+
+    let id = PartitionId::new(lab.topic(1, "t").topic_id.into(), 0.into());
+    let orders = ReplicaOrders { verify: vec![ReplicaOrder { id, ..Default::default() }], ..Default::default() };
+    lab.call(1, 2, &AlterReplicaLogDirsRequest::default().with_unknown_tagged_fields(own_fields::with(&orders)));
+    lab.within(5 * SECOND, "the repair", || serves(&lab, 1, 0) && given_up().is_empty());
+}
+
+/// Damages a segment of `t` on broker 1, and has a consumer meet that.
+fn damage_first_batch_of_segment(lab: &Lab, base: i64) {
+    lab.world.run_for(6 * SECOND);
+    let path = format!("{}/t-0/{base:020}.log", lab.dir_of("t", 0));
+    lab.node(1).inspect(|| host::fs::File::open_rw(path)?.write_all_at(&[0xff], HEADER_LENGTH as u64 + 1)).unwrap();
+    assert!(!serves(lab, 1, base));
 }
 
 #[test]

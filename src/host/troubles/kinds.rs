@@ -82,6 +82,8 @@ troubles! {
     MetadataReplaced "metadata_replaced" WARNING "has replaced a damaged copy of the metadata in", "check the disk";
     Scrub "scrub" DEGRADED "cannot read all of", "check the disk, then restart the broker";
     Repair "repair" DEGRADED "cannot repair", RETRIES;
+    RepairGivenUp "repair_given_up" DEGRADED "has given up repairing",
+        "replace the disk or move the replica; the broker tries again in an hour, or at `ottla partition verify`";
     Fetch "fetch" DEGRADED "cannot fetch from broker", CONNECTION;
     Follower "follower" DEGRADED "cannot replicate", RETRIES;
     Move "move" DEGRADED "sees no progress in the moves to broker",

@@ -4,40 +4,62 @@ use std::sync::Arc;
 
 use host::clock::now;
 use storage::dirs::LogDir;
+use storage::log::{CleanError, Log, SetAside};
 use tracing::{debug, info};
 
 use super::{Healing, on_disk};
 
+/// A file that was set aside.
+struct Kept {
+    file: SetAside,
+    log: Arc<Log>,
+    /// True if the log is still damaged, so that the file may be all that is left of its records.
+    is_needed: bool,
+}
+
 impl Healing {
     pub(super) async fn tidy(self: &Arc<Self>, dir: &Arc<LogDir>) {
-        let (this, dir) = (self.clone(), dir.clone());
-        let tidied = on_disk(move || {
-            let config = this.metadata.config();
-            let mut lacking = dir.disk().volume.lacking_bytes();
-            let mut files = Vec::new();
-            for log in this.replicas_in(&dir).iter().map(|partition| partition.log()) {
-                files.extend(log.files_set_aside().into_iter().map(|file| (log.has_damage(), file, log.clone())));
-            }
-            // A file of a log that is still damaged may be all that is left of its records.
-            files.sort_by_key(|(is_needed, file, _)| (*is_needed, file.since));
-            let mut size: u64 = files.iter().map(|(_, file, _)| file.size).sum();
-            for (is_needed, file, log) in files {
-                if is_needed && file.was_unreadable() {
-                    continue;
-                }
-                let is_old = now().ms_since(file.since) > config.healing.set_aside_retention_ms;
-                let is_surplus = size > config.healing.set_aside_retention_bytes.unsigned_abs();
-                if is_surplus || (!is_needed && (is_old || lacking > 0)) {
-                    log.remove_set_aside(&file)?;
-                    info!(path = %log.dir().join(&file.name).display(), "removed a file that was set aside");
-                    size -= file.size;
-                    lacking = lacking.saturating_sub(file.size);
-                }
-            }
-            Ok(())
-        });
-        if let Err(error) = tidied.await {
+        let this = self.clone();
+        let dir = dir.clone();
+        if let Err(error) = on_disk(move || this.remove_files_set_aside(&dir)).await {
             debug!(%error, "the files that were set aside stay until the next round");
         }
+    }
+
+    fn remove_files_set_aside(&self, dir: &LogDir) -> Result<(), CleanError> {
+        let config = self.metadata.config();
+        let files = self.files_set_aside(dir);
+        let mut total_bytes: u64 = files.iter().map(|kept| kept.file.size).sum();
+        let mut lacking_bytes = dir.disk().volume.lacking_bytes();
+        for Kept { file, log, is_needed } in files {
+            let is_old = now().ms_since(file.since) > config.healing.set_aside_retention_ms;
+            let is_surplus = total_bytes > config.healing.set_aside_retention_bytes.unsigned_abs();
+            let must_go = if is_needed {
+                // A read error may pass, and the repair then takes the records from this file.
+                is_surplus && !file.was_unreadable()
+            } else {
+                is_surplus || is_old || lacking_bytes > 0
+            };
+            if must_go {
+                log.remove_set_aside(&file)?;
+                info!(path = %log.dir().join(&file.name).display(), "removed a file that was set aside");
+                total_bytes -= file.size;
+                lacking_bytes = lacking_bytes.saturating_sub(file.size);
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the files in the order in which they may go: the oldest first, and the needed ones last.
+    fn files_set_aside(&self, dir: &LogDir) -> Vec<Kept> {
+        let mut files = Vec::new();
+        for partition in self.replicas_in(dir) {
+            let log = partition.log();
+            for file in log.files_set_aside() {
+                files.push(Kept { file, log: log.clone(), is_needed: log.has_damage() });
+            }
+        }
+        files.sort_by_key(|kept| (kept.is_needed, kept.file.since));
+        files
     }
 }

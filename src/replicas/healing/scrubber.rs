@@ -1,5 +1,6 @@
 //! Reads all segments of a log directory in turn, past the page cache, so that damage is found while other copies exist.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,6 +12,7 @@ use storage::log::{CheckStep, CheckedBatch, CleanError, Log, Source, StorageErro
 use tracing::{debug, error, info};
 
 use super::{Healing, Pace, on_disk};
+use crate::partition::Partition;
 
 /// The file in a log directory that has the [`Position`].
 const CHECKPOINT: &str = "ottla-scrub-checkpoint";
@@ -33,6 +35,21 @@ impl Position {
         let partition = TopicPartition::new(topic, index.parse::<i32>().ok()?);
         Some(Self { due: Timestamp(due.parse().ok()?), partition, offset: Offset(offset.parse().ok()?) })
     }
+
+    /// Returns `None` if the file is missing or damaged. The scrubber then starts with the first partition.
+    async fn load(dir: &LogDir) -> Option<Self> {
+        let path = dir.path().join(CHECKPOINT);
+        let text = on_disk(move || Ok(host::fs::read_to_string(path)?)).await.ok()?;
+        Self::parse(&text)
+    }
+
+    async fn store(&self, dir: &LogDir) {
+        let path = dir.path().join(CHECKPOINT);
+        let text = format!("{} {} {} {}\n", self.due.0, self.partition.topic, self.partition.partition, self.offset);
+        if let Err(error) = on_disk(move || Ok(host::fs::replace(path, text.as_bytes())?)).await {
+            debug!(%error, "the scrubber cannot store its position");
+        }
+    }
 }
 
 /// What the check of one segment has found.
@@ -43,33 +60,30 @@ pub(super) struct Checked {
 }
 
 impl Healing {
+    /// Reads the directory once in each interval. Each replica gets a share of that time by its size.
     pub(super) async fn scrub(self: Arc<Self>, dir: Arc<LogDir>) {
         let config = self.metadata.config().healing.clone();
-        let (interval_ms, pace) = (config.scrub_interval_ms, Pace::new(config.scrub_max_bytes_per_second));
+        let interval_ms = config.scrub_interval_ms;
         if interval_ms == 0 {
             return;
         }
-        let path = dir.path().join(CHECKPOINT);
-        let mut resume = on_disk(move || Ok(Position::parse(&host::fs::read_to_string(path)?))).await.ok().flatten();
+        let pace = Pace::new(config.scrub_max_bytes_per_second);
+        let mut resume = Position::load(&dir).await;
         let wait_ms = resume.as_ref().map_or(0, |position| position.due.ms_since(now()));
         sleep_ms(wait_ms.max(START_DELAY_MS).min(interval_ms)).await;
         while dir.is_online() {
-            let mut partitions = Vec::from_iter(
-                self.replicas_in(&dir)
-                    .iter()
-                    .map(|it| (it.id.clone(), it.log()))
-                    .map(|(id, log)| (id, log.size() + SEGMENT_COST * log.segment_count() as u64)),
-            );
-            partitions.sort();
-            let ms_per_byte = interval_ms as f64 / partitions.iter().map(|(_, cost)| cost).sum::<u64>().max(1) as f64;
-            if partitions.is_empty() {
+            let costs = self.scrub_costs(&dir);
+            if costs.is_empty() {
                 sleep_ms(START_DELAY_MS.min(interval_ms)).await;
                 continue;
             }
-            for (id, cost) in
-                partitions.into_iter().filter(|(id, _)| resume.as_ref().is_none_or(|it| *id >= it.partition))
-            {
-                let from = resume.as_ref().filter(|it| it.partition == id).map_or(Offset(0), |it| it.offset);
+            let ms_per_byte = interval_ms as f64 / costs.values().sum::<u64>().max(1) as f64;
+            for (id, cost) in costs {
+                let from = match &resume {
+                    Some(position) if id < position.partition => continue,
+                    Some(position) if id == position.partition => position.offset,
+                    _ => Offset(0),
+                };
                 self.scrub_replica(&dir, &id, from, cost as f64 * ms_per_byte, &pace).await;
             }
             resume = None;
@@ -78,15 +92,29 @@ impl Healing {
         }
     }
 
-    /// Spreads the segments that a replica has now over `time_ms`.
+    /// Returns what reading each replica costs, as a number of bytes.
+    fn scrub_costs(&self, dir: &LogDir) -> BTreeMap<TopicPartition, u64> {
+        let mut costs = BTreeMap::new();
+        for partition in self.replicas_in(dir) {
+            let log = partition.log();
+            costs.insert(partition.id.clone(), log.size() + SEGMENT_COST * log.segment_count() as u64);
+        }
+        costs
+    }
+
+    /// Spreads the segments that a replica has now over `time_ms`. That may be days, so the log is looked up anew for
+    /// each segment: a deleted one must not be kept open.
     async fn scrub_replica(&self, dir: &LogDir, id: &TopicPartition, mut offset: Offset, time_ms: f64, pace: &Pace) {
-        let Some((end, segments)) = self.logs.get(id).map(|log| (log.end_offset(), log.segment_count())) else {
-            return;
-        };
-        let replica = || self.partitions.get(self.metadata.topic_id(&id.topic)?, id.partition);
+        let Some(log) = self.logs.get(id) else { return };
+        let end = log.end_offset();
+        let ms_per_segment = (time_ms / log.segment_count().max(1) as f64) as i64;
+        drop(log);
+
         let mut is_readable = true;
-        while let Some(log) = self.logs.get(id).filter(|_| offset <= end) {
-            let due = now().plus_ms((time_ms / segments.max(1) as f64) as i64);
+        while offset <= end {
+            let Some(log) = self.logs.get(id) else { break };
+            let due = now().plus_ms(ms_per_segment);
+            // Nothing follows the active segment.
             let next = log.sealed_segments(offset).first().map_or(Offset(i64::MAX), |segment| segment.next_base);
             match self.check_segment(log, offset, pace, |_, _| {}).await {
                 Ok(_) | Err(CleanError::Storage(StorageError::Closed | StorageError::Failed(_))) => {}
@@ -94,26 +122,28 @@ impl Healing {
                 Err(error) => {
                     error!(partition = %id, %offset, %error, "the scrubber cannot read a segment");
                     is_readable = false;
-                    if let Some(partition) = replica() {
+                    if let Some(partition) = self.replica_named(id) {
                         Trouble::Scrub.keep(&mut partition.health.lock().unreadable, id, &error);
                     }
                 }
             }
             offset = next;
-            let (path, text) =
-                (dir.path().join(CHECKPOINT), format!("{} {} {} {offset}\n", due.0, id.topic, id.partition));
-            if let Err(error) = on_disk(move || Ok(host::fs::replace(path, text.as_bytes())?)).await {
-                debug!(%error, "the scrubber cannot store its position");
-            }
+            Position { due, partition: id.clone(), offset }.store(dir).await;
             pace.after(SEGMENT_COST).await;
+            // The limit is for a clock that is set back.
             sleep_ms(due.ms_since(now()).min(time_ms as i64)).await;
         }
-        if let Some(partition) = replica().filter(|_| is_readable) {
+        if is_readable && let Some(partition) = self.replica_named(id) {
             partition.health.lock().unreadable = None;
         }
     }
 
-    /// Checks the segment with `offset`. Calls `on_step` with the size and the good batches of each step.
+    fn replica_named(&self, id: &TopicPartition) -> Option<Arc<Partition>> {
+        self.partitions.get(self.metadata.topic_id(&id.topic)?, id.partition)
+    }
+
+    /// Checks the segment with `offset`, which becomes suspect if it is damaged. Calls `on_step` with the size and the
+    /// good batches of each step.
     pub(super) async fn check_segment(
         &self,
         log: Arc<Log>,
@@ -126,7 +156,8 @@ impl Healing {
             let (step, batches);
             (step, batches, check) = on_disk(move || {
                 let mut batches = Vec::new();
-                Ok((check.step(|batch| batches.push(batch))?, batches, check))
+                let step = check.step(|batch| batches.push(batch))?;
+                Ok((step, batches, check))
             })
             .await?;
             let CheckStep::More(bytes) = step else { return Ok(Checked { outcome: step, end: check.offsets().end }) };

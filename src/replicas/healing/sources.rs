@@ -1,5 +1,6 @@
 //! The places that may have a good copy of missing records, and what their answers mean.
 
+use std::ops::Range;
 use std::{fmt, io};
 
 use bytes::Bytes;
@@ -55,39 +56,46 @@ impl fmt::Display for Source {
 impl Healing {
     /// An error means that the source may have the records.
     pub(super) async fn ask(&self, source: Source, partition: &Partition, wanted: &Wanted) -> io::Result<Answer> {
-        let (from, end) = (wanted.offsets.start, wanted.offsets.end);
-        if source == Source::SetAside {
-            let log = partition.log();
-            return match host::task::blocking(move || log.salvage(from..end)).await.map_err(io::Error::other)? {
-                // Nothing in the file counts as committed, so only batches with the log's own epochs are taken.
-                Salvaged::Batches(bytes) => Ok(Answer::Batches(bytes, Offset::NONE)),
-                Salvaged::NotYet(error) => Err(io::Error::other(error)),
-                Salvaged::MissingUpto(offset) => Ok(Answer::MissingUpto(offset)),
-            };
+        let offsets = wanted.offsets.clone();
+        match source {
+            Source::Broker(node) => self.ask_broker(node, partition, offsets).await,
+            Source::Tier => self.ask_tier(partition, offsets).await,
+            Source::SetAside => ask_files_set_aside(partition, offsets).await,
         }
-        let Source::Broker(node) = source else {
-            return match copy_of(&self.remote, partition, from..end, READ_BYTES).await {
-                Err(RemoteReadError::Damaged(..)) => Ok(Answer::MissingUpto(end)),
-                read => Ok(Answer::Batches(read.map_err(io::Error::other)?, end)),
-            };
-        };
-        let fetched =
-            self.others.fetch(node, partition.key(), FetchPartition::default().with_fetch_offset(from.0)).await?;
-        if let Some(bytes) = fetched.records.filter(|bytes| !bytes.is_empty()) {
-            return Ok(Answer::Batches(bytes, Offset(fetched.high_watermark)));
+    }
+
+    async fn ask_tier(&self, partition: &Partition, offsets: Range<Offset>) -> io::Result<Answer> {
+        let end = offsets.end;
+        match copy_of(&self.remote, partition, offsets, READ_BYTES).await {
+            // The tier has only committed records.
+            Ok(batches) => Ok(Answer::Batches(batches, end)),
+            Err(RemoteReadError::Damaged(..)) => Ok(Answer::MissingUpto(end)),
+            Err(error) => Err(io::Error::other(error)),
+        }
+    }
+
+    /// Fetches from another replica. If that brings no batch, finds out why.
+    async fn ask_broker(&self, node: NodeId, partition: &Partition, offsets: Range<Offset>) -> io::Result<Answer> {
+        let Range { start: from, end } = offsets;
+        let fetch = FetchPartition::default().with_fetch_offset(from.0);
+        let fetched = self.others.fetch(node, partition.key(), fetch).await?;
+        let batches = fetched.records.unwrap_or_default();
+        if !batches.is_empty() {
+            return Ok(Answer::Batches(batches, Offset(fetched.high_watermark)));
         }
         let error = request::error(fetched.error_code);
-        let unsure = || io::Error::other(if error == ErrorCode::None { "it is busy" } else { error.name() });
-        match (self.others.report(node, partition.key()).await?, error) {
-            (Some(report), _) if report.log.start > from => Ok(Answer::DeletedUpto(report.log.start)),
-            (Some(report), _) if report.log.end <= from => Ok(Answer::MissingUpto(end)),
-            (Some(report), _) => answer_of_holes(&report, from, error).ok_or_else(unsure),
-            (None, ErrorCode::OffsetOutOfRange) => {
+        let unsure = io::Error::other(if error == ErrorCode::None { "it is busy" } else { error.name() });
+        match self.others.report(node, partition.key()).await? {
+            Some(report) if report.log.start > from => Ok(Answer::DeletedUpto(report.log.start)),
+            Some(report) if report.log.end <= from => Ok(Answer::MissingUpto(end)),
+            Some(report) => answer_of_holes(&report, from, error).ok_or(unsure),
+            // Apache Kafka sends no report, so its error code must tell.
+            None if error == ErrorCode::OffsetOutOfRange => {
                 let start = self.start_of(node, partition).await?;
                 Ok(if start > from { Answer::StartsAt(start) } else { Answer::MissingUpto(end) })
             }
-            (None, ErrorCode::CorruptMessage) => Ok(Answer::MissingUpto(end)),
-            (None, _) => Err(unsure()),
+            None if error == ErrorCode::CorruptMessage => Ok(Answer::MissingUpto(end)),
+            None => Err(unsure),
         }
     }
 
@@ -97,16 +105,33 @@ impl Healing {
     }
 }
 
+async fn ask_files_set_aside(partition: &Partition, offsets: Range<Offset>) -> io::Result<Answer> {
+    let log = partition.log();
+    match host::task::blocking(move || log.salvage(offsets)).await.map_err(io::Error::other)? {
+        // Nothing in the file counts as committed, so only batches with the log's own epochs are taken.
+        Salvaged::Batches(batches) => Ok(Answer::Batches(batches, Offset::NONE)),
+        Salvaged::NotYet(error) => Err(io::Error::other(error)),
+        Salvaged::MissingUpto(offset) => Ok(Answer::MissingUpto(offset)),
+    }
+}
+
 /// Returns `None` if the holes of a replica do not explain why its fetch at `from` had no batch.
 fn answer_of_holes(report: &ReplicaReport, from: Offset, error: ErrorCode) -> Option<Answer> {
-    let hole = report.holes.iter().find(|hole| hole.upto > from).filter(|_| !report.is_suspect)?;
+    // Its holes are not all known yet.
+    if report.is_suspect {
+        return None;
+    }
+    let hole = report.holes.iter().find(|hole| hole.upto > from)?;
     if hole.from <= from {
         return Some(Answer::MissingUpto(hole.upto));
     }
-    // Compaction may have left nothing between the offset and this hole. A hole waits only for one that begins above
-    // it, so no two wait for each other.
-    let answer = if hole.is_lost { Answer::MissingUpto } else { Answer::RepairingUpto };
-    (report.is_compacted && error != ErrorCode::None).then(|| answer(hole.upto))
+    // Compaction may have left nothing between the offset and this hole.
+    let has_run_into_hole = report.is_compacted && error != ErrorCode::None;
+    if !has_run_into_hole {
+        return None;
+    }
+    // A hole waits only for one that begins above it, so no two wait for each other.
+    Some(if hole.is_lost { Answer::MissingUpto(hole.upto) } else { Answer::RepairingUpto(hole.upto) })
 }
 
 #[cfg(test)]

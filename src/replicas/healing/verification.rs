@@ -23,24 +23,30 @@ pub(super) struct Queue {
 impl Healing {
     /// Queues the verifications, carries out the skips, and returns the orders with their outcomes.
     pub async fn obey(&self, mut orders: ReplicaOrders) -> ReplicaOrders {
-        let replica = |order: &ReplicaOrder| self.partitions.replica(order.id.topic, order.id.partition);
         for order in &mut orders.verify {
-            let queued = replica(order).map(|partition| {
-                let total_bytes = partition.log().size() as i64;
-                partition.health.lock().verification =
-                    Verification { id: orders.id, total_bytes, ..Default::default() };
-                self.verifications.orders.lock().insert(partition.key(), (orders.id, order.clone()));
-            });
-            order.error_code = queued.err().unwrap_or(ErrorCode::None).code();
+            order.error_code = code_of(self.queue_verification(orders.id, order));
         }
         self.verifications.added.notify_one();
         for order in &mut orders.skip {
-            let skipped = async { self.skip(&*replica(order)?, order.from..order.upto).await }.await;
-            order.error_code = skipped.err().unwrap_or(ErrorCode::None).code();
+            order.error_code = match self.partitions.replica(order.id.topic, order.id.partition) {
+                Ok(partition) => code_of(self.skip(&partition, order.from..order.upto).await),
+                Err(error) => error.code(),
+            };
         }
         orders
     }
 
+    fn queue_verification(&self, id: i64, order: &ReplicaOrder) -> Result<(), ErrorCode> {
+        let partition = self.partitions.replica(order.id.topic, order.id.partition)?;
+        // This is how an operator resumes repairs that were given up.
+        self.recurrences.lock().forget(partition.key());
+        let total_bytes = partition.log().size() as i64;
+        partition.health.lock().verification = Verification { id, total_bytes, ..Default::default() };
+        self.verifications.orders.lock().insert(partition.key(), (id, order.clone()));
+        Ok(())
+    }
+
+    /// Verifies the queued replicas, one at a time.
     pub(super) async fn verify_queued(self: Arc<Self>) {
         let pace = Pace::new(self.metadata.config().healing.repair_max_bytes_per_second);
         loop {
@@ -60,6 +66,7 @@ impl Healing {
         }
     }
 
+    /// Checks the segments that the replica has now, and returns the digests of the order's offsets.
     async fn verify(
         &self,
         partition: &Partition,
@@ -67,29 +74,57 @@ impl Healing {
         order: &ReplicaOrder,
         pace: &Pace,
     ) -> Result<[i64; DIGESTS], CleanError> {
-        let (mut digests, mut offset, end) = ([0i64; DIGESTS], Offset(0), partition.log().end_offset());
-        while offset < end.min(partition.log().end_offset()) && update(partition, id, |_| {}) {
+        let end = partition.log().end_offset();
+        let mut digests = [0; DIGESTS];
+        let mut offset = Offset(0);
+        // The log may be truncated meanwhile.
+        while offset < end.min(partition.log().end_offset()) {
+            let is_replaced = partition.health.lock().verification.id != id;
+            if is_replaced {
+                break;
+            }
             let mut with_segment = digests;
             let on_step = |bytes: u64, batches: Vec<CheckedBatch>| {
                 update(partition, id, |verification| verification.checked_bytes += bytes as i64);
-                for batch in batches.iter().filter(|batch| (order.from.max(offset)..order.upto).contains(&batch.base)) {
-                    let part = batch.base.0.saturating_sub(order.from.0) / order.offsets_per_digest();
-                    with_segment[part as usize] = with_segment[part as usize].wrapping_add(hash(batch));
+                // Compaction may have merged the segment with one that is counted already.
+                for batch in batches.iter().filter(|batch| batch.base >= offset) {
+                    add_to_digest(&mut with_segment, order, batch);
                 }
             };
             let checked = self.check_segment(partition.log(), offset, pace, on_step).await?;
-            if checked.outcome != CheckStep::Changed {
-                update(partition, id, |it| it.damaged_segments += i32::from(checked.outcome == CheckStep::Damaged));
-                (digests, offset) = (with_segment, checked.end);
+            if checked.outcome == CheckStep::Changed {
+                // Read the segment that has taken its place.
+                continue;
             }
+            if checked.outcome == CheckStep::Damaged {
+                update(partition, id, |verification| verification.damaged_segments += 1);
+            }
+            digests = with_segment;
+            offset = checked.end;
         }
         Ok(digests)
     }
 }
 
-/// Changes the state of a verification; returns false if a later one has replaced it.
-fn update(partition: &Partition, id: i64, change: impl FnOnce(&mut Verification)) -> bool {
-    Some(&mut partition.health.lock().verification).filter(|it| it.id == id).map(change).is_some()
+fn code_of(result: Result<(), ErrorCode>) -> i16 {
+    result.err().unwrap_or(ErrorCode::None).code()
+}
+
+/// Changes the state of a verification, unless a later one has replaced it.
+fn update(partition: &Partition, id: i64, change: impl FnOnce(&mut Verification)) {
+    let mut health = partition.health.lock();
+    if health.verification.id == id {
+        change(&mut health.verification);
+    }
+}
+
+/// A digest is a sum, so it does not depend on where a replica has rolled its segments.
+fn add_to_digest(digests: &mut [i64; DIGESTS], order: &ReplicaOrder, batch: &CheckedBatch) {
+    if (order.from..order.upto).contains(&batch.base) {
+        let index = batch.base.0.saturating_sub(order.from.0) / order.offsets_per_digest();
+        let digest = &mut digests[index as usize];
+        *digest = digest.wrapping_add(hash(batch));
+    }
 }
 
 /// Brokers of different releases compare sums of these, so this must not change.

@@ -158,6 +158,11 @@ impl Log {
         self.first_suspect().map(|segment| segment.path(super::files::LOG))
     }
 
+    /// Returns the base offset of the first such segment.
+    pub fn first_suspect_base(&self) -> Option<Offset> {
+        self.first_suspect().map(|segment| segment.base)
+    }
+
     /// Returns the number of such segments.
     pub fn suspect_count(&self) -> usize {
         self.view.segments().iter().filter(|segment| segment.condition.lock().is_suspect).count()

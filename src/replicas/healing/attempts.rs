@@ -1,0 +1,192 @@
+//! The task that repairs the replicas of one log directory, one after the other, and tries again with growing pauses.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use host::clock::{Instant, monotonic};
+use host::troubles::{Held, Trouble};
+use replication::follower::TopicIdPartition;
+use storage::dirs::LogDir;
+use storage::log::{CleanError, Log, Search};
+use storage::space::NoRoom;
+use tracing::warn;
+
+use super::Healing;
+use super::recurrence::Recurring;
+use super::repairs::restorable_from;
+use crate::partition::Partition;
+
+const TICK: Duration = Duration::from_millis(500);
+/// The time between two looks at all logs and at the files that were set aside.
+const ROUND_MS: u64 = 60_000;
+/// The pause after the first attempt. It doubles with each further one.
+const FIRST_PAUSE_MS: u64 = 250;
+/// The longest pause between two attempts while another replica is awaited.
+const MAX_PAUSE_MS: u64 = 4_000;
+/// The same after the disk has been read in vain, or when no replica has the records.
+const MAX_HOPELESS_PAUSE_MS: u64 = 30_000;
+/// The same while there is no room. An attempt may find that the records are deleted by now.
+const MAX_ROOMLESS_PAUSE_MS: u64 = 120_000;
+
+/// How an attempt has ended.
+enum Outcome {
+    /// Nothing has failed. Damage that is left waits for another replica, an operator, or the next attempt.
+    Done,
+    /// The disk lacks this room; with the cause in words.
+    NoRoom(NoRoom, String),
+    Failed(String),
+    GivenUp(Recurring),
+}
+
+/// A replica that is still damaged after an attempt.
+struct Retry {
+    outcome: Outcome,
+    due: Instant,
+    pause_ms: u64,
+    /// Shows the failure in health until it is dropped.
+    trouble: Option<Held>,
+}
+
+impl Healing {
+    pub(super) async fn repair_all(self: Arc<Self>, dir: Arc<LogDir>) {
+        let mut retries = BTreeMap::new();
+        let mut next_round = monotonic();
+        let mut lacked_space = false;
+        while dir.is_online() {
+            let lacks_space = dir.disk().volume.is_short();
+            let is_round = monotonic() >= next_round || (lacks_space && !lacked_space);
+            lacked_space = lacks_space;
+            if is_round {
+                next_round = monotonic().plus_ms(ROUND_MS);
+                self.recurrences.lock().expire(monotonic());
+                self.tidy(&dir).await;
+            }
+            // The log of a postponed replica may have given its hint before the replica was listed.
+            let may_have_new_damage = dir.disk().take_damage_hint() || self.partitions.has_postponed();
+            if may_have_new_damage || is_round || !retries.is_empty() {
+                retries = self.attempt_all(&dir, retries).await;
+            }
+            host::task::sleep(TICK).await;
+        }
+    }
+
+    /// Makes the attempts that are due, and returns the replicas that are still damaged.
+    async fn attempt_all(
+        &self,
+        dir: &LogDir,
+        mut earlier: BTreeMap<TopicIdPartition, Retry>,
+    ) -> BTreeMap<TopicIdPartition, Retry> {
+        let mut retries = BTreeMap::new();
+        for partition in self.replicas_in(dir) {
+            let log = partition.log();
+            if !log.has_damage() {
+                continue;
+            }
+            let retry = match earlier.remove(&partition.key()) {
+                Some(retry) if !self.is_due(&retry, &partition) => retry,
+                retry => self.attempt(&partition, &log, retry).await,
+            };
+            if log.has_damage() {
+                retries.insert(partition.key(), retry);
+            }
+        }
+        retries
+    }
+
+    /// Returns true if the pause is over, or if an attempt would get further than the last one.
+    fn is_due(&self, retry: &Retry, partition: &Partition) -> bool {
+        if monotonic() >= retry.due {
+            return true;
+        }
+        let log = partition.log();
+        match &retry.outcome {
+            Outcome::Done => log.has_suspects() || restorable_from(&log).is_some(),
+            Outcome::NoRoom(refused, _) => log.disk().volume.has_room_for(refused),
+            Outcome::Failed(_) => false,
+            Outcome::GivenUp(Recurring(place)) => self.check_recurrence(partition, *place).is_ok(),
+        }
+    }
+
+    async fn attempt(&self, partition: &Arc<Partition>, log: &Arc<Log>, earlier: Option<Retry>) -> Retry {
+        let outcome = self.outcome_of_repair(partition, log).await;
+        partition.wake();
+
+        let stays_unfit = match outcome {
+            Outcome::Done => false,
+            // A leader takes no idempotent write while its producer state is in doubt.
+            Outcome::Failed(_) => earlier.is_some() && log.producers_doubted_from().is_some(),
+            Outcome::NoRoom(..) | Outcome::GivenUp(_) => true,
+        };
+        if (stays_unfit || partition.is_blocked_by_damage()) && partition.is_leader() {
+            self.partitions.unfit.ask_for_successor(partition, partition.leader_epoch());
+        }
+
+        let pause_ms = match &earlier {
+            Some(earlier) => (earlier.pause_ms * 2).min(outcome.max_pause_ms(log)),
+            None => FIRST_PAUSE_MS,
+        };
+        let trouble = report(partition, &outcome, earlier);
+        Retry { outcome, due: monotonic().plus_ms(pause_ms), pause_ms, trouble }
+    }
+
+    async fn outcome_of_repair(&self, partition: &Partition, log: &Arc<Log>) -> Outcome {
+        match self.repair(partition, log).await {
+            Ok(None) | Err(CleanError::Interrupted) => Outcome::Done,
+            Ok(Some(recurring)) => Outcome::GivenUp(recurring),
+            Err(CleanError::Storage(error)) => {
+                // A log that a move has replaced is closed, which is no failure of the replica.
+                if Arc::ptr_eq(log, &partition.log()) {
+                    self.partitions.storage_failed(&partition.id, &error);
+                }
+                Outcome::Done
+            }
+            Err(CleanError::NoSpace(error)) => match NoRoom::within(&error) {
+                Some(refused) => Outcome::NoRoom(refused.clone(), error.to_string()),
+                None => Outcome::Failed(error.to_string()),
+            },
+            Err(CleanError::Uncleanable(cause)) => Outcome::Failed(cause),
+        }
+    }
+}
+
+impl Outcome {
+    fn max_pause_ms(&self, log: &Log) -> u64 {
+        match self {
+            Self::Done if log.holes().iter().any(|hole| hole.search != Search::Lost) => MAX_PAUSE_MS,
+            Self::Done | Self::Failed(_) | Self::GivenUp(_) => MAX_HOPELESS_PAUSE_MS,
+            Self::NoRoom(..) => MAX_ROOMLESS_PAUSE_MS,
+        }
+    }
+
+    fn failure(&self) -> Option<(Trouble, String)> {
+        match self {
+            Self::Done => None,
+            Self::NoRoom(_, cause) | Self::Failed(cause) => Some((Trouble::Repair, cause.clone())),
+            Self::GivenUp(recurring) => Some((Trouble::RepairGivenUp, recurring.to_string())),
+        }
+    }
+}
+
+/// Tells health of a failure, and logs it unless the earlier attempt has failed in the same way.
+fn report(partition: &Partition, outcome: &Outcome, earlier: Option<Retry>) -> Option<Held> {
+    let (kind, failure) = outcome.failure()?;
+    let mut trouble = None;
+    let mut is_new = true;
+    if let Some(earlier) = earlier
+        && let Some((earlier_kind, earlier_failure)) = earlier.outcome.failure()
+        && earlier_kind == kind
+    {
+        // The missing room differs from one attempt to the next.
+        let still_lacks_room = matches!((&earlier.outcome, outcome), (Outcome::NoRoom(..), Outcome::NoRoom(..)));
+        is_new = failure != earlier_failure && !still_lacks_room;
+        trouble = earlier.trouble;
+    }
+    if is_new && kind == Trouble::RepairGivenUp {
+        warn!(partition = %partition.id, failure, "the repair does not last, and is given up for an hour");
+    } else if is_new {
+        warn!(partition = %partition.id, failure, "the repair has failed, and will be tried again");
+    }
+    kind.keep(&mut trouble, &partition.id, failure);
+    trouble
+}

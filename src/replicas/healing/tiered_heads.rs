@@ -1,0 +1,63 @@
+//! Finds tiered logs that have lost their first segments before those were copied to the tier.
+//!
+//! On the disk, that looks like local retention. So after a start each tiered log is compared once with the tier.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use host::clock::now;
+use tiering::Lineage;
+
+use super::{Healing, on_disk};
+use crate::partition::Partition;
+
+/// The pause before logs are looked at again whose remote segments or other replicas were not known.
+const RETRY: Duration = Duration::from_secs(5);
+
+impl Healing {
+    pub(super) async fn check_tiered_heads(self: Arc<Self>) {
+        let mut unchecked = Vec::new();
+        for partition in self.partitions.all() {
+            if partition.log().is_tiered() {
+                unchecked.push(partition.key());
+            }
+        }
+        while !unchecked.is_empty() {
+            host::task::sleep(RETRY).await;
+            for (topic, index) in std::mem::take(&mut unchecked) {
+                let Some(partition) = self.partitions.get(topic, index) else { continue };
+                if self.check_tiered_head(&partition).await.is_none() {
+                    unchecked.push((topic, index));
+                }
+            }
+        }
+    }
+
+    /// Makes a hole of the offsets that only another replica's disk has. Returns `None` if that cannot be told yet.
+    async fn check_tiered_head(&self, partition: &Partition) -> Option<()> {
+        let log = partition.log();
+        let start = log.start_offset();
+        let local_start = log.local_start_offset();
+        if start >= local_start {
+            return Some(());
+        }
+        let segments = self.remote.current_segments(partition.topic_id, partition.id.partition).await.ok()?;
+        let lineage = Lineage::new(&log.leader_epochs(), log.end_offset());
+        let others = self.others.of(partition.key())?;
+        // The end of the tier says nothing: as a leader, this replica may have copied later segments meanwhile.
+        if segments.first_missing(&lineage, start) >= local_start {
+            return Some(());
+        }
+        let mut missing_from = local_start;
+        for node in others {
+            if let Some(report) = self.others.report(node, partition.key()).await.ok()? {
+                let only_there = segments.first_missing(&lineage, report.local_start.max(start));
+                missing_from = missing_from.min(only_there);
+            }
+        }
+        if missing_from < local_start {
+            on_disk(move || Ok(log.report_missing_head(missing_from, now())?)).await.ok()?;
+        }
+        Some(())
+    }
+}
